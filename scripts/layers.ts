@@ -35,6 +35,20 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   ],
   testing: ['base', 'crdt', 'store', 'protocol', 'sync', 'objects', 'node', 'client'],
 };
+/** The folders of src/node, from the lowest. Each imports only itself and those before it. */
+const NODE_FOLDERS: readonly string[] = [
+  'runtime',
+  'access',
+  'memory',
+  'storage',
+  'cluster',
+  'service',
+  'http',
+  'frontends',
+  'assembly',
+  'partitions',
+];
+const NODE_ENTRY_POINTS: readonly string[] = ['index.ts', 'create-node.ts'];
 const PURE = '^src/(base|crdt|store|protocol|sync)/';
 const BROWSER = '^src/(client|react|console)/';
 
@@ -48,6 +62,19 @@ const layers = Object.entries(MAY_IMPORT).map(([layer, lower]): IForbiddenRuleTy
 
 const forbidden: IForbiddenRuleType[] = [
   ...layers,
+  ...NODE_FOLDERS.map((folder, i): IForbiddenRuleType => ({
+    name: `node-${folder}`,
+    severity: 'error',
+    from: { path: `^src/node/${folder}/` },
+    to: { path: '^src/node/', pathNot: `^src/node/(${NODE_FOLDERS.slice(0, i + 1).join('|')})/` },
+  })),
+  {
+    name: 'separate-frontends',
+    comment: 'no front end imports another',
+    severity: 'error',
+    from: { path: '^src/node/frontends/([^/]+)/' },
+    to: { path: '^src/node/frontends/', pathNot: '^src/node/frontends/$1/' },
+  },
   { name: 'no-circular', severity: 'error', from: {}, to: { circular: true } },
   { name: 'resolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },
   {
@@ -129,7 +156,11 @@ const read = new Set(result.modules.map((module) => module.source));
 const unread = onDisk.filter((file) => !read.has(file));
 for (const { from, to, rule } of result.summary.violations) console.error(`${rule.name}: ${from} -> ${to}`);
 for (const file of unread) console.error(`not read: ${file}`);
-const unlisted = onDisk.filter((file) => file.startsWith('src/') && !((file.split('/')[1] ?? '') in MAY_IMPORT));
+const unlisted = onDisk.filter((file) => {
+  const [top, layer = '', part = ''] = file.split('/');
+  if (top !== 'src') return false;
+  return layer === 'node' ? ![...NODE_FOLDERS, ...NODE_ENTRY_POINTS].includes(part) : !(layer in MAY_IMPORT);
+});
 for (const file of unlisted) console.error(`in no layer of scripts/layers.ts: ${file}`);
 const edges = result.modules.reduce((sum, module) => sum + module.dependencies.length, 0);
 const broken = result.summary.violations.length + unread.length + unlisted.length;

@@ -205,7 +205,7 @@ function describeUnsettled(world: World, process: Process): string | undefined {
     if (state !== (placed.includes(name) ? 'serving' : undefined))
       return `has partition ${partition} of ${placed.join(', ')} as ${state}: ${copy?.node.joiningReason}`;
     if (copy === undefined) continue;
-    if (copy.parts.engine.isFenced || !copy.gateway.isServing) return `refuses writes to partition ${partition}`;
+    if (copy.parts.engine.isFenced || !copy.service.isServing) return `refuses writes to partition ${partition}`;
     const peers = copy.parts.peers();
     // A copy that stays a member after its end would keep all tombstones alive.
     const ended = peers.find((peer) => peer.state !== 'live');

@@ -6,7 +6,6 @@ import { rmSync } from 'node:fs';
 import { lstat, open, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { MerganserError } from '../base/error.js';
-import { PRIVATE_FILE } from '../node/storage/disk.js';
 import { syncFolder } from '../objects/sync-folder.js';
 import { isStream, statOf, STDIO } from './files.js';
 import { requestStream, readStatus } from './request.js';
@@ -14,6 +13,7 @@ import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { isOtherUser, pathToWrite } from './settings/other-user.js';
 import { onStopSignals } from './shutdown.js';
 import { writeError } from './write-error.js';
+import { PRIVATE_FILE } from '../node/runtime/file-modes.js';
 
 interface Source {
   /** The address of the node. */

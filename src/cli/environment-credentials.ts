@@ -4,7 +4,7 @@ import { MerganserError } from '../base/error.js';
 import { authorityCertificates } from '../node/access/authority.js';
 import { NODE_NAME } from '../node/access/certificates.js';
 import { ClusterSecret, secretsOfFile, splitSecrets } from '../node/access/secret.js';
-import { isLoopback } from '../node/cluster/reachability.js';
+import { isLoopback } from '../node/runtime/reachability.js';
 import { readTextFile } from './settings/settings-file.js';
 
 /**

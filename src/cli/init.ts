@@ -12,7 +12,7 @@ import { dirname, relative, resolve } from 'node:path';
 import { styleText } from 'node:util';
 import { newSecret } from '../node/access/secret.js';
 import { DEFAULT_REGION, type ListenAddress, parseListen, urlHost } from '../node/runtime/config.js';
-import { hostForOthers, isLoopback } from '../node/cluster/reachability.js';
+import { hostForOthers, isLoopback } from '../node/runtime/reachability.js';
 import { ask, confirm } from './confirm.js';
 import { exists } from './files.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';

@@ -10,7 +10,7 @@ import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
 import { InvitationCode } from '../node/access/invitations.js';
 import { parseListen, urlHost } from '../node/runtime/config.js';
-import { isLoopback } from '../node/cluster/reachability.js';
+import { isLoopback } from '../node/runtime/reachability.js';
 import { ask } from './confirm.js';
 import { timeOf } from './duration.js';
 import { askForRegion, listenAddressFor, mayWrite, printNextSteps, secretFileFor, writeNode } from './init.js';

@@ -22,7 +22,7 @@ import { administratorHeader } from '../node/access/administrator-proof.js';
 import { recipientOver } from '../node/access/recipient.js';
 import { type NodeRequest, type RequestBody, requestNode, sendToNode } from '../node/cluster/node-request.js';
 import { DEFAULT_HOST } from '../node/runtime/config.js';
-import { isLoopback } from '../node/cluster/reachability.js';
+import { isLoopback } from '../node/runtime/reachability.js';
 import type { NodeStatus } from '../node/cluster/status.js';
 import { secretInEnvironment, tokenInEnvironment, trustedAuthorities } from './environment-credentials.js';
 import { chooseNode, forgetNode } from './node-choice.js';

@@ -14,9 +14,9 @@ import { mkdir, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MerganserError } from '../base/error.js';
 import { PACKAGE_FOLDER } from '../node/runtime/package-folder.js';
-import { PRIVATE_FOLDER } from '../node/storage/disk.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { captureOutput, runCommand } from './system-command.js';
+import { PRIVATE_FOLDER } from '../node/runtime/file-modes.js';
 
 /** The user of a node whose files belong to root. */
 export const SYSTEM_USER = 'merganser';

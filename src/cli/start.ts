@@ -3,8 +3,7 @@ import { styleText } from 'node:util';
 import { DEFAULT_PORT } from '../base/address.js';
 import type { NodeLog } from '../node/runtime/log.js';
 import { DEFAULT_COPIES, urlHost } from '../node/runtime/config.js';
-import { hostForOthers, isLoopback } from '../node/cluster/reachability.js';
-import type { StorageStatus } from '../node/cluster/status.js';
+import { hostForOthers, isLoopback } from '../node/runtime/reachability.js';
 import { flagsToShare } from '../sync/partitions/overview-text.js';
 import { portOf } from './request.js';
 import { MEMORY_ONLY } from './status-text.js';
@@ -19,6 +18,7 @@ import { changedSettings, collectSettings, type Flags, resolveSettings, type Set
 import type { StartedNode, Unready } from './threads/messages.js';
 import { planThreads } from './threads/plan.js';
 import { Supervisor } from './threads/supervisor.js';
+import type { StorageStatus } from '../node/storage/storage-status.js';
 
 export async function start(flags: Flags): Promise<void> {
   const collected = collectSettings(flags, process.env);

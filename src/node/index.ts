@@ -15,9 +15,6 @@ export type { BackupEnd, BackupHeader, BackupSummary, RestoreOptions } from './s
 export type { NodeEnd, NodeOptions } from './assembly/node-options.js';
 export type {
   CachesStatus,
-  CertificateStatus,
-  ConnectionMemoryStatus,
-  CredentialsStatus,
   DialFailure,
   DialledPeer,
   MemoryParts,
@@ -25,8 +22,10 @@ export type {
   NodeStatus,
   SeedStatus,
   SnapshotsStatus,
-  StorageStatus,
 } from './cluster/status.js';
+export type { CertificateStatus, CredentialsStatus } from './access/credentials-status.js';
+export type { ConnectionMemoryStatus } from './memory/connection-status.js';
+export type { StorageStatus } from './storage/storage-status.js';
 export type { Fresh, Verification, VerifyOptions, KeyedWaitOptions, WaitOptions } from './cluster/waits.js';
 export type * from '../objects/backing/backing-store.js';
 export { describeParts, joinParts, listKeys } from '../objects/backing/kit.js';

@@ -2,9 +2,10 @@ import { describe, expect, it, vi } from 'vitest';
 import { aClient, aCluster, aFolder, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 import { finish } from '../../src/base/steps.js';
-import { Gateway } from '../../src/node/frontends/sdk/gateway.js';
 import { TurnQueue } from '../../src/node/runtime/turn-queue.js';
 import { engineOf } from '../../src/store/engine.js';
+import { Service } from '../../src/node/service/service.js';
+import { DurabilityQueue } from '../../src/node/cluster/durability.js';
 
 describe('a write through the client', () => {
   it('reaches the node for every type', async () => {
@@ -179,7 +180,7 @@ describe('a durable write', () => {
     wire.cut();
     const message = expect.stringContaining('the write is done') as string;
     await expect(write).rejects.toMatchObject({ code: 'TIMEOUT', mayBeDone: true, message });
-    const waits = vi.spyOn(Gateway.prototype, 'awaitDurability');
+    const waits = vi.spyOn(DurabilityQueue.prototype, 'wait');
     atTheEnd(() => waits.mockRestore());
     await expect(db.counter('c').increment()).rejects.toMatchObject({ code: 'NO_DATA_FOLDER', mayBeDone: false });
     expect(waits).not.toHaveBeenCalled();
@@ -352,7 +353,7 @@ describe('a write whose connection breaks', () => {
     await vi.waitFor(() => expect(pauses).toHaveBeenCalled());
     // The stopping node waits only until the others have its writes up to `stopExecuting`.
     let countAtStop: number | undefined;
-    vi.spyOn(Gateway.prototype, 'stopExecuting').mockImplementationOnce(function (this: Gateway) {
+    vi.spyOn(Service.prototype, 'stopExecuting').mockImplementationOnce(function (this: Service) {
       this.stopExecuting();
       for (const [resume] of pauses.mock.calls) resume();
       pauses.mockRestore();

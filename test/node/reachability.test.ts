@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import { reachabilityProblems, type NetworkSettings } from '../../src/node/cluster/reachability.js';
+import { reachabilityProblems, type NetworkSettings } from '../../src/node/runtime/reachability.js';
 import { advertisedAddresses } from '../../src/node/cluster/peers/advertised-addresses.js';
 import { aNode } from './nodes.js';
 

@@ -17,7 +17,7 @@ import {
   WILDCARD_HOSTS,
 } from '../../node/runtime/config.js';
 import { processLimit } from '../../node/memory/budgets.js';
-import { hostForOthers } from '../../node/cluster/reachability.js';
+import { hostForOthers } from '../../node/runtime/reachability.js';
 import type { ListeningOptions, Settings } from '../settings/settings.js';
 
 const THREADS_FOLDER = 'threads';

@@ -3,8 +3,8 @@ import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { MerganserError } from '../../base/error.js';
 import { type ListenAddress, peerAddress } from '../runtime/config.js';
-import type { NodeOptions } from '../assembly/node-options.js';
-import { hostsOf, isLoopback } from '../cluster/reachability.js';
+import type { CredentialOptions } from './credential-options.js';
+import { hostsOf, isLoopback } from '../runtime/reachability.js';
 import { issueCertificate } from './authority.js';
 import type { ClusterSecret } from './secret.js';
 
@@ -24,7 +24,7 @@ export interface CertificateSource {
 }
 
 /** A source that reads the configured certificate files; undefined if there are none. Errors: BAD_CONFIG. */
-export function fileSource({ tls, tlsCert, tlsKey, tlsCa }: NodeOptions): CertificateSource | undefined {
+export function fileSource({ tls, tlsCert, tlsKey, tlsCa }: CredentialOptions): CertificateSource | undefined {
   if ((tlsCert ?? tlsKey ?? tlsCa) === undefined) return undefined;
   if (tlsCert === undefined || tlsKey === undefined)
     throw new MerganserError('BAD_CONFIG', 'a certificate needs both --tls-cert and --tls-key');
@@ -44,7 +44,7 @@ export function fileSource({ tls, tlsCert, tlsKey, tlsCa }: NodeOptions): Certif
  * is on by default if the node has a secret. Errors: BAD_CONFIG.
  */
 export function selfIssuedSource(
-  { tls, advertise = [], allowHosts = [] }: NodeOptions,
+  { tls, advertise = [], allowHosts = [] }: CredentialOptions,
   secret: ClusterSecret | undefined,
   listen: ListenAddress | undefined,
 ): CertificateSource | undefined {

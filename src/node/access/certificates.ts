@@ -22,12 +22,12 @@ import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContextOptions, TLSSocket } from 'node:tls';
 import { MerganserError } from '../../base/error.js';
 import type { ListenAddress } from '../runtime/config.js';
-import type { NodeOptions } from '../assembly/node-options.js';
+import type { CredentialOptions } from './credential-options.js';
 import { issueCertificate } from './authority.js';
-import type { CertificateStatus } from '../cluster/status.js';
 import { type CertificateSource, fileSource, selfIssuedSource } from './certificate-sources.js';
 import { Dependants } from './dependants.js';
 import type { ClusterSecret } from './secret.js';
+import type { CertificateStatus } from './credentials-status.js';
 
 /** The TLS server name that the command line requests from a node on its own machine, if it has the secret. */
 export const NODE_NAME = 'node.merganser.internal';
@@ -87,7 +87,7 @@ export class Certificates {
    * @param listen undefined if the node has no listener
    */
   static async open(
-    options: NodeOptions,
+    options: CredentialOptions,
     secret: ClusterSecret | undefined,
     listen: ListenAddress | undefined,
   ): Promise<Certificates | undefined> {

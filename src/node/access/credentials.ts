@@ -11,11 +11,11 @@ import { readFile, stat } from 'node:fs/promises';
 import { MerganserError } from '../../base/error.js';
 import { type ListenAddress, urlHost } from '../runtime/config.js';
 import type { NodeLog } from '../runtime/log.js';
-import type { NodeOptions } from '../assembly/node-options.js';
-import { isLoopback } from '../cluster/reachability.js';
-import type { CredentialsStatus } from '../cluster/status.js';
+import type { CredentialOptions } from './credential-options.js';
+import { isLoopback } from '../runtime/reachability.js';
 import { Certificates } from './certificates.js';
 import { ClusterSecret, secretsOfFile, splitSecrets } from './secret.js';
+import type { CredentialsStatus } from './credentials-status.js';
 
 /** Interval for checking whether the files have changed. */
 const CHECK_MS = 5_000;
@@ -25,7 +25,7 @@ const DAY_MS = 86_400_000;
 /** `status` warns about a certificate this long before it expires. */
 const WARNING_MS = 10 * DAY_MS;
 
-interface LoggingOptions extends NodeOptions {
+interface LoggingOptions extends CredentialOptions {
   readonly log: NodeLog;
 }
 

@@ -11,7 +11,7 @@ import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { urlHost } from '../runtime/config.js';
-import { isLoopback } from '../cluster/reachability.js';
+import { isLoopback } from '../runtime/reachability.js';
 
 /** One run of a node. The incarnation is a number that differs for each run. */
 export interface Process {

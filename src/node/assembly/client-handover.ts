@@ -6,9 +6,9 @@
  * the handover is abandoned, and the clients continue here.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Gateway } from '../frontends/sdk/gateway.js';
 import { LONG_WRITES_MS } from '../service/long-writes.js';
 import type { NodeParts } from './node-parts.js';
+import type { Service } from '../service/service.js';
 
 /** A handover is abandoned if one of its waits takes longer. */
 const HANDOVER_MS = 3_000;
@@ -23,29 +23,29 @@ const SHARES_MS = 5_000;
  */
 export async function prepareHandover(parts: NodeParts): Promise<boolean> {
   const { endpoints, engine, replicator, waits } = parts;
-  const gateway = endpoints.gateway as Gateway;
+  const service = endpoints.service as Service;
   // Clients need not pause for a copy that is far behind.
-  if (!(await confirmWrites(parts)) || gateway.sessions.keepsSnapshots) return false;
-  gateway.isHandingOver = true;
-  gateway.stopExecuting();
+  if (!(await confirmWrites(parts)) || service.sessions.keepsSnapshots) return false;
+  service.isHandingOver = true;
+  service.stopExecuting();
   await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
   if (!endpoints.isWriting) {
-    gateway.sessions.beginMove();
-    endpoints.redis?.keepShares?.();
+    service.sessions.beginMove();
+    for (const frontend of service.frontends) frontend.keepShares?.();
     const written = engine.replica.vv.clone();
     if (await confirmWrites(parts)) {
       const { members } = replicator.membership;
       await waits.waitUntil(() => !members.membersLacking(written).some(({ linked }) => linked), OTHER_REGIONS_MS);
       return true;
     }
-    gateway.sessions.abandonMove();
+    service.sessions.abandonMove();
   }
   return false;
 }
 
 /** Waits until the disconnected clients have restored their gauges and presences, which end with this copy. */
 export function awaitMovedShares(parts: NodeParts): Promise<void> {
-  return awaitShares(parts, () => !(parts.endpoints.gateway as Gateway).sessions.hasMovingShares);
+  return awaitShares(parts, () => !(parts.endpoints.service as Service).sessions.hasMovingShares);
 }
 
 /** Waits until another copy shows the shares of this one, and all linked copies have received that. */

@@ -1,5 +1,5 @@
 /**
- * The network endpoints of a node: its listener with the gateway for clients, and the connections to its peers. These
+ * The network endpoints of a node: its listener with the front ends for clients, and the connections to its peers. These
  * modules are loaded when they are first needed, so an embedded node without connections costs no more than the store.
  *
  * Most methods only delegate, and do nothing if their module is not loaded. `send` and `close` implement `Transport`,
@@ -17,13 +17,12 @@ import type { ObjectStore } from '../../objects/object-store.js';
 import type { Engine } from '../../store/engine.js';
 import { limitStranger } from '../access/stranger-limit.js';
 import { noteCredentials, noteCredentialsEnd } from '../access/strangers.js';
-import type { GatewayIdentity } from '../frontends/sdk/requests.js';
 import { PARTITIONED_SHARE_MS, peerAddress } from '../runtime/config.js';
 import type { Driver } from '../cluster/driver.js';
-import type { Gateway, GatewayOptions } from '../frontends/sdk/gateway.js';
+import type { Gateway } from '../frontends/sdk/gateway.js';
 import type { HttpSource } from '../frontends/admin/routes.js';
-import type { NodeWaits } from '../frontends/sdk/replication-waits.js';
-import type { DataHost, DataRequests } from '../frontends/rest/requests.js';
+import type { NodeWaits } from '../service/replication-waits.js';
+import type { DataHost } from '../frontends/rest/requests.js';
 import type { Metrics } from '../frontends/admin/metrics.js';
 import type { Listener, ListenerHandlers } from './listener.js';
 import { objectBytes } from '../http/objects/connection-signal.js';
@@ -40,6 +39,9 @@ import type { Refusal } from '../cluster/readiness.js';
 import type { SharedParts } from './shared-parts.js';
 import { realTimers } from '../runtime/timers.js';
 import type { Transport } from '../cluster/peers/transport.js';
+import type { NodeIdentity, Service, ServiceOptions } from '../service/service.js';
+import type { Rooms } from '../frontends/yjs/rooms.js';
+import type { DurabilityQueue } from '../cluster/durability.js';
 
 /** How long the other sides may take to close their connections. */
 const CLOSE_TIMEOUT_MS = 500;
@@ -64,8 +66,9 @@ export interface EndpointsHost extends SharedParts {
 
 /** The operations of the node that clients and HTTP requests use. Passed to `open`, as only a listener needs them. */
 export interface EndpointsSource
-  extends Omit<HttpSource, 'metrics' | 'slowCommands'>, Pick<DataHost, 'waitForCopies' | 'fresh'> {
+  extends Omit<HttpSource, 'metrics' | 'slowCommands' | 'openApi'>, Pick<DataHost, 'waitForCopies' | 'fresh'> {
   readonly waits: NodeWaits;
+  readonly durability: DurabilityQueue;
 }
 
 /** The handlers that use the store. The copy of a partition has only these, and its node calls them. */
@@ -76,14 +79,14 @@ export type StoreHandlers = Pick<
 
 export class Endpoints implements Transport {
   readonly #host: EndpointsHost;
-  // `open` and `serve` set the next five fields. They stay undefined in a node that serves no clients.
+  // `open` and `serve` set the next six fields. They stay undefined in a node that serves no clients.
   handlers: StoreHandlers | undefined;
   #listener: Listener | undefined;
-  /** Keeps the sessions of clients, and executes their requests. */
-  #gateway: Gateway | undefined;
-  #httpData: DataRequests | undefined;
-  /** The Redis clients. Those of a partition's copy belong to its node, which sets this field while they use it. */
-  redis: (Pick<RedisClients, 'isWriting' | 'stop' | 'destroy'> & { keepShares?(): void }) | undefined;
+  service: Service | undefined;
+  gateway: Gateway | undefined;
+  #rooms: Rooms | undefined;
+  /** Undefined at the copy of a partition, whose Redis clients belong to its node. */
+  redis: RedisClients | undefined;
   /** The links to peers; undefined until `#loadTransport` is first called. */
   #peerTransport: WebSocketTransport | undefined;
   readonly #evictionFetches = new OrderRequests();
@@ -99,7 +102,19 @@ export class Endpoints implements Transport {
 
   /** Counts of the clients' connections and writes; undefined without a listener. */
   get clients(): NodeStatus['clients'] | undefined {
-    return this.#gateway?.counts;
+    if (this.service === undefined) return undefined;
+    const { sessions, topics, recorder, internalErrors } = this.service;
+    return {
+      connections: this.gateway?.clients ?? 0,
+      sessions: sessions.size,
+      topics: topics.size,
+      editors: this.#rooms?.editors ?? 0,
+      documents: this.#rooms?.docs ?? 0,
+      writes: recorder.writes,
+      writeBytes: recorder.writeBytes,
+      faults: internalErrors.count,
+      slowCommands: recorder.slowLog.count,
+    };
   }
 
   /** The state of the connections to the nodes that this one was configured to join. */
@@ -127,26 +142,28 @@ export class Endpoints implements Transport {
     return this.#peerTransport?.refusals.diallingMember;
   }
 
-  get gateway(): Gateway | undefined {
-    return this.#gateway;
-  }
-
   /** Starts serving clients, peers and HTTP on the listener. */
   serve(listener: Listener, handlers: ListenerHandlers): void {
     this.#listener = listener;
     listener.serve(handlers);
   }
 
-  /** Creates the gateway and `handlers`. */
+  /** Creates the service, the front ends of a store, and `handlers`. */
   async openStore(source: EndpointsSource): Promise<StoreHandlers> {
+    const { Service } = await import('../service/service.js');
+    const { Rooms } = await import('../frontends/yjs/rooms.js');
     const { Gateway } = await import('../frontends/sdk/gateway.js');
     const { DataRequests } = await import('../frontends/rest/requests.js');
-    const { waits, waitForCopies, fresh, backup, restore, exportKeys, importKeys, digest } = source;
-    const { objects, connectionMemory, readOrder } = this.#host;
-    const gateway = new Gateway(this.#gatewayOptions(waits));
-    const data = new DataRequests({ gateway, connectionMemory, objects, readOrder, waitForCopies, fresh });
-    this.#gateway = gateway;
-    this.#httpData = data;
+    const { waitForCopies, fresh, backup, restore, exportKeys, importKeys, digest } = source;
+    const { objects, connectionMemory, readOrder, options, readyForMs } = this.#host;
+    const service = new Service(this.#serviceOptions(source));
+    const gateway = new Gateway(service, () => readyForMs() < options.settleMs);
+    const rooms = new Rooms(service, options.graceMs);
+    const data = new DataRequests({ service, connectionMemory, objects, readOrder, waitForCopies, fresh });
+    service.frontends.add(gateway).add(rooms).add(data);
+    this.service = service;
+    this.gateway = gateway;
+    this.#rooms = rooms;
     this.handlers = {
       backup,
       restore,
@@ -154,7 +171,7 @@ export class Endpoints implements Transport {
       importKeys,
       digest,
       data: (request, response, refusal, routed) => data.answer(request, response, refusal, routed),
-      ...this.#webSocketHandlers(gateway),
+      ...this.#webSocketHandlers(gateway, rooms),
     };
     return this.handlers;
   }
@@ -162,23 +179,27 @@ export class Endpoints implements Transport {
   /** Like `openStore`, and creates all other handlers for a listener. */
   async open(source: EndpointsSource): Promise<ListenerHandlers> {
     const { RedisClients } = await import('../frontends/redis/redis-clients.js');
+    const { openApi } = await import('../frontends/rest/openapi.js');
     const { objects, log, connectionMemory, options } = this.#host;
     const transport = await this.#loadTransport();
     const ofStore = await this.openStore(source);
-    const gateway = this.#gateway as Gateway;
-    const redis = new RedisClients(gateway, connectionMemory, options.maxMemory);
+    const service = this.service as Service;
+    const redis = new RedisClients(service, connectionMemory, options.maxMemory);
     this.redis = redis;
+    service.frontends.add(redis);
     return {
       ...source,
       ...ofStore,
       // HTTP requests, and the memory accounting of connections and TLS handshakes.
-      slowCommands: () => gateway.slowLog.status,
-      metrics: metricsLoader(gateway, source),
-      unavailable: () => gateway.refusal,
+      slowCommands: () => service.slowLog.status,
+      metrics: metricsLoader(service, source),
+      openApi,
+      login: service.login,
+      unavailable: () => service.refusal,
       connected: (socket) => this.#countHttpMemory(socket),
       handshake: (socket) => connectionMemory.countHandshake(socket),
       // Clients of other protocols.
-      s3: this.#s3Handler(objects, gateway),
+      s3: this.#s3Handler(objects, service),
       redis: (socket) => redis.accept(socket),
       refused: ({ code, message }) => log.warn({ code }, message),
       // Connections from other nodes.
@@ -188,9 +209,9 @@ export class Endpoints implements Transport {
     };
   }
 
-  #gatewayOptions(waits: NodeWaits): GatewayOptions {
-    const { store, driver, log, internalErrors, options, connectionMemory, access, readyForMs } = this.#host;
-    const { region, graceMs, retentionMs, settleMs, slowMs } = options;
+  #serviceOptions({ waits, durability }: EndpointsSource): ServiceOptions {
+    const { store, log, internalErrors, options, connectionMemory, access, readyForMs } = this.#host;
+    const { region, graceMs, retentionMs } = options;
     return {
       store,
       identity: identityOf(store, region),
@@ -198,16 +219,12 @@ export class Endpoints implements Transport {
       times: { graceMs, retentionMs },
       log,
       internalErrors,
-      // The driver reports which writes have reached other regions and the disk.
-      copies: driver,
+      durability,
       waits,
       isReady: () => readyForMs() >= 0,
-      // Shortly after the start, the record of a resumed client session may still be in flight from a peer.
-      isSettling: () => readyForMs() < settleMs,
       connectionMemory,
       access,
-      slowMs,
-      tally: this.#host.tally,
+      recorder: this.#host.recorder,
       turns: this.#host.turns,
       quotas: this.#host.quotas,
     };
@@ -217,7 +234,7 @@ export class Endpoints implements Transport {
    * The handlers for SDK clients and for editors of shared text. Until the node accepts its credentials, a connection
    * is a stranger, and may send only a limited amount of data.
    */
-  #webSocketHandlers(gateway: Gateway): Pick<ListenerHandlers, 'client' | 'doc'> {
+  #webSocketHandlers(gateway: Gateway, rooms: Rooms): Pick<ListenerHandlers, 'client' | 'doc'> {
     const { connectionMemory, access } = this.#host;
     return {
       client: (socket, refusal, tcp) => {
@@ -232,7 +249,7 @@ export class Endpoints implements Transport {
       },
       doc: (socket, refusal, tcp, key, token) => {
         const visitor = { refusal: refusal ?? connectionMemory.refusal, token, from: tcp.remoteAddress };
-        const isAccepted = gateway.rooms.accept(socket, tcp, key, visitor);
+        const isAccepted = rooms.accept(socket, tcp, key, visitor);
         // A refused editor remains a stranger until its connection has closed.
         if (isAccepted) noteCredentials(tcp);
         else limitStranger(socket, tcp, () => false);
@@ -255,12 +272,12 @@ export class Endpoints implements Transport {
   }
 
   /** Returns the handler for S3 clients, which loads the S3 modules only if they are needed. */
-  #s3Handler(store: ObjectStore, gateway: Gateway): ListenerHandlers['s3'] {
+  #s3Handler(store: ObjectStore, service: Service): ListenerHandlers['s3'] {
     const { internalErrors, options } = this.#host;
     let loading: Promise<S3Requests> | undefined;
     const load = (): Promise<S3Requests> =>
       (loading ??= import('../frontends/s3/s3-requests.js').then(
-        (s3) => new s3.S3Requests(store, gateway, transferBudget(options.maxMemory)),
+        (s3) => new s3.S3Requests(store, service, transferBudget(options.maxMemory)),
         (error: unknown) => {
           loading = undefined;
           throw error;
@@ -342,35 +359,31 @@ export class Endpoints implements Transport {
 
   /** Sends clients the changes since the last step. */
   sendChanges(): void {
-    this.#gateway?.step();
+    this.service?.step();
   }
 
   /** Executes no further requests of clients. */
   stopExecuting(): void {
-    this.#gateway?.stopExecuting();
+    this.service?.stopExecuting();
   }
 
   /** Whether a write of a client has begun, and must be completed before the node stops. */
   get isWriting(): boolean {
-    return this.#gateway?.longWrites.isAnyHalfDone === true || this.redis?.isWriting === true;
+    return this.service?.isWriting === true;
   }
 
   /** Disconnects all clients, which then connect elsewhere. */
   disconnectClients(): void {
-    this.#gateway?.stop();
-    this.#httpData?.stop();
-    this.redis?.stop();
+    this.service?.stop();
   }
 
   /** Disconnects and refuses clients until `resumeClients`. Used while all peers reject this process. */
   suspendClients(): void {
-    this.#gateway?.refuseClients();
-    this.#httpData?.endStreams();
-    this.redis?.stop();
+    this.service?.refuseClients();
   }
 
   resumeClients(): void {
-    this.#gateway?.resume();
+    this.service?.resume();
   }
 
   /** Opens no further links to peers. */
@@ -387,8 +400,7 @@ export class Endpoints implements Transport {
   /** Accepts no more connections. Resolves once all connections are closed and the address is free. */
   async closeAll(): Promise<void> {
     this.#listener?.retire();
-    await Promise.all([this.disconnectPeers(), this.#gateway?.waitForClients(CLOSE_TIMEOUT_MS)]);
-    this.redis?.destroy();
+    await Promise.all([this.disconnectPeers(), this.service?.close(CLOSE_TIMEOUT_MS)]);
     await this.#listener?.close();
   }
 
@@ -412,18 +424,18 @@ export class Endpoints implements Transport {
 }
 
 /** Returns a function that provides the metrics. Its first call loads their module, and starts timing requests. */
-function metricsLoader(gateway: Gateway, source: EndpointsSource): () => Promise<Metrics> {
+function metricsLoader({ recorder }: Service, source: EndpointsSource): () => Promise<Metrics> {
   let metrics: Metrics | undefined;
   return async () => {
     const { Metrics } = await import('../frontends/admin/metrics.js');
-    metrics ??= new Metrics(() => ({ status: source.status(), methods: gateway.calls }));
-    gateway.tally.durations = metrics.requests;
+    metrics ??= new Metrics(() => ({ status: source.status(), methods: recorder.calls }));
+    recorder.durations = metrics.requests;
     return metrics;
   };
 }
 
 /** The identity that clients receive. `incarnation` is a getter, because it can change until the node is ready. */
-function identityOf({ replica }: Engine, region: string): GatewayIdentity {
+function identityOf({ replica }: Engine, region: string): NodeIdentity {
   return {
     node: replica.node,
     region,

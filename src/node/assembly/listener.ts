@@ -1,6 +1,6 @@
 /**
- * The listener of a node: one port for HTTP, WebSockets (websockets.ts), Redis clients (../redis) and S3 clients
- * (../s3).
+ * The listener of a node: one port for HTTP, WebSockets (websockets.ts), Redis clients (frontends/redis) and S3 clients
+ * (frontends/s3).
  *
  * It opens before the node serves, so that health checks are answered while the node reads its data folder:
  *
@@ -45,6 +45,7 @@ import { createHttpServer } from '../http/server.js';
 import { closeWhenIdle, endWith, refuse } from '../http/refuse-connection.js';
 import { answerSlice, isSliceRequest } from '../http/slice-requests.js';
 import { WebSocketEndpoints, type WebSocketHandlers } from './websockets.js';
+import type { Login } from '../service/login.js';
 
 export interface ListenerRules extends HostRules {
   /** Origins of web pages that may connect; `*` allows all. */
@@ -63,6 +64,7 @@ export interface ListenerRules extends HostRules {
 }
 
 export interface ListenerHandlers extends HttpSource, WebSocketHandlers {
+  readonly login: Login;
   /** Answers a request for data. @param refusal the error if the web page that sends it may not connect */
   data(request: IncomingMessage, response: ServerResponse, refusal: MerganserError | undefined, routed?: Routed): void;
   /** The reason why no client can be served now; undefined if the node serves clients. */
@@ -276,7 +278,7 @@ export class Listener {
         // Also shorten the keep-alive timeout of the connection.
         closeWhenIdle(response);
         answerPublic(request, response);
-      } else refuseCredentials(request, response, refusal, handlers, handlers.unavailable());
+      } else refuseCredentials(request, response, refusal, handlers);
     };
   }
 

@@ -696,7 +696,7 @@ export class NodeExit {
     const { endpoints } = this.#parts;
     if (!(await prepareHandover(this.#parts))) {
       // The node may have been drained meanwhile.
-      if (!this.#refusesClients) endpoints.gateway?.resumeExecuting();
+      if (!this.#refusesClients) endpoints.service?.resumeExecuting();
       this.#failLeave('another copy has not confirmed the last writes, or a client still needs this one');
     }
     this.#refusesClients = true;

@@ -32,7 +32,7 @@ import { Replicator } from '../../sync/replicator.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { Credentials } from '../access/credentials.js';
 import { ClusterAdmin } from '../cluster/cluster.js';
-import type { ClientTally } from '../service/tally.js';
+import type { Recorder } from '../service/recorder.js';
 import type { SessionQuota } from '../service/session-quota.js';
 import type { TurnQueue } from '../runtime/turn-queue.js';
 import { checkName, type ListenAddress } from '../runtime/config.js';
@@ -55,7 +55,7 @@ import type { CopyHost, PartitionsPort } from './partition-ports.js';
 import { Deflation } from '../cluster/peers/deflate.js';
 import { advertisedAddresses } from '../cluster/peers/advertised-addresses.js';
 import { newIdentity } from '../cluster/peers/identity.js';
-import { reachabilityProblems } from '../cluster/reachability.js';
+import { reachabilityProblems } from '../runtime/reachability.js';
 import { Readiness } from '../cluster/readiness.js';
 import { handleEvent } from './replicator-events.js';
 import type { Role } from './role.js';
@@ -119,7 +119,7 @@ export class NodeParts {
   readonly access: AccessControl;
   /** The work of clients that was postponed to later turns of the event loop. */
   readonly turns: TurnQueue;
-  readonly tally: ClientTally;
+  readonly recorder: Recorder;
   /** The quotas of sessions of the node and its copies of partitions, which count together. */
   readonly quotas: Set<SessionQuota>;
   /** Set for the copy of a partition. */
@@ -160,7 +160,7 @@ export class NodeParts {
     this.isSibling = role.isSibling;
     this.internalErrors = role.shared.internalErrors;
     this.turns = role.shared.turns;
-    this.tally = role.shared.tally;
+    this.recorder = role.shared.recorder;
     this.quotas = role.shared.quotas;
     this.connectionMemory = role.shared.connectionMemory;
     this.transferMemory = role.shared.transferMemory;

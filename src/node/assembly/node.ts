@@ -45,7 +45,7 @@ import { folderTooLarge } from '../memory/memory-limit.js';
 import { NodeExit } from './node-exit.js';
 import type { ResolvedOptions } from './node-options.js';
 import { NodeParts, type NodeResources } from './node-parts.js';
-import type { NodeStatus, StorageStatus } from '../cluster/status.js';
+import type { NodeStatus } from '../cluster/status.js';
 import { runObjectStorage } from './object-storage.js';
 import type { PartitionAdminPort, WholeRegionPort } from './partition-ports.js';
 import { partProblems } from './status-problems.js';
@@ -64,6 +64,7 @@ import {
   type WaitOptions,
 } from '../cluster/waits.js';
 import { thisProcess } from '../cluster/process-requests.js';
+import type { StorageStatus } from '../storage/storage-status.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
@@ -547,6 +548,7 @@ export class MerganserNode {
         fresh: (options) => waits.fresh(options),
         useBacking: (request, signal, encode) => this.#parts.objects.collections.perform(request, signal, encode),
       },
+      durability: waits.durability,
       waitForCopies: (copies, options) => waits.waitForCopies(copies, options),
       fresh: (options) => waits.fresh(options),
       objects: this.#parts.role.objects,

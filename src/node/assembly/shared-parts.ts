@@ -3,7 +3,7 @@ import type { Engine } from '../../store/engine.js';
 import { AccessControl } from '../access/access-control.js';
 import type { Credentials } from '../access/credentials.js';
 import { Tokens } from '../access/tokens.js';
-import { ClientTally } from '../service/tally.js';
+import { Recorder } from '../service/recorder.js';
 import type { SessionQuota } from '../service/session-quota.js';
 import { TurnQueue } from '../runtime/turn-queue.js';
 import { PARTITIONED_SHARE_MS } from '../runtime/config.js';
@@ -25,7 +25,7 @@ export interface SharedParts {
   /** Recent measurements of the node and its peers. */
   readonly history: History;
   readonly turns: TurnQueue;
-  readonly tally: ClientTally;
+  readonly recorder: Recorder;
   readonly quotas: Set<SessionQuota>;
   /** Limits the cached HTTP reads. */
   readonly readOrder: ReadOrder;
@@ -57,7 +57,7 @@ export function makeSharedParts(
     internalErrors: new InternalErrors(log),
     history: new History(realTimers, Date.now, measure),
     turns: new TurnQueue(partitions > 1 ? PARTITIONED_SHARE_MS : undefined),
-    tally: new ClientTally(),
+    recorder: new Recorder(options.slowMs),
     quotas: new Set(),
     readOrder: new Map(),
   };

@@ -17,8 +17,8 @@ import {
   REPORT_DIAL_FAILURE_AFTER_MS,
   type NodeStatus,
   type SeedStatus,
-  type StorageStatus,
 } from '../cluster/status.js';
+import type { StorageStatus } from '../storage/storage-status.js';
 
 /** Problems of the data on disk. */
 export function diskProblems(storage: StorageStatus | undefined): string[] {

@@ -6,9 +6,10 @@ import { getHeapStatistics } from 'node:v8';
 import type { Engine } from '../../store/engine.js';
 import { systemMemory } from '../memory/system-memory.js';
 import { RELEASE } from '../runtime/package-folder.js';
-import type { CachesStatus, MemoryParts, NodeStatus, SnapshotsStatus, Purpose } from '../cluster/status.js';
+import type { CachesStatus, MemoryParts, NodeStatus, SnapshotsStatus } from '../cluster/status.js';
 import { diskProblems, clusterProblems, scaleProblems, typeProblems } from './status-problems.js';
 import type { StatusSource } from './status-source.js';
+import type { Purpose } from '../memory/connection-status.js';
 
 /** The maximum number of keys listed in `typeConflicts` and in `scaleConflicts`. */
 const MAX_NAMES = 100;

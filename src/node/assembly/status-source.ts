@@ -1,6 +1,7 @@
 /** The input from which status-report.ts builds the status of a node. */
 import type { MemoryUse } from '../memory/process-memory.js';
-import type { ConnectionMemoryStatus, NodeStatus, Purpose } from '../cluster/status.js';
+import type { NodeStatus } from '../cluster/status.js';
+import type { ConnectionMemoryStatus, Purpose } from '../memory/connection-status.js';
 
 /** The fields that `nodeStatus` copies unchanged from its `StatusSource`. */
 type Copied =

@@ -8,7 +8,7 @@
  * Example: a batch with `durable: 1` ends with dot 17 of this node. It is answered as soon as one other region has
  * acknowledged dot 17 or a later one.
  *
- * A *waiter* is a client connection. The client numbers its writes too, independently of the dots. Each *entry* of the
+ * A *waiter* is a client connection or a promise. An SDK client numbers its writes too, independently of the dots. Each *entry* of the
  * queue holds a range of these numbers, and the dot for which the range waits.
  *
  * Invariant: each waiter has at most MAX_PENDING_ANSWERS entries.
@@ -38,7 +38,7 @@ export function isDurable(copies: Copies, durable: number, dot: number): boolean
  * The error for a write that would wait for ever, because it requires more other regions than the cluster has, or a
  * disk that the node does not use. Regions that are down count, because they receive the write when they return.
  */
-export function unreachableDurability(durable: number, copies: Copies): MerganserError | undefined {
+function unreachableDurability(durable: number, copies: Copies): MerganserError | undefined {
   if (durable === ON_DISK) {
     if (copies.isOnDisk !== undefined) return undefined;
     const message =
@@ -72,10 +72,15 @@ export class DurabilityQueue {
   readonly #queues = new Map<number, Entry[]>();
   /** The number of entries of each waiter. */
   readonly #counts = new Map<DurabilityWaiter, number>();
-  readonly #copies: Copies;
+  readonly copies: Copies;
 
   constructor(copies: Copies) {
-    this.#copies = copies;
+    this.copies = copies;
+  }
+
+  /** The error if `durable` can never be met. */
+  refusal(durable: number): MerganserError | undefined {
+    return unreachableDurability(durable, this.copies);
   }
 
   /** Calls `waiter.becameDurable(from, to)` once `dot` is as durable as required. Errors: QUEUE_FULL. */
@@ -93,7 +98,7 @@ export class DurabilityQueue {
     if (count >= MAX_PENDING_ANSWERS) {
       throw new MerganserError('QUEUE_FULL', `${count} answers already wait for copies`);
     }
-    if (durable === ON_DISK) this.#copies.requestSync();
+    if (durable === ON_DISK) this.copies.requestSync();
     this.#counts.set(waiter, count + 1);
     this.#queues.set(durable, queue);
     queue.push({ dot, waiter, from, to });
@@ -102,11 +107,13 @@ export class DurabilityQueue {
   /** Answers the writes that have become durable. Polled after each step of the node's main loop (driver.ts). */
   answerDurable(): void {
     for (const [durable, queue] of this.#queues) {
-      const firstPending = queue.findIndex(({ dot }) => !isDurable(this.#copies, durable, dot));
+      const firstPending = queue.findIndex(({ dot }) => !isDurable(this.copies, durable, dot));
       const count = firstPending === -1 ? queue.length : firstPending;
       if (count === 0) continue;
       for (const { waiter, from, to } of queue.splice(0, count)) {
-        this.#counts.set(waiter, (this.#counts.get(waiter) ?? 0) - 1);
+        const left = (this.#counts.get(waiter) ?? 0) - 1;
+        if (left > 0) this.#counts.set(waiter, left);
+        else this.#counts.delete(waiter);
         waiter.becameDurable(from, to);
       }
       if (queue.length === 0) this.#queues.delete(durable);
@@ -115,7 +122,7 @@ export class DurabilityQueue {
 
   /** Removes the entries of a lost connection. The client requests the answers again when it reconnects. */
   forget(waiter: DurabilityWaiter): void {
-    this.#counts.delete(waiter);
+    if (!this.#counts.delete(waiter)) return;
     for (const [durable, queue] of this.#queues) {
       const others = queue.filter((entry) => entry.waiter !== waiter);
       if (others.length === 0) this.#queues.delete(durable);

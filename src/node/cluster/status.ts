@@ -5,16 +5,9 @@ import type { PartitionsStatus } from '../../sync/partitions/overview.js';
 import type { PeerStatus } from '../../sync/peer-status.js';
 import type { MemberStatus } from './cluster.js';
 import type { MemoryUse } from '../memory/process-memory.js';
-import type { FsyncPolicy } from '../runtime/fsync-policy.js';
-import type { JournalStatus } from '../storage/journal.js';
-
-/** The memory that the node uses for clients and peers. */
-export interface ConnectionMemoryStatus {
-  readonly heldBytes: number;
-  readonly budgetBytes: number;
-  /** Number of connections closed because of the budget since the start. */
-  readonly released: number;
-}
+import type { ConnectionMemoryStatus } from '../memory/connection-status.js';
+import type { CredentialsStatus } from '../access/credentials-status.js';
+import type { StorageStatus } from '../storage/storage-status.js';
 
 /** The memory of the process by purpose, in bytes. */
 export interface MemoryParts {
@@ -31,9 +24,6 @@ export interface MemoryParts {
   /** Entries of logs, stored docs, garbage, and the program itself. */
   readonly other: number;
 }
-
-/** The fields of `MemoryParts` to which the memory of a connection can be charged. */
-export type Purpose = 'clients' | 'documents' | 'peers';
 
 export interface NodeMemory {
   readonly rssBytes: number;
@@ -120,31 +110,8 @@ export interface DialledPeer extends PeerStatus {
   readonly dialFailure: DialFailure | undefined;
 }
 
-/** Data on disk. */
-export interface StorageStatus extends JournalStatus {
-  readonly folder: string;
-  readonly fsync: FsyncPolicy;
-}
-
 /** The value of `NodeStatus.stopping` once a node has handed over its clients and data, and can be restarted. */
 export const DRAINED = 'drained: it serves no clients, and another node has all data';
-
-/** The certificate as operators see it. */
-export interface CertificateStatus {
-  readonly fingerprint: string;
-  /** The path of the certificate file; undefined if the node has issued its own certificate. */
-  readonly file: string | undefined;
-  /** When the certificate expires, in milliseconds since 1970. */
-  readonly until: number;
-}
-
-/** The credentials as operators see them. */
-export interface CredentialsStatus {
-  /** Fingerprints of the secrets, which reveal nothing about them; none if the node requires no credentials. */
-  readonly secrets: readonly string[];
-  /** Undefined if connections are not encrypted. */
-  readonly certificate: CertificateStatus | undefined;
-}
 
 export interface NodeStatus {
   /** The version of Merganser that the process runs. */

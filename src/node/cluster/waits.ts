@@ -8,7 +8,7 @@ import { onAbort } from '../../base/abort.js';
 import { checkDuration } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_TIMER_MS } from '../../base/limits.js';
-import { type Copies, isDurable, unreachableDurability } from './durability.js';
+import { type Copies, DurabilityQueue, isDurable } from './durability.js';
 import { ON_DISK } from '../../protocol/request.js';
 import type { Engine } from '../../store/engine.js';
 import type { TokenDot } from '../../store/tokens/dot-codec.js';
@@ -16,6 +16,7 @@ import type { Barrier } from '../../sync/replication/barrier.js';
 import { readableNameOf, type ReadableName } from '../../store/cell-path.js';
 import type { ComparisonResult } from '../../sync/scrub/comparison.js';
 import { type RequestedComparison, readable } from '../../sync/scrub/scrub.js';
+import { RIGHTS_MS, RightsRetry } from './rights-retry.js';
 
 export interface WaitOptions {
   /** Timeout in milliseconds; 10,000 by default. */
@@ -74,10 +75,6 @@ export interface Verification {
 /** Default timeouts: of most waits, and of `verify`. */
 export const DEFAULT_WAIT_MS = 10_000;
 const DEFAULT_VERIFY_MS = 60_000;
-/** How long a write that lacks rights, such as the change of a bounded counter, waits for other nodes to send some. */
-export const RIGHTS_MS = 2_000;
-/** The retry interval of a write that lacks rights. */
-export const RIGHTS_RETRY_MS = 10;
 /** The interval at which `waitForToken` requests the members' version vectors while a write may be lost. */
 const BARRIER_INTERVAL_MS = 500;
 /** The number of different cells that a verification lists. */
@@ -103,6 +100,7 @@ interface PendingWait {
 }
 
 export class Waits {
+  readonly durability: DurabilityQueue;
   readonly #store: Engine;
   readonly #replication: Replication;
   readonly #pending = new Set<PendingWait>();
@@ -111,6 +109,7 @@ export class Waits {
   constructor(store: Engine, replication: Replication) {
     this.#store = store;
     this.#replication = replication;
+    this.durability = new DurabilityQueue(replication);
   }
 
   /**
@@ -150,26 +149,21 @@ export class Waits {
    * counter, or a document for `Collection.take`. Errors: those of `work`, SHUTTING_DOWN.
    */
   async retryWithRights<T>(work: () => T, options: WaitOptions): Promise<T> {
-    let result: T | undefined;
-    const { timeoutMs = RIGHTS_MS } = options;
+    const { timeoutMs = RIGHTS_MS, signal } = options;
+    const retry = new RightsRetry(checkDuration('timeoutMs', timeoutMs));
     // Lets the store recognise all attempts as coming from the same caller.
     const id = Symbol('waiter');
-    const attempt = (): boolean => {
+    for (;;) {
+      signal?.throwIfAborted();
       try {
-        result = this.#store.asWaiter({ id, timeoutMs }, work);
-        return true;
+        // With `timeoutMs: 0`, `Collection.take` stops waiting for an earlier document, and may take a later one here.
+        return this.#store.asWaiter({ id, timeoutMs: retry.isLast ? 0 : timeoutMs }, work);
       } catch (error) {
-        if (!(error instanceof MerganserError) || error.code !== 'INSUFFICIENT_RIGHTS') throw error;
-        return false;
+        const pauseMs = retry.pauseAfter(error);
+        if (pauseMs === undefined) throw error;
+        await this.#wait(() => false, resolveAnyway, { ...options, timeoutMs: pauseMs });
       }
-    };
-    // At the timeout, make one last attempt and let its error reach the caller. With `timeoutMs: 0`, `Collection.take`
-    // stops waiting for an earlier document at another node, and may take a later one here.
-    const onTimeout = (): void => {
-      result = this.#store.asWaiter({ id, timeoutMs: 0 }, work);
-    };
-    await this.#wait(attempt, onTimeout, { ...options, timeoutMs }, RIGHTS_RETRY_MS);
-    return result as T;
+    }
   }
 
   /**
@@ -181,18 +175,23 @@ export class Waits {
     if (!Number.isInteger(level) || level < 0)
       throw new MerganserError('BAD_ARGUMENT', `durable takes a number of regions or 'disk', not ${copies}`);
     // Fail at once if the wait could never end: the cluster has too few regions, or the node uses no disk.
-    const refusal = unreachableDurability(level, this.#replication);
+    const refusal = this.durability.refusal(level);
     if (refusal !== undefined) throw refusal;
     // The number of the last write of this node.
     const { dot } = this.#store;
-    const hasWritten = dot > 0;
     const onTimeout = (ms: number): never => {
       const regions = `${this.#replication.countRegionsCovering(dot)} of ${copies} other regions have acknowledged`;
       const progress = `${copies === 'disk' ? 'the disk has not confirmed' : regions} write ${dot} of this node`;
       throw new MerganserError('TIMEOUT', `after ${ms} ms ${progress}`);
     };
-    if (level === ON_DISK) this.#replication.requestSync();
-    await this.#wait(() => !hasWritten || isDurable(this.#replication, level, dot), onTimeout, options);
+    let isDone = dot === 0 || isDurable(this.#replication, level, dot);
+    const waiter = { becameDurable: (): void => void (isDone = true) };
+    if (!isDone) this.durability.wait(level, dot, waiter, 0, 0);
+    try {
+      await this.#wait(() => isDone, onTimeout, options);
+    } finally {
+      this.durability.forget(waiter);
+    }
   }
 
   /** Resolves once every linked peer has acknowledged everything, or after the timeout. Errors: SHUTTING_DOWN. */
@@ -259,6 +258,7 @@ export class Waits {
 
   /** Checks all conditions; called after each step. */
   check(): void {
+    this.durability.answerDurable();
     for (const waiting of this.#pending) settleIfOver(waiting.attempt, waiting);
   }
 
@@ -279,14 +279,8 @@ export class Waits {
 
   /**
    * Resolves once `attempt` returns true. After the timeout, rejects if `onTimeout` throws, and resolves otherwise.
-   * @param intervalMs repeats `attempt` at this interval, instead of after each step
    */
-  async #wait(
-    attempt: () => boolean,
-    onTimeout: (ms: number) => void,
-    options: WaitOptions,
-    intervalMs?: number,
-  ): Promise<void> {
+  async #wait(attempt: () => boolean, onTimeout: (ms: number) => void, options: WaitOptions): Promise<void> {
     const { timeoutMs = DEFAULT_WAIT_MS, signal } = options;
     checkDuration('timeoutMs', timeoutMs);
     signal?.throwIfAborted();
@@ -298,17 +292,13 @@ export class Waits {
         return true;
       };
       const timer = setTimeout(() => settleIfOver(giveUp, waiting), timeoutMs);
-      const interval =
-        intervalMs === undefined ? undefined : setInterval(() => settleIfOver(attempt, waiting), intervalMs);
       const cleanUp = (): void => {
         this.#pending.delete(waiting);
         clearTimeout(timer);
-        clearInterval(interval);
         removeAbortListener?.();
       };
       const waiting: PendingWait = {
-        // A wait with its own interval ignores `check`. It is registered only so that `rejectPending` can reject it.
-        attempt: interval === undefined ? attempt : () => false,
+        attempt,
         succeed: () => {
           cleanUp();
           resolve();

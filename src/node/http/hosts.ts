@@ -13,7 +13,7 @@ import { isIP } from 'node:net';
 import { MerganserError } from '../../base/error.js';
 import { printable } from '../../base/printable.js';
 import { type ListenAddress, urlHost, WILDCARD_HOSTS } from '../runtime/config.js';
-import { isLoopback } from '../cluster/reachability.js';
+import { isLoopback } from '../runtime/reachability.js';
 
 export interface HostRules {
   /**

@@ -18,11 +18,11 @@ import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
 import { dropLongMessage } from '../runtime/private-apis/ws.js';
 import type { NodeLog } from '../runtime/log.js';
-import type { ConnectionMemoryStatus, Purpose } from '../cluster/status.js';
 import type { ConnectionLimit } from './budgets.js';
 import { ReadPace } from './read-pace.js';
 import { RecentTraffic } from './recent-traffic.js';
 import { inOrderOfRelease, type Ranked, type Sized } from './release-order.js';
+import type { ConnectionMemoryStatus, Purpose } from './connection-status.js';
 
 export interface Consumer extends Ranked {
   /** The category under which the node's status reports this memory. */

@@ -8,7 +8,7 @@ import { closeSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import type { SpillFile } from '../../crdt/spilled-bytes.js';
-import { PRIVATE_FILE } from '../storage/disk.js';
+import { PRIVATE_FILE } from '../runtime/file-modes.js';
 
 const NAME = 'spill';
 

@@ -38,7 +38,7 @@ export function answerCopyRequest(
     const permissions = access.identifyRequest(request);
     if (!isDataUrl(path) || !greeted.has(socket)) permissions.checkAdmin();
   } catch (error) {
-    refuseCredentials(request, response, error as MerganserError, handlers, handlers.unavailable());
+    refuseCredentials(request, response, error as MerganserError, handlers);
     return true;
   }
   if (partition === undefined) {

@@ -34,6 +34,7 @@ import type { CopyHost } from '../assembly/partition-ports.js';
 import type { Reports } from './reports.js';
 import { KeptShares, watchShareRecords } from './shares/kept-shares.js';
 import type { ShareOwners } from './shares/share-owners.js';
+import type { Service } from '../service/service.js';
 
 /** Covers the time until a node reports a new copy, and the error in the estimated time of its heartbeats. */
 const REPORT_MARGIN_MS = 5_000;
@@ -122,6 +123,10 @@ export class Copy {
   /** Serves clients and operators, as the handlers of a node's listener do. */
   get handlers(): StoreHandlers {
     return this.parts.endpoints.handlers as StoreHandlers;
+  }
+
+  get service(): Service {
+    return this.gateway.service;
   }
 
   get gateway(): Gateway {

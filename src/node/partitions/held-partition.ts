@@ -67,7 +67,7 @@ export class HeldPartition {
   /** The copy, if it accepts clients now. */
   get servingCopy(): Copy | undefined {
     const mayServe = this.state === 'serving' || this.state === 'dropping';
-    return mayServe && this.copy?.gateway.isServing === true ? this.copy : undefined;
+    return mayServe && this.copy?.service.isServing === true ? this.copy : undefined;
   }
 
   /** Lets an incomplete copy serve the data that it has, because an operator has given up the rest. */
@@ -167,7 +167,7 @@ export class HeldPartition {
   async #drop(copy: Copy): Promise<void> {
     const { folders, map, options, peers } = this.#context;
     const { partition } = this;
-    const { sessions } = copy.gateway;
+    const { sessions } = copy.service;
     const began = (this.#dropBegan ??= performance.now());
     sessions.delaysMove = (takenAt) => performance.now() - Math.min(takenAt, began) < this.#snapshotMs;
     await this.pins.released(this.#closing.signal, () => sessions.keepsSnapshots);
@@ -182,7 +182,7 @@ export class HeldPartition {
       // The copy reports a failed leave, which would read as if the node had tried to leave.
       const cause = String(error).replace(/^.* stays in the cluster, because /, '');
       options.log.warn({ partition, cause }, 'cannot drop a partition yet');
-      if (copy.gateway.isServing) {
+      if (copy.service.isServing) {
         await this.#pause();
         if (map().placement[partition]?.includes(copy.node.name) === true) this.#dropBegan = undefined;
         return this.#enter('serving');

@@ -90,7 +90,7 @@ export class PartitionExit {
 
   stay(isDrained: boolean): void {
     if (this.#isClosing) return;
-    if (!isDrained) for (const { gateway } of this.#paused.splice(0)) gateway.resumeExecuting();
+    if (!isDrained) for (const { service } of this.#paused.splice(0)) service.resumeExecuting();
     this.#partitions.announce(isDrained ? 'stopping' : undefined);
   }
 
@@ -153,8 +153,8 @@ export class PartitionExit {
     // A drop pauses and resumes the clients by itself (client-handover.ts).
     if (this.#partitions.held.get(copy.partition)?.state !== 'dropping') {
       this.#paused.push(copy);
-      copy.gateway.isHandingOver = true;
-      copy.gateway.stopExecuting();
+      copy.service.isHandingOver = true;
+      copy.service.stopExecuting();
     }
     let successors = this.#successorsOf(copy);
     try {

@@ -148,7 +148,7 @@ export class Partitions {
   /** Like `local`. A session also returns to its last copy during a handover, because no other has its writes yet. */
   localForSession(partition: number, lastNode: string): Copy | undefined {
     const copy = this.held.get(partition)?.copy;
-    return lastNode === this.self && copy?.gateway.isHandingOver === true ? copy : this.local(partition);
+    return lastNode === this.self && copy?.service.isHandingOver === true ? copy : this.local(partition);
   }
 
   /** The other nodes that serve a partition, the best first. */

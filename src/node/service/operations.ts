@@ -26,7 +26,7 @@ import {
   writeDocument,
 } from './collections.js';
 import { checkType, Target } from './target.js';
-import { isWait } from '../frontends/sdk/replication-waits.js';
+import { isWait } from './replication-waits.js';
 
 interface Write {
   readonly target: Target;

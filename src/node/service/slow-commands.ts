@@ -4,7 +4,7 @@ export interface SlowCommand {
   /** When it began, in milliseconds since 1970. */
   readonly at: number;
   readonly durationMs: number;
-  /** The data type, or `store` for methods of the store, such as `delete`. */
+  /** The data type, `store` for methods of the store, or a protocol with operations of its own, such as `redis`. */
   readonly type: string;
   readonly method: string;
   /** Empty for commands that concern several keys, such as transactions. */

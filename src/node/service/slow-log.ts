@@ -6,8 +6,9 @@
  * time from the beginning of the command to its end. It includes pauses in which other clients were served, but not the
  * wait before the command began.
  */
-import { methodWithCode } from '../../protocol/methods.js';
 import type { SlowCommand, SlowCommands } from './slow-commands.js';
+import { operationName } from './operation-codes.js';
+import { isSteps, type Steps } from '../../base/steps.js';
 
 /** Number of commands that the log keeps. */
 export const MAX_COMMANDS = 128;
@@ -31,23 +32,29 @@ export class SlowLog {
   }
 
   /**
-   * Adds an operation of the SDK that has just ended, if it was slow.
+   * Adds an operation that has just ended, if it was slow.
    * @param code the number of its method
    * @param from the address of the client
    */
   note(code: number, key: string, durationMs: number, from: string): void {
     if (durationMs < this.thresholdMs) return;
-    const { type = 'store', method = '' } = methodWithCode(code) ?? {};
-    this.noteCommand({ type, method, key, from }, durationMs);
-  }
-
-  /** Adds a command of any protocol that has just ended, if it was slow. */
-  noteCommand({ type, method, key, from }: Omit<SlowCommand, 'at' | 'durationMs'>, durationMs: number): void {
-    if (durationMs < this.thresholdMs) return;
     this.#count++;
     const at = Math.round(Date.now() - durationMs);
-    this.#commands.push({ at, durationMs: Math.round(durationMs * 1000) / 1000, type, method, key, from });
+    this.#commands.push({ at, durationMs: Math.round(durationMs * 1000) / 1000, ...operationName(code), key, from });
     if (this.#commands.length > MAX_COMMANDS) this.#commands.shift();
+  }
+
+  /** Runs an operation and notes it. If it returns steps, it ends with them. */
+  time<T>(code: number, key: string, from: string, run: () => T): T {
+    const began = performance.now();
+    const end = (): void => this.note(code, key, performance.now() - began, from);
+    let result: T | undefined;
+    try {
+      result = run();
+      return isSteps(result) ? (endingWith(result as Steps<unknown>, end) as T) : result;
+    } finally {
+      if (!isSteps(result)) end();
+    }
   }
 
   clear(): void {
@@ -61,5 +68,13 @@ export class SlowLog {
 
   get status(): SlowCommands {
     return { thresholdMs: this.thresholdMs, count: this.#count, commands: this.#commands.toReversed() };
+  }
+}
+
+function* endingWith<T>(steps: Steps<T>, end: () => void): Steps<T> {
+  try {
+    return yield* steps;
+  } finally {
+    end();
   }
 }

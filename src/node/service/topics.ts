@@ -42,7 +42,7 @@ import { Target, targetBytes } from './target.js';
 import { type Subscriber, TopicSubscribers } from './topic-subscribers.js';
 import { TurnQueue } from '../runtime/turn-queue.js';
 
-/** The parts of the gateway that topics use. */
+/** The parts of the service that topics use. */
 export interface TopicHost {
   readonly store: Engine;
   readonly internalErrors: InternalErrors;

@@ -8,10 +8,7 @@ import { dirname, join, resolve } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import { syncFolder } from '../../objects/sync-folder.js';
 import { FolderLock, LOCK_NAME } from './folder-lock.js';
-
-/** The modes of files with data, and of their folders: only the user of the process has access. */
-export const PRIVATE_FILE = 0o600;
-export const PRIVATE_FOLDER = 0o700;
+import { PRIVATE_FILE, PRIVATE_FOLDER } from '../runtime/file-modes.js';
 
 /** The folder within a data folder that has the node's copies of partitions. */
 export const PARTITIONS_FOLDER = 'partitions';

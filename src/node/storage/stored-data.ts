@@ -5,13 +5,13 @@
 import type { Engine } from '../../store/engine.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { NodeLog } from '../runtime/log.js';
-import type { StorageStatus } from '../cluster/status.js';
 import { realTimers } from '../runtime/timers.js';
 import type { Folder } from './disk.js';
 import { setAside } from './evicted-files.js';
 import type { FsyncPolicy } from '../runtime/fsync-policy.js';
 import { Journal } from './journal.js';
 import { MemberFile, type SavedMembers } from './member-file.js';
+import type { StorageStatus } from './storage-status.js';
 
 export interface StoredDataOptions {
   readonly folder: Folder;

@@ -1,16 +1,16 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { FailedAttempts } from '../../../src/node/access/failed-attempts.js';
-import { Gateway } from '../../../src/node/frontends/sdk/gateway.js';
 import { httpTo, rawAnswer } from '../http/data/http.js';
 import { urlOf } from '../nodes.js';
 import { aClosedNode, aToken } from './credentials.js';
+import { Service } from '../../../src/node/service/service.js';
 
 it('a node that is joining calls no token wrong, and slows down guesses where a known token succeeds', async () => {
   const node = await aClosedNode();
   const known = `Bearer ${await aToken(node, 'web', ['admin'])}`;
   const refusal = vi
-    .spyOn(Gateway.prototype, 'refusal', 'get')
+    .spyOn(Service.prototype, 'refusal', 'get')
     .mockReturnValue(new MerganserError('NOT_READY', 'joining'));
   onTestFinished(() => refusal.mockRestore());
   const failures = vi.spyOn(FailedAttempts.prototype, 'noteFailure');

@@ -3,53 +3,26 @@ import type { AddressInfo } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { MerganserError } from '../../../src/base/error.js';
-import { AccessControl } from '../../../src/node/access/access-control.js';
 import { Gateway } from '../../../src/node/frontends/sdk/gateway.js';
 import { Outlet } from '../../../src/node/frontends/sdk/outlet.js';
-import { InternalErrors } from '../../../src/node/runtime/internal-errors.js';
-import { silentLog } from '../../../src/node/runtime/log.js';
-import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { ReadPace } from '../../../src/node/memory/read-pace.js';
 import { type NodeMessageHandler, readNodeMessage } from '../../../src/protocol/answer.js';
 import { Op } from '../../../src/protocol/methods.js';
-import { Engine } from '../../../src/store/engine.js';
 import type { Link } from '../../../src/sync/link.js';
 import { Members } from '../../../src/sync/membership/members.js';
 import { Rejection } from '../../../src/sync/membership/rejection.js';
 import { Wire } from '../../client/wire.js';
-import { openAccess } from '../open-access.js';
 import { ManualTimers } from '../manual-timers.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { operation, RawClient } from '../raw-client.js';
+import { aService } from '../a-service.js';
 
 const SWEEP_MS = 15_000;
 
 async function aGateway(): Promise<{ gateway: Gateway; timers: ManualTimers; url: string }> {
   const timers = new ManualTimers();
-  const gateway = new Gateway({
-    store: new Engine({ node: 'us-1', incarnation: 1, clock: Date.now }),
-    identity: { node: 'us-1', region: 'us', incarnation: 1 },
-    timers,
-    times: { graceMs: 10, retentionMs: 100 },
-    log: silentLog,
-    internalErrors: new InternalErrors(silentLog),
-    copies: { countRegionsCovering: () => 0, otherRegions: [], isOnDisk: undefined, requestSync: () => undefined },
-    waits: {
-      waitForToken: () => Promise.resolve(),
-      fresh: () => Promise.resolve({ unreachable: [] }),
-      useBacking: () => Promise.reject(new Error('no backing store')),
-    },
-    isReady: () => true,
-    isSettling: () => false,
-    connectionMemory: new ConnectionMemory(() => Number.POSITIVE_INFINITY, silentLog),
-    access: new AccessControl({
-      credentials: openAccess.credentials,
-      tokens: openAccess.tokens,
-      timers,
-      log: silentLog,
-    }),
-    slowMs: 10,
-  });
+  const gateway = new Gateway(aService(timers), () => false);
+  gateway.service.frontends.add(gateway);
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
   atTheEnd(() => server.close());
   await once(server, 'listening');
@@ -65,15 +38,15 @@ it('serves clients again after a time in which it was suspended and the store re
     batch.write(operation(Op.counter.increment, 0, { n: 1 }));
   });
   await client.hears('writesDone');
-  gateway.store.fence(new MerganserError('STALE_INCARNATION', 'all other nodes refuse this process'), {
+  gateway.service.store.fence(new MerganserError('STALE_INCARNATION', 'all other nodes refuse this process'), {
     isTemporary: true,
   });
-  gateway.refuseClients();
+  gateway.service.refuseClients();
   await (await RawClient.returns(url)).hears('closingError');
-  await expect.poll(() => gateway.counts.connections).toBe(0);
+  await expect.poll(() => gateway.clients).toBe(0);
   for (let hour = 0; hour < 3; hour++) timers.pass(3_600_000);
-  gateway.store.removeTemporaryFence();
-  gateway.resume();
+  gateway.service.store.removeTemporaryFence();
+  gateway.service.resume();
   expect((await RawClient.to(url)).welcome.done).toBe(1);
 });
 
@@ -189,7 +162,7 @@ it('pauses within a long answer that the client reads at once, and executes no r
 
 it('restores the shares of a client that has returned to a full node, once there is room', async () => {
   const { gateway, timers, url } = await aGateway();
-  const { store } = gateway;
+  const { store } = gateway.service;
   const wire = await Wire.to(url);
   const db = await aClient(wire.url);
   await Promise.all([db.gauge('calls').set(3), db.presence('agents').join('ann')]);

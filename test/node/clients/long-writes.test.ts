@@ -14,6 +14,7 @@ import { httpTo } from '../http/data/http.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from '../redis/raw-client.js';
 import { pauseWhen } from './pauses.js';
+import { Service } from '../../../src/node/service/service.js';
 
 const SIZE = 2000;
 const NAMES = Array.from({ length: SIZE }, (_, i) => `field${i}`);
@@ -101,12 +102,12 @@ describe.each<[name: string, write: Write, size: number]>([
   it('before its node stops', async () => {
     const [us, eu] = await twoRegions();
     const [, resume] = await begin(us);
-    vi.spyOn(Gateway.prototype, 'stopExecuting').mockImplementationOnce(function (this: Gateway) {
+    vi.spyOn(Service.prototype, 'stopExecuting').mockImplementationOnce(function (this: Service) {
       this.stopExecuting();
       resume();
     });
     let sizeAtRedirect: number | undefined;
-    vi.spyOn(Gateway.prototype, 'stop').mockImplementationOnce(function (this: Gateway) {
+    vi.spyOn(Service.prototype, 'stop').mockImplementationOnce(function (this: Service) {
       sizeAtRedirect = sizeAt(eu);
       this.stop();
     });
@@ -248,7 +249,7 @@ describe('a paused request over HTTP', () => {
 
   it.each(['is paused', 'waits for its body'])('is refused if its node begins to stop while it %s', async (state) => {
     const node = await aNode();
-    const accepted = vi.spyOn(Gateway.prototype, 'refusal', 'get');
+    const accepted = vi.spyOn(Service.prototype, 'refusal', 'get');
     const paused = pauseWhen(() => node.status().clients.writes > 0);
     const { host, port } = new URL(urlOf(node));
     const socket = connect(Number(port), '127.0.0.1');
@@ -257,7 +258,7 @@ describe('a paused request over HTTP', () => {
     const path = state === 'is paused' ? 'transaction' : 'counters/c';
     socket.write(`POST /v1/${path} HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${body.length}\r\n\r\n`);
     await vi.waitFor(() => expect(accepted).toHaveBeenCalled());
-    const stop = (): void => (accepted.mock.contexts[0] as Gateway).stopExecuting();
+    const stop = (): void => (accepted.mock.contexts[0] as Service).stopExecuting();
     if (state !== 'is paused') stop();
     socket.write(body);
     if (state === 'is paused') {

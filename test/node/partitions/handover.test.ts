@@ -18,9 +18,9 @@ async function aSession() {
 }
 
 /** Drops a copy, and calls `onStop` when it stops executing requests. */
-function drop(node: MerganserNode, { gateway, partition }: Copy, onStop: () => void): void {
-  const stopExecuting = gateway.stopExecuting.bind(gateway);
-  vi.spyOn(gateway, 'stopExecuting').mockImplementationOnce(() => {
+function drop(node: MerganserNode, { service, partition }: Copy, onStop: () => void): void {
+  const stopExecuting = service.stopExecuting.bind(service);
+  vi.spyOn(service, 'stopExecuting').mockImplementationOnce(() => {
     stopExecuting();
     onStop();
   });
@@ -60,7 +60,7 @@ it('needs no step of the next copy', async () => {
 it.each(['slow', 'disconnected'])('stays until a %s copy of the region has its writes', async (fault) => {
   withoutFailureDetection();
   const { a, from, to } = await aSession();
-  const stop = vi.spyOn(from.gateway, 'stop');
+  const stop = vi.spyOn(from.service, 'stop');
   const release = await dropUnconfirmed(a, from, to, () => {
     if (fault === 'slow') return;
     from.transport.closeAll();
@@ -83,7 +83,7 @@ it('gives other regions time to confirm the last writes', async () => {
   const { waits } = from.parts;
   const waitUntil = waits.waitUntil.bind(waits);
   vi.spyOn(waits, 'waitUntil').mockImplementation((isDone) => waitUntil(isDone));
-  const stop = vi.spyOn(from.gateway, 'stop');
+  const stop = vi.spyOn(from.service, 'stop');
   const release = await dropUnconfirmed(a, from, distant);
   const { engine, replicator } = from.parts;
   await waitUntil(() => replicator.membership.members.get('b')!.acknowledged.covers(engine.replica.vv));
@@ -97,7 +97,7 @@ it('gives other regions time to confirm the last writes', async () => {
 it('is abandoned if the next copy does not confirm in time', async () => {
   withoutFailureDetection();
   const { a, counter, from, to } = await aSession();
-  const stop = vi.spyOn(from.gateway, 'stop');
+  const stop = vi.spyOn(from.service, 'stop');
   const release = await dropUnconfirmed(a, from, to, () => {
     // All waits time out at once.
     vi.spyOn(from.parts.waits, 'waitUntil').mockResolvedValue();
@@ -111,7 +111,7 @@ it('is abandoned if the next copy does not confirm in time', async () => {
 
 it('stays closed if it ends during a move that is abandoned', async () => {
   const a = await aHolder('a');
-  const { sessions } = partitionsOf(a).local(partitionsOf(a).of('k'))!.gateway;
+  const { sessions } = partitionsOf(a).local(partitionsOf(a).of('k'))!.service;
   const attach = vi.spyOn(sessions, 'attach');
   await (await aClient(urlOf(a), { exactlyOnce: true })).gauge('k').set(1);
   const [session] = attach.mock.calls[0]!;
@@ -177,7 +177,7 @@ it('keeps its snapshot, and the partitions move once that is closed', async () =
   const copy = partitionsOf(a).local(partitionsOf(a).of('k'))!;
   const looks = partitionsOf(a)
     .copies()
-    .map(({ gateway }) => vi.spyOn(gateway.sessions, 'keepsSnapshots', 'get'));
+    .map(({ service }) => vi.spyOn(service.sessions, 'keepsSnapshots', 'get'));
   const b = await aHolder('b', a, { weight: 1000 });
   await vi.waitUntil(() => !held.has(copy.partition) || looks.some(({ mock }) => mock.calls.length > 10));
   expect([await snapshot.keys(''), await snapshot.counter('k').value()]).toEqual([[], 0]);

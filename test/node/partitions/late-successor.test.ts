@@ -43,8 +43,8 @@ function withoutPatience({ parts: { waits } }: Copy): void {
 /** The last write before `a` stops executing requests does not reach `b`. */
 function loseLastWrite(a: MerganserNode, b: MerganserNode): void {
   const from = copyAt(a);
-  const stopExecuting = from.gateway.stopExecuting.bind(from.gateway);
-  vi.spyOn(from.gateway, 'stopExecuting').mockImplementationOnce(() => {
+  const stopExecuting = from.service.stopExecuting.bind(from.service);
+  vi.spyOn(from.service, 'stopExecuting').mockImplementationOnce(() => {
     writeUnseen(from, copyAt(b));
     stopExecuting();
   });
@@ -88,7 +88,7 @@ it.each(['write', 'read'])('HTTP does not go back behind an earlier %s', async (
   }
   expect(await read()).toBe(1);
   if (earlier === 'read') return;
-  from.gateway.stopExecuting();
+  from.service.stopExecuting();
   await expect(read()).rejects.toThrow(/b has not received the last writes.*repeat/);
   release();
   expect(await read()).toBe(1);

@@ -45,7 +45,7 @@ async function aSocket(node: MerganserNode, token?: string): Promise<WebSocket> 
 function countOf(node: MerganserNode, what: 'sessions' | 'connections'): number {
   return partitionsOf(node)
     .copies()
-    .reduce((sum, { gateway }) => sum + gateway.counts[what], 0);
+    .reduce((sum, { parts }) => sum + parts.endpoints.clients![what], 0);
 }
 
 it('ends a connection with forbidden frames, and keeps none of its channels', async () => {
@@ -75,14 +75,14 @@ it('gives a client one short message in a full turn, not one for each channel, a
   await once(await aSocket(a), 'message');
   const connection = accept.mock.results[0]?.value as ReturnType<typeof gateway.accept>;
   const message = await messageOf(opening(0), opening(1), opening(2));
-  partitionsOf(a).local(0)?.gateway.turns.countTime(100);
+  partitionsOf(a).local(0)?.service.turns.countTime(100);
   connection.receive(message, true);
   expect(countOf(a, 'sessions')).toBe(1);
   await expect.poll(() => countOf(a, 'sessions')).toBe(3);
   expect(connection.usedBytes()).toBeGreaterThan(10_000);
 
   const goodbyes = await messageOf(...[0, 1, 2].map((channel): Frame => [DATA, channel, encodeBye()]));
-  partitionsOf(a).local(0)?.gateway.turns.countTime(100);
+  partitionsOf(a).local(0)?.service.turns.countTime(100);
   connection.receive(goodbyes, true);
   expect(countOf(a, 'sessions')).toBe(0);
 });

@@ -17,7 +17,7 @@ describe('the status of a node with partitions', () => {
     const a = await aHolder('a', undefined, { log });
     fill(a);
     expect(a.status()).toMatchObject({ keys: 60, keysByType: { register: 60 }, healthy: true });
-    for (const { gateway } of partitionsOf(a).copies()) gateway.slowLog.note(1, 'key', 1e6, 'here');
+    for (const { service } of partitionsOf(a).copies()) service.slowLog.note(1, 'key', 1e6, 'here');
     a.pausePartitions();
     const b = await aHolder('b', a);
     await expect

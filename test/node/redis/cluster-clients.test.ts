@@ -129,7 +129,7 @@ it('a copy scans a master whose INFO counts no keys yet', async () => {
   const [source, target] = [new Redis(portOf(a)), new Redis(portOf(await aNode()))];
   atTheEnd(() => [source, target].forEach((server) => server.disconnect()));
   await source.set('key', 1);
-  const { replica } = partitionsOf(a).local(partitionsOf(a).of('key'))!.gateway.store;
+  const { replica } = partitionsOf(a).local(partitionsOf(a).of('key'))!.service.store;
   replica.keyCounts.ofDatabase[0] = 0;
   vi.spyOn(replica, 'finishMerging').mockImplementation(() => void (replica.keyCounts.ofDatabase[0] = 1));
   const copier = new KeyCopier(source, target);

@@ -332,7 +332,7 @@ describe('the move of a partition', () => {
     const partitions = partitionsOf(a);
     const staying = KEYS.find((one) => partitions.map.placement[partitions.of(one)]?.[0] === 'a') as string;
     await send(client, `MG.GAUGE.INCR ${key}`, `SET ${staying} 1`);
-    const { store } = partitions.local(partitions.of(staying))!.gateway;
+    const { store } = partitions.local(partitions.of(staying))!.service;
     vi.spyOn(store, 'completeDeletions').mockImplementationOnce(function* () {
       while (partitions.held.has(partitions.of(key))) yield;
     });
@@ -343,21 +343,21 @@ describe('the move of a partition', () => {
   it('redirects without waiting for a long read, a disk, or the end of the copy', async () => {
     const { a, b, key, move, client } = await beforeMove();
     const partition = partitionsOf(a).of(key);
-    const { gateway, parts } = partitionsOf(a).local(partition)!;
+    const { service } = partitionsOf(a).local(partition)!;
     const saves = vi.spyOn(partitionsOf(a).peers, 'requestSave');
     await client.call('SET', key, '1');
     const end = new AbortController();
-    const listing = vi.spyOn(gateway.store, 'keysInSteps').mockImplementationOnce(function* () {
+    const listing = vi.spyOn(service.store, 'keysInSteps').mockImplementationOnce(function* () {
       while (!end.signal.aborted) yield;
       return [key];
     });
     const listed = (await clientOf(a)).call('KEYS', '*');
     await vi.waitFor(() => expect(listing).toHaveBeenCalled());
     const moving = move();
-    await vi.waitUntil(() => !gateway.isServing);
+    await vi.waitUntil(() => !service.isServing);
     expect(await client.call('GET', key)).toEqual(moved(key, b));
     end.abort();
-    expect(parts.endpoints.redis).toBeDefined();
+    expect([...service.frontends].some((frontend) => 'keepShares' in frontend)).toBe(true);
     expect(saves.mock.calls.map(([, saved]) => saved)).not.toContain(partition);
     expect(await listed).toEqual([key]);
     await moving;
@@ -365,10 +365,10 @@ describe('the move of a partition', () => {
 
   it('waits for a long command, and redirects only when the new copy has its writes', async () => {
     const { a, b, key, move, client } = await beforeMove();
-    const { gateway } = partitionsOf(a).local(partitionsOf(a).of(key))!;
+    const { service } = partitionsOf(a).local(partitionsOf(a).of(key))!;
     await client.call('SET', key, '1');
-    const deletion = vi.spyOn(gateway.store, 'completeDeletions').mockImplementationOnce(function* () {
-      while (gateway.isServing) yield;
+    const deletion = vi.spyOn(service.store, 'completeDeletions').mockImplementationOnce(function* () {
+      while (service.isServing) yield;
       for (const end = performance.now() + 100; performance.now() < end;) yield;
     });
     const renamed = client.call('RENAME', key, `{${key}}new`);

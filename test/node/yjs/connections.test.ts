@@ -7,18 +7,16 @@ import { describe, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import type * as Y from 'yjs';
 import { MerganserError } from '../../../src/base/error.js';
-import { TurnQueue } from '../../../src/node/runtime/turn-queue.js';
-import { InternalErrors } from '../../../src/node/runtime/internal-errors.js';
 import { Rooms } from '../../../src/node/frontends/yjs/rooms.js';
 import { silentLog } from '../../../src/node/runtime/log.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { Engine } from '../../../src/store/engine.js';
 import { Wire } from '../../client/wire.js';
-import { openAccess } from '../open-access.js';
 import { ManualTimers } from '../manual-timers.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { anEditor, type Editor, knows, textOf, until } from './editors.js';
+import { aService } from '../a-service.js';
 
 const GRACE_MS = 1000;
 
@@ -33,19 +31,9 @@ async function someRooms(budget = Number.POSITIVE_INFINITY): Promise<{
   const timers = new ManualTimers();
   const store = new Engine({ node: 'us-1', incarnation: 1, clock: Date.now });
   const memory = new ConnectionMemory(() => budget, silentLog);
-  const rooms = new Rooms(
-    {
-      access: openAccess,
-      store,
-      log: silentLog,
-      internalErrors: new InternalErrors(silentLog),
-      timers,
-      times: { graceMs: GRACE_MS },
-      isReady: () => true,
-      connectionMemory: memory,
-    },
-    new TurnQueue(),
-  );
+  // `timers` gets only the timers of the rooms.
+  const service = Object.assign(aService(new ManualTimers(), { store, connectionMemory: memory }), { timers });
+  const rooms = new Rooms(service, GRACE_MS);
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
   server.on('connection', (socket, { url = '', socket: wire }) =>
     rooms.accept(socket, wire, url.slice('/doc/'.length), { refusal: undefined, token: undefined }),

@@ -1,8 +1,7 @@
 /** Determines the addresses at which other nodes dial this one. The member table distributes them. */
 import { MerganserError } from '../../../base/error.js';
 import { checkAddresses, type ListenAddress, peerAddress, urlHost, WILDCARD_HOSTS } from '../../runtime/config.js';
-import type { NodeOptions } from '../../assembly/node-options.js';
-import { isLoopback, joinsOtherHosts } from '../reachability.js';
+import { isLoopback, joinsOtherHosts, type NetworkSettings } from '../../runtime/reachability.js';
 
 /**
  * Returns the configured addresses, or else the address of the listener. Returns none if other nodes cannot use the
@@ -10,7 +9,7 @@ import { isLoopback, joinsOtherHosts } from '../reachability.js';
  * Errors: BAD_CONFIG.
  */
 export function advertisedAddresses(
-  { advertise, join }: Pick<NodeOptions, 'advertise' | 'join'>,
+  { advertise, join }: Partial<Pick<NetworkSettings, 'advertise' | 'join'>>,
   listening: ListenAddress | undefined,
   isEncrypted = false,
 ): readonly string[] {

@@ -7,7 +7,7 @@ import { Hono } from 'hono';
 import { MerganserError } from '../../../base/error.js';
 import type { AccessControl } from '../../access/access-control.js';
 import type { NodeLog } from '../../runtime/log.js';
-import { hostForOthers } from '../../cluster/reachability.js';
+import { hostForOthers } from '../../runtime/reachability.js';
 import type { NodeStatus } from '../../cluster/status.js';
 import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
 

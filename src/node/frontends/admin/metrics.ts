@@ -10,22 +10,15 @@ import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom
 import type { QueueStatus } from '../../../objects/status.js';
 import type { PartitionsStatus } from '../../../sync/partitions/overview.js';
 import type { NodeStatus } from '../../cluster/status.js';
+import type { OperationCount } from '../../service/recorder.js';
 
 type Labels = Readonly<Record<string, string>>;
 type Sample = readonly [value: number, labels?: Labels];
 
-/** How often clients have called a method of a data type. */
-export interface MethodCount {
-  /** Undefined for methods of the store, such as `delete`. */
-  readonly type: string | undefined;
-  readonly method: string;
-  readonly count: number;
-}
-
 /** The source of all metrics at one moment. */
 export interface Measured {
   readonly status: NodeStatus;
-  readonly methods: readonly MethodCount[];
+  readonly methods: readonly OperationCount[];
 }
 
 /** A metric, with a sample for each combination of its labels. */
@@ -221,9 +214,9 @@ const GAUGES: Readonly<Record<string, Family>> = {
 
 const COUNTERS: Readonly<Record<string, Family>> = {
   merganser_client_operations_total: {
-    help: 'Operations of clients by data type and method.',
+    help: 'Operations of clients by data type or protocol, and method.',
     labels: ['type', 'method'],
-    samples: ({ methods }) => methods.map(({ type = 'store', method, count }) => [count, { type, method }]),
+    samples: ({ methods }) => methods.map(({ type, method, count }) => [count, { type, method }]),
   },
   merganser_slow_commands_total: singleValue(
     'Commands of clients that took at least as long as --slow-ms; merganser slowlog lists the last ones.',

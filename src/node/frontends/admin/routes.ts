@@ -23,7 +23,6 @@ import type { Metrics } from './metrics.js';
 import { acceptanceApp } from './invitation-routes.js';
 import { hasOption, refuseOtherParameters } from './parameters.js';
 import { problem } from '../../http/problem.js';
-import { openApi } from '../rest/openapi.js';
 import { RELEASE } from '../../runtime/package-folder.js';
 
 export interface HttpSource extends AdminSource, BackupSource {
@@ -41,6 +40,8 @@ export interface HttpSource extends AdminSource, BackupSource {
   /** The memory use, lag and traffic of all nodes during the last hour. */
   history(): HistoryReport;
   metrics(): Promise<Metrics>;
+  /** Describes the REST front end. */
+  openApi(release: string): unknown;
   /** A checksum of all data. Takes several seconds for large stores. Errors: SHUTTING_DOWN. */
   digest(): Promise<ExactDigest>;
 }
@@ -48,10 +49,14 @@ export interface HttpSource extends AdminSource, BackupSource {
 /** The OpenAPI document as JSON, built on first use. */
 let apiDescription: string | undefined;
 /** The console and the documentation. Shared by all nodes of the process, because it keeps the files in memory. */
-const webPages = consoleApp().get('/openapi.json', (c) => {
-  apiDescription ??= JSON.stringify(openApi(RELEASE));
-  return c.body(apiDescription, 200, { 'content-type': 'application/json' });
-});
+const consolePages = consoleApp();
+
+function webPages(source: Pick<HttpSource, 'openApi'>): Hono {
+  return new Hono().route('/', consolePages).get('/openapi.json', (c) => {
+    apiDescription ??= JSON.stringify(source.openApi(RELEASE));
+    return c.body(apiDescription, 200, { 'content-type': 'application/json' });
+  });
+}
 
 /** The endpoints for administrators and monitoring. Requests for data and for slices of objects bypass this app. */
 export function httpApp(source: HttpSource): Hono {
@@ -84,7 +89,7 @@ export function httpApp(source: HttpSource): Hono {
   app.route('/v1/admin', adminApp(source));
   app.route('/v1/join', acceptanceApp(source));
   app.route('/v1', backupApp(source, sameOrigin));
-  app.route('/', webPages);
+  app.route('/', webPages(source));
   app.onError((error) => errorResponse(source.reportError(error)));
   app.notFound((c) => problem('NOT_FOUND', 404, `${c.req.method} ${c.req.path} does not exist`));
   return app;
@@ -95,7 +100,7 @@ export function httpApp(source: HttpSource): Hono {
  * checks give no reasons here, because reasons contain names and addresses.
  */
 export function publicApp(
-  source: Pick<HttpSource, 'isReady' | 'readiness' | 'status' | 'reportError' | 'access' | 'log'>,
+  source: Pick<HttpSource, 'isReady' | 'readiness' | 'status' | 'reportError' | 'access' | 'log' | 'openApi'>,
 ): Hono {
   const app = new Hono();
   app.route('/v1/join', acceptanceApp(source));
@@ -109,7 +114,7 @@ export function publicApp(
     const { ready, healthy } = source.status();
     return c.json({ ready, healthy }, ready ? 200 : 503);
   });
-  app.route('/', webPages);
+  app.route('/', webPages(source));
   app.onError((error) => errorResponse(source.reportError(error)));
   app.notFound((c) => problem('NOT_AUTHENTICATED', 401, `${c.req.method} ${c.req.path} requires an access token`));
   return app;

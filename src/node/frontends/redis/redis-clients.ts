@@ -4,7 +4,6 @@
  * share, and registers each connection with the node's memory budget.
  */
 import type { Socket } from 'node:net';
-import type { Gateway } from '../sdk/gateway.js';
 import { inlineMoreCalls } from '../../runtime/compiler.js';
 import type { ConnectionMemory, Consumer } from '../../memory/connection-memory.js';
 import { type ConnectionHost, RedisConnection } from './connections/connection.js';
@@ -12,11 +11,14 @@ import { Outputs } from './connections/output.js';
 import { textOfError } from './resp/redis-error.js';
 import { ReplyWriter } from './resp/reply-writer.js';
 import { Server } from './server/server.js';
+import type { Service } from '../../service/service.js';
+import type { Frontend } from '../../service/frontend.js';
+import { Connections } from '../../service/connections.js';
 
 /** How long a refused client may take to close its half of the connection. */
 const REFUSED_MS = 10_000;
 
-export class RedisClients {
+export class RedisClients implements Frontend {
   /** The node-wide state that commands use: clients, channels, scripts and settings. */
   readonly #server: Server;
   /** Creates the route of a connection; undefined without partitions. */
@@ -28,15 +30,15 @@ export class RedisClients {
   /** Batches the pushed messages of each client into one system call per turn of the event loop. */
   readonly #outputs = new Outputs();
   readonly #memory: ConnectionMemory;
-  readonly #connections = new Set<RedisConnection>();
+  readonly #connections = new Connections<RedisConnection>();
 
   /**
-   * @param gateway the store, the access control and the other services that the clients of this node share
+   * @param service the store, the access control and the other services that the clients of this node share
    * @param memory the budget for the number and the memory of all connections
    * @param maxMemory the node's memory limit, from which the budgets for scripts and notifications are derived
    */
-  constructor(gateway: Gateway, memory: ConnectionMemory, maxMemory: number) {
-    this.#server = new Server(gateway, memory, maxMemory);
+  constructor(service: Service, memory: ConnectionMemory, maxMemory: number) {
+    this.#server = new Server(service, memory, maxMemory);
     // Let the writer count its error replies in the server's statistics.
     this.#replies.errorCounts = this.#server.errorCounts;
     this.#memory = memory;
@@ -56,7 +58,7 @@ export class RedisClients {
     if (refusal !== undefined) {
       // The node has too many connections. Send a RESP error, and close.
       socket.end(`-${textOfError(refusal)}\r\n`);
-      server.gateway.access.timers.after(REFUSED_MS, () => socket.destroy());
+      server.service.timers.after(REFUSED_MS, () => socket.destroy());
       return;
     }
     // Raise V8's inlining limit for speed. Only the first call has an effect.
@@ -98,13 +100,11 @@ export class RedisClients {
     return this.#server.departed.size > 0 || [...this.#connections].some(({ isWriting }) => isWriting);
   }
 
-  /** Closes all connections, because the node stops. */
-  stop(): void {
+  disconnect(): void {
     for (const connection of this.#connections) connection.end();
   }
 
-  /** Closes the remaining connections at once, without waiting for the clients. */
-  destroy(): void {
-    for (const connection of this.#connections) connection.abort();
+  close(timeoutMs: number): Promise<void> {
+    return this.#connections.whenEmpty(timeoutMs, (connection) => connection.abort());
   }
 }

@@ -12,12 +12,12 @@ import { MerganserError } from '../../../base/error.js';
 import { joinInSteps, type Steps } from '../../../base/steps.js';
 import { checkBackingRequest } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
-import type { Gateway } from '../sdk/gateway.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { connectionSignal } from '../../http/objects/connection-signal.js';
 import { addressIn, takeSwitch } from '../../http/address.js';
 import { encodeJson } from './json-answer.js';
 import { JSON_TYPE, send } from './value-answers.js';
+import type { Service } from '../../service/service.js';
 
 const PATH = '/v1/backing/';
 
@@ -30,7 +30,7 @@ export function isBackingUrl(url = ''): boolean {
  * loading.
  */
 export async function answerBacking(
-  { waits }: Gateway,
+  { waits }: Service,
   memory: ConnectionMemory,
   request: IncomingMessage,
   response: ServerResponse,

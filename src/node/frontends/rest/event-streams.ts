@@ -5,7 +5,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
 import { Op, typeOf } from '../../../protocol/methods.js';
-import type { Gateway } from '../sdk/gateway.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { EVENTS_TYPE } from '../../http/problem.js';
 import { hasLiveResult } from './collections.js';
@@ -14,21 +13,17 @@ import { EventStream, type LiveSource } from './event-stream.js';
 import { LiveLog } from './live-log.js';
 import { LiveValue } from './live-values.js';
 import type { RequestTurns } from './request-turns.js';
-
-/** The interval between heartbeats: comment lines, which clients ignore, and which keep an idle connection open. */
-export const HEARTBEAT_MS = 15_000;
+import type { Service } from '../../service/service.js';
 
 export class EventStreams {
   /** The parts of the node that all client connections share. */
-  readonly #gateway: Gateway;
+  readonly #service: Service;
   readonly #memory: ConnectionMemory;
   readonly #open = new Set<EventStream>();
-  #stopHeartbeats: (() => void) | undefined;
 
-  constructor(gateway: Gateway, memory: ConnectionMemory) {
+  constructor(service: Service, memory: ConnectionMemory) {
     this.#memory = memory;
-    this.#gateway = gateway;
-    this.#sendHeartbeats();
+    this.#service = service;
   }
 
   /**
@@ -39,7 +34,7 @@ export class EventStreams {
    */
   begin(request: IncomingMessage, response: ServerResponse, command: Command, requestTurns: RequestTurns): undefined {
     const { target, operation } = command;
-    const { store, topics, internalErrors, turns: turnQueue } = this.#gateway;
+    const { store, topics, internalErrors, turns: turnQueue } = this.#service;
     // Clients can watch the reads of a data type, and some reads of collections (`hasLiveResult`).
     const readsOneKey = typeOf(operation.code) !== undefined;
     if (!readsOneKey && !hasLiveResult(operation.code))
@@ -64,7 +59,7 @@ export class EventStreams {
   /** Registers a stream for heartbeats, access checks and memory accounting, until its response closes. */
   #trackUntilClosed(stream: EventStream, request: IncomingMessage, response: ServerResponse): void {
     // End the stream if its access token expires or is revoked.
-    const unfollow = this.#gateway.access.followRequest(request, 'event stream', () => stream.end());
+    const unfollow = this.#service.access.followRequest(request, 'event stream', () => stream.end());
     this.#open.add(stream);
     response.once('close', () => {
       unfollow();
@@ -74,20 +69,12 @@ export class EventStreams {
     response.once('close', stopCounting);
   }
 
-  /** Ends all streams and their heartbeat, because the node stops. */
-  stop(): void {
-    this.#stopHeartbeats?.();
-    this.endAll();
-  }
-
-  /** Ends the open streams, but allows new ones later. Used when the node stops serving clients for a while. */
   endAll(): void {
     for (const stream of this.#open) stream.end();
   }
 
-  /** Sends a heartbeat on each stream, and schedules the next round. */
-  #sendHeartbeats(): void {
+  /** Heartbeats are comment lines, which clients ignore, and which keep an idle connection open. */
+  sendHeartbeats(): void {
     for (const stream of this.#open) stream.sendHeartbeat();
-    this.#stopHeartbeats = this.#gateway.access.timers.after(HEARTBEAT_MS, () => this.#sendHeartbeats());
   }
 }

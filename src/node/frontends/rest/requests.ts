@@ -25,12 +25,11 @@ import type { ObjectStore } from '../../../objects/object-store.js';
 import { finish, isSteps, type Steps } from '../../../base/steps.js';
 import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
-import type { Gateway } from '../sdk/gateway.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
-import { type Fresh, RIGHTS_MS, RIGHTS_RETRY_MS, type WaitOptions } from '../../cluster/waits.js';
+import type { Fresh, WaitOptions } from '../../cluster/waits.js';
 import { allowPage } from '../../http/origins.js';
 import { EVENTS_TYPE, sendError, sendProblem } from '../../http/problem.js';
-import { refuseCredentials } from '../../http/refuse-credentials.js';
+import { sendRefusedLogin } from '../../http/refuse-credentials.js';
 import { closeWhenIdle } from '../../http/refuse-connection.js';
 import { EventStreams } from './event-streams.js';
 import { encodeJson } from './json-answer.js';
@@ -44,10 +43,17 @@ import { type RequestTurns, turnsOf } from './request-turns.js';
 import { MethodRefused } from './resources.js';
 import { JSON_TYPE, send, ValueAnswers } from './value-answers.js';
 import { REPLAY_HEADER, type Reply, WriteRequest } from './write-request.js';
+import type { Service } from '../../service/service.js';
+import { RightsRetry } from '../../cluster/rights-retry.js';
+import { RefusedLogin } from '../../service/login.js';
+import type { Frontend } from '../../service/frontend.js';
+import { operationCode } from '../../service/operation-codes.js';
+import { recordTransfer } from '../../http/record-transfer.js';
+import { Op } from '../../../protocol/methods.js';
 
 export interface DataHost {
   /** The services that all client protocols share: the store, access control and scheduling. */
-  readonly gateway: Gateway;
+  readonly service: Service;
   readonly connectionMemory: ConnectionMemory;
   readonly objects: ObjectStore;
   readonly readOrder: ReadOrder;
@@ -83,10 +89,12 @@ export const FRESH_MS = 2000;
 export const WAIT_BYTES = 9000;
 /** The reason with which a wait is aborted when its connection closes. It never reaches a client. */
 const CLIENT_LEFT = new MerganserError('TIMEOUT', 'the client has closed its connection');
+const READ_BLOB = operationCode('blob', 'read');
+const WRITE_BLOB = operationCode('blob', 'write');
 
-export class DataRequests {
+export class DataRequests implements Frontend {
   readonly #host: DataHost;
-  readonly #longWrites: WeakRef<Gateway['longWrites']>;
+  readonly #longWrites: WeakRef<Service['longWrites']>;
   /** The requests that `#closeWhenCredentialsEnd` has already registered. */
   readonly #followed = new WeakSet<IncomingMessage>();
   /** Caches the answers for small blobs, by URL. */
@@ -101,20 +109,22 @@ export class DataRequests {
   constructor(host: DataHost) {
     this.#host = host;
     this.#recentReads = new RecentReads(host.readOrder);
-    this.#longWrites = new WeakRef(host.gateway.longWrites);
+    this.#longWrites = new WeakRef(host.service.longWrites);
     this.#longBodies = new LongBodies(host.connectionMemory);
-    this.#values = new ValueAnswers(host.gateway.store, host.connectionMemory);
-    this.#streams = new EventStreams(host.gateway, host.connectionMemory);
+    this.#values = new ValueAnswers(host.service.store, host.connectionMemory);
+    this.#streams = new EventStreams(host.service, host.connectionMemory);
   }
 
-  /** Ends all event streams, because the node serves no clients for a while. */
-  endStreams(): void {
+  probe(): void {
+    this.#streams.sendHeartbeats();
+  }
+
+  disconnect(): void {
     this.#streams.endAll();
   }
 
-  /** Ends all event streams, because the node stops. */
-  stop(): void {
-    this.#streams.stop();
+  /** The listener closes the connections. */
+  close(): void {
     this.#recentReads.clear();
   }
 
@@ -125,7 +135,7 @@ export class DataRequests {
     refusal: MerganserError | undefined,
     routed?: Routed,
   ): void {
-    const { gateway } = this.#host;
+    const { service } = this.#host;
     const { method, headers } = request;
     if (refusal !== undefined) return sendError(response, refusal);
     // Set the CORS headers, and answer a preflight request.
@@ -135,18 +145,14 @@ export class DataRequests {
       return;
     }
     // Check availability before credentials: a joining node may not have the tokens yet, and would reject valid ones.
-    const unavailable = gateway.refusal;
+    const unavailable = service.refusal;
     if (unavailable !== undefined) {
       // If the node requires credentials, do not let this unauthenticated client keep its connection for long.
-      if (!gateway.access.isOpen) closeWhenIdle(response);
+      if (!service.access.isOpen) closeWhenIdle(response);
       return sendError(response, unavailable);
     }
-    let permissions: Permissions;
-    try {
-      permissions = gateway.access.identifyRequest(request);
-    } catch (error) {
-      return refuseCredentials(request, response, error as MerganserError, gateway);
-    }
+    const permissions = service.login.withHeaders(request);
+    if (permissions instanceof RefusedLogin) return sendRefusedLogin(response, permissions, service.timers);
     const exchange = { request, response, permissions, routed };
     if (isBlobUrl(request.url)) this.#answerBlob(exchange);
     else if (isBackingUrl(request.url)) this.#answerBacking(exchange);
@@ -156,6 +162,8 @@ export class DataRequests {
 
   #answerBlob(exchange: Exchange): void {
     const { request, response, permissions } = exchange;
+    const code = request.method === 'GET' || request.method === 'HEAD' ? READ_BLOB : WRITE_BLOB;
+    recordTransfer(this.#host.service.recorder, code, '', response);
     try {
       const isAnswered = this.#recentBlobs.answer(request, response, permissions);
       if (isAnswered) return;
@@ -170,7 +178,8 @@ export class DataRequests {
   #answerBacking(exchange: Exchange): void {
     const { request, response, permissions } = exchange;
     this.#closeWhenCredentialsEnd(exchange);
-    const answered = answerBacking(this.#host.gateway, this.#host.connectionMemory, request, response, permissions);
+    recordTransfer(this.#host.service.recorder, Op.store.backing, '', response);
+    const answered = answerBacking(this.#host.service, this.#host.connectionMemory, request, response, permissions);
     answered.catch((error: unknown) => this.#retryOrFail(exchange, error));
   }
 
@@ -179,7 +188,7 @@ export class DataRequests {
     // Register only once, although a write that `#writeWithRetries` retries gets here with each attempt.
     if (this.#followed.has(request)) return;
     this.#followed.add(request);
-    const unfollow = this.#host.gateway.access.followRequest(request, 'HTTP request', () => request.socket.destroy());
+    const unfollow = this.#host.service.access.followRequest(request, 'HTTP request', () => request.socket.destroy());
     response.once('close', unfollow);
   }
 
@@ -221,7 +230,7 @@ export class DataRequests {
   }
 
   #turnsOf({ request: { socket } }: Exchange): RequestTurns {
-    return turnsOf(socket, this.#host.gateway.turns, this.#longWrites);
+    return turnsOf(socket, this.#host.service.turns, this.#longWrites);
   }
 
   *#answeringErrors(exchange: Exchange, rest: Steps<void>): Steps<void> {
@@ -236,7 +245,7 @@ export class DataRequests {
   #retryOrFail({ response, retry, routed }: Exchange, error: unknown): void {
     if (error instanceof MerganserError && retry?.(error) === true) return;
     if (response.headersSent) {
-      this.#host.gateway.internalErrors.reportBrokenAnswer(error);
+      this.#host.service.internalErrors.reportBrokenAnswer(error);
       response.destroy();
     } else if (
       routed !== undefined &&
@@ -247,7 +256,7 @@ export class DataRequests {
     } else if (error instanceof MethodRefused) {
       response.setHeader('allow', error.allow);
       sendProblem(response, error.code, 405, error.message);
-    } else sendError(response, this.#host.gateway.internalErrors.report(error));
+    } else sendError(response, this.#host.service.internalErrors.report(error));
   }
 
   /** Reads after the other regions have sent their writes. A header names the regions that did not answer. */
@@ -261,7 +270,7 @@ export class DataRequests {
         this.#host.fresh({ timeoutMs: FRESH_MS, signal }),
       );
       // The token may have expired or been revoked during the wait. '' is the body of the GET.
-      this.#host.gateway.access.recheckRequest(request, '');
+      this.#host.service.access.recheckRequest(request, '');
       if (unreachable.length > 0)
         exchange.response.setHeader('merganser-unreachable', unreachable.map(encodeURIComponent).join(', '));
       this.#schedule(exchange, () => this.#executeRead(exchange));
@@ -296,11 +305,14 @@ export class DataRequests {
     const { request, response, permissions } = exchange;
     const read = this.#checkedRead(request, permissions);
     const { command } = read;
-    this.#host.gateway.countRead(command.operation.code);
+    this.#host.service.recorder.count(command.operation.code);
     // A watch, requested by the URL or the Accept header, is answered with server-sent events.
     if (read.isLive || request.headers.accept === EVENTS_TYPE)
       return this.#streams.begin(request, response, command, this.#turnsOf(exchange));
-    const rest = this.#values.answer(request, response, read);
+    const from = request.socket.remoteAddress ?? '';
+    const rest = this.#host.service.slowLog.time(command.operation.code, command.target.key, from, () =>
+      this.#values.answer(request, response, read),
+    );
     if (rest !== undefined) this.#closeWhenCredentialsEnd(exchange);
     return rest;
   }
@@ -312,22 +324,19 @@ export class DataRequests {
     return read;
   }
 
-  /**
-   * Executes a write, and retries it after INSUFFICIENT_RIGHTS for up to RIGHTS_MS. That error is often transient: this
-   * node has, for example, used up its part of a bounded counter (its "rights"), and other nodes may hand over more.
-   */
+  /** Executes a write, and retries it while it lacks rights. */
   #writeWithRetries(exchange: Exchange, body: Buffer): void {
-    const deadline = performance.now() + RIGHTS_MS;
+    const retries = new RightsRetry();
     // Between two attempts, the body counts as memory of the connection.
     let stopCounting: (() => void) | undefined;
-    const retry = ({ code }: MerganserError): boolean => {
-      const mayReceiveRights = code === 'INSUFFICIENT_RIGHTS' && performance.now() < deadline;
-      if (!mayReceiveRights) return false;
+    const retry = (error: MerganserError): boolean => {
+      const pauseMs = retries.pauseAfter(error);
+      if (pauseMs === undefined) return false;
       stopCounting = this.#host.connectionMemory.chargeConnection(
         exchange.request.socket,
         () => WAIT_BYTES + body.length,
       );
-      this.#host.gateway.access.timers.after(RIGHTS_RETRY_MS, attempt);
+      this.#host.service.timers.after(pauseMs, attempt);
       return true;
     };
     const write = (): Steps<void> | undefined => this.#executeWrite(exchange, body);
@@ -344,8 +353,8 @@ export class DataRequests {
 
   #executeWrite(exchange: Exchange, body: Buffer): Steps<void> | undefined {
     // Checks the credentials again, because the body may have taken hours to arrive.
-    this.#host.gateway.access.recheckRequest(exchange.request, body);
-    const write = new WriteRequest(this.#host.gateway, exchange.request, exchange.permissions, body);
+    this.#host.service.access.recheckRequest(exchange.request, body);
+    const write = new WriteRequest(this.#host.service, exchange.request, exchange.permissions, body);
     // A short write returns its reply. A long write returns a generator that produces the reply.
     const reply = write.execute();
     const confirm = (done: Reply): void => void this.#replyWhenDurable(exchange, write.copies, done);
@@ -379,7 +388,7 @@ export class DataRequests {
     } catch (error) {
       // The write has happened, so always report TIMEOUT. Any other code would imply that nothing was written, and many
       // clients automatically retry after a 503.
-      const { message } = this.#host.gateway.internalErrors.report(error);
+      const { message } = this.#host.service.internalErrors.report(error);
       this.#retryOrFail(exchange, new MerganserError('TIMEOUT', `the write is done at this node, but ${message}`));
     }
   }

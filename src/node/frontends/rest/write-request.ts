@@ -31,11 +31,9 @@ import { ON_DISK } from '../../../protocol/request.js';
 import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import { takeDocument } from '../../service/collections.js';
-import type { Gateway } from '../sdk/gateway.js';
 import { performTransaction, performWrite } from '../../service/operations.js';
 import type { ClientSession } from '../../service/session.js';
 import { VersionReader } from '../../../store/key-version.js';
-import { RIGHTS_MS } from '../../cluster/waits.js';
 import { type Address, addressIn } from '../../http/address.js';
 import { refuseTtl, ttlIn } from './cache-control.js';
 import { refuseNestedMerge } from './collections.js';
@@ -44,6 +42,8 @@ import { preconditionOf, refuseConditions } from './preconditions.js';
 import { bodyValue } from './request-body.js';
 import { isVerb, MethodRefused, type Verb } from './resources.js';
 import { translateWrite, transactionOf, transactionCommand } from './store-commands.js';
+import type { Service } from '../../service/service.js';
+import { RIGHTS_MS } from '../../cluster/rights-retry.js';
 
 /** The answer to a write. */
 export interface Reply {
@@ -68,7 +68,7 @@ const MERGE_PATCH = /^application\/merge-patch\+json/i;
 export class WriteRequest {
   /** The parameter `durable`: how many other regions must have the write before it is answered, or 'disk'. */
   readonly copies: number | 'disk';
-  readonly #gateway: Gateway;
+  readonly #service: Service;
   readonly #request: IncomingMessage;
   readonly #permissions: Permissions;
   readonly #body: Buffer;
@@ -76,8 +76,8 @@ export class WriteRequest {
   readonly #address: Address;
 
   /** Errors: BAD_ARGUMENT. */
-  constructor(gateway: Gateway, request: IncomingMessage, permissions: Permissions, body: Buffer) {
-    this.#gateway = gateway;
+  constructor(service: Service, request: IncomingMessage, permissions: Permissions, body: Buffer) {
+    this.#service = service;
     this.#request = request;
     this.#permissions = permissions;
     this.#body = body;
@@ -108,7 +108,7 @@ export class WriteRequest {
 
   /** Executes a request with an `Idempotency-Key`, or repeats the reply if the same request was executed before. */
   #executeIdempotently(idempotencyKey: string, body: unknown): Steps<Reply> | Reply {
-    const { sessions } = this.#gateway;
+    const { sessions } = this.#service;
     const { session, isCurrent: wasServedHere } = sessions.find(this.#sessionIdOf(idempotencyKey));
     // `done` is the number of the session's last executed write.
     if (session.done >= ONLY_WRITE) {
@@ -144,7 +144,7 @@ export class WriteRequest {
    * replica that has the new write also has the original one.
    */
   #adopt(session: ClientSession): void {
-    const { sessions } = this.#gateway;
+    const { sessions } = this.#service;
     session.save();
     // Attaching registers the session in this process, and detaching starts the grace period after which it ends.
     sessions.attach(session, IN_FLIGHT);
@@ -167,7 +167,7 @@ export class WriteRequest {
 
   /** Errors: SHUTTING_DOWN if the node has begun to stop since the request arrived. */
   #checkServing(): void {
-    const { refusal } = this.#gateway;
+    const { refusal } = this.#service;
     if (refusal !== undefined) throw refusal;
   }
 
@@ -177,10 +177,13 @@ export class WriteRequest {
    *   - NOT_READY if another node has executed the same request meanwhile (`hasMoved`)
    */
   #writeAbortably(command: Command, session?: ClientSession): Steps<Reply> | Reply {
-    const reply = this.#applyToStore(command, session);
-    if (!isSteps(reply)) return reply;
-    const { longWrites } = this.#gateway;
+    const { longWrites, slowLog } = this.#service;
     const { socket } = this.#request;
+    const { operation, target } = command;
+    const reply = slowLog.time(operation.code, target.key, socket.remoteAddress ?? '', () =>
+      this.#applyToStore(command, session),
+    );
+    if (!isSteps(reply)) return reply;
     return longWrites.track(socket, reply, () => {
       if (!longWrites.isHalfDone(socket)) this.#checkServing();
       if (session?.hasMoved(ONLY_WRITE) === true)
@@ -190,8 +193,8 @@ export class WriteRequest {
 
   /** Starts the write in the store. Returns the reply, or the remaining steps of a long write. */
   #applyToStore({ target, operation, created }: Command, session: ClientSession | undefined): Steps<Reply> | Reply {
-    const { store } = this.#gateway;
-    this.#gateway.countWrite(operation.code, this.#body.length);
+    const { store } = this.#service;
+    this.#service.recorder.countWrite(operation.code, this.#body.length);
     if (operation.code === Op.store.take) return this.#take(operation, session);
     const isTransaction = operation.code === Op.store.transaction;
     // With 'refuse', an update of a missing document fails the whole transaction.
@@ -224,7 +227,7 @@ export class WriteRequest {
     };
     // Another node may first have to hand the document over. The request waits for that for at most RIGHTS_MS.
     const waiter = { id: this.#request, timeoutMs: RIGHTS_MS };
-    return takeDocument(this.#gateway.store, operation, keep, waiter);
+    return takeDocument(this.#service.store, operation, keep, waiter);
   }
 
   /** The value of the body, or the steps that read it. Errors: those of the body; MethodRefused; NOT_ALLOWED. */
@@ -245,7 +248,7 @@ export class WriteRequest {
    */
   #checkedCommand(body: unknown): Command {
     const level = this.copies === 'disk' ? ON_DISK : this.copies;
-    const refusal = level === 0 ? undefined : this.#gateway.checkDurability(level);
+    const refusal = level === 0 ? undefined : this.#service.durability.refusal(level);
     if (refusal !== undefined) throw refusal;
     const command = this.#translate(body);
     const { target, operation } = command;
@@ -258,7 +261,7 @@ export class WriteRequest {
   /** Builds the command from the method, the URL, the parsed body, and the headers `If-Match` and `If-None-Match`. */
   #translate(value: unknown): Command {
     const { method = '', headers } = this.#request;
-    const { store } = this.#gateway;
+    const { store } = this.#service;
     const context = { versions: new VersionReader(store.replica), permissions: this.#permissions };
     const address = this.#address;
     if (address.resource === 'transaction' && method === 'POST') {

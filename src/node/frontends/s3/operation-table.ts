@@ -120,7 +120,7 @@ export function operationFor(
   request: IncomingMessage,
   query: Query,
   { bucket, key }: Pick<Exchange, 'bucket' | 'key'>,
-): Operation {
+): { readonly operation: Operation; readonly name: string } {
   const { method, headers } = request;
   const subject = bucket === '' ? 'all' : key === '' ? 'bucket' : 'object';
   const selector = selectorIn(query, method);
@@ -134,7 +134,7 @@ export function operationFor(
     throw new S3Error('KeyTooLongError', `a key has at most ${MAX_KEY_BYTES} bytes`);
   const operation = OPERATIONS[name];
   if (operation === undefined) throw new S3Error('NotImplemented', `the operation "${name}" is not supported`);
-  return operation;
+  return { operation, name };
 }
 
 /** Errors: NotImplemented. @param name the key of the operation in OPERATIONS */

@@ -12,7 +12,6 @@ import { MerganserError } from '../../../base/error.js';
 import type { ObjectStore } from '../../../objects/object-store.js';
 import { WorkQueue } from '../../../objects/work-queue.js';
 import type { Signer } from '../../access/access-control.js';
-import type { Gateway } from '../sdk/gateway.js';
 import { connectionSignal } from '../../http/objects/connection-signal.js';
 import { allowPage } from '../../http/origins.js';
 import { closeWhenIdle } from '../../http/refuse-connection.js';
@@ -24,6 +23,10 @@ import { readBody, sizeOf } from './request-body.js';
 import { fromNodeError, S3Error, sendS3Error } from './s3-error.js';
 import { checkSignedHeaders, isPresigned, isSignedWith, type Query, type Signature, signatureOf } from './signature.js';
 import { completeUpload } from './uploads.js';
+import type { Service } from '../../service/service.js';
+import { isSigned } from './is-signed.js';
+import { operationCode } from '../../service/operation-codes.js';
+import { recordTransfer } from '../../http/record-transfer.js';
 
 /** Facts that the HTTP listener derives from the host name and the origin of a request. */
 export interface S3RequestContext {
@@ -45,15 +48,15 @@ const COPY_LEASE_MS = 2000;
 export class S3Requests {
   readonly #store: ObjectStore;
   /** Provides access control, error reporting, and the reason why the node cannot serve clients, if there is one. */
-  readonly #gateway: Gateway;
+  readonly #service: Service;
   /** Limits the memory of the server-side copies in flight. */
   readonly #copying: WorkQueue;
 
   /** @param transferBytes the memory budget for uploads and downloads. A copy is both, so the copy queue gets half */
-  constructor(store: ObjectStore, gateway: Gateway, transferBytes: number) {
+  constructor(store: ObjectStore, service: Service, transferBytes: number) {
     this.#copying = new WorkQueue(transferBytes / 2, COPY_LEASE_MS);
     this.#store = store;
-    this.#gateway = gateway;
+    this.#service = service;
   }
 
   /** The entry point for each S3 request. Handles CORS, then executes the request and sends its result or error. */
@@ -79,7 +82,7 @@ export class S3Requests {
     // The bucket is either the first segment of the path (path style), or part of the host name (virtual-hosted style).
     const [bucket, key] = hostBucket === undefined ? splitAt(path.slice(1), '/') : [hostBucket, path.slice(1)];
     const target = { bucket: decodeUri(bucket), key: decodeUri(key) };
-    const { access, refusal: unavailableError } = this.#gateway;
+    const { access, refusal: unavailableError } = this.#service;
     // Check that the node can serve clients before verifying the signature, because a joining node may lack the tokens.
     if (unavailableError !== undefined) {
       // Unless the node is open to clients without credentials, do not let this unverified client keep its connection.
@@ -90,7 +93,8 @@ export class S3Requests {
     // A presigned URL carries headers as query parameters. From here on, treat them like real headers.
     Object.assign(request.headers, headersIn(query));
     checkOwner(request);
-    const operation = operationFor(request, query, target);
+    const { operation, name } = operationFor(request, query, target);
+    recordTransfer(this.#service.recorder, operationCode('s3', name), `${target.bucket}/${target.key}`, response);
     // Closes the connection if the token is revoked or expires before the answer.
     const stopWatchingToken = access.followRequest(request, 'HTTP request', () => request.socket.destroy());
     response.once('close', stopWatchingToken);
@@ -121,7 +125,7 @@ export class S3Requests {
 
   /** Verifies the signature of a request, and returns the permissions of its token. Errors: `RefusedCredentials`. */
   #authenticate(request: IncomingMessage, query: Query): Signer & { readonly signature: Signature | undefined } {
-    const { access } = this.#gateway;
+    const { access } = this.#service;
     let signature: Signature | undefined;
     try {
       signature = signatureOf(request, query, Date.now());
@@ -140,15 +144,15 @@ export class S3Requests {
 
   /** Answers with an error; closes the connection if a part of an answer was sent. */
   #fail(response: ServerResponse, error: unknown): void {
-    if (response.headersSent) this.#gateway.internalErrors.reportBrokenAnswer(error);
+    if (response.headersSent) this.#service.internalErrors.reportBrokenAnswer(error);
     if (response.headersSent || response.destroyed) {
       response.destroy();
       return;
     }
     const notFoundCode = response.req.url?.includes('uploadId=') === true ? 'NoSuchUpload' : 'NoSuchBucket';
     const answer =
-      error instanceof S3Error ? error : fromNodeError(this.#gateway.internalErrors.report(error), notFoundCode);
-    const { access } = this.#gateway;
+      error instanceof S3Error ? error : fromNodeError(this.#service.internalErrors.report(error), notFoundCode);
+    const { login, timers } = this.#service;
     const { socket } = response.req;
     // Close the connection if the client still waits for `100 Continue`. It will never send its body, so its next
     // request would be mistaken for that body.
@@ -157,9 +161,10 @@ export class S3Requests {
     let delayMs = 0;
     if (answer instanceof RefusedCredentials || answer.code === 'SignatureDoesNotMatch') {
       closeWhenIdle(response);
-      delayMs = access.failures.noteFailure(socket.remoteAddress ?? '', 'NOT_AUTHENTICATED');
+      const offered = isSigned(response.req) ? 'token' : 'nothing';
+      delayMs = login.refuse(answer, { from: socket.remoteAddress, offered }).delayMs;
     }
-    access.timers.after(delayMs, () => sendS3Error(response, answer));
+    timers.after(delayMs, () => sendS3Error(response, answer));
   }
 }
 

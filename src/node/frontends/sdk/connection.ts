@@ -47,15 +47,10 @@ import { isBye, readClientMessage, type UnreadItems } from '../../../protocol/re
 import { PROGRESS_PING, Outlet } from './outlet.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { ClientRequests, type RequestGateway } from './requests.js';
-import type { TurnQueue } from '../../runtime/turn-queue.js';
 import { TurnShare } from '../../runtime/turn-share.js';
 
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that a connection needs. */
 export interface ConnectionGateway extends RequestGateway {
-  /** Schedules work for later turns of the event loop. It `isFull` once all clients together have used up this turn. */
-  readonly turns: TurnQueue;
-  /** Receives the duration of each message, in seconds; undefined until metrics are first requested. */
-  readonly durations: { observe(seconds: number): void } | undefined;
   /** Detects whether the process was frozen for seconds, and if so calls `requirePong` on all connections. */
   checkSuspension(): void;
   /** Calls `push` of the connection in the next step of the driver. */
@@ -136,9 +131,9 @@ export class ClientConnection implements RequestConnection {
   /** @param address the IP address of the client */
   constructor(gateway: ConnectionGateway, socket: WebSocket, address: string) {
     this.#gateway = gateway;
-    this.#turnShare = new TurnShare(gateway.turns);
+    this.#turnShare = new TurnShare(gateway.service.turns);
     this.address = address;
-    this.#outlet = new Outlet(socket, gateway.turns, gateway.readPace, {
+    this.#outlet = new Outlet(socket, gateway.service.turns, gateway.service.connectionMemory.readPace, {
       // The client has read some of its answers, which proves that it is alive.
       progressed: () => {
         this.isActive = true;
@@ -184,7 +179,7 @@ export class ClientConnection implements RequestConnection {
     try {
       return router.receive(message);
     } catch (error) {
-      this.fail(this.#gateway.internalErrors.report(error));
+      this.fail(this.#gateway.service.internalErrors.report(error));
       return undefined;
     }
   }
@@ -203,7 +198,7 @@ export class ClientConnection implements RequestConnection {
 
   /** Lets other clients go first if this one has used up its time, or if its message is long and the node is busy. */
   #pauseBeforeMessage(length: number): void {
-    const { number: turn, isFull: isTurnFull } = this.#gateway.turns;
+    const { number: turn, isFull: isTurnFull } = this.#gateway.service.turns;
     // One read of the socket can deliver thousands of small messages, so check the time slice between them.
     const isFurtherMessageOfTurn = turn === this.#turnOfLastMessage;
     this.#turnOfLastMessage = turn;
@@ -311,7 +306,7 @@ export class ClientConnection implements RequestConnection {
       step();
       return undefined;
     } catch (error) {
-      return this.#gateway.internalErrors.report(error);
+      return this.#gateway.service.internalErrors.report(error);
     }
   }
 
@@ -319,7 +314,7 @@ export class ClientConnection implements RequestConnection {
   #reportDuration(): void {
     const isInterrupted = this.#longOperation !== undefined || this.#waitingMessages[0]?.rest !== undefined;
     if (this.#currentMessageArrivedAt === undefined || isInterrupted) return;
-    this.#gateway.durations?.observe((performance.now() - this.#currentMessageArrivedAt) / 1000);
+    this.#gateway.service.recorder.durations?.observe((performance.now() - this.#currentMessageArrivedAt) / 1000);
     this.#currentMessageArrivedAt = undefined;
   }
 
@@ -364,7 +359,7 @@ export class ClientConnection implements RequestConnection {
       }
     } catch (error) {
       this.#endOperation();
-      failed(this.#gateway.internalErrors.report(error));
+      failed(this.#gateway.service.internalErrors.report(error));
     }
   }
 
@@ -404,7 +399,7 @@ export class ClientConnection implements RequestConnection {
     this.#turnShare.beginWork();
     while (!this.#outlet.isBusy && this.#longOperation === undefined) {
       if (this.#isMessageNext && this.#waitingMessages.length > 0) break;
-      if (this.#gateway.turns.isFull && this.#requests.hasChangedValue) {
+      if (this.#gateway.service.turns.isFull && this.#requests.hasChangedValue) {
         this.#pushLater();
         break;
       }
@@ -423,7 +418,7 @@ export class ClientConnection implements RequestConnection {
   #pushLater(): void {
     if (this.#isPushScheduled) return;
     this.#isPushScheduled = true;
-    this.#gateway.turns.add(() => {
+    this.#gateway.service.turns.add(() => {
       this.#isPushScheduled = false;
       this.push();
     });
@@ -512,7 +507,7 @@ export class ClientConnection implements RequestConnection {
     if (this.#isClosed) return;
     this.#closeAndDropWork();
     if (delayMs === 0) this.#outlet.fail(error);
-    else this.#gateway.access.timers.after(delayMs, () => this.#outlet.fail(error));
+    else this.#gateway.service.timers.after(delayMs, () => this.#outlet.fail(error));
   }
 
   /**

@@ -23,45 +23,27 @@ import type { ClientHello, ClientMessageHandler } from '../../../protocol/reques
 import type { Pieces } from '../../../protocol/pieces.js';
 import { ValueEncoder } from '../../../protocol/value-encoder.js';
 import { writeToken } from '../../../store/tokens/session-token.js';
-import type { AccessControl, Identity } from '../../access/access-control.js';
+import type { Identity } from '../../access/access-control.js';
 import { checkOperation } from '../../access/operations.js';
 import { NO_PERMISSIONS, type Permissions } from '../../access/permissions.js';
-import type { NodeLog } from '../../runtime/log.js';
-import { type Attempt, knownBytes, LONG_ANSWER_BYTES, type ReadPace } from '../../memory/read-pace.js';
+import { type Attempt, knownBytes, LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
 import { isCollectionRead, restorePolicy } from '../../service/collections.js';
 import { concernsSnapshots, performRead } from '../../service/operations.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
-import { isWait, type NodeWaits, ReplicationWaits } from './replication-waits.js';
+import { isWait, ReplicationWaits } from '../../service/replication-waits.js';
 import type { ClientSession, SessionConnection } from '../../service/session.js';
 import type { FoundSession } from '../../service/sessions.js';
 import { Subscriptions } from './subscriptions.js';
 import { type Target, Targets } from '../../service/target.js';
-import type { Topics } from '../../service/topics.js';
-import { ClientWrites, type WriteGateway } from './writes.js';
-
-export interface GatewayIdentity {
-  readonly node: string;
-  readonly region: string;
-  readonly incarnation: number;
-}
+import { ClientWrites } from './writes.js';
+import type { Service } from '../../service/service.js';
+import { RefusedLogin } from '../../service/login.js';
 
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that requests need. */
-export interface RequestGateway extends WriteGateway {
-  readonly identity: GatewayIdentity;
-  /** The watched values. Each is encoded once for all its subscribers. */
-  readonly topics: Topics;
-  readonly waits: NodeWaits;
-  /** Backpressure for large reads: delays them while long answers take too much memory. */
-  readonly readPace: ReadPace;
-  readonly log: NodeLog;
-  readonly access: AccessControl;
+export interface RequestGateway {
+  readonly service: Service;
   /** Finds the session and assigns it to this connection. Errors: NOT_READY, NOT_ALLOWED. */
   openSession(hello: ClientHello, connection: SessionConnection, identity: Identity): FoundSession;
-  /** Ends a session that the client has closed. */
-  closeSession(session: ClientSession, connection: SessionConnection): void;
-  /** Keeps a session for a while after its connection was lost. */
-  loseSession(session: ClientSession, connection: SessionConnection): void;
-  countRead(code: number): void;
 }
 
 /** After a read that takes longer than this, the connection checks whether the client's time slice is used up. */
@@ -75,6 +57,7 @@ const MEMORY_CHECK_MS = 1000;
 
 export class ClientRequests implements ClientMessageHandler, SessionConnection {
   readonly #gateway: RequestGateway;
+  readonly #service: Service;
   readonly #connection: RequestConnection;
   /** The keys that the client has numbered with `define`. Operations refer to keys by these numbers. */
   readonly #targets = new Targets();
@@ -100,11 +83,13 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #unfollowAccessToken: (() => void) | undefined;
 
   constructor(gateway: RequestGateway, connection: RequestConnection) {
+    const { service } = gateway;
     this.#gateway = gateway;
+    this.#service = service;
     this.#connection = connection;
-    this.#isAtCopy = gateway.store.replica.scope !== undefined;
-    this.#waits = new ReplicationWaits(gateway.waits, gateway.store);
-    this.#subscriptions = new Subscriptions(gateway.topics, connection.answers, () => connection.requestPush());
+    this.#isAtCopy = service.store.replica.scope !== undefined;
+    this.#waits = new ReplicationWaits(service.waits, service.store);
+    this.#subscriptions = new Subscriptions(service.topics, connection.answers, () => connection.requestPush());
   }
 
   /** The session, unless another connection continues it. */
@@ -126,8 +111,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   /** Authenticates the client, opens or resumes its session, and answers with a welcome. */
   hello(hello: ClientHello): void {
     if (this.#writes !== undefined) throw new MerganserError('MALFORMED_MESSAGE', 'a second hello');
-    const identity = this.#identifyOrDisconnect(hello.token);
-    if (identity === undefined) return;
+    const identity = this.#service.login.withToken(hello.token, this.#connection.address);
+    if (identity instanceof RefusedLogin) return this.#connection.fail(identity.error, identity.delayMs);
     if (hello.probe !== undefined) {
       void this.#answerProbe(hello.probe);
       return;
@@ -141,13 +126,13 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#closeWhenAccessEnds(identity);
     // Forget the outcomes of the writes for which the client has received an answer.
     session.acknowledge(hello.acked);
-    this.#writes = new ClientWrites(session, identity.permissions, this.#gateway, this.#connection);
+    this.#writes = new ClientWrites(session, identity.permissions, this.#service, this.#connection);
     const welcome = (): void => this.#welcome(session, isCurrent);
-    if (!this.#gateway.longWrites.isHalfDone(session)) return welcome();
+    if (!this.#service.longWrites.isHalfDone(session)) return welcome();
     // The session's previous connection is still completing a long write. Delay the welcome until that write is done,
     // because the client would otherwise retry it while it runs.
     const failed = (error: MerganserError): void => this.#connection.fail(error);
-    this.#connection.runInSteps({ steps: this.#gateway.longWrites.waitFor(session), done: welcome, failed });
+    this.#connection.runInSteps({ steps: this.#service.longWrites.waitFor(session), done: welcome, failed });
   }
 
   #closeWhenAccessEnds(identity: Identity): void {
@@ -169,7 +154,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       this.#connection.answers.ready();
       this.#connection.push();
     } catch (error) {
-      this.#connection.fail(this.#gateway.internalErrors.report(error));
+      this.#connection.fail(this.#service.internalErrors.report(error));
     }
   }
 
@@ -180,7 +165,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   addSessionToken(): void {
     if (!this.#wantsSessionTokens) return;
     // Avoid `store.token`, which throws once this node is evicted. Answers from before the eviction still need a token.
-    const { vv, actors } = this.#gateway.store.replica;
+    const { vv, actors } = this.#service.store.replica;
     const token = writeToken(vv, actors);
     if (token !== this.#lastSessionToken) this.#connection.answers.sessionToken(token);
     this.#lastSessionToken = token;
@@ -198,7 +183,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     }
     this.#sendPartsIfChanged();
     this.#connection.answers.welcome({
-      ...this.#gateway.identity,
+      ...this.#service.identity,
       // The number of the last write that was executed or refused.
       done: session.done,
       isKnown: isCurrent,
@@ -214,25 +199,9 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #sendPartsIfChanged(): void {
     // With partitions, an id also selects the copy, so the client has no use for the parts of one copy.
     if (this.#isAtCopy) return;
-    const parts = this.#gateway.store.rights.partsForNewIds;
+    const parts = this.#service.store.rights.partsForNewIds;
     if (parts !== this.#sentParts) this.#connection.answers.partsForNewIds(parts);
     this.#sentParts = parts;
-  }
-
-  /**
-   * Returns the identity of the client. If its credentials are wrong, returns undefined and ends the connection, after
-   * a delay that grows with the number of attempts.
-   */
-  #identifyOrDisconnect(token: string | undefined): Identity | undefined {
-    const { access, internalErrors } = this.#gateway;
-    try {
-      return access.identify(token);
-    } catch (error) {
-      const refusal = internalErrors.report(error);
-      const delayMs = token === undefined ? 0 : access.failures.noteFailure(this.#connection.address, refusal.code);
-      this.#connection.fail(refusal, delayMs);
-      return undefined;
-    }
   }
 
   /** Ends the session at the client's request. The connection stays open. */
@@ -241,7 +210,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#writes = undefined;
     // Close the subscriptions, because the next session on this connection may have other permissions.
     this.#subscriptions.closeAll();
-    this.#gateway.closeSession(session, this);
+    this.#service.sessions.close(session, this);
   }
 
   /**
@@ -263,7 +232,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#cancelMemoryCheck?.();
     this.#unfollowAccessToken?.();
     this.#subscriptions.closeAll();
-    if (this.#writes !== undefined) this.#gateway.loseSession(this.#writes.session, this);
+    if (this.#writes !== undefined) this.#service.sessions.detach(this.#writes.session, this);
     this.#writes = undefined;
   }
 
@@ -306,10 +275,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * is encoded in steps. A wait for replication also arrives as a read, and is answered when it is over.
    */
   read(id: number, operation: Operation): void {
-    const { internalErrors, slowLog } = this.#gateway;
+    const { internalErrors, slowLog } = this.#service;
     const { address, answers } = this.#connection;
     const target = this.#targets.of(operation);
-    this.#gateway.countRead(operation.code);
+    this.#service.recorder.count(operation.code);
     if (isWait(operation)) {
       // Decoding a long session token takes milliseconds, so check the time slice afterwards.
       this.#connection.checkTimeNext();
@@ -342,7 +311,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #executeRead(target: Target, operation: Operation): unknown {
     return concernsSnapshots(operation)
       ? this.#writesOfSession().session.snapshots.perform(operation)
-      : performRead(this.#gateway.store, target, operation);
+      : performRead(this.#service.store, target, operation);
   }
 
   /** Answers once the node shows the writes that the client waits for. */
@@ -352,7 +321,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       checkOperation(this.#permissions, NO_KEY, operation);
       answers.readDone(id, await this.#waits.wait(id, operation));
     } catch (error) {
-      const { code, message } = this.#gateway.internalErrors.report(error);
+      const { code, message } = this.#service.internalErrors.report(error);
       answers.readFailed(id, code, message);
     }
     this.#connection.push();
@@ -364,7 +333,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    */
   #readInSteps(id: number, value: unknown, target: Target, operation: Operation): void {
     const { answers, address } = this.#connection;
-    const { slowLog, readPace } = this.#gateway;
+    const { slowLog } = this.#service;
+    const { readPace } = this.#service.connectionMemory;
     const encoder = new ValueEncoder();
     const began = performance.now();
     this.#connection.runInSteps({
@@ -385,7 +355,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       if (!isCollectionRead(operation.code)) this.#permissions.check('read', target.key);
       this.#subscriptions.open(id, target, operation);
     } catch (error) {
-      const { code, message } = this.#gateway.internalErrors.report(error);
+      const { code, message } = this.#service.internalErrors.report(error);
       this.#connection.answers.subscriptionRefused(id, code, message);
     }
   }
@@ -407,7 +377,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     if (changed === undefined) return undefined;
     return {
       // `attempt` encodes the watched value. The callback starts again if `readPace` discards the first attempt.
-      steps: this.#gateway.readPace.run(changed.topic.attempt(), () => changed.topic.attempt()),
+      steps: this.#service.connectionMemory.readPace.run(changed.topic.attempt(), () => changed.topic.attempt()),
       done: (value) => this.#subscriptions.send(changed, value as Pieces | MerganserError),
       failed: (error) => this.#connection.fail(error),
     };
@@ -422,14 +392,14 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     try {
       checkOperation(this.#permissions, target.key, operation);
       const { session } = this.#writesOfSession();
-      if (operation.code === Op.store.declareCollection) restorePolicy(this.#gateway.store, operation);
+      if (operation.code === Op.store.declareCollection) restorePolicy(this.#service.store, operation);
       else session.restoreShare(target, operation);
     } catch (error) {
-      const { code } = this.#gateway.internalErrors.report(error);
+      const { code } = this.#service.internalErrors.report(error);
       if (code === 'OUT_OF_MEMORY' && this.#cancelMemoryCheck === undefined) this.#disconnectWhenMemoryIsFree();
       // Logged once, because a message can contain hundreds of thousands of shares.
       if (!this.#hasLoggedLostShare)
-        this.#gateway.log.warn(
+        this.#service.log.warn(
           { key: target.key, code },
           'a session could not restore its share in a key, or a policy',
         );
@@ -442,10 +412,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * polls until memory is available, and then forces a reconnect. Meanwhile, the client can still read and delete.
    */
   #disconnectWhenMemoryIsFree(): void {
-    this.#cancelMemoryCheck = this.#gateway.access.timers.after(MEMORY_CHECK_MS, () => {
+    this.#cancelMemoryCheck = this.#service.timers.after(MEMORY_CHECK_MS, () => {
       try {
         // Throws while the memory is full.
-        this.#gateway.store.withCheckedMemory(() => undefined);
+        this.#service.store.withCheckedMemory(() => undefined);
       } catch {
         return this.#disconnectWhenMemoryIsFree();
       }

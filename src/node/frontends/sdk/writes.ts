@@ -26,40 +26,19 @@
 import { describeValue } from '../../../base/argument.js';
 import { MerganserError } from '../../../base/error.js';
 import { isSteps, type Steps } from '../../../base/steps.js';
-import type { Engine } from '../../../store/engine.js';
 import type { Counter } from '../../../store/handles/counter.js';
 import { WRITES_AWAITING_DISK } from '../../../protocol/answer.js';
 import { isShare, Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
 import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
-import type { InternalErrors } from '../../runtime/internal-errors.js';
 import { takeDocument } from '../../service/collections.js';
-import type { DurabilityWaiter } from '../../cluster/durability.js';
-import type { LongWrites } from '../../service/long-writes.js';
 import { performWrite, writeAfterExpiry } from '../../service/operations.js';
 import { RefusedPolicies } from './refused-policies.js';
 import type { RequestConnection } from './request-connection.js';
 import { type ClientSession, describeCode } from '../../service/session.js';
-import type { SlowLog } from '../../service/slow-log.js';
 import type { Target } from '../../service/target.js';
-
-/** The part of the gateway (gateway.ts, the state that all SDK connections share) that writes need. */
-export interface WriteGateway {
-  readonly store: Engine;
-  readonly internalErrors: InternalErrors;
-  readonly slowLog: SlowLog;
-  readonly longWrites: LongWrites;
-  /** Counts a new write and its size in bytes. */
-  countWrite(code: number, bytes: number): void;
-  /** Returns an error if the option `durable` cannot be met, because there are too few regions or no disk. */
-  checkDurability(durable: number): MerganserError | undefined;
-  /**
-   * Calls `waiter.becameDurable(from, to)` once `durable` other regions, or the disk for ON_DISK, have everything
-   * written so far.
-   */
-  awaitDurability(durable: number, waiter: DurabilityWaiter, from: number, to: number): void;
-}
+import type { Service } from '../../service/service.js';
 
 /** Writes above this size are timed for the slow log, and the connection may pause after them. */
 const LARGE_BYTES = 32 * 1024;
@@ -69,7 +48,7 @@ const REPORTS_EXISTENCE: readonly number[] = [Op.store.delete, Op.store.updateDo
 
 export class ClientWrites {
   readonly session: ClientSession;
-  readonly #gateway: WriteGateway;
+  readonly #service: Service;
   readonly #connection: RequestConnection;
   readonly #permissions: Permissions;
   /** Undefined until the first refused write. */
@@ -85,10 +64,10 @@ export class ClientWrites {
   /** Whether the session's results have changed since they were saved. */
   #hasUnsavedResults = false;
 
-  constructor(session: ClientSession, permissions: Permissions, gateway: WriteGateway, connection: RequestConnection) {
+  constructor(session: ClientSession, permissions: Permissions, service: Service, connection: RequestConnection) {
     this.session = session;
     this.#permissions = permissions;
-    this.#gateway = gateway;
+    this.#service = service;
     this.#connection = connection;
   }
 
@@ -107,7 +86,7 @@ export class ClientWrites {
   beginBatch(first: number, durable: number): void {
     if (first !== this.#nextNumber) this.#firstUnanswered = this.#nextNumber = first;
     this.#durable = durable;
-    this.#durabilityError = durable === 0 ? undefined : this.#gateway.checkDurability(durable);
+    this.#durabilityError = durable === 0 ? undefined : this.#service.durability.refusal(durable);
   }
 
   /**
@@ -119,7 +98,7 @@ export class ClientWrites {
    */
   write(target: Target, operation: Operation, bytes: number): void {
     const { session } = this;
-    const { internalErrors, slowLog } = this.#gateway;
+    const { internalErrors, slowLog } = this.#service;
     const number = this.#nextNumber;
     if (number <= session.done) return this.#answerRepeated(number);
     // Check that no other node has closed the session or executed this write. Once per turn is enough, because changes
@@ -132,7 +111,7 @@ export class ClientWrites {
     const mustCountOnce = session.isExactlyOnce && operation.code === Op.counter.increment;
     // The session must have room for the error of this write, if there is one.
     if (session.failures.isFull) throw new MerganserError('QUEUE_FULL', 'too many unacknowledged refused writes');
-    this.#gateway.countWrite(operation.code, bytes);
+    this.#service.recorder.countWrite(operation.code, bytes);
     const isLarge = bytes > LARGE_BYTES;
     // A large write may use up the client's time slice, so make the connection check the time right after it.
     if (isLarge) this.#connection.checkTimeNext();
@@ -197,7 +176,7 @@ export class ClientWrites {
   }
 
   #perform(target: Target, operation: Operation): unknown {
-    const { store } = this.#gateway;
+    const { store } = this.#service;
     if (operation.code === Op.store.take) return this.#takeDocument(operation);
     if (!isShare(operation.code)) return performWrite(store, target, operation);
     // A write to a gauge or presence changes the session's *share*, the part of the value that is removed when the
@@ -207,7 +186,7 @@ export class ClientWrites {
 
   /** Increments a counter for a session with `exactlyOnce`: the number of the write keeps it from counting twice. */
   #incrementOnce(target: Target, operation: Operation): unknown {
-    const { store } = this.#gateway;
+    const { store } = this.#service;
     const { id } = this.session;
     const number = this.#nextNumber;
     return performWrite(store, target, operation, (counter, { n }) =>
@@ -221,7 +200,7 @@ export class ClientWrites {
    */
   #takeDocument(operation: Operation): Steps<void> {
     const number = this.#nextNumber;
-    return takeDocument(this.#gateway.store, operation, (taken, prefix) => {
+    return takeDocument(this.#service.store, operation, (taken, prefix) => {
       // `keep` returns the encoded document. It also stores the collection's key prefix, so that the permission to read
       // the document can be checked again at a retry.
       if (taken !== undefined)
@@ -232,7 +211,7 @@ export class ClientWrites {
   /** Executes a long write. Later writes wait until it is done. */
   #continueInSteps(number: number, steps: Steps<unknown>, code: number, key: string): void {
     const { session } = this;
-    const { longWrites, slowLog } = this.#gateway;
+    const { longWrites, slowLog } = this.#service;
     const { address } = this.#connection;
     const began = performance.now();
     this.#connection.runInSteps({
@@ -294,6 +273,7 @@ export class ClientWrites {
   /** Confirms a range of writes once they are durable. With `#lacksDisk`, they never are, so nothing is sent. */
   #answerWhenDurable(from: number, to: number): void {
     if (this.#durable === 0) this.#connection.answers.writesDone(from, to);
-    else if (!this.#lacksDisk) this.#gateway.awaitDurability(this.#durable, this.#connection, from, to);
+    else if (!this.#lacksDisk)
+      this.#service.durability.wait(this.#durable, this.#service.store.dot, this.#connection, from, to);
   }
 }

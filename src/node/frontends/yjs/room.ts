@@ -55,6 +55,8 @@ import {
   syncMessage,
   UPDATE,
 } from './room-messages.js';
+import { operationCode } from '../../service/operation-codes.js';
+import type { Recorder } from '../../service/recorder.js';
 
 /** Close codes. Providers do not reconnect after 4400 to 4499. */
 const REFUSED = 4400;
@@ -87,10 +89,14 @@ const PERMANENT_ERRORS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'VALUE_TOO_LARGE',
 ]);
 
+const SYNC_CODE = operationCode('yjs', 'sync');
+const AWARENESS_CODE = operationCode('yjs', 'awareness');
+
 export interface RoomOptions {
   readonly store: Engine;
   readonly key: string;
   readonly timers: Timers;
+  readonly recorder: Recorder;
   /** Shares the event loop fairly between this room and the node's other busy clients. */
   readonly turns: TurnQueue;
   /** Limits how many messages of a socket are processed in one turn of the event loop. */
@@ -201,7 +207,7 @@ export class Room {
   }
 
   /** Adds an editor. Returns a function that reports the memory used for this editor alone, in bytes. */
-  enter(socket: WebSocket, tcp: TcpConnection): () => number {
+  enter(socket: WebSocket, tcp: TcpConnection, from: string): () => number {
     if (this.#isReleased) {
       socket.close(TRY_AGAIN, 'OVER_BUDGET');
       // If the room was released before its first editor entered, no close event will end it, so end it here.
@@ -214,7 +220,9 @@ export class Room {
       });
     const editor: Editor = new Editor(socket, tcp, onWritable);
     this.#editors.add(editor);
-    this.#options.pace.listen(socket, (data) => this.#receive(editor, Array.isArray(data) ? data : [data as Buffer]));
+    this.#options.pace.listen(socket, (data) =>
+      this.#receive(editor, from, Array.isArray(data) ? data : [data as Buffer]),
+    );
     // Queue the close as a task, so that the messages received before it are handled first.
     socket.on('close', (code) => {
       if (this.#isReleased) return this.#options.guard(() => this.#handleClose(editor, code));
@@ -323,7 +331,7 @@ export class Room {
   }
 
   /** Queues the processing of one message, given as its WebSocket fragments. An error closes the connection. */
-  #receive(editor: Editor, fragments: Uint8Array[]): void {
+  #receive(editor: Editor, from: string, fragments: Uint8Array[]): void {
     let isDone = false;
     const length = fragments.reduce((sum, fragment) => sum + fragment.length, 0);
     editor.unprocessedBytes += length;
@@ -331,7 +339,10 @@ export class Room {
       try {
         // `splice` empties `fragments`, so that their memory can be freed once they are joined.
         const message = fragments.length === 1 ? (fragments[0] as Uint8Array) : yield* joinInSteps(fragments.splice(0));
-        yield* this.#process(editor, decoding.createDecoder(message));
+        const { recorder, key } = this.#options;
+        const code = message[0] === SYNC ? SYNC_CODE : AWARENESS_CODE;
+        recorder.count(code);
+        yield* recorder.slowLog.time(code, key, from, () => this.#process(editor, decoding.createDecoder(message)));
       } catch (error) {
         const code = error instanceof MerganserError ? error.code : 'MALFORMED_MESSAGE';
         editor.socket.close(PERMANENT_ERRORS.has(code) ? REFUSED : TRY_AGAIN, code);

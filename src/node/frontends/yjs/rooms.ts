@@ -7,38 +7,20 @@ import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { truncate } from '../../../base/text.js';
 import type { MerganserError } from '../../../base/error.js';
-import type { AccessControl } from '../../access/access-control.js';
+import type { Identity } from '../../access/access-control.js';
 import { noteCredentialsEnd } from '../../access/strangers.js';
-import type { Engine } from '../../../store/engine.js';
-import type { InternalErrors } from '../../runtime/internal-errors.js';
-import type { NodeLog } from '../../runtime/log.js';
-import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { MessagePace } from '../../runtime/message-pace.js';
 import { logSocketError } from '../../runtime/socket-error.js';
-import type { TurnQueue } from '../../runtime/turn-queue.js';
-import type { Timers } from '../../runtime/timers.js';
 import { Room, TRY_AGAIN } from './room.js';
+import type { Service } from '../../service/service.js';
+import type { Frontend } from '../../service/frontend.js';
+import { RefusedLogin } from '../../service/login.js';
 
 /** Close codes: providers reconnect after 1012 (RFC 6455), and do not after 4400. */
 const RESTARTING = 1012;
 const REFUSED = 4400;
 /** Maximum length of the reason in a close frame. */
 const REASON_BYTES = 123;
-
-export interface RoomsOptions {
-  readonly store: Engine;
-  readonly log: NodeLog;
-  /** `report` converts any exception into a `MerganserError`, and logs unexpected ones. */
-  readonly internalErrors: InternalErrors;
-  readonly timers: Timers;
-  readonly times: {
-    /** How long an editor stays visible after its connection broke. */
-    readonly graceMs: number;
-  };
-  readonly isReady: () => boolean;
-  readonly connectionMemory: ConnectionMemory;
-  readonly access: AccessControl;
-}
 
 /** The request of an editor, as the listener has received it. */
 export interface Visitor {
@@ -50,20 +32,20 @@ export interface Visitor {
   readonly from?: string | undefined;
 }
 
-export class Rooms {
-  readonly #options: RoomsOptions;
-  /** The queue in which long work waits for a later turn of the event loop, so that other clients are served. */
-  readonly #turns: TurnQueue;
+export class Rooms implements Frontend {
+  readonly #service: Service;
+  readonly #graceMs: number;
   /** Limits how many messages of each socket are processed in one turn of the event loop. */
   readonly #pace = new MessagePace();
   readonly #rooms = new Map<string, Room>();
   #isStopping = false;
-  /** Set by `waitForEditors`, and called when the last room has ended. */
+  /** Set by `close`, and called when the last room has ended. */
   #onLastEnded: (() => void) | undefined;
 
-  constructor(options: RoomsOptions, turns: TurnQueue) {
-    this.#options = options;
-    this.#turns = turns;
+  /** @param graceMs how long an editor stays visible after its connection broke */
+  constructor(service: Service, graceMs: number) {
+    this.#service = service;
+    this.#graceMs = graceMs;
   }
 
   /** Number of connected editors. */
@@ -84,7 +66,7 @@ export class Rooms {
    * @param tcp the TCP connection of the WebSocket
    */
   accept(socket: WebSocket, tcp: Socket, key: string, { refusal, token, from = '' }: Visitor): boolean {
-    const { log, internalErrors, isReady, connectionMemory, access, timers } = this.#options;
+    const { log, internalErrors, connectionMemory, login, timers } = this.#service;
     let isAccepted = false;
     socket.on('error', (error) => logSocketError(log, isAccepted, { key }, error, 'an editor failed'));
     // The socket is counted from now on. The editor's own memory is added once it has entered the room.
@@ -94,23 +76,24 @@ export class Rooms {
       refuse(socket, refusal);
       return false;
     }
-    if (this.#isStopping || !isReady()) {
-      socket.close(RESTARTING, this.#isStopping ? 'SHUTTING_DOWN' : 'NOT_READY');
+    if (!this.#service.isServing) {
+      socket.close(RESTARTING, this.#service.refusal?.code);
+      return false;
+    }
+    const identity = login.withToken(token, from);
+    if (identity instanceof RefusedLogin) {
+      timers.after(identity.delayMs, () => refuse(socket, identity.error));
       return false;
     }
     try {
-      this.#authorise(socket, tcp, key, token);
+      this.#authorise(socket, tcp, key, identity);
     } catch (error) {
-      const failure = internalErrors.report(error);
-      // A wrong token is answered late, to slow down guessing.
-      const isWrongToken = token !== undefined && failure.code === 'NOT_AUTHENTICATED';
-      const delayMs = isWrongToken ? access.failures.noteFailure(from, failure.code) : 0;
-      timers.after(delayMs, () => refuse(socket, failure));
+      refuse(socket, internalErrors.report(error));
       return false;
     }
     try {
       // `enter` returns a function that measures the memory of this editor.
-      editorBytes = this.#findOrOpenRoom(key).enter(socket, tcp);
+      editorBytes = this.#findOrOpenRoom(key).enter(socket, tcp, from);
       isAccepted = true;
       return true;
     } catch (error) {
@@ -122,10 +105,9 @@ export class Rooms {
 
   /**
    * Checks the permissions of an editor, and arranges to disconnect it when its token expires or is revoked. Errors:
-   * NOT_AUTHENTICATED, NOT_ALLOWED.
+   * NOT_ALLOWED.
    */
-  #authorise(socket: WebSocket, tcp: Socket, key: string, token: string | undefined): void {
-    const identity = this.#options.access.identify(token);
+  #authorise(socket: WebSocket, tcp: Socket, key: string, identity: Identity): void {
     identity.permissions.check('read', key);
     identity.permissions.check('write', key);
     const unfollow = identity.follow('editor', (error) => {
@@ -138,26 +120,16 @@ export class Rooms {
     socket.once('close', unfollow);
   }
 
-  /**
-   * Disconnects silent editors, and sends a keep-alive to the others. Call it at intervals well below 30 seconds, which
-   * is the providers' timeout for a silent node.
-   */
   probe(): void {
     for (const room of this.#rooms.values()) room.probe();
   }
 
-  /** Disconnects all editors because the node stops. Their providers reconnect elsewhere, or here later. */
-  stop(): void {
-    this.#isStopping = true;
-    this.disconnectEditors('SHUTTING_DOWN');
+  disconnect({ code }: MerganserError): void {
+    this.#isStopping ||= code === 'SHUTTING_DOWN';
+    for (const room of this.#rooms.values()) room.close(RESTARTING, code);
   }
 
-  disconnectEditors(reason: 'SHUTTING_DOWN' | 'NOT_READY'): void {
-    for (const room of this.#rooms.values()) room.close(RESTARTING, reason);
-  }
-
-  /** Resolves once every editor has disconnected. The remaining ones are terminated after the timeout. */
-  async waitForEditors(timeoutMs: number): Promise<void> {
+  async close(timeoutMs: number): Promise<void> {
     if (this.#rooms.size === 0) return;
     await new Promise<void>((resolve) => {
       const timer = setTimeout(() => {
@@ -175,14 +147,15 @@ export class Rooms {
   #findOrOpenRoom(key: string): Room {
     const existing = this.#rooms.get(key);
     if (existing !== undefined) return existing;
-    const { store, timers, times, internalErrors, connectionMemory } = this.#options;
+    const { store, timers, turns, recorder, internalErrors, connectionMemory } = this.#service;
     const room = new Room({
       store,
       key,
       timers,
-      turns: this.#turns,
+      turns,
+      recorder,
       pace: this.#pace,
-      graceMs: times.graceMs,
+      graceMs: this.#graceMs,
       guard: (work) => internalErrors.run(work),
       isStopping: () => this.#isStopping,
       onEmpty: () => {

@@ -20,7 +20,7 @@ import { refusalOfBody, WAIT_BYTES } from '../../frontends/rest/requests.js';
 import type { ListenerHandlers } from '../../assembly/listener.js';
 import { allowPage } from '../../http/origins.js';
 import { EVENTS_TYPE, sendError } from '../../http/problem.js';
-import { refuseCredentials } from '../../http/refuse-credentials.js';
+import { sendRefusedLogin } from '../../http/refuse-credentials.js';
 import { answerCopyRequest } from '../copy-requests.js';
 import type { Partitions } from '../partitions.js';
 import { type Call, isRead, passedHeaders, relay } from './call.js';
@@ -28,6 +28,7 @@ import { type Destination, destinationOf, partitionOfTransaction } from './desti
 import { FanOut } from './fan-out.js';
 import { Forwarder } from './forwarder.js';
 import { RoutedStream } from './routed-stream.js';
+import { RefusedLogin } from '../../service/login.js';
 
 const CALL_ENDED = new MerganserError('DISCONNECTED', 'the client has closed its connection');
 
@@ -51,12 +52,8 @@ export class DataRouter {
     if ((refusal ?? handlers.unavailable()) !== undefined || request.method === 'OPTIONS' || isBlobUrl(request.url))
       return handlers.data(request, response, refusal);
     if (request.headers.origin !== undefined) allowPage(response, request.headers.origin);
-    let permissions: Permissions;
-    try {
-      permissions = handlers.access.identifyRequest(request);
-    } catch (error) {
-      return refuseCredentials(request, response, error as MerganserError, handlers);
-    }
+    const permissions = handlers.login.withHeaders(request);
+    if (permissions instanceof RefusedLogin) return sendRefusedLogin(response, permissions, handlers.access.timers);
     try {
       const address = addressIn(request.url as string);
       if (isRead(request)) this.#read(response, address);

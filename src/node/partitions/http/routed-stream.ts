@@ -12,11 +12,11 @@ import { MerganserError } from '../../../base/error.js';
 import { stringify } from '../../../store/export/json-text.js';
 import type { Address } from '../../http/address.js';
 import { HEADERS } from '../../frontends/rest/event-stream.js';
-import { HEARTBEAT_MS } from '../../frontends/rest/event-streams.js';
 import { problemEvent } from '../../http/problem.js';
 import { type Call, errorIn } from './call.js';
 import { holdForMerge, jsonIn, mergeResults } from './fan-out.js';
 import type { Forwarder } from './forwarder.js';
+import { PROBE_MS } from '../../service/service.js';
 
 /** The pause before the node connects again, and the time in which it collects changes for one merged event. */
 const PAUSE_MS = 10;
@@ -105,7 +105,7 @@ export class RoutedStream {
     const { message } = this.#call;
     const { 'last-event-id': _, ...others } = message.headers ?? {};
     for (let lastId = firstId ?? ''; !this.#signal.aborted; await pause(PAUSE_MS)) {
-      const { refusal } = this.#forwarder.partitions.host.endpoints.gateway ?? {};
+      const { refusal } = this.#forwarder.partitions.host.endpoints.service ?? {};
       if (refusal !== undefined) throw refusal;
       const headers = lastId === '' ? others : { ...others, 'last-event-id': lastId };
       const answer = await this.#forwarder.send(partition, { ...message, headers });
@@ -126,9 +126,9 @@ export class RoutedStream {
     if (response.headersSent || this.#signal.aborted) return;
     response.writeHead(200, HEADERS).flushHeaders();
     const heartbeat = setInterval(() => {
-      if (this.#forwarder.partitions.host.endpoints.gateway?.isServing !== true) response.end();
+      if (this.#forwarder.partitions.host.endpoints.service?.isServing !== true) response.end();
       else if (!response.writableNeedDrain) this.#write(':\n\n');
-    }, HEARTBEAT_MS).unref();
+    }, PROBE_MS).unref();
     response.once('close', () => clearInterval(heartbeat));
   }
 

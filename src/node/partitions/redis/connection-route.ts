@@ -114,7 +114,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
 
   useHashSlot(hashSlot: number): Keyspace {
     const keyspace = this.#keyspaces.of(partitionOfHashSlot(hashSlot, this.#keyspaces.count));
-    if (keyspace?.gateway.isServing !== true) throw this.#keyspaces.redirection(hashSlot);
+    if (keyspace?.service.isServing !== true) throw this.#keyspaces.redirection(hashSlot);
     this.#usesOthers = true;
     return keyspace;
   }
@@ -150,7 +150,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       watch.end();
       client.watched.set(key, MOVED_WATCH);
     }
-    client.dropSharesAt(keyspace.gateway);
+    client.dropSharesAt(keyspace.service);
     if (this.#context.keyspace === keyspace)
       client.connection.interrupt(this.#keyspaces.redirection(this.#hashSlot).message);
   }
@@ -159,8 +159,8 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     if (this.#used[partition] === 0) return;
     this.#used[partition] = 0;
     const { client } = this.#context;
-    const { gateway, store } = keyspace;
-    this.#regionsOfMoved = Math.min(this.#regionsOfMoved, gateway.countRegionsWith(store.dot));
+    const { service, store } = keyspace;
+    this.#regionsOfMoved = Math.min(this.#regionsOfMoved, service.durability.copies.countRegionsCovering(store.dot));
     this.redirect(partition, keyspace);
     client.streamReaders.end((key) => partitionOfKey(key, this.#keyspaces.count) === partition);
     client.onUsedCopyEnd?.();
@@ -173,7 +173,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       const partition = partitionOfHashSlot(hashSlot, this.#keyspaces.count);
       keyspace = this.#keyspaces.of(partition);
       if (keyspace?.isMaster !== true) keyspace = this.#keyspaces.insteadOfMaster(hashSlot, context.client.id);
-      if (keyspace === undefined || keyspace.isPaused || !keyspace.gateway.isServing) {
+      if (keyspace === undefined || keyspace.isPaused || !keyspace.service.isServing) {
         this.mustRepeat = true;
         return false;
       }

@@ -15,6 +15,7 @@ import type { Server } from '../../frontends/redis/server/server.js';
 import { MasterChanges } from './master-changes.js';
 import { addressOf, mastersOf } from './masters.js';
 import type { ClusterView, Master } from '../../frontends/redis/server/cluster-ports.js';
+import type { Frontend } from '../../service/frontend.js';
 
 export interface KeyspaceUser {
   readonly client: Context['client'];
@@ -61,7 +62,7 @@ export class Keyspaces implements ClusterView {
     });
   }
 
-  /** The keyspace of a partition at this node. In stages 1 and 2, its gateway does not serve. */
+  /** The keyspace of a partition at this node. In stages 1 and 2, its service does not serve. */
   of(partition: number): Keyspace | undefined {
     return this.#open[partition] ?? this.#add(partition);
   }
@@ -134,43 +135,45 @@ export class Keyspaces implements ClusterView {
   #add(partition: number): Keyspace | undefined {
     const copy = this.#partitions.local(partition);
     if (copy === undefined) return undefined;
-    const { gateway, parts } = copy;
-    const keyEvents = this.#server.keyEvents.forCopy(gateway.store, () => this.#reportsExpiry(partition));
-    const keyspace = new Keyspace(gateway, keyEvents);
+    const { service } = copy;
+    const keyEvents = this.#server.keyEvents.forCopy(service.store, () => this.#reportsExpiry(partition));
+    const keyspace = new Keyspace(service, keyEvents);
     keyspace.supersedeMember = (key, member, client) => copy.keptShares?.supersede(key, member, client);
     const isBusy = (): boolean => [...this.users].some((user) => user.isBusyIn(keyspace));
     const remove = (): void => {
-      parts.endpoints.redis = this.#open[partition] = undefined;
+      service.frontends.delete(frontend);
+      this.#open[partition] = undefined;
       keyEvents.close();
       this.#keepShares(partition, keyspace);
       this.#changes.remove(partition, keyspace);
       for (const user of this.users) user.leave(partition, keyspace);
     };
-    parts.endpoints.redis = {
+    const frontend: Frontend = {
       get isWriting() {
         return isBusy();
       },
       keepShares: () => this.#keepShares(partition, keyspace),
-      stop: remove,
-      destroy: remove,
+      disconnect: remove,
+      close: remove,
     };
+    service.frontends.add(frontend);
     this.#open[partition] = keyspace;
     this.#changes.update(partition, keyspace);
     return keyspace;
   }
 
-  #keepShares(partition: number, { gateway }: Keyspace): void {
+  #keepShares(partition: number, { service }: Keyspace): void {
     const { held, host, owners } = this.#partitions;
-    const clients = [...this.users].flatMap(({ client }) => (client.hasSharesAt(gateway) ? [client] : []));
+    const clients = [...this.users].flatMap(({ client }) => (client.hasSharesAt(service) ? [client] : []));
     if (clients.length === 0) return;
     for (const client of clients) endKeptSharesWith(client, owners);
     try {
       const kept = held.get(partition)?.copy?.openKeptShares();
-      kept?.keepForClients(clients.map((client) => ({ client, shares: client.sharesAt(gateway) })));
+      kept?.keepForClients(clients.map((client) => ({ client, shares: client.sharesAt(service) })));
     } catch (error) {
       host.internalErrors.report(error);
       // A client relies on its shares for as long as its connection lasts, so the connection must end with them.
-      for (const client of clients) if (client.dropSharesAt(gateway)) client.connection.endAfterCommand();
+      for (const client of clients) if (client.dropSharesAt(service)) client.connection.endAfterCommand();
     }
   }
 

@@ -2,10 +2,11 @@
 import type { PeerStatus } from '../../../sync/peer-status.js';
 import type { Agreement } from '../../../sync/scrub/agreement.js';
 import type { MemberStatus } from '../../cluster/cluster.js';
-import type { DialledPeer, NodeStatus, StorageStatus } from '../../cluster/status.js';
+import type { DialledPeer, NodeStatus } from '../../cluster/status.js';
 import { sumOver } from '../../assembly/status-report.js';
 import type { Copy } from '../copy.js';
 import type { Partitions } from '../partitions.js';
+import type { StorageStatus } from '../../storage/storage-status.js';
 
 const MAX_DIFFERING = 100;
 
@@ -65,7 +66,7 @@ export function totalMembers(members: readonly MemberStatus[], copies: readonly 
 }
 
 /**
- * The counters since the start need no sum, because all gateways of a node share them. Nor do the connections: those of
+ * The counters since the start need no sum, because all services of a node share them. Nor do the connections: those of
  * a copy are channels within the node's own.
  */
 export function totalClients(own: NodeStatus['clients'], copies: readonly Copy[]): NodeStatus['clients'] {

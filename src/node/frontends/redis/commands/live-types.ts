@@ -10,17 +10,17 @@
  *
  * The comment of each handler begins with the syntax of its arguments. Argument 0 is the command, and 1 is the key.
  */
-import { MerganserError } from '../../../../base/error.js';
+import type { MerganserError } from '../../../../base/error.js';
 import { listInSteps, type Steps } from '../../../../base/steps.js';
 import { Bounded } from '../../../../store/handles/bounded.js';
 import type { PresenceShare } from '../../../../store/handles/presence-share.js';
-import { RIGHTS_MS, RIGHTS_RETRY_MS } from '../../../cluster/waits.js';
 import { atLeast, type Blocked, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { replyInParts } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
 import { syntaxError, textOfError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { storedValueOf, textOf } from '../strings/stored-text.js';
+import { RIGHTS_MS, RightsRetry } from '../../../cluster/rights-retry.js';
 
 /** Values of `mergeNote`: texts for docs/build/redis.md on the outcome if several regions write concurrently. */
 const GAUGE_NOTE = 'the shares of all connections add up, wherever they are';
@@ -81,7 +81,7 @@ function addToGauge({ store, keyspace, client }: Context, request: Request, sign
   const key = request.key(1);
   const { amount } = amountIn(request, []);
   const gauge = store.gauge(key);
-  client.sharesAt(keyspace.gateway).change(
+  client.sharesAt(keyspace.service).change(
     'gauge',
     key,
     () => gauge.newShare(),
@@ -110,7 +110,7 @@ function changeMember(
   const key = request.key(1);
   const presence = store.presence(key);
   const member = request.name(2);
-  client.sharesAt(keyspace.gateway).change(
+  client.sharesAt(keyspace.service).change(
     'presence',
     key,
     () => presence.newShare(),
@@ -158,13 +158,18 @@ function addToBounded(
   const counter = store.bounded(request.key(1), options);
   /** The error of the last attempt, which becomes the reply after a timeout. */
   let refusal: MerganserError;
+  const retry = new RightsRetry();
+  let timer: NodeJS.Timeout | undefined;
+  let wake: (() => void) | undefined;
   const attempt = (): boolean => {
     try {
       counter[method](amount);
     } catch (error) {
-      const lacksRights = error instanceof MerganserError && error.code === 'INSUFFICIENT_RIGHTS';
-      if (!lacksRights || !Bounded.hasRoomFor(counter, method === 'increment' ? amount : -amount)) throw error;
-      refusal = error;
+      const pauseMs = retry.pauseAfter(error);
+      if (pauseMs === undefined || !Bounded.hasRoomFor(counter, method === 'increment' ? amount : -amount)) throw error;
+      refusal = error as MerganserError;
+      clearTimeout(timer);
+      timer = setTimeout(() => wake?.(), pauseMs);
       return false;
     }
     reply.integer(counter.value());
@@ -175,10 +180,9 @@ function addToBounded(
     timeoutMs: RIGHTS_MS,
     attempt,
     replyTimeout: () => reply.error(textOfError(refusal)),
-    // Poll: each call of `changed` triggers another `attempt`.
     watch(changed) {
-      const timer = setInterval(changed, RIGHTS_RETRY_MS);
-      return () => clearInterval(timer);
+      wake = changed;
+      return () => (wake = undefined);
     },
   };
 }

@@ -5,7 +5,6 @@
  * `request.word(i)` returns an argument in lower case. `mergeNote` is only documentation: the text in docs/build/redis.md on
  * how the command differs from Redis.
  */
-import type { Gateway } from '../../sdk/gateway.js';
 import {
   atLeast,
   type Blocked,
@@ -21,6 +20,7 @@ import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { REDIS_VERSION } from '../server/redis-version.js';
 import { COMMAND } from './command-info.js';
+import type { Service } from '../../../service/service.js';
 
 export const SERVER: Commands = {
   info: {
@@ -91,13 +91,16 @@ function waitForRegions({ server, route, client, reply }: Context, request: Requ
   const wanted = request.integer(1);
   const timeoutMs = request.integer(2, 'ERR timeout is not an integer or out of range');
   if (timeoutMs < 0) throw new RedisError('ERR timeout is negative');
-  const used = (): Gateway[] => [server.keyspace, ...(route?.used() ?? [])].map(({ gateway }) => gateway);
+  const used = (): Service[] => [server.keyspace, ...(route?.used() ?? [])].map(({ service }) => service);
   // The sequence number of the latest write in each store. The map is weak, because a copy may be dropped meanwhile.
-  const lastWrites = new WeakMap(used().map((gateway) => [gateway, gateway.store.dot]));
+  const lastWrites = new WeakMap(used().map((service) => [service, service.store.dot]));
   let ofMoved = Number.POSITIVE_INFINITY;
   const count = (): number => {
     ofMoved = Math.min(ofMoved, route?.takeRegionsOfMoved() ?? ofMoved);
-    return Math.min(ofMoved, ...used().map((gateway) => gateway.countRegionsWith(lastWrites.get(gateway) as number)));
+    return Math.min(
+      ofMoved,
+      ...used().map((service) => service.durability.copies.countRegionsCovering(lastWrites.get(service) as number)),
+    );
   };
   const replyCount = (): void => reply.integer(count());
   return {
@@ -116,11 +119,11 @@ function waitForRegions({ server, route, client, reply }: Context, request: Requ
       const waiter = { becameDurable: changed };
       // Calls `changed` once `wanted` regions have the writes. The last two arguments are only passed back to the
       // waiter. SDK connections use them to identify their writes; WAIT does not need them.
-      for (const gateway of used()) gateway.awaitDurability(wanted, waiter, 0, 0);
+      for (const service of used()) service.durability.wait(wanted, service.store.dot, waiter, 0, 0);
       client.onUsedCopyEnd = changed;
       return () => {
         client.onUsedCopyEnd = undefined;
-        for (const gateway of used()) gateway.forgetDurability(waiter);
+        for (const service of used()) service.durability.forget(waiter);
       };
     },
   };
@@ -184,7 +187,7 @@ const SLOWLOG: Commands = {
     isAdministrative: true,
     run({ server, reply }, request) {
       // `commands` has the newest entry first. `count` includes the entries that were dropped, so it is the newest ID.
-      const { count, commands } = server.gateway.slowLog.status;
+      const { count, commands } = server.service.slowLog.status;
       const wanted = request.count > 2 ? request.clamped(2) : DEFAULT_SLOWLOG_ENTRIES;
       if (wanted < -1) throw new RedisError('ERR count should be greater than or equal to -1');
       const shown = commands.slice(0, wanted < 0 ? commands.length : wanted);
@@ -204,13 +207,13 @@ const SLOWLOG: Commands = {
   len: {
     arity: 2,
     isAdministrative: true,
-    run: ({ server, reply }) => reply.integer(server.gateway.slowLog.status.commands.length),
+    run: ({ server, reply }) => reply.integer(server.service.slowLog.status.commands.length),
   },
   reset: {
     arity: 2,
     isAdministrative: true,
     run({ server, reply }) {
-      server.gateway.slowLog.clear();
+      server.service.slowLog.clear();
       reply.ok();
     },
   },

@@ -5,13 +5,13 @@
 import { markOf } from '../../../../base/databases.js';
 import type { KeyWatch } from '../../../../store/key-watches.js';
 import { NO_PERMISSIONS, type Permissions } from '../../../access/permissions.js';
-import type { Gateway } from '../../sdk/gateway.js';
 import type { Shares } from '../../../service/shares.js';
 import { unpooled } from '../../../runtime/unpooled.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { StreamReaders } from '../streams/stream-readers.js';
+import type { Service } from '../../../service/service.js';
 
 /** A client subscribes to a channel, to a pattern, or to a sharded channel. Each kind has its own names. */
 export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
@@ -112,7 +112,7 @@ export class Client {
   replyMode: 'on' | 'off' | 'skip' = 'on';
 
   /** The client's contributions to gauges and presences, for each store. They end with the connection. */
-  readonly #shares = new Map<Gateway, Shares>();
+  readonly #shares = new Map<Service, Shares>();
   /** Set during WAIT. Called when a partition that the client has used leaves this node. */
   onUsedCopyEnd: (() => void) | undefined;
 
@@ -178,16 +178,16 @@ export class Client {
     this.connection = connection;
   }
 
-  sharesAt(gateway: Gateway): Shares {
-    const shares = this.#shares.get(gateway) ?? gateway.sessions.newShares();
-    this.#shares.set(gateway, shares);
+  sharesAt(service: Service): Shares {
+    const shares = this.#shares.get(service) ?? service.sessions.newShares();
+    this.#shares.set(service, shares);
     return shares;
   }
 
-  /** Returns whether the client had shares in the store of this gateway. */
-  dropSharesAt(gateway: Gateway): boolean {
-    const shares = this.#shares.get(gateway);
-    this.#shares.delete(gateway);
+  /** Returns whether the client had shares in the store of this service. */
+  dropSharesAt(service: Service): boolean {
+    const shares = this.#shares.get(service);
+    this.#shares.delete(service);
     if (shares === undefined || shares.size === 0) return false;
     shares.drop();
     return true;
@@ -198,13 +198,13 @@ export class Client {
     return `${this.name} ${this.permissions.owner}`;
   }
 
-  hasSharesAt(gateway: Gateway): boolean {
-    return (this.#shares.get(gateway)?.size ?? 0) > 0;
+  hasSharesAt(service: Service): boolean {
+    return (this.#shares.get(service)?.size ?? 0) > 0;
   }
 
   dropShares(): void {
     this.endKeptShares?.();
-    for (const gateway of this.#shares.keys()) this.dropSharesAt(gateway);
+    for (const service of this.#shares.keys()) this.dropSharesAt(service);
   }
 
   /** Whether the client has subscriptions. With RESP 2, it can then use only the commands for subscribers. */

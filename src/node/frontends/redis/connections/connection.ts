@@ -49,6 +49,7 @@ import { mustWaitForHold } from '../execution/request-keys.js';
 import { RequestReader } from '../resp/request-reader.js';
 import type { Server } from '../server/server.js';
 import { waitBytes } from './waiting-clients.js';
+import { RefusedLogin } from '../../../service/login.js';
 
 /** The memory budget is checked whenever the unsent messages of a connection have grown by this many bytes. */
 const CHECKED_BYTES = 1 << 20;
@@ -156,7 +157,7 @@ export class RedisConnection implements ClientConnection {
   constructor(host: ConnectionHost, socket: Socket, id: number) {
     const { server, replies: reply } = host;
     this.#host = host;
-    this.#turnShare = new TurnShare(server.gateway.turns);
+    this.#turnShare = new TurnShare(server.service.turns);
     this.#socket = socket;
     this.#output = new Output(host.outputs, (bytes) => this.#write(bytes));
     this.address = `${socket.remoteAddress}:${socket.remotePort}`;
@@ -174,7 +175,7 @@ export class RedisConnection implements ClientConnection {
       call: (request) => execute(this.#context, request),
     };
     this.#context.route = host.newRoute?.(this.#context);
-    if (server.gateway.access.isOpen) this.authenticate(NO_TOKEN);
+    if (server.service.access.isOpen) this.authenticate(NO_TOKEN);
     else this.#destroyAfter(AUTHENTICATION_MS);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, PROBE_AFTER_MS);
@@ -187,7 +188,7 @@ export class RedisConnection implements ClientConnection {
       this.#hasInputEnded = true;
       if (this.#isFinished) this.end();
     });
-    socket.on('close', () => server.gateway.internalErrors.run(() => this.#cleanUp()));
+    socket.on('close', () => server.service.internalErrors.run(() => this.#cleanUp()));
   }
 
   get isReachable(): boolean {
@@ -235,35 +236,30 @@ export class RedisConnection implements ClientConnection {
 
   /** Gives the client the permissions of a token. If the token is refused, throws and sets `#loginPenaltyMs`. */
   authenticate(token: string): void {
-    const { access } = this.#host.server.gateway;
-    try {
-      const identity = access.identify(token);
-      // A client that logs in again with the same credentials keeps its subscriptions and shares.
-      if (identity.credential === this.client.credential) this.#unfollowToken?.();
-      else this.#dropCredentials();
-      this.client.permissions = identity.permissions;
-      this.client.credential = identity.credential;
-      if (!this.client.isAuthenticated) this.#markAuthenticated();
-      // The callback runs when the token ceases to be valid.
-      this.#unfollowToken = identity.follow('Redis client', (error) => {
-        // A running transaction outlives its connection. Remove the permissions, so that its remaining commands fail.
-        this.client.permissions = NO_PERMISSIONS;
-        this.fail(error);
-        // Count the socket as unauthenticated again, so that it can be evicted if the client keeps it open.
-        noteCredentialsEnd(this.#socket);
-      });
-    } catch (error) {
-      // A node that is not serving may not have received the token yet, so it reports its own state instead. Delay that
-      // reply like any failed login: known tokens are accepted, so the reply still reveals a wrong guess.
-      const refusal = this.#host.server.gateway.refusal ?? (error as MerganserError);
-      this.#loginPenaltyMs = access.failures.noteFailure(this.#socket.remoteAddress ?? '', refusal.code);
-      throw refusal;
+    const identity = this.#host.server.service.login.withToken(token, this.#socket.remoteAddress);
+    if (identity instanceof RefusedLogin) {
+      this.#loginPenaltyMs = identity.delayMs;
+      throw identity.error;
     }
+    // A client that logs in again with the same credentials keeps its subscriptions and shares.
+    if (identity.credential === this.client.credential) this.#unfollowToken?.();
+    else this.#dropCredentials();
+    this.client.permissions = identity.permissions;
+    this.client.credential = identity.credential;
+    if (!this.client.isAuthenticated) this.#markAuthenticated();
+    // The callback runs when the token ceases to be valid.
+    this.#unfollowToken = identity.follow('Redis client', (error) => {
+      // A running transaction outlives its connection. Remove the permissions, so that its remaining commands fail.
+      this.client.permissions = NO_PERMISSIONS;
+      this.fail(error);
+      // Count the socket as unauthenticated again, so that it can be evicted if the client keeps it open.
+      noteCredentialsEnd(this.#socket);
+    });
   }
 
   logOut(): void {
     this.#dropCredentials();
-    if (this.#host.server.gateway.access.isOpen) return this.authenticate(NO_TOKEN);
+    if (this.#host.server.service.access.isOpen) return this.authenticate(NO_TOKEN);
     this.client.isAuthenticated = false;
     this.#destroyAfter(AUTHENTICATION_MS);
   }
@@ -405,7 +401,7 @@ export class RedisConnection implements ClientConnection {
   /** Destroys the connection after this time, unless such a timer is running already. */
   #destroyAfter(ms: number): void {
     if (this.#socket.destroyed) return;
-    this.#cancelDestroyTimer ??= this.#host.server.gateway.access.timers.after(ms, () => this.destroy());
+    this.#cancelDestroyTimer ??= this.#host.server.service.timers.after(ms, () => this.destroy());
   }
 
   #receive(bytes: Buffer): void {
@@ -423,7 +419,7 @@ export class RedisConnection implements ClientConnection {
    * many connections that each stay within their time slice would add up to a long turn.
    */
   #workUnlessTurnIsFull(): void {
-    const { turns } = this.#host.server.gateway;
+    const { turns } = this.#host.server.service;
     if (!turns.isFull) return this.#work();
     this.#isPaused = true;
     this.#socket.pause();
@@ -471,7 +467,7 @@ export class RedisConnection implements ClientConnection {
   #work(): void {
     const { replies, server } = this.#host;
     // Commands read these fields of objects that all connections share, so they are set anew for each batch.
-    server.refusal = server.gateway.refusal;
+    server.refusal = server.service.refusal;
     server.hasReadClock = false;
     replies.respVersion = this.client.respVersion;
     this.#isWorking = true;
@@ -488,7 +484,7 @@ export class RedisConnection implements ClientConnection {
     } catch (error) {
       // Errors of commands have become replies. This is a protocol error or a bug, so the connection ends.
       replies.error(
-        error instanceof RedisError ? error.message : textOfError(server.gateway.internalErrors.report(error)),
+        error instanceof RedisError ? error.message : textOfError(server.service.internalErrors.report(error)),
       );
       this.isEnding = true;
       this.#stepsChangeData = false;
@@ -582,8 +578,8 @@ export class RedisConnection implements ClientConnection {
 
   /** Schedules `work` for when the other client releases its held keys. */
   #afterHold(work: () => void): void {
-    const { heldKeys, gateway } = this.#host.server;
-    heldKeys.waiters.set(this.client, () => gateway.turns.add(work));
+    const { heldKeys, service } = this.#host.server;
+    heldKeys.waiters.set(this.client, () => service.turns.add(work));
   }
 
   /** Serves other clients that are blocked on a key which this client has just changed. */
@@ -630,7 +626,7 @@ export class RedisConnection implements ClientConnection {
    */
   #block(command: Blocked, isSilent: boolean): void {
     const { server, replies } = this.#host;
-    const { access, turns } = server.gateway;
+    const { access, turns } = server.service;
     const { keyspace } = this.#context;
     let cancelRetry: (() => void) | undefined;
     /**
@@ -695,7 +691,7 @@ export class RedisConnection implements ClientConnection {
   get #isBeingRedirected(): boolean {
     const { keyspace, server } = this.#context;
     return (
-      keyspace !== server.keyspace && (!keyspace.gateway.isServing || this.client.id <= keyspace.lastRedirectedClient)
+      keyspace !== server.keyspace && (!keyspace.service.isServing || this.client.id <= keyspace.lastRedirectedClient)
     );
   }
 
@@ -708,14 +704,14 @@ export class RedisConnection implements ClientConnection {
     if (this.#isPaused) return;
     this.#isPaused = true;
     this.#socket.pause();
-    this.#host.server.gateway.turns.add(() => this.#unpause());
+    this.#host.server.service.turns.add(() => this.#unpause());
   }
 
   /** Pauses this connection for a fixed time. Calls `onEnd` just before the connection continues. */
   #pauseForMs(ms: number, onEnd?: () => void): void {
     this.#isPaused = true;
     this.#socket.pause();
-    this.#host.server.gateway.access.timers.after(ms, () => {
+    this.#host.server.service.timers.after(ms, () => {
       onEnd?.();
       this.#unpause();
     });

@@ -7,6 +7,18 @@ import type { NamedCommand } from './command-table.js';
 import type { Request } from '../resp/request.js';
 import { keyPositionsIn } from './request-keys.js';
 
+/** Counts a command for the metrics. A queued one is counted when EXEC runs it. */
+export function countCommand(
+  { server, client }: Context,
+  { code, command, isWrite }: NamedCommand,
+  request: Request,
+): void {
+  if (client.queue !== undefined && command.isNeverQueued !== true) return;
+  const { recorder } = server.service;
+  if (isWrite) recorder.countWrite(code, (request.ends[request.count - 1] as number) - (request.starts[0] as number));
+  else recorder.count(code);
+}
+
 /**
  * Shows a request to the clients that have sent MONITOR. Omits administrative commands. Also omits the commands that
  * are allowed before authentication, such as AUTH, because they can contain credentials. The commands of a transaction
@@ -62,22 +74,19 @@ export function withObservedChanges(
  */
 export function isUntimed({ server }: Context, command: Command): boolean {
   const hasFixedArity = command.arity > 0;
-  return hasFixedArity && hasOneKey(command) && !server.gateway.slowLog.timesSmallWrites;
+  return hasFixedArity && hasOneKey(command) && !server.service.slowLog.timesSmallWrites;
 }
 
 /** Returns a function to call when the command ends, which adds the command to the slow log if it was slow. */
 export function startTiming(
   { client, server }: Context,
-  { name, command }: NamedCommand,
+  { code, command }: NamedCommand,
   request: Request,
 ): () => void {
-  const { slowLog } = server.gateway;
+  const { slowLog } = server.service;
   const began = performance.now();
   const keyPosition = command.keys?.first ?? 0;
   const hasKey = keyPosition > 0 && keyPosition < request.count;
   const key = hasKey ? request.key(keyPosition) : '';
-  return () => {
-    const entry = { type: 'redis', method: name, key, from: client.connection.address };
-    slowLog.noteCommand(entry, performance.now() - began);
-  };
+  return () => slowLog.note(code, key, performance.now() - began, client.connection.address);
 }

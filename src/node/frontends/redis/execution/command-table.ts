@@ -1,7 +1,7 @@
 /**
  * The table of all commands, and the lookup of a request's command. To add a family of commands, add its table here.
  */
-import { type Command, type Commands, subcommandOf } from './command.js';
+import { type Command, type Commands, changesData, subcommandOf } from './command.js';
 import { BITMAPS } from '../commands/bitmaps.js';
 import { CLIENTS } from '../commands/clients.js';
 import { CLUSTER } from '../commands/cluster.js';
@@ -32,6 +32,7 @@ import { STREAMS } from '../commands/streams.js';
 import { STRINGS } from '../commands/strings.js';
 import { TRANSACTIONS } from '../commands/transactions.js';
 import type { Request } from '../resp/request.js';
+import { operationCode } from '../../../service/operation-codes.js';
 
 /** The families, in the order of the documentation. */
 export const FAMILIES: Readonly<Record<string, Commands>> = {
@@ -58,6 +59,13 @@ export interface NamedCommand {
   /** In lower case; a subcommand is called `client|list`. */
   readonly name: string;
   readonly command: Command;
+  /** Identifies the command in the metrics and the slow log. */
+  readonly code: number;
+  readonly isWrite: boolean;
+}
+
+function named(name: string, command: Command): NamedCommand {
+  return { name, command, code: operationCode('redis', name), isWrite: changesData(command) };
 }
 
 /** Longer names belong to no command. */
@@ -72,10 +80,10 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(Object.values(FAMI
 
 /** The commands by the hash of their name. No two of them have the same hash: a test checks it. */
 const BY_HASH = new Map<number, NamedCommand>();
-for (const [name, command] of COMMANDS) BY_HASH.set(hashOf(Buffer.from(name), 0, name.length), { name, command });
+for (const [name, command] of COMMANDS) BY_HASH.set(hashOf(Buffer.from(name), 0, name.length), named(name, command));
 
 /** The result of the last lookup. Clients often repeat a command, which then needs no hash. */
-let lastFound: NamedCommand = { name: 'get', command: STRINGS.get as Command };
+let lastFound: NamedCommand = named('get', STRINGS.get as Command);
 
 /** The command that a request names; undefined if there is none. Creates no string. */
 export function findCommand(request: Request): NamedCommand | undefined {
@@ -94,7 +102,7 @@ export function findCommand(request: Request): NamedCommand | undefined {
 export function findSubcommand({ name, command }: NamedCommand, request: Request): NamedCommand | undefined {
   const word = request.word(1);
   const found = subcommandOf(command, word);
-  return found && { name: `${name}|${word}`, command: found };
+  return found && named(`${name}|${word}`, found);
 }
 
 /** A hash of the bytes in [start, end) that ignores the case of letters. */

@@ -15,7 +15,14 @@
 import { isSteps, type Steps } from '../../../../base/steps.js';
 import { LONG_ANSWER_BYTES } from '../../../memory/read-pace.js';
 import { auditCommand, auditSteps } from '../server/audit.js';
-import { isUntimed, observeChanges, showMonitors, startTiming, withObservedChanges } from './command-observers.js';
+import {
+  countCommand,
+  isUntimed,
+  observeChanges,
+  showMonitors,
+  startTiming,
+  withObservedChanges,
+} from './command-observers.js';
 import { acceptsCount, type Blocked, type Context } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
 import { expiredKeyRemoval } from './expired-keys.js';
@@ -53,7 +60,10 @@ export function execute(context: Context, request: Request, isAfterRemoval = fal
     client.lastCommand = named.name;
     const { command } = named;
     if (context.route !== undefined && !isAfterRemoval && !context.route.enter(command, request)) return undefined;
-    if (!isAfterRemoval) showMonitors(context, command, request);
+    if (!isAfterRemoval) {
+      countCommand(context, named, request);
+      showMonitors(context, command, request);
+    }
     // Try the command's fast path, which returns false if it cannot handle this request.
     if (command.runQuickly !== undefined && allowsFastPath(context) && command.runQuickly(context, request)) {
       request.wasQuick = true;
@@ -161,7 +171,7 @@ function allowsFastPath({ client, server }: Context): boolean {
     client.permissions.mayUseAllKeys &&
     server.settings.maxMemory === 0 &&
     !server.keyEvents.isEnabled &&
-    !server.gateway.slowLog.timesSmallWrites
+    !server.service.slowLog.timesSmallWrites
   );
 }
 
@@ -210,7 +220,7 @@ function replyError({ client, reply, server }: Context, error: unknown): void {
   // EXEC reads this flag. If a command has lacked memory, EXEC protects its keys from the rest of the transaction.
   if (isLackOfRoom(error)) client.hasLackedRoom = true;
   if (error instanceof RedisError) reply.error(error.message);
-  else reply.error(textOfError(server.gateway.internalErrors.report(error)));
+  else reply.error(textOfError(server.service.internalErrors.report(error)));
 }
 
 /** The command or subcommand of a request. Errors: ERR for an unknown one, or a wrong number of arguments. */

@@ -1,12 +1,12 @@
 /** One store, with the state that Redis commands keep about its keys. A node with partitions has one for each copy. */
 import type { Engine } from '../../../../store/engine.js';
-import type { Gateway } from '../../sdk/gateway.js';
 import type { KeyEvents } from '../pubsub/key-events.js';
 import { Strings } from '../strings/strings.js';
 import { WaitingClients } from '../connections/waiting-clients.js';
+import type { Service } from '../../../service/service.js';
 
 export class Keyspace {
-  readonly gateway: Gateway;
+  readonly service: Service;
   readonly store: Engine;
   /** Maps Redis strings to the registers and counters of the store. */
   readonly strings: Strings;
@@ -24,11 +24,11 @@ export class Keyspace {
   /** Ends a member that a client with this identity has announced at a previous master. */
   supersedeMember: ((key: string, member: string, client: string) => void) | undefined;
 
-  constructor(gateway: Gateway, keyEvents: KeyEvents) {
-    this.gateway = gateway;
-    this.store = gateway.store;
-    this.strings = new Strings(gateway.store);
-    this.waiting = new WaitingClients(gateway.store, gateway.turns, gateway.internalErrors);
+  constructor(service: Service, keyEvents: KeyEvents) {
+    this.service = service;
+    this.store = service.store;
+    this.strings = new Strings(service.store);
+    this.waiting = new WaitingClients(service.store, service.turns, service.internalErrors);
     this.keyEvents = keyEvents;
   }
 }

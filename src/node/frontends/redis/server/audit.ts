@@ -25,7 +25,7 @@ export function auditCommand({ client, server }: Context, { name, command }: Nam
   const code = error instanceof MerganserError ? error.code : 'BAD_ARGUMENT';
   // The subcommand `config|set` is logged as CONFIG SET.
   const action = name.replace('|', ' ').toUpperCase();
-  logAction(server.gateway.log, action, requester, error === undefined ? undefined : code);
+  logAction(server.service.log, action, requester, error === undefined ? undefined : code);
 }
 
 /** Wraps a command that runs as a generator (`steps`), and logs the command once it has finished or failed. */

@@ -11,14 +11,14 @@ import type { Server } from './server.js';
 type Section = Readonly<Record<string, string | number>>;
 
 const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) => Section>> = {
-  Server: ({ gateway, startedAt, mode }, redisVersion) => ({
+  Server: ({ service, startedAt, mode }, redisVersion) => ({
     redis_version: redisVersion,
     server_name: 'merganser',
     redis_mode: mode,
     os: `${process.platform} ${process.arch}`,
     arch_bits: 64,
     process_id: process.pid,
-    run_id: `${gateway.identity.node}@${gateway.identity.incarnation}`,
+    run_id: `${service.identity.node}@${service.identity.incarnation}`,
     uptime_in_seconds: Math.floor((Date.now() - startedAt) / 1000),
     uptime_in_days: Math.floor((Date.now() - startedAt) / 86_400_000),
   }),

@@ -1,6 +1,5 @@
 /** The state that all Redis clients of a node share, and that commands use. */
 import type { MerganserError } from '../../../../base/error.js';
-import type { Gateway } from '../../sdk/gateway.js';
 import { notificationBudget, scriptBudget } from '../../../memory/budgets.js';
 import type { ConnectionMemory } from '../../../memory/connection-memory.js';
 import { Channels } from '../pubsub/channels.js';
@@ -15,10 +14,11 @@ import { Monitors } from './monitors.js';
 import { Functions } from '../scripts/functions.js';
 import { Scripts } from '../scripts/scripts.js';
 import { Settings } from './settings.js';
+import type { Service } from '../../../service/service.js';
 
 export class Server {
   /** Gives access to the rest of the node: the store, access control, scheduling and logs. */
-  readonly gateway: Gateway;
+  readonly service: Service;
   /** The memory budget for the buffers of connections. */
   readonly connectionMemory: ConnectionMemory;
   /** Pub/sub. */
@@ -60,21 +60,21 @@ export class Server {
   commandRate: CommandRate = new CommandRate(performance.now());
   readonly errorCounts: ErrorCounts = new ErrorCounts();
 
-  constructor(gateway: Gateway, connectionMemory: ConnectionMemory, maxMemory: number) {
-    this.gateway = gateway;
+  constructor(service: Service, connectionMemory: ConnectionMemory, maxMemory: number) {
+    this.service = service;
     this.connectionMemory = connectionMemory;
     this.channels = new Channels(
-      gateway.store,
-      gateway.access.timers,
-      gateway.turns,
-      gateway.internalErrors,
+      service.store,
+      service.timers,
+      service.turns,
+      service.internalErrors,
       notificationBudget(maxMemory),
     );
-    this.keyEvents = new KeyEvents(gateway.store, this.channels);
-    this.keyspace = new Keyspace(gateway, this.keyEvents);
-    this.settings = new Settings(this.keyEvents, gateway.slowLog);
-    this.scripts = new Scripts(gateway.log, scriptBudget(maxMemory));
-    this.functions = new Functions(gateway.store, this.scripts);
+    this.keyEvents = new KeyEvents(service.store, this.channels);
+    this.keyspace = new Keyspace(service, this.keyEvents);
+    this.settings = new Settings(this.keyEvents, service.slowLog);
+    this.scripts = new Scripts(service.log, scriptBudget(maxMemory));
+    this.functions = new Functions(service.store, this.scripts);
   }
 
   /** The node's own keyspace, and those of its copies. */

@@ -4,7 +4,7 @@
  */
 import { isIPv4 } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
-import { type ListenAddress, urlHost, WILDCARD_HOSTS } from '../runtime/config.js';
+import { type ListenAddress, urlHost, WILDCARD_HOSTS } from './config.js';
 
 export interface NetworkSettings {
   readonly listening: ListenAddress | undefined;

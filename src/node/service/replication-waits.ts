@@ -8,17 +8,17 @@
  *
  * Cost: the node checks each wait for replication after each step of the driver, so their number is limited.
  */
-import type { BackingRequest } from '../../../base/collection-name.js';
-import { EncodedValue } from '../../../base/encoded-value.js';
-import { MerganserError } from '../../../base/error.js';
-import { MAX_TIMER_MS, MAX_TOKEN_CHARACTERS } from '../../../base/limits.js';
-import { joinInSteps, type Steps } from '../../../base/steps.js';
-import { readBackingRequest } from '../../../protocol/collections.js';
-import { Op } from '../../../protocol/methods.js';
-import type { Operation } from '../../../protocol/operands.js';
-import { ValueEncoder } from '../../../protocol/value-encoder.js';
-import type { Engine } from '../../../store/engine.js';
-import type { Fresh, WaitOptions } from '../../cluster/waits.js';
+import type { BackingRequest } from '../../base/collection-name.js';
+import { EncodedValue } from '../../base/encoded-value.js';
+import { MerganserError } from '../../base/error.js';
+import { MAX_TIMER_MS, MAX_TOKEN_CHARACTERS } from '../../base/limits.js';
+import { joinInSteps, type Steps } from '../../base/steps.js';
+import { readBackingRequest } from '../../protocol/collections.js';
+import { Op } from '../../protocol/methods.js';
+import type { Operation } from '../../protocol/operands.js';
+import { ValueEncoder } from '../../protocol/value-encoder.js';
+import type { Engine } from '../../store/engine.js';
+import type { Fresh, WaitOptions } from '../cluster/waits.js';
 
 /** The waits of the node (node/cluster/waits.ts). */
 export interface NodeWaits {

@@ -1,0 +1,27 @@
+/**
+ * Decides when a write is tried again after INSUFFICIENT_RIGHTS. That error is often transient: another node must first
+ * hand over rights to a bounded counter, or a document.
+ */
+import { MerganserError } from '../../base/error.js';
+
+/** How long a write waits for rights by default. */
+export const RIGHTS_MS = 2_000;
+const PAUSE_MS = 10;
+
+export class RightsRetry {
+  /** Whether the next attempt is the last one. */
+  isLast = false;
+  readonly #deadline: number;
+
+  constructor(timeoutMs: number = RIGHTS_MS) {
+    this.#deadline = performance.now() + timeoutMs;
+  }
+
+  /** The milliseconds until the next attempt; undefined if the error is final. */
+  pauseAfter(error: unknown): number | undefined {
+    if (this.isLast || !(error instanceof MerganserError) || error.code !== 'INSUFFICIENT_RIGHTS') return undefined;
+    const leftMs = Math.max(0, this.#deadline - performance.now());
+    this.isLast = leftMs <= PAUSE_MS;
+    return Math.min(leftMs, PAUSE_MS);
+  }
+}

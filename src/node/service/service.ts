@@ -1,0 +1,197 @@
+/**
+ * What all front ends share: the login, sessions, topics, the waits for durability, recording, and the order in which
+ * clients are stopped. There is one service for each store, and so for each copy of a partition.
+ *
+ * Invariant: clients are served only after the node is ready, because until then the store may lack their sessions.
+ */
+import { MerganserError } from '../../base/error.js';
+import type { Engine } from '../../store/engine.js';
+import type { AccessControl } from '../access/access-control.js';
+import type { DurabilityQueue } from '../cluster/durability.js';
+import type { ConnectionMemory } from '../memory/connection-memory.js';
+import type { InternalErrors } from '../runtime/internal-errors.js';
+import type { NodeLog } from '../runtime/log.js';
+import type { Timers } from '../runtime/timers.js';
+import type { TurnQueue } from '../runtime/turn-queue.js';
+import type { Frontend } from './frontend.js';
+import { Login } from './login.js';
+import { LongWrites } from './long-writes.js';
+import type { Recorder } from './recorder.js';
+import type { NodeWaits } from './replication-waits.js';
+import { ClientSessions, type SessionsOptions, type SessionTimes } from './sessions.js';
+import type { SlowLog } from './slow-log.js';
+import { Topics } from './topics.js';
+
+export interface NodeIdentity {
+  readonly node: string;
+  readonly region: string;
+  readonly incarnation: number;
+}
+
+export interface ServiceOptions extends Pick<SessionsOptions, 'quotas'> {
+  readonly store: Engine;
+  readonly identity: NodeIdentity;
+  readonly timers: Timers;
+  readonly times: SessionTimes;
+  readonly log: NodeLog;
+  readonly internalErrors: InternalErrors;
+  readonly durability: DurabilityQueue;
+  readonly waits: NodeWaits;
+  readonly isReady: () => boolean;
+  readonly connectionMemory: ConnectionMemory;
+  readonly access: AccessControl;
+  readonly recorder: Recorder;
+  readonly turns: TurnQueue;
+}
+
+/** The interval of `Frontend.probe`. Yjs providers give up a node that is silent for 30 seconds. */
+export const PROBE_MS = 15_000;
+
+export class Service {
+  readonly store: Engine;
+  readonly identity: NodeIdentity;
+  readonly timers: Timers;
+  readonly log: NodeLog;
+  readonly internalErrors: InternalErrors;
+  readonly connectionMemory: ConnectionMemory;
+  readonly access: AccessControl;
+  readonly login: Login;
+  readonly recorder: Recorder;
+  readonly slowLog: SlowLog;
+  /** Tracks half-done multi-step writes, which must complete even if their client leaves. */
+  readonly longWrites: LongWrites;
+  readonly topics: Topics;
+  readonly durability: DurabilityQueue;
+  /** Serves the requests that must wait for replication or for a backing store. */
+  readonly waits: NodeWaits;
+  /** The work of clients that was postponed to later turns of the event loop. */
+  readonly turns: TurnQueue;
+  readonly sessions: ClientSessions;
+  readonly frontends: Set<Frontend> = new Set();
+  /** Whether the clients wait for the outcome of a partition's move. New ones then wait too. */
+  isHandingOver = false;
+  readonly #isReady: () => boolean;
+  #stopProbing: () => void;
+  readonly #stopCounting: readonly (() => void)[];
+  #isStopping = false;
+  /** True between `refuseClients` and `resume`, while all peers refuse this node. */
+  #isRefusedByPeers = false;
+  /** A node that was ready stays so. */
+  #wasReady = false;
+
+  constructor(options: ServiceOptions) {
+    this.store = options.store;
+    this.identity = options.identity;
+    this.timers = options.timers;
+    this.log = options.log;
+    this.internalErrors = options.internalErrors;
+    this.connectionMemory = options.connectionMemory;
+    this.access = options.access;
+    this.recorder = options.recorder;
+    this.durability = options.durability;
+    this.waits = options.waits;
+    this.turns = options.turns;
+    this.slowLog = options.recorder.slowLog;
+    this.#isReady = options.isReady;
+    this.login = new Login(options.access, () => this.refusal);
+    this.longWrites = new LongWrites(options.store);
+    this.topics = new Topics(options, this.turns);
+    this.sessions = new ClientSessions({ ...options, wall: Date.now });
+    this.#stopCounting = this.#countSharedMemory();
+    this.#stopProbing = this.timers.after(PROBE_MS, () => this.#probeAndRefresh());
+  }
+
+  /** Counts the memory that belongs to no single connection towards the budget for connections. */
+  #countSharedMemory(): (() => void)[] {
+    const { sessions, store, connectionMemory } = this;
+    const stopDocuments = connectionMemory.add({
+      purpose: 'documents',
+      name: 'documents of SDK clients',
+      isCache: true,
+      usedBytes: () => store.docCopies.usedBytes(),
+      release: () => store.docCopies.release(),
+    });
+    const stopSessions = connectionMemory.add({
+      purpose: 'clients',
+      name: 'sessions without a connection',
+      usedBytes: () => sessions.usedBytes(),
+      release: () => sessions.release(),
+    });
+    return [stopDocuments, stopSessions];
+  }
+
+  /** Whether `refusal` is undefined. Creates no error. */
+  get isServing(): boolean {
+    return !this.#isStopping && !this.#isRefusedByPeers && (this.#wasReady ||= this.#isReady());
+  }
+
+  /** The reason why no client can be served now; undefined if the node serves clients. */
+  get refusal(): MerganserError | undefined {
+    if (this.isServing) return undefined;
+    if (this.#isStopping) return new MerganserError('SHUTTING_DOWN', 'the node is stopping');
+    if (this.#isRefusedByPeers) return new MerganserError('NOT_READY', 'all other nodes refuse this node');
+    return new MerganserError('NOT_READY', 'the node is still joining its cluster');
+  }
+
+  /** Whether a write of a client has begun, and must be completed before the node stops. */
+  get isWriting(): boolean {
+    return this.longWrites.isAnyHalfDone || [...this.frontends].some(({ isWriting }) => isWriting === true);
+  }
+
+  /** Called at the end of each step of the driver, after it has processed acknowledgements and notified watchers. */
+  step(): void {
+    this.durability.answerDurable();
+    for (const frontend of this.frontends) frontend.push?.();
+  }
+
+  /** Disconnects every client, and refuses new ones until `resume`. Their sessions end as after any lost connection. */
+  refuseClients(): void {
+    this.#isRefusedByPeers = true;
+    this.#disconnect();
+  }
+
+  resume(): void {
+    this.#isRefusedByPeers = false;
+  }
+
+  /** Executes no further requests. Writes that were executed are still answered once they are durable. */
+  stopExecuting(): void {
+    this.#isStopping = true;
+    for (const frontend of this.frontends) frontend.stopExecuting?.();
+  }
+
+  /** Undoes `stopExecuting`, because the move of a partition is abandoned. */
+  resumeExecuting(): void {
+    if (!this.isHandingOver) return;
+    this.#isStopping = this.isHandingOver = false;
+    for (const frontend of this.frontends) frontend.resume?.();
+  }
+
+  /** Disconnects every client because the node stops. Clients reconnect to this node or another one. */
+  stop(): void {
+    this.#isStopping = true;
+    this.isHandingOver = false;
+    this.#stopProbing();
+    for (const stop of this.#stopCounting) stop();
+    this.sessions.stop();
+    this.#disconnect();
+  }
+
+  /** Resolves once every client has disconnected. The remaining ones are terminated after the timeout. */
+  async close(timeoutMs: number): Promise<void> {
+    await Promise.all([...this.frontends].map(async (frontend) => frontend.close(timeoutMs)));
+  }
+
+  #disconnect(): void {
+    const reason = this.refusal as MerganserError;
+    for (const frontend of this.frontends) frontend.disconnect(reason);
+  }
+
+  /** Also refreshes topics that can change without a write, and frees unused docs. */
+  #probeAndRefresh(): void {
+    for (const frontend of this.frontends) frontend.probe?.();
+    this.topics.refresh();
+    this.store.docCopies.releaseUnused();
+    this.#stopProbing = this.timers.after(PROBE_MS, () => this.#probeAndRefresh());
+  }
+}
