@@ -8,12 +8,13 @@ import { twoRegions } from './node/redis/regions.js';
 import { blocksOf, fileWith, root, run } from './example-code.js';
 
 function block(language: string, containing: string): string {
-  const found = blocksOf('README.md', language).find((code) => code.includes(containing));
-  if (found === undefined) throw new Error(`the README has no ${language} block with ${containing}`);
+  const blocks = ['README.md', 'docs/start/tour.md'].flatMap((page) => blocksOf(page, language));
+  const found = blocks.find((code) => code.includes(containing));
+  if (found === undefined) throw new Error(`the README and the tour have no ${language} block with ${containing}`);
   return found;
 }
 
-describe('the README', () => {
+describe('the README with the start pages', () => {
   it('shows an embedded pair of regions and its correct output', () => {
     expect(run(block('js', 'link.cut'))).toBe(block('text', 'healed'));
   });
@@ -51,12 +52,13 @@ describe('the README', () => {
   });
 
   it('links the table of tasks to the pages of the types', () => {
-    const [, table = ''] = readFileSync(join(root, 'README.md'), 'utf8').split('## Which type do I need?');
-    const pages = [...table.matchAll(/\| \[(\w+)\]\((docs\/reference\/types\/\w+\.md)\) \|/g)];
+    const [, table = ''] = readFileSync(join(root, 'docs/start/types.md'), 'utf8').split('## Which type do I need?');
+    const pages = [...table.matchAll(/\| \[(\w+)\]\((\.\.\/reference\/types\/\w+\.md)\) \|/g)];
     expect(pages.length).toBeGreaterThan(10);
     expect(
       pages.filter(
-        ([, name, page = '']) => page !== `docs/reference/types/${name}.md` || !existsSync(join(root, page)),
+        ([, name, page = '']) =>
+          page !== `../reference/types/${name}.md` || !existsSync(join(root, 'docs/start', page)),
       ),
     ).toEqual([]);
   });
