@@ -6,7 +6,7 @@
 import { styleText } from 'node:util';
 import { DRAINED, type NodeStatus } from '../node/cluster/status.js';
 import { listPartitions } from '../sync/partitions/overview-text.js';
-import { PROTOCOL } from '../sync/wire/handshake.js';
+import { OLDEST_PROTOCOL, PROTOCOL } from '../base/protocol-version.js';
 import { requestHandover } from './members.js';
 import { DEFAULT_ADDRESS, readStatus } from './request.js';
 
@@ -48,9 +48,9 @@ function obstaclesIn({ node, ready, joining, refused, stopping, members, problem
         : 'no other node runs: clients would have to wait for the restart',
     );
   for (const { node: name, protocol } of others)
-    if (protocol !== PROTOCOL)
+    if (protocol < OLDEST_PROTOCOL || protocol > PROTOCOL)
       obstacles.push(
-        `${name} uses version ${protocol} of the protocol, this release version ${PROTOCOL}: they do not link`,
+        `${name} uses version ${protocol} of the protocol, this release versions ${OLDEST_PROTOCOL} to ${PROTOCOL}: they may not link`,
       );
   return obstacles;
 }

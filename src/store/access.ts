@@ -58,6 +58,7 @@ import { RegisterFields } from './register-fields.js';
 import type { Replica } from './replica.js';
 import { Rights } from './escrow/rights.js';
 import { cellOfType, examineName, hasExpired, type NamedCells } from './same-name.js';
+import { VersionGate } from './version-gate.js';
 import { Watch } from './watch.js';
 import { WriteGuard } from './write-guard.js';
 
@@ -73,6 +74,7 @@ export const UNUSED_NAME: number = -1;
 export class Access {
   readonly replica: Replica;
   readonly guard: WriteGuard;
+  readonly gate: VersionGate = new VersionGate(this);
   /** The background tasks of bounded counters. */
   readonly rights: Rights;
   /** Sets many fields of a map at once. */

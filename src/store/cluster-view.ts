@@ -48,6 +48,8 @@ export interface ClusterView {
   mayInheritRights(): boolean;
   /** The name of a node, possibly this one, that lacks the application-defined type `tag`; undefined if all have it. */
   memberWithoutType(tag: number): string | undefined;
+  /** The members, up or down and including this node, that have not announced this protocol version. */
+  membersBelow(version: number): readonly string[];
   /**
    * Whether this node has joined its cluster. Background work should not write earlier, because a process that has
    * written can no longer continue with the actor of its previous run.
@@ -122,6 +124,7 @@ export const NO_CLUSTER: ClusterView = {
   receiversOfRights: () => [],
   mayInheritRights: () => false,
   memberWithoutType: () => undefined,
+  membersBelow: () => [],
   isServing: () => true,
   isEnding: () => false,
   servers: () => [],

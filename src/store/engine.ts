@@ -21,6 +21,7 @@ import { finish, isSteps, LATER, type Steps } from '../base/steps.js';
 import { utf8 } from '../base/text.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { register as registerType } from '../crdt/register.js';
+import type { VersionGate } from './version-gate.js';
 import { Access } from './access.js';
 import { ByteKeys } from './byte-keys.js';
 import { Caches } from './caches.js';
@@ -652,6 +653,11 @@ export class Engine extends Store {
   get conflicts(): ReadonlySet<string> {
     this.replica.finishMerging();
     return this.replica.conflicts;
+  }
+
+  /** Decides whether a write may use a new encoding or merge rule. */
+  get gate(): VersionGate {
+    return this.#access.gate;
   }
 
   /** Problems that an operator can solve. */

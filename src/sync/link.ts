@@ -2,8 +2,10 @@
  * A link to another node: which process is at its other end, how its messages number actors, and whether its transport
  * accepts data. The parts of the protocol keep all other state about a peer themselves (per-link.ts).
  */
+import { OLDEST_PROTOCOL, PROTOCOL } from '../base/protocol-version.js';
 import type { Member } from './membership/member.js';
 import type { Replica } from '../store/replica.js';
+import { requiredProtocol } from '../store/version-gate.js';
 import { ActorNumbers } from './wire/actor-numbers.js';
 import type { Hello } from './wire/handshake.js';
 
@@ -34,6 +36,8 @@ export class Link implements Origin {
   process: Pick<Hello, 'node' | 'incarnation' | 'key'> | undefined;
   /** What this node knows about the peer as a member; undefined until the handshake has admitted the peer. */
   member: Member | undefined;
+  /** The newest protocol version that both ends support; known from the peer's HELLO on. */
+  protocol: number = OLDEST_PROTOCOL;
   /** False while the transport applies backpressure. The driver sets it through `Replicator.writable`. */
   writable = true;
 
@@ -49,6 +53,11 @@ export class Link implements Origin {
   /** Whether the peer is admitted, and this link has neither ended nor been replaced by a newer one. */
   get isCurrent(): boolean {
     return this.member?.linkId === this.id;
+  }
+
+  /** Whether the peer understands all data of the replica. */
+  canCarry(replica: Replica): boolean {
+    return this.protocol === PROTOCOL || this.protocol >= requiredProtocol(replica);
   }
 
   /** `member`, for code that runs only after the handshake. */

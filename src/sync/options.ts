@@ -5,6 +5,7 @@
 import { MAX_CHECKPOINTS } from './replication/feed-checkpoints.js';
 import { registeredTags } from '../crdt/registry.js';
 import { DEFAULT_MAX_SKEW_MS, MAX_MEMBERS, MAX_STAGED_BULK_BYTES } from '../base/limits.js';
+import { PROTOCOL } from '../base/protocol-version.js';
 import type { Member } from './membership/member.js';
 import type { Compression } from './wire/compressed-message.js';
 import type { Identity } from './wire/identity.js';
@@ -38,6 +39,8 @@ export interface ReplicatorOptions {
   readonly region: string;
   /** Wall clock, milliseconds since 1970. */
   readonly wall: () => number;
+  /** The newest protocol version that this node announces. */
+  readonly protocol?: number;
   /** URLs at which other nodes can dial this one. */
   readonly addresses?: readonly string[];
   /** Whether the node starts without serving clients, until `Membership.announceServing` is called. */
@@ -152,6 +155,7 @@ export interface ReplicatorOptions {
 
 /** The default of each option. */
 export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' | 'region' | 'wall'> = {
+  protocol: PROTOCOL,
   addresses: [],
   joining: false,
   temporary: false,

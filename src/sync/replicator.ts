@@ -31,7 +31,7 @@ import type { VersionVector } from '../crdt/version-vector.js';
 import type { Engine } from '../store/engine.js';
 import { readResume } from './bulk/bulk-message.js';
 import { Links } from './links.js';
-import { Admission, checkSameProcess } from './membership/admission.js';
+import { Admission, checkProtocol, checkSameProcess } from './membership/admission.js';
 import { Completeness } from './membership/completeness.js';
 import type { Member } from './membership/member.js';
 import { type Handover, planHandover } from './membership/handover.js';
@@ -519,9 +519,12 @@ export class Replicator {
     if (silentMs > this.#options.silenceMs)
       return this.#links.close(link, 'PEER_SILENT', `no message for ${Math.round(silentMs)} ms`, now);
     if (member === undefined) return this.#continueHandshake(link, now);
-    // A node that lost its last writes in a crash may have reused their dots. If the peer still has the lost writes,
-    // this check throws and the link is closed (diverged-writes.ts).
-    const mayReplicate = this.#tryPeerInput(link, now, () => link.actors.recheckDivergedWrites(member.acknowledged));
+    const mayReplicate = this.#tryPeerInput(link, now, () => {
+      checkProtocol(link, this.#store.replica);
+      // A node that lost its last writes in a crash may have reused their dots. If the peer still has the lost writes,
+      // this check throws and the link is closed (diverged-writes.ts).
+      link.actors.recheckDivergedWrites(member.acknowledged);
+    });
     if (!mayReplicate) return;
     // Answer barriers first, because sending frames can fill the link, and backpressure would then delay the answers.
     this.barriers.answer(link);

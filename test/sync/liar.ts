@@ -1,17 +1,11 @@
 /** A peer that sends false messages to a node, which is also linked to an honest peer. */
+import { PROTOCOL } from '../../src/base/protocol-version.js';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { type MemberRow, statementOf } from '../../src/sync/membership/member-table.js';
 import type { ReplicatorOptions } from '../../src/sync/options.js';
 import { type Identity, proofText } from '../../src/sync/wire/identity.js';
 import * as wire from '../../src/sync/wire/message.js';
-import {
-  type Hello,
-  type NamedDot,
-  PROTOCOL,
-  readHello,
-  writeHello,
-  writeProof,
-} from '../../src/sync/wire/handshake.js';
+import { type Hello, type NamedDot, readHello, writeHello, writeProof } from '../../src/sync/wire/handshake.js';
 import { testIdentity } from '../../src/testing/identity.js';
 import { writeTable } from '../../src/sync/membership/table-message.js';
 import { EPOCH_MS, Lab, type LabNode } from './lab.js';

@@ -37,21 +37,24 @@ import type { Reader } from '../../base/bytes.js';
 import { parseCluster } from '../../base/cluster-name.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_START_AHEAD_MS } from '../../base/limits.js';
+import { PROTOCOL } from '../../base/protocol-version.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
+import { requiredProtocol } from '../../store/version-gate.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import { PerLink } from '../per-link.js';
 import { checkClaim, checkNewIssuers, checkOwnWrites } from '../replication/diverged-writes.js';
 import { type Identity, proofText } from '../wire/identity.js';
 import * as wire from '../wire/message.js';
-import { type Hello, type Proof, PROTOCOL, readHello, readProof, writeHello, writeProof } from '../wire/handshake.js';
+import { type Hello, type Proof, readHello, readProof, writeHello, writeProof } from '../wire/handshake.js';
 import { checkTypes } from './known-types.js';
 import { type IncarnationId, isSameProcess, type MemberRow, statementOf, withoutMark } from './member-table.js';
 import type { Membership } from './membership.js';
 
 export interface AdmissionOptions {
   readonly cluster: string;
+  readonly protocol?: number;
   readonly identity: Identity;
   /** Wall clock, milliseconds since 1970. */
   readonly wall: () => number;
@@ -151,6 +154,8 @@ export class Admission {
     // The identity in HELLO is only a claim. It is proven once `#admitIfBothProved` has admitted the peer.
     link.process = { node: hello.node, incarnation: hello.incarnation, key: hello.key };
     checkClusterAndClock(hello, this.#replica.node, this.#options);
+    link.protocol = Math.min(hello.protocol, this.#options.protocol ?? PROTOCOL);
+    checkProtocol(link, this.#replica);
     checkCertificate(link, hello);
     this.#checkIncarnation(hello);
     this.#checkIsMember(link, hello);
@@ -256,8 +261,8 @@ export function makeHello(replica: Replica, options: AdmissionOptions): Hello {
     })
     .filter((entry) => entry.n > 0);
   return {
-    protocol: PROTOCOL,
-    oldestProtocol: PROTOCOL,
+    protocol: options.protocol ?? PROTOCOL,
+    oldestProtocol: requiredProtocol(replica),
     cluster: options.cluster,
     node: replica.node,
     incarnation: replica.incarnation,
@@ -269,6 +274,13 @@ export function makeHello(replica: Replica, options: AdmissionOptions): Hello {
     complete: replica.cluster.knowsAllNodes(),
     vv,
   };
+}
+
+/** Refuses a peer that is too old for the data of this replica. Errors: UNSUPPORTED_VERSION. */
+export function checkProtocol(link: Link, replica: Replica): void {
+  if (link.canCarry(replica)) return;
+  const cause = `the data of ${replica.node} needs version ${requiredProtocol(replica)} of the protocol`;
+  throw new MerganserError('UNSUPPORTED_VERSION', `${cause}: upgrade ${link.process?.node}`);
 }
 
 /** Refuses a peer of another cluster, or with a very different clock. Errors: WRONG_CLUSTER, CLOCK_SKEW. */

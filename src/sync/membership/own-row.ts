@@ -3,7 +3,6 @@
  * other. Each announcement raises the row's version, so the new row replaces the earlier one at every member.
  */
 import type { Identity } from '../wire/identity.js';
-import { PROTOCOL } from '../wire/handshake.js';
 import {
   hasLeftOrWasEvicted,
   type IncarnationId,
@@ -17,6 +16,7 @@ import {
 export interface OwnRowOptions {
   readonly identity: Identity;
   readonly region: string;
+  readonly protocol: number;
   /** URLs at which other nodes can dial this one. */
   readonly addresses: readonly string[];
   /** Whether the node starts without serving clients (`Membership.announceServing`). */
@@ -47,7 +47,7 @@ export class OwnRow {
       announced: joining ? 'joining' : 'alive',
       region,
       addresses,
-      protocol: PROTOCOL,
+      protocol: options.protocol,
       // The node does not know yet whether its table names all members.
       complete: false,
       temporary,

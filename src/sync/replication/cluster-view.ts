@@ -221,6 +221,12 @@ export class MemberClusterView implements ClusterView {
     return undefined;
   }
 
+  membersBelow(version: number): string[] {
+    const { table, savedMembers } = this.#membership;
+    const rows = [...table.all(), ...savedMembers.unmet];
+    return rows.filter((row) => !hasLeftOrWasEvicted(row) && row.protocol < version).map(({ node }) => node);
+  }
+
   /**
    * Whether any node is ending, and may pass its rights to this node. Always false if this node is embedded in an
    * application and ends with it.

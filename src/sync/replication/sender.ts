@@ -129,6 +129,7 @@ export class Sender {
     const { maxInFlight, maxInFlightBytes } = this.#options;
     // Send nothing if this replica uses a data type that the peer does not know, because the peer could not decode it.
     if (unknownType(this.#replica, link.admittedMember.types) !== undefined) return false;
+    if (!link.canCarry(this.#replica)) return false;
     // A frame must not overtake a bulk transfer in progress. And while a large received frame is only partly merged,
     // the changes feed lacks changes that the version vector already covers.
     if (this.#bulk.current(link) !== undefined || this.#replica.unmergedCells > 0) return false;
@@ -202,7 +203,8 @@ export class Sender {
   /** Continues a bulk transfer for a few milliseconds. */
   advance(now: number): void {
     const link = this.#bulk.next();
-    if (link === undefined) return;
+    // The next tick closes a link that is too old for the data.
+    if (link === undefined || !link.canCarry(this.#replica)) return;
     const stream = this.#stream(link);
     const result = this.#bulk.step(link, stream, now);
     if (result === 'must restart') this.#beginEpochAtFeedStart(link, stream, now);

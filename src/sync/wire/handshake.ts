@@ -11,17 +11,11 @@ import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import type { Issuers } from '../../base/issuers.js';
 import { readName } from '../../base/name.js';
+import { OLDEST_PROTOCOL, PROTOCOL } from '../../base/protocol-version.js';
 import type { MemberRow } from '../membership/member-table.js';
 import { readRow, writeRow } from '../membership/table-message.js';
 import { readIssuers, writeIssuers } from './actor-numbers.js';
 import { HELLO, PROOF, readDot } from './message.js';
-
-/**
- * The version of the protocol between nodes. During a rolling upgrade a cluster contains two releases. HELLO names the
- * newest and the oldest version that its sender supports, and a link uses the newest common one. A release that
- * changes the protocol must raise this number and support the previous version as long as supported releases need it.
- */
-export const PROTOCOL = 1;
 
 /** "MRGN": detects links of other protocols. */
 const MAGIC = 0x4d52474e;
@@ -97,11 +91,11 @@ export function readHello(r: Reader): Hello {
   if (r.uint() !== MAGIC) throw new MerganserError('MALFORMED_MESSAGE', 'the peer uses another protocol');
   const protocol = r.uint();
   const oldestProtocol = r.uint();
-  if (protocol < PROTOCOL || oldestProtocol > PROTOCOL) {
+  if (protocol < OLDEST_PROTOCOL || oldestProtocol > PROTOCOL) {
     const theirs = oldestProtocol === protocol ? `version ${protocol}` : `versions ${oldestProtocol} to ${protocol}`;
     throw new MerganserError(
       'UNSUPPORTED_VERSION',
-      `the peer supports ${theirs} of the protocol, this node version ${PROTOCOL}`,
+      `the peer supports ${theirs} of the protocol, this node versions ${OLDEST_PROTOCOL} to ${PROTOCOL}`,
     );
   }
   const cluster = readName(r);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { TABLE, writeGoodbye } from '../../../src/sync/wire/message.js';
-import { PROTOCOL } from '../../../src/sync/wire/handshake.js';
+import { PROTOCOL } from '../../../src/base/protocol-version.js';
 import { withMark, type MemberRow } from '../../../src/sync/membership/member-table.js';
 import { writeTable } from '../../../src/sync/membership/table-message.js';
 import { Replicator } from '../../../src/sync/replicator.js';

@@ -3,7 +3,8 @@ import { ActorTable } from '../../../src/base/actor.js';
 import { Reader } from '../../../src/base/bytes.js';
 import { VersionVector } from '../../../src/crdt/version-vector.js';
 import * as wire from '../../../src/sync/wire/message.js';
-import { type Hello, PROTOCOL, readHello, writeHello } from '../../../src/sync/wire/handshake.js';
+import { PROTOCOL } from '../../../src/base/protocol-version.js';
+import { type Hello, readHello, writeHello } from '../../../src/sync/wire/handshake.js';
 import { readHeartbeat, writeHeartbeat } from '../../../src/sync/wire/heartbeat-message.js';
 import { readFragment, writeFragment } from '../../../src/sync/wire/fragment-message.js';
 import { ActorNumbers } from '../../../src/sync/wire/actor-numbers.js';
@@ -37,8 +38,8 @@ describe('a HELLO', () => {
     const refused = (protocol: number, oldestProtocol: number): (() => void) => {
       return () => readHello(body(writeHello({ ...HELLO, protocol, oldestProtocol })));
     };
-    expect(refused(9, 8)).toThrow('the peer supports versions 8 to 9 of the protocol, this node version 1');
-    expect(refused(0, 0)).toThrow('the peer supports version 0 of the protocol, this node version 1');
+    expect(refused(9, 8)).toThrow('the peer supports versions 8 to 9 of the protocol, this node versions 1 to 2');
+    expect(refused(0, 0)).toThrow('the peer supports version 0 of the protocol, this node versions 1 to 2');
   });
 
   it('of a later release that supports this version is accepted, with additional fields at the end', () => {

@@ -1,0 +1,78 @@
+import { describe, expect, it } from 'vitest';
+import { replicate } from '../../property-tests/store/exchange.js';
+import { requiredProtocol } from '../../src/store/version-gate.js';
+import { Lab, type LabNode, pair } from './lab.js';
+
+const OLD = { protocol: 1 };
+
+function withOldMember(): { lab: Lab; a: LabNode; old: LabNode } {
+  const { lab, a, b } = pair();
+  const old = lab.start('old', OLD);
+  lab.link(old, b);
+  lab.run(200);
+  return { lab, a, old };
+}
+
+describe('the version gate', () => {
+  it('is closed by an older member, linked or not, up or down, until that is upgraded', () => {
+    const { lab, a, old } = withOldMember();
+    expect([a.store.gate.allows(1), a.store.gate.tryUse(2), a.store.dot]).toEqual([true, false, 0]);
+    lab.kill(old);
+    lab.wait(10_000);
+    expect(() => a.store.gate.use(2, 'a long key')).toThrow(/a long key needs version 2 .* upgrade or evict old/);
+    lab.link(lab.start('old', { incarnation: 2 }), a);
+    lab.run(200);
+    expect([a.store.gate.tryUse(2), a.store.gate.tryUse(2), a.store.dot, a.store.keys()]).toEqual([true, true, 1, []]);
+  });
+
+  it('opens when the older member is evicted', () => {
+    const { lab, a } = withOldMember();
+    a.replicator.membership.evict('old', true, lab.now);
+    expect(a.store.gate.allows(2)).toBe(true);
+  });
+
+  it('is closed while a node joins, and by an older member that only its disk names', () => {
+    const { lab, a } = withOldMember();
+    const again = lab.start('a', { incarnation: 2, joining: true });
+    expect(again.store.gate.allows(2)).toBe(false);
+    again.replicator.membership.savedMembers.load(a.replicator.membership.savedMembers.tableToSave);
+    again.replicator.membership.announceServing(lab.now);
+    expect(again.store.gate.allows(2)).toBe(false);
+  });
+
+  it('stays open wherever the data goes, and refuses older nodes there', () => {
+    const { lab, a } = pair();
+    a.store.gate.use(2, 'a test');
+    const restored = lab.start('c', { joining: true });
+    replicate(a.store, restored.store);
+    const old = lab.start('old', OLD);
+    lab.link(old, restored);
+    lab.run(200);
+    expect(restored.closed[0]).toMatchObject({
+      code: 'UNSUPPORTED_VERSION',
+      message: expect.stringContaining('upgrade old'),
+    });
+    expect([restored.store.gate.allows(2), restored.replicator.membership.members.isEmpty]).toEqual([true, true]);
+  });
+
+  it('sends no new data to an older node that has joined elsewhere at the same time', () => {
+    const { lab, a, b } = pair();
+    lab.hold(b, a, true);
+    const old = lab.start('old', OLD);
+    lab.link(old, b);
+    lab.run(200);
+    a.store.gate.use(2, 'a test');
+    lab.run(2000);
+    expect([b.closed[0]?.code, old.store.vv()]).toEqual(['UNSUPPORTED_VERSION', {}]);
+  });
+
+  it('is not used by a transaction that was rolled back', () => {
+    const { store } = new Lab().start('a');
+    const fail = (): void => {
+      store.gate.use(2, 'a test');
+      throw new Error('undone');
+    };
+    expect(() => store.transaction(fail)).toThrow('undone');
+    expect(requiredProtocol(store.replica)).toBe(1);
+  });
+});
