@@ -14,6 +14,7 @@ import { checkUtf8 } from './data/words.js';
 import { errorText } from './error-text.js';
 import type { ExportFlags, ImportFlags } from './export.js';
 import type { DemoFlags } from './demo/command.js';
+import { inGroups, withTimeUnit } from './help.js';
 import type { InviteFlags } from './invite.js';
 import type { MembersFlags } from './members.js';
 import type { PartitionsAction, PartitionsFlags } from './partitions.js';
@@ -78,14 +79,19 @@ function withServerOptions(
   defaults: Readonly<Record<string, string>> = {},
   omitted: readonly string[] = [],
 ): Command {
-  for (const { name, value, isRepeatable, isSecret, help, defaultText, withoutValue } of SERVER_OPTIONS) {
+  for (const { name, value, isRepeatable, isSecret, help, defaultText, withoutValue, heading } of inGroups(
+    SERVER_OPTIONS,
+  )) {
     if (isSecret === true || omitted.includes(name)) continue;
     const isSwitch = value === undefined;
-    const defaultNote = isSwitch ? '' : ` (default: ${defaults[name] ?? defaultText ?? withoutValue})`;
+    const shown = defaults[name] ?? defaultText ?? withoutValue ?? '';
+    const isMilliseconds = value === '<time>' && /^\d+$/.test(shown);
+    const defaultNote = isSwitch ? '' : ` (default: ${isMilliseconds ? withTimeUnit(Number(shown)) : shown})`;
     const repeatNote = isRepeatable === true ? '; repeatable' : '';
     const option = new Option(isSwitch ? `--${name}` : `--${name} ${value}`, `${help}${defaultNote}${repeatNote}`);
     // Makes commander report `--no-compress` as `noCompress: true`, not as `compress: false`.
     option.negate = false;
+    option.helpGroup(heading);
     command.addOption(isRepeatable === true ? option.argParser(collect) : option);
   }
   return command

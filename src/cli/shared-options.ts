@@ -4,13 +4,21 @@
 import { styleText } from 'node:util';
 import type { Command } from 'commander';
 import { usageError } from './error-text.js';
+import { addUnitsAndExamples } from './help.js';
 import { stopWithNpm } from './shutdown.js';
 import { DEFAULT_TIMEOUT, timeoutMs } from './silence.js';
+
+const CONNECTION_OPTIONS: readonly string[] = ['at', 'secret-file', 'ca', 'config', 'timeout'];
 
 export function addSharedOptions(program: Command, commands: readonly Command[]): void {
   addCredentials(program, commands.filter(needsCredentials));
   for (const command of commands.filter(needsTimeout)) addTimeout(command);
-  for (const command of [program, ...commands]) formatUsageErrors(program, command);
+  for (const command of [program, ...commands]) {
+    formatUsageErrors(program, command);
+    addUnitsAndExamples(command);
+  }
+  for (const option of commands.filter(contactsNode).flatMap(({ options }) => options))
+    if (CONNECTION_OPTIONS.includes(option.name())) option.helpGroup('Connection:');
 }
 
 function contactsNode(command: Command): boolean {
