@@ -2,13 +2,16 @@
  * Converts a page of the documentation from Markdown to HTML, for nodes to serve. Links between the pages keep working, and those
  * to other files of the repository become plain text.
  */
+import { readdirSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { Marked } from 'marked';
 
+/** The folders of docs/, in the order of the sidebar. */
+const PARTS: readonly string[] = ['start', 'build', 'operate', 'reference', 'internals'];
+
 /** @param file the path of the Markdown file in the repository */
 export function pageOf(file: string, markdown: string): string {
-  const [, title = file] = /^# (.*)$/m.exec(markdown) ?? [];
-  return pageAround(servedPath(file) ?? '', title, markedFor(file).parse(markdown, { async: false }));
+  return pageAround(servedPath(file) ?? '', titleOf(file, markdown), markedFor(file).parse(markdown, { async: false }));
 }
 
 /** The whole page with this content. @param path under which nodes serve it */
@@ -31,12 +34,33 @@ export function pageAround(path: string, title: string, content: string): string
       <a href="${link('docs/operate/runbook.html')}">Runbook</a>
       <a href="${link('docs/reference/errors.html')}">Error codes</a>
       <a href="${link('docs/api.html')}">HTTP</a>
+      <a href="#contents">Contents</a>
     </nav>
     <main>
 ${content}    </main>
+    <aside id="contents" aria-label="Contents">
+${PARTS.map((part) => contentsOf(`docs/${part}`, path, link)).join('')}    </aside>
   </body>
 </html>
 `;
+}
+
+function titleOf(file: string, markdown: string = readFileSync(file, 'utf8')): string {
+  return /^# (.*)$/m.exec(markdown)?.[1]?.replaceAll('`', '') ?? file;
+}
+
+/** The sidebar's section for a folder. It is open on the pages of that folder; the first page opens the five parts. */
+function contentsOf(folder: string, current: string, link: (target: string) => string): string {
+  const items = readdirSync(folder, { withFileTypes: true }).map((entry) => {
+    const file = `${folder}/${entry.name}`;
+    if (entry.isDirectory()) return contentsOf(file, current, link);
+    if (!file.endsWith('.md')) return '';
+    const path = servedPath(file) ?? '';
+    return `<a href="${link(path)}"${path === current ? ' aria-current="page"' : ''}>${titleOf(file)}</a>\n`;
+  });
+  const name = posix.basename(folder);
+  const isOpen = current.startsWith(`${folder}/`) || (current === 'docs/index.html' && PARTS.includes(name));
+  return `<details${isOpen ? ' open' : ''}><summary>${name}</summary>\n${items.join('')}</details>\n`;
 }
 
 /** The path under which nodes serve a file of the repository; undefined if they do not. */

@@ -11,7 +11,8 @@ beforeAll(() => {
   mkdirSync(join(directory, 'assets'));
   writeFileSync(join(directory, 'index.html'), '<!doctype html>');
   writeFileSync(join(directory, 'assets', 'index-abc.js'), 'export {};');
-  mkdirSync(join(directory, 'docs'));
+  mkdirSync(join(directory, 'docs/reference/types'), { recursive: true });
+  for (const page of ['errors', 'types/set']) writeFileSync(join(directory, `docs/reference/${page}.html`), page);
   writeFileSync(join(directory, 'docs', 'index.html'), 'documentation');
   writeFileSync(join(directory, 'notes.txt'), 'not for everybody');
 });
@@ -46,6 +47,8 @@ describe('the files of the console', () => {
   it('contain the documentation', async () => {
     expect(await (await get('/docs/')).text()).toBe('documentation');
     expect((await get('/docs')).headers.get('location')).toBe('docs/');
+    expect((await get('/docs/errors.html')).headers.get('location')).toBe('reference/errors.html');
+    expect((await get('/docs/types/set.html')).headers.get('location')).toBe('../reference/types/set.html');
   });
 
   it('exclude all other files, also outside of the folder', async () => {

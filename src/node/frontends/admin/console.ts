@@ -5,7 +5,7 @@
  * Browsers cache files with a content hash in their name indefinitely; the page itself is requested every time.
  */
 import { readdir, readFile } from 'node:fs/promises';
-import { extname, join } from 'node:path';
+import { extname, join, posix } from 'node:path';
 import { Hono } from 'hono';
 import { PACKAGE_FOLDER } from '../../runtime/package-folder.js';
 
@@ -55,6 +55,9 @@ export function consoleApp(directory: string = DIRECTORY): Hono {
     const path = c.req.path.slice(1);
     const file = (await files).get(path === '' || path.endsWith('/') ? path + INDEX_PAGE : path);
     if (file !== undefined) return c.body(file.body, 200, { ...file.headers });
+    // Bookmarks and alert rules may name a page without its part of the manual, as in docs/runbook.html.
+    const moved = [...(await files).keys()].find((other) => other.replace(/^docs\/\w+\//, 'docs/') === path);
+    if (moved !== undefined) return c.redirect(posix.relative(posix.dirname(path), moved));
     await next();
     return undefined;
   });
