@@ -64,19 +64,6 @@ const importsFromBuild: Plugin = {
 /** Lets Node.js load the files of the build, without a transformation by Vitest. */
 const LOADS_BUILD_ITSELF = { deps: { external: [/\/dist\//] } };
 
-/** Saves CPU time. Not for the files that measure their process, because optimised code needs other time and memory. */
-const OPTIMISES_LATE = {
-  NODE_OPTIONS: `${process.env['NODE_OPTIONS'] ?? ''} --require ${JSON.stringify(join(ROOT, 'scripts/late-optimisation.cjs'))}`,
-};
-
-/** Spends memory to save CPU time: V8 would collect the whole heap after every few megabytes of buffers. */
-const COLLECTS_RARELY = [
-  '--heap-growing-percent=300',
-  '--min-semi-space-size=32',
-  '--max-semi-space-size=32',
-  '--no-flush-bytecode',
-];
-
 /** Code that replaces or reloads modules. Vitest can do that only with modules that it transforms. */
 const REPLACES_MODULES = /vi\.(mock|resetModules)\(/;
 /**
@@ -109,12 +96,10 @@ function mainProjects(isBuilt: boolean): TestProjectInlineConfiguration[] {
       include: FILES,
       exclude: [...exclude, ...isolated],
       isolate: false,
-      execArgv: COLLECTS_RARELY,
-      env: OPTIMISES_LATE,
       setupFiles: ['test/shared-process.ts'],
     }),
-    againstBuild({ name: 'isolated', include: isolated, exclude, setupFiles: ['test/own-process.ts'] }),
-    { extends: true, test: { name: 'sources', include: ofSources, execArgv: COLLECTS_RARELY, env: OPTIMISES_LATE } },
+    againstBuild({ name: 'isolated', include: isolated, exclude }),
+    { extends: true, test: { name: 'sources', include: ofSources } },
   ];
 }
 
@@ -138,7 +123,6 @@ export default defineConfig(({ mode }) => ({
         plugins: mode === 'built' ? [importsFromBuild] : [],
         test: {
           name: 'browser',
-          env: OPTIMISES_LATE,
           server: LOADS_BUILD_ITSELF,
           include: ['test/browser/**/*.test.ts'],
           // A busy machine may take long to draw a page.

@@ -4,6 +4,8 @@
  * - `FULL=1` selects the full extent of each test that has two, as in the nightly run.
  * - `SOAK=30` runs thirty times as many cases, to find rare bugs. Time limits grow by the same factor.
  * - `SEED=n` sets the seed of fast-check, or the first seed of a test that numbers its cases. A failure prints its seed.
+ *
+ * Without them, every run has the same cases. With `FULL` or `SOAK`, fast-check chooses a new seed.
  */
 
 function wholeNumber(name: string, min: number): number | undefined {
@@ -28,7 +30,8 @@ export function extent<T>(regular: T, full: T): T {
 
 /** Returns the settings of fast-check for a property that usually runs `count` times. */
 export function runs(count: number): { readonly numRuns: number; readonly seed?: number } {
-  return { numRuns: count * SOAK, ...(SEED !== undefined && { seed: SEED }) };
+  const seed = SEED ?? (IS_FULL || SOAK > 1 ? undefined : 1);
+  return { numRuns: count * SOAK, ...(seed !== undefined && { seed }) };
 }
 
 /** Returns the seeds of a test that usually runs `count` cases, numbered from `first`. */

@@ -87,16 +87,16 @@ console.log(
 );
 process.exitCode = failures > 0 ? 1 : 0;
 
-/** Returns the test files that have a regular and a full extent. */
+/** Returns the test files that have a regular and a full extent, or a fixed seed in regular runs. */
 function shortenedFiles(): string[] {
   return ['test', 'property-tests']
     .flatMap((folder) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)))
-    .filter((path) => path.endsWith('.test.ts') && /\bextent[(<]/.test(readFileSync(path, 'utf8')));
+    .filter((path) => path.endsWith('.test.ts') && /\b(?:extent|runs)[(<]/.test(readFileSync(path, 'utf8')));
 }
 
 async function atFullExtent(path: string): Promise<void> {
   const program = ['node_modules/vitest/vitest.mjs', 'run', '--mode', 'built', path];
-  await run(`FULL=1 npm test -- ${path}`, program, { FULL: '1' }, FILE_LIMIT_MS);
+  await run(`FULL=1 npx vitest run --mode built ${path}`, program, { FULL: '1' }, FILE_LIMIT_MS);
 }
 
 /** Runs the next seeds on all cores, alternately with and without nodes of the previous release. */

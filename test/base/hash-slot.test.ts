@@ -1,6 +1,7 @@
 /** Keys map to the same hash slots as in Redis Cluster, and the partitions divide these slots. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { runs } from '../../property-tests/runs.js';
 import {
   HASH_SLOTS,
   hashSlotOfBytes,
@@ -52,5 +53,6 @@ it('computes the same hash slot for a text, and for its bytes within a message',
       const message = Buffer.from(`{${key}}`);
       expect(hashSlotOfBytes(message, 1, message.length - 1)).toBe(slotOf(key));
     }),
+    runs(100),
   );
 });
