@@ -1,22 +1,22 @@
 # A node of Merganser. The settings are environment variables (docs/reference/server.md); the data is in /data.
-ARG BUILD_IMAGE=node:22-slim
-ARG RUNTIME_IMAGE=node:22-alpine
+ARG BUILD_IMAGE=node:24-slim
+ARG RUNTIME_IMAGE=node:24-alpine
 
 FROM ${BUILD_IMAGE} AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
-RUN npm ci --no-audit --no-fund
+RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
-RUN npm run build && npm prune --omit=dev --no-audit --no-fund
+# The image gets the files of the package, not all that the build leaves in dist.
+RUN npm pack --silent && tar -xzf merganser-*.tgz && npm prune --omit=dev --no-audit --no-fund
 
 FROM ${RUNTIME_IMAGE}
 WORKDIR /opt/merganser
 COPY --from=build /build/package.json /build/LICENSE ./
 COPY --from=build /build/node_modules node_modules
-COPY --from=build /build/dist dist
+COPY --from=build /build/package/dist dist
 # A volume at /data takes over the owner of the folder.
 RUN ln -s /opt/merganser/dist/cli/merganser.js /usr/local/bin/merganser \
-  && chmod +x dist/cli/merganser.js \
   && mkdir /data \
   && chown 1000:1000 /data
 ENV NODE_ENV=production \

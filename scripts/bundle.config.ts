@@ -3,7 +3,6 @@
  * CommonJS, with type declarations for CommonJS projects, and the program of the command line.
  *
  * A bundle loads faster, and runs faster: V8 inlines a constant of the same file, but loads an imported one at each use.
- * Bundlers for web pages use the separate modules instead.
  *
  * Node.js could load the ES modules for `require` as well. But the loaders of Jest and tsx cannot, or load some modules twice, and a
  * CommonJS application has the CommonJS copy of `yjs`, whose documents the other copy does not accept.
@@ -26,7 +25,7 @@ const entries = Object.fromEntries(
   Object.values(manifest.exports).flatMap((entry) =>
     typeof entry === 'string'
       ? []
-      : [[entry.require.default.slice(`./${FOLDER}/`.length, -'.cjs'.length), entry.default]],
+      : [[entry.require.default.slice(`./${FOLDER}/`.length, -'.cjs'.length), entry.types.replace(/\.d\.ts$/, '.js')]],
   ),
 );
 
@@ -54,6 +53,21 @@ const declarations: Plugin = {
   },
 };
 
+/** The command line runs as CommonJS, so only the files that a package entry reaches are needed as ES modules. */
+const commandLineOnce: Plugin = {
+  name: 'command-line-once',
+  generateBundle({ format }, bundle) {
+    if (format !== 'es') return;
+    const reached = new Set(Object.keys(entries).map((name) => `${name}.js`));
+    for (const name of reached) {
+      const file = bundle[name];
+      if (file?.type === 'chunk') for (const other of [...file.imports, ...file.dynamicImports]) reached.add(other);
+    }
+    for (const [name, { type }] of Object.entries(bundle))
+      if (type === 'chunk' && !reached.has(name)) Reflect.deleteProperty(bundle, name);
+  },
+};
+
 function outputWith(extension: string): Rolldown.OutputOptions {
   return {
     entryFileNames: `[name].${extension}`,
@@ -68,7 +82,7 @@ function outputWith(extension: string): Rolldown.OutputOptions {
 export default defineConfig({
   logLevel: 'warn',
   publicDir: false,
-  plugins: [constantFunctions, constantBindings, declarations],
+  plugins: [constantFunctions, constantBindings, declarations, commandLineOnce],
   ssr: { noExternal: [INCLUDED] },
   build: {
     ssr: true,
@@ -84,7 +98,7 @@ export default defineConfig({
       optimization: { inlineConst: { mode: 'all', pass: 3 } },
       output: [
         { ...outputWith('cjs'), format: 'cjs', strict: true, dynamicImportInCjs: false },
-        { ...outputWith('js'), format: 'es' },
+        { ...outputWith('js'), format: 'es', polyfillRequire: false },
       ],
     },
   },

@@ -1,5 +1,7 @@
 /** `merganser/client`: the SDK for Node.js and browsers. */
-export * from './sdk.js';
+export { ERRORS, MerganserError } from '../base/error.js';
+export { registerClientType } from '../protocol/key-target.js';
+export { connect, createClient, Database } from './database.js';
 export type { BoundedOptions, Lost } from '../store/handles/bounded.js';
 export type { ListElement } from '../store/handles/list.js';
 export type { LogEntry, LogPage } from '../store/handles/log.js';

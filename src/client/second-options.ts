@@ -47,10 +47,7 @@ export function withOneObjectOfOptions(method: (...args: never[]) => unknown): t
   return IN_PAGE ? checked : Object.defineProperty(checked, 'length', { value: position + 1 });
 }
 
-/**
- * Internal methods, which are not wrapped. The names are object keys rather than strings, so that the browser build
- * minifies them together with the methods. `in` also matches the inherited `constructor`, which is thus skipped too.
- */
+/** Internal methods, which are not wrapped. `in` also matches the inherited `constructor`. */
 const INTERNAL = {
   dependentCalls: true,
   document: true,

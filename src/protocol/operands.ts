@@ -24,7 +24,6 @@ import { isBytes } from '../base/byte-array.js';
 import { AN_ELEMENT, checkElement, checkWellFormed } from '../base/element.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
 import type { ExpiryOptions } from '../base/expiry-time.js';
 import { MAX_OPERAND_BYTES } from '../base/limits.js';
 import { type Storable, toOperand, writeValue } from '../base/value.js';
@@ -57,9 +56,7 @@ export interface Operation {
 }
 
 export function blankOperation(): Operation {
-  // Initialising all fields gives all operations the same object layout, which is faster. The browser build (IN_PAGE)
-  // prefers less code. That is safe, because `n` is the only field that a client may read before setting it.
-  if (IN_PAGE) return { n: 0 } as Operation;
+  // Initialising all fields gives all operations the same object layout, which is faster.
   return { code: 0, targetNumber: 0, n: 0, at: undefined, step: 0, value: undefined, name: '', expiry: undefined };
 }
 

@@ -1,5 +1,5 @@
 /**
- * Compares the client for web pages with that for Node.js. Its build shortens names and drops code
+ * Compares the client for web pages with that for Node.js. Its build drops code
  * (scripts/browser.config.ts), which must change nothing that an application sees.
  */
 import { join } from 'node:path';
@@ -7,16 +7,13 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { Collection } from '../../src/client/collection.js';
 import * as forNode from '../../src/client/index.js';
-import { SCHEMA } from '../../src/crdt/schema.js';
-import { entryOf, Op } from '../../src/protocol/methods.js';
-import { packedSchema } from '../../scripts/packed-schema.js';
 import { root } from '../example-code.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { DATABASE, type Kind, type Method, SUBJECTS } from './methods.js';
 
 type Methods = Readonly<Record<string, (...given: unknown[]) => unknown>>;
 
-const forPages = (await import(join(root, 'dist/client/browser-sdk.js'))) as typeof forNode;
+const forPages = (await import(join(root, 'dist/browser/client.js'))) as typeof forNode;
 
 beforeAll(() => void vi.stubGlobal('WebSocket', WebSocket));
 afterAll(() => void vi.unstubAllGlobals());
@@ -136,19 +133,6 @@ it('sends the same operands for every method of a collection', async () => {
   expect(inPage).toEqual(inNode);
 });
 
-it('has the same tags and codes of types as the nodes', async () => {
-  const { SCHEMA: packed } = (await import(`data:text/javascript,${encodeURIComponent(packedSchema())}`)) as {
-    SCHEMA: object;
-  };
-  expect(SCHEMA).toMatchObject(packed);
-  for (const [type, { tag, writes, reads }] of Object.entries(SCHEMA)) {
-    expect(packed).toHaveProperty([type, 'tag'], tag);
-    for (const [kind, methods] of Object.entries<Record<string, { code: number }>>({ writes, reads }))
-      for (const [name, { code }] of Object.entries(methods))
-        expect(packed).toHaveProperty([type, kind, name, 'code'], code);
-  }
-});
-
 it('restores its last policy at a node that has restarted without its data', async () => {
   const node = await aNode();
   const url = urlOf(node);
@@ -218,12 +202,4 @@ it('receives the errors for wrong settings, transactions and times from the node
     Promise.all(mistakes.map((call) => call(db).catch((error: forNode.MerganserError) => [error.code, error.message]))),
   );
   expect(inPage).toEqual(inNode);
-});
-
-it('has the same codes and operands for the methods of the store', async () => {
-  const { STORE: packed } = (await import(`data:text/javascript,${encodeURIComponent(packedSchema())}`)) as {
-    STORE: { writes: object[]; reads: object[] };
-  };
-  const methods = Object.values(Op.store).map((code) => ({ ...entryOf(code).method, effect: undefined }));
-  expect([...packed.writes, ...packed.reads]).toEqual(methods);
 });

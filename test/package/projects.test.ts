@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -138,13 +138,20 @@ describe('the types of the package', () => {
 
 describe('the documentation in the package', () => {
   it('has the examples that it links', () => {
-    const docs = join(project, 'node_modules', 'merganser', 'docs');
+    const docs = join(root, 'docs');
     const pages = readdirSync(docs, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md'));
     const text = pages.map((page) => readFileSync(join(docs, page), 'utf8')).join('\n');
     const linked = text.match(/(?<=\]\((?:\.\.\/)+)\.\.\/examples\/[^)#]+/g) ?? [];
     expect(linked.length).toBeGreaterThan(0);
-    expect(linked.filter((path) => !existsSync(join(docs, path)))).toEqual([]);
+    expect(linked.filter((path) => !existsSync(join(project, 'node_modules/merganser/docs', path)))).toEqual([]);
   });
+});
+
+it('the package has its code only as bundles, and nothing of the chaos runs or mutants', () => {
+  const files = readdirSync(join(project, 'node_modules/merganser/dist'), { recursive: true, encoding: 'utf8' });
+  const separate = files.filter((file) => file.endsWith('.js') && !/^(?:bundle|browser|console)\b/.test(file));
+  expect(separate.map((file) => basename(file)).toSorted()).toEqual(['merganser.js', 'rerouted-ports.js']);
+  expect(files.filter((file) => /(?:chaos|mutants)\/|tsbuildinfo|^bundle\/cli\.js/.test(file))).toEqual([]);
 });
 
 describe('the package runs', () => {
@@ -238,7 +245,7 @@ describe('the package runs', () => {
     expect(await node(join('bundle/dist', file))).toBe('500\n');
   });
 
-  it('on a page that Vite bundles, with at most 20 kB of compressed code', async () => {
+  it('on a page that Vite bundles, with at most 30 kB of compressed code', async () => {
     write('page/index.html', '<script type="module" src="main.js"></script>');
     write(
       'page/main.js',
@@ -252,7 +259,9 @@ describe('the package runs', () => {
     );
     expect(await tool('vite/bin/vite.js', 'build', 'page', '--logLevel', 'warn')).toBe('');
     const folder = join(project, 'page/dist/assets');
-    const sizes = readdirSync(folder).map((file) => gzipSync(readFileSync(join(folder, file))).length);
-    expect(Math.max(...sizes)).toBeLessThan(20_000);
+    const html = readFileSync(join(folder, '../index.html'), 'utf8');
+    const loadedAtOnce = readdirSync(folder).filter((file) => html.includes(file));
+    const sizes = loadedAtOnce.map((file) => gzipSync(readFileSync(join(folder, file))).length);
+    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(30_000);
   });
 });

@@ -12,7 +12,7 @@ import { aClient, atTheEnd, urlOf } from '../nodes.js';
 import { anEditor, textOf, until } from '../yjs/editors.js';
 import { aHolder, aKeyAt, aRegion, partitionsOf, settled, storesOf } from './region.js';
 
-const forPages = (await import(join(root, 'dist/client/browser-sdk.js'))) as typeof forNode;
+const forPages = (await import(join(root, 'dist/browser/client.js'))) as typeof forNode;
 const KEYS = Array.from({ length: 20 }, (_, i) => `k${i + 10}`);
 const PATIENT = { connectTimeout: 60_000, timeout: Number.POSITIVE_INFINITY };
 
