@@ -6,8 +6,6 @@ import { basename, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'vite';
 import { chunksOf } from '../scripts/chunks.js';
-import { constantFunctions } from '../scripts/constant-functions.js';
-import { constantBindings } from '../scripts/constant-bindings.js';
 
 const SOURCES = join(import.meta.dirname, '../src');
 const FOLDER = join(import.meta.dirname, '../.cache/bench');
@@ -27,7 +25,7 @@ export async function bundleOf(program: string): Promise<string> {
     configFile: false,
     logLevel: 'warn',
     publicDir: false,
-    plugins: [keepsLocations, constantFunctions, constantBindings],
+    plugins: [keepsLocations],
     build: {
       ssr: program,
       target: 'node20',

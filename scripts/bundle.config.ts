@@ -14,8 +14,6 @@ import { pathToFileURL } from 'node:url';
 import { defineConfig, type Plugin, type Rolldown } from 'vite';
 import manifest from '../package.json' with { type: 'json' };
 import { chunksOf } from './chunks.js';
-import { constantFunctions } from './constant-functions.js';
-import { constantBindings } from './constant-bindings.js';
 
 const FOLDER = 'dist/bundle';
 const INCLUDED = /^(?:@peculiar\/|asn1js|fast-xml-builder|path-expression-matcher|xml-naming)/;
@@ -82,7 +80,7 @@ function outputWith(extension: string): Rolldown.OutputOptions {
 export default defineConfig({
   logLevel: 'warn',
   publicDir: false,
-  plugins: [constantFunctions, constantBindings, declarations, commandLineOnce],
+  plugins: [declarations, commandLineOnce],
   ssr: { noExternal: [INCLUDED] },
   build: {
     ssr: true,

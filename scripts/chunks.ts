@@ -24,9 +24,6 @@ const SHARED = [
   'sync/scrub/name-list',
 ];
 
-/** The path of the ES module `base` or `engine`. The bundler of the benchmarks adds a hash to the name. */
-export const HOT_FILE: RegExp = /\/(?:base|engine)(?:-[^/]+)?\.js$/;
-
 /** The files for the modules below `folder`, which is `src` or `dist`. A module goes to the first file that matches. */
 export function chunksOf(folder: string): Chunk[] {
   const chunk = (name: string, paths: RegExp): Chunk => ({
