@@ -12,7 +12,7 @@ type Callable = (...operands: readonly unknown[]) => unknown;
 
 /** Methods of the engine, and those that are protected. `toJSON` is called by JSON.stringify, with a key. */
 const INTERNAL =
-  /InSteps$|^(constructor|toJSON|start|newShare|page|incrementUnits|isLive|expiring|readableCell|writableCell|elementCell|writableElementCell|removeElement|mergedContainer|sortedIndex|cellsIn|nameAt|valueIn|writeValue|newUniqueNumber|readAfter|history|setHistory|rankOf|countConsumers|hasConsumer|countBefore|rangeOf|valuesOf|removeCell|nextEntries|removeRange|writeTrace|observeShared|handle|promised|keyOf|write|document|dependentCalls|tooLarge)$/;
+  /InSteps$|^(constructor|toJSON|start|newShare|page|incrementUnits|isLive|expiring|readable|writable|readableCell|writableCell|elementCell|writableElementCell|removeElement|mergedContainer|sortedIndex|cellsIn|nameAt|valueIn|writeValue|newUniqueNumber|readAfter|history|setHistory|rankOf|countConsumers|hasConsumer|countBefore|rangeOf|valuesOf|removeCell|nextEntries|removeRange|writeTrace|observeShared|handle|promised|keyOf|write|document|dependentCalls|tooLarge)$/;
 
 function methodsOf(object: object): Map<string, Callable> {
   const methods = new Map<string, Callable>();
@@ -116,7 +116,7 @@ it.each([
   expect(await accepting(db, mistake)).toEqual([]);
   expect(await accepting(db.collection('calls'), mistake)).toEqual([]);
   expect(await accepting(await db.snapshot(), mistake)).toEqual([]);
-  for (const type of TYPE_NAMES) expect([type, await accepting(db.open(type, 'k'), mistake)]).toEqual([type, []]);
+  for (const type of TYPE_NAMES) expect([type, await accepting(db[type]('k'), mistake)]).toEqual([type, []]);
   expect(await db.keys()).toEqual([]);
 });
 

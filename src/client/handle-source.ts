@@ -5,12 +5,13 @@
 import type { TypeName } from '../crdt/crdt.js';
 import { TYPE_NAMES } from '../crdt/schema.js';
 import { type HandleOptions, tagOf } from '../protocol/key-target.js';
+import { addCallsByName, type CallsByName } from './deprecated.js';
 import type { Handle } from './handle.js';
 import type { HandleMethods } from './handles.js';
 import { refuseSecondOptions, withOneObjectOfOptions } from './second-options.js';
 
 /** The default result of `open`: an untyped handle, on which any method may be called. */
-export type OpenHandle = Readonly<Record<string, (...given: unknown[]) => Promise<unknown>>>;
+export type OpenHandle = Readonly<Record<string, (...given: unknown[]) => Promise<unknown>>> & CallsByName;
 
 /**
  * Declares the methods `counter`, `set` and so on for TypeScript. At run time this is an empty class, and the static
@@ -44,6 +45,8 @@ export abstract class HandleSource extends Methods {
   open<H = OpenHandle>(type: TypeName, key: string, options?: HandleOptions): H {
     // Validate the type: `tagOf` throws if it is unknown.
     tagOf(type);
-    return this.handle(type, key, options) as H;
+    const handle = this.handle(type, key, options);
+    addCallsByName(handle);
+    return handle as H;
   }
 }

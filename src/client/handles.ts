@@ -36,6 +36,7 @@ import {
   type WriteOptions,
 } from './call-options.js';
 import type { Calls, Unsubscribe } from './calls.js';
+import type { NamedSubscription } from './deprecated.js';
 import { Handle, type HandleClass } from './handle.js';
 import type { Target } from './target.js';
 import { refuseSecondOptions } from './second-options.js';
@@ -62,6 +63,12 @@ export class CounterHandle extends Handle {
 }
 
 export class MapHandle extends Handle {
+  /** The value of a field; undefined if there is none. */
+  declare readonly get: <T = FieldValue>(field: string, options?: CallOptions) => Promise<T | undefined>;
+
+  /** Delivers `get` now and after every change. */
+  declare readonly subscribeField: NamedSubscription<FieldValue>;
+
   // These methods must not be `async`. Inside a transaction, a read throws synchronously to abort the transaction, and
   // `async` would turn that exception into a rejection.
 
@@ -151,6 +158,9 @@ export class PresenceHandle extends Handle {
   /** Removes a member that this session has announced. */
   declare readonly leave: (member: string, options?: WriteOptions) => Promise<void>;
 
+  /** The `meta` of a member; undefined if it is not present. */
+  declare readonly get: <T = unknown>(member: string, options?: CallOptions) => Promise<T | undefined>;
+
   /** Members that are present, sorted by name. */
   members(options?: MembersOptions): Promise<Member[]> {
     return this.calls.promised(() => {
@@ -172,6 +182,12 @@ export interface DocHandle extends Handle {
   json<T = Record<string, unknown>>(options?: CallOptions): Promise<T>;
   /** Delivers `json` after every change. */
   subscribe<T = Record<string, unknown>>(listener: (json: T) => void, options?: CallOptions): Unsubscribe;
+}
+
+/** Like `DocHandle`, this only refines a generated method. */
+export interface SortedHandle extends Handle {
+  /** Delivers `rank` now and after every change. */
+  readonly subscribeRank: NamedSubscription<number>;
 }
 
 /** Replaces Infinity, which cannot be sent, with the largest safe integer. */
@@ -205,10 +221,11 @@ interface Handwritten {
   readonly bounded: BoundedHandle;
   readonly presence: PresenceHandle;
   readonly doc: DocHandle;
+  readonly sorted: SortedHandle;
 }
 
 const HANDWRITTEN_CLASSES: {
-  readonly [Name in Exclude<keyof Handwritten, 'doc'>]: new (
+  readonly [Name in Exclude<keyof Handwritten, 'doc' | 'sorted'>]: new (
     ...of: ConstructorParameters<HandleClass>
   ) => Handwritten[Name];
 } = {

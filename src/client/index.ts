@@ -24,7 +24,7 @@ export type { Value } from '../base/value.js';
 export type { Summary } from '../crdt/quantiles.js';
 export type { Estimate } from '../crdt/space-saving.js';
 export type { ClientType } from '../protocol/key-target.js';
-export type { BoundedHandle, RightsOptions } from './bounded-handle.js';
+export type { BoundedHandle as BoundedMethods, RightsOptions } from './bounded-handle.js';
 export type { CallOptions, Durability, KeyWriteOptions, WriteAtOptions, WriteOptions } from './call-options.js';
 export type { ConnectOptions } from './connect-options.js';
 export type { Connected, DatabaseEvents, DatabaseStatus } from './database.js';
@@ -34,7 +34,15 @@ export type { Unsubscribe } from './calls.js';
 export type { OpenHandle } from './handle-source.js';
 export type { ClientHandle, MembersOptions } from './handles.js';
 // The parts of a `ClientHandle`. TypeScript needs their names to declare a handle that an application exports.
-export type { CounterHandle, DocHandle, LogHandle, MapHandle, PresenceHandle, WindowHandle } from './handles.js';
+export type {
+  CounterHandle as CounterMethods,
+  DocHandle as DocMethods,
+  LogHandle as LogMethods,
+  MapHandle as MapMethods,
+  PresenceHandle as PresenceMethods,
+  SortedHandle as SortedMethods,
+  WindowHandle as WindowMethods,
+} from './handles.js';
 export type { Handle } from './handle.js';
 export type {
   Bounded as StoreBounded,
@@ -57,3 +65,4 @@ export type {
   Window as StoreWindow,
 } from '../store/handle-source.js';
 export type { Transaction, TransactionOptions } from './transaction.js';
+export type * from './deprecated-types.js';

@@ -76,3 +76,5 @@ export type * from '../store/handle-source.js';
 export type { Snapshot } from '../store/snapshots/snapshot.js';
 export { Store, type Synchronous, type TransactionOptions } from '../store/store.js';
 export type { DocumentFunction, YjsArray, YjsDocument, YjsMap, YjsText } from '../store/yjs/yjs-document.js';
+export type { TokenDot } from '../store/tokens/dot-codec.js';
+export type { Coverage } from '../store/tokens/token-coverage.js';

@@ -9,6 +9,7 @@ import { readLimited } from '../base/limited-decoding.js';
 import { MAX_CLIENT_MESSAGE_BYTES, MAX_SETTINGS_BYTES } from '../base/limits.js';
 import { type BuiltIn, FIRST_REGISTERED_TAG, LAST_TAG, type TypeName } from '../crdt/crdt.js';
 import { SCHEMA, TYPE_NAMES } from '../crdt/schema.js';
+import { type MethodList, withListedMethods } from './deprecated-methods.js';
 import { addMethods, type Methods } from './methods.js';
 
 /** Options of a key's handle by name. The store decides which are valid. */
@@ -25,7 +26,7 @@ const TYPE_BY_TAG: (string | undefined)[] = [];
 for (const name of TYPE_NAMES) TYPE_BY_TAG[SCHEMA[name].tag] = name;
 
 /** The part of a registered type that clients need: name, tag (64 to 255) and methods. */
-export interface ClientType extends Methods {
+export interface ClientType extends Methods, MethodList {
   readonly name: TypeName;
   readonly tag: number;
 }
@@ -42,7 +43,7 @@ export function registerClientType({ name, tag, ...methods }: ClientType): void 
     );
   if (TYPE_BY_TAG.includes(name) || TYPE_BY_TAG[tag] !== undefined)
     throw new MerganserError('TYPE_TAKEN', `the name ${name} or the tag ${tag} is in use`);
-  addMethods(name, methods);
+  addMethods(name, withListedMethods(methods));
   TYPE_BY_TAG[tag] = name;
 }
 

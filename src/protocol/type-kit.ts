@@ -9,16 +9,8 @@ export type { Reader, Writer } from '../base/bytes.js';
 export { actorsInOrder, cloneChain } from '../crdt/chain.js';
 export { readChain, writeActor, writeChain } from '../crdt/chain-codec.js';
 export type { Crdt, WireContext } from '../crdt/crdt.js';
-export {
-  anyLive,
-  cloneObjects,
-  forgetDots,
-  type EntryStorage,
-  mergeDots,
-  NUMBERS,
-  OBJECTS,
-  overwrite,
-} from '../crdt/observed-remove.js';
+export { anyLive, cloneObjects, type EntryStorage } from '../crdt/observed-remove.js';
+export { forgetDots, type Holding, mergeDots, NUMBERS, OBJECTS, overwrite } from './deprecated.js';
 export { CELL, type Slots } from '../crdt/slots.js';
 export type { VersionVector } from '../crdt/version-vector.js';
 export type { Access } from '../store/access.js';

@@ -65,6 +65,7 @@ import { PausedDeletions } from './paused-deletions.js';
 import { PresenceCleanup } from './presence-cleanup.js';
 import { Replica, type ReplicaOptions } from './replica.js';
 import { ScaleCleanup } from './scale-cleanup.js';
+import { namedVector } from './tokens/session-token.js';
 import { TokenCoverage } from './tokens/token-coverage.js';
 import { Store } from './store.js';
 
@@ -249,7 +250,7 @@ export class Engine extends Store {
   }
 
   /** Whether writes are refused. */
-  get isFenced(): boolean {
+  override get isFenced(): boolean {
     return this.#access.isFenced;
   }
 
@@ -513,18 +514,13 @@ export class Engine extends Store {
   // Dots and session tokens.
 
   /** The dot of this node's last write. A peer has the write once its version vector covers this dot. */
-  get dot(): number {
+  override get dot(): number {
     return this.replica.vv.get(this.replica.self);
   }
 
   /** The version vector by actor name. */
-  vv(): Record<string, number> {
-    const { actors, vv } = this.replica;
-    const named: Record<string, number> = {};
-    vv.dots.forEach((n, i) => {
-      if (n > 0) named[`${actors.get(i).node}@${actors.get(i).incarnation}`] = n;
-    });
-    return named;
+  override vv(): Record<string, number> {
+    return namedVector(this.replica.vv, this.replica.actors);
   }
 
   /**
@@ -650,7 +646,7 @@ export class Engine extends Store {
   // Status.
 
   /** Keys that exist as several types at once. */
-  get conflicts(): ReadonlySet<string> {
+  override get conflicts(): ReadonlySet<string> {
     this.replica.finishMerging();
     return this.replica.conflicts;
   }
@@ -678,12 +674,12 @@ export class Engine extends Store {
   }
 
   /** A hash of all data, as 16 hexadecimal digits. Replicas with equal version vectors have equal digests. */
-  digest(): string {
+  override digest(): string {
     return digest(this.replica);
   }
 
   /** Bytes of cells, keys and slots, which are outside the JavaScript heap. */
-  get bytes(): number {
+  override get bytes(): number {
     return this.replica.bytes;
   }
 

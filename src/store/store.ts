@@ -24,7 +24,8 @@ import type { Access } from './access.js';
 import { NO_CELL } from './cells.js';
 import { type AnyDocument, Collection, type CollectionOptions } from './collections/collection.js';
 import { dataTypeOf } from './data-type.js';
-import { HandleSource } from './handle-source.js';
+import { accessOf, DeprecatedStore } from './deprecated.js';
+import type { ReplicaOptions } from './replica.js';
 import { SnapshotView } from './snapshots/snapshot-view.js';
 import { checkMemoryForExpiry, setExpiry, removeExpiry, timeLeft } from './expiry/key-expiry.js';
 import { writeToken } from './tokens/session-token.js';
@@ -41,13 +42,14 @@ export type Synchronous<T> =
   T extends PromiseLike<unknown> ? 'a transaction cannot be async: await first, then write' : T;
 
 /** The data of a node. Do not construct it: call `createNode`, and use the node's `store`. */
-export class Store extends HandleSource {
+export class Store extends DeprecatedStore {
   /**
    * The internals that all handles share: `replica` holds the data, and `guard` runs transactions and undoes writes.
    */
   readonly #access: Access;
 
-  constructor(access: Access) {
+  constructor(source: Access | ReplicaOptions) {
+    const access = accessOf(source);
     super(access);
     this.#access = access;
   }

@@ -4,19 +4,19 @@
  */
 // The laws of data types: describe a type as a `Subject`, and pass it to `checkLaws`.
 export { LawBroken } from './law-broken.js';
-export { checkLaws, type LawRun } from './laws.js';
+export type { LawRun } from './laws.js';
 export { Random } from './random.js';
-export { addSubject, SUBJECTS } from './subjects.js';
+export { SUBJECTS } from './subjects.js';
 export type { RecordedOp, OnStore, Scene, Subject } from './subject.js';
 export { type Dotted, observedRemoveReference, type ReferenceType } from './reference-type.js';
 export { type ActorOrder, type Event, observed, sees, unobserved } from './models/event.js';
 // The simulator: `runSeed` simulates one cluster. A `Break` reintroduces a known bug, and a `Release` is the version of
 // the code that a node runs.
 export type { Break } from './simulator/break.js';
-export { BREAKS, breakNamed } from './simulator/breaks.js';
+export { breakNamed } from './simulator/breaks.js';
 export { type Failure, runSeed } from './simulator/run.js';
 export type { SimulationOptions } from './simulator/simulation.js';
-export { addStatistics, newStatistics, type Statistics } from './simulator/statistics.js';
+export { addStatistics, type Statistics } from './simulator/statistics.js';
 export type { Release } from './simulator/release.js';
 export { FAULTS, type Fault } from './simulator/plan.js';
 // A contract is a list of checks (`Clause`) for the implementations of an interface.
@@ -29,3 +29,5 @@ export {
   type TransportPair,
 } from './contracts/transport.js';
 export type { Transport, TransportEvents } from '../node/cluster/peers/transport.js';
+// `checkLaws`, `addSubject`, BREAKS and `newStatistics`, and the names of the first release.
+export * from './deprecated.js';

@@ -111,7 +111,12 @@ describe.each(Object.entries(SUBJECTS))('of %s', (_, subject) => {
       db.on('error', (error) => troubles.push(error));
       let lost = 0;
       db.on('disconnected', () => (lost += 1));
-      expect(Object.keys(subject.methods).toSorted()).toEqual(methodsOf(subject.open(db, 'key'), Handle.prototype));
+      // test/deprecated covers the calls by name.
+      expect(Object.keys(subject.methods).toSorted()).toEqual(
+        methodsOf(subject.open(db, 'key'), Handle.prototype).filter(
+          (method) => method !== 'read' && method !== 'write',
+        ),
+      );
       // The first refused write creates the session's record at the node.
       await db.counter('other').increment();
       await expect(db.set('s').add('ä'.repeat(4_000))).rejects.toMatchObject({ code: 'KEY_TOO_LONG' });

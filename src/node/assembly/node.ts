@@ -24,6 +24,7 @@
  * The store can be used at once, with synchronous calls. The modules for sockets and HTTP are imported when they are
  * first needed (endpoints.ts).
  */
+import { withoutSignal } from '../../base/deprecated.js';
 import { checkDuration } from '../../base/argument.js';
 import { checkCollectionName } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
@@ -453,8 +454,13 @@ export class MerganserNode {
    * SHUTTING_DOWN.
    */
   async close(options?: NoOptions): Promise<void> {
-    refuseOptions(options);
+    refuseOptions(withoutSignal(options));
     return this.#exit.close();
+  }
+
+  /** @deprecated Use `status().maxBandwidth`. */
+  get maxBandwidth(): number | undefined {
+    return this.#options.maxBandwidth;
   }
 
   /** Set by `close` if writes or objects may be lost, or an evicted node's data is still in its folder. @internal */

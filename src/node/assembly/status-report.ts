@@ -61,6 +61,7 @@ export function nodeStatus(engine: Engine, source: StatusSource, stores: readonl
       rssBytes: processBytes,
       heapBytes: getHeapStatistics().used_heap_size,
       parts: memoryParts(processBytes, stores, connectionMemoryParts),
+      storeBytes: sumOver(stores, (store) => store.bytes),
       diskBytes: sumOver(replicas, (one) => one.diskBytes),
       kind,
       usedBytes,

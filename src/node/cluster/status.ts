@@ -29,6 +29,8 @@ export interface NodeMemory {
   readonly rssBytes: number;
   readonly heapBytes: number;
   readonly parts: MemoryParts;
+  /** @deprecated Use `parts`. */
+  readonly storeBytes: number;
   /** Values of registers that were moved to the data folder because memory is short. */
   readonly diskBytes: number;
   /**

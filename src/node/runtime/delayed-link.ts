@@ -80,8 +80,8 @@ export class DelayedLink {
   }
 
   /** The former name of `portTo`, for programs that still use it. */
-  door(targetPort: number): Promise<number> {
-    return this.portTo(targetPort);
+  door(targetPort: number, heading?: Heading): Promise<number> {
+    return this.portTo(targetPort, heading);
   }
 
   /** Opens a port on the loopback that leads over the link to `targetPort`, and returns it. */

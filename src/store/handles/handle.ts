@@ -100,4 +100,14 @@ export class Handle {
     const cell = this.readableCell();
     return cell === NO_CELL ? NO_SLOT : this.access.replica.cells.head(cell);
   }
+
+  /** @deprecated Use `writableCell`. */
+  protected writable(): number {
+    return this.writableCell();
+  }
+
+  /** @deprecated Use `readableCell`. */
+  protected readable(): number {
+    return this.readableCell();
+  }
 }

@@ -5,6 +5,7 @@
  * tombstone, so reads check `isLive`. `access.mutate` changes a cell: its callback receives the CRDT state (`head`) and
  * the sequence number of the write (`dot`), and returns the new state.
  */
+import { withoutIndex } from '../../base/deprecated.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { listAll, type Batches } from '../../base/steps.js';
 import * as type from '../../crdt/set.js';
@@ -24,7 +25,8 @@ export class SetHandle extends ContainerHandle {
    */
   add(element: string, options?: ExpiryOptions): void {
     // `expiring` runs the plain add and sets the key's expiry, atomically.
-    if (options !== undefined) return this.expiring(options, () => this.add(element));
+    const expiry = withoutIndex(options);
+    if (expiry !== undefined) return this.expiring(expiry, () => this.add(element));
     const { slots, self } = this.access.replica;
     const cell = this.writableElementCell(element);
     this.access.mutate(cell, (head, dot) => type.add(slots, head, self, dot));
@@ -32,13 +34,13 @@ export class SetHandle extends ContainerHandle {
 
   /** Removes an element. A concurrent add that this replica has not seen survives. */
   delete(element: string, options?: NoOptions): void {
-    refuseOptions(options);
+    refuseOptions(withoutIndex(options));
     const cell = this.elementCell(element);
     if (cell !== NO_CELL) this.removeElement(cell);
   }
 
   has(element: string, options?: NoOptions): boolean {
-    refuseOptions(options);
+    refuseOptions(withoutIndex(options));
     const cell = this.elementCell(element);
     return cell !== NO_CELL && this.isLive(cell);
   }

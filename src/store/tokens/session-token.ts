@@ -39,3 +39,12 @@ export function readToken(token: string): TokenDot[] {
   if (dots !== undefined) return dots;
   throw new MerganserError('BAD_TOKEN', 'that is not a session token, or not all of one');
 }
+
+/** A version vector by the names of its actors. */
+export function namedVector(vv: VersionVector, actors: ActorTable): Record<string, number> {
+  const named: Record<string, number> = {};
+  vv.dots.forEach((n, i) => {
+    if (n > 0) named[`${actors.get(i).node}@${actors.get(i).incarnation}`] = n;
+  });
+  return named;
+}

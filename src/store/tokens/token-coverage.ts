@@ -45,10 +45,10 @@ export class TokenCoverage {
     return this.#missing;
   }
 
-  check(): Coverage {
+  check(maxExamined: number = MAX_EXAMINED): Coverage {
     const { actors } = this.#replica;
     this.lacksWriteOfEndedIncarnation = false;
-    for (let examined = 0; examined < Math.min(MAX_EXAMINED, this.#missing.length);) {
+    for (let examined = 0; examined < Math.min(maxExamined, this.#missing.length);) {
       this.#next %= this.#missing.length;
       const dot = this.#missing[this.#next] as TokenDot;
       if (this.#isVisible(dot)) {
