@@ -4,7 +4,7 @@
  * the sockets of a node and creates no strings. It runs as a process of its own, and prints its port.
  */
 import { type AddressInfo, createServer } from 'node:net';
-import { DirectSocket } from '../src/node/frontends/redis/connections/direct-socket.js';
+import { DirectSocket } from '../src/node/runtime/private-apis/node/direct-socket.js';
 
 /** A hash table with linear probing. An entry has a key and a value, each after a byte with its length. */
 const ENTRIES = 1 << 16;

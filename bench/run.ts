@@ -81,6 +81,10 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: 'data on disk: writes and restarts, compared with Redis',
     load: async () => (await import('./durability.js')).durability,
   },
+  spill: {
+    summary: 'values beyond the memory limit: a file, compared with lmdb',
+    load: async () => (await import('./spill.js')).spill,
+  },
   checkpoint: {
     summary: 'a checkpoint of a node with a million keys: pauses and memory',
     load: async () => (await import('./checkpoint.js')).checkpoint,

@@ -36,6 +36,7 @@ describe('a setting', () => {
         joinMs: 5_000,
         stopMs: 8_000,
         slowMs: 10,
+        spill: 'file',
         insecure: false,
         fsync: '1s',
         acceptDamage: false,

@@ -46,6 +46,7 @@ import {
   portIn,
   prefixIn,
 } from './option-values.js';
+import { DEFAULT_SPILL, SPILL_KINDS } from '../../node/memory/spill-store.js';
 
 /** The options of the node, plus those of the process that runs it. */
 export interface ServerOptions extends NodeOptions {
@@ -163,6 +164,13 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'with --data, when written data is flushed to the disk: always, 1s or off',
     defaultText: DEFAULT_FSYNC,
     read: ([when]) => ({ fsync: oneOf(when, FSYNC_POLICIES) }),
+  },
+  {
+    name: 'spill',
+    value: '<store>',
+    help: 'with --data, where values go while memory is short: file, or lmdb (needs npm install lmdb)',
+    defaultText: DEFAULT_SPILL,
+    read: ([store]) => ({ spill: oneOf(store, SPILL_KINDS) }),
   },
   {
     name: 'accept-damage',

@@ -40,6 +40,7 @@ import {
   BYTES,
   COUNT,
   FSYNC,
+  SPILL,
   FUNCTION,
   FUNCTIONS,
   isOfKind,
@@ -55,6 +56,7 @@ import {
   TEXTS,
   TTLS,
 } from './option-kinds.js';
+import { DEFAULT_SPILL, type SpillKind } from '../memory/spill-store.js';
 
 export interface NodeOptions {
   /** The region of the node. `durable` counts regions. */
@@ -87,6 +89,8 @@ export interface NodeOptions {
    * `durable: 'disk'`.
    */
   readonly fsync?: FsyncPolicy;
+  /** Where in the data folder values go while memory is short: `file` (the default), or `lmdb` with that package. */
+  readonly spill?: SpillKind;
   /**
    * Whether to start even if a part of the data folder is unreadable. By default, a node with a damaged folder starts
    * only if other nodes may have the lost data; otherwise it fails with BAD_DATA_FOLDER.
@@ -235,6 +239,7 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   join: TEXTS,
   data: TEXT,
   fsync: FSYNC,
+  spill: SPILL,
   acceptDamage: SWITCH,
   objects: TEXTS,
   objectsAccessKey: SECRET_TEXT,
@@ -282,6 +287,7 @@ type Defaulted =
   | 'region'
   | 'cluster'
   | 'fsync'
+  | 'spill'
   | 'acceptDamage'
   | 'flushMs'
   | 'compress'
@@ -303,6 +309,7 @@ const DEFAULTS: Required<Pick<NodeOptions, Defaulted>> = {
   region: DEFAULT_REGION,
   cluster: DEFAULT_CLUSTER,
   fsync: DEFAULT_FSYNC,
+  spill: DEFAULT_SPILL,
   acceptDamage: false,
   flushMs: DEFAULT_FLUSH_MS,
   compress: true,

@@ -277,6 +277,7 @@ export class NodeParts {
     return new MemoryControl(this.engine, {
       maxBytes: this.#options.maxMemory,
       folder: folder?.path,
+      spill: this.#options.spill,
       log: this.#options.log,
       fullMember: () => this.replicator.fullMember,
       host: this.host?.memory,

@@ -2,6 +2,7 @@
 import { isPlainObject } from '../../base/argument.js';
 import { silentLog } from '../runtime/log.js';
 import { FSYNC_POLICIES } from '../runtime/fsync-policy.js';
+import { SPILL_KINDS } from '../memory/spill-store.js';
 
 /** The expected type of an option's value, with its validator. */
 export interface Kind {
@@ -49,10 +50,8 @@ export const LOG: Kind = {
   accepts: (value) =>
     Object.keys(silentLog).every((method) => typeof Reflect.get(value as object, method) === 'function'),
 };
-export const FSYNC: Kind = {
-  description: `${FSYNC_POLICIES.slice(0, -1).join(', ')} or ${FSYNC_POLICIES.at(-1)}`,
-  accepts: (value) => (FSYNC_POLICIES as readonly unknown[]).includes(value),
-};
+export const FSYNC: Kind = oneOf(FSYNC_POLICIES);
+export const SPILL: Kind = oneOf(SPILL_KINDS);
 export const TTLS: Kind = {
   description: "an object like { 'session:': 1_800_000 }, in milliseconds",
   accepts: (value) => isPlainObject(value) && Object.values(value).every((ttl) => typeof ttl === 'number' && ttl > 0),
@@ -71,4 +70,11 @@ export function isOfKind(kind: Kind, value: unknown): boolean {
   } catch {
     return false; // Reading a revoked proxy throws.
   }
+}
+
+function oneOf(choices: readonly string[]): Kind {
+  return {
+    description: `${choices.slice(0, -1).join(', ')} or ${choices.at(-1)}`,
+    accepts: (value) => (choices as readonly unknown[]).includes(value),
+  };
 }

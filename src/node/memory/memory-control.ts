@@ -16,7 +16,7 @@
 import { MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
 import type { NodeLog } from '../runtime/log.js';
-import { DiskSpillFile } from './spill-file.js';
+import { type SpillKind, spillStoreIn } from './spill-store.js';
 import { documentCacheBudget, leastSnapshotBudget, snapshotBudget, sumOver } from './budgets.js';
 import { CacheEviction } from './cache-eviction.js';
 import { type FullMember, MemoryLimit } from './memory-limit.js';
@@ -33,6 +33,7 @@ export interface MemoryControlOptions {
   readonly maxBytes: number;
   /** The path of the data folder; undefined if the data is in memory only. */
   readonly folder: string | undefined;
+  readonly spill?: SpillKind;
   readonly log: NodeLog;
   /** Returns another node that is short of memory, if there is one. This node then refuses writes too. */
   readonly fullMember: () => FullMember | undefined;
@@ -58,7 +59,7 @@ export class MemoryControl {
   /** The time before which `#releaseCopiesIfDue` does nothing. */
   #nextReleaseAt = 0;
 
-  constructor(engine: Engine, { maxBytes, folder, log, fullMember, host }: MemoryControlOptions) {
+  constructor(engine: Engine, { maxBytes, folder, spill, log, fullMember, host }: MemoryControlOptions) {
     this.#engine = engine;
     this.#engines = (host ? host.#engines : new Set<Engine>()).add(engine);
     this.#controls = (host ? host.#controls : new Set<MemoryControl>()).add(this);
@@ -70,6 +71,7 @@ export class MemoryControl {
       reusable: () => sumOver(this.#engines, (one) => one.reusableBytes),
       uncounted: () => sumOver(this.#engines, (one) => one.replica.cells.recordBytes),
       borrowed: () => engine.replica.snapshotCopies.bytes,
+      mapped: () => this.#spill?.mappedBytes ?? 0,
     };
     this.limit = new MemoryLimit(
       {
@@ -91,7 +93,9 @@ export class MemoryControl {
     const hasDisk = folder !== undefined;
     this.#eviction = host ? host.#eviction : new CacheEviction(engine, this.limit, hasDisk, this.#engines);
     this.#spill =
-      folder === undefined ? undefined : new Spill(engine, this.limit, new DiskSpillFile(folder), host && host.#spill);
+      folder === undefined
+        ? undefined
+        : new Spill(engine, this.limit, spillStoreIn(folder, spill), host && host.#spill);
     engine.admitWrites = this.#admit;
     this.#installMemoryChecks();
     this.#documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));

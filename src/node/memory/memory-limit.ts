@@ -92,6 +92,10 @@ export class MemoryLimit {
     return this.#gauge.isFull;
   }
 
+  measureAfterRelease(): void {
+    this.#gauge.collectAndUpdate();
+  }
+
   /** Like `isFull`, but measures again first if memory has grown. */
   isFullNow(): boolean {
     this.#gauge.measureIfGrown();

@@ -70,6 +70,8 @@ interface StoreMemory {
    * holes.
    */
   borrowed?(): number;
+  /** Bytes of memory-mapped files. Their resident pages are page cache, which the system reclaims, and no holes. */
+  mapped?(): number;
 }
 
 export class ProcessMemory implements MemorySource {
@@ -130,7 +132,7 @@ export class ProcessMemory implements MemorySource {
     const limit = isOperatorLimit ? this.#maxBytes : available;
     const earlierFootprint = Math.min(this.#snapshotFootprint, MAX_FOOTPRINT_SHARE * limit);
     this.#snapshotFootprint = Math.max(earlierFootprint, this.#snapshotCopyBytes);
-    const holes = Math.max(0, processBytes - this.#snapshotFootprint - needed);
+    const holes = Math.max(0, processBytes - this.#snapshotFootprint - (this.#store.mapped?.() ?? 0) - needed);
     const usedBytes = needed + holes * PROCESS_HOLES_USED;
     return {
       kind: isOperatorLimit ? 'maxMemory' : 'process',

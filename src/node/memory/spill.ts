@@ -11,7 +11,7 @@
  */
 import { SpilledBytes } from '../../crdt/spilled-bytes.js';
 import type { Engine } from '../../store/engine.js';
-import type { DiskSpillFile } from './spill-file.js';
+import type { SpillStore } from './spill-store.js';
 import { sumOver } from './budgets.js';
 import { type MemoryLimit, NEARLY_FULL, shareOf } from './memory-limit.js';
 import type { MemoryUse } from './process-memory.js';
@@ -21,13 +21,15 @@ const TARGET_SHARE = 0.55;
 /** Time that moving may take during a write, and between two turns of the event loop, in milliseconds. */
 const WRITE_MS = 0.25;
 const TURN_MS = 4;
+/** Moving less than this is not worth a garbage collection. */
+const RELIEF_BYTES = 1 << 20;
 /** The write buffer of a partition's copy. The usual 2 MB would add up to more than small nodes have. */
 const COPY_BUFFER_BYTES = 64 << 10;
 
 export class Spill {
   readonly #engine: Engine;
   readonly #memory: MemoryLimit;
-  readonly #file: DiskSpillFile;
+  readonly #file: SpillStore;
   readonly #spilledBytes: SpilledBytes;
   /** The measurement that `#updateExcess` has last seen. Each new measurement is a new object. */
   #lastMeasurement: MemoryUse | undefined;
@@ -36,7 +38,7 @@ export class Spill {
   readonly #all: Set<Spill>;
 
   /** @param host for the copy of a partition: the spill of its node */
-  constructor(engine: Engine, memory: MemoryLimit, file: DiskSpillFile, host?: Spill) {
+  constructor(engine: Engine, memory: MemoryLimit, file: SpillStore, host?: Spill) {
     this.#all = (host ? host.#all : new Set<Spill>()).add(this);
     this.#engine = engine;
     this.#memory = memory;
@@ -50,6 +52,11 @@ export class Spill {
     return this.#file.problem === undefined ? this.#engine.replica.slots.arena.bytes : 0;
   }
 
+  /** The size of the memory-mapped files of all stores. */
+  get mappedBytes(): number {
+    return sumOver(this.#all, (one) => one.#file.mappedBytes ?? 0);
+  }
+
   /** Problems for the operator. */
   problems(): string[] {
     const { problem } = this.#file;
@@ -60,6 +67,15 @@ export class Spill {
   /** Must be called before a write that needs memory. The write itself also moves values (`Slots.compact`). */
   admit(): void {
     this.#run(WRITE_MS);
+    if (this.#memory.isFullNow() && this.#moveExcess() >= RELIEF_BYTES) this.#memory.measureAfterRelease();
+  }
+
+  /** Moves values for as long as any move, because the write would otherwise be refused. Returns their bytes. */
+  #moveExcess(): number {
+    const onDisk = (): number => sumOver(this.#all, (one) => one.#spilledBytes.diskBytes);
+    const first = onDisk();
+    for (let last = -1; onDisk() > last; this.#run(WRITE_MS)) last = onDisk();
+    return onDisk() - first;
   }
 
   /** Must be called regularly: writes of other regions need memory as well. */
