@@ -59,6 +59,12 @@ const rules: readonly Rule[] = [
     sample: ['src/store/off.ts', '/** Off. */\n// oxlint-disable-next-line no-restricted-globals\n'],
   },
   {
+    message: 'keep private APIs of libraries in src/node/runtime/private-apis, or for Yjs in src/store/yjs',
+    where: /^src\/(?!node\/runtime\/private-apis\/|store\/yjs\/|node\/frontends\/redis\/scripts\/).*\.ts$/,
+    broken: (_path, text) => /[\w)?]\._[a-z]/.test(text),
+    sample: ['src/node/http/peek.ts', '/** Peeks. */\nsocket._handle.close();\n'],
+  },
+  {
     message: 'correct private members and constants in comments that this file does not have',
     where: SOURCE,
     broken: (_path, text) => staleMembers(text),

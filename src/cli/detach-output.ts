@@ -1,9 +1,5 @@
 /** Prevents a closed or stalled stdout or stderr from crashing or blocking the server. */
-
-/** The internal handle of a stream in Node.js. */
-interface Handle {
-  setBlocking?(isBlocking: boolean): void;
-}
+import { stopBlocking } from '../node/runtime/private-apis/node/sockets.js';
 
 /**
  * Ignores write errors, which occur when the pipe or terminal is closed, and makes writes non-blocking. If the reader
@@ -11,6 +7,5 @@ interface Handle {
  */
 export function detachFromReader(stream: NodeJS.WriteStream): void {
   stream.on('error', () => undefined);
-  // Writes to a terminal block the whole process by default. Only the internal handle can change that.
-  (stream as { readonly _handle?: Handle | null })._handle?.setBlocking?.(false);
+  stopBlocking(stream);
 }

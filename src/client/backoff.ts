@@ -1,4 +1,5 @@
 /** Exponential backoff for the connection attempts of a client. */
+import { backoff } from '../base/backoff.js';
 const FIRST_MS = 50;
 const MAX_MS = 2_000;
 
@@ -8,6 +9,6 @@ const MAX_MS = 2_000;
  * @param attempt counts from 0, which gives 25 to 50 ms
  */
 export function backoffMs(attempt: number, random: () => number = Math.random): number {
-  const fullMs = Math.min(MAX_MS, FIRST_MS * 2 ** attempt);
+  const fullMs = backoff(attempt, FIRST_MS, MAX_MS);
   return fullMs * (0.5 + random() / 2);
 }

@@ -193,10 +193,12 @@ export class UpdateWriter {
     if (rightOrigin !== null) encoder.writeRightID(rightOrigin);
     if (origin !== null || rightOrigin !== null) return;
     const type = parent as Y.AbstractType<unknown>;
-    // A top-level type has no `_item` and is identified by name. A nested type is identified by the id of its item.
-    encoder.writeLen(type._item === null ? PARENT_IS_NAMED : PARENT_IS_ITEM);
-    if (type._item === null) encoder.writeString(ROOT_NAMES.get(type) ?? Y.findRootTypeKey(type));
-    else encoder.writeLeftID(type._item.id);
+    // The position before the content identifies a top-level type by name, and a nested one by the id of its item.
+    const name = ROOT_NAMES.get(type);
+    const start = name === undefined ? Y.createRelativePositionFromTypeIndex(type, 0, -1) : { tname: name, type: null };
+    encoder.writeLen(start.type === null ? PARENT_IS_NAMED : PARENT_IS_ITEM);
+    if (start.type === null) encoder.writeString(start.tname as string);
+    else encoder.writeLeftID(start.type);
     if (parentSub !== null) encoder.writeString(parentSub);
   }
 

@@ -16,7 +16,6 @@ import { hostname } from 'node:os';
 import { NO_OPTIONS } from '../base/known-options.js';
 import { Credentials } from './access/credentials.js';
 import { defaultName, type ListenAddress } from './runtime/config.js';
-import { keepTicksFast } from './runtime/fast-ticks.js';
 import type { Listener } from './assembly/listener.js';
 import { connectionLimit } from './memory/budgets.js';
 import { MerganserNode } from './assembly/node.js';
@@ -33,14 +32,13 @@ import { finishSettingAside } from './storage/evicted-files.js';
 import { incarnationIn, MemberFile } from './storage/member-file.js';
 import { keepAlive } from './runtime/timers.js';
 import type { JointExit } from './runtime/this-thread.js';
+import { checkSpill } from './memory/spill-store.js';
 
 /**
  * Starts a node. Resolves when it is ready, or at once with `eager`. Errors: BAD_ARGUMENT for an unknown option,
  * BAD_CONFIG, NO_CREDENTIALS, ADDRESS_IN_USE, and the code with which all other nodes refuse this one.
  */
 export async function createNode(options: NodeOptions = NO_OPTIONS): Promise<MerganserNode> {
-  // Work around a deoptimisation of `process.nextTick` in V8.
-  keepTicksFast();
   // Without `keepAlive`, Node.js would exit if the start waits while no timer or socket is active.
   return keepAlive(startAndAwaitReady(options));
 }
@@ -81,6 +79,7 @@ async function startAndAwaitReady(options: NodeOptions): Promise<MerganserNode> 
 /** Opens the resources of a node, and starts it. After an error, the listener and the folder are closed again. */
 async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Promise<MerganserNode> {
   warnOfEmptyPrefixes(options);
+  checkSpill(options.spill);
   const address = addressOf(options.listen);
   const credentials = await Credentials.open(options, address);
   const listener = address && (await openListener(address, options, credentials));

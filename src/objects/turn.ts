@@ -1,14 +1,17 @@
 /** Divides long work into turns of a few milliseconds, so that the node can serve clients in between. */
 import { LATER, type Steps } from '../base/steps.js';
 
-const TURN_MS = 5;
+export const TURN_MS = 5;
 
 export class Turn {
   #began = performance.now();
 
+  /** The length of a turn. Work that must outpace clients raises it. */
+  lengthMs: number = TURN_MS;
+
   /** Whether the work must call `next` now. */
   get isOver(): boolean {
-    return performance.now() - this.#began >= TURN_MS;
+    return performance.now() - this.#began >= this.lengthMs;
   }
 
   /** Yields to the event loop, and then begins a new turn. */

@@ -21,6 +21,7 @@ import { setMaxListeners } from 'node:events';
 import { MerganserError } from '../base/error.js';
 import { toBackingError } from './backing/failure.js';
 import type { QueueStatus } from './status.js';
+import { backoff } from '../base/backoff.js';
 
 /** The most writes in flight. Not all of them transfer bytes: each begins with a HEAD request (write-order.ts). */
 const MAX_RUNNING = 16;
@@ -260,7 +261,7 @@ export class UploadQueue {
   }
 
   #retryLater(key: string, entry: Entry): void {
-    const pause = Math.min(this.#maxPauseMs, FIRST_PAUSE_MS * 2 ** entry.failures);
+    const pause = backoff(entry.failures, FIRST_PAUSE_MS, this.#maxPauseMs);
     entry.failures++;
     const jitter = 0.5 + Math.random() / 2;
     const timer = setTimeout(() => this.#retryNow(key), pause * jitter);

@@ -14,6 +14,7 @@ import {
 } from '../../protocol/partitions/frames.js';
 import type { Session, SessionEvents } from '../session.js';
 import { ChannelTargets, type DefinitionCount } from './channel-targets.js';
+import { backoff } from '../../base/backoff.js';
 
 /** The connection that all channels share, after its welcome. */
 export interface Link {
@@ -119,7 +120,7 @@ export class PartitionSession {
     } else if (kind === CLOSE) {
       if (bytes.length > 0) this.#problem = new TextDecoder().decode(bytes);
       this.detach();
-      this.#timer = setTimeout(() => this.open(), Math.min(2 ** this.#attempt++, MAX_PAUSE_MS));
+      this.#timer = setTimeout(() => this.open(), backoff(this.#attempt++, 1, MAX_PAUSE_MS));
     }
   }
 }

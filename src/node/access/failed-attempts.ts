@@ -4,6 +4,7 @@
  * first three wrong attempts are answered at once, the next ones after 100, 200 and 400 ms.
  */
 import type { NodeLog } from '../runtime/log.js';
+import { backoff } from '../../base/backoff.js';
 
 const FIRST_DELAY_MS = 100;
 /** The longest delay. It is below the handshake timeout of a dialling node, so that such a node learns the reason. */
@@ -63,7 +64,7 @@ export class FailedAttempts {
       this.#logAttempt({ ...(audit !== undefined && { audit }), code, from: address, count }, now);
     if (count <= FREE_ATTEMPTS) return 0;
     const doublings = count - FREE_ATTEMPTS - 1;
-    return Math.min(MAX_DELAY_MS, FIRST_DELAY_MS * 2 ** doublings);
+    return backoff(doublings, FIRST_DELAY_MS, MAX_DELAY_MS);
   }
 
   /** Forgets quiet networks, and the oldest ones if there are too many. */

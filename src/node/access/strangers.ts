@@ -22,6 +22,7 @@
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../base/error.js';
 import { networkOf } from './failed-attempts.js';
+import { tcpOf } from '../runtime/private-apis/node/sockets.js';
 
 /** This many strangers are allowed even if clients have all places, so that peers and operators can still connect. */
 const MIN_STRANGERS = 16;
@@ -38,8 +39,8 @@ const strangerSockets = new WeakMap<object, { readonly crowd: Crowd; readonly st
 /** The TCP socket of a client → the `Strangers` of its listener. */
 const clientSockets = new WeakMap<object, Strangers>();
 
-/** A TCP socket or a TLS socket. Node.js keeps the TCP socket underneath a TLS socket in `_parent`. */
-type Connection = object & { readonly _parent?: object | null };
+/** A TCP socket or a TLS socket. */
+type Connection = object;
 
 /** The part of an identity (access-control.ts) that decides whether, and how long, an HTTP connection is a client. */
 interface RequestCredentials {
@@ -50,25 +51,25 @@ interface RequestCredentials {
 
 /** Makes a connection a client, after the node has accepted its credentials. Undone by `noteCredentialsEnd`. */
 export function noteCredentials(connection: Connection): void {
-  const socket = (connection._parent ?? connection) as Socket;
+  const socket = tcpOf(connection);
   strangerSockets.get(socket)?.strangers.accept(socket);
 }
 
 /** Like `noteCredentials`, for an HTTP request. Needs a free place, and undoes itself when the credentials end. */
 export function noteRequestCredentials(connection: Connection, credentials: RequestCredentials): void {
-  const socket = (connection._parent ?? connection) as Socket;
+  const socket = tcpOf(connection);
   strangerSockets.get(socket)?.strangers.acceptUntilEnd(socket, credentials);
 }
 
 /** Records that the credentials of this connection have expired or were revoked. */
 export function noteCredentialsEnd(connection: Connection): void {
-  const socket = (connection._parent ?? connection) as Socket;
+  const socket = tcpOf(connection);
   clientSockets.get(socket)?.dismiss(socket);
 }
 
 /** The number of strangers from the network of a stranger; 0 if the connection is no stranger. */
 export function crowdSizeOf(connection: Connection): number {
-  return strangerSockets.get(connection._parent ?? connection)?.crowd.size ?? 0;
+  return strangerSockets.get(tcpOf(connection))?.crowd.size ?? 0;
 }
 
 export class Strangers {

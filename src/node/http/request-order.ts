@@ -12,13 +12,14 @@
  * responses, Node.js does not emit `close` when the connection ends, and the code that cleans up after requests relies
  * on it.
  */
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { IncomingMessage, RequestListener } from 'node:http';
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../base/error.js';
 import { TURN_MS } from '../runtime/turn-queue.js';
 import { sendHeldAnswers } from './held-answers.js';
-import { noteProgress, TEXT_BYTES, unfinishedHeadBytes } from './unfinished-head.js';
-import { unreadBytes } from './unread-body.js';
+import { noteProgress, TEXT_BYTES, unfinishedHeadBytes } from '../runtime/private-apis/node/unfinished-head.js';
+import { unreadBytes } from '../runtime/private-apis/node/unread-body.js';
+import { requestBeingAnswered, stopParser } from '../runtime/private-apis/node/sockets.js';
 
 /** The limit for waiting requests per connection. Each takes some kilobytes, even before it is authenticated. */
 const MAX_WAITING = 100;
@@ -26,10 +27,6 @@ const MAX_WAITING = 100;
 const MAX_HEAD_BYTES = 256 << 10;
 /** Approximate memory for a request with its response. */
 const REQUEST_BYTES = 3000;
-/**
- * When `parser.onIncoming` returns this value, the parser treats the remaining bytes as another protocol, and stops.
- */
-const OTHER_PROTOCOL = 2;
 
 /** The waiting requests of each connection, with the memory for their URLs and headers. */
 const waitingBySocket = new WeakMap<Socket, Map<IncomingMessage, number>>();
@@ -90,10 +87,10 @@ function isOverLimit(waiting: ReadonlyMap<IncomingMessage, number>): boolean {
 
 /**
  * The memory for the requests of a connection, in bytes: the one whose head is still arriving, the one that is being
- * answered (Node.js keeps its response in `_httpMessage`), and those that wait.
+ * answered, and those that wait.
  */
-export function requestBytes(socket: Socket & { readonly _httpMessage?: ServerResponse | null }): number {
-  const beingAnswered = socket._httpMessage?.req;
+export function requestBytes(socket: Socket): number {
+  const beingAnswered = requestBeingAnswered(socket);
   let bytes =
     unfinishedHeadBytes(socket) +
     (beingAnswered === undefined ? 0 : headBytes(beingAnswered) + unreadBytes(beingAnswered));
@@ -104,14 +101,6 @@ export function requestBytes(socket: Socket & { readonly _httpMessage?: ServerRe
 /** The memory for the head of a request: its URL and its headers. */
 function headBytes({ url = '', rawHeaders }: IncomingMessage): number {
   return rawHeaders.reduce((sum, text) => sum + TEXT_BYTES + text.length, url.length);
-}
-
-/**
- * Stops the parser of Node.js, which would otherwise report all requests that it has received, although the connection
- * is closed. Node.js has no documented way to do so.
- */
-function stopParser(socket: Socket & { readonly parser?: { onIncoming: () => number } }): void {
-  if (socket.parser !== undefined) socket.parser.onIncoming = () => OTHER_PROTOCOL;
 }
 
 function tooMany({ remoteAddress }: Socket): MerganserError {

@@ -19,10 +19,11 @@ import { NODE_NAME } from '../access/certificates.js';
 import type { Credentials } from '../access/credentials.js';
 import { isWithinMachine } from '../access/recipient.js';
 import { type NewConnections, TLS_HANDSHAKE } from './new-connections.js';
-import { MAX_HEADER_BYTES } from './unfinished-head.js';
-import { JoiningRequest } from './unread-body.js';
-import { type EncryptedSocket, reportTlsFailures } from './tls-failures.js';
+import { MAX_HEADER_BYTES } from '../runtime/private-apis/node/unfinished-head.js';
+import { JoiningRequest } from '../runtime/private-apis/node/unread-body.js';
+import { reportTlsFailures } from './tls-failures.js';
 import { endWith, refuse } from './refuse-connection.js';
+import { tcpOf } from '../runtime/private-apis/node/sockets.js';
 
 /** The longest time for receiving a request: a backup of many gigabytes over a slow connection. */
 const REQUEST_TIMEOUT_MS = 21_600_000;
@@ -110,9 +111,7 @@ function routeByEncryption(server: TlsServer, connections: NewConnections, { ref
   const [beginHandshake] = server.listeners('connection') as [(socket: Socket) => void];
   /** By TCP connection: the function to call when its handshake has succeeded. */
   const handshakeCallbacks = new WeakMap<Socket, (() => void) | undefined>();
-  server.on('secureConnection', ({ _parent: tcp }: EncryptedSocket) => {
-    if (tcp) handshakeCallbacks.get(tcp)?.();
-  });
+  server.on('secureConnection', (socket) => handshakeCallbacks.get(tcpOf(socket))?.());
   server.removeAllListeners('connection');
   server.on('connection', (socket: Socket) => {
     connections.awaitFirstByte(socket, (first) => {

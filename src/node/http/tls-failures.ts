@@ -2,18 +2,16 @@
 import type { Server as TlsServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../base/error.js';
-
-/** `_parent` is the TCP connection below TLS. After a disconnect, only it knows the address of the client. */
-export type EncryptedSocket = Socket & { readonly _parent?: Socket };
+import { tcpOf } from '../runtime/private-apis/node/sockets.js';
 
 export function reportTlsFailures(server: TlsServer, refused: (error: MerganserError) => void): void {
-  const report = (error: Error, socket: EncryptedSocket): void => {
-    const failure = tlsFailure(error, socket.remoteAddress ?? socket._parent?.remoteAddress);
+  const report = (error: Error, socket: Socket): void => {
+    const failure = tlsFailure(error, socket.remoteAddress ?? tcpOf(socket).remoteAddress);
     if (failure !== undefined) refused(failure);
   };
-  server.on('tlsClientError', (error, socket: EncryptedSocket) => {
+  server.on('tlsClientError', (error, socket: Socket) => {
     if (!hasLeftAfterCertificate(error, socket)) return report(error, socket);
-    const cause = `a client at ${socket._parent?.remoteAddress} disconnected when it had received the certificate of this node`;
+    const cause = `a client at ${tcpOf(socket).remoteAddress} disconnected when it had received the certificate of this node`;
     refused(new MerganserError('BAD_CERTIFICATE', `${cause}; if that repeats, check its authority (ca) and its clock`));
   });
   // Keep listening after the handshake, because a client's rejection of the certificate can arrive that late.
@@ -25,9 +23,9 @@ export function reportTlsFailures(server: TlsServer, refused: (error: MerganserE
  * reject a certificate in this way, without a TLS alert. Health checks do not match, because they either complete the
  * handshake or never begin it.
  */
-function hasLeftAfterCertificate({ code, syscall }: NodeJS.ErrnoException, socket: EncryptedSocket): boolean {
+function hasLeftAfterCertificate({ code, syscall }: NodeJS.ErrnoException, socket: Socket): boolean {
   const isClosedByClient = code === 'ECONNRESET' && (socket.readableEnded || syscall === 'read');
-  return isClosedByClient && (socket._parent?.bytesWritten ?? 0) > 0;
+  return isClosedByClient && tcpOf(socket).bytesWritten > 0;
 }
 
 /** The reason why a client and the node do not agree on TLS; undefined for an error that is not one of TLS. */

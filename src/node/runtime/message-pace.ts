@@ -20,6 +20,7 @@
  */
 import type { RawData, WebSocket } from 'ws';
 import { foregroundNow } from './work-clock.js';
+import { emitSynchronously } from './private-apis/ws.js';
 
 /** Milliseconds per turn: the usual share of a socket, and the most for all sockets together. */
 const USUAL_MS = 2;
@@ -27,14 +28,9 @@ const MAX_MS = 25;
 /** A message counts as at least this many milliseconds, because the time in which ws parses it is not measured. */
 const MIN_MESSAGE_MS = 0.01;
 
-/** The private object of ws that emits a socket's messages. While the flag is false, it emits one message per turn. */
-interface Receiver {
-  _allowSynchronousEvents: boolean;
-}
-
 export class MessagePace {
   /** The time that each socket has used in this turn, and the sum. */
-  readonly #usedMs = new Map<Receiver, number>();
+  readonly #usedMs = new Map<WebSocket, number>();
   #totalMs = 0;
   /** The time that each socket may use in this turn. */
   #shareMs = USUAL_MS;
@@ -49,33 +45,32 @@ export class MessagePace {
 
   /** Calls `receive` with each message. If `receive` pauses the socket, the next message waits for a later turn. */
   listen(socket: WebSocket, receive: (data: RawData) => void): void {
-    const { _receiver: receiver } = socket as WebSocket & { readonly _receiver: Receiver };
     socket.on('message', (data) => {
       const start = performance.now();
       if (this.#usedMs.size === 0) {
         this.#beganAt = foregroundNow();
         setImmediate(() => this.#endTurn());
       }
-      const usedBefore = this.#usedMs.get(receiver) ?? 0;
+      const usedBefore = this.#usedMs.get(socket) ?? 0;
       // Add the entry before calling `receive`, which can throw. If the map stayed empty, the next message would
       // schedule `#endTurn` a second time.
-      this.#usedMs.set(receiver, usedBefore);
+      this.#usedMs.set(socket, usedBefore);
       receive(data);
       const ms = Math.max(performance.now() - start, MIN_MESSAGE_MS);
-      this.#usedMs.set(receiver, usedBefore + ms);
+      this.#usedMs.set(socket, usedBefore + ms);
       this.#totalMs += ms;
       const hasTimeLeft = usedBefore + ms < this.#shareMs && this.#totalMs < this.#maxMs;
-      receiver._allowSynchronousEvents = hasTimeLeft && !socket.isPaused;
+      emitSynchronously(socket, hasTimeLeft && !socket.isPaused);
     });
     // The time for pings and pongs is not measured, so each of them ends the socket's share of this turn.
-    for (const event of ['ping', 'pong']) socket.on(event, () => (receiver._allowSynchronousEvents = false));
+    for (const event of ['ping', 'pong']) socket.on(event, () => emitSynchronously(socket, false));
   }
 
   /** Computes the share for the next turn, and resets the counters. Runs before ws emits the messages it held back. */
   #endTurn(): void {
     let busySockets = 0;
-    for (const [receiver, ms] of this.#usedMs) {
-      receiver._allowSynchronousEvents = false;
+    for (const [socket, ms] of this.#usedMs) {
+      emitSynchronously(socket, false);
       if (ms >= this.#shareMs) busySockets++;
     }
     const otherWorkMs = foregroundNow() - this.#beganAt - this.#totalMs;

@@ -16,7 +16,7 @@ import { SignedRecords } from './backup-signature.js';
 import { FORMAT, PARTITIONED_FORMAT } from './backup.js';
 import { type Readable, RecordReader } from './records.js';
 import { StreamedFile } from './streamed-file.js';
-import { Turn } from './turn.js';
+import { Turn } from '../../objects/turn.js';
 
 /** The first byte of JSON records. No message begins with it. */
 const BRACE = 0x7b;
@@ -59,7 +59,7 @@ async function readRecords(records: BackupDecoder, visitor: BackupVisitor): Prom
   const turn = new Turn();
   for (;;) {
     // Yield to the event loop explicitly, because reading a stream that is already in memory never does.
-    await turn.pauseIfDue();
+    if (turn.isOver) await turn.next();
     const record = await records.next();
     const fields = fieldsOf(record);
     if (fields === undefined) {

@@ -24,7 +24,8 @@ import { runAsBackground } from '../runtime/work-clock.js';
 import type { BackupEnd, BackupHeader } from './backup-summary.js';
 import { SignedRecords } from './backup-signature.js';
 import { RecordEncoder } from './records.js';
-import { Turn } from './turn.js';
+import { Turn, TURN_MS } from '../../objects/turn.js';
+import { foregroundNow, shareOfLargeFrames } from '../runtime/work-clock.js';
 
 /** The number of the format. It rises when older releases can no longer read backups. */
 export const FORMAT = 1;
@@ -81,12 +82,12 @@ export async function* writeBackup(
       if (!runsAhead) yield* unread.takeAll();
       // Yield to the event loop: at once if the writer must wait, otherwise when the time slice is used up. A backup
       // that runs ahead gets longer slices under load, so that it outpaces the writes.
-      await (message === undefined ? turn.pause() : turn.pauseIfDue(runsAhead));
+      if (message === undefined || turn.isOver) await nextTurn(turn, runsAhead);
     }
     unread.add(records.json(end));
     for (const part of unread.takeAll()) {
       yield part;
-      await turn.pauseIfDue();
+      if (turn.isOver) await turn.next();
     }
   } finally {
     writer.close();
@@ -149,4 +150,11 @@ export class BackupEncoder {
 
 function jsonBytes(content: object): Uint8Array {
   return utf8(JSON.stringify(content));
+}
+
+/** @param isUrgent whether the backup must outpace writers. Its turn then grows with the time that they have taken */
+async function nextTurn(turn: Turn, isUrgent: boolean): Promise<void> {
+  const pausedAt = foregroundNow();
+  await turn.next();
+  turn.lengthMs = Math.max(TURN_MS, isUrgent ? shareOfLargeFrames(foregroundNow() - pausedAt, isUrgent) : 0);
 }

@@ -3,7 +3,7 @@
  * `{"key":"calls","type":"counter","value":3}`. An export shows one moment, in the order of the keys. Exports and
  * imports work in slices of a few milliseconds, and only as fast as the client reads or writes.
  *
- * A `Turn` measures the time slice: `pauseIfDue` yields to the event loop when the slice is used up, and `run` drives a
+ * A `Turn` measures the time slice: `next` yields to the event loop when the slice is used up, and `run` drives a
  * generator to its end with such pauses.
  */
 import { MerganserError } from '../../base/error.js';
@@ -16,7 +16,7 @@ import { makeRoomForJson } from '../../store/export/parsed-size.js';
 import { readPlainKey } from '../../store/export/plain-key.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 import { linesIn } from './lines.js';
-import { Turn } from './turn.js';
+import { Turn } from '../../objects/turn.js';
 
 /** An export lists the keys in pages of this size. */
 const KEYS_AT_ONCE = 1000;
@@ -57,7 +57,7 @@ export class ImportMemory {
 export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator<Uint8Array, void, undefined> {
   const turn = new Turn();
   // Wait until no import is replacing a key, because such a key has neither its old content nor its new content.
-  while (store.replica.replacements.size > 0) await turn.pause();
+  while (store.replica.replacements.size > 0) await turn.next();
   const incomplete = new Set(store.replica.keysInImport);
   const view = store.snapshotView();
   const encoder = new TextEncoder();
@@ -71,13 +71,13 @@ export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator
         if (incomplete.has(key)) continue;
         for (const parts of view.listInSteps(key, readPlainKey)) {
           // A step yields LATER if it must wait for other work. Otherwise each part of the key becomes one line.
-          if (parts === LATER) await turn.pause();
+          if (parts === LATER) await turn.next();
           else for (const part of parts ?? []) text += `${stringify(part)}\n`;
           if (text.length >= CHUNK_CHARACTERS) {
             yield encoder.encode(text);
             text = '';
           }
-          await turn.pauseIfDue();
+          if (turn.isOver) await turn.next();
         }
       }
     } while (keys.length === KEYS_AT_ONCE);
@@ -109,7 +109,7 @@ export async function importKeys(
       if (line.trim() !== '') await turn.run(importer.add(parseLine(line)));
       memory.heldBackBytes = importer.isBuffering ? memory.heldBackBytes + PARSED_FACTOR * line.length : 0;
       lineNumber++;
-      await turn.pauseIfDue();
+      if (turn.isOver) await turn.next();
     }
     // An error of `finish` concerns the last line.
     lineNumber--;

@@ -30,9 +30,7 @@ import { compareUtf8 } from '../../base/text-order.js';
 import { isCommonPrefix } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
-import { AS_STORED, DirectReads, type ReadConditions, type SentRequest, WITH_CHECKSUM } from './direct-reads.js';
 import { UnreadableObjectError } from './failure.js';
-import { UNSIGNED_PAYLOAD } from './signing.js';
 import {
   conditionOf,
   encodedWord,
@@ -65,6 +63,10 @@ const LAST_CHARACTER = '\u{10ffff}';
 /** An uploaded body up to this length is buffered in memory. A longer one is streamed. */
 const MAX_BUFFERED_BYTES = 4 << 20;
 const SILENCE_MS = 30_000;
+/** Without this header, a server or proxy may compress its answer (RFC 9110, section 12.5.3). */
+const AS_STORED = { 'accept-encoding': 'identity' } as const;
+/** Without this header, S3 omits the checksum of an object. */
+const WITH_CHECKSUM = { 'x-amz-checksum-mode': 'ENABLED' } as const;
 /** Keys that some servers refuse: with `//`, a control character, or a path segment of only dots and spaces. */
 const UNUSUAL_KEY = /\/\/|\p{Cc}|(?:^|\/)[\s.]+(?:\/|$)/u;
 /** The longest path segment of a key on servers that keep objects in files. */
@@ -92,7 +94,6 @@ interface SentBody {
 
 /** The fields that the middleware of `#exposeHttpExchange` adds to each result of the SDK. */
 interface HttpExchange {
-  readonly request: SentRequest;
   /** The raw response headers. */
   readonly headers: IncomingHttpHeaders;
 }
@@ -100,8 +101,6 @@ interface HttpExchange {
 export class S3Backing implements BackingStore {
   readonly #client: S3Client;
   readonly #bucket: string;
-  /** A faster path for reads: plain HTTP requests, modelled on the last successful read through the SDK. */
-  readonly #directReads: DirectReads;
   /** Whether a custom endpoint is configured, so that the server may not be Amazon S3. */
   readonly #hasEndpoint: boolean;
 
@@ -132,7 +131,6 @@ export class S3Backing implements BackingStore {
     });
     this.#exposeHttpExchange();
     this.#avoidHashingInSdk();
-    this.#directReads = new DirectReads(this.#client, connections);
   }
 
   /** Installs a middleware that runs around each signed request, and adds an `HttpExchange` to its result. */
@@ -140,10 +138,10 @@ export class S3Backing implements BackingStore {
     this.#client.middlewareStack.add(
       (next) => async (args) => {
         // Forbid compression. The header is added after signing, because proxies change it.
-        Object.assign((args.request as SentRequest).headers, AS_STORED);
+        Object.assign((args.request as HttpExchange).headers, AS_STORED);
         const result = await next(args);
-        const { headers } = result.response as Pick<HttpExchange, 'headers'>;
-        Object.assign(result.output as object, { request: args.request, headers });
+        const { headers } = result.response as HttpExchange;
+        Object.assign(result.output as object, { headers });
         return result;
       },
       { step: 'deserialize', priority: 'high' },
@@ -157,7 +155,7 @@ export class S3Backing implements BackingStore {
         (args) => {
           const { headers } = args.request as { readonly headers: Record<string, string> };
           // The signature covers the MD5, and S3 compares the body with it. So the SDK need not hash the body again.
-          if ('content-md5' in headers) headers['x-amz-content-sha256'] = UNSIGNED_PAYLOAD;
+          if ('content-md5' in headers) headers['x-amz-content-sha256'] = 'UNSIGNED-PAYLOAD';
           // Request the checksum with a raw header. With the SDK's parameter, the SDK would also compute the checksum.
           if (commandName === 'GetObjectCommand' || commandName === 'HeadObjectCommand')
             Object.assign(headers, WITH_CHECKSUM);
@@ -232,15 +230,14 @@ export class S3Backing implements BackingStore {
     etag: string | undefined,
     signal: AbortSignal,
   ): Promise<BackedContent | undefined> {
-    const target = this.#target(key);
-    const conditions: ReadConditions = {
-      ...(start > 0 && { range: `bytes=${start}-` }),
-      ...(etag !== undefined && { 'if-match': `"${etag}"` }),
-    };
-    // A direct read returns undefined if it is not possible yet or has failed. The SDK is the fallback.
-    const answer =
-      (await this.#directReads.read(key, conditions, signal)) ?? (await this.#readWithSdk(target, conditions, signal));
-    if (answer === 'missing') return undefined;
+    const command = new GetObjectCommand({
+      ...this.#target(key),
+      Range: start > 0 ? `bytes=${start}-` : undefined,
+      IfMatch: etag === undefined ? undefined : `"${etag}"`,
+    });
+    const output = await ignoringErrors(['NoSuchKey'], () => this.#client.send(command, { abortSignal: signal }));
+    if (output === undefined) return undefined;
+    const answer = output.Body as IncomingMessage;
     try {
       const info = infoOf(key, answer.headers, start);
       if (!hasBytesFrom(start, info.size, answer))
@@ -250,19 +247,6 @@ export class S3Backing implements BackingStore {
       answer.destroy();
       throw error;
     }
-  }
-
-  async #readWithSdk(
-    target: Target,
-    conditions: ReadConditions,
-    signal: AbortSignal,
-  ): Promise<IncomingMessage | 'missing'> {
-    const command = new GetObjectCommand({ ...target, Range: conditions.range, IfMatch: conditions['if-match'] });
-    const answer = await ignoringErrors(['NoSuchKey'], () => this.#client.send(command, { abortSignal: signal }));
-    if (answer === undefined) return 'missing';
-    // Enable direct reads, which copy the host, path and region from this successful request.
-    this.#directReads.noteRead(target.Key, (answer as unknown as HttpExchange).request);
-    return answer.Body as IncomingMessage;
   }
 
   /** The size of one part of a multipart object; undefined if the server does not report it. */

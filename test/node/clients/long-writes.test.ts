@@ -5,7 +5,7 @@ import { Dependants } from '../../../src/node/access/dependants.js';
 import { ClientConnection } from '../../../src/node/frontends/sdk/connection.js';
 import { Gateway } from '../../../src/node/frontends/sdk/gateway.js';
 import { TurnShare } from '../../../src/node/runtime/turn-share.js';
-import { DirectSocket } from '../../../src/node/frontends/redis/connections/direct-socket.js';
+import { DirectSocket } from '../../../src/node/runtime/private-apis/node/direct-socket.js';
 import { RedisClients } from '../../../src/node/frontends/redis/redis-clients.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { aClientAt, Wire } from '../../client/wire.js';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
-import { DirectSocket } from '../../../src/node/frontends/redis/connections/direct-socket.js';
+import { DirectSocket } from '../../../src/node/runtime/private-apis/node/direct-socket.js';
 import { atTheEnd } from '../nodes.js';
 
 /** Both ends of a connection. */

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { TurnQueue } from '../../../src/node/runtime/turn-queue.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { DirectSocket } from '../../../src/node/frontends/redis/connections/direct-socket.js';
+import { DirectSocket } from '../../../src/node/runtime/private-apis/node/direct-socket.js';
 import { BATCH_BYTES, Output, Outputs } from '../../../src/node/frontends/redis/connections/output.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { finish, type Steps } from '../../../src/base/steps.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { DirectSocket } from '../../../src/node/frontends/redis/connections/direct-socket.js';
+import { DirectSocket } from '../../../src/node/runtime/private-apis/node/direct-socket.js';
 import { Scripts } from '../../../src/node/frontends/redis/scripts/scripts.js';
 import { MAX_MS, TimeLimit } from '../../../src/node/frontends/redis/scripts/time-limit.js';
 import { engineOf } from '../../../src/store/engine.js';

@@ -1,7 +1,7 @@
 import { createHash, createHmac } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { ChunkSignatures, readChunks } from '../../../src/node/frontends/s3/chunked-body.js';
-import { signingKey } from '../../../src/objects/backing/signing.js';
+import { signingKey } from '../../../src/node/frontends/s3/signing.js';
 
 /** The example in Amazon's documentation: 65 kB of the letter a, in two chunks. */
 const EXAMPLE = {

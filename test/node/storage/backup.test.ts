@@ -11,12 +11,12 @@ import { writeBackup } from '../../../src/node/storage/backup.js';
 import { LOCK_NAME } from '../../../src/node/storage/folder-lock.js';
 import { RecordEncoder } from '../../../src/node/storage/records.js';
 import { StreamedFile } from '../../../src/node/storage/streamed-file.js';
-import { Turn } from '../../../src/node/storage/turn.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
 import { store as aStore } from '../../store/a-store.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { nextTurn } from '../../next-turn.js';
+import { Turn } from '../../../src/objects/turn.js';
 
 async function backupOf(node: MerganserNode): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
@@ -427,7 +427,9 @@ it('a node writes only a few exports at a time', async () => {
   node.store.increment('calls');
   // Exports stay in progress until `resume` is called.
   let resume = (): void => undefined;
-  const pause = vi.spyOn(Turn.prototype, 'pauseIfDue').mockReturnValue(new Promise((resolve) => (resume = resolve)));
+  const isOver = vi.spyOn(Turn.prototype, 'isOver', 'get').mockReturnValue(true);
+  atTheEnd(() => isOver.mockRestore());
+  const pause = vi.spyOn(Turn.prototype, 'next').mockReturnValue(new Promise((resolve) => (resume = resolve)));
   atTheEnd(() => pause.mockRestore());
   const running = Array.from({ length: 8 }, async () => (await fetch(url)).text());
   await vi.waitFor(() => expect(pause).toHaveBeenCalledTimes(8));

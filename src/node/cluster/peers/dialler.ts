@@ -25,6 +25,7 @@ import type { Timers } from '../../runtime/timers.js';
 import { DialAttempt, type DialCredentials } from './dial-attempt.js';
 import { DialTarget } from './dial-target.js';
 import { TRANSIENT_CODES } from './refusals.js';
+import { backoff } from '../../../base/backoff.js';
 
 /** The pause after the first failure. It doubles with each further one. */
 const FIRST_PAUSE_MS = 50;
@@ -194,7 +195,7 @@ export class Dialler {
   /** The pause before the next attempt, which depends on the code with which the last connection was closed. */
   #pauseMs({ code, failures, endedLinksBefore }: DialTarget): number {
     if (code === undefined || TRANSIENT_CODES.has(code))
-      return backOff(failures, failures < QUICK_ATTEMPTS ? QUICK_PAUSE_MS : MAX_PAUSE_MS);
+      return backoff(failures - 1, FIRST_PAUSE_MS, failures < QUICK_ATTEMPTS ? QUICK_PAUSE_MS : MAX_PAUSE_MS);
     if (code === 'DUPLICATE_LINK') {
       // Retry soon if a link has ended since the attempt began: it may be the link that made this one a duplicate.
       const hasLinkEnded = endedLinksBefore !== this.#endedLinks;
@@ -202,13 +203,8 @@ export class Dialler {
       return this.#options.hasLinks() ? LONG_PAUSE_MS : UNKNOWN_LINK_PAUSE_MS;
     }
     // Short pauses first: a DNS name of the whole cluster can resolve to this node several times, and then to another.
-    if (code === 'SELF_LINK') return backOff(failures + 1, LONG_PAUSE_MS);
+    if (code === 'SELF_LINK') return backoff(failures, FIRST_PAUSE_MS, LONG_PAUSE_MS);
     // A refusal that an operator can remedy at any time, such as a wrong secret or name.
     return MAX_PAUSE_MS;
   }
-}
-
-/** Returns a pause that doubles with each failure. */
-function backOff(failures: number, maxMs: number): number {
-  return Math.min(maxMs, FIRST_PAUSE_MS * 2 ** (failures - 1));
 }

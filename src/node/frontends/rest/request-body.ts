@@ -12,7 +12,7 @@ import { MAX_OPERAND_BYTES } from '../../../base/limits.js';
 import type { Steps } from '../../../base/steps.js';
 import { parseJsonInSteps } from '../../../store/export/json-encoder.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
-import { PIECE_BYTES } from '../../http/unread-body.js';
+import { PIECE_BYTES } from '../../runtime/private-apis/node/unread-body.js';
 
 const BYTES_TYPE = 'application/octet-stream';
 const BYTE_ORDER_MARK = '\u{feff}';

@@ -17,7 +17,7 @@ import { createHash, createHmac, type Hash } from 'node:crypto';
 import { constantTimeEqual } from '../../access/secret.js';
 import { S3Error } from './s3-error.js';
 import type { Signature } from './signature.js';
-import { signingKey } from '../../../objects/backing/signing.js';
+import { signingKey } from './signing.js';
 
 /** The longest line before a chunk, or in the trailing headers. */
 const MAX_LINE_BYTES = 4096;

@@ -12,9 +12,9 @@ import type { ImportSummary } from '../../../store/export/key-import.js';
 import { makeRoomForJson } from '../../../store/export/parsed-size.js';
 import { errorAtLine, ImportMemory, type ImportOptions, parseLine } from '../../storage/export.js';
 import { linesIn } from '../../storage/lines.js';
-import { Turn } from '../../storage/turn.js';
 import type { Partitions } from '../partitions.js';
 import { type Bytes, type Download, type Parts, streamOf } from './parts.js';
+import { Turn } from '../../../objects/turn.js';
 
 const BATCHES_BYTES = 2 << 20;
 /** The number of batches that are sent at the same time. */
@@ -82,7 +82,7 @@ export class RegionImport {
       for await (const text of linesIn(chunks, this.#memory.unfinished, this.#memory.released.signal)) {
         if (text.trim() !== '') yield this.#lineOf(text, number);
         number++;
-        await turn.pauseIfDue();
+        if (turn.isOver) await turn.next();
       }
     } catch (error) {
       throw error instanceof MerganserError ? errorAtLine(error, number, this.#options.dryRun) : error;

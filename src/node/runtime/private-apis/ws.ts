@@ -41,6 +41,7 @@ interface Receiver {
   _opcode: number;
   /** The opcode of the whole message, if it has several fragments. */
   _fragmented: number;
+  _allowSynchronousEvents: boolean;
   /** Whether the library has paused the socket, because earlier messages are not delivered yet. */
   readonly writableNeedDrain: boolean;
 }
@@ -148,4 +149,9 @@ export function limitPieces(socket: WebSocket & { readonly _receiver?: Receiver 
     // Frees the memory now, because a thousand other connections can be read before the event `close`.
     receiver._fragments = [];
   });
+}
+
+/** Changes the option "allowSynchronousEvents" of an open socket. While it is off, ws emits one message per turn. */
+export function emitSynchronously(socket: WebSocket & { readonly _receiver?: Receiver }, isAllowed: boolean): void {
+  (socket._receiver as Receiver)._allowSynchronousEvents = isAllowed;
 }

@@ -39,7 +39,7 @@ import { answerWhileBusy } from './busy-replies.js';
 import { Client, type ClientConnection, type ConnectionState } from './client.js';
 import { type Blocked, changesData, type Context, type Route } from '../execution/command.js';
 import { COMMANDS } from '../execution/command-table.js';
-import { DirectSocket } from './direct-socket.js';
+import { DirectSocket } from '../../../runtime/private-apis/node/direct-socket.js';
 import { attempt, commandOf, execute } from '../execution/execution.js';
 import { isAwaitedByLargeReader } from '../execution/large-reads.js';
 import { BATCH_BYTES, Output, type Outputs } from './output.js';

@@ -1,6 +1,5 @@
 /**
- * Computes AWS Signature Version 4, for two uses: the node signs its reads from S3 (direct-reads.ts), and
- * verifies the requests of S3 clients (node/frontends/s3/signature.ts).
+ * Computes AWS Signature Version 4, with which the node verifies the requests of S3 clients.
  *
  * Cost: one SHA-256 and one HMAC over some hundred bytes; four more HMACs for the first use of a key on each day.
  */

@@ -9,7 +9,7 @@
  * decides which `Upgrade` headers take effect.
  */
 import { IncomingMessage } from 'node:http';
-import { unpooled } from '../runtime/unpooled.js';
+import { unpooled } from '../../unpooled.js';
 import { noteProgress } from './unfinished-head.js';
 
 /** Approximate memory for a piece of a body, besides its bytes. */
