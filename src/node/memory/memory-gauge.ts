@@ -121,6 +121,8 @@ export class MemoryGauge {
   /** Forces a garbage collection, and updates `use` and `isFull` with the result. */
   collectAndUpdate(): void {
     this.#trust(this.collect());
+    // Otherwise data could grow unnoticed by as much as the collection has freed.
+    this.#lastMeasurement = { ...this.#lastMeasurement, inUseBytes: this.#trusted.inUseBytes };
   }
 
   /** Like `collectAndUpdate`, but does nothing if a collection has just ended and little has been allocated since. */
