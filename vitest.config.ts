@@ -1,10 +1,12 @@
 /**
- * The tests. `test/` mirrors `src/`; `property-tests/` holds the generated ones. Tests that need a browser live in
- * `test/browser/`, those that need Helm, Kubernetes or Docker Compose in `test/deploy/`. Both are projects of their own,
- * so that `npm test` needs less.
+ * The tests. `test/` mirrors `src/`; `property-tests/` holds the generated ones. The mode selects files and code:
  *
- * With `--mode built`, as in `npm test`, imports of `src/` lead to the build, which Node.js loads by itself. The tests
- * then check the code that is published, and take much less time than with modules that Vitest transforms.
+ *   none             all files, against the sources
+ *   built            all files, against the build
+ *   regular, long…   one suite (test/suites.ts), against the build
+ *
+ * Against the build, imports of `src/` lead to `dist/`, which Node.js loads by itself. That takes much less time than
+ * modules that Vitest transforms.
  *
  * A test is never skipped and never left alone: `only` is refused here, and `scripts/tally.ts` refuses skips.
  */
@@ -13,6 +15,7 @@ import { dirname, join, relative, resolve, sep } from 'node:path';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { SOAK } from './property-tests/runs.js';
+import { suiteOf, SUITES } from './test/suites.js';
 
 /**
  * Files that take long, especially for their size: Vitest would start the smallest files last. They start first, so that
@@ -46,9 +49,18 @@ class LongestFirst extends BaseSequencer {
 }
 
 const ROOT = import.meta.dirname;
-const FOLDERS = ['test', 'property-tests'];
-const FILES = FOLDERS.map((folder) => `${folder}/**/*.test.ts`);
-const OF_OTHER_PROJECTS = ['test/browser/**', 'test/deploy/**'];
+const FILES = ['test', 'property-tests']
+  .flatMap((folder) =>
+    readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map(
+      (file) => `${folder}/${file.replaceAll(sep, '/')}`,
+    ),
+  )
+  .filter((file) => file.endsWith('.test.ts'));
+
+const stale = Object.values(SUITES)
+  .flat()
+  .filter((start) => !FILES.some((file) => file.startsWith(start)));
+if (stale.length > 0) throw new Error(`test/suites.ts names tests that do not exist: ${stale.join(', ')}`);
 
 /** Redirects imports of `src/` to `dist/`. The console is built as one bundle, so its modules have no files there. */
 const importsFromBuild: Plugin = {
@@ -73,33 +85,44 @@ const REPLACES_MODULES = /vi\.(mock|resetModules)\(/;
 const NEEDS_OWN_PROCESS =
   /registerType|memoryUsage|cpuUsage\(|maxMemory|ProcessMemory|node:v8|executed-blocks|stubGlobal|useFakeTimers|setSystemTime|spyOn\(Date/;
 
-function testFilesWith(pattern: RegExp): string[] {
-  return FOLDERS.flatMap((folder) =>
-    readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((file) => join(folder, file)),
-  ).filter((file) => file.endsWith('.test.ts') && pattern.test(readFileSync(join(ROOT, file), 'utf8')));
+function projectOf(file: string, isBuilt: boolean): string {
+  const suite = suiteOf(file);
+  if (suite === 'browser' || suite === 'deploy') return suite;
+  if (!isBuilt) return 'merganser';
+  const code = readFileSync(join(ROOT, file), 'utf8');
+  if (REPLACES_MODULES.test(code)) return 'sources';
+  return NEEDS_OWN_PROCESS.test(code) ? 'isolated' : 'merganser';
 }
 
-function mainProjects(isBuilt: boolean): TestProjectInlineConfiguration[] {
-  if (!isBuilt) return [{ extends: true, test: { name: 'merganser', include: FILES, exclude: OF_OTHER_PROJECTS } }];
-  const ofSources = testFilesWith(REPLACES_MODULES);
-  const isolated = testFilesWith(NEEDS_OWN_PROCESS);
-  const exclude = [...OF_OTHER_PROJECTS, ...ofSources];
-  const againstBuild = (test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration => ({
+function projectsFor(mode: string): TestProjectInlineConfiguration[] {
+  const isSuite = mode === 'regular' || mode in SUITES;
+  const isBuilt = isSuite || mode === 'built';
+  const files = FILES.filter((file) => !isSuite || suiteOf(file) === mode).map((file) => ({
+    file,
+    project: projectOf(file, isBuilt),
+  }));
+  const project = (
+    name: string,
+    usesBuild: boolean,
+    test: TestProjectInlineConfiguration['test'] = {},
+  ): TestProjectInlineConfiguration => ({
     extends: true,
-    plugins: [importsFromBuild],
-    test: { ...test, server: LOADS_BUILD_ITSELF },
+    plugins: usesBuild ? [importsFromBuild] : [],
+    test: {
+      ...test,
+      name,
+      include: files.filter((one) => one.project === name).map(({ file }) => file),
+      ...(usesBuild && { server: LOADS_BUILD_ITSELF }),
+    },
   });
   return [
     // These files share processes, because loading and optimising the code takes longer than most of their tests.
-    againstBuild({
-      name: 'merganser',
-      include: FILES,
-      exclude: [...exclude, ...isolated],
-      isolate: false,
-      setupFiles: ['test/shared-process.ts'],
-    }),
-    againstBuild({ name: 'isolated', include: isolated, exclude }),
-    { extends: true, test: { name: 'sources', include: ofSources } },
+    project('merganser', isBuilt, isBuilt ? { isolate: false, setupFiles: ['test/shared-process.ts'] } : {}),
+    project('isolated', isBuilt),
+    project('sources', false),
+    // A busy machine may take long to draw a page.
+    project('browser', isBuilt, { expect: { poll: { timeout: 100_000 } } }),
+    project('deploy', false),
   ];
 }
 
@@ -116,23 +139,9 @@ export default defineConfig(({ mode }) => ({
     testTimeout: 120_000 * SOAK,
     hookTimeout: 120_000,
     coverage: { provider: 'v8', include: ['src/**/*.ts'] },
-    projects: [
-      ...mainProjects(mode === 'built'),
-      {
-        extends: true,
-        plugins: mode === 'built' ? [importsFromBuild] : [],
-        test: {
-          name: 'browser',
-          server: LOADS_BUILD_ITSELF,
-          include: ['test/browser/**/*.test.ts'],
-          // A busy machine may take long to draw a page.
-          expect: { poll: { timeout: 100_000 } },
-        },
-      },
-      {
-        extends: true,
-        test: { name: 'deploy', include: ['test/deploy/**/*.test.ts'] },
-      },
-    ],
+    reporters: ['default', 'json'],
+    // For scripts/tally.ts.
+    outputFile: `.cache/reports/${mode}.json`,
+    projects: projectsFor(mode),
   },
 }));

@@ -1,0 +1,87 @@
+/**
+ * The test files that `npm test` leaves to `npm run test:NAME`, by the beginnings of their paths. A file belongs to the
+ * first suite that names it, and to `npm test` if none does, so each file runs exactly once.
+ */
+export const SUITES: Readonly<Record<string, readonly string[]>> = {
+  /** Need Chromium. */
+  browser: ['test/browser/'],
+  /** Need Helm, Kubernetes or Docker Compose. */
+  deploy: ['test/deploy/'],
+  /** Need the history of the repository, to build the previous release. */
+  release: ['test/release/'],
+  /** Need other programs, or act as several users of the system. */
+  interop: [
+    'test/cli/backup.test', // other users
+    'test/cli/data/data.test', // script
+    'test/cli/init.test', // other users, systemd-analyze
+    'test/cli/own-node.test', // other users
+    'test/cli/shutdown.test', // script
+    'test/examples/redis-clients.test', // Redis clients in other languages
+    'test/node/access/tls.test', // openssl
+    'test/node/access/x509.test', // openssl
+    'test/node/backed-collections.test', // minio
+    'test/node/http/data/documentation.test', // curl
+    'test/node/http/metrics.test', // promtool
+    'test/node/objects.test', // minio, boto3
+    'test/node/redis/cluster-clients.test', // redis-cli, redis-py
+    'test/node/redis/other-queues.test', // Celery, Sidekiq
+    'test/objects/backed.test', // minio
+    'test/objects/backing.test', // minio
+    'test/objects/write-order.test', // minio
+    'test/readme.test', // redis-cli
+  ],
+  /** Campaigns of many seeds, large data or many processes. */
+  long: [
+    'property-tests/crdt/byte-arena.test',
+    'property-tests/partitions/simulation.test',
+    'property-tests/sim-command.test',
+    'property-tests/simulator.test',
+    'property-tests/store/arguments.test',
+    'property-tests/store/takes.test',
+    'test/chaos/chaos.test',
+    'test/chaos/first-region.test',
+    'test/cli/access.test',
+    'test/cli/commands.test',
+    'test/cli/demo.test',
+    'test/cli/invite.test',
+    'test/cli/partitions.test',
+    'test/cli/redis-copy.test',
+    'test/cli/rolling-restart.test',
+    'test/cli/threads.test',
+    'test/cli/upgrade.test',
+    'test/examples/replay.test',
+    'test/node/clients/long-operations.test',
+    'test/node/copies.test',
+    'test/node/departure.test',
+    'test/node/hostile-clients.test',
+    'test/node/large-transfer.test',
+    'test/node/memory/cache-eviction.test',
+    'test/node/memory/connection-memory.test',
+    'test/node/memory/full-heap.test',
+    'test/node/memory/spill.test',
+    'test/node/new-bounded.test',
+    'test/node/partitions/attacks.test',
+    'test/node/partitions/moves.test',
+    'test/node/partitions/rolling-restart.test',
+    'test/node/redis/large-reads.test',
+    'test/node/redis/large-replies.test',
+    'test/node/redis/long-requests.test',
+    'test/node/redis/long-values.test',
+    'test/node/redis/patterns.test',
+    'test/node/redis/scripts.test',
+    'test/node/storage/expiry.test',
+    'test/node/storage/kill.test',
+    'test/node/storage/outage.test',
+    'test/node/storage/survival.test',
+    'test/node/takes.test',
+    'test/node/yjs/large.test',
+    'test/package/projects.test',
+    'test/store/collections/long-steps.test',
+    'test/store/doc-steps.test',
+    'test/types.test',
+  ],
+};
+
+export function suiteOf(path: string): string {
+  return Object.entries(SUITES).find(([, starts]) => starts.some((start) => path.startsWith(start)))?.[0] ?? 'regular';
+}
