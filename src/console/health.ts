@@ -70,7 +70,7 @@ export class Health {
 }
 
 /** Chooses the sentence. Trouble of this node takes precedence over the state of the cluster. */
-function verdictOn(status: Status | undefined, demo: DemoState | undefined): Verdict {
+export function verdictOn(status: Status | undefined, demo: DemoState | undefined): Verdict {
   if (status === undefined)
     return { mood: 'bad', text: 'This node does not answer. The page shows what it last reported.' };
   if (status.stopping !== undefined) {
@@ -92,11 +92,14 @@ function clusterVerdict({ region, peers, problems, partitions }: Status): Verdic
     return { mood: 'bad', text: 'The cluster is not healthy: some keys cannot be read or written.' };
   if (peers.some(({ agreement }) => agreement.state === 'DIFFERENT'))
     return { mood: 'bad', text: 'The cluster is not healthy: its nodes hold different data.' };
+  const unlinked = peers.filter(({ state }) => state === 'connecting' || state === 'down').map(({ node }) => node);
+  const cut = unlinked.length === 0 ? '' : `This node is cut off from ${unlinked.join(', ')}.`;
   if (problems.length > 0)
     return {
       mood: 'warn',
-      text: `The cluster is not healthy: ${problems.length === 1 ? 'one problem needs' : `${problems.length} problems need`} attention.`,
+      text: `The cluster is not healthy: ${problems.length === 1 ? 'one problem needs' : `${problems.length} problems need`} attention. ${cut}`.trim(),
     };
+  if (cut !== '') return { mood: 'warn', text: cut };
   if (peers.length === 0) return { mood: 'good', text: 'The cluster is healthy. This is its only node.' };
   // A `remote` peer has no link to this node, so its lag is not measured here.
   const behind = peers.filter(({ state, lagMs }) => state !== 'remote' && (state !== 'live' || lagMs > BEHIND_MS));
@@ -119,10 +122,18 @@ function clusterVerdict({ region, peers, problems, partitions }: Status): Verdic
  * The verdict during the demo. The demo compares all running regions itself, and reports `same`, `apart` (writes are
  * still in flight) or `different` (the same writes have led to different data).
  */
-function demoVerdict({ verdict, regions }: DemoState, { region }: Status): Verdict {
+function demoVerdict({ verdict, regions, links }: DemoState, { region }: Status): Verdict {
   const running = regions.filter((candidate) => candidate.running);
   const missing = regions.length - running.length;
   if (verdict === 'different') return { mood: 'bad', text: 'The regions hold different data: this must never happen.' };
+  // One cut link isolates no region, because a third one relays the writes.
+  const names = running.map((one) => one.region);
+  const working = links.filter(({ cut, ends }) => !cut && ends.every((end) => names.includes(end)));
+  const isolated = names.filter((name) => !working.some(({ ends }) => ends.includes(name)));
+  if (names.length > 1 && isolated.length > 0) {
+    const who = `${isolated.join(', ')} ${isolated.length === 1 ? 'is' : 'are'}`;
+    return { mood: 'warn', text: `${who} cut off. Each side accepts writes, and they merge when the links return.` };
+  }
   if (verdict === 'same' && missing === 0)
     return { mood: 'good', text: `The cluster is healthy: all ${regions.length} regions have equal data.` };
   if (verdict === 'same') {

@@ -35,6 +35,7 @@ const STATES: Readonly<Record<Peer['state'], string>> = {
 const WORDS: Readonly<Record<string, string>> = {
   equal: 'the last comparison of all data found no difference',
   'catching up': 'one of the two nodes lacks recent writes of the other; they arrive by themselves',
+  'cut off': 'the two nodes have no link, so their data cannot be compared; both accept writes',
   DIFFERENT: 'both nodes have received the same writes but hold different data: an operator must act',
   'round trip': 'the time in which a message reaches the other node and its answer returns',
 };
@@ -123,11 +124,14 @@ export function commandForPeer(
 }
 
 /** Whether the peer's data is equal to this node's, and the time of the last comparison. */
-function agreementCell({ agreement: { state, comparedAgeMs, differing, more } }: Peer): HTMLElement {
+function agreementCell({ agreement, state: link }: Peer): HTMLElement {
+  const { comparedAgeMs, differing, more } = agreement;
+  const isCutOff = (link === 'connecting' || link === 'down') && agreement.state !== 'DIFFERENT';
+  const state = isCutOff ? 'cut off' : agreement.state;
   const cells = `${count(differing.length)}${more ? ' and more' : ''} cells`;
   const text = state === 'DIFFERENT' ? `${state}: ${cells}` : state === 'unknown' ? '—' : state;
   const compared = comparedAgeMs === undefined ? 'not compared yet' : `compared ${ago(comparedAgeMs)}`;
-  const tone = { equal: 'good', 'catching up': 'warn', DIFFERENT: 'bad', unknown: undefined }[state];
+  const tone = { equal: 'good', 'catching up': 'warn', 'cut off': 'warn', DIFFERENT: 'bad', unknown: undefined }[state];
   return h('td', { 'data-cell': 'agreement', class: tone, title: compared }, text);
 }
 

@@ -51,6 +51,8 @@ export interface TopicHost {
 
 /** A read that takes longer than this is followed by a cooldown. */
 const LONG_READ_MS = 5;
+/** The date is polled, because a timer for midnight would miss a jump of the wall clock, as after a sleep. */
+const DATE_CHECK_MS = 1000;
 /** Measured memory of a topic with its watcher, and of an error with its stack. */
 const TOPIC_BYTES = 1200;
 const ERROR_BYTES = 2600;
@@ -95,7 +97,7 @@ export class Topic {
   #cooldownUntil = 0;
   /** Cancels the notification that `#invalidate` has deferred until `#cooldownUntil`. */
   #cancelNotification: (() => void) | undefined;
-  /** The calendar day of the last read, if the value depends on the date. `refresh` uses it to detect midnight. */
+  /** The calendar day of the last read, if the value depends on the date. `checkDate` uses it to detect midnight. */
   #currentDay: Span | undefined;
 
   constructor(id: string, host: TopicHost, target: Target, operation: Operation) {
@@ -215,12 +217,17 @@ export class Topic {
     return answer === this.#lastAnswer ? this.#version : undefined;
   }
 
-  /** Triggers a new read if the answer may have changed without a write: after midnight, or after a transient error. */
+  /** Triggers a new read after a transient error. */
   refresh(): void {
+    if (this.#hasTransientError) this.#invalidate();
+  }
+
+  /** Triggers a new read if the date has changed since the last one. */
+  checkDate(): void {
     const { wall } = this.#host.store.replica.clock;
     const isAnotherDay =
       this.#currentDay !== undefined && (wall < this.#currentDay.from || wall >= this.#currentDay.to);
-    if (isAnotherDay || this.#hasTransientError) this.#invalidate();
+    if (isAnotherDay) this.#invalidate();
   }
 
   /** Whether the last read failed with an error that may be transient, and can go away without any notification. */
@@ -231,13 +238,15 @@ export class Topic {
 
   *#readFromStore(): Steps<Pieces | MerganserError> {
     const { store, internalErrors } = this.#host;
+    // Taken first, so that a read that spans midnight is repeated.
+    const { wall } = store.replica.clock;
     try {
       const value = isCollectionRead(this.#operation.code)
         ? readCollection(store, this.#operation, this.#ensureLiveQuery())
         : performRead(store, this.#target, this.#operation);
       this.#encoder = new ValueEncoder();
       const encoded = yield* this.#encoder.encode(value);
-      this.#currentDay = dayOfRead(this.#operation, store.replica.clock.wall);
+      this.#currentDay = dayOfRead(this.#operation, wall);
       return encoded;
     } catch (error) {
       return internalErrors.report(error);
@@ -309,6 +318,9 @@ function sameBytes(piece: Uint8Array, other: Uint8Array | undefined): boolean {
 export class Topics {
   readonly #host: TopicHost;
   readonly #topics = new Map<string, Topic>();
+  /** The topics whose value depends on the date. */
+  readonly #dated = new Set<Topic>();
+  #cancelDateCheck: (() => void) | undefined;
   /** Removes the subscribers of closed connections. */
   readonly cleanups: CleanupQueue;
 
@@ -336,10 +348,21 @@ export class Topics {
     target.checkOptions(this.#host.store);
     const topic = new Topic(id, this.#host, new Target(target.type, target.key, target.options), operation);
     this.#topics.set(id, topic);
+    if (operation.code === Op.window.today || operation.code === Op.window.days) {
+      if (this.#dated.size === 0) this.#scheduleDateCheck();
+      this.#dated.add(topic);
+    }
     return topic;
   }
 
-  /** Checks for values that have changed without a write. Called every few seconds. */
+  #scheduleDateCheck(): void {
+    this.#cancelDateCheck = this.#host.timers.after(DATE_CHECK_MS, () => {
+      this.#scheduleDateCheck();
+      for (const topic of this.#dated) topic.checkDate();
+    });
+  }
+
+  /** Repeats the reads that have failed. Called every few seconds. */
   refresh(): void {
     for (const topic of this.#topics.values()) topic.refresh();
   }
@@ -350,6 +373,7 @@ export class Topics {
     if (!wasLast) return;
     topic.end();
     this.#topics.delete(topic.id);
+    if (this.#dated.delete(topic) && this.#dated.size === 0) this.#cancelDateCheck?.();
   }
 }
 

@@ -52,6 +52,12 @@ class Board {
     this.#timers.pass(HOUR_MS);
   }
 
+  /** Lets the wall clock jump, as after a sleep, and runs the timers of the next second. */
+  wake(ms: number): void {
+    this.now += ms;
+    this.#timers.pass(1000);
+  }
+
   #show(): void {
     const value = finish(this.#topic.read());
     this.shown.push(value instanceof MerganserError ? value.code : new Reader(joinBytes(value)).any());
@@ -66,6 +72,14 @@ describe('a subscription to the sum of today', () => {
     board.store.window('w').add(5);
     board.pass(HOUR_MS - 1);
     board.pass(1);
+    expect(board.shown).toEqual([0, 5, 0]);
+  });
+
+  it('follows a clock that jumps past midnight within a second', () => {
+    const board = new Board('2026-06-15T12:00Z', {}, TODAY);
+    board.store.window('w').add(5);
+    board.pass(0);
+    board.wake(20 * HOUR_MS);
     expect(board.shown).toEqual([0, 5, 0]);
   });
 
