@@ -3,7 +3,7 @@
  * data that was not synced.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, stat, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import { syncFolder } from '../../objects/sync-folder.js';
@@ -13,6 +13,9 @@ import { PRIVATE_FILE, PRIVATE_FOLDER } from '../runtime/file-modes.js';
 /** The folder within a data folder that has the node's copies of partitions. */
 export const PARTITIONS_FOLDER = 'partitions';
 
+/** Gives an empty journal a share of the volume too. */
+const MIN_JOURNAL_WEIGHT = 16 << 10;
+
 export interface Disk {
   /**
    * The number of times that the folder was created again, because an operator had deleted or moved it. Each time, all
@@ -21,6 +24,11 @@ export interface Disk {
   readonly replacements: number;
   /** Lists the files. Throws the errors of the file system, and also if the folder was deleted or moved. */
   names(): Promise<string[]>;
+  /**
+   * The free bytes that this folder's journal may count on; infinite if they are unknown. The journals of a node share
+   * the volume in proportion to their sizes.
+   */
+  room(journalBytes: number): Promise<number>;
   /** Creates an empty file. Errors: EEXIST. */
   create(name: string): Promise<DiskFile>;
   read(name: string): Promise<ReadableFile>;
@@ -63,9 +71,12 @@ export class Folder implements Disk {
   #folderId: string | undefined;
   /** The device and inode of the lock file. */
   #lockId: string | undefined;
+  /** The last reported size of each journal, shared by a folder and its subfolders. */
+  readonly #journalBytes: Map<Folder, number>;
 
   private constructor(path: string, lock: FolderLock | undefined, parent: Folder | undefined) {
     this.#parent = parent;
+    this.#journalBytes = parent ? parent.#journalBytes : new Map<Folder, number>();
     this.path = path;
     this.#lock = lock;
   }
@@ -90,10 +101,21 @@ export class Folder implements Disk {
 
   /** Lets another process use the folder. */
   async close(): Promise<void> {
+    this.#journalBytes.delete(this);
     const [folderId, lockId] = await this.#readIds();
     // Release only this process's own lock. Releasing deletes the file at the lock's path, which may by now belong to
     // another process.
     if (folderId === this.#folderId && lockId === this.#lockId) await this.#lock?.release();
+  }
+
+  async room(journalBytes: number): Promise<number> {
+    const own = Math.max(journalBytes, MIN_JOURNAL_WEIGHT);
+    this.#journalBytes.set(this, own);
+    const volume = await statfs(this.path).catch(() => undefined);
+    // Some virtual file systems report no size.
+    if (volume === undefined || volume.blocks === 0) return Number.POSITIVE_INFINITY;
+    const all = [...this.#journalBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
+    return volume.bavail * volume.bsize * (own / all);
   }
 
   async names(): Promise<string[]> {

@@ -15,6 +15,9 @@
  * A *ghost* is the tombstone of a removed key or element. A starting node loads all ghosts in the files, and can drop
  * them only when it has read everything. So a checkpoint is also due when these ghosts would take too much memory.
  *
+ * Only a checkpoint frees space, and it needs room beside the files that it replaces. So on a small volume it begins
+ * earlier, and takes precedence over appends.
+ *
  * Invariant: the folder always has every file that the next start of the node needs. Files are removed only after a
  * later checkpoint and its name are durable.
  */
@@ -30,6 +33,10 @@ import type { Recovered, StoredFile } from './recovery.js';
 const MAX_FILES = 8;
 /** The approximate memory of a ghost without its name. */
 const GHOST_BYTES = 100;
+/** The free space is measured again after the files have changed by this share of it. */
+const MEASURE_SHARE = 1 / 32;
+/** The next checkpoint is expected to be at most this many times as large as the last one. */
+const CHECKPOINT_GROWTH = 1.5;
 
 export interface JournalFilesOptions {
   readonly disk: Disk;
@@ -57,6 +64,8 @@ export class JournalFiles {
   #droppedGhostBytes = 0;
   /** Resolves once the files that checkpoints have replaced are removed. `close` waits for it. */
   #removal: Promise<void> | undefined;
+  /** The free space, and the size of the files when it was measured. */
+  #measured: { readonly room: number; readonly bytes: number } | undefined;
 
   constructor(replica: Replica, options: JournalFilesOptions) {
     this.#replica = replica;
@@ -89,16 +98,39 @@ export class JournalFiles {
     return [...this.open, ...this.#older].reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
+  /** @param isForced whether to measure although the files have hardly changed; other programs use the volume too */
+  async measureRoom(isForced: boolean): Promise<void> {
+    const { bytes } = this;
+    const last = this.#measured;
+    if (isForced || last === undefined || Math.abs(bytes - last.bytes) > MEASURE_SHARE * last.room)
+      this.#measured = { room: await this.#options.disk.room(bytes), bytes };
+  }
+
+  get #room(): number {
+    return this.#measured?.room ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Whether appends must wait, because the checkpoint in progress may need all free space. It has their changes too. */
+  get isRoomReserved(): boolean {
+    if (this.#checkpoint === undefined) return false;
+    const { bytes } = this.#checkpoint;
+    return this.#room < CHECKPOINT_GROWTH * Math.max(this.#checkpointBytes, bytes) - bytes;
+  }
+
   /**
    * A checkpoint is due in any of these cases:
    * - the ghosts in the files would take too much memory at the next start;
-   * - the changes since the last checkpoint are larger than both that checkpoint and `leastBytes`;
+   * - the changes since the last checkpoint are larger than both that checkpoint and `leastBytes`, or an eighth of
+   *   the free space if that is less;
+   * - the free space is less than two checkpoints, and the changes are worth compacting;
    * - the folder has too many files.
    */
   needsCheckpoint(leastBytes: number): boolean {
     if (this.#droppedGhostBytes > this.#options.ghostBytes) return true;
     const changedBytes = this.bytes - this.#checkpointBytes;
-    return changedBytes > Math.max(leastBytes, this.#checkpointBytes) || this.#older.length >= MAX_FILES;
+    const [room, last] = [this.#room, this.#checkpointBytes];
+    const allowedBytes = room < 2 * last ? Math.min(room, last) / 4 : Math.max(last, Math.min(leastBytes, room / 8));
+    return changedBytes > allowedBytes || this.#older.length >= MAX_FILES;
   }
 
   /**
@@ -141,6 +173,9 @@ export class JournalFiles {
     this.#checkpoint = undefined;
     this.#older = [];
     this.#checkpointBytes = checkpoint.bytes;
+    // On a small volume, the next append needs the space of the replaced files.
+    if (this.#room < 2 * checkpoint.bytes) await this.#removal;
+    this.#measured = undefined;
   }
 
   /** Removes files that a checkpoint has replaced. Damaged ones are kept under another name. */

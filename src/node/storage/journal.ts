@@ -350,12 +350,13 @@ export class Journal implements DiskPort {
     const { current, checkpoint } = files;
     // New changes go to the current file first. Without a current file, the checkpoint gets the whole budget.
     let checkpointBudgetMs = budgetMs;
-    if (current !== undefined) {
+    if (current !== undefined && !files.isRoomReserved) {
       const changesMs = await this.#append(current, budgetMs);
       checkpointBudgetMs = budgetOfCheckpoint(changesMs, budgetMs);
     }
     if (checkpoint !== undefined) await this.#writeCheckpoint(checkpoint, checkpointBudgetMs);
-    else if (files.needsCheckpoint(this.#minCheckpointBytes)) await files.beginCheckpoint();
+    await files.measureRoom(this.#mustCheckFiles);
+    if (checkpoint === undefined && files.needsCheckpoint(this.#minCheckpointBytes)) await files.beginCheckpoint();
   }
 
   /** Encodes changes for about `budgetMs`, and appends them to the file. Returns the time that encoding took. */
@@ -419,7 +420,8 @@ export class Journal implements DiskPort {
     const { log, now } = this.#options;
     if (this.#problem === undefined)
       log.error({ code: 'DISK_FAILED', error: error.message }, 'cannot write to the data folder');
-    this.#problem = error.message;
+    const isFull = (error as NodeJS.ErrnoException).code === 'ENOSPC';
+    this.#problem = error.message + (isFull ? '; delete keys, or enlarge the volume to three times the data' : '');
     this.#retryAt = now() + RETRY_MS;
     await this.#files.giveUp();
   }

@@ -24,6 +24,8 @@ export class FailingDisk implements Disk {
   silence: Promise<void> = Promise.resolve();
   /** Number of operations until the power fails. */
   left = Number.POSITIVE_INFINITY;
+  /** The size of the volume. */
+  capacity = Number.POSITIVE_INFINITY;
 
   constructor(random: Random) {
     this.#random = random;
@@ -40,6 +42,16 @@ export class FailingDisk implements Disk {
     return disk;
   }
 
+  get #freeBytes(): number {
+    if (this.capacity === Number.POSITIVE_INFINITY) return this.capacity;
+    const parts = [...this.#names.values()].flatMap(({ synced, pending }) => [synced, ...pending]);
+    return parts.reduce((free, { length }) => free - length, this.capacity);
+  }
+
+  room(): Promise<number> {
+    return Promise.resolve(this.#freeBytes);
+  }
+
   names(): Promise<string[]> {
     return Promise.resolve([...this.#names.keys()]);
   }
@@ -52,7 +64,9 @@ export class FailingDisk implements Disk {
       append: async (bytes) => {
         for (const part of bytes) {
           await this.#operate();
-          content.pending.push(part.slice());
+          const free = this.#freeBytes;
+          content.pending.push(part.slice(0, free));
+          if (part.length > free) throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
         }
       },
       sync: async () => {

@@ -1,0 +1,75 @@
+import { mkdir, rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { Folder } from '../../../src/node/storage/disk.js';
+import { Random } from '../../../src/testing/random.js';
+import { aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
+import { RawClient } from '../redis/raw-client.js';
+import { FailingDisk } from './failing-disk.js';
+import { Machine } from './machine.js';
+
+const KEYS = 100;
+const VALUE_BYTES = 4000;
+
+function aVolume(timesTheData: number): FailingDisk {
+  return Object.assign(new FailingDisk(Random.seeded(1)), { capacity: timesTheData * KEYS * VALUE_BYTES });
+}
+
+describe('a journal on a small volume', () => {
+  it.each([
+    [4, 10],
+    [2.5, 5],
+    [3.2, KEYS],
+  ])('fits into %d times its data, with %i writes in each group', async (factor, writes) => {
+    const disk = aVolume(factor);
+    const machine = await Machine.start(disk);
+    for (let i = 1; i <= 10 * KEYS; i++) {
+      machine.store.register(`page ${i % KEYS}`).set(`${i}`.padEnd(VALUE_BYTES));
+      if (i % writes === 0) await machine.turn();
+      expect(machine.journal.status.problem).toBeUndefined();
+    }
+    expect(await machine.journal.save()).toBe(true);
+    expect((await Machine.start(disk.restarted())).store.digest()).toBe(machine.store.digest());
+  });
+
+  it('names the remedy if the data is too large, and saves again once keys are deleted', async () => {
+    const machine = await Machine.start(aVolume(1));
+    for (let i = 0; i < KEYS; i++) {
+      machine.store.register(`page ${i}`).set(''.padEnd(VALUE_BYTES));
+      await machine.turn();
+    }
+    expect(machine.journal.status.problem).toContain('enlarge the volume');
+    for (let i = 10; i < KEYS; i++) machine.store.delete(`page ${i}`);
+    expect(await machine.journal.save()).toBe(true);
+  });
+
+  it('shares the room with the journals of other partitions, in proportion to their sizes', async () => {
+    const root = await Folder.open(await aFolder());
+    atTheEnd(() => root.close());
+    const [small, large] = [
+      await Folder.open(join(root.path, 'a'), root),
+      await Folder.open(join(root.path, 'b'), root),
+    ];
+    await large.room(1e12);
+    const share = await small.room(1e9);
+    await large.close();
+    expect(Math.log10((await small.room(1e9)) / share)).toBeCloseTo(3, 0);
+  });
+});
+
+it.each([
+  [1, ''],
+  [2, 'partitions/1'],
+])('INFO shows a failed disk, with %i partitions', async (partitions, failing) => {
+  const folder = await aFolder();
+  const data = join(folder, 'data');
+  await mkdir(data);
+  const node = await aNode({ data, partitions, fsync: 'always' });
+  const redis = await RawClient.open(urlOf(node));
+  const info = () => redis.call('INFO', 'persistence');
+  expect(await info()).toMatch(/aof_enabled:1.*aof_last_write_status:ok/s);
+  await rename(join(data, failing), join(folder, 'moved'));
+  await writeFile(join(data, failing), '');
+  for (const key of 'abcd') node.storeOf(key).increment(key);
+  await expect.poll(info).toContain('aof_last_write_status:err');
+});
