@@ -136,7 +136,7 @@ export const ERRORS = {
   OBJECT_UNAVAILABLE:
     'The object exists, but its bytes are damaged or on nodes that this one cannot reach; the message names the object. Try again when all nodes are back, or store the object again.',
   NO_SECOND_COPY:
-    'The node has no data folder, and no other node took the bytes of the object, so nothing was stored. Try again; if the error returns, give the other nodes more room (--objects-memory, --objects-disk) or an address that this node can reach (--advertise), or start this node with --data.',
+    'The write needs a second node, so nothing was stored. For the durability `replica`, start another node in the same region. For an object, the node has no data folder, and no other node took the bytes. Try again; if the error returns, give the other nodes more room (--objects-memory, --objects-disk) or an address that this node can reach (--advertise), or start this node with --data.',
   BACKING_STORE_FAILED:
     'The backing store of objects, such as S3, refused a request or cannot be reached; the message has its reason. Check the address, the credentials and the permissions of --objects. Changes that were acknowledged wait, and are written when the store accepts them. merganser failed-uploads lists them, and merganser discard-upload gives one up.',
   BAD_CHECKSUM:

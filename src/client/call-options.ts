@@ -5,7 +5,7 @@ import type { MerganserError } from '../base/error.js';
 import { checkExpiry, type ExpiryOptions } from '../base/expiry-time.js';
 import { checkKnown } from '../base/known-options.js';
 import { MAX_TIMER_MS } from '../base/limits.js';
-import { ON_DISK } from '../protocol/request.js';
+import { type Durability, ON_REPLICA } from '../protocol/request.js';
 
 export interface CallOptions {
   /**
@@ -18,10 +18,10 @@ export interface CallOptions {
 }
 
 /** A number of other regions, or the disk of the node. */
-export type Durability = number | 'disk';
+export type { Durability };
 
 export interface WriteOptions extends CallOptions {
-  /** Number of other regions that must hold the write before it is answered, or 'disk' for the disk of the node. */
+  /** Who must hold the write before it is answered: this many other regions, the 'disk', or a 'replica' in the region. */
   readonly durable?: Durability | undefined;
 }
 
@@ -68,9 +68,10 @@ export function checkWriteOptions<O extends WriteOptions = WriteOptions>(
 
 /** Errors: BAD_ARGUMENT. */
 export function checkDurability(durable: Durability): Durability {
-  // ON_DISK is the number that stands for 'disk' in messages, so a number of regions must be below it.
-  if (durable === 'disk' || (Number.isSafeInteger(durable) && durable >= 0 && durable < ON_DISK)) return durable;
-  throw wrongArgument("durable must be a number of regions, or 'disk'", durable);
+  if (durable === 'disk' || durable === 'replica') return durable;
+  // Higher numbers stand for these names in messages.
+  if (Number.isSafeInteger(durable) && durable >= 0 && durable < ON_REPLICA) return durable;
+  throw wrongArgument("durable must be a number of regions, 'replica' or 'disk'", durable);
 }
 
 /** Errors: BAD_ARGUMENT. */

@@ -5,7 +5,7 @@
  * earliest remaining deadline.
  */
 import { MAX_TIMER_MS } from '../base/limits.js';
-import { ON_DISK } from '../protocol/request.js';
+import { ON_DISK, ON_REPLICA } from '../protocol/request.js';
 import { type Call, rejectAll } from './pending.js';
 
 /** The shortest interval between two checks. */
@@ -70,5 +70,6 @@ function timeoutMessage({ kind, sent, durable, timeout }: Call, isConnected: boo
   // `durable` is the number of other regions that must have a write before it is answered, or ON_DISK.
   if (durable === 0) return `${after} the node has not answered${mayBeDone}`;
   if (durable === ON_DISK) return `${after} the write is not on disk; it may be done`;
+  if (durable === ON_REPLICA) return `${after} the write still waits for a second node; it may be done`;
   return `${after} the write still waits for other regions (durable: ${durable}); it may be done`;
 }

@@ -13,8 +13,8 @@ export type Authorities = string | Uint8Array;
 
 export interface ConnectOptions {
   /**
-   * Number of other regions that must hold a write before it is answered, or 'disk' for the disk of the node. 0, the
-   * default, answers at once.
+   * Number of other regions that must hold a write before it is answered, 'disk' for the disk of the node, or
+   * 'replica' for a second node of its region. 0, the default, answers at once.
    */
   readonly durable?: Durability;
   /**

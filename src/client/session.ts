@@ -25,7 +25,7 @@ import { onAbort } from '../base/abort.js';
 import type { ExpiryOptions } from '../base/expiry-time.js';
 import { EXACTLY_ONCE_MS } from '../base/limits.js';
 import { errorOf, type NodeMessageHandler, type Welcome } from '../protocol/answer.js';
-import { CLIENT_PROTOCOL, encodeBye, encodeHello, ON_DISK } from '../protocol/request.js';
+import { CLIENT_PROTOCOL, encodeBye, encodeHello, levelOf } from '../protocol/request.js';
 import { Op } from '../protocol/methods.js';
 import { operationOf } from '../protocol/operation-codec.js';
 import type { Operation } from '../protocol/operands.js';
@@ -240,7 +240,7 @@ export class Session implements NodeMessageHandler {
     if (refusal !== undefined) return Promise.reject(refusal);
     const durable = options?.durable ?? this.#options.durable;
     operation.expiry = expiryIn(options);
-    return this.#startCall(this.#writes.addWrite(target, operation, durable === 'disk' ? ON_DISK : durable), options);
+    return this.#startCall(this.#writes.addWrite(target, operation, levelOf(durable)), options);
   }
 
   /** Queues a read. The caller must have validated the options, and must not change the operation afterwards. */

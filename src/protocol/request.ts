@@ -60,6 +60,22 @@ const BYE = 3;
 
 /** A special value for `durable`, which otherwise counts regions: the writes must be on this node's disk. */
 export const ON_DISK: number = 2 ** 32 - 1;
+/** Likewise for a second node of the same region. A node without this level refuses it as too many regions. */
+export const ON_REPLICA: number = ON_DISK - 1;
+
+/** What a write waits for: a number of other regions, the disk of its node, or a second node of that node's region. */
+export type Durability = number | 'disk' | 'replica';
+
+/** The number that stands for a durability in messages. */
+export function levelOf(durable: Durability): number {
+  if (durable === 'disk') return ON_DISK;
+  return durable === 'replica' ? ON_REPLICA : durable;
+}
+
+export function durabilityOf(level: number): Durability {
+  if (level === ON_DISK) return 'disk';
+  return level === ON_REPLICA ? 'replica' : level;
+}
 
 export interface ClientHello {
   readonly version: number;

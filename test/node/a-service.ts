@@ -21,7 +21,7 @@ export function aService(timers: Timers, options: Partial<ServiceOptions> = {}):
     internalErrors: new InternalErrors(silentLog),
     durability: new DurabilityQueue({
       countRegionsCovering: () => 0,
-      otherRegions: [],
+      otherRegions: [], countLocalCovering: () => 0, hasLocalReplica: false, hasDiskFailed: false,
       isOnDisk: undefined,
       requestSync: () => undefined,
     }),

@@ -143,7 +143,7 @@ function withWriteOptions(command: Command): Command {
   return command
     .addOption(settingOption())
     .option('--ttl <time>', 'when the key expires, like 30m')
-    .option('--durable <copies>', 'wait for this number of other regions, or for disk');
+    .option('--durable <copies>', 'wait for this number of other regions, for a replica in this region, or for disk');
 }
 
 function settingOption(): Option {

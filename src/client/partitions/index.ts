@@ -7,7 +7,7 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { partitionsIn } from '../../protocol/partitions/frames.js';
-import { ON_DISK } from '../../protocol/request.js';
+import { durabilityOf } from '../../protocol/request.js';
 import type { CallSink } from '../calls.js';
 import type { Connection } from '../connection.js';
 import type { Call } from '../pending.js';
@@ -66,7 +66,7 @@ function moveCall(first: Session, router: Router, call: Call): void {
     ? first.write(target, operation, {
         ...limits,
         ...operation.expiry,
-        durable: durable === ON_DISK ? 'disk' : durable,
+        durable: durabilityOf(durable),
       })
     : first.read(target, operation, limits);
   const writes = router.declarations.get(outcome);

@@ -66,6 +66,7 @@ import {
 } from '../cluster/waits.js';
 import { thisProcess } from '../cluster/process-requests.js';
 import type { StorageStatus } from '../storage/storage-status.js';
+import type { Durability } from '../../protocol/request.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
@@ -285,9 +286,10 @@ export class MerganserNode {
 
   /**
    * Resolves once `copies` other regions have acknowledged everything written at this node so far; with 'disk', once
-   * the disk of this node has it. Errors: TOO_FEW_REGIONS, NO_DATA_FOLDER, TIMEOUT, BAD_ARGUMENT, SHUTTING_DOWN.
+   * the disk of this node has it; with 'replica', once a second node of this region has it.
+   * Errors: TOO_FEW_REGIONS, NO_SECOND_COPY, NO_DATA_FOLDER, TIMEOUT, BAD_ARGUMENT, SHUTTING_DOWN.
    */
-  async durable(copies: number | 'disk', options: WaitOptions = NO_OPTIONS): Promise<void> {
+  async durable(copies: Durability, options: WaitOptions = NO_OPTIONS): Promise<void> {
     await (this.#parts.partitions ?? this.#parts).waits.waitForCopies(copies, checkKnown(options, WAIT_OPTION_KEYS));
   }
 

@@ -37,6 +37,7 @@ import type { Transport, TransportEvents } from './peers/transport.js';
 import type { Journal } from '../storage/journal.js';
 import type { MemberFile } from '../storage/member-file.js';
 import { foregroundNow, runAsBackground, shareOfLargeFrames } from '../runtime/work-clock.js';
+import { thisThread } from '../runtime/this-thread.js';
 
 export type ReplicatorEvent = Extract<Output, { readonly kind: 'event' }>;
 
@@ -312,6 +313,28 @@ export class Driver implements TransportEvents, GroupedDriver {
   /** All other regions with a member, reachable or not. */
   get otherRegions(): readonly string[] {
     return this.#options.replicator.otherRegions;
+  }
+
+  countLocalCovering(dot: number): number {
+    const { replicator, store } = this.#options;
+    let count = 0;
+    for (const member of replicator.membership.members.others())
+      if (this.#isLocalReplica(member) && member.acknowledged.get(store.replica.self) >= dot) count++;
+    return count;
+  }
+
+  get hasLocalReplica(): boolean {
+    const { members, savedMembers } = this.#options.replicator.membership;
+    return [...members.others(), ...savedMembers.unmet].some((member) => this.#isLocalReplica(member));
+  }
+
+  /** Other threads of this process do not count, because they crash with it. */
+  #isLocalReplica({ node, region }: { readonly node: string; readonly region: string }): boolean {
+    return region === this.#options.replicator.membership.own.region && !thisThread.isSibling(node);
+  }
+
+  get hasDiskFailed(): boolean {
+    return this.#options.journal?.status.problem !== undefined;
   }
 
   /** A function that tests whether this node's writes up to `dot` are on disk; undefined without a journal. */

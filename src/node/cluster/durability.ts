@@ -1,5 +1,5 @@
 /**
- * Holds back the answers to writes that must first reach other regions or this node's disk (the option `durable`).
+ * Holds back the answers to writes that must first reach other nodes or this node's disk (the option `durable`).
  *
  * A node numbers its own writes; such a number is a dot. A client's batch of writes is answered once enough regions, or
  * the disk, have everything up to the node's last dot after that batch. Dots increase, so among writes that wait for
@@ -15,7 +15,7 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_PENDING_ANSWERS } from '../../base/limits.js';
-import { ON_DISK } from '../../protocol/request.js';
+import { ON_DISK, ON_REPLICA } from '../../protocol/request.js';
 
 /** Reports how far the writes of this node have reached other regions and its own disk. */
 export interface Copies {
@@ -23,14 +23,32 @@ export interface Copies {
   countRegionsCovering(dot: number): number;
   /** The other regions that have a member, whether it is up or not. */
   readonly otherRegions: readonly string[];
+  /** Like `countRegionsCovering`, for the other processes in this node's region. */
+  countLocalCovering(dot: number): number;
+  /** Whether another process in this node's region holds the same keys, whether it is up or not. */
+  readonly hasLocalReplica: boolean;
+  /** Whether new writes are in memory only, although the node has a data folder. */
+  readonly hasDiskFailed: boolean;
   /** Whether all of this node's writes up to `dot` are on its disk. Undefined if the node has no data folder. */
   readonly isOnDisk: ((dot: number) => boolean) | undefined;
   /** Requests an fsync as soon as possible. */
   requestSync(): void;
 }
 
-/** Decides whether a write is as durable as requested. `durable` is a number of other regions, or ON_DISK. */
+/** The copies that WAIT counts: other regions, or other nodes if the cluster has only one region. */
+export function countForWait(copies: Copies, dot: number): number {
+  return copies.otherRegions.length > 0 ? copies.countRegionsCovering(dot) : copies.countLocalCovering(dot);
+}
+
+/** The level at which `countForWait` reaches `count`. It is negative, so no message can contain it. */
+export function levelOfWait(count: number): number {
+  return -count;
+}
+
+/** Decides whether a write is as durable as requested. `durable` comes from `levelOf` or `levelOfWait`. */
 export function isDurable(copies: Copies, durable: number, dot: number): boolean {
+  if (durable < 0) return countForWait(copies, dot) >= -durable;
+  if (durable === ON_REPLICA) return copies.countLocalCovering(dot) > 0;
   return durable === ON_DISK ? copies.isOnDisk?.(dot) === true : copies.countRegionsCovering(dot) >= durable;
 }
 
@@ -44,6 +62,11 @@ function unreachableDurability(durable: number, copies: Copies): MerganserError 
     const message =
       "durable: 'disk' needs a data folder, and this node keeps its data in memory only: start it with --data DIR";
     return new MerganserError('NO_DATA_FOLDER', message);
+  }
+  if (durable === ON_REPLICA) {
+    if (copies.hasLocalReplica) return undefined;
+    const cause = "durable: 'replica' needs a second node with this key in the same region";
+    return new MerganserError('NO_SECOND_COPY', `${cause}: start one with --join; with partitions, use --copies 2`);
   }
   const others = copies.otherRegions;
   if (durable <= others.length) return undefined;

@@ -9,7 +9,7 @@ import { checkDuration } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_TIMER_MS } from '../../base/limits.js';
 import { type Copies, DurabilityQueue, isDurable } from './durability.js';
-import { ON_DISK } from '../../protocol/request.js';
+import { type Durability, levelOf } from '../../protocol/request.js';
 import type { Engine } from '../../store/engine.js';
 import type { TokenDot } from '../../store/tokens/dot-codec.js';
 import type { Barrier } from '../../sync/replication/barrier.js';
@@ -169,13 +169,13 @@ export class Waits {
   }
 
   /**
-   * Resolves once this many other regions, or the disk, have all writes of this node so far.
-   * Errors: TOO_FEW_REGIONS, NO_DATA_FOLDER, TIMEOUT, BAD_ARGUMENT, SHUTTING_DOWN.
+   * Resolves once this many other regions, a replica or the disk have all writes of this node so far.
+   * Errors: TOO_FEW_REGIONS, NO_SECOND_COPY, NO_DATA_FOLDER, TIMEOUT, BAD_ARGUMENT, SHUTTING_DOWN.
    */
-  async waitForCopies(copies: number | 'disk', options: WaitOptions): Promise<void> {
-    const level = copies === 'disk' ? ON_DISK : copies;
+  async waitForCopies(copies: Durability, options: WaitOptions): Promise<void> {
+    const level = levelOf(copies);
     if (!Number.isInteger(level) || level < 0)
-      throw new MerganserError('BAD_ARGUMENT', `durable takes a number of regions or 'disk', not ${copies}`);
+      throw new MerganserError('BAD_ARGUMENT', `durable takes a number of regions, 'replica' or 'disk', not ${copies}`);
     // Fail at once if the wait could never end: the cluster has too few regions, or the node uses no disk.
     const refusal = this.durability.refusal(level);
     if (refusal !== undefined) throw refusal;
@@ -183,7 +183,7 @@ export class Waits {
     const { dot } = this.#store;
     const onTimeout = (ms: number): never => {
       const regions = `${this.#replication.countRegionsCovering(dot)} of ${copies} other regions have acknowledged`;
-      const progress = `${copies === 'disk' ? 'the disk has not confirmed' : regions} write ${dot} of this node`;
+      const progress = `${typeof copies === 'string' ? `the ${copies} has not confirmed` : regions} write ${dot} of this node`;
       throw new MerganserError('TIMEOUT', `after ${ms} ms ${progress}`);
     };
     let isDone = dot === 0 || isDurable(this.#replication, level, dot);

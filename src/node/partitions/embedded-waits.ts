@@ -14,6 +14,7 @@ import { errorIn } from './http/call.js';
 import { Forwarder } from './http/forwarder.js';
 import type { Partitions } from './partitions.js';
 import type { PartitionWaits } from '../assembly/partition-ports.js';
+import type { Durability } from '../../protocol/request.js';
 
 export class EmbeddedWaits implements PartitionWaits {
   readonly #partitions: Partitions;
@@ -54,7 +55,7 @@ export class EmbeddedWaits implements PartitionWaits {
     );
   }
 
-  async waitForCopies(copies: number | 'disk', options: WaitOptions): Promise<void> {
+  async waitForCopies(copies: Durability, options: WaitOptions): Promise<void> {
     const { host, map } = this.#partitions;
     const ofCopies = map.partitions.map(async (partition) => {
       const isDurable = await this.#whileServed(partition, (waits) =>
@@ -91,7 +92,7 @@ export class EmbeddedWaits implements PartitionWaits {
    * Makes the writes to a dropped copy durable. Its successor has them, and writes replicate in causal order, so one more
    * durable write there covers them. An empty transaction with an idempotency key is such a write, and changes no key.
    */
-  async #waitAtSuccessor(partition: number, copies: number | 'disk', options: WaitOptions): Promise<void> {
+  async #waitAtSuccessor(partition: number, copies: Durability, options: WaitOptions): Promise<void> {
     const { timeoutMs = DEFAULT_WAIT_MS, signal } = options;
     const partitions = this.#partitions;
     const isHandedOver = (): boolean => partitions.held.get(partition)?.state !== 'dropping';

@@ -187,7 +187,7 @@ export class Service {
     for (const frontend of this.frontends) frontend.disconnect(reason);
   }
 
-  /** Also refreshes topics that can change without a write, and frees unused docs. */
+  /** Also retries topics whose read has failed, and frees unused docs. */
   #probeAndRefresh(): void {
     for (const frontend of this.frontends) frontend.probe?.();
     this.topics.refresh();

@@ -475,6 +475,9 @@ describe("a client's session", () => {
 const copies = (regionsCovering: (dot: number) => number): Copies => ({
   countRegionsCovering: regionsCovering,
   otherRegions: [],
+  countLocalCovering: () => 0,
+  hasLocalReplica: false,
+  hasDiskFailed: false,
   isOnDisk: undefined,
   requestSync: () => undefined,
 });

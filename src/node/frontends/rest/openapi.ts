@@ -51,7 +51,11 @@ const CONDITIONS: Json = {
 
 /** The options of a DELETE, which all other writes have too. */
 const DELETE_OPTIONS: Json = {
-  durable: inQuery('durable', TEXT, 'Answer a write when so many other regions have it, or the disk'),
+  durable: inQuery(
+    'durable',
+    TEXT,
+    'Answer a write when so many other regions have it, a second node of this region (replica), or the disk (disk)',
+  ),
   ifMatch: inHeader('If-Match', 'Write only if the key has this version'),
   ifNew: inHeader('If-None-Match', 'With *, write only if the key does not exist'),
   idempotencyKey: inHeader('Idempotency-Key', 'Execute writes with the same text once'),

@@ -50,6 +50,7 @@ import type { Frontend } from '../../service/frontend.js';
 import { operationCode } from '../../service/operation-codes.js';
 import { recordTransfer } from '../../http/record-transfer.js';
 import { Op } from '../../../protocol/methods.js';
+import type { Durability } from '../../../protocol/request.js';
 
 export interface DataHost {
   /** The services that all client protocols share: the store, access control and scheduling. */
@@ -58,7 +59,7 @@ export interface DataHost {
   readonly objects: ObjectStore;
   readonly readOrder: ReadOrder;
   /** Resolves once `copies` other regions, or the disk, have this node's last write. Errors: TIMEOUT, SHUTTING_DOWN. */
-  waitForCopies(copies: number | 'disk', options: WaitOptions): Promise<void>;
+  waitForCopies(copies: Durability, options: WaitOptions): Promise<void>;
   /** Resolves once this node has all writes that reachable nodes have acknowledged. Errors: SHUTTING_DOWN. */
   fresh(options: WaitOptions): Promise<Fresh>;
 }
@@ -370,7 +371,7 @@ export class DataRequests implements Frontend {
    * Answers a write once it is as durable as `copies` requires. Must be called in the same turn as the write, because
    * `waitForCopies` waits for the node's last write.
    */
-  async #replyWhenDurable(exchange: Exchange, copies: number | 'disk', reply: Reply): Promise<void> {
+  async #replyWhenDurable(exchange: Exchange, copies: Durability, reply: Reply): Promise<void> {
     try {
       const { status, location, json } = reply;
       const body = json === undefined ? undefined : joinBytes(finish(encodeJson(this.#host.connectionMemory, json)));

@@ -27,7 +27,7 @@ import { compareUtf16 } from '../../../base/text-order.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import { isShare, Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
-import { ON_DISK } from '../../../protocol/request.js';
+import { type Durability, levelOf } from '../../../protocol/request.js';
 import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import { takeDocument } from '../../service/collections.js';
@@ -66,8 +66,8 @@ export const REPLAY_HEADER = 'merganser-replay';
 const MERGE_PATCH = /^application\/merge-patch\+json/i;
 
 export class WriteRequest {
-  /** The parameter `durable`: how many other regions must have the write before it is answered, or 'disk'. */
-  readonly copies: number | 'disk';
+  /** The parameter `durable`. */
+  readonly copies: Durability;
   readonly #service: Service;
   readonly #request: IncomingMessage;
   readonly #permissions: Permissions;
@@ -247,7 +247,7 @@ export class WriteRequest {
    * conditions; NOT_ALLOWED.
    */
   #checkedCommand(body: unknown): Command {
-    const level = this.copies === 'disk' ? ON_DISK : this.copies;
+    const level = levelOf(this.copies);
     const refusal = level === 0 ? undefined : this.#service.durability.refusal(level);
     if (refusal !== undefined) throw refusal;
     const command = this.#translate(body);
@@ -325,13 +325,13 @@ function applyCacheControl(request: IncomingMessage, { resource, parameters }: A
   if (ttl !== undefined) parameters.set('ttl', String(ttl));
 }
 
-/** Removes and returns the parameter `durable`: a number of other regions, or `disk`. Errors: BAD_ARGUMENT. */
-function takeDurable({ parameters }: Address): number | 'disk' {
+/** Removes and returns the parameter `durable`. Errors: BAD_ARGUMENT. */
+function takeDurable({ parameters }: Address): Durability {
   const text = parameters.get('durable') ?? '0';
   parameters.delete('durable');
-  if (text === 'disk') return text;
+  if (text === 'disk' || text === 'replica') return text;
   if (/^\d{1,4}$/.test(text)) return Number(text);
-  throw new MerganserError('BAD_ARGUMENT', 'durable is a number of other regions, or disk');
+  throw new MerganserError('BAD_ARGUMENT', 'durable is a number of other regions, replica or disk');
 }
 
 /** The error for a write of a gauge or presence. */

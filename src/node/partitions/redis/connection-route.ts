@@ -22,6 +22,7 @@ import { RedisError } from '../../frontends/redis/resp/redis-error.js';
 import type { Request } from '../../frontends/redis/resp/request.js';
 import { keyPositionsIn } from '../../frontends/redis/execution/request-keys.js';
 import type { Keyspaces, KeyspaceUser } from './keyspaces.js';
+import { countForWait } from '../../cluster/durability.js';
 
 /** Stands for the hash slot of a request without keys. */
 const NO_HASH_SLOT = -1;
@@ -160,7 +161,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     this.#used[partition] = 0;
     const { client } = this.#context;
     const { service, store } = keyspace;
-    this.#regionsOfMoved = Math.min(this.#regionsOfMoved, service.durability.copies.countRegionsCovering(store.dot));
+    this.#regionsOfMoved = Math.min(this.#regionsOfMoved, countForWait(service.durability.copies, store.dot));
     this.redirect(partition, keyspace);
     client.streamReaders.end((key) => partitionOfKey(key, this.#keyspaces.count) === partition);
     client.onUsedCopyEnd?.();

@@ -157,7 +157,7 @@ describe('data over HTTP', () => {
       ['PUT /v1/sets/a/b', '5', 400, 'its value is true, not 5'],
       ['PUT /v1/registers/a?ttl=-1', '5', 400, 'ttl must be a positive number'],
       ['PUT /v1/registers/a?durable=3', '5', 400, 'this node knows no other region'],
-      ['PUT /v1/registers/a?durable=all', '5', 400, 'durable is a number of other regions, or disk'],
+      ['PUT /v1/registers/a?durable=all', '5', 400, 'durable is a number of other regions, replica or disk'],
       ['DELETE /v1/registers/a?ttl=5', undefined, 400, 'only a write that adds content'],
       ['PUT /v1/gauges/calls', '5', 405, 'PUT'],
       ['POST /v1/gauges/calls', '{"set":5}', 400, 'session'],

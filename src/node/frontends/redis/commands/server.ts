@@ -21,6 +21,7 @@ import type { Request } from '../resp/request.js';
 import { REDIS_VERSION } from '../server/redis-version.js';
 import { COMMAND } from './command-info.js';
 import type { Service } from '../../../service/service.js';
+import { countForWait, levelOfWait } from '../../../cluster/durability.js';
 
 export const SERVER: Commands = {
   info: {
@@ -81,8 +82,8 @@ function refused(remedy: string): Command {
 }
 
 /**
- * WAIT NUMREPLICAS TIMEOUT. Replies with the number of other regions that have all earlier writes of this node. With
- * partitions, only those count that the client has used.
+ * WAIT NUMREPLICAS TIMEOUT. Replies with the number of other regions that have all earlier writes of this node, or of
+ * other nodes if there is one region. With partitions, only those count that the client has used.
  *
  * The command blocks: the connection calls `attempt` now and whenever `watch` reports a change, until it returns true.
  * If the timeout comes first, the connection calls `replyTimeout`.
@@ -99,7 +100,7 @@ function waitForRegions({ server, route, client, reply }: Context, request: Requ
     ofMoved = Math.min(ofMoved, route?.takeRegionsOfMoved() ?? ofMoved);
     return Math.min(
       ofMoved,
-      ...used().map((service) => service.durability.copies.countRegionsCovering(lastWrites.get(service) as number)),
+      ...used().map((service) => countForWait(service.durability.copies, lastWrites.get(service) as number)),
     );
   };
   const replyCount = (): void => reply.integer(count());
@@ -110,7 +111,7 @@ function waitForRegions({ server, route, client, reply }: Context, request: Requ
       if (isDone) replyCount();
       else if (ofMoved < wanted)
         throw new RedisError(
-          `ERR WRONG_NODE a partition has moved when ${ofMoved} other regions had its writes; they still replicate, but this node cannot confirm that`,
+          `ERR WRONG_NODE a partition has moved when ${ofMoved} replicas had its writes; they still replicate, but this node cannot confirm that`,
         );
       return isDone;
     },
@@ -119,7 +120,7 @@ function waitForRegions({ server, route, client, reply }: Context, request: Requ
       const waiter = { becameDurable: changed };
       // Calls `changed` once `wanted` regions have the writes. The last two arguments are only passed back to the
       // waiter. SDK connections use them to identify their writes; WAIT does not need them.
-      for (const service of used()) service.durability.wait(wanted, service.store.dot, waiter, 0, 0);
+      for (const service of used()) service.durability.wait(levelOfWait(wanted), service.store.dot, waiter, 0, 0);
       client.onUsedCopyEnd = changed;
       return () => {
         client.onUsedCopyEnd = undefined;

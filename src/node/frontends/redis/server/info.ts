@@ -36,12 +36,14 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     maxmemory: settings.maxMemory,
     maxmemory_policy: 'noeviction',
   }),
-  Persistence: ({ cluster, refusal }) => ({
+  Persistence: ({ cluster, refusal, keyspace, keyspaces }) => ({
     // `refusal` is set while the node serves no clients, for any reason.
     // Clients wait while this is 1, so a cluster node that stops could not redirect them.
     loading: refusal === undefined || (cluster !== undefined && refusal.code === 'SHUTTING_DOWN') ? 0 : 1,
     rdb_changes_since_last_save: 0,
     rdb_last_save_time: 0,
+    aof_enabled: keyspace.service.durability.copies.isOnDisk === undefined ? 0 : 1,
+    aof_last_write_status: [keyspace, ...keyspaces].some(({ service }) => service.durability.copies.hasDiskFailed) ? 'err' : 'ok',
   }),
   Stats: ({ connectionCount, commandCount, commandRate, errorCounts, keyspaces }) => ({
     total_connections_received: connectionCount,
