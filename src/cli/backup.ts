@@ -26,6 +26,8 @@ export interface BackupFlags extends CommonFlags {
 export interface RestoreFlags extends CommonFlags {
   /** Accept a backup that is not signed with this cluster's secret. */
   readonly unsigned?: boolean;
+  readonly undelete?: boolean;
+  readonly prefix?: string;
 }
 
 /** Writes a backup of the cluster to a file. Errors: BAD_BACKUP if the transfer broke off; those of `download`. */
@@ -59,7 +61,7 @@ export async function backup(
  */
 export async function restore(
   file: string,
-  { at = DEFAULT_ADDRESS, json = false, unsigned = false }: RestoreFlags,
+  { at = DEFAULT_ADDRESS, json = false, unsigned = false, undelete = false, prefix }: RestoreFlags,
 ): Promise<void> {
   const progress = new ProgressLine(process.stderr);
   try {
@@ -67,14 +69,26 @@ export async function restore(
     if (!(await isStream(file))) await readBackup(contentOf(file, (done) => progress.show(`checking ${done}`)));
     // Fails early if no node serves at the address.
     await readStatus(at);
-    const path = unsigned ? '/v1/backup?unsigned' : '/v1/backup';
+    const query = [unsigned && 'unsigned', undelete && 'undelete', prefix && `prefix=${encodeURIComponent(prefix)}`];
+    const path = `/v1/backup?${query.filter(Boolean).join('&')}`.replace(/\?$/, '');
     const summary = await upload<BackupSummary>(file, { node: at, path }, progress);
     progress.clear();
-    report(process.stdout, json, { file, ...summary }, `merged ${nameOf(file)}: ${summaryOf(summary)}`);
+    const lines = [`merged ${nameOf(file)}: ${summaryOf(summary)}`, ...describeDeletions(summary, undelete, prefix)];
+    report(process.stdout, json, { file, ...summary }, lines.join('\n'));
     warnOfObjects(summary);
   } finally {
     progress.clear();
   }
+}
+
+function describeDeletions({ deleted = 0, undeleted }: BackupSummary, undelete: boolean, prefix = ''): string[] {
+  const written = undelete ? [`wrote ${undeleted} deleted keys anew`] : [];
+  if (deleted === 0) return written;
+  const failure = prefix === '' ? 'they cannot be written' : 'they lack the prefix, or cannot be written';
+  const reason = undelete
+    ? `${failure} (see the log of the node)`
+    : '--undelete writes them anew, all or with --prefix';
+  return [...written, `${deleted} keys stay deleted: ${reason}`];
 }
 
 /** Warns if object storage has content that is neither in the backup nor in an external backing store. */

@@ -36,6 +36,9 @@ export async function init(flags: Flags): Promise<void> {
   const mustAsk = Object.keys(settings).length === 0 && process.stdin.isTTY;
   await writeNode(file, mustAsk ? settingsIn(await askForSettings()) : settings);
   printNextSteps();
+  if (settings.join !== undefined) return;
+  const purpose = styleText('gray', '# once for a new cluster, before it uses bounded counters or take');
+  process.stdout.write(`then:  merganser bootstrap         ${purpose}\n`);
 }
 
 export function printNextSteps(): void {

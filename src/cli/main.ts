@@ -32,6 +32,7 @@ import type { TokenFlags } from './token.js';
 import type { UpgradeFlags } from './upgrade.js';
 import type { UploadsFlags } from './uploads.js';
 import type { VerifyFlags } from './verify.js';
+import type { RightsFlags } from './rights.js';
 
 /** Exit status if a node cannot be reached. */
 const UNREACHABLE_STATUS = 2;
@@ -303,6 +304,16 @@ program
   .option(...YES)
   .action(async (flags: MembersFlags) => (await import('./members.js')).bootstrap(flags));
 
+program
+  .command('rights')
+  .description('list or recover the rights of bounded counters that crashes have frozen')
+  .option(...atOption('the node that has crashed'))
+  .option('--prefix <text>', 'only keys that begin with this text')
+  .option('--recover', 'make the rights usable again')
+  .option(...YES)
+  .option('--json', 'print JSON')
+  .action(async (flags: RightsFlags) => (await import('./rights.js')).rights(flags));
+
 program.commandsGroup('Copy data:');
 
 program
@@ -316,9 +327,11 @@ program
 
 program
   .command('restore')
-  .description('merge a backup into the data of a cluster; data that was removed since stays removed')
+  .description('merge a backup into the data of a cluster; --undelete brings back deleted keys')
   .argument('<file>', 'a file that merganser backup has written, or - for standard input')
   .option(...atOption('any node of the cluster'))
+  .option('--undelete', 'also write the keys anew that were deleted after the backup')
+  .option('--prefix <text>', 'undelete only keys that begin with this text')
   .option('--unsigned', 'accept a file without a signature of this cluster; its author can change all data and tokens')
   .option('--json', 'print JSON')
   .action(async (file: string, flags: RestoreFlags) => (await import('./backup.js')).restore(file, flags));

@@ -11,6 +11,9 @@ import { bytes, table } from './table.js';
 export const MEMORY_ONLY = 'in memory only, and lost when all nodes stop';
 /** A certificate's fingerprint is cut to its first eight bytes, written as `AB:CD:…`. */
 const FINGERPRINT_CHARACTERS = 23;
+/** Not a problem, because most clusters use neither. */
+const NEEDS_BOOTSTRAP =
+  '  bounded counters and take wait: if this cluster is new, confirm that with merganser bootstrap';
 
 export function describeNode(node: DetailedStatus): string {
   const isHealthy = node.healthy && node.stopping === undefined;
@@ -36,6 +39,7 @@ export function describeNode(node: DetailedStatus): string {
     ...describeSlowCommands(node.clients),
     ...(node.maxBandwidth === undefined ? [] : [`  at most ${bytes(node.maxBandwidth)} per second to each peer`]),
     ...describeCredentials(node.credentials),
+    ...(node.ready && !node.complete ? [NEEDS_BOOTSTRAP] : []),
     `  release ${releaseOf(node)}, incarnation ${node.incarnation}, cluster ${node.cluster}${digest}`,
   ];
   const problems = node.problems.map((problem) => `  ${styleText('yellow', '!')} ${problem}\n`).join('');

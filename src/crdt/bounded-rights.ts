@@ -80,11 +80,12 @@ export interface RightsOfEnded {
 /**
  * Divides the remaining rights of an ended actor into lost and unspent ones. Example: an actor with 30 rights is known
  * to have spent 10, and has published that it spends at most 15. So 5 rights are lost, and 15 unspent.
+ * @param isExact whether the row is known to contain all spending
  */
-export function rightsOfEnded(slots: Slots, head: number, actor: number, side: Side): RightsOfEnded {
+export function rightsOfEnded(slots: Slots, head: number, actor: number, side: Side, isExact = false): RightsOfEnded {
   const row = rowOf(slots, head, actor);
   const rights = rightsOf(slots, head, actor, side);
-  const maxSpent = Math.max(row[side].publishedLimit, position(row, side));
+  const maxSpent = isExact ? position(row, side) : Math.max(row[side].publishedLimit, position(row, side));
   const possiblySpent = addExactly(Math.min(maxSpent, rights), -position(row, side));
   return {
     lost: Math.max(0, clamp(addExactly(row[side].lost, possiblySpent))),

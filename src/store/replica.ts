@@ -72,6 +72,7 @@ import { checkCapacity } from './capacity.js';
 import { ScaleConflicts } from './scale-conflicts.js';
 import { contributionOf, isSumsName, readEntry, SessionTotal } from './session-entries.js';
 import type { DecodedFrame } from './frames/decoded-frame.js';
+import type { SpendingRecord } from './escrow/spending-record.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -217,6 +218,8 @@ export class Replica {
    * Whether this process saves its writes to disk. Its actor is then known outside the process, and must not change.
    */
   isActorOnDisk = false;
+  /** Set if the node has a data folder. */
+  spendingRecord: SpendingRecord | undefined;
   /** Called from time to time while a frame is decoded. Errors: OUT_OF_MEMORY. */
   checkMemoryForFrame: () => void = () => undefined;
   /** Whether this node has no memory for writes of its clients. Unlike the check of a write, it evicts nothing. */

@@ -21,7 +21,10 @@ export function aService(timers: Timers, options: Partial<ServiceOptions> = {}):
     internalErrors: new InternalErrors(silentLog),
     durability: new DurabilityQueue({
       countRegionsCovering: () => 0,
-      otherRegions: [], countLocalCovering: () => 0, hasLocalReplica: false, hasDiskFailed: false,
+      otherRegions: [],
+      countLocalCovering: () => 0,
+      hasLocalReplica: false,
+      hasDiskFailed: false,
       isOnDisk: undefined,
       requestSync: () => undefined,
     }),

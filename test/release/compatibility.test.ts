@@ -8,7 +8,7 @@ import { RegionProcess } from '../../src/testing/real/region-process.js';
 import { run } from '../cli/run.js';
 import { aClient, aFolder, atTheEnd } from '../node/nodes.js';
 import { aPreviousClient, PREVIOUS_PROGRAM } from './previous-build.js';
-import { expectSamples, writeSamples } from './samples.js';
+import { expectSamples, writeSamples } from '../node/samples.js';
 
 describe.each(['1', '4'])('with --partitions %s, a node', (partitions) => {
   async function aServer(program: string, ...more: readonly string[]): Promise<RegionProcess> {

@@ -25,7 +25,7 @@
  * first needed (endpoints.ts).
  */
 import { withoutSignal } from '../../base/deprecated.js';
-import { checkDuration } from '../../base/argument.js';
+import { checkDuration, checkString } from '../../base/argument.js';
 import { checkCollectionName } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKey } from '../../base/key.js';
@@ -67,6 +67,8 @@ import {
 import { thisProcess } from '../cluster/process-requests.js';
 import type { StorageStatus } from '../storage/storage-status.js';
 import type { Durability } from '../../protocol/request.js';
+import { frozenRights } from '../cluster/frozen-rights.js';
+import { Turn } from '../storage/turn.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
@@ -340,12 +342,13 @@ export class MerganserNode {
 
   /**
    * Merges a backup into the cluster, completely or not at all: `await node.restore(createReadStream('backup'))`. Data
-   * that the cluster has removed since the backup stays removed. A node with a data folder then waits for its disk.
+   * that the cluster has removed since the backup stays removed, unless `undelete` is set. A node with a data folder
+   * then waits for its disk.
    * Errors: BAD_ARGUMENT, BAD_BACKUP, OUT_OF_MEMORY, SHUTTING_DOWN, and the error with which the node refuses all
    * writes, such as EVICTED; DISK_FAILED if the data is merged, but in memory only.
    */
   async restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions = NO_OPTIONS): Promise<BackupSummary> {
-    const known = checkKnown(options, { unsigned: true });
+    const known = checkKnown(options, { unsigned: true, undelete: true, prefix: true });
     return auditCall(this.#log, 'restore', () => this.#restore(backup, known));
   }
 
@@ -538,6 +541,8 @@ export class MerganserNode {
       vv: () => engine.vv(),
       verify: (repair) => (region ?? waits).verify(repair, {}),
       bootstrap: () => this.#bootstrap(),
+      frozenRights: (prefix, recovers) =>
+        new Turn().run(frozenRights(this.#parts.partitions?.admin.stores() ?? [engine], prefix, recovers)),
       joining: () => this.joiningReason,
       backup: () => region?.backup() ?? backups.write(),
       restore: (backup, options) => this.#restore(backup, options),
@@ -610,6 +615,14 @@ export class MerganserNode {
 
   async #restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions): Promise<BackupSummary> {
     this.#exit.checkOpen();
+    if (options.prefix !== undefined) {
+      checkString('a prefix', options.prefix);
+      if (options.undelete !== true)
+        throw new MerganserError('BAD_ARGUMENT', 'a prefix needs the option undelete, because a merge covers all keys');
+    }
+    // A key that has not arrived yet would look deleted.
+    if (options.undelete === true && this.joiningReason !== undefined)
+      throw new MerganserError('NOT_READY', this.joiningReason);
     const summary = await (this.#wholeRegion ?? this.#parts.backups).restore(backup, options);
     await this.#waitForDisk();
     return summary;

@@ -19,11 +19,14 @@ import type { SharedParts } from './shared-parts.js';
 import type { DialledPeer, NodeStatus } from '../cluster/status.js';
 import type { StatusSource } from './status-source.js';
 import type { KeyedWaitOptions, Verification, WaitOptions, Waits } from '../cluster/waits.js';
+import type { Engine } from '../../store/engine.js';
 
 /** What operators see of the partitions, and do with them. */
 export interface PartitionAdminPort extends PartitionOrders {
   /** The status of the node together with its copies. */
   nodeStatus(source: StatusSource): NodeStatus;
+  /** The stores of the node's copies. */
+  stores(): Engine[];
   /** Adds the lag and the agreement of the copies to the node's peers. */
   peers(peers: readonly DialledPeer[]): DialledPeer[];
   /** Errors: PARTITION_UNAVAILABLE if the node has the only copy of a partition. */

@@ -10,6 +10,7 @@ import type { CachesStatus, MemoryParts, NodeStatus, SnapshotsStatus } from '../
 import { diskProblems, clusterProblems, scaleProblems, typeProblems } from './status-problems.js';
 import type { StatusSource } from './status-source.js';
 import type { Purpose } from '../memory/connection-status.js';
+import { FrozenCounters } from '../../store/escrow/frozen-counters.js';
 
 /** The maximum number of keys listed in `typeConflicts` and in `scaleConflicts`. */
 const MAX_NAMES = 100;
@@ -40,6 +41,7 @@ export function nodeStatus(engine: Engine, source: StatusSource, stores: readonl
     ...clusterProblems(source),
     ...typeProblems(conflicts),
     ...scaleProblems(disputed),
+    ...FrozenCounters.problems(stores.map(({ rights }) => rights.frozen)),
     ...diskProblems(source.storage),
     ...source.problems,
   ];

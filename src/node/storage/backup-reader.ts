@@ -102,23 +102,27 @@ export function checkPartitions({ partitions = 1 }: BackupHeader, count: number)
  * refuses writes, as on a stopping node, because the restored data might never reach the peers.
  * @param secret must have signed the backup; undefined accepts every backup
  * @param around runs each step that can change the store
+ * @param copy also receives the backup
  */
 export async function restoreBackup(
   store: Engine,
   file: StreamedFile,
   secret: ClusterSecret | undefined,
   around = (merge: () => void): void => merge(),
-): Promise<BackupSummary> {
+  copy?: JournalReader,
+): Promise<BackupSummary & { readonly deleted: number }> {
   const { replica } = store;
   const reader = new JournalReader(replica, { isBackup: true });
   const message = (bytes: Uint8Array): void => {
     file.signal?.throwIfAborted();
     store.checkWritable();
     replica.checkMemoryForFrame();
+    copy?.read(bytes);
     around(() => reader.read(bytes));
   };
   try {
-    return await readAndClose(file, { header: (header) => checkPartitions(header, 1), message }, secret);
+    const summary = await readAndClose(file, { header: (header) => checkPartitions(header, 1), message }, secret);
+    return { ...summary, deleted: reader.deletedKeys };
   } catch (error) {
     throw explainError(error);
   } finally {

@@ -26,9 +26,21 @@ export interface BackupEnd {
   readonly keys: number;
 }
 
-export type BackupSummary = BackupHeader & BackupEnd;
+/** What a restore has done with the keys that were deleted after the backup. */
+export interface Deletions {
+  /** The number of keys that stay deleted. */
+  readonly deleted: number;
+  /** The number of keys that `undelete` has written anew. */
+  readonly undeleted: number;
+}
+
+export type BackupSummary = BackupHeader & BackupEnd & Partial<Deletions>;
 
 export interface RestoreOptions {
   /** Accepts a backup that the secret of this cluster has not signed. Its author can set all data and permissions. */
   readonly unsigned?: boolean;
+  /** After the merge, writes the keys anew that were deleted since the backup. Use it at one node at a time. */
+  readonly undelete?: boolean;
+  /** Limits `undelete` to the keys that begin with this text. */
+  readonly prefix?: string | undefined;
 }

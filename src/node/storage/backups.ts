@@ -11,6 +11,7 @@ import { writeBackup } from './backup.js';
 import type { BackupSummary, RestoreOptions } from './backup-summary.js';
 import { DownloadLimit } from './download-limit.js';
 import { StreamedFile } from './streamed-file.js';
+import { Undelete } from './undelete.js';
 
 export interface BackupsOptions {
   readonly store: Engine;
@@ -63,7 +64,7 @@ export class Backups {
   /** Merges a backup, completely or not at all. Errors: OVER_BUDGET, and those of `restoreBackup`. */
   async restore(
     backup: AsyncIterable<Uint8Array>,
-    { unsigned = false }: RestoreOptions = {},
+    { unsigned = false, undelete = false, prefix = '' }: RestoreOptions = {},
     around?: (merge: () => void) => void,
   ): Promise<BackupSummary> {
     const { store, secret, log, connectionMemory, onRestored } = this.#options;
@@ -73,8 +74,9 @@ export class Backups {
     const merge = async (): Promise<BackupSummary> => {
       const { replica } = store;
       const before = replica.vv.clone();
+      const undeletion = undelete ? new Undelete(store, log) : undefined;
       // Without a secret, `restoreBackup` does not verify the signature.
-      const summary = await restoreBackup(store, file, unsigned ? undefined : secret, around);
+      const summary = await restoreBackup(store, file, unsigned ? undefined : secret, around, undeletion?.reader);
       log.info({ ...summary }, 'merged a backup');
       const writes = new VersionVector();
       for (const [actor, dot] of replica.vv.dots.entries()) {
@@ -84,7 +86,8 @@ export class Backups {
       // Fall back to the current time if the backup's time is invalid (NaN), or comes from a clock that was ahead.
       const time = Date.parse(summary.time);
       onRestored(writes, time < replica.clock.wall ? toTimestamp(time + 1) : replica.clock.next());
-      return summary;
+      const undeleted = (await undeletion?.run(prefix)) ?? 0;
+      return { ...summary, deleted: Math.max(0, summary.deleted - undeleted), undeleted };
     };
     return connectionMemory.countDuring('a restore', () => file.bufferedBytes, merge(), released);
   }

@@ -12,6 +12,7 @@ import type { FsyncPolicy } from '../runtime/fsync-policy.js';
 import { Journal } from './journal.js';
 import { MemberFile, type SavedMembers } from './member-file.js';
 import type { StorageStatus } from './storage-status.js';
+import { readBootId, SpendingFile } from './spending-file.js';
 
 export interface StoredDataOptions {
   readonly folder: Folder;
@@ -38,6 +39,7 @@ export interface StoredDataOptions {
 export class StoredData {
   readonly journal: Journal;
   readonly members: MemberFile;
+  readonly #spending: SpendingFile;
   readonly #options: StoredDataOptions;
 
   constructor(options: StoredDataOptions) {
@@ -58,6 +60,13 @@ export class StoredData {
       ...(options.checkpointBytes !== undefined && { checkpointBytes: options.checkpointBytes }),
     });
     this.members = new MemberFile(folder, log, isAlone);
+    this.#spending = new SpendingFile(store.replica, {
+      folder: folder.path,
+      seals: fsync === 'always',
+      timers: realTimers,
+      bootId: readBootId(),
+    });
+    store.replica.spendingRecord = this.#spending;
   }
 
   get status(): StorageStatus {
@@ -76,6 +85,7 @@ export class StoredData {
     // Damage is tolerated if there are other nodes, because replication may bring the lost data back.
     const hasOthers = this.#options.hasSeeds || members?.rows.some((row) => !hasLeftOrWasEvicted(row)) === true;
     const { torn, damage } = await this.journal.recover(acceptDamage || hasOthers);
+    this.#spending.load();
     const ms = Math.round(performance.now() - began);
     const { bytes } = this.journal.status;
     log.info({ folder: folder.path, keys: store.replica.keyCounts.total, bytes, ms }, 'read the data folder');
@@ -103,6 +113,7 @@ export class StoredData {
     };
     const isSaved = await awaitAndLogFailure(this.journal.close(), 'the last writes are not on disk');
     await this.members.close();
+    this.#spending.close();
     const isFit = isEvicted
       ? await awaitAndLogFailure(setAside(folder), 'empty the data folder, except objects/, before the next start')
       : isSaved;

@@ -215,7 +215,7 @@ export class InitialRights {
   #recordRestartOnce(current: readonly Ownership[], time = this.#replica.clock.next()): readonly Ownership[] {
     if (this.#isRestartRecorded) return current;
     this.#isRestartRecorded = true;
-    return current.map((part) => stateAfterRestart(part, this.#self, time));
+    return current.map((part) => stateAfterRestart(this.#replica, part, this.#self, time));
   }
 
   /** Adds new crashes to `#crashesSeenAt`, and removes crashes that the list of owners no longer mentions. */

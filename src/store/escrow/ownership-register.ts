@@ -19,6 +19,7 @@ import { assign, register, values } from '../../crdt/register.js';
 import type { CellWriter } from '../cell-writer.js';
 import { NO_CELL, NO_PARENT } from '../cells.js';
 import type { Replica } from '../replica.js';
+import { isSpendingKnown } from './spending-proof.js';
 
 /** The name of the register. */
 export const INITIAL_RIGHTS = '\u0000rights of new bounded counters';
@@ -98,6 +99,13 @@ export function readOwnerships({ cells, slots, overlay }: Replica): readonly Own
   return latest;
 }
 
+/** Whether a holder is this node before a crash, and has certainly spent nothing in a counter that the crash has lost. */
+export function hasLostNoReserve(replica: Replica, { node, incarnation }: Actor): boolean {
+  const actor = node === replica.node ? replica.actors.actorNamed({ node, incarnation }) : undefined;
+  const cell = replica.cells.findKey(register.tag, INITIAL_RIGHTS);
+  return actor !== undefined && cell !== NO_CELL && isSpendingKnown(replica, cell, actor);
+}
+
 /** Replaces the content of the register by the states of all parts, in order. */
 export function writeOwnerships(replica: Replica, writer: CellWriter, states: readonly Ownership[]): void {
   // Group the parts by state: parts with the same state share one entry.
@@ -110,6 +118,7 @@ export function writeOwnerships(replica: Replica, writer: CellWriter, states: re
   const { cells, slots, self, clock } = replica;
   const cell = replica.findOrCreate(register.tag, cells.encode(INITIAL_RIGHTS, NO_PARENT), NO_PARENT);
   const value = toStorable([...entriesByState.values()]);
+  replica.spendingRecord?.begin();
   writer.mutate(cell, (head, dot) => assign(slots, head, self, dot, clock.next(), value));
 }
 

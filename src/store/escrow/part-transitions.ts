@@ -28,7 +28,15 @@
  */
 import type { Actor } from '../../base/actor.js';
 import type { Replica } from '../replica.js';
-import { isAppliedFor, isFree, isHeldBy, NO_HOLDER, type Ownership, passOn } from './ownership-register.js';
+import {
+  hasLostNoReserve,
+  isAppliedFor,
+  isFree,
+  isHeldBy,
+  NO_HOLDER,
+  type Ownership,
+  passOn,
+} from './ownership-register.js';
 
 /** For this long after an owner's crash, clients are expected to recreate the counters that were lost with it. */
 export const RECENT_CRASH_MS = 600_000;
@@ -58,13 +66,13 @@ export function nextState(part: Ownership, check: PartCheck): Ownership {
 }
 
 /** The state of a part when this process continues as the actor of an earlier process that has crashed. */
-export function stateAfterRestart(part: Ownership, self: Actor, time: number): Ownership {
+export function stateAfterRestart(replica: Replica, part: Ownership, self: Actor, time: number): Ownership {
   if (!isHeldBy(part, self)) return part;
   // The application of the crashed process is withdrawn.
   if (isAppliedFor(part)) return passOn(part, NO_HOLDER);
   // This node keeps the part. If the crashed process used reserves, record the crash, so that they count as lost.
   if (!part.usesReserve && part.crashedAt === undefined) return part;
-  return { ...part, version: part.version + 1, usesReserve: false, crashedAt: crashTime(part, time) };
+  return { ...part, version: part.version + 1, usesReserve: false, crashedAt: crashTime(replica, part, time) };
 }
 
 /** The state of a part after `self` has given up all that it holds. */
@@ -81,8 +89,8 @@ function mayApplyFor(part: Ownership, { replica, needsOwners }: PartCheck): bool
 }
 
 /** The state after this node has applied for a part that is free, or has a holder that has ended. */
-function stateAfterApplying(part: Ownership, { self, time }: PartCheck): Ownership {
-  return { ...passOn(part, self), appliedAt: time, crashedAt: crashTime(part, time) };
+function stateAfterApplying(part: Ownership, { replica, self, time }: PartCheck): Ownership {
+  return { ...passOn(part, self), appliedAt: time, crashedAt: crashTime(replica, part, time) };
 }
 
 /** Withdraws this node's application if a link is down, wins it once all members have agreed, or leaves it open. */
@@ -107,8 +115,8 @@ function hasRecentCrash({ crashedAt }: Ownership, { oldCrashes }: PartCheck): bo
 }
 
 /** The value of `crashedAt` when the holder has ended. Only the end of a holder that used reserves is recorded. */
-function crashTime({ usesReserve, crashedAt }: Ownership, time: number): number | undefined {
-  return usesReserve ? time : crashedAt;
+function crashTime(replica: Replica, part: Ownership, time: number): number | undefined {
+  return part.usesReserve && !hasLostNoReserve(replica, part) ? time : part.crashedAt;
 }
 
 /**

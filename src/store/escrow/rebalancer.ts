@@ -44,6 +44,7 @@ import type { InitialRights } from './initial-rights.js';
 import type { PreviousActors } from './previous-actors.js';
 import { type AccountView, limitToPublish, totalToRequest } from './rights-policy.js';
 import { RowChange } from './row-change.js';
+import { isRowExact } from './spending-proof.js';
 
 export interface RebalanceOutcome {
   readonly hasWritten: boolean;
@@ -87,7 +88,7 @@ export class Rebalancer {
     const head = cells.head(cell);
     const stored = boundsOf(slots, head);
     const bounds = stored ?? declared;
-    if (bounds === undefined || !this.#isInvolved(head, bounds, demands)) return NOT_INVOLVED;
+    if (bounds === undefined || !this.#isInvolved(cell, head, bounds, demands)) return NOT_INVOLVED;
     if (stored === undefined && !hasInitialRights(bounds)) return NO_RIGHTS_YET;
     return this.#runSteps(new RowChange(this.#replica, cell, bounds), bounds, demands, now);
   }
@@ -153,14 +154,14 @@ export class Rebalancer {
   /**
    * Whether this node has a reason to write a row. Without a reason it writes none, so that the counter stays small.
    */
-  #isInvolved(head: number, bounds: Bounds, demands: Demands): boolean {
+  #isInvolved(cell: number, head: number, bounds: Bounds, demands: Demands): boolean {
     const { slots, self } = this.#replica;
     if (rowsOf(slots, head).has(self)) return true;
     const lacksRights = SIDES.some((side) => demands[side].hasRefused);
     const hasReceived = SIDES.some((side) => receivedRights(slots, head, self, side) > 0);
     // Another node needs rights, and some initial rights are not taken yet. This node may own them, and give them.
     const mayProvideParts = hasFreeParts(slots, head, bounds) && this.#hasOpenRequest(head);
-    return lacksRights || hasReceived || mayProvideParts || this.#hasRightsToTakeOver(head);
+    return lacksRights || hasReceived || mayProvideParts || this.#hasRightsToTakeOver(cell, head);
   }
 
   /** Whether any actor has requested rights that it has not received yet. */
@@ -171,10 +172,12 @@ export class Rebalancer {
     return false;
   }
 
-  #hasRightsToTakeOver(head: number): boolean {
+  #hasRightsToTakeOver(cell: number, head: number): boolean {
     const { slots } = this.#replica;
-    for (const actor of this.#previousActors.inCounter(head))
-      if (SIDES.some((side) => rightsOfEnded(slots, head, actor, side).unspent > 0)) return true;
+    for (const actor of this.#previousActors.inCounter(head)) {
+      const isExact = isRowExact(this.#replica, cell, actor);
+      if (SIDES.some((side) => rightsOfEnded(slots, head, actor, side, isExact).unspent > 0)) return true;
+    }
     return false;
   }
 }

@@ -49,6 +49,7 @@ import { OwnRights } from './own-rights.js';
 import { PreviousActors } from './previous-actors.js';
 import { type RebalanceOutcome, Rebalancer } from './rebalancer.js';
 import { MAX_CHECK_MS } from './rights-policy.js';
+import { FrozenCounters } from './frozen-counters.js';
 
 /** Maximum number of counters per step: some milliseconds of work. */
 const COUNTERS_PER_STEP = 500;
@@ -76,6 +77,7 @@ interface UnsettledCounter {
 export class Rights {
   /** How many rights this node can spend, and has lost. */
   readonly own: OwnRights;
+  readonly frozen: FrozenCounters = new FrozenCounters();
   readonly #replica: Replica;
   readonly #writer: CellWriter;
   /**
@@ -113,6 +115,7 @@ export class Rights {
     replica.onDrop.add((dropped) => {
       for (const cell of dropped) {
         this.#unsettled.delete(cell);
+        this.frozen.set(cell, 0);
         replica.countersToRebalance.delete(cell);
       }
     });
@@ -235,6 +238,8 @@ export class Rights {
   #rebalance(cell: number, counter: UnsettledCounter): RebalanceOutcome {
     const outcome = this.#rebalancer.rebalance(cell, counter.demands, counter.declaredBounds, this.#now);
     if (outcome.hasWritten) counter.intervalMs = MIN_CHECK_MS;
+    const head = this.#replica.cells.head(cell);
+    this.frozen.set(cell, this.own.lost(head, 'down') + this.own.lost(head, 'up'));
     return outcome;
   }
 

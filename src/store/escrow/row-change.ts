@@ -23,6 +23,7 @@ import type { CellWriter } from '../cell-writer.js';
 import type { InitialRights } from './initial-rights.js';
 import type { Replica } from '../replica.js';
 import { unusedRights } from './rights-policy.js';
+import { isRowExact } from './spending-proof.js';
 
 export class RowChange {
   readonly #replica: Replica;
@@ -51,7 +52,9 @@ export class RowChange {
     const stored = rowOf(slots, head, self);
     // A row is inherited if an earlier process wrote it as the same actor. The rights that this earlier process may
     // have spent before its crash now count as lost.
-    const row = isInherited(slots, head, self) ? escrow.withCrashLosses(stored, bounds) : stored;
+    const row = isInherited(slots, head, self)
+      ? escrow.withCrashLosses(stored, bounds, isRowExact(replica, cell, self))
+      : stored;
     const rightsOn = (side: Side): number => rightsOf(slots, head, self, side, row);
     this.#row = row;
     this.#rights = { down: rightsOn('down'), up: rightsOn('up') };
@@ -92,8 +95,9 @@ export class RowChange {
   /** Takes over the unspent rights from the rows of other actors, under which this node wrote before a restart. */
   takeOver(actors: Iterable<number>): void {
     for (const actor of actors) {
+      const isExact = isRowExact(this.#replica, this.#cell, actor);
       for (const side of this.sides) {
-        const { unspent } = rightsOfEnded(this.#replica.slots, this.head, actor, side);
+        const { unspent } = rightsOfEnded(this.#replica.slots, this.head, actor, side, isExact);
         // The row keeps a running total of the rights taken over from each actor. Cap `n`, so that it stays a safe
         // integer.
         const n = Math.min(unspent, Number.MAX_SAFE_INTEGER - (this.#row[side].takenOver.get(actor) ?? 0));
@@ -148,6 +152,7 @@ export class RowChange {
     const row = this.#row;
     // Rows are immutable, so the same object means that nothing has changed.
     if (row === rowOf(slots, this.head, self)) return false;
+    this.#replica.spendingRecord?.begin();
     writer.mutate(this.#cell, (head, dot) =>
       updateRow(slots, head, self, dot, this.#bounds, () => row, this.#firstLimits),
     );

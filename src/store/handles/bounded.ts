@@ -19,7 +19,7 @@ import { describeValue, wrongArgument } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import * as crdt from '../../crdt/bounded.js';
-import { hasFreeParts, rightsOf } from '../../crdt/bounded-rights.js';
+import { hasFreeParts, rightsOf, rightsOfEnded } from '../../crdt/bounded-rights.js';
 import {
   type Bounds,
   isBounded,
@@ -37,6 +37,7 @@ import { NO_CELL } from '../cells.js';
 import { MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-view.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
+import { isRowExact } from '../escrow/spending-proof.js';
 
 /** Must be the same wherever the key is used. */
 export interface BoundedOptions {
@@ -157,6 +158,7 @@ export class Bounded extends Handle {
     const { cells, slots, self } = this.access.replica;
     if (cell === NO_CELL || crdt.boundsOf(slots, cells.head(cell)) === undefined) return;
     this.access.mutate(cell, (head, dot) => crdt.clear(slots, head, self, dot));
+    if (this.access.rights.frozen.has(cell)) this.access.rights.rebalanceSoon(cell);
   }
 
   /** Changes the value by `n`, in the direction of a side. */
@@ -164,11 +166,16 @@ export class Bounded extends Handle {
     checkAmount(n);
     const cell = this.writableCell();
     const bounds = this.#boundsForWrite(cell);
+    const { replica, rights } = this.access;
+    // Without a rebalance, the first write after a crash would count the reserved rights as lost.
+    if (crdt.isInherited(replica.slots, this.#headOf(cell), replica.self) && isRowExact(replica, cell, replica.self))
+      rights.rebalanceNow(cell);
     if (isBounded(bounds, side)) this.#acquireRights(cell, bounds, side, n);
     const change = side === 'up' ? n : -n;
     this.#checkOverflow(cell, bounds, change);
+    if (isBounded(bounds, side)) replica.spendingRecord?.note(this.key, replica.vv.get(replica.self) + 1);
     this.#updateRow(cell, bounds, (row) => withChange(row, change));
-    this.access.rights.noteSpent(cell, side, n);
+    rights.noteSpent(cell, side, n);
   }
 
   /**
@@ -287,9 +294,26 @@ export class Bounded extends Handle {
     const lost = this.access.rights.own.lost(this.#headOf(cell), side);
     const lostText = lost === 0 ? '' : ` (${lost} more may have been used before a crash)`;
     const refusal = `${n} cannot be ${action} ${describeValue(this.key)} at this node now, only ${available}${lostText}`;
-    const remedy = this.#remedyText(cell, bounds);
+    const remedy = this.#remedyText(cell, bounds) + this.#frozenText(cell, side, lost);
     const message = `${refusal}; its value is ${value}, its bounds ${textOfBounds(bounds)}${remedy}`;
     return this.#abortWith(cell, 'INSUFFICIENT_RIGHTS', message);
+  }
+
+  /** Names the nodes at which crashes have frozen rights, with the remedy. */
+  #frozenText(cell: number, side: Side, lostHere: number): string {
+    const { actors, slots, node: own } = this.access.replica;
+    const head = this.#headOf(cell);
+    const byNode = new Map([[own, lostHere]]);
+    for (const [actor, row] of crdt.rowsOf(slots, head)) {
+      const { node } = actors.get(actor);
+      if (node === own) continue;
+      const isReplaced = actors.newestIssuer(actor).incarnation < (actors.newestIncarnation(node) ?? 0);
+      const lost = isReplaced ? rightsOfEnded(slots, head, actor, side).lost : row[side].lost;
+      byNode.set(node, (byNode.get(node) ?? 0) + lost);
+    }
+    const frozen = [...byNode].filter(([, lost]) => lost > 0).map(([node, lost]) => `${lost} at ${node}`);
+    if (frozen.length === 0) return '';
+    return `. Crashes have frozen rights (${frozen.join(', ')}): list and recover them there with merganser rights`;
   }
 
   /** The end of the error message: a remedy if the rights are lacking because of other members, or nothing. */

@@ -31,6 +31,7 @@ import { stageCells } from '../wire/cell-decoder.js';
 import type { FrameVectors } from '../wire/frame.js';
 import { checkOwnWrites } from '../replication/diverged-writes.js';
 import type { ActorNumbers } from '../wire/actor-numbers.js';
+import type { Slots } from '../../crdt/slots.js';
 
 /**
  * How often a transfer may repeat each cell, on average. The sender repeats the cells that change during the transfer,
@@ -70,6 +71,8 @@ export class BulkReceive {
   bytes = 0;
   /** The numbers of the cells that the transfer has defined on its current link (connection). */
   cellNumbers: CellNumbers = new CellNumbers();
+  /** Sees each decoded state before it is staged. */
+  observer: { note(cell: number, slots: Slots, head: number): void } | undefined;
   /** Cells and chunks received so far, repeated ones included. */
   #receivedCount = 0;
   /** Number of cells that the transfer has created here, and the number at which the index is enlarged again. */
@@ -173,7 +176,10 @@ export class BulkReceive {
     // Pin the containers (such as the cell of a set). They are empty until the frame is applied, and could be dropped.
     for (const cell of staged.containers) this.#staging.pin(cell);
     // `heads[i]` locates the decoded state of `cells[i]` in `slots`.
-    staged.cells.forEach((cell, i) => this.#staging.add(cell, staged.heads[i] as number));
+    staged.cells.forEach((cell, i) => {
+      this.observer?.note(cell, slots, staged.heads[i] as number);
+      this.#staging.add(cell, staged.heads[i] as number);
+    });
     this.#checkRepeats();
     return true;
   }

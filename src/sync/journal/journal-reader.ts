@@ -25,6 +25,7 @@ import { ActorNumbers } from '../wire/actor-numbers.js';
 import { CellNumbers } from '../wire/cell-numbers.js';
 import { decodeCells, type FrameVectors, readFrameStart, readFrameVectors } from '../wire/frame.js';
 import { BEGIN, CHUNK, COMMIT, FRAME } from '../wire/message.js';
+import { DeletedKeys } from './deleted-keys.js';
 
 export class JournalReader {
   readonly #replica: Replica;
@@ -40,6 +41,7 @@ export class JournalReader {
   #transfer: BulkReceive | undefined;
   /** The sequence number of the next frame. */
   #seq = 0;
+  #deletedKeys: DeletedKeys | undefined;
 
   constructor(replica: Replica, { isBackup = false }: { readonly isBackup?: boolean } = {}) {
     this.#replica = replica;
@@ -53,10 +55,16 @@ export class JournalReader {
     return this.#seq;
   }
 
+  /** The number of keys in a backup that the replica has deleted since. */
+  get deletedKeys(): number {
+    return this.#deletedKeys?.count ?? 0;
+  }
+
   /** Processes the next message. If it is invalid, throws (MALFORMED_MESSAGE, for example) and applies none of it. */
   read(message: Uint8Array): void {
     const r = new Reader(message);
     const kind = r.byte();
+    if (this.#isBackup && (kind === FRAME || kind === BEGIN)) this.#deletedKeys = new DeletedKeys(this.#replica);
     if (kind === FRAME) this.#applyFrame(r);
     else if (kind === BEGIN) this.#readBegin(r);
     else if (kind === CHUNK) this.#readChunk(r);
@@ -74,6 +82,7 @@ export class JournalReader {
   #readBegin(r: Reader): void {
     this.close();
     this.#transfer = new BulkReceive(this.#replica, readBegin(r, this.#decoder.actors));
+    this.#transfer.observer = this.#deletedKeys;
   }
 
   #readChunk(r: Reader): void {
@@ -116,6 +125,7 @@ export class JournalReader {
     const removesOmitted = start.full && (!this.#isBackup || !vv.covers(vectors.ghostFloor));
     const staged = this.#decode(r, transfer, vectors, removesOmitted);
     if (staged === undefined) throw missingPart();
+    staged.cells.forEach((cell, i) => this.#deletedKeys?.note(cell, staged.slots, staged.heads[i] as number));
     const isLarge = transfer !== undefined;
     this.#replica.apply([staged], isLarge);
     clock.observe(start.hlc);

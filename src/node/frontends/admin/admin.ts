@@ -27,6 +27,7 @@ import { isOwnPage } from '../../http/origins.js';
 import { partitionApp, type PartitionOrders } from './partition-routes.js';
 import { problem } from '../../http/problem.js';
 import { tokenApp } from './token-routes.js';
+import type { FrozenRights } from '../../cluster/frozen-rights.js';
 
 /** The actions behind the routes. node/assembly/node.ts implements them. */
 export interface AdminSource extends InvitationSource {
@@ -34,6 +35,8 @@ export interface AdminSource extends InvitationSource {
   verify(repair: boolean): Promise<readonly Verification[]>;
   /** Confirms that the cluster is new: no unknown node has earlier data. Bounded counters wait for this. */
   bootstrap(): void;
+  /** The bounded counters with a prefix in which crashes have frozen rights of this node. Errors: those of writes. */
+  frozenRights(prefix: string, recovers: boolean): Promise<FrozenRights>;
   /** Removes a member; with `force`, even if it seems to run. Errors: NOT_FOUND, BAD_ARGUMENT, MEMBER_ALIVE. */
   evict(node: string, force: boolean): MemberStatus;
   /** Carries out an eviction that an operator has ordered at another node. Returns whether it changed anything. */
@@ -67,7 +70,8 @@ export const sameOrigin: MiddlewareHandler = async (c, next) => {
   return undefined;
 };
 
-export function adminApp(source: AdminSource): Hono {
+/** An app that checks the origin, size, credentials and recipient of each request. */
+function guardedApp(source: AdminSource): Hono {
   const app = new Hono();
   app.use('*', sameOrigin);
   // Replace the lightweight request of Hono's Node.js adapter with a real `Request`. If there is no Content-Length,
@@ -85,10 +89,20 @@ export function adminApp(source: AdminSource): Hono {
   );
   app.use('*', checkCredentialsWithBody(source));
   app.use('*', checkRecipient(source));
+  return app;
+}
+
+export function adminApp(source: AdminSource): Hono {
+  const app = guardedApp(source);
   app.post('/bootstrap', withFields({}), (c) => {
     source.bootstrap();
     return c.json({ complete: true });
   });
+  for (const action of ['rights', 'recover'])
+    app.post(`/${action}`, withFields({ prefix: 'string?' }), async (c) => {
+      const { prefix = '' } = await readJsonBody(c);
+      return answerAfter(source.frozenRights(prefix as string, action === 'recover'));
+    });
   // This route accepts two kinds of requests:
   // - an operator's order: `node` and `force`;
   // - an order forwarded by the node `by`: `node`, `incarnation` and the public `key` of the process to evict.
@@ -140,8 +154,8 @@ export function adminApp(source: AdminSource): Hono {
   return app;
 }
 
-/** Answers with the new state of the node once it is reached, or with the error. */
-async function answerAfter(change: Promise<{ readonly state: string }>): Promise<Response> {
+/** Answers with the result of an action once it has ended, or with the error. */
+async function answerAfter(change: Promise<object>): Promise<Response> {
   const result = await change.catch((error: unknown) => error);
   return answerWithProblems(() => {
     if (result instanceof Error) throw result;

@@ -67,8 +67,14 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
     answerDownload(c, () => source.backup(), 'application/octet-stream'),
   );
   // With `?unsigned`, the backup is accepted even if the secret of this cluster has not signed it.
-  app.post('/backup', refuseOtherParameters({ unsigned: true }), (c) =>
-    answerUpload(c, (body) => source.restore(body, { unsigned: hasOption(c, 'unsigned') })),
+  app.post('/backup', refuseOtherParameters({ unsigned: true, undelete: true, prefix: true }), (c) =>
+    answerUpload(c, (body) =>
+      source.restore(body, {
+        unsigned: hasOption(c, 'unsigned'),
+        undelete: hasOption(c, 'undelete'),
+        prefix: c.req.query('prefix'),
+      }),
+    ),
   );
   app.get('/export', refuseOtherParameters({ prefix: true }), (c) =>
     answerDownload(c, () => source.exportKeys(c.req.query('prefix') ?? ''), 'application/jsonl'),

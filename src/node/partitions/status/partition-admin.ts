@@ -18,6 +18,7 @@ import type { Partitions } from '../partitions.js';
 import type { PartitionAdminPort } from '../../assembly/partition-ports.js';
 import { type Figures, figuresOf, ownFigures, publishFigures } from './figures.js';
 import { copyProblems, totalClients, totalMembers, totalPeers, totalStorage } from './totals.js';
+import type { Engine } from '../../../store/engine.js';
 
 /** The shortest interval between two publications of a node's figures. */
 const PUBLISH_MS = 1_000;
@@ -54,6 +55,10 @@ export class PartitionAdmin implements PartitionAdminPort {
     if (this.#rebalance !== undefined) this.progress = this.#status(this.#figures()).progress;
   }
 
+  stores(): Engine[] {
+    return this.#partitions.copies().map(({ parts }) => parts.engine);
+  }
+
   nodeStatus(source: StatusSource): NodeStatus {
     const copies = this.#partitions.copies();
     const figures = this.#figures();
@@ -66,7 +71,7 @@ export class PartitionAdmin implements PartitionAdminPort {
       storage: source.storage && totalStorage(source.storage, copies),
       problems: [...new Set([...problemsOf(partitions, figures), ...source.problems, ...copyProblems(copies)])],
     };
-    const engines = copies.map(({ parts }) => parts.engine);
+    const engines = this.stores();
     return {
       ...nodeStatus(this.#partitions.host.engine, total, engines),
       expiredKeys: this.#countExpiries(),

@@ -18,6 +18,7 @@ import type { Copy } from '../copy.js';
 import type { Partitions } from '../partitions.js';
 import type { Pins } from '../pins.js';
 import { requestPart } from './part-request.js';
+import type { RestoreOptions } from '../../storage/backup-summary.js';
 
 /** How long a part waits for a copy that moves, and the pause between two attempts. */
 const SEARCH_MS = 5_000;
@@ -27,7 +28,8 @@ export type Bytes = AsyncIterable<Uint8Array>;
 export type Download = AsyncGenerator<Uint8Array, void, undefined>;
 
 type Task =
-  | { readonly action: 'reserve' | 'backup' | 'restore' | 'digest' }
+  | { readonly action: 'reserve' | 'backup' | 'digest' }
+  | ({ readonly action: 'restore' } & Omit<RestoreOptions, 'unsigned'>)
   | { readonly action: 'export'; readonly prefix: string }
   | { readonly action: 'verify'; readonly repair: boolean; readonly timeoutMs?: number | undefined }
   | ({ readonly action: 'import' } & ImportOptions)
@@ -112,7 +114,8 @@ export class Parts {
 }
 
 async function execute({ handlers, node, parts }: Copy, task: Task, body: Bytes): Promise<object> {
-  if (task.action === 'restore') return handlers.restore(body, {});
+  if (task.action === 'restore')
+    return handlers.restore(body, { undelete: task.undelete === true, prefix: task.prefix });
   if (task.action === 'import') return handlers.importKeys(body, task);
   if (task.action === 'digest') return handlers.digest();
   if (task.action === 'verify')

@@ -41,7 +41,7 @@ export async function restoreRegionBackup(
   { host, count, reports }: Partitions,
   parts: Parts,
   backup: Bytes,
-  { unsigned = false }: RestoreOptions,
+  { unsigned = false, ...options }: RestoreOptions,
 ): Promise<BackupSummary> {
   const { secret } = host.access;
   const released = new AbortController();
@@ -57,10 +57,16 @@ export async function restoreRegionBackup(
     checkPartitions(header, count);
     const all = parts.all();
     await host.backups.restore(nextPart(header), {}, (merge) => reports.keepDuring(merge));
-    let merged = 0;
+    let [merged, deleted, undeleted] = [0, 0, 0];
     try {
-      for (; merged < all.length; merged++) await parts.run(merged, { action: 'restore' }, nextPart(header));
-      return { ...header, ...endOf(fieldsOf(await input.next()) ?? {}) };
+      for (; merged < all.length; merged++) {
+        const part = await parts.run<BackupSummary>(merged, { action: 'restore', ...options }, nextPart(header));
+        if (options.undelete === true && part.undeleted === undefined)
+          throw new MerganserError('BAD_ARGUMENT', `the node of partition ${merged} cannot undelete; upgrade it first`);
+        deleted += part.deleted ?? 0;
+        undeleted += part.undeleted ?? 0;
+      }
+      return { ...header, ...endOf(fieldsOf(await input.next()) ?? {}), deleted, undeleted };
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
       const state = `${merged} of ${count} partitions are restored, and it is safe to repeat the restore`;

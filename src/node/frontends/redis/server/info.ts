@@ -43,7 +43,9 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     rdb_changes_since_last_save: 0,
     rdb_last_save_time: 0,
     aof_enabled: keyspace.service.durability.copies.isOnDisk === undefined ? 0 : 1,
-    aof_last_write_status: [keyspace, ...keyspaces].some(({ service }) => service.durability.copies.hasDiskFailed) ? 'err' : 'ok',
+    aof_last_write_status: [keyspace, ...keyspaces].some(({ service }) => service.durability.copies.hasDiskFailed)
+      ? 'err'
+      : 'ok',
   }),
   Stats: ({ connectionCount, commandCount, commandRate, errorCounts, keyspaces }) => ({
     total_connections_received: connectionCount,

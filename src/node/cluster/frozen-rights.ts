@@ -1,0 +1,33 @@
+/** Lists and recovers the rights of bounded counters that crashes of this node have frozen. */
+import type { Steps } from '../../base/steps.js';
+import type { Engine } from '../../store/engine.js';
+import type { Lost } from '../../store/handles/bounded.js';
+
+const MAX_LISTED = 10_000;
+
+export interface FrozenRights {
+  /** The number of counters. */
+  readonly count: number;
+  /** Up to MAX_LISTED of them. */
+  readonly counters: readonly (Lost & { readonly key: string; readonly value: number })[];
+}
+
+/** Errors: with `recovers`, those of writes. */
+export function* frozenRights(stores: readonly Engine[], prefix: string, recovers: boolean): Steps<FrozenRights> {
+  const counters: FrozenRights['counters'][number][] = [];
+  let count = 0;
+  for (const store of stores) {
+    for (const cell of store.rights.frozen.cells) {
+      yield;
+      const key = store.replica.cells.name(cell);
+      if (!key.startsWith(prefix) || (store.type(key) ?? 'bounded') !== 'bounded') continue;
+      const counter = store.bounded(key);
+      const { down, up } = counter.lost();
+      if (down + up === 0) continue;
+      if (count++ < MAX_LISTED) counters.push({ key, value: counter.value(), down, up });
+      if (recovers && down > 0) counter.recover(down);
+      if (recovers && up > 0) counter.recoverUp(up);
+    }
+  }
+  return { count, counters };
+}

@@ -1,0 +1,33 @@
+/** The bounded counters in which crashes of this node have left lost rights, with a running total for `status`. */
+
+export class FrozenCounters {
+  /** By cell. */
+  readonly #rights = new Map<number, bigint>();
+  #total = 0n;
+
+  get cells(): number[] {
+    return [...this.#rights.keys()];
+  }
+
+  has(cell: number): boolean {
+    return this.#rights.has(cell);
+  }
+
+  set(cell: number, rights: number): void {
+    if (rights === 0 && !this.has(cell)) return;
+    this.#total += BigInt(rights) - (this.#rights.get(cell) ?? 0n);
+    if (rights === 0) this.#rights.delete(cell);
+    else this.#rights.set(cell, BigInt(rights));
+  }
+
+  /** One line for all stores of a node, or none. */
+  static problems(all: readonly FrozenCounters[]): string[] {
+    const count = all.reduce((sum, one) => sum + one.#rights.size, 0);
+    if (count === 0) return [];
+    const total = all.reduce((sum, one) => sum + one.#total, 0n);
+    const state = `${total} rights of ${count} bounded counter${count === 1 ? '' : 's'} are frozen`;
+    return [
+      `INSUFFICIENT_RIGHTS: ${state}, because they may have been used before a crash: list and recover them with merganser rights`,
+    ];
+  }
+}

@@ -1,0 +1,173 @@
+import fs from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, vi } from 'vitest';
+import { extent } from '../../../property-tests/runs.js';
+import { SpendingFile } from '../../../src/node/storage/spending-file.js';
+import { JournalReader } from '../../../src/sync/journal/journal-reader.js';
+import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
+import { Random } from '../../../src/testing/random.js';
+import { code } from '../../error-code.js';
+import { Lab, type LabNode } from '../../sync/lab.js';
+import { most } from '../../sync/trunk.js';
+import { ManualTimers } from '../manual-timers.js';
+import { aFolder, atTheEnd } from '../nodes.js';
+
+/** `us` records its spending in a real folder. Its writes survive a crash at `eu`, and in `journal` if that is set. */
+class Bank {
+  readonly lab = new Lab();
+  readonly timers = new ManualTimers();
+  readonly eu = this.lab.start('eu');
+  us!: LabNode;
+  folder: string;
+  bootId = 'first boot';
+  journal: Uint8Array | undefined;
+  #incarnation = 0;
+
+  constructor(folder: string) {
+    this.folder = folder;
+    this.#start(false);
+    for (const key of ['a', 'b']) this.account(key).increment(1000);
+    this.lab.run(1000);
+  }
+
+  account(key: string, node: LabNode = this.us) {
+    return node.store.bounded(key, { min: 0 });
+  }
+
+  get lost(): number[] {
+    return ['a', 'b'].map((key) => this.account(key).lost().down);
+  }
+
+  isolate(): void {
+    this.lab.hold(this.us, this.eu, true);
+  }
+
+  async seal(): Promise<void> {
+    this.journal = new JournalWriter(this.us.store.replica).next(0);
+    await vi.waitUntil(() => {
+      this.timers.pass(10_000);
+      return fs.readFileSync(join(this.folder, '1.spending'), 'latin1').includes('"isSealed":true');
+    });
+  }
+
+  crash(reusesActor = true): void {
+    this.lab.kill(this.us);
+    this.lab.run(100);
+    this.#start(reusesActor);
+  }
+
+  #start(joining: boolean): void {
+    const { lab, folder, timers, bootId } = this;
+    const { store, replicator } = (this.us = lab.start('us', { incarnation: ++this.#incarnation, joining }));
+    if (this.journal) new JournalReader(store.replica).read(this.journal);
+    const file = new SpendingFile(store.replica, { folder, timers, bootId, seals: true });
+    atTheEnd(() => file.close());
+    file.load();
+    store.replica.spendingRecord = file;
+    store.rights.assignInitialRights();
+    lab.link(this.us, this.eu);
+    lab.run(500);
+    replicator.membership.announceServing(lab.now);
+    lab.run(1000);
+  }
+}
+
+describe.each([true, false])('after a crash (same actor: %s)', (reusesActor) => {
+  it('reserved rights return if all spending has survived', async () => {
+    const bank = new Bank(await aFolder());
+    for (let i = 0; i < 10; i++) {
+      bank.account('a').decrement(10);
+      bank.lab.run(100);
+      bank.crash(reusesActor);
+    }
+    expect(bank.lost).toEqual([0, 0]);
+    code(() => bank.account('a').decrement(900));
+    bank.lab.run(500);
+    bank.account('a').decrement(900);
+    expect(fs.readdirSync(bank.folder)).toHaveLength(9);
+  });
+
+  it('only a counter with lost spending is frozen, until it is recovered or deleted', async () => {
+    const bank = new Bank(await aFolder());
+    bank.isolate();
+    bank.account('a').decrement(1);
+    bank.crash(reusesActor);
+    bank.crash(reusesActor);
+    expect(bank.lost).toEqual([250, 0]);
+    for (const node of [bank.us, bank.eu])
+      expect(() => bank.account('a', node).decrement(1000)).toThrow(/250 .*merganser rights/);
+    expect(bank.us.store.rights.frozen.cells).toHaveLength(1);
+    if (reusesActor) bank.account('a').recover(250);
+    else bank.us.store.delete('a');
+    bank.lab.run(100);
+    expect(bank.us.store.rights.frozen.cells).toEqual([]);
+  });
+
+  it.each([false, true])('a new counter loses rights only if spending was lost (%s)', async (isLost) => {
+    const bank = new Bank(await aFolder());
+    const seats = () => bank.us.store.bounded('seats', { max: 600 });
+    bank.isolate();
+    if (isLost) seats().increment();
+    bank.crash(reusesActor);
+    code(() => seats().increment());
+    bank.lab.run(500);
+    expect(seats().lost().up > 0).toBe(isLost);
+  });
+});
+
+it.each(Array.from({ length: extent(3, 100) }, (_, i) => i + 1))(
+  'random crashes never let an account pay more than its balance (seed %i)',
+  async (seed) => {
+    const random = Random.seeded(seed);
+    const bank = new Bank(await aFolder());
+    let paid = 0;
+    for (let step = 0; step < 40; step++) {
+      if (random.chance(20)) bank.isolate();
+      if (random.chance(40) && !code(() => bank.account('a', random.pick([bank.us, bank.eu])).decrement(7))) paid += 7;
+      if (random.chance(25)) bank.crash(random.chance(50));
+      else bank.lab.run(50);
+    }
+    bank.crash();
+    for (let round = 0; round < 30; round++, bank.lab.run(100))
+      for (const node of [bank.us, bank.eu]) paid += most(() => bank.account('a', node).decrement());
+    expect(paid).toBeLessThanOrEqual(1000);
+    expect(paid + bank.account('a').lost().down).toBeGreaterThanOrEqual(1000);
+  },
+);
+
+it.each<[string, number, (bank: Bank) => void]>([
+  ['nothing', 0, () => undefined],
+  ['spending', 250, (bank) => (bank.isolate(), bank.account('a').decrement())],
+  ['writes that the disk lacks, as in a snapshot', 250, (bank) => bank.us.store.increment('later')],
+])('after a reboot, a seal that was followed by %s freezes %i rights', async (_, lost, act) => {
+  const bank = new Bank(await aFolder());
+  await bank.seal();
+  act(bank);
+  bank.lab.run(100);
+  bank.bootId = 'second boot';
+  bank.crash();
+  expect(bank.lost).toEqual([lost, lost]);
+});
+
+it('a copy of the folder proves nothing', async () => {
+  const bank = new Bank(await aFolder());
+  fs.cpSync(bank.folder, (bank.folder = await aFolder()), { recursive: true });
+  bank.crash();
+  expect(bank.lost).toEqual([250, 250]);
+});
+
+it('spending that cannot be recorded revokes the proof, or is refused', async () => {
+  const bank = new Bank(await aFolder());
+  const [write, truncate] = (['writeSync', 'ftruncateSync'] as const).map((name) =>
+    vi.spyOn(fs, name).mockImplementation(() => {
+      throw new Error('EIO');
+    }),
+  );
+  const refused = code(() => bank.account('a').decrement());
+  truncate?.mockRestore();
+  const accepted = code(() => bank.account('a').decrement());
+  write?.mockRestore();
+  expect([refused, accepted, bank.account('a').value()]).toEqual(['DISK_FAILED', undefined, 999]);
+  bank.crash();
+  expect(bank.lost).toEqual([250, 250]);
+});
