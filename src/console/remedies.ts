@@ -8,6 +8,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
   DUPLICATE_NODE: 'a-node-does-not-connect',
   EVICTED: 'remove-a-node',
   DIVERGED_WRITES: 'a-node-does-not-connect',
+  INSUFFICIENT_RIGHTS: 'bounded-counters-are-refused',
   NOT_AUTHENTICATED: 'an-access-token-expires',
   OBJECT_UNAVAILABLE: 'data-on-disk',
   OUT_OF_MEMORY: 'memory',

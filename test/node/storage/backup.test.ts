@@ -255,7 +255,11 @@ describe('a backup', () => {
     const invented = { audit: 'token revoke', by: 'the cluster secret' };
     const node = await aNode();
     const restored = (first: object, last: object): Promise<unknown> => node.restore(pieces(recordsOf(first, last)));
-    expect(await restored({ ...header, ...invented }, { time, keys, ...invented })).toEqual(summary);
+    expect(await restored({ ...header, ...invented }, { time, keys, ...invented })).toEqual({
+      ...summary,
+      deleted: 0,
+      undeleted: 0,
+    });
     for (const [first, last] of [
       [
         { ...header, node: { ...invented } },
