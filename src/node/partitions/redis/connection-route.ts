@@ -161,7 +161,10 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     this.#used[partition] = 0;
     const { client } = this.#context;
     const { service, store } = keyspace;
-    this.#regionsOfMoved = Math.min(this.#regionsOfMoved, countForWait(service.durability.copies, store.dot));
+    const { copies } = service.durability;
+    // Within one region, the successor replaces this copy, and so is no additional one.
+    const count = Math.max(0, countForWait(copies, store.dot) - (copies.otherRegions.length === 0 ? 1 : 0));
+    this.#regionsOfMoved = Math.min(this.#regionsOfMoved, count);
     this.redirect(partition, keyspace);
     client.streamReaders.end((key) => partitionOfKey(key, this.#keyspaces.count) === partition);
     client.onUsedCopyEnd?.();
