@@ -68,7 +68,7 @@ import { thisProcess } from '../cluster/process-requests.js';
 import type { StorageStatus } from '../storage/storage-status.js';
 import type { Durability } from '../../protocol/request.js';
 import { frozenRights } from '../cluster/frozen-rights.js';
-import { Turn } from '../storage/turn.js';
+import { Turn } from '../../objects/turn.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;

@@ -16,7 +16,7 @@ import { readPlainKey } from '../../store/export/plain-key.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { NodeLog } from '../runtime/log.js';
-import { Turn } from './turn.js';
+import { Turn } from '../../objects/turn.js';
 
 const KEYS_AT_ONCE = 1000;
 /** Bounded counters wait for the rights of other nodes, until none has received any for RIGHTS_MS. */
@@ -49,7 +49,7 @@ export class Undelete {
     while (replica.hasDeferredWork) {
       this.#store.replica.checkMemoryForFrame();
       replica.runDeferredWork(KEYS_AT_ONCE);
-      await turn.pauseIfDue();
+      await turn.next();
     }
     const view = this.#backup.snapshotView();
     let keys: readonly string[] = [];
