@@ -1,0 +1,66 @@
+/**
+ * Reads the records of a file: CSV, TSV, a JSON array or JSON lines. The content decides the format, not the name.
+ * Cost: the memory does not depend on the length of the file.
+ */
+import { describeValue } from '../../base/argument.js';
+import { MerganserError } from '../../base/error.js';
+import { FileDecoder, lineError } from '../../base/file-decoder.js';
+import { JsonRecords } from './json-records.js';
+import type { FileRecord, RecordFormat, RecordOptions } from './record-format.js';
+import { TableRecords } from './table-records.js';
+
+/** The format, the header and the types of the columns are inferred from this much text. */
+const SAMPLE_CHARACTERS = 1 << 19;
+const BATCH_RECORDS = 1000;
+/** A repeated id is found within each run of this many records. */
+const REMEMBERED_IDS = 20_000;
+/** The first bytes of .xlsx and .ods, and of .xls. */
+const WORKBOOKS: readonly string[] = ['80,75,3,4', '208,207,17,224'];
+
+/** Yields the records in batches. Errors: BAD_ARGUMENT, with the line and the cause. */
+export async function* readRecords(
+  bytes: AsyncIterable<Uint8Array>,
+  options: RecordOptions = {},
+): AsyncGenerator<readonly FileRecord[], void, undefined> {
+  let format: RecordFormat | undefined;
+  const lineOfId = new Map<string, number>();
+  for await (const [text, isLast] of textsIn(bytes, options.encoding)) {
+    const isJson = /^\s*(?:\{|\[\s*(?:[[\]{"\d]|$))/.test(text);
+    format ??= isJson ? new JsonRecords(text, options) : new TableRecords(text, options);
+    const records = format.read(text, isLast);
+    for (const { id, line } of records) {
+      const first = lineOfId.get(id);
+      if (first !== undefined)
+        throw lineError(line, `the id ${describeValue(id)} is also in line ${first}; name a unique field with --id`);
+      if (lineOfId.size === REMEMBERED_IDS) lineOfId.clear();
+      lineOfId.set(id, line);
+    }
+    for (let i = 0; i < records.length; i += BATCH_RECORDS) yield records.slice(i, i + BATCH_RECORDS);
+  }
+}
+
+/** Yields pieces of a fixed length, so that the sample does not depend on the encoding or on the size of chunks. */
+async function* textsIn(
+  bytes: AsyncIterable<Uint8Array>,
+  encoding: string | undefined,
+): AsyncGenerator<[text: string, isLast: boolean]> {
+  const decoder = new FileDecoder(encoding, 'save it as UTF-8, or name its encoding, as in --encoding windows-1252');
+  let [text, length, endsInReturn] = ['', SAMPLE_CHARACTERS, false];
+  let isFirst = true;
+  const append = (part: string): void => {
+    text += part.slice(endsInReturn && part.startsWith('\n') ? 1 : 0).replaceAll(/\r\n?/g, '\n');
+    if (part !== '') endsInReturn = part.endsWith('\r');
+  };
+  for await (const chunk of bytes) {
+    if (isFirst && WORKBOOKS.includes(chunk.subarray(0, 4).join()))
+      throw new MerganserError('BAD_ARGUMENT', 'the file is a workbook or an archive; save the table as CSV');
+    isFirst = false;
+    append(decoder.decode(chunk, false));
+    for (; text.length > length; length = SAMPLE_CHARACTERS / 8) {
+      yield [text.slice(0, length), false];
+      text = text.slice(length);
+    }
+  }
+  append(decoder.decode(new Uint8Array(), true));
+  yield [text, true];
+}
