@@ -113,7 +113,12 @@ const forbidden: IForbiddenRuleType[] = [
     comment: 'published code imports only dependencies that are installed with the package (the console is bundled)',
     severity: 'error',
     from: { path: '^src/', pathNot: '^src/console/' },
-    to: { dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown'], dependencyTypesNot: ['type-only', 'npm-peer'] },
+    to: {
+      dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown'],
+      dependencyTypesNot: ['type-only', 'npm-peer'],
+      // The bundle includes these (bundle.config.ts).
+      pathNot: 'node_modules/(@peculiar|fast-xml-builder)/',
+    },
   },
   {
     name: 'shipped-only',
