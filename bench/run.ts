@@ -119,6 +119,11 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: 'a million keys after a partition, and a joining node, compared with Redis',
     load: async () => (await import('./heal.js')).heal,
   },
+  outage: {
+    summary: 'sessions, a rate limiter and BullMQ while the other region is down (only if named)',
+    load: async () => (await import('./outage.js')).outage,
+    isLong: true,
+  },
   log: {
     summary: 'appends to a capped log, and reads of new entries',
     load: async () => (await import('./log.js')).log,

@@ -3,6 +3,8 @@
  * regions are killed at the same moment and restart with the data on their disks. The times of the faults are fractions
  * of all events, so short files have the same faults as long ones.
  *
+ * In an *outage*, the killed region stays down until the last write is done, and returns with the data on its disk.
+ *
  * Invariants:
  * - No region is killed before all links are in use again.
  * - The killed region has waiting callers and busy agents, so the replay detects gauge shares that do not end.
@@ -32,6 +34,7 @@ const CUTS: readonly Cut[] = [
   // Isolates the region: its writes wait until another region can store them.
   { at: 0.4, links: linksOf('ap'), mode: 'reset', ms: 1_200 },
 ];
+const OUTAGE_FROM = 0.5;
 const KILL_FROM = 0.55;
 const KILL_AT_LATEST = 0.9;
 /** Number of unanswered writes before the kill. Short files need fewer. */
@@ -43,6 +46,7 @@ export interface FaultOptions {
   readonly cut: boolean;
   readonly kill: boolean;
   readonly killAll: boolean;
+  readonly outage: boolean;
   readonly victim: Region;
 }
 
@@ -64,6 +68,8 @@ export class Faults {
   readonly #say: (what: string) => void;
   readonly #total: number;
   readonly #killsAll: boolean;
+  readonly #isOutage: boolean;
+  #endOutage: (() => Promise<void>) | undefined;
   #cuts: readonly Cut[];
   #kill: 'no' | 'planned' | 'links are live' | 'done';
   /** The current cut or restart, which takes place while events continue. */
@@ -78,7 +84,8 @@ export class Faults {
     this.#say = say;
     this.#cuts = options.cut ? CUTS : [];
     this.#killsAll = options.killAll;
-    this.#kill = options.kill || options.killAll ? 'planned' : 'no';
+    this.#isOutage = options.outage;
+    this.#kill = options.kill || options.outage || options.killAll ? 'planned' : 'no';
   }
 
   /** Causes the faults that are due before an event. @param done number of earlier events */
@@ -86,9 +93,10 @@ export class Faults {
     const share = done / this.#total;
     if (event.call.region === this.#victim.region) this.#countCallers(event);
     if (share >= (this.#cuts[0]?.at ?? Infinity)) return this.#cutNext();
-    if (share < KILL_FROM || this.#cuts.length > 0) return undefined;
+    if (share < (this.#isOutage ? OUTAGE_FROM : KILL_FROM) || this.#cuts.length > 0) return undefined;
     if (this.#kill === 'planned') return this.#waitForLinks();
     if (this.#kill !== 'links are live') return undefined;
+    if (this.#isOutage) return this.#killVictims();
     const enough = Math.min(IN_DOUBT.most, this.#total * IN_DOUBT.shareOfEvents);
     const busy = this.#waiting > 0 && this.#talking > 0 && this.#victim.inFlight >= enough;
     return busy || share >= KILL_AT_LATEST ? this.#killVictims() : undefined;
@@ -100,6 +108,11 @@ export class Faults {
     if (this.#kill === 'planned') await this.#waitForLinks();
     if (this.#kill === 'links are live') await this.#killVictims();
     await this.#recovery;
+  }
+
+  /** Must be called when all writes are done. */
+  async endOutage(): Promise<void> {
+    await this.#endOutage?.();
   }
 
   async #cutNext(): Promise<void> {
@@ -138,6 +151,8 @@ export class Faults {
 
   async #killVictims(): Promise<void> {
     this.#kill = 'done';
+    // Otherwise another region could not tell which writes the disk will bring back.
+    if (this.#isOutage) await this.#victim.waitUntilDone();
     const victims = this.#killsAll ? this.#cluster.regions : [this.#victim.region];
     const killed: KillReport = {
       region: this.#killsAll ? 'all' : this.#victim.region,
@@ -152,7 +167,8 @@ export class Faults {
     this.#say(
       `KILL ${victims.join(', ')} (${killed.in_doubt} writes in doubt and ${killed.calls_in_queue} callers waiting in ${this.#victim.region})`,
     );
-    this.#recovery = this.#restart(victims, killed, died);
+    if (this.#isOutage) this.#endOutage = () => this.#restart(victims, killed, died);
+    else this.#recovery = this.#restart(victims, killed, died);
   }
 
   async #restart(victims: readonly Region[], killed: KillReport, died: number): Promise<void> {
@@ -161,7 +177,7 @@ export class Faults {
     // All members have stopped, so bounded counters wait for an operator.
     if (this.#killsAll) await this.#cluster.region(this.#victim.region).bootstrap();
     killed.down_ms = Math.round(performance.now() - died);
-    const data = this.#killsAll ? 'with the data of their disks' : 'empty';
+    const data = this.#killsAll || this.#isOutage ? 'with the data on disk' : 'empty';
     this.#say(`RESTART ${victims.join(', ')} (${data}; serving again after ${killed.down_ms} ms)`);
   }
 }

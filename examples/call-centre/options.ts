@@ -12,6 +12,7 @@ is a process; the links between them have realistic delays. At the end, the cont
   --cut           cut and heal links during the replay
   --kill          kill one region (SIGKILL) during the replay, and restart it without data
   --kill-all      kill all regions at the same moment, and restart them with the data on their disks
+  --outage        keep one region down for the second half, while another one takes its calls; it returns with its disk
   --victim REGION the region to kill: us, eu or ap (default eu)
   --nodes N       run N nodes per region, with partitions; in each region one joins, one leaves and one is killed
   --partitions N  the number of partitions for --nodes (default 64)
@@ -32,6 +33,7 @@ export interface Options {
   readonly cut: boolean;
   readonly kill: boolean;
   readonly killAll: boolean;
+  readonly outage: boolean;
   readonly victim: Region;
   readonly nodes: number;
   readonly partitions: number;
@@ -66,6 +68,8 @@ export function readOptions(argv: readonly string[]): Options {
   if (nodes === 1 && values.partitions !== undefined) throw new UsageError('--partitions belongs to --nodes');
   if (nodes > 1 && (values.kill === true || values['kill-all'] === true))
     throw new UsageError('--nodes kills nodes by itself; leave out --kill and --kill-all');
+  if (values.outage === true && (nodes > 1 || values.kill === true || values['kill-all'] === true))
+    throw new UsageError('--outage cannot be combined with --nodes, --kill or --kill-all');
   return {
     nodes,
     partitions,
@@ -74,6 +78,7 @@ export function readOptions(argv: readonly string[]): Options {
     cut: values.cut === true,
     kill: values.kill === true,
     killAll: values['kill-all'] === true,
+    outage: values.outage === true,
     victim: regionOf(values.victim ?? 'eu'),
     json: values.json === true,
     rate: values.rate === undefined ? undefined : positive('--rate', values.rate),
@@ -92,6 +97,7 @@ function parse(argv: readonly string[]) {
         cut: { type: 'boolean' },
         kill: { type: 'boolean' },
         'kill-all': { type: 'boolean' },
+        outage: { type: 'boolean' },
         victim: { type: 'string' },
         nodes: { type: 'string' },
         partitions: { type: 'string' },

@@ -65,7 +65,7 @@ export interface Outcome {
 
 export async function replay(calls: readonly CallRecord[], options: ReplayOptions, watcher: Watcher): Promise<Outcome> {
   const backgroundErrors = new BackgroundErrors();
-  const data = options.killAll ? await mkdtemp(join(tmpdir(), 'merganser-calls-')) : undefined;
+  const data = options.killAll || options.outage ? await mkdtemp(join(tmpdir(), 'merganser-calls-')) : undefined;
   const died = (reason: Error): void => backgroundErrors.raise(reason);
   const { nodes, partitions } = options;
   const cluster = await (nodes > 1 ? PartitionedCluster.start(nodes, partitions, died) : startCluster(data, died));
@@ -84,7 +84,7 @@ async function drive(
   watcher: Watcher,
   backgroundErrors: BackgroundErrors,
 ): Promise<Outcome> {
-  const lanes = await openLanes(cluster, options.killAll ? 'disk' : 1, backgroundErrors);
+  const lanes = await openLanes(cluster, options, backgroundErrors);
   const totalEvents = calls.reduce((sum, call) => sum + eventsOf(call).length, 0);
   const faults = new Faults(cluster, lanes[options.victim], totalEvents, options, watcher.say);
   const operations = (): number => REGIONS.reduce((sum, region) => sum + lanes[region].done, 0);
@@ -109,6 +109,7 @@ async function drive(
   await changes?.finish();
   await Promise.all(REGIONS.map((region) => lanes[region].waitUntilDone()));
   const done = performance.now();
+  await faults.endOutage();
   await waitUntilEqual(cluster);
   const same = performance.now();
   watcher.say(`CONVERGED ${Math.round(same - done)} ms after the last write`);
@@ -171,13 +172,17 @@ const TURN_EVENTS = 64;
 
 async function openLanes(
   cluster: CallCluster,
-  durable: 1 | 'disk',
+  { killAll, outage, victim }: FaultOptions,
   backgroundErrors: BackgroundErrors,
 ): Promise<Record<Region, Lane>> {
   const urlsOf = (region: Region): string[] =>
     cluster instanceof PartitionedCluster ? cluster.clientUrls(region) : [cluster.region(region).clientUrl];
+  const fallbacksOf = (region: Region): string[] =>
+    outage && region === victim ? REGIONS.filter((other) => other !== victim).flatMap(urlsOf) : [];
   const open = (region: Region): Promise<Lane> =>
-    Lane.open(region, urlsOf(region), durable, (error) => backgroundErrors.raise(error));
+    Lane.open(region, [...urlsOf(region), ...fallbacksOf(region)], killAll ? 'disk' : 1, (error) =>
+      backgroundErrors.raise(error),
+    );
   const [us, eu, ap] = await Promise.all([open('us'), open('eu'), open('ap')]);
   return { us, eu, ap };
 }

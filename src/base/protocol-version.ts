@@ -8,3 +8,8 @@
 /** The newest and the oldest version that this release supports. */
 export const PROTOCOL: number = 2;
 export const OLDEST_PROTOCOL: number = 1;
+
+/** Nodes answer questions about third members (sync/replication/inquiries.ts). */
+export const INQUIRIES: number = 2;
+/** Merges keep the resets of sums that the sender has dropped, and so can forward them (crdt/resettable-sums.ts). */
+export const KEPT_RESETS: number = 2;

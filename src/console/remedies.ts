@@ -21,7 +21,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
 
 /** Sections of the runbook for problems without a code. The texts come from node/assembly/status-problems.ts and its callers. */
 const BY_TEXT: readonly (readonly [problem: RegExp, section: string])[] = [
-  [/^peer \S+ in \S+ is down/, 'a-region-is-down'],
+  [/^peer \S+ in \S+ is down|^memory is held for/, 'a-region-is-down'],
   [/^peer \S+ in \S+ has no link to this node/, 'a-node-does-not-connect'],
   [/^peer \S+ in \S+ is still joining/, 'memory'],
   [/(has|have) been down for/, 'remove-a-node'],

@@ -34,7 +34,7 @@ import { clamp } from '../base/exact-sum.js';
 import { actorsInOrder, cloneChain } from './chain.js';
 import { isSentWhole, readChain, writeActor, writeChain } from './chain-codec.js';
 import type { Crdt } from './crdt.js';
-import { dropRemoved, hasUnresetSum, type MergeBase, mergeSums } from './resettable-sums.js';
+import { dropRemoved, hasUnresetSum, type MergeBase, mergeSums, resetRemoved } from './resettable-sums.js';
 import { baseKindOf, isBaseKind, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 
@@ -147,9 +147,12 @@ function merge(
   otherContext: VersionVector,
 ): number {
   // A peer sends either its whole state or only the changed slots. If a whole state lacks a slot that the peer has
-  // seen, the peer has dropped that slot after a reset, so drop it here too.
-  const isWhole = isSentWhole(otherSlots, otherHead);
-  const remaining = isWhole ? dropRemoved(slots, head, otherSlots, otherHead, otherContext) : head;
+  // seen, the peer has dropped that slot after a reset.
+  let remaining = head;
+  if (isSentWhole(otherSlots, otherHead))
+    remaining = slots.mayDropSums
+      ? dropRemoved(slots, head, otherSlots, otherHead, otherContext)
+      : resetRemoved(slots, head, otherSlots, otherHead, otherContext, setBase);
   // For each actor, keep the sum with the later dot, and then call `mergeBase`.
   return mergeSums(slots, remaining, localContext, otherSlots, otherHead, mergeBase);
 }

@@ -53,6 +53,11 @@ export interface WireContext {
    * artificially high `top`, and uses this vector to check that it has seen all decoded dots.
    */
   readonly highestDots?: VersionVector;
+  /**
+   * Writes that the context of the merge will cover. The merge never copies their content, so `read` need not store it.
+   * A full frame would otherwise double the memory of its receiver.
+   */
+  readonly known?: VersionVector;
 }
 
 /** The parts of a state that are still to be encoded (`Crdt.divide`). */

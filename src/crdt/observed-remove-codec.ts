@@ -36,7 +36,7 @@ interface ContentCodec {
   readonly storage: EntryStorage;
   write(slots: Slots, value: number, w: Writer): void;
   /** Decodes and stores the content, and returns the reference to it. Errors: MALFORMED_MESSAGE. */
-  read(slots: Slots, r: Reader): number;
+  read(slots: Slots, r: Reader, isKnown: boolean): number;
 }
 
 interface ObjectCodec<T> {
@@ -125,7 +125,8 @@ function readState(codec: ContentCodec, slots: Slots, r: Reader, context: WireCo
     const actor = context.actor(withoutFlag(actorAndFlag));
     checkNewInChain(slots, head, actor);
     const dot = readDot(r, actor, context);
-    head = slots.push(head, actor, dot, hasFlag(actorAndFlag) ? codec.read(slots, r) : REMOVED);
+    const isKnown = context.known !== undefined && dot <= context.known.get(actor);
+    head = slots.push(head, actor, dot, hasFlag(actorAndFlag) ? codec.read(slots, r, isKnown) : REMOVED);
   }
   return head;
 }

@@ -84,14 +84,14 @@ function writeContent(slots: Slots, stored: number, w: Writer): void {
 }
 
 /** Validates and stores an encoded write. Returns the number for its slot. Errors: MALFORMED_MESSAGE. */
-function readContent(slots: Slots, r: Reader): number {
+function readContent(slots: Slots, r: Reader, isKnown: boolean): number {
   const start = r.position;
   // A write begins either with its time, or with a small code such as EVICTED.
   const first = r.uint();
   if (first === EVICTED) return evictedAt(checkTime(r.uint()));
-  checkTime(readHeader(r, first).time);
+  const time = checkTime(readHeader(r, first).time);
   skipValue(r);
-  return slots.storeBytes(r.source, start, r.position - start);
+  return isKnown ? evictedAt(time) : slots.storeBytes(r.source, start, r.position - start);
 }
 
 function checkTime(time: number): number {

@@ -13,9 +13,13 @@
  *
  * A replica may drop the slots of a sum that was reset completely. Its *context* (version vector) still covers the
  * sum's dot, which distinguishes a dropped sum from a sum that has not arrived yet. A merge handles both directions:
- * `mergeSums` does not bring back the sums that were dropped here, and `dropRemoved` drops the sums that the other side
+ * `mergeSums` does not bring back the sums that were dropped here, and `resetRemoved` resets the sums that the other side
  * has dropped.
+ *
+ * Their slots stay, because a third replica may still lack the reset, and only the dots in the slots cause the cell to
+ * be sent to it. `dropRemoved` frees them, if the ghost floor takes over that task (store/ghosts.ts).
  */
+import { hasDotsBeyond } from './chain.js';
 import { baseKindOf, isActorKind, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 
@@ -25,6 +29,29 @@ export function hasUnresetSum(slots: Slots, head: number, slot: number): boolean
   if (!isActorKind(kind)) return false;
   const base = slots.find(head, baseKindOf(kind));
   return base === NO_SLOT || slots.dot(slot) > slots.dot(base);
+}
+
+/**
+ * Whether no sum of this tombstone can arrive without its BASE any more. Only its own actor raises a sum, and once that
+ * actor has seen the reset, the BASE travels with the sum.
+ * @param settled for each running actor, writes that it had seen before each of its writes that has not arrived here
+ */
+export function isResetKnownToWriters(
+  slots: Slots,
+  head: number,
+  settled: ReadonlyMap<number, VersionVector>,
+): boolean {
+  let writers = 0;
+  let isKnown = true;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    const actor = slots.actor(slot);
+    if (!isActorKind(actor)) continue;
+    writers++;
+    const seen = settled.get(actor);
+    isKnown &&= seen !== undefined && !hasDotsBeyond(slots, head, seen);
+  }
+  // A reset leaves a slot of its author, so a sole writer has made the reset itself.
+  return isKnown || writers === 1;
 }
 
 /**
@@ -60,11 +87,11 @@ export function mergeSums(
     const dot = otherSlots.dot(slot);
     const localSum = slots.find(newHead, actor);
     const isNew = dot > localContext.get(actor);
-    const wasDroppedHere = !isNew && localSum === NO_SLOT;
+    const isSumLater = localSum === NO_SLOT || dot > slots.dot(localSum);
+    const wasDroppedHere = !isNew && isSumLater;
     if (wasDroppedHere) continue;
     // The store reads this flag after the merge, to decide whether to forward the cell to other peers.
     if (isNew) slots.hasNewDots = true;
-    const isSumLater = localSum === NO_SLOT || dot > slots.dot(localSum);
     if (localSum === NO_SLOT) newHead = slots.insert(newHead, actor, dot, otherSlots.value(slot));
     else if (isSumLater) {
       slots.setDot(localSum, dot);
@@ -72,6 +99,39 @@ export function mergeSums(
     }
     newHead = mergeBase(slots, newHead, otherSlots, slot, otherSlots.find(otherHead, baseKindOf(actor)), isSumLater);
   }
+  return newHead;
+}
+
+/** Whether this is a sum that the other side has seen and no longer holds. */
+function wasDroppedThere(
+  slots: Slots,
+  slot: number,
+  otherSlots: Slots,
+  otherHead: number,
+  otherContext: VersionVector,
+): boolean {
+  const actor = slots.actor(slot);
+  if (!isActorKind(actor) || slots.dot(slot) > otherContext.get(actor)) return false;
+  const otherSum = otherSlots.find(otherHead, actor);
+  return otherSum === NO_SLOT || otherSlots.dot(otherSum) < slots.dot(slot);
+}
+
+/**
+ * Resets the sums that the other side has seen and no longer holds. Returns the new head.
+ * @param resetSum stores that the actor's sum up to this dot was reset, and returns the new head
+ */
+export function resetRemoved(
+  slots: Slots,
+  head: number,
+  otherSlots: Slots,
+  otherHead: number,
+  otherContext: VersionVector,
+  resetSum: (slots: Slots, head: number, actor: number, dot: number, sum: number) => number,
+): number {
+  let newHead = head;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (wasDroppedThere(slots, slot, otherSlots, otherHead, otherContext))
+      newHead = resetSum(slots, newHead, slots.actor(slot), slots.dot(slot), slots.value(slot));
   return newHead;
 }
 
@@ -90,9 +150,7 @@ export function dropRemoved(
   let newHead = head;
   for (let slot = head; slot !== NO_SLOT;) {
     const actor = slots.actor(slot);
-    const isSeenThere = isActorKind(actor) && slots.dot(slot) <= otherContext.get(actor);
-    const wasDroppedThere = isSeenThere && otherSlots.find(otherHead, actor) === NO_SLOT;
-    if (!wasDroppedThere) {
+    if (!wasDroppedThere(slots, slot, otherSlots, otherHead, otherContext)) {
       slot = slots.next(slot);
       continue;
     }

@@ -109,6 +109,8 @@ export class Slots {
    * it afterwards to decide whether the cell must be forwarded (store/frames/frame-merger.ts).
    */
   hasNewDots = false;
+  /** Set by the store during a merge after which it adopts the other side's ghost floor (resettable-sums.ts). */
+  mayDropSums = false;
 
   // These flags concern all states, and are never cleared. While they are false, writes skip some work.
 

@@ -35,7 +35,7 @@
 import { MerganserError } from '../base/error.js';
 import { cloneChain } from './chain.js';
 import type { Crdt } from './crdt.js';
-import { dropRemoved, hasUnresetSum, type MergeBase, mergeSums } from './resettable-sums.js';
+import { dropRemoved, hasUnresetSum, type MergeBase, mergeSums, resetRemoved } from './resettable-sums.js';
 import { baseKindOf, isActorKind, isBaseKind, NO_SLOT, type Slots } from './slots.js';
 import { canonical, read, write } from './sorted-codec.js';
 import { isScore, MAX_SCORE, NO_SCORE, numberAt, score, setBase, timeAt } from './sorted-slots.js';
@@ -105,6 +105,10 @@ function restartOwn(slots: Slots, head: number, actor: number, dot: number, numb
   return setBase(slots, newHead, actor, dot, number, time);
 }
 
+function setRemoval(slots: Slots, head: number, actor: number, dot: number, sum: number): number {
+  return setBase(slots, head, actor, dot, sum, NO_SCORE);
+}
+
 function isLive(slots: Slots, head: number): boolean {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     if (isScore(slots, slot) || hasUnresetSum(slots, head, slot)) return true;
@@ -114,7 +118,7 @@ function isLive(slots: Slots, head: number): boolean {
 
 /**
  * States are always sent whole. So if the other replica has seen an actor's dot but sends no slot for it, it has
- * removed that slot. `dropRemoved` removes such slots here too, and `mergeSums` then keeps each actor's later sum.
+ * removed that slot. Such sums are removed here too, and `mergeSums` then keeps each actor's later sum.
  */
 function merge(
   slots: Slots,
@@ -124,7 +128,9 @@ function merge(
   otherHead: number,
   otherContext: VersionVector,
 ): number {
-  const remaining = dropRemoved(slots, head, otherSlots, otherHead, otherContext, (pair) => slots.pairs.drop(pair));
+  const remaining = slots.mayDropSums
+    ? dropRemoved(slots, head, otherSlots, otherHead, otherContext, (pair) => slots.pairs.drop(pair))
+    : resetRemoved(slots, head, otherSlots, otherHead, otherContext, setRemoval);
   return mergeSums(slots, remaining, localContext, otherSlots, otherHead, mergeBase);
 }
 

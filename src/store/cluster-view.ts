@@ -16,7 +16,14 @@ export interface Horizon {
   readonly wall: number;
   /** By this node's monotonic clock. */
   readonly monotonic: number;
+  /** Set if no member reports its clock. `wall` is then only an estimate from earlier reports. */
+  readonly isAlone?: true;
+  /** With the scope `present`: no absent node knows the keys from this period on (expiry/key-births.ts). */
+  readonly firstPeriod?: number;
 }
+
+/** The members that a horizon considers: all, those that are not down, or those with a link to this node. */
+export type HorizonScope = 'all' | 'present' | 'linked';
 
 export interface ClusterView {
   /**
@@ -35,6 +42,8 @@ export interface ClusterView {
   isLinkedToAll(): boolean;
   /** The members that are connected to no node. While there are any, `isKnownToAll` cannot become true anywhere. */
   unreachable(): readonly string[];
+  /** The members that count as down, including those that only the disk names. */
+  absent(): readonly string[];
   /** The other members that have not finished joining. */
   joining(): readonly string[];
   /**
@@ -76,11 +85,8 @@ export interface ClusterView {
    * @param since heartbeats from before this time are ignored; in milliseconds of a monotonic clock
    */
   confirmsTime(wall: number, since?: number): boolean;
-  /**
-   * The time up to which this replica has everything that the other members wrote; undefined if it is unknown.
-   * @param members whether to consider all members, or only those with a connection
-   */
-  horizon(members: 'all' | 'linked'): Horizon | undefined;
+  /** The time up to which this replica has everything that the other members wrote; undefined if it is unknown. */
+  horizon(scope: HorizonScope): Horizon | undefined;
   /**
    * Whether this node's member table names every node that has ever written. That is certain once an operator has
    * declared the cluster new, or once this node has met a member for which it is certain.
@@ -120,6 +126,7 @@ export const NO_CLUSTER: ClusterView = {
   acknowledged: (vv) => vv,
   isLinkedToAll: () => true,
   unreachable: () => [],
+  absent: () => [],
   joining: () => [],
   receiversOfRights: () => [],
   mayInheritRights: () => false,

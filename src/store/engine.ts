@@ -563,6 +563,11 @@ export class Engine extends Store {
     this.#expiryCleanup.removeDueKeys(now);
   }
 
+  /** An upper bound of the number of expired keys that wait for unreachable members. */
+  get blockedExpiredKeys(): number {
+    return this.#expiryCleanup.isBlocked ? this.replica.expiryIndex.unremoved : 0;
+  }
+
   /** Whether the last `removeExpiredKeys` has left expired keys that another call can probably remove now. */
   get hasExpiryBacklog(): boolean {
     return this.#expiryCleanup.hasBacklog;

@@ -14,8 +14,9 @@
  * to it by its number, or while it has watchers.
  * Cost: one number per ghost.
  */
-import { hasDotsBeyond, joinDotsInto } from '../crdt/chain.js';
+import { hasDotsBeyond, hasDotsWithin, joinDotsInto } from '../crdt/chain.js';
 import type { Crdt } from '../crdt/crdt.js';
+import { isResetKnownToWriters } from '../crdt/resettable-sums.js';
 import { NO_SLOT, type Slots } from '../crdt/slots.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 import { type Cells, GHOST, INTERNAL, WATCHED } from './cells.js';
@@ -51,6 +52,17 @@ interface ReplicaParts {
   readonly backups: ReadonlySet<(cell: number) => boolean>;
   /** `isArriving`: whether a frame that is still arriving refers to the cell. */
   readonly merger: { isArriving(cell: number): boolean };
+}
+
+/** Conditions under which a ghost need not wait for every member. */
+export interface Exemptions {
+  /**
+   * A ghost without any write in `exposed`, the writes that absent members may have, only needs to be covered by
+   * `seenByPresent`.
+   */
+  readonly absence?: { readonly exposed: VersionVector; readonly seenByPresent: VersionVector } | undefined;
+  /** The argument of `isResetKnownToWriters`. The ghost of a sum that passes that test need not be stable. */
+  readonly settled?: ReadonlyMap<number, VersionVector> | undefined;
 }
 
 export class Ghosts {
@@ -91,17 +103,21 @@ export class Ghosts {
    * tells this node to subtract 5, so it must stay until that sum has arrived.
    * @param limit number of ghosts to examine; the next call continues with others
    */
-  collect(seen: VersionVector, stable: VersionVector, limit: number = Number.POSITIVE_INFINITY): number {
+  collect(
+    seen: VersionVector,
+    stable: VersionVector,
+    limit: number = Number.POSITIVE_INFINITY,
+    exemptions: Exemptions = {},
+  ): number {
     const { cells, overlay } = this.#replica;
     const dropped = new Set<number>();
     for (let left = Math.min(limit, this.count); left > 0; left--) {
       const cell = this.#dequeue();
       // Merge any pending changes of a large frame first, because they may revive the cell.
       overlay?.resolve(cell);
-      const acknowledged = this.#replica.type(cell).cumulative === true ? stable : seen;
       // A cell that was written again or is now watched leaves the queue. A ghost that is still needed is requeued.
       if (!this.#isUnwatchedGhost(cell)) cells.setFlag(cell, GHOST, false);
-      else if (!this.#isReferenced(cell) && this.#isCovered(cell, acknowledged)) dropped.add(cell);
+      else if (this.#isObsolete(cell, seen, stable, exemptions) && !this.#isReferenced(cell)) dropped.add(cell);
       else this.#back.push(cell);
     }
     if (dropped.size > 0) this.#drop(dropped);
@@ -138,10 +154,17 @@ export class Ghosts {
     return replica.beforeImages.isReferenced(cell) || replica.merger.isArriving(cell) || replica.isInTransfer(cell);
   }
 
-  /** Whether `acknowledged` covers every dot of the cell. */
-  #isCovered(cell: number, acknowledged: VersionVector): boolean {
+  /** Whether the ghost waits for no member any more. */
+  #isObsolete(cell: number, seen: VersionVector, stable: VersionVector, { absence, settled }: Exemptions): boolean {
     const { cells, slots } = this.#replica;
-    return !hasDotsBeyond(slots, cells.head(cell), acknowledged);
+    const head = cells.head(cell);
+    if (this.#replica.type(cell).cumulative === true) {
+      if (!hasDotsBeyond(slots, head, stable)) return true;
+      if (settled === undefined || !isResetKnownToWriters(slots, head, settled)) return false;
+    }
+    if (!hasDotsBeyond(slots, head, seen)) return true;
+    if (absence === undefined || hasDotsWithin(slots, head, absence.exposed)) return false;
+    return !hasDotsBeyond(slots, head, absence.seenByPresent);
   }
 
   /** Drops the ghosts in `dropped`. Containers that lose their last child are added to the set, and dropped as well. */

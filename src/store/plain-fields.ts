@@ -116,6 +116,7 @@ export class PlainFields {
     if (!this.#encode(values, TIME.length)) return false;
     replica.slots.compact();
     const mapCell = cells.create(MAP, cells.encode(key, NO_PARENT), NO_PARENT, NO_FLAGS);
+    replica.keyBirths.note(mapCell);
     this.#createFields(mapCell, count);
     // List the fields as the map's children, then update the map's LIVE flag and the key counts.
     replica.containers.fill(mapCell, CELLS, count);

@@ -14,7 +14,7 @@
  *      - The extra operations are all removals, and the side without them may just have dropped their tombstone
  *        (ghosts.ts). Either side can then be the damaged one, so the rule applies only if the caller sets `mayGuess`.
  *      - In a gauge, an operation changes only its own actor's slot, so a lost operation cannot explain a difference
- *        in the other slots. Gauges always use rule 3.
+ *        in the other slots. Gauges always use rule 3. So do sums that differ at equal dots, for the same reason.
  *   3. Otherwise the states are joined: per actor the later dot wins, and at equal dots the live entry, because a
  *      removal always has a dot of its own.
  *   4. Equal dots with different contents cannot be decided from two replicas. With `mayGuess`, the replica that made
@@ -31,6 +31,7 @@
 import { joinDotsInto } from '../crdt/chain.js';
 import type { Crdt } from '../crdt/crdt.js';
 import { actorOfKind, isActorKind, NO_SLOT, Slots } from '../crdt/slots.js';
+import { isScore, numberAt } from '../crdt/sorted-slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
 import { homeOf } from './cells.js';
 import { EMPTY_CONTEXT, releaseContent, type RepairOptions, StateJoin } from './repair-join.js';
@@ -78,7 +79,7 @@ export function repair(
   const [mine, theirs] = [lastDotsOf(slots, head), lastDotsOf(otherSlots, otherHead)];
   // Rule 2, from which gauges (`hasIndependentSlots`) are exempt. If the local state knows more, it stays unchanged,
   // and the other replica adopts it in its own repair.
-  const mayReplace = type.hasIndependentSlots !== true;
+  const mayReplace = type.hasIndependentSlots !== true && !haveDifferentSums(type, slots, head, otherSlots, otherHead);
   const knowsMore = mayReplace && mine.covers(theirs) && !theirs.covers(mine);
   if (!knowsMore) {
     const knowsLess = mayReplace && theirs.covers(mine) && !mine.covers(theirs);
@@ -121,6 +122,19 @@ function hasContentOf(type: Crdt, slots: Slots, head: number, actor: number): bo
   const temporary = new Slots(slots.actors);
   const copy = type.merge(temporary, NO_SLOT, EMPTY_CONTEXT, slots, head, EMPTY_CONTEXT);
   return !type.isGhost(temporary, type.forget(temporary, copy, others));
+}
+
+/** Whether two counters or scores have different numbers for the same write. */
+function haveDifferentSums(type: Crdt, slots: Slots, head: number, otherSlots: Slots, otherHead: number): boolean {
+  if (type.cumulative !== true) return false;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    const other = otherSlots.find(otherHead, slots.actor(slot));
+    if (other === NO_SLOT || otherSlots.dot(other) !== slots.dot(slot)) continue;
+    if (isActorKind(slots.actor(slot)) && otherSlots.value(other) !== slots.value(slot)) return true;
+    const areScores = type.content === 'pair per BASE' && isScore(slots, slot) && isScore(otherSlots, other);
+    if (areScores && numberAt(slots, slot) !== numberAt(otherSlots, other)) return true;
+  }
+  return false;
 }
 
 /** The last dot of each actor that has changed the cell. */

@@ -60,6 +60,7 @@ import { Changes } from './changes.js';
 import { Containers } from './indexes/containers.js';
 import { Ghosts } from './ghosts.js';
 import { ExpiryIndex } from './expiry/expiry-index.js';
+import { KeyBirths } from './expiry/key-births.js';
 import { noteConflict } from './type-conflicts.js';
 import type { KeyScope } from './key-scope.js';
 import { KeyOrder, RESERVED_KEYS } from './indexes/key-order.js';
@@ -126,6 +127,7 @@ export class Replica {
   readonly reservedKeyOrder: KeyOrder;
   /** The keys that expire. */
   readonly expiryIndex: ExpiryIndex;
+  readonly keyBirths: KeyBirths = new KeyBirths();
   /** The keys whose values may be evicted; undefined if there are none. */
   caches: Caches | undefined;
   /** The memory limit for Yjs docs. */
@@ -274,7 +276,8 @@ export class Replica {
   /** Bytes of cells, keys and slots, which are outside the JavaScript heap. */
   get bytes(): number {
     const { cells, slots, changes, containers, expiryIndex, orderTrees } = this;
-    return cells.bytes + slots.bytes + changes.bytes + containers.bytes + expiryIndex.bytes + orderTrees.bytes;
+    const expiryBytes = expiryIndex.bytes + this.keyBirths.bytes;
+    return cells.bytes + slots.bytes + changes.bytes + containers.bytes + expiryBytes + orderTrees.bytes;
   }
 
   /** The incarnation of this process. */
@@ -367,7 +370,8 @@ export class Replica {
     // Start a running total if the cell is a map of `exactlyOnce` increments (see `sessionSums`).
     if (isInternal && tag === map.tag && isSumsName(this.cells.name(cell)))
       this.sessionSums.set(cell, new SessionTotal());
-    if (!isKey) this.containers.add(parent, cell);
+    if (isKey) this.keyBirths.note(cell);
+    else this.containers.add(parent, cell);
     // A large frame that is not merged yet may contain a state for the new cell.
     this.overlay?.resolve(cell);
     return cell;

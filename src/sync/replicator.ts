@@ -50,6 +50,7 @@ import { checkOwnWrites, DivergedWrites } from './replication/diverged-writes.js
 import { FeedCheckpoints } from './replication/feed-checkpoints.js';
 import { FrameClaims } from './replication/frame-claims.js';
 import { GhostCollection } from './replication/ghost-collection.js';
+import { Inquiries } from './replication/inquiries.js';
 import { Progress } from './replication/progress.js';
 import { Receiver } from './replication/receiver.js';
 import { Sender } from './replication/sender.js';
@@ -95,6 +96,7 @@ export class Replicator {
   readonly #completeness: Completeness;
   /** Answers the store's questions about other nodes, such as whether one of them has a given write. */
   readonly #clusterView: MemberClusterView;
+  readonly #inquiries: Inquiries;
   readonly #ghostCollection: GhostCollection;
   /** The time of the previous `tick`, to detect stalls. */
   #tickedAt: number | undefined;
@@ -135,10 +137,11 @@ export class Replicator {
     // Work in the background.
     this.scrub = new Scrub(replica, settings, links);
     this.actorReuse = new ActorReuse(replica, settings, links, membership, this.barriers);
-    this.#ghostCollection = new GhostCollection(replica, membership, settings);
+    this.#inquiries = new Inquiries(replica, membership, links, settings.heartbeatMs);
+    this.#ghostCollection = new GhostCollection(replica, membership, this.#inquiries.exposures, settings);
 
     // Callbacks through which the store, a lower layer, reaches replication.
-    this.#clusterView = new MemberClusterView(replica, membership, this.barriers, settings.disk);
+    this.#clusterView = new MemberClusterView(replica, membership, this.barriers, this.#inquiries, settings.disk);
     replica.cluster = this.#clusterView;
     replica.checkMemoryForFrame = () => {
       // Called repeatedly while a frame is decoded. Requesting 0 more bytes tests whether memory is already exhausted.
@@ -255,6 +258,7 @@ export class Replicator {
     this.#checkpoints.note(replica.changes.seal(), replica.vv);
     this.actorReuse.tick(now);
     this.membership.tick(now);
+    this.#inquiries.tick(now);
     this.scrub.tick(now);
     this.#cleanUpClosedLinks();
   }
@@ -432,6 +436,8 @@ export class Replicator {
         return this.#heartbeats.receive(link, readHeartbeat(r), now);
       case wire.BARRIER:
         return this.barriers.receive(link, r);
+      case wire.INQUIRY:
+        return this.#inquiries.receive(link, r);
       case wire.DIGEST:
         return this.scrub.receive(link, r, now);
       case wire.TABLE:

@@ -68,6 +68,13 @@ describe('the replay', () => {
     expect(told['killed']).toMatchObject({ region: 'all' });
   });
 
+  it('shows the correct figures after a region was down for the second half', { timeout: 300_000 }, async () => {
+    const { status, out, err } = await replay('--synthetic', '--scale', '0.2', '--outage', '--json');
+    expect([status, err]).toEqual([0, '']);
+    const truth = truthOf(parseCalls(syntheticLines({ seed: 1, scale: 0.2 }), 'the day'));
+    expect(JSON.parse(out)).toMatchObject({ us: truth, eu: truth, ap: truth, killed: { region: 'eu' } });
+  });
+
   it('reports an invalid command line or file in one line', async () => {
     expect(await replay('--rate', 'fast', '--synthetic')).toMatchObject({
       status: 2,

@@ -19,6 +19,7 @@ import type { NodeLog } from '../runtime/log.js';
 import { type SpillKind, spillStoreIn } from './spill-store.js';
 import { documentCacheBudget, leastSnapshotBudget, snapshotBudget, sumOver } from './budgets.js';
 import { CacheEviction } from './cache-eviction.js';
+import { describeHeldMemory } from './held-memory.js';
 import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
 import { Spill } from './spill.js';
@@ -78,6 +79,7 @@ export class MemoryControl {
         source: new ProcessMemory(storeMemory, maxBytes),
         now: () => performance.now(),
         fullMember,
+        heldMemory: () => describeHeldMemory(this.#engines),
         onChange: (refusal) => {
           // `admitWrites` is a setter. Assigning it again resets the number of writes that may skip `#admit`,
           // so the next write checks the memory.
@@ -167,7 +169,12 @@ export class MemoryControl {
 
   /** Problems for the operator. */
   problems(): string[] {
-    return [...this.limit.problems(this.releasableBytes), ...this.spillProblems()];
+    const held = describeHeldMemory(this.#engines);
+    return [
+      ...this.limit.problems(this.releasableBytes),
+      ...(held === undefined ? [] : [held]),
+      ...this.spillProblems(),
+    ];
   }
 
   spillProblems(): string[] {

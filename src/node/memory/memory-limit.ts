@@ -48,6 +48,8 @@ export interface MemoryLimitOptions {
   readonly now: () => number;
   /** Returns another node that is full, if there is one. */
   readonly fullMember: () => FullMember | undefined;
+  /** Describes the memory that is held for absent members, if there is any. */
+  readonly heldMemory?: () => string | undefined;
   /** Called when the node starts to refuse writes, with the reason, and with `undefined` when it accepts them again. */
   readonly onChange: (refusal: MerganserError | undefined) => void;
 }
@@ -161,11 +163,16 @@ export class MemoryLimit {
   /** The reason why writes are refused now; undefined if they are accepted. */
   #refusal(): MerganserError | undefined {
     const shortage = this.#describeShortage();
-    if (shortage !== undefined) return new MerganserError('OUT_OF_MEMORY', shortage);
+    if (shortage !== undefined) return this.#refusalFor(shortage);
     const member = this.#options.fullMember();
     if (member === undefined) return undefined;
     const message = `${member.node} in ${member.region} uses ${formatPercent(member.share)} of its memory and has to hold every write, even if it is drained: delete data, restart that node with more memory, or stop it if the others have room`;
-    return new MerganserError('OUT_OF_MEMORY', message);
+    return this.#refusalFor(message);
+  }
+
+  #refusalFor(cause: string): MerganserError {
+    const held = this.#options.heldMemory?.();
+    return new MerganserError('OUT_OF_MEMORY', held === undefined ? cause : `${cause}; ${held}`);
   }
 
   // Frames of peers

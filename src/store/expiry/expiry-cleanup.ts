@@ -15,7 +15,8 @@
  *
  * Registers wait only for the members that are connected. Their expiry is part of the value, so an extension is a
  * concurrent write, and survives the removal. Other types keep the expiry in a separate cell. A concurrent extension
- * would keep that cell, but not the removed content, so these types wait for all members.
+ * would keep that cell, but not the removed content, so these types wait for all members that may know the key. A
+ * member that is down does not know the keys that were created after it had left (key-births.ts).
  *
  * The key is removed by the node that set the expiry or, if that node is down, by the member that takes over its work
  * (its heir). If neither removes it, any other node does after ten seconds. Duplicate removals are harmless.
@@ -35,12 +36,13 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { bounded } from '../../crdt/bounded.js';
 import type { Crdt } from '../../crdt/crdt.js';
 import { expiry, isPermanent } from '../../crdt/expiry.js';
 import * as registers from '../../crdt/register.js';
 import type { Access } from '../access.js';
 import { EXPIRED, NO_CELL } from '../cells.js';
-import type { Horizon } from '../cluster-view.js';
+import type { Horizon, HorizonScope } from '../cluster-view.js';
 import { dataTypeOf } from '../data-type.js';
 import { usesExpiryCell } from './expiry-index.js';
 import { ContainerHandle } from '../handles/container.js';
@@ -66,6 +68,8 @@ const CELLS_AT_ONCE = 500;
 const FIRST_RETRY_MS = 250;
 const RETRY_SHARE_OF_AGE = 1 / 8;
 const MAX_RETRY_MS = 5000;
+/** While a member is absent, the limit rises so that about this many waiting keys are examined per millisecond. */
+const RETRIES_PER_MS = 2;
 /** A key whose removal was refused is examined again after this time. */
 const REFUSED_RETRY_MS = 600_000;
 /** A node that is not responsible removes a key if the responsible one has not done so within this time. */
@@ -73,12 +77,16 @@ const TAKEOVER_MS = 10_000;
 /** The horizon usually lags by a heartbeat or two. If a key has waited longer than this, a member is unreachable. */
 const UNREACHABLE_AFTER_MS = 5000;
 
+type Horizons = (scope: HorizonScope) => Horizon | undefined;
+
 export class ExpiryCleanup {
   /**
    * Whether the last call of `removeDueKeys` has left keys that can probably be removed now. If so, the node makes
    * additional calls.
    */
   hasBacklog = false;
+  /** Whether keys have recently been found to wait for an unreachable member. */
+  isBlocked = false;
   readonly #replica: Replica;
   /** The write path of the store. It refuses all writes while `isFenced`: the node was evicted, or is stopping. */
   readonly #access: Access;
@@ -89,6 +97,10 @@ export class ExpiryCleanup {
   #lastUnreachableAt = Number.NEGATIVE_INFINITY;
   /** Number of keys in the current call that wait for an unreachable member. */
   #blockedCount = 0;
+  /** The absent members, if so many keys wait that `#maxRetryMs` is raised; and when one of them last returned. */
+  #absent: readonly string[] = [];
+  #returnedAt = Number.NEGATIVE_INFINITY;
+  #maxRetryMs = MAX_RETRY_MS;
   /** When the background work last removed something. */
   #lastProgressAt = Number.NEGATIVE_INFINITY;
   /** The removal that is in progress. A large container takes several calls of `removeDueKeys`. */
@@ -119,7 +131,9 @@ export class ExpiryCleanup {
     // because each read checks the time.
     if (overlay !== undefined) return;
     if (this.#backgroundRemoval !== undefined) this.#continueInBackground(now);
+    this.#paceRetries(now);
     const hasMoreKeys = this.#examineDueKeys(now);
+    this.isBlocked = now - this.#lastUnreachableAt < 2 * this.#maxRetryMs;
     if (hasMoreKeys) changes.requestStep();
     // A backlog takes time from the application. So report none if most keys only wait for an unreachable member, even
     // if a register is removed now and then.
@@ -128,11 +142,28 @@ export class ExpiryCleanup {
     this.hasBacklog = (hasMoreKeys || this.#backgroundRemoval !== undefined) && makesProgress;
   }
 
+  /** Keeps the cost of waiting keys constant during an outage, and wakes them when a member returns or is evicted. */
+  #paceRetries(now: number): void {
+    const { cluster, expiryIndex } = this.#replica;
+    const pacedMs = expiryIndex.unremoved / RETRIES_PER_MS;
+    if (pacedMs <= MAX_RETRY_MS && this.#absent.length === 0) return;
+    const absent = cluster.absent();
+    if (this.#absent.some((node) => !absent.includes(node))) {
+      this.#returnedAt = now;
+      expiryIndex.retryAll();
+    }
+    this.#absent = absent;
+    // The writes of a member take a while to arrive after its return.
+    const limitMs = absent.length === 0 ? 0 : (now - this.#returnedAt) * RETRY_SHARE_OF_AGE;
+    this.#maxRetryMs = Math.max(MAX_RETRY_MS, Math.min(pacedMs, limitMs));
+  }
+
   /** Hides and removes a portion of the keys that are due. Returns whether more may be due. */
   #examineDueKeys(now: number): boolean {
     const { cluster, self, vv } = this.#replica;
     /** Computed once, and only if a key is due, because the computation visits all members. */
-    let horizons: { readonly ofAll: Horizon | undefined; readonly ofLinked: Horizon | undefined } | undefined;
+    const known: Partial<Record<HorizonScope, Horizon | undefined>> = {};
+    const horizons: Horizons = (scope) => (scope in known ? known[scope] : (known[scope] = cluster.horizon(scope)));
     // Each removed cell advances this node's entry in the version vector by one, so that entry measures the work.
     const dotLimit = vv.get(self) + CELLS_PER_CALL;
     for (let left = CELLS_PER_CALL; left > 0 && vv.get(self) < dotLimit; left--) {
@@ -144,10 +175,9 @@ export class ExpiryCleanup {
         this.#clearOrphanedExpiry(expiryCell);
         continue;
       }
-      horizons ??= { ofAll: cluster.horizon('all'), ofLinked: cluster.horizon('linked') };
       // While a large key is being removed, other keys are only hidden.
       if (this.#backgroundRemoval !== undefined) this.#postpone(expiryCell);
-      else this.#removeIfSafe(expiryCell, this.#isRegister(expiryCell) ? horizons.ofLinked : horizons.ofAll, now);
+      else this.#removeIfSafe(expiryCell, horizons, now);
     }
     return true;
   }
@@ -195,22 +225,22 @@ export class ExpiryCleanup {
     if (this.#access.typeOf(key) === undefined) removeExpiry(this.#access, key);
   }
 
-  /**
-   * Removes an expired key if that is safe now and this node is responsible. Otherwise schedules another attempt.
-   * @param horizon the time up to which this replica has all writes of the members that matter for this key
-   */
-  #removeIfSafe(expiryCell: number, horizon: Horizon | undefined, now: number): void {
+  /** Removes an expired key if that is safe now and this node is responsible. Otherwise schedules another attempt. */
+  #removeIfSafe(expiryCell: number, horizons: Horizons, now: number): void {
     const { cells, expiryIndex, slots } = this.#replica;
     const expiresAt = expiryIndex.timeOf(expiryCell);
     const wallNow = expiryIndex.timeToCompareWith(expiryCell);
     const ageMs = wallNow - expiresAt;
-    const isPastEverywhere = this.#isPastEverywhere(expiresAt, horizon);
+    const isPastForAll = this.#isBehind(horizons('all'), expiryCell, expiresAt);
+    const isPastEverywhere = isPastForAll || this.#needsNoAbsentMember(expiryCell, expiresAt, horizons);
     if (!isPastEverywhere && ageMs > UNREACHABLE_AFTER_MS) {
       this.#lastUnreachableAt = now;
       this.#blockedCount++;
     }
-    const mayRemove = isPastEverywhere && !this.#access.isFenced && this.#isResponsible(expiryCell, ageMs, now);
-    const retryMs = Math.min(Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE), MAX_RETRY_MS);
+    // When an unreachable member returns, the node that set the expiry gets TAKEOVER_MS again to remove the key.
+    const isOverdue = ageMs >= TAKEOVER_MS && (!isPastForAll || now - this.#lastUnreachableAt >= TAKEOVER_MS);
+    const mayRemove = isPastEverywhere && !this.#access.isFenced && (isOverdue || this.#isResponsible(expiryCell));
+    const retryMs = Math.min(Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE), this.#maxRetryMs);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);
     this.#lastProgressAt = now;
     if (this.#isRegister(expiryCell)) {
@@ -222,22 +252,32 @@ export class ExpiryCleanup {
     return this.#continueInBackground(now);
   }
 
-  /** Whether this replica has all writes that the members made up to `time`, by their clocks and by its own. */
-  #isPastEverywhere(time: number, horizon: Horizon | undefined): boolean {
-    if (horizon === undefined) return false;
-    // `wall` is the horizon by the members' clocks, and `monotonic` by this node's clock. The members' clocks alone are
-    // not enough: they may be ahead, or unknown for a member without a direct link.
-    return horizon.wall >= time && horizon.monotonic >= this.#replica.expiryIndex.clock.monotonicAt(time);
+  /** Whether the key has expired for the members that are present, and no other member can lose a write with it. */
+  #needsNoAbsentMember(expiryCell: number, time: number, horizons: Horizons): boolean {
+    if (this.#isRegister(expiryCell)) return this.#isBehind(horizons('linked'), expiryCell, time);
+    const { cells, keyBirths } = this.#replica;
+    const present = horizons('present');
+    const firstPeriod = present?.firstPeriod ?? Number.POSITIVE_INFINITY;
+    // The deletion of a bounded counter would also remove one that an absent member has created under this name.
+    const isNew = (cell: number): boolean => keyBirths.periodOf(cell) >= firstPeriod && cells.tag(cell) !== bounded.tag;
+    return (
+      isNew(expiryCell) && this.#isBehind(present, expiryCell, time) && cells.cellsWithNameOf(expiryCell).every(isNew)
+    );
   }
 
-  /** Whether this node must remove a key that expired `ageMs` ago. */
-  #isResponsible(expiryCell: number, ageMs: number, now: number): boolean {
+  /** Whether this replica has all writes that the members made up to `time`, by their clocks and by its own. */
+  #isBehind(horizon: Horizon | undefined, expiryCell: number, time: number): boolean {
+    const { expiryIndex } = this.#replica;
+    // `wall` is the horizon by the members' clocks, and `monotonic` by this node's clock. The members' clocks alone are
+    // not enough: they may be ahead, or unknown for a member without a direct link.
+    if (horizon === undefined || horizon.monotonic < expiryIndex.clock.monotonicAt(time)) return false;
+    return horizon.wall >= time || (horizon.isAlone === true && expiryIndex.isTimedHere(expiryCell));
+  }
+
+  /** Whether this node has set the expiry, or is the heir of the node that has. */
+  #isResponsible(expiryCell: number): boolean {
     const { actors, cluster, expiryIndex, slots } = this.#replica;
-    // When an unreachable member returns, the node that set the expiry gets TAKEOVER_MS again to remove the key.
-    const isOverdue = ageMs >= TAKEOVER_MS && now - this.#lastUnreachableAt >= TAKEOVER_MS;
-    const setter = slots.actor(expiryIndex.expirySlotOf(expiryCell));
-    const isSetterOrHeir = cluster.isSelfOrHeirOf(actors.get(setter).node);
-    return isSetterOrHeir || isOverdue;
+    return cluster.isSelfOrHeirOf(actors.get(slots.actor(expiryIndex.expirySlotOf(expiryCell))).node);
   }
 
   /** Advances `#backgroundRemoval` by about CELLS_PER_CALL cells, and clears the field when the removal has ended. */

@@ -86,10 +86,14 @@ export class ExpiryIndex {
   count = 0;
   /** Number of keys that have expired here since the start, including those that were removed. */
   expired = 0;
+  /** Number of expired keys that are not removed yet. */
+  unremoved = 0;
   /** Called with the name of each key that has just expired. It must not use the store. */
   onExpired: ((key: string) => void) | undefined;
   /** Number of hidden keys with a separate expiry cell. */
   #hiddenCount = 0;
+  /** This node's last write before the steady clock was last set. */
+  #dotAtJump = 0;
   readonly #replica: ReplicaParts;
   /** A queue of the expiry cells, by the time of the steady clock at which each must be examined. */
   readonly #deadlines: Deadlines;
@@ -221,7 +225,16 @@ export class ExpiryIndex {
         mustReschedule = true;
       }
     }
-    if (mustReschedule) this.#deadlines.restart(this.clock.now());
+    if (!mustReschedule) return;
+    this.retryAll();
+    this.#dotAtJump = this.#replica.vv.get(this.#replica.self);
+  }
+
+  /** Whether this process has set the expiry by the clock that it still has. An error of that clock then cancels out. */
+  isTimedHere(expiryCell: number): boolean {
+    const { self, slots } = this.#replica;
+    const slot = this.expirySlotOf(expiryCell);
+    return slots.actor(slot) === self && slots.dot(slot) > Math.max(this.#dotAtJump, slots.actors.since(self));
   }
 
   /** The slot (the write of one actor) that determines the expiry time of an expiry cell, or NO_SLOT. */
@@ -258,6 +271,11 @@ export class ExpiryIndex {
     return this.#deadlines.take(this.clock.now());
   }
 
+  /** Lets `takeDue` return all expiry cells now. */
+  retryAll(): void {
+    this.#deadlines.restart(this.clock.now());
+  }
+
   /** Lets `takeDue` return an expiry cell again after this many milliseconds. */
   retryAfter(expiryCell: number, ms: number): void {
     const now = this.clock.now();
@@ -274,7 +292,9 @@ export class ExpiryIndex {
     if (previousFlags === flags) return;
     if (previousFlags === EXPIRES) this.count--;
     if (flags === EXPIRES) this.count++;
+    if ((previousFlags & EXPIRED) !== 0) this.unremoved--;
     if ((flags & EXPIRED) !== 0) {
+      this.unremoved++;
       this.expired++;
       this.onExpired?.(cells.name(expiryCell));
     }

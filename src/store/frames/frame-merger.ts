@@ -309,7 +309,9 @@ export class FrameMerger implements MergeTarget {
     slots.home = homeOf(cell);
     const type = this.#replica.type(cell);
     const head = cells.head(cell);
+    slots.mayDropSums = frame.removesOmitted;
     const newHead = type.merge(slots, head, context, frame.slots, otherHead, frame.top);
+    slots.mayDropSums = false;
     if (newHead !== head) cells.setHead(cell, newHead);
     this.#noteMerged(cell, type, newHead, frame, slots.hasNewDots);
   }

@@ -246,6 +246,7 @@ export class Admission {
     link.actors.peer = hello.node;
     this.#replica.clock.observe(hello.hlc);
     member.acknowledged = vv.clone();
+    member.brought = vv.clone();
     this.#links.report('up', member.node, `${member.node} in ${member.region} is connected`, link);
     return vv;
   }

@@ -5,7 +5,7 @@
  * A record is changed in place. When the member restarts, the same object describes the new incarnation (members.ts).
  */
 import { VersionVector } from '../../crdt/version-vector.js';
-import { Timeline } from '../replication/timeline.js';
+import { type Reading, Timeline } from '../replication/timeline.js';
 import { noTraffic, type Traffic } from '../traffic.js';
 import type { MemberRow } from './member-table.js';
 
@@ -31,6 +31,14 @@ export interface Member {
 
   /** The last version vector that the member reported in this incarnation. */
   acknowledged: VersionVector;
+  /** Its version vector at the beginning of its last link. */
+  brought: VersionVector;
+  /** Writes that the member had seen before each write of its own that has not arrived here (member-progress.ts). */
+  settled: VersionVector;
+  /** An acknowledged vector that will be `settled` once the member's own writes in it have arrived. */
+  unsettled: VersionVector | undefined;
+  /** The time up to which its writes have arrived, according to a peer (inquiries.ts). */
+  relayedThrough: Pick<Reading, 'wall' | 'at'> | undefined;
   /** The member's own writes over time, as reported by its heartbeats. */
   writeTimeline: Timeline;
   /** For a joining member, the target that it must acknowledge next: this node's version vector at the time `since`. */
@@ -113,6 +121,10 @@ export function newMember({ node, region, incarnation, key, state, types = [] }:
     key,
     types,
     acknowledged: new VersionVector(),
+    brought: new VersionVector(),
+    settled: new VersionVector(),
+    unsettled: undefined,
+    relayedThrough: undefined,
     writeTimeline: new Timeline(),
     awaited: undefined,
     isLateJoiner: false,

@@ -127,6 +127,12 @@ export class Members {
     return true;
   }
 
+  /** The nodes for which `knowsAllWriters` is false, once for each of their actors. */
+  *unknownWriters(ownName: string): Iterable<string> {
+    for (let actor = 0; actor < this.#actors.size; actor++)
+      if (this.#isUnknownWriter(actor, ownName)) yield this.#actors.get(actor).node;
+  }
+
   /** Whether the node of an actor is neither this one, nor a member, nor known to have ended. */
   #isUnknownWriter(actor: number, ownName: string): boolean {
     const { node } = this.#actors.get(actor);

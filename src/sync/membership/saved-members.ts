@@ -15,7 +15,8 @@
  *   a peer knows all members         `discard`: the saved table is not needed
  *   the saved table names them all   it is *complete*, and `addToTable` copies its rows into the member table
  *   the cluster is declared new      `addToTable` as well. Only an operator can declare that
- *   otherwise                        the saved members stay `unmet` until this node hears of them
+ *   otherwise                        the saved members stay `unmet` until this node hears of them. `tick` then adds
+ *                                    the rows of former members, which would otherwise count as unknown writers
  *
  * Two kinds of saved members are given up:
  *
@@ -174,13 +175,18 @@ export class SavedMembers {
    * nodes. Returns false, and does nothing, if this node has not joined yet, or if the table has no room for them.
    */
   addToTable(now: number): boolean {
+    const isAdded = this.#addRows(now);
+    this.hasResumed ||= isAdded;
+    return isAdded;
+  }
+
+  #addRows(now: number): boolean {
     const own = this.#own.current;
     const saved = this.#savedTable;
     if (saved === undefined || own.state !== 'alive') return false;
     const rows = this.#unforgottenRows;
     if (!this.#liveTable.hasRoomFor(rows)) return false;
     this.#savedTable = undefined;
-    this.hasResumed = true;
     // Restore the saved cutoff, so that forgotten processes still count as ended.
     if (saved.forgotten > own.forgotten) {
       this.#own.announce({ forgotten: saved.forgotten }, now);
@@ -209,6 +215,7 @@ export class SavedMembers {
     this.#dropForgotten();
     const saved = this.#savedTable;
     if (saved === undefined) return;
+    if (!saved.complete && this.unmet.length === 0 && this.#addRows(now)) return;
     this.#waitingSince ??= now;
     // evictions.ts evicts overdue temporary members only if they are in the member table. The rows of an incomplete
     // saved table may never get there, so drop its overdue temporary members here.

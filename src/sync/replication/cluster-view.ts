@@ -23,7 +23,7 @@
 import type { Actor } from '../../base/actor.js';
 import { DEFAULT_MAX_SKEW_MS } from '../../base/limits.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { ClusterView, Horizon } from '../../store/cluster-view.js';
+import type { ClusterView, Horizon, HorizonScope } from '../../store/cluster-view.js';
 import type { Replica } from '../../store/replica.js';
 import { isAcknowledging, isLinked, isIndirectlyConnected, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
@@ -31,7 +31,8 @@ import type { DiskPort } from '../options.js';
 import { endsWithApplication, hasLeftOrWasEvicted, isEnding, type MemberRow } from '../membership/member-table.js';
 import type { Barriers } from './barrier.js';
 import { isFinal, knowsAllWriters } from './finality.js';
-import { horizonOf } from './horizon.js';
+import { forNewKeys, horizonOf } from './horizon.js';
+import type { Inquiries } from './inquiries.js';
 import { WriteBackup } from './write-backup.js';
 
 /** The shortest time between two requests for the version vectors of all members. */
@@ -44,16 +45,18 @@ export class MemberClusterView implements ClusterView {
   readonly #membership: Membership;
   /** Requests the version vectors of all members, and records the answers. One round of requests is a *barrier*. */
   readonly #barriers: Barriers;
+  readonly #inquiries: Inquiries;
   readonly #backup: WriteBackup;
   /** The time of the last `tick`. It serves as the current time, because the store's calls have no `now` parameter. */
   #now = 0;
   /** When the version vectors of all members were last requested. */
   #requestedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica, membership: Membership, barriers: Barriers, disk: DiskPort) {
+  constructor(replica: Replica, membership: Membership, barriers: Barriers, inquiries: Inquiries, disk: DiskPort) {
     this.#replica = replica;
     this.#membership = membership;
     this.#barriers = barriers;
+    this.#inquiries = inquiries;
     this.#backup = new WriteBackup(replica, membership, disk);
   }
 
@@ -124,9 +127,9 @@ export class MemberClusterView implements ClusterView {
   }
 
   /** The time up to which all writes of the other members have arrived here; undefined if it is unknown. */
-  horizon(members: 'all' | 'linked'): Horizon | undefined {
-    const onlyLinked = members === 'linked';
-    return horizonOf(this.#replica, this.#membership, onlyLinked, this.#now);
+  horizon(scope: HorizonScope): Horizon | undefined {
+    const horizon = horizonOf(this.#replica, this.#membership, scope, this.#now);
+    return scope === 'present' ? horizon && forNewKeys(horizon, this.#inquiries, this.#now) : horizon;
   }
 
   /**
@@ -163,6 +166,13 @@ export class MemberClusterView implements ClusterView {
   joining(): string[] {
     const { members, table } = this.#membership;
     return [...members.others()].map(({ node }) => node).filter((node) => table.get(node)?.announced === 'joining');
+  }
+
+  absent(): string[] {
+    const { members, savedMembers } = this.#membership;
+    return [...members.others(), ...savedMembers.unmetMembers(this.#now)]
+      .filter(({ down }) => down)
+      .map(({ node }) => node);
   }
 
   isLinkedToAll(): boolean {

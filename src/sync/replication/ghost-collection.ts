@@ -2,29 +2,35 @@
  * Decides when a replica drops its ghosts, the temporary tombstones of removals (store/ghosts.ts). Usually a ghost is
  * dropped once every member has acknowledged its removals, and the journal of this node has encoded them.
  *
- * A member that stays away, or has a slow link, would make the ghosts pile up. So in three cases the node waits for
+ * A member that stays away, or has a slow link, would make the ghosts pile up. So in four cases the node waits for
  * fewer members, and sends the others a full frame, with all cells:
  *
+ *   - Once the ghosts are a considerable part of its cells or its memory runs short, the ghosts of writes that absent
+ *     members never had do not wait for these members.
  *   - With more than `maxGhosts` ghosts, it waits only for the members with a link.
  *   - If its memory is full, it does not wait for members that are down. Otherwise deleting keys would free no memory.
  *   - If its memory stays full and the ghosts outweigh its data, it waits for no member. Otherwise it would refuse
  *     writes until a slow link has carried the removals, although little data is left for a full frame.
  *
- * A *late joiner* is a joining member that is overdue in catching up, perhaps for lack of memory. The first two cases
- * do not wait for it either, although it has a link.
+ * A *late joiner* is a joining member that is overdue in catching up, perhaps for lack of memory. The second and the
+ * third case do not wait for it either, although it has a link.
  *
- * The ghosts of *sums* (counters and scores) always wait for all members in the member table, and for all nodes that
- * have written. A node that has not seen a reset still sends its old sum, and only the ghost records how much of that
- * sum must be subtracted.
+ * The ghost of a *sum* (a counter or score) always waits for the nodes that have written to it. A node that has not
+ * seen a reset still sends its old sum, and only the ghost records how much of that sum must be subtracted. If such a
+ * writer has ended, the ghost waits for all members, because any of them may have its last sum.
  *
  * Once per heartbeat, a *round* inspects all ghosts, spread over several calls of `collect`. A call that drops ghosts
  * requests the next step of the driver, so that the round continues at once. Example: 5,000 ghosts exist, and all must
  * stay. The first call inspects 2,048 of them, and the next two calls inspect the others.
  */
-import type { VersionVector } from '../../crdt/version-vector.js';
+import { KEPT_RESETS } from '../../base/protocol-version.js';
+import { VersionVector } from '../../crdt/version-vector.js';
+import type { Exemptions } from '../../store/ghosts.js';
 import type { Replica } from '../../store/replica.js';
-import { isAcknowledging, type Member } from '../membership/member.js';
+import { isAcknowledging, isLinked, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
+import type { Exposures } from './exposures.js';
+import { settle } from './member-progress.js';
 
 /** A call inspects at most this many ghosts. Dropping them takes 25 ms, with ten million keys. */
 const MAX_PER_CALL = 2048;
@@ -35,10 +41,16 @@ const MAX_PER_CALL = 2048;
 const PORTION = 256;
 /** Fewer ghosts are not worth a full frame, even if memory is full. */
 const MIN_WORTH_DROPPING = 1000;
+/** Ghosts are kept for absent members up to this share of all cells, and while less than this share of memory is used. */
+const MAX_SHARE_OF_CELLS = 1 / 4;
+const MAX_SHARE_OF_MEMORY = 0.65;
+/** While a member is absent, rounds inspect about this many old ghosts per millisecond, or per new ghost. */
+const OLD_PER_MS = 10;
+const OLD_PER_NEW = 8;
 /** The minimum memory that a ghost takes: the record of its cell. */
 const GHOST_BYTES = 64;
 /**
- * After memory has been full of ghosts for this many heartbeats, the node stops waiting for its members (the third case
+ * After memory has been full of ghosts for this many heartbeats, the node stops waiting for its members (the last case
  * in the header). Only slow members need longer to acknowledge.
  */
 const PATIENCE_HEARTBEATS = 5;
@@ -46,7 +58,7 @@ const PATIENCE_HEARTBEATS = 5;
 export interface GhostCollectionOptions {
   readonly heartbeatMs: number;
   readonly maxGhosts: number;
-  readonly memory: { readonly isFull: boolean };
+  readonly memory: { readonly isFull: boolean; readonly share: number };
 }
 
 export class GhostCollection {
@@ -57,11 +69,14 @@ export class GhostCollection {
   hasBacklog = false;
   readonly #replica: Replica;
   readonly #membership: Membership;
+  readonly #exposures: Exposures;
   readonly #options: GhostCollectionOptions;
   /** When the present round of inspections began. */
   #roundStartedAt = 0;
   /** Number of ghosts left to inspect in this round. */
   #leftToInspect = 0;
+  /** Number of ghosts that the last round has left. */
+  #oldCount = 0;
   /** Number of ghosts after the last call. */
   #previousCount = 0;
   /**
@@ -72,9 +87,10 @@ export class GhostCollection {
   /** When a ghost was last dropped. */
   #droppedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica, membership: Membership, options: GhostCollectionOptions) {
+  constructor(replica: Replica, membership: Membership, exposures: Exposures, options: GhostCollectionOptions) {
     this.#replica = replica;
     this.#membership = membership;
+    this.#exposures = exposures;
     this.#options = options;
   }
 
@@ -93,7 +109,11 @@ export class GhostCollection {
 
   #hasInspectionsDue(now: number): boolean {
     if (this.#leftToInspect > 0) return true;
-    return this.#replica.ghosts.count > 0 && now - this.#roundStartedAt >= this.#options.heartbeatMs;
+    const { count } = this.#replica.ghosts;
+    const elapsedMs = now - this.#roundStartedAt;
+    if (count === 0 || elapsedMs < this.#options.heartbeatMs) return false;
+    const isAffordable = this.#oldCount <= OLD_PER_MS * elapsedMs + OLD_PER_NEW * (count - this.#oldCount);
+    return isAffordable || this.#options.memory.isFull || this.#exposures.absent().length === 0;
   }
 
   /** Whether most cells are ghosts, and these also take more memory than the values that a full frame would have. */
@@ -122,15 +142,7 @@ export class GhostCollection {
     if (this.#leftToInspect <= 0) this.#beginRound(now, needsMemory);
     const { members, savedMembers } = this.#membership;
     const areTooMany = replica.ghosts.count > maxGhosts;
-    // After a restart, the data folder may name members that this node has not met again. Skip the round until it has
-    // met them. If it dropped ghosts first, it would have to send these members a full frame.
-    const waitsForSavedMembers = !areTooMany && savedMembers.unmet.length > 0;
-    if (waitsForSavedMembers) {
-      this.#leftToInspect = 0;
-      return;
-    }
-    // `isAwaited` implements the three cases in the header. A member `isAcknowledging` if it has a link and is not a
-    // late joiner.
+    // `isAwaited` implements the last three cases in the header.
     const waitsForMembers = this.#roundStartedAt - this.#fullOfGhostsSince < PATIENCE_HEARTBEATS * heartbeatMs;
     const isAwaited = (member: Member): boolean => {
       if (!waitsForMembers) return false;
@@ -138,26 +150,74 @@ export class GhostCollection {
       if (needsMemory) return !member.down && !member.isLateJoiner;
       return true;
     };
-    // The writes that the journal and all awaited members have.
-    const seen = members.seenByAll(journaled, isAwaited);
+    // After a restart, the data folder may name members that this node has not met again. They count as down.
+    const awaitsUnmet = !areTooMany && !needsMemory && savedMembers.unmet.length > 0;
+    const limit = awaitsUnmet ? new VersionVector() : journaled;
+    const seen = this.#seenBy(limit, isAwaited);
     // The ghost of a sum must be *stable*: all members have the removal, and no concurrent write is in flight any more.
     // `stableVector` ignores unmet members that have never written, because they have contributed to no sum.
     const stable = members.stableVector(replica.vv, replica.node);
     // `meet` lowers `stable` to the minimum of both vectors, so that these ghosts wait for the journal too.
-    stable.meet(journaled);
-    this.#dropPortions(now, seen, stable, newCount);
+    stable.meet(limit);
+    const exposed = this.#exposureIfWorthFullFrame();
+    const absence = exposed && {
+      exposed,
+      seenByPresent: this.#seenBy(journaled, (one) => !one.down && isAwaited(one)),
+    };
+    const exemptions = { absence, settled: this.#settledByActor() };
+    this.#dropPortions(now, newCount, () => replica.ghosts.collect(seen, stable, PORTION, exemptions));
   }
 
-  /** Inspects the next ghosts of the round. Drops the sums that `stable` covers, and the others that `seen` covers. */
-  #dropPortions(now: number, seen: VersionVector, stable: VersionVector, newCount: number): void {
+  /** The writes in `vv` that all awaited members have. */
+  #seenBy(vv: VersionVector, isAwaited: (member: Member) => boolean): VersionVector {
+    const { members } = this.#membership;
+    const isRelayed = (member: Member): boolean => !isLinked(member) && member.relayedThrough !== undefined;
+    const seen = members.seenByAll(vv, (member) => isAwaited(member) && !isRelayed(member));
+    for (const member of members.others())
+      if (isAwaited(member) && isRelayed(member)) seen.meet(settle(this.#replica, member));
+    return seen;
+  }
+
+  /** The writes that absent members may have; undefined while it is cheaper to keep all ghosts for them. */
+  #exposureIfWorthFullFrame(): VersionVector | undefined {
+    const { cells, ghostFloor, ghosts, vv } = this.#replica;
+    const absent = this.#exposures.absent();
+    if (absent.length === 0) return undefined;
+    const exposed = new VersionVector();
+    for (const exposure of absent) exposed.join(exposure.vv ?? vv);
+    const { maxGhosts, memory } = this.#options;
+    const areMany = ghosts.count > MAX_SHARE_OF_CELLS * cells.count || memory.share >= MAX_SHARE_OF_MEMORY;
+    const needFullFrameAnyway = !exposed.covers(ghostFloor);
+    return needFullFrameAnyway || (areMany && ghosts.count >= Math.min(MIN_WORTH_DROPPING, maxGhosts))
+      ? exposed
+      : undefined;
+  }
+
+  #settledByActor(): Exemptions['settled'] {
+    const { actors, cluster, self, vv } = this.#replica;
+    const { members, own } = this.#membership;
+    if (own.state === 'joining' || cluster.membersBelow(KEPT_RESETS).length > 0) return undefined;
+    const settled = new Map([[self, vv]]);
+    for (const member of members.others()) {
+      const actor = actors.actorOfIncarnation(member.node, member.incarnation);
+      // The member table may not show yet that a later process continues the actor.
+      if (actor !== undefined && actors.newestIssuer(actor).incarnation === member.incarnation)
+        settled.set(actor, settle(this.#replica, member));
+    }
+    return settled;
+  }
+
+  /** Inspects the next ghosts of the round. @param dropPortion returns how many it has dropped */
+  #dropPortions(now: number, newCount: number, dropPortion: () => number): void {
     const replica = this.#replica;
     let droppedCount = 0;
     for (let left = MAX_PER_CALL; left > 0 && this.#leftToInspect > 0; left -= PORTION) {
-      droppedCount += replica.ghosts.collect(seen, stable, PORTION);
+      droppedCount += dropPortion();
       this.#leftToInspect -= PORTION;
       const outpacesRemovals = droppedCount > 2 * newCount;
       if (outpacesRemovals) break;
     }
+    this.#oldCount = replica.ghosts.count;
     if (droppedCount > 0) this.#droppedAt = now;
     // Request the next step at once. An idle node runs only ten steps a second, and at that rate ten million deleted
     // keys would hold their memory for an hour.

@@ -4,14 +4,16 @@
  *
  * Example: this node has the writes of `eu` up to 12:05, and those of `us` up to 12:03. The horizon is 12:03.
  */
-import type { Horizon } from '../../store/cluster-view.js';
+import { INQUIRIES } from '../../base/protocol-version.js';
+import type { Horizon, HorizonScope } from '../../store/cluster-view.js';
 import type { Replica } from '../../store/replica.js';
 import { isLinked, isIndirectlyConnected } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import { knowsAllWriters } from './finality.js';
-import { receivedThrough } from './progress.js';
+import type { Inquiries } from './inquiries.js';
+import { completeThrough } from './member-progress.js';
 
-/** The writes of a member that is connected only to other members are assumed to arrive within this time. */
+/** News of a member that is connected only to other members is assumed to arrive within this time. */
 const RELAY_DELAY_MS = 60_000;
 /**
  * How long the horizon waits for a node that has writes in this replica but is not in the member table. Such writes
@@ -21,46 +23,62 @@ const FOREIGN_WRITER_MS = 3_600_000;
 
 /**
  * Returns the horizon, or undefined if it is unknown.
- * @param onlyLinked ignores the members that have lost their link, which would otherwise hold the horizon back
  * @param now this node's monotonic clock
  */
 export function horizonOf(
   replica: Replica,
   membership: Membership,
-  onlyLinked: boolean,
+  scope: HorizonScope,
   now: number,
 ): Horizon | undefined {
   const { members, own, savedMembers } = membership;
+  if (own.state !== 'alive') return undefined;
   const areWritersKnown = knowsAllWriters(replica, membership);
   // A node that may not know its members cannot tell which writes it lacks. (`own.complete` means that the member table
-  // names every node that has ever written.)
-  const mayKnowMembers = areWritersKnown || own.complete || members.isAnyLinked;
-  if (own.state !== 'alive' || !mayKnowMembers) return undefined;
-  // After a restart, the disk may name members that this node has not met again. They count as members without a link,
-  // except for temporary members, which never return.
-  const hasUnmetMembers = savedMembers.unmet.some(({ temporary }) => !temporary);
-  if (hasUnmetMembers && !onlyLinked) return undefined;
+  // names every node that has ever written.) After a restart, the disk may name members that this node has not met
+  // again. Temporary ones never return.
+  const lacksMembers =
+    !(areWritersKnown || own.complete || members.isAnyLinked) || savedMembers.unmet.some(({ temporary }) => !temporary);
+  if (lacksMembers && scope === 'all') return undefined;
 
   // Take the minimum over all members, both by their wall clocks and by this node's monotonic clock.
   let wall = Number.POSITIVE_INFINITY;
-  let monotonic = areWritersKnown ? Number.POSITIVE_INFINITY : now - FOREIGN_WRITER_MS;
-  let hasReadClock = false;
+  let monotonic = areWritersKnown || scope !== 'all' ? Number.POSITIVE_INFINITY : now - FOREIGN_WRITER_MS;
   for (const member of members.others()) {
-    if (isIndirectlyConnected(member)) {
-      // The member is connected only to other members. It sends no heartbeats here, so its wall clock is unknown.
-      monotonic = Math.min(monotonic, now - RELAY_DELAY_MS);
-      continue;
-    }
-    if (onlyLinked && !isLinked(member)) continue;
-    // The latest moment up to which all of the member's writes have arrived: `wall` by the member's clock, and `at` by
-    // this node's monotonic clock.
-    const reading = receivedThrough(replica, member);
+    if (scope === 'present' && member.down) continue;
+    if (scope === 'linked' && !(isLinked(member) && replica.vv.covers(member.brought))) continue;
+    const reading = completeThrough(replica, member);
+    // Peers of protocol version 1 relay no readings.
+    const isAssumed =
+      reading === undefined && isIndirectlyConnected(member) && replica.cluster.membersBelow(INQUIRIES).length > 0;
+    // What a distant member has passed on to an absent one becomes known only from hop to hop.
+    if (isAssumed || (scope === 'present' && !isLinked(member))) monotonic = Math.min(monotonic, now - RELAY_DELAY_MS);
+    if (isAssumed) continue;
     if (reading === undefined) return undefined;
     wall = Math.min(wall, reading.wall);
     monotonic = Math.min(monotonic, reading.at);
-    hasReadClock = true;
   }
   // If there are members, at least one of their clocks is needed: the clock of this node alone may be wrong.
-  const isKnown = hasReadClock || (members.isEmpty && !hasUnmetMembers);
-  return isKnown ? { wall, monotonic } : undefined;
+  if (Number.isFinite(wall) || (members.isEmpty && !lacksMembers)) return { wall, monotonic };
+  return scope === 'all' ? undefined : { wall: extrapolatedWall(membership, now), monotonic, isAlone: true };
+}
+
+/** The slowest clock of the members, advanced by the time since its last heartbeat; -Infinity if none is known. */
+function extrapolatedWall({ members }: Membership, now: number): number {
+  const walls = [...members.others()].flatMap(({ writeTimeline: { last } }) =>
+    last ? [last.wall + now - last.at] : [],
+  );
+  return walls.length === 0 ? Number.NEGATIVE_INFINITY : Math.min(...walls);
+}
+
+/** Restricts the horizon of the present members to the keys that no absent node knows; undefined if there are none. */
+export function forNewKeys(horizon: Horizon, inquiries: Inquiries, now: number): Horizon | undefined {
+  const confirmedAt = inquiries.refresh(now);
+  let firstPeriod: number | undefined;
+  for (const { period, lostAt } of inquiries.exposures.absent()) {
+    if (period === undefined || confirmedAt <= lostAt) return undefined;
+    firstPeriod = Math.max(firstPeriod ?? 0, period.number);
+  }
+  if (firstPeriod === undefined) return undefined;
+  return { ...horizon, monotonic: Math.min(horizon.monotonic, confirmedAt), firstPeriod };
 }

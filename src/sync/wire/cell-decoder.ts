@@ -132,7 +132,7 @@ class CellDecoder {
 
   #readCells(top: VersionVector, staging: Slots): boolean {
     const r = this.#r;
-    const context = { top, actor: (remote: number): number => this.#actors.toLocal(remote) };
+    const context = { top, known: this.#replica.vv, actor: (remote: number): number => this.#actors.toLocal(remote) };
     let previous = 0;
     let leftAtMemoryCheck = r.left;
     while (!r.done) {

@@ -48,6 +48,8 @@ export const DEFLATED = 15;
 export const PROOF = 17;
 /** The messages of partitions (partitions/channel-message.ts). Only clusters with partitions use it. */
 export const CHANNELS = 18;
+/** A question about third nodes, and the answer (inquiry-message.ts). Since version 2. */
+export const INQUIRY = 19;
 
 /** The partition number in every frame. It is always 0, because each partition has a channel of its own. */
 export const PARTITION = 0;

@@ -53,6 +53,15 @@ function changingType(name: string, change: (type: Crdt) => Partial<Crdt>): (pro
   };
 }
 
+const OUTAGE = {
+  faults: ['long absence'],
+  shape: 'mesh',
+  steps: 300,
+  writePercent: 8,
+  faultPercent: 3,
+  times: { heartbeatMs: 30, maxGhosts: 0, scrubMs: Infinity },
+} as const;
+
 export const BREAKS: Readonly<Record<string, Break>> = {
   ...EXCHANGE_BREAKS,
   ...TYPE_BREAKS,
@@ -65,7 +74,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'reuse-actor-at-once': {
     hole: 'H7',
     bug: 'a restarted node reuses its earlier actor without asking the other nodes how many of its dots they have',
-    bias: { types: ['counter', 'set', 'register'], faults: ['crash', 'slow link', 'cut'], shape: 'mesh' },
+    bias: { protocol: 1, types: ['counter', 'set', 'register'], faults: ['crash', 'slow link', 'cut'], shape: 'mesh' },
     from: 707,
     introduce: ({ replicator, store: { replica } }) => {
       replicator.actorReuse.tick = () => {
@@ -87,7 +96,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'drop-ghost-floor': {
     hole: 'H8',
     bug: 'the receiver of a full frame does not adopt its ghost floor, so it cannot forward the removals below it',
-    bias: { types: ['set', 'register'], faults: ['crash', 'cut', 'break'], shape: 'mesh', isBusy: true },
+    bias: { protocol: 1, types: ['set', 'register'], faults: ['crash', 'cut', 'break'], shape: 'mesh', isBusy: true },
     from: 3008,
     introduce: changingFrames((frame) => ({ ...frame, ghostFloor: new VersionVector() })),
   },
@@ -95,13 +104,13 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     hole: 'H8',
     bug: 'cells that a full frame omits are kept, so removed data returns',
     bias: { types: ['set', 'register'], faults: ['crash', 'cut', 'break'], shape: 'mesh' },
-    from: 581,
+    from: 604,
     introduce: changingFrames((frame) => ({ ...frame, removesOmitted: false })),
   },
   'forward-visible-changes': {
     hole: 'H1',
     bug: 'a cell is forwarded only if its visible value changed, so removals of elements that never arrived stop here',
-    bias: { types: ['set', 'register'], faults: ['cut', 'slow link', 'pause'], shape: 'mesh' },
+    bias: { protocol: 1, types: ['set', 'register'], faults: ['cut', 'slow link', 'pause'], shape: 'mesh' },
     from: 947,
     introduce: changingType('*', (type) => ({
       merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
@@ -118,7 +127,13 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   },
   'keep-deleted-objects': {
     bug: 'a log or sketch keeps what the other side has deleted, if that side has dropped the ghost and used the name again',
-    bias: { types: ['log', 'unique', 'top', 'quantiles'], faults: ['cut', 'break'], shape: 'mesh', isBusy: true },
+    bias: {
+      protocol: 1,
+      types: ['log', 'unique', 'top', 'quantiles'],
+      faults: ['cut', 'break'],
+      shape: 'mesh',
+      isBusy: true,
+    },
     from: 196,
     introduce: changingType('*', (type) => ({
       // With an empty context, the sender seems to have seen no writes, so data that it lacks is never removed.
@@ -171,6 +186,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'collect-in-transfer': {
     bug: 'a ghost is dropped although a bulk transfer has sent its cell, whose old state then undoes a later write',
     bias: {
+      protocol: 1,
       types: ['map'],
       faults: ['stall in a transfer'],
       shape: 'mesh',
@@ -195,13 +211,30 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   },
   'collect-unstable': {
     bug: 'the base of a counter reset is dropped once the connected peers have it, although other members lack it',
-    bias: { types: ['counter'], faults: ['crash', 'cut', 'break'], shape: 'mesh' },
+    bias: { protocol: 1, types: ['counter'], faults: ['crash', 'cut', 'break'], shape: 'mesh' },
     from: 722,
     introduce: ({ store: { replica } }) => {
       const { ghosts } = replica;
       const collect = ghosts.collect.bind(ghosts);
       // The second argument should be the stricter vector `stable`: the removals that all members have.
       ghosts.collect = (seen) => collect(seen, seen);
+    },
+  },
+  'expire-known-keys': {
+    bug: 'an expired key is removed without waiting for an absent member that knows it',
+    bias: { ...OUTAGE, types: ['counter', 'expiry'] },
+    introduce: ({ store: { replica } }) => {
+      replica.keyBirths.periodOf = () => Number.MAX_SAFE_INTEGER;
+    },
+  },
+  'drop-sums-of-absent': {
+    bug: 'the reset of a sum is dropped although an absent member has contributed to the sum',
+    bias: { ...OUTAGE, types: ['counter', 'sorted'] },
+    introduce: ({ store: { replica } }) => {
+      const { ghosts, vv } = replica;
+      const collect = ghosts.collect.bind(ghosts);
+      ghosts.collect = (seen, stable, limit, exemptions) =>
+        collect(seen, stable, limit, { ...exemptions, settled: new Map(vv.dots.map((_, actor) => [actor, vv])) });
     },
   },
   'keep-only-winner': {

@@ -7,14 +7,17 @@
 import { MerganserError } from '../../base/error.js';
 import type { Compression } from '../../sync/wire/compressed-message.js';
 import { unpack as unpackIfCompressed } from '../../sync/wire/compressed-message.js';
-import { DIGEST, HEARTBEAT } from '../../sync/wire/message.js';
+import { DIGEST, HEARTBEAT, INQUIRY } from '../../sync/wire/message.js';
 
 const GROUP_BYTES = 8;
 
+/** The kinds of messages that even an idle cluster sends. */
+export const PERIODIC: ReadonlySet<number | undefined> = new Set([HEARTBEAT, DIGEST, INQUIRY]);
+
 export const CODEC: Compression = {
-  // `packer` creates the compressor of a link, which returns undefined to leave a message uncompressed. HEARTBEAT and
-  // DIGEST messages must stay uncompressed, because the simulator recognises them by their first byte.
-  packer: () => (message) => (message[0] === HEARTBEAT || message[0] === DIGEST ? undefined : withoutZeros(message)),
+  // `packer` creates the compressor of a link, which returns undefined to leave a message uncompressed. Periodic
+  // messages must stay uncompressed, because the simulator recognises them by their first byte.
+  packer: () => (message) => (PERIODIC.has(message[0]) ? undefined : withoutZeros(message)),
   unpack(packed, length) {
     const message = new Uint8Array(length);
     let from = 0;

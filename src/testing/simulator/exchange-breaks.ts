@@ -92,7 +92,7 @@ function dropBeforeDisk(process: Process): void {
 export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
   'drop-before-disk': {
     bug: 'removals are dropped from memory before the journal has them: a restart brings back what was removed',
-    bias: { types: ['set', 'register'], faults: ['crash', 'old disk'], shape: 'mesh', isBusy: true },
+    bias: { protocol: 1, types: ['set', 'register'], faults: ['crash', 'old disk'], shape: 'mesh', isBusy: true },
     from: 15,
     introduce: dropBeforeDisk,
   },
@@ -131,7 +131,7 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
     hole: 'H4',
     bug: 'frames that wait for each other are applied one after the other, so cells of the later ones count as removed',
     bias: SLOW_LINKS,
-    from: 36,
+    from: 51,
     introduce({ store: { replica } }) {
       const apply = replica.apply.bind(replica);
       replica.apply = (frames) => {

@@ -20,6 +20,8 @@ export interface World {
   readonly nodes: number;
   /** Kills the process. Its peers see their connections close, unless `ending` is `half-open`. */
   crash(node: number, ending?: Ending): boolean;
+  /** Cuts some nodes off for a long time (absences.ts). */
+  beginAbsence(): boolean;
   /** Shuts the process down gracefully. */
   stop(node: number): boolean;
   /**
@@ -65,6 +67,8 @@ export function applyFault(fault: Fault, world: World): boolean {
     case 'cut':
     case 'one-way cut':
       return cutOrHeal(fault, world);
+    case 'long absence':
+      return world.beginAbsence();
     case 'slow link': {
       const end = randomOpenEnd(world);
       if (end === undefined) return false;

@@ -59,7 +59,7 @@ export const LOSSY = ['drop', 'nack storm'] as const;
  */
 export const DIVERGING = ['twin', 'stale snapshot', 'crash after snapshot', 'evict', 'leave', 'old disk'] as const;
 
-export type Fault = (typeof FAULTS)[number] | 'old disk' | 'stall in a transfer';
+export type Fault = (typeof FAULTS)[number] | 'old disk' | 'stall in a transfer' | 'long absence';
 
 export interface Key {
   readonly type: TypeName;
@@ -138,6 +138,8 @@ export interface Bias {
   readonly types: readonly TypeName[];
   readonly faults: readonly Fault[];
   readonly shape: Shape;
+  /** The protocol version with which the seed of a rare bug was found. Further messages would change its world. */
+  readonly protocol?: number;
   /** Number of nodes; three by default. */
   readonly nodes?: number;
   /** High rates of operations, faults and garbage collection. */
@@ -192,6 +194,7 @@ export function drawPlan(random: Random, known: readonly TypeName[], lightCells:
       ...drawTimes(random, isFaultless),
       maxSkewMs: faults.has('clock refused') ? 30_000 : 24 * HOUR,
       lightCells,
+      ...(bias?.protocol !== undefined && { protocol: bias.protocol }),
       ...bias?.times,
     },
     joinPercent: isBusy ? 0 : random.pick([0, 90, 90]),
@@ -210,8 +213,9 @@ function drawFaults(random: Random, bias: Bias | undefined): Set<Fault> {
   const faults = new Set<Fault>(bias?.faults ?? FAULTS.filter(() => random.chance(40)));
   if (faults.has('clock refused')) faults.delete('clock jump');
   if (bias !== undefined) return faults;
-  // STALL and OLD_DISK are derived from the other faults. Drawing them at random would change the world of every seed.
+  // These faults are derived from the others. Drawing them at random would change the world of every seed.
   if (faults.has('crash in a transfer') && !faults.has('slow link')) faults.add(STALL);
+  if (faults.has('cut') && faults.has('pause')) faults.add('long absence');
   // A node restores its data from either a snapshot or a data folder, so never combine the two kinds of faults.
   if (faults.has('stop') && !SNAPSHOT_FAULTS.some((fault) => faults.has(fault))) faults.add(OLD_DISK);
   return faults;

@@ -22,8 +22,10 @@
 import type { TypeName } from '../../crdt/crdt.js';
 import { TYPE_NAMES } from '../../crdt/schema.js';
 import type { Output } from '../../sync/events.js';
-import { DIGEST, HEARTBEAT } from '../../sync/wire/message.js';
+import { HEARTBEAT } from '../../sync/wire/message.js';
 import { Random } from '../random.js';
+import { Absences, drawOutage } from './absences.js';
+import { PERIODIC } from './codec.js';
 import type { Break } from './break.js';
 import { CheckFailed } from './check-failed.js';
 import { Checks } from './checks.js';
@@ -84,6 +86,8 @@ const INCARNATION_STEP = 100;
 const MAX_STEP_MS = 20;
 /** In a congested world, the percentage of connection ends for which each step turns backpressure on or off. */
 const CONGESTION_PERCENT = 5;
+/** The multiples of this number are the seeds of worlds that consist of long absences. */
+const OUTAGE_EVERY = 5;
 
 export class Simulation implements World {
   readonly plan: Plan;
@@ -98,6 +102,7 @@ export class Simulation implements World {
   /** The virtual time in milliseconds. */
   now = 0;
   readonly #guarantees: ClientGuarantees;
+  readonly #absences: Absences;
   readonly #checks: Checks;
   readonly #options: SimulationOptions;
   readonly #clocks: WallClock[];
@@ -123,7 +128,10 @@ export class Simulation implements World {
     // `lightCells` small cells count as one towards the size limit of a frame, so the value 1 causes more bulk
     // transfers than 4. Odd seeds use 1. So do worlds with a known bug, because their seeds were found with that value.
     const lightCells = breakage === undefined && seed % 2 === 0 ? 4 : 1;
-    this.plan = drawPlan(this.random, types ?? previous?.types ?? TYPE_NAMES, lightCells, breakage?.bias);
+    const isOutage = breakage === undefined && types === undefined && seed % OUTAGE_EVERY === 0;
+    const bias = isOutage ? drawOutage(this.random) : breakage?.bias;
+    this.plan = drawPlan(this.random, types ?? previous?.types ?? TYPE_NAMES, lightCells, bias);
+    this.#absences = new Absences(this.network, this.plan);
     this.nodes = this.plan.nodes;
     this.transcript = new Transcript(options.lines ?? 0);
     this.#guarantees = new ClientGuarantees(this.history, this.plan);
@@ -182,6 +190,10 @@ export class Simulation implements World {
     const wasAlive = this.crash(node);
     if (wasAlive) this.#disks?.age(NAMES[node] as string);
     return wasAlive;
+  }
+
+  beginAbsence(): boolean {
+    return this.#absences.begin(this.random, this.now);
   }
 
   /** Shuts the process down gracefully. */
@@ -313,6 +325,7 @@ export class Simulation implements World {
     this.network.breakDamaged(this.now);
     this.#deliver();
     this.network.sweep();
+    this.#absences.record(this.#processes, this.now);
     this.#failIf(this.#checks.run(this.#allProcesses(), this.now));
   }
 
@@ -351,6 +364,7 @@ export class Simulation implements World {
   }
 
   #applyFaults(): void {
+    this.#absences.advance(this.now);
     if (this.plan.isCongested) congest(this, CONGESTION_PERCENT);
     for (const fault of this.plan.faults) {
       if (!this.random.chance(this.plan.faultPercent)) continue;
@@ -401,6 +415,7 @@ export class Simulation implements World {
     const turn = new Turn(process, this.plan, this.random, this.now);
     turn.runBackgroundWork(this.history);
     this.#finishTurn(process, turn);
+    for (const operation of turn.operations) this.#failIf(this.#absences.check(process, operation, this.history));
   }
 
   /** Repeats the operations of a turn in the shadow, and records them for the checks. */
@@ -489,8 +504,7 @@ export class Simulation implements World {
 
   #send(process: Process, output: OutputOf<'send'>): void {
     const end = this.network.end(process, output.link);
-    // Nodes send heartbeats and compare their digests all the time, so these messages do not break the silence.
-    if (output.bytes[0] !== HEARTBEAT && output.bytes[0] !== DIGEST) this.#quietSteps = 0;
+    if (!PERIODIC.has(output.bytes[0])) this.#quietSteps = 0;
     if (end === undefined) return;
     const to = this.network.other(end);
     const sent = (): string => this.transcript.describeOutgoing(output.bytes, process.store.replica);

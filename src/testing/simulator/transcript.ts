@@ -102,6 +102,8 @@ export function describeMessage(wireBytes: Uint8Array): string {
     }
     case wire.HEARTBEAT:
       return 'HEARTBEAT';
+    case wire.INQUIRY:
+      return `INQUIRY ${r.byte() === 0 ? 'question' : 'answer'} ${r.uint()}`;
     case wire.DIGEST:
       return `DIGEST ${DIGEST_KINDS[r.byte()]} of comparison ${r.uint()}`;
     case wire.GOODBYE: {

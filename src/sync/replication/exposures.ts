@@ -1,0 +1,150 @@
+/**
+ * Tracks the *exposure* of each node that is out of contact: an upper bound of the writes that it may have received.
+ * Acknowledgements are only a lower bound. The node cannot have extended a key that was created beyond its exposure, so
+ * such a key need not wait for it when it expires.
+ *
+ * The exposure is the version vector at the last contact, joined with the exposures that peers report (inquiries.ts).
+ * A period of store/expiry/key-births.ts begins at that contact, and again whenever the exposure turns out to cover a
+ * write that has arrived since.
+ *
+ * Example: `us` loses its link to `ap` at us:10. `eu` still reaches `ap`, and forwards writes up to us:14 before its
+ * link breaks too. `us` learns that at us:15, so the keys that it creates from us:16 on are unknown to `ap`.
+ *
+ * Assumption: a process that reaches a member which others count as down does not end before one of them hears of it.
+ * Otherwise an extension can come too late to keep the content of its key. The replicas converge in any case.
+ *
+ * Cost: a look at each member per step, and at two vectors for each one that is out of contact.
+ */
+import { VersionVector } from '../../crdt/version-vector.js';
+import type { Replica } from '../../store/replica.js';
+import { isIndirectlyConnected, isLinked, type Member } from '../membership/member.js';
+import type { Membership } from '../membership/membership.js';
+
+export interface Exposure {
+  /** Undefined until this process has had contact, or has asked its peers. */
+  vv: VersionVector | undefined;
+  /** When contact ended; Infinity while it lasts. */
+  lostAt: number;
+  /** `Member.aliveAt` at the last update, which reveals a contact between two updates. */
+  aliveAt: number | undefined;
+  /** The first period with keys that the node cannot know, and the version vector at its beginning. */
+  period: { readonly number: number; readonly vv: VersionVector } | undefined;
+}
+
+const IN_CONTACT = Number.POSITIVE_INFINITY;
+
+export class Exposures {
+  readonly #replica: Replica;
+  readonly #membership: Membership;
+  readonly #byNode = new Map<string, Exposure>();
+  /** The inputs of the last `#findUnmet`. */
+  #tableHash = 0;
+  #actorsVersion = -1;
+
+  constructor(replica: Replica, membership: Membership) {
+    this.#replica = replica;
+    this.#membership = membership;
+  }
+
+  /**
+   * Must be called in each step, and before the queries.
+   * @param askedAt every linked peer has answered an inquiry of this time
+   */
+  update(now: number, askedAt: number): void {
+    const { members, own } = this.#membership;
+    this.#findUnmet(now);
+    let hasLostContact = false;
+    for (const member of members.others()) if (this.#observe(member, now)) hasLostContact = true;
+    let isAnyAway = false;
+    for (const [node, exposure] of this.#byNode) {
+      if (exposure.lostAt === IN_CONTACT) continue;
+      isAnyAway = true;
+      // A lost peer can no longer report what it has forwarded since its last answer.
+      const mayHaveMore = hasLostContact && members.get(node)?.down === false;
+      const isUnknownToAll = exposure.vv === undefined && own.state !== 'joining' && askedAt >= exposure.lostAt;
+      if (mayHaveMore || isUnknownToAll) this.raise(node, this.#replica.vv);
+      this.#updatePeriod(exposure);
+    }
+    if (!isAnyAway) this.#replica.keyBirths.clear();
+  }
+
+  /** Records that the node may have these writes. */
+  raise(node: string, vv: VersionVector): void {
+    const exposure = this.#byNode.get(node);
+    if (exposure !== undefined) (exposure.vv ??= new VersionVector()).join(vv);
+  }
+
+  /** The writes of this replica that the node may have; undefined if that is unknown. */
+  of(node: string): VersionVector | undefined {
+    const exposure = this.#byNode.get(node);
+    const vv = (exposure?.lostAt === IN_CONTACT ? this.#replica.vv : exposure?.vv)?.clone();
+    vv?.meet(this.#replica.vv);
+    return vv;
+  }
+
+  /** The nodes that have lost contact with this one. A third node may still reach them. */
+  outOfContact(): string[] {
+    const nodes: string[] = [];
+    for (const [node, { lostAt }] of this.#byNode) if (lostAt !== IN_CONTACT) nodes.push(node);
+    return nodes;
+  }
+
+  /** The nodes that no member seems to reach. */
+  absent(): Exposure[] {
+    const nodes = this.outOfContact().filter((node) => this.#membership.members.get(node)?.down !== false);
+    return nodes.map((node) => this.#byNode.get(node) as Exposure);
+  }
+
+  /** Tracks the nodes outside the member table that may return: those on the disk, and unknown writers. */
+  #findUnmet(now: number): void {
+    const { actors, node: ownName } = this.#replica;
+    const { members, savedMembers, table } = this.#membership;
+    if (this.#tableHash === table.hash && this.#actorsVersion === actors.version) return;
+    this.#tableHash = table.hash;
+    this.#actorsVersion = actors.version;
+    const unmet = new Set([...savedMembers.unmet.map(({ node }) => node), ...members.unknownWriters(ownName)]);
+    for (const node of this.#byNode.keys())
+      if (members.get(node) === undefined && !unmet.has(node)) this.#byNode.delete(node);
+    for (const node of unmet) {
+      const exposure = this.#findOrCreate(node, now);
+      if (exposure.lostAt === IN_CONTACT) this.#endContact(node, exposure, now);
+    }
+  }
+
+  /** Returns whether a contact has just ended. */
+  #observe(member: Member, now: number): boolean {
+    const exposure = this.#findOrCreate(member.node, now);
+    const wasInContact = exposure.lostAt === IN_CONTACT || (exposure.aliveAt ?? member.aliveAt) !== member.aliveAt;
+    exposure.aliveAt = member.aliveAt;
+    if (isLinked(member) || isIndirectlyConnected(member)) {
+      exposure.lostAt = IN_CONTACT;
+      exposure.period = undefined;
+      return false;
+    }
+    if (wasInContact) this.#endContact(member.node, exposure, now);
+    return wasInContact;
+  }
+
+  #endContact(node: string, exposure: Exposure, now: number): void {
+    exposure.lostAt = now;
+    this.raise(node, this.#replica.vv);
+  }
+
+  #findOrCreate(node: string, now: number): Exposure {
+    let exposure = this.#byNode.get(node);
+    if (exposure === undefined) {
+      exposure = { vv: undefined, lostAt: now, aliveAt: undefined, period: undefined };
+      this.#byNode.set(node, exposure);
+    }
+    return exposure;
+  }
+
+  #updatePeriod(exposure: Exposure): void {
+    const { keyBirths, vv } = this.#replica;
+    const { vv: exposed, period } = exposure;
+    if (exposed === undefined) return;
+    // Exposed writes that have not arrived have created no key here yet, and may never arrive.
+    const isValid = period && exposed.dots.every((n, actor) => Math.min(n, vv.get(actor)) <= period.vv.get(actor));
+    if (isValid !== true) exposure.period = { number: keyBirths.beginPeriod(), vv: vv.clone() };
+  }
+}
