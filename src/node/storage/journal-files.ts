@@ -110,6 +110,11 @@ export class JournalFiles {
     return this.#measured?.room ?? Number.POSITIVE_INFINITY;
   }
 
+  /** Whether the free space is small beside the files. */
+  get isShortOfRoom(): boolean {
+    return this.#room < 2 * this.bytes;
+  }
+
   /** Whether appends must wait, because the checkpoint in progress may need all free space. It has their changes too. */
   get isRoomReserved(): boolean {
     if (this.#checkpoint === undefined) return false;

@@ -61,6 +61,8 @@ const CHECK_MS = 5000;
 const MIN_CHECKPOINT_BYTES = 64 << 20;
 /** A checkpoint is synced each time it has grown by this size. One long sync at its end would stall all appends. */
 const CHECKPOINT_SYNC_BYTES = 8 << 20;
+/** The run of a checkpoint on a small volume. A slow checkpoint grows, because it repeats the keys that change. */
+const HURRIED_RUN_MS = 40;
 
 export interface JournalOptions extends JournalFilesOptions {
   readonly fsync: FsyncPolicy;
@@ -354,6 +356,7 @@ export class Journal implements DiskPort {
       const changesMs = await this.#append(current, budgetMs);
       checkpointBudgetMs = budgetOfCheckpoint(changesMs, budgetMs);
     }
+    if (files.isShortOfRoom) checkpointBudgetMs = Math.max(checkpointBudgetMs, HURRIED_RUN_MS);
     if (checkpoint !== undefined) await this.#writeCheckpoint(checkpoint, checkpointBudgetMs);
     await files.measureRoom(this.#mustCheckFiles);
     if (checkpoint === undefined && files.needsCheckpoint(this.#minCheckpointBytes)) await files.beginCheckpoint();

@@ -49,7 +49,7 @@ export class Undelete {
     while (replica.hasDeferredWork) {
       this.#store.replica.checkMemoryForFrame();
       replica.runDeferredWork(KEYS_AT_ONCE);
-      await turn.next();
+      if (turn.isOver) await turn.next();
     }
     const view = this.#backup.snapshotView();
     let keys: readonly string[] = [];

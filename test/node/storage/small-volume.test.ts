@@ -32,6 +32,17 @@ describe('a journal on a small volume', () => {
     expect((await Machine.start(disk.restarted())).store.digest()).toBe(machine.store.digest());
   });
 
+  it('hurries a checkpoint that constant writes would inflate beyond the volume', async () => {
+    let time = 0;
+    // Each message takes a whole run, and holds a twentieth of the data.
+    const machine = await Machine.start(aVolume(60), { now: () => (time += 2) });
+    for (let i = 1; i <= 1200; i++) {
+      machine.store.register(`page ${i % 200}`).set(`${i}`.padEnd(30_000));
+      if (i % 120 === 0) await machine.turn();
+      expect(machine.journal.status.problem).toBeUndefined();
+    }
+  });
+
   it('names the remedy if the data is too large, and saves again once keys are deleted', async () => {
     const machine = await Machine.start(aVolume(1));
     for (let i = 0; i < KEYS; i++) {
