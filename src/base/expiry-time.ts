@@ -2,11 +2,12 @@
 import { describeValue, wrongArgument } from './argument.js';
 import { MerganserError } from './error.js';
 import { IN_PAGE } from './in-page.js';
+import { type Duration, parseDuration } from './units.js';
 
 /** When a key expires. Without either option a write leaves the expiry as it is; `register.set` removes it. */
 export interface ExpiryOptions {
-  /** Milliseconds from now; Infinity for never. */
-  readonly ttl?: number | undefined;
+  /** Milliseconds from now, or a time like `'1h30m'`; Infinity for never. */
+  readonly ttl?: Duration | undefined;
   /** Milliseconds since 1970; Infinity for never. */
   readonly expireAt?: number | undefined;
 }
@@ -28,7 +29,7 @@ const EARLIEST = 946_684_800_000;
 export function expiryTimeOf(options: ExpiryOptions, now: number): number | undefined {
   checkExpiry(options);
   const { ttl, expireAt } = options;
-  if (ttl !== undefined) return wholeTime(now + ttl);
+  if (ttl !== undefined) return timeAfter(ttl, now);
   return expireAt === undefined ? undefined : wholeTime(expireAt);
 }
 
@@ -41,14 +42,15 @@ export function checkExpiry({ ttl, expireAt }: ExpiryOptions): void {
 }
 
 /** The time `ttl` milliseconds after `now`, or NEVER. Errors: BAD_ARGUMENT. */
-export function timeAfter(ttl: number, now: number): number {
+export function timeAfter(ttl: Duration, now: number): number {
   return wholeTime(now + checkTtl(ttl));
 }
 
-/** Errors: BAD_ARGUMENT. */
-export function checkTtl(ttl: number): number {
-  if (typeof ttl === 'number' && ttl > 0) return ttl;
-  throw wrongArgument('ttl must be a positive number of milliseconds, or Infinity for never', ttl);
+/** Returns milliseconds. Errors: BAD_ARGUMENT. */
+export function checkTtl(ttl: Duration): number {
+  const ms = typeof ttl === 'string' ? parseDuration(ttl) : ttl;
+  if (typeof ms === 'number' && ms > 0) return ms;
+  throw wrongArgument('ttl must be a positive number of milliseconds, a time like 30m, or Infinity for never', ttl);
 }
 
 /** A time in whole milliseconds since 1970, or NEVER. Errors: BAD_ARGUMENT. */

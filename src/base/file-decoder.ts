@@ -14,17 +14,23 @@ declare const TextDecoder: new (encoding: string, options?: { fatal: boolean }) 
 /** The encoding is detected from this many bytes. */
 const HEAD_BYTES = 4;
 
+export interface Decoding {
+  /** Applies unless the file shows another encoding. */
+  readonly encoding?: string | undefined;
+  /** Ends the error message. */
+  readonly remedy?: string;
+  /** Whether invalid bytes become U+FFFD instead of an error. */
+  readonly isLenient?: boolean;
+}
+
 export class FileDecoder {
-  readonly #encoding: string;
-  readonly #remedy: string;
+  readonly #options: Decoding;
   #decoder: Decoder | undefined;
   #head: Uint8Array = new Uint8Array();
   #line = 1;
 
-  /** @param encoding applies unless the file shows another one */
-  constructor(encoding = 'utf-8', remedy = 'save it as UTF-8') {
-    this.#encoding = encoding;
-    this.#remedy = remedy;
+  constructor(options: Decoding = {}) {
+    this.#options = options;
   }
 
   /** Decodes the next bytes. Errors: BAD_ARGUMENT, which names the line. */
@@ -34,7 +40,8 @@ export class FileDecoder {
       this.#head = bytes;
       return '';
     }
-    const decoder = (this.#decoder ??= decoderFor(encodingOf(bytes) ?? this.#encoding));
+    const { encoding = 'utf-8', remedy = 'save it as UTF-8', isLenient = false } = this.#options;
+    const decoder = (this.#decoder ??= decoderFor(encodingOf(bytes) ?? encoding, !isLenient));
     try {
       const text = decoder.decode(bytes, { stream: true }) + (isLast ? decoder.decode() : '');
       this.#line += lineBreaksIn(text);
@@ -43,7 +50,7 @@ export class FileDecoder {
       // A chunk can begin within a character, which is not the fault.
       const lenient = new TextDecoder(decoder.encoding).decode(bytes).replace(/^\uFFFD+/, '');
       const line = this.#line + lineBreaksIn(lenient.slice(0, lenient.indexOf('\uFFFD') + 1));
-      throw lineError(line, `the text is not in ${decoder.encoding.toUpperCase()}; ${this.#remedy}`);
+      throw lineError(line, `the text is not in ${decoder.encoding.toUpperCase()}; ${remedy}`);
     }
   }
 }
@@ -70,9 +77,9 @@ function encodingOf([a, b, c, d]: Uint8Array): string | undefined {
   return a === 0xef && b === 0xbb && c === 0xbf ? 'utf-8' : undefined;
 }
 
-function decoderFor(encoding: string): Decoder {
+function decoderFor(encoding: string, fatal: boolean): Decoder {
   try {
-    return new TextDecoder(encoding, { fatal: true });
+    return new TextDecoder(encoding, { fatal });
   } catch {
     throw new MerganserError('BAD_ARGUMENT', `"${encoding}" is not an encoding; it looks like windows-1252`);
   }

@@ -2,12 +2,20 @@
  * `merganser config`: shows the settings that `merganser start` would use with the same flags, and the source of each.
  * Invalid values are errors here as well. Secrets are masked.
  */
-import { collectSettings, type Flags, resolveSettings, type Setting, shownValue } from './settings/settings.js';
+import {
+  collectSettings,
+  type Flags,
+  resolveSettings,
+  type Setting,
+  shownValue,
+  warningsAbout,
+} from './settings/settings.js';
 import { table } from './table.js';
 
 export function config(flags: Flags): void {
   const settings = collectSettings(flags, process.env);
   resolveSettings(settings); // Throws for an invalid value.
+  for (const warning of warningsAbout(settings, process.env)) process.stderr.write(`warning: ${warning}\n`);
   // Shortens `merganser.toml:3 (region)` to `merganser.toml:3`, because the output names the setting anyway.
   const placeOf = (source: string): string => source.replace(/ \(.*\)$/, '');
   if (flags.json === true) {

@@ -20,6 +20,8 @@ interface Source {
   readonly node: string;
   /** The HTTP path to request, with its query. */
   readonly path: string;
+  /** Converts the response before it is written. */
+  readonly convert?: (content: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
 }
 
 export interface Download extends Source {
@@ -42,21 +44,21 @@ interface Downloaded<T> {
  */
 export async function download<T>(
   file: string,
-  { node, path, force }: Download,
+  { force, ...source }: Download,
   inspect: Inspect<T>,
 ): Promise<Downloaded<T>> {
   // If `file` is a symbolic link, write to its target. `pathToWrite` refuses a link that another user owns.
   const target = file === STDIO ? file : await pathToWrite(file);
   if (await isStream(file)) {
     if (file !== STDIO) await checkStreamOwner(file);
-    return downloadToStream(file, { node, path }, inspect);
+    return downloadToStream(file, source, inspect);
   }
   const existing = await statOf(file);
   if (existing?.isDirectory() === true) throw new MerganserError('BAD_ARGUMENT', `${file} is a folder; name a file`);
   if (existing !== undefined && !force)
     throw new MerganserError('BAD_ARGUMENT', `${file} exists; choose another name, or replace it with --force`);
   // Contacts the node first, so that a wrong address leaves nothing behind.
-  await readStatus(node);
+  await readStatus(source.node);
   const partial = join(dirname(target), `.${basename(target)}.${process.pid}.partial`);
   const removeHandler = deleteOnStopSignal(partial);
   try {
@@ -65,7 +67,7 @@ export async function download<T>(
     const out = await withWriteErrors(file, () => open(partial, 'wx', PRIVATE_FILE));
     try {
       const result = await streamResponse(
-        { node, path },
+        source,
         (chunk) => withWriteErrors(file, () => out.writeFile(chunk)),
         inspect,
       );
@@ -123,14 +125,14 @@ async function downloadToStream<T>(file: string, source: Source, inspect: Inspec
 
 /** Requests the path, and passes each chunk of the response first to `write` and then to `inspect`. */
 async function streamResponse<T>(
-  { node, path }: Source,
+  { node, path, convert }: Source,
   write: (chunk: Uint8Array) => Promise<void>,
   inspect: Inspect<T>,
 ): Promise<Downloaded<T>> {
   let size = 0;
   const body = await requestStream(node, path);
   const writtenChunks = async function* (): AsyncGenerator<Uint8Array> {
-    for await (const chunk of body) {
+    for await (const chunk of convert?.(body) ?? body) {
       await write(chunk);
       size += chunk.length;
       yield chunk;

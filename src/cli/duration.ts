@@ -1,6 +1,6 @@
 /** Durations in the arguments and the output of commands. */
 import { MerganserError } from '../base/error.js';
-import { parseTime } from '../node/runtime/config.js';
+import { parseDuration } from '../base/units.js';
 
 /** Formats a duration with its two largest units. */
 export function duration(seconds: number): string {
@@ -16,7 +16,7 @@ export function duration(seconds: number): string {
 
 /** Parses the duration in a flag, such as `90d`, to milliseconds. `0` needs no unit. Errors: BAD_ARGUMENT. */
 export function timeOf(flag: string, text: string): number {
-  const ms = text === '0' ? 0 : parseTime(text);
+  const ms = text === '0' ? 0 : parseDuration(text);
   if (ms !== undefined) return ms;
   throw new MerganserError('BAD_ARGUMENT', `${flag}: "${text}" is not a time; it looks like 90d, in ms, s, m, h or d`);
 }

@@ -3,7 +3,7 @@ import { pipeline } from 'node:stream/promises';
 import { MerganserError } from '../base/error.js';
 import type { ImportSummary } from '../store/export/key-import.js';
 import { download } from './download.js';
-import { isStream, STDIO } from './files.js';
+import { inUtf8, isStream, STDIO } from './files.js';
 import { ProgressLine } from './progress-line.js';
 import { DEFAULT_ADDRESS, requestStream } from './request.js';
 import { bytes } from './table.js';
@@ -24,6 +24,7 @@ export interface ImportFlags {
   readonly replace?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
+  readonly encoding?: string | undefined;
 }
 
 const NEWLINE = 0x0a;
@@ -32,17 +33,19 @@ const NEWLINE = 0x0a;
 export async function exportKeys(
   file: string,
   { at = DEFAULT_ADDRESS, prefix = '', force = false }: ExportFlags,
+  format = (lines: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> => lines,
 ): Promise<void> {
-  const path = `/v1/export?prefix=${encodeURIComponent(prefix)}`;
-  if (file === STDIO) return print(failOnDisconnect(await requestStream(at, path)));
+  if (file === STDIO) return print(format(await readExport(at, prefix)));
+  const convert: typeof format = (content) => format(failOnDisconnect(content));
+  const source = { node: at, path: exportPath(prefix), force, convert };
   const progress = new ProgressLine(process.stderr);
   // A stream (a pipe or a device) may be stdout, so print the summary to stderr to keep it out of the export.
   const summaryOutput = (await isStream(file)) ? process.stderr : process.stdout;
   try {
     // `download` writes the file itself. The callback sees each chunk after it was written, and only counts lines.
-    const { size, result: lineCount } = await download(file, { node: at, path, force }, async (content, written) => {
+    const { size, result: lineCount } = await download(file, source, async (content, written) => {
       let lines = 0;
-      for await (const chunk of failOnDisconnect(content)) {
+      for await (const chunk of content) {
         for (const byte of chunk) if (byte === NEWLINE) lines++;
         progress.show(`${lines} lines, ${bytes(written())}`);
       }
@@ -53,6 +56,18 @@ export async function exportKeys(
   } finally {
     progress.clear();
   }
+}
+
+export async function readExport(node: string, prefix: string): Promise<AsyncIterable<Uint8Array>> {
+  return failOnDisconnect(await requestStream(node, exportPath(prefix)));
+}
+
+function exportPath(prefix: string): string {
+  return `/v1/export?prefix=${encodeURIComponent(prefix)}`;
+}
+
+export function importPath({ replace = false, dryRun = false }: ImportFlags): string {
+  return `/v1/import?${[...(replace ? ['replace'] : []), ...(dryRun ? ['dry-run'] : [])].join('&')}`;
 }
 
 /** Copies the content to standard output. Errors: DISK_FAILED. */
@@ -69,22 +84,37 @@ async function print(content: AsyncIterable<Uint8Array>): Promise<void> {
 /** Sends the lines of a file to a node. Errors: BAD_ARGUMENT, which names the line; DISK_FAILED; those of `upload`. */
 export async function importKeys(
   file: string,
-  { at = DEFAULT_ADDRESS, replace = false, dryRun = false, json = false }: ImportFlags,
+  { at = DEFAULT_ADDRESS, replace = false, dryRun = false, json = false, encoding }: ImportFlags,
 ): Promise<void> {
   const progress = new ProgressLine(process.stderr);
   try {
-    const options = [...(replace ? ['replace'] : []), ...(dryRun ? ['dry-run'] : [])];
-    const path = `/v1/import?${options.join('&')}`;
-    const summary = await upload<ImportSummary>(file, { node: at, path }, progress);
+    const convert = (content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> => inUtf8(content, { encoding });
+    const summary = await upload<ImportSummary>(
+      file,
+      { node: at, path: importPath({ replace, dryRun }), convert },
+      progress,
+    );
     progress.clear();
     process.stdout.write(json ? `${JSON.stringify(summary, null, 2)}\n` : `${summaryOf(summary, dryRun)}\n`);
+  } catch (error) {
+    if (!(error instanceof MerganserError) || !/^line 1: .*line must be/s.test(error.message)) throw error;
+    throw new MerganserError(
+      error.code,
+      `${error.message}. For your own records in CSV or JSON, add --collection NAME`,
+    );
   } finally {
     progress.clear();
   }
 }
 
-function summaryOf({ imported, existing, expired, omitted }: ImportSummary, isDryRun: boolean): string {
-  const parts = [isDryRun ? `nothing changed; an import would create ${imported} keys` : `${imported} keys imported`];
+export function summaryOf(
+  { imported, existing, expired, omitted }: ImportSummary,
+  isDryRun: boolean,
+  noun = 'keys',
+): string {
+  const parts = [
+    isDryRun ? `nothing changed; an import would create ${imported} ${noun}` : `${imported} ${noun} imported`,
+  ];
   if (existing > 0) parts.push(`${existing} left as they are, because they exist (--replace replaces them)`);
   if (expired > 0) parts.push(`${expired} expired`);
   if (omitted > 0) parts.push(`${omitted} gauges, presences or bounded counters omitted`);

@@ -1,6 +1,7 @@
 /** Examines the files that are named on the command line. */
 import type { Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { type Decoding, FileDecoder } from '../base/file-decoder.js';
 
 /** Stands for standard input or output. */
 export const STDIO = '-';
@@ -10,6 +11,13 @@ export async function isStream(file: string): Promise<boolean> {
   if (file === STDIO) return true;
   const found = await statOf(file);
   return found !== undefined && !found.isFile() && !found.isDirectory();
+}
+
+/** Converts the text of a file or of standard input. Errors: those of `FileDecoder`. */
+export async function* inUtf8(content: AsyncIterable<Uint8Array>, decoding?: Decoding): AsyncGenerator<Uint8Array> {
+  const decoder = new FileDecoder(decoding);
+  for await (const chunk of content) yield Buffer.from(decoder.decode(chunk, false));
+  yield Buffer.from(decoder.decode(new Uint8Array(), true));
 }
 
 export async function exists(file: string): Promise<boolean> {

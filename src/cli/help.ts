@@ -14,8 +14,8 @@ const GROUPS: Readonly<Record<string, string>> = {
 };
 
 const UNITS: readonly (readonly [placeholder: RegExp, text: string])[] = [
-  [/time>/, 'Times take the units ms, s, m, h and d, as in 30s.'],
-  [/<(?:bytes|size)>/, 'Sizes take the units b, kb, mb, gb and tb, as in 512mb; 1kb is 1000 bytes.'],
+  [/time>/, 'Times take the units ms, s, m, h and d, as in 30s or 1h30m.'],
+  [/<(?:bytes|size)>/, 'Sizes take the units b, kb, mb, gb and tb, as in 512mb; 1kb is 1000 bytes, and 1Ki is 1024.'],
 ];
 
 /** The arguments of examples, by the name of the command. */
@@ -28,6 +28,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   init: ['init --region us --listen 0.0.0.0:7400'],
   join: ['join us.example.com:7400 --region eu'],
   plan: ['plan --keys 500m --regions 3 --value-size 1kb'],
+  import: ['import people.csv --collection people --id email', 'import redis://10.0.0.5:6379', 'import dump.rdb'],
   demo: ['demo --regions 2 --nodes 3'],
 };
 

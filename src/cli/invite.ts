@@ -19,6 +19,7 @@ import { DEFAULT_FILE } from './settings/settings-file.js';
 import { type Flags, settingsIn } from './settings/settings.js';
 import { type SettingTexts, writePrivately } from './settings/write-settings.js';
 import { NoAnswer, timeoutMs } from './silence.js';
+import { inUtf8 } from './files.js';
 
 export interface InviteFlags {
   readonly at?: string;
@@ -76,7 +77,7 @@ export async function join(address: string, code: string | undefined, flags: Fla
 }
 
 async function readCode(): Promise<string> {
-  if (!process.stdin.isTTY) return (await text(process.stdin)).trim();
+  if (!process.stdin.isTTY) return (await text(inUtf8(process.stdin))).trim();
   const [code = ''] = await ask(['Invitation, which begins with mgi_: ']);
   return code;
 }

@@ -4,7 +4,7 @@
  *
  * The commands are declared in the order of `--help`. shared-options.ts adds the options that many of them have.
  */
-import { Argument, Command, Option } from 'commander';
+import { Command, Option } from 'commander';
 import { DEFAULT_PORT } from '../base/address.js';
 import { MerganserError } from '../base/error.js';
 import type { BackupFlags, RestoreFlags } from './backup.js';
@@ -12,14 +12,12 @@ import { addDataCommands, collect } from './data/commands.js';
 import type { PromptFlags } from './data/prompt.js';
 import { checkUtf8 } from './data/words.js';
 import { errorText } from './error-text.js';
-import type { ExportFlags, ImportFlags } from './export.js';
 import type { DemoFlags } from './demo/command.js';
 import { inGroups, withTimeUnit } from './help.js';
 import type { InviteFlags } from './invite.js';
 import type { MembersFlags } from './members.js';
 import type { PartitionsAction, PartitionsFlags } from './partitions.js';
 import type { PlanFlags } from './plan/command.js';
-import type { RedisFlags } from './redis/copy.js';
 import { SERVER_OPTIONS } from './settings/server-options.js';
 import { RELEASE } from '../node/runtime/package-folder.js';
 import type { Flags } from './settings/settings.js';
@@ -33,6 +31,8 @@ import type { UpgradeFlags } from './upgrade.js';
 import type { UploadsFlags } from './uploads.js';
 import type { VerifyFlags } from './verify.js';
 import type { RightsFlags } from './rights.js';
+import { addTransferCommands } from './transfer-commands.js';
+import { oneOf } from './settings/option-values.js';
 
 /** Exit status if a node cannot be reached. */
 const UNREACHABLE_STATUS = 2;
@@ -40,27 +40,6 @@ const UNREACHABLE_STATUS = 2;
 const DATA_DEFAULT = "data; 'none' keeps the data in memory only";
 /** The option `--yes` of commands that ask for a confirmation. */
 const YES = ['--yes', 'skip the confirmation'] as const;
-
-/** The options of `import` and `export` that apply only to a Redis server. */
-const ONCE = ['--once', 'with a Redis server: copy all keys, but do not follow changes'] as const;
-const FUNCTIONS = ['--functions', 'with a Redis server: also copy its functions, which replace none'] as const;
-
-/** Options of `import` and `export` that apply only to Redis or only to files: name in the parsed flags → flag. */
-const ONLY_FOR_REDIS = { once: '--once', functions: '--functions' };
-const ONLY_FOR_FILES = { dryRun: '--dry-run', prefix: '--prefix', force: '--force', json: '--json' };
-
-/**
- * Whether the argument of `import` or `export` is a Redis URL or a file. Errors: BAD_ARGUMENT for an option
- * that does not apply to this kind of argument. Ignoring it would be unsafe: a `--dry-run` would change data.
- */
-function checkLocation(argument: string, flags: object): 'redis' | 'file' {
-  const isServer = /^rediss?:\/\//.test(argument);
-  const forbidden = isServer ? ONLY_FOR_FILES : ONLY_FOR_REDIS;
-  const inapplicable = Object.entries(forbidden).find(([name]) => name in flags)?.[1];
-  if (inapplicable === undefined) return isServer ? 'redis' : 'file';
-  const kind = isServer ? 'a file, not to a Redis server' : 'a Redis server, not to a file';
-  throw new MerganserError('BAD_ARGUMENT', `${inapplicable} applies to ${kind}; nothing was copied. Omit the option`);
-}
 
 /** The option that selects the node which a command contacts. `--url` is an alias of `--at`. */
 function atOption(whichNode: string, note = ''): [flags: string, description: string] {
@@ -231,7 +210,7 @@ program
 program
   .command('partitions')
   .description('show where the partitions are; pause or resume their moves; reset lost ones')
-  .addArgument(new Argument('[action]', 'what to change').choices(['pause', 'resume', 'reset']))
+  .argument('[action]', 'pause, resume or reset', (text) => oneOf(text, ['pause', 'resume', 'reset']))
   .option('--key <key>', 'show only the partition of this key, and its nodes')
   .option(...atOption('any node of the region'))
   .option(...YES)
@@ -336,37 +315,7 @@ program
   .option('--json', 'print JSON')
   .action(async (file: string, flags: RestoreFlags) => (await import('./backup.js')).restore(file, flags));
 
-program
-  .command('export')
-  .description('write keys of one moment as JSON, one line per key')
-  .argument('[file]', 'the new file, - for standard output, or redis://HOST:PORT for a Redis server', '-')
-  .option(...atOption('any node of the cluster'))
-  .option('--prefix <text>', 'only keys that begin with this text')
-  .option('--force', 'replace an existing file')
-  .option('--json', 'accepted for uniformity; the output is always JSON')
-  .option(...ONCE)
-  .option(...FUNCTIONS)
-  .action(async (file: string, flags: ExportFlags & RedisFlags) =>
-    checkLocation(file, flags) === 'redis'
-      ? (await import('./redis/copy.js')).copyToRedis(file, flags)
-      : (await import('./export.js')).exportKeys(file, flags),
-  );
-
-program
-  .command('import')
-  .description('create keys from lines that merganser export, or another program, has written')
-  .argument('<file>', 'the file, - for standard input, or redis://HOST:PORT for a Redis server')
-  .option(...atOption('any node of the cluster'))
-  .option('--replace', 'replace keys that exist (default: leave them; a copy from Redis always replaces them)')
-  .option('--dry-run', 'check all lines, and change nothing')
-  .option('--json', 'print JSON')
-  .option(...ONCE)
-  .option(...FUNCTIONS)
-  .action(async (file: string, flags: ImportFlags & RedisFlags) =>
-    checkLocation(file, flags) === 'redis'
-      ? (await import('./redis/copy.js')).copyFromRedis(file, flags)
-      : (await import('./export.js')).importKeys(file, flags),
-  );
+for (const command of addTransferCommands(program)) command.option(...atOption('any node of the cluster'));
 
 program
   .command('failed-uploads')
@@ -453,7 +402,7 @@ program
   .option('--nodes <n>', 'nodes per region, 1 to 5; several divide its partitions (default: 1)')
   .option('--port <n>', 'port of the first region; the others use the next ones (default: 7400)')
   .option('--script', 'play a cut, writes on both sides, the heal and a crash, then exit')
-  .option('--apart <seconds>', 'duration of the cut (default: 8)')
+  .option('--apart <time>', 'duration of the cut; a bare number is seconds (default: 8s)')
   .option('--speed <x>', 'simulated seconds per second (default: 60)')
   .option('--seed <n>', 'random seed of the calls (default: 1)')
   .option('--no-open', 'do not open the pages in a browser')

@@ -58,7 +58,7 @@ async function firstToAnswer(
     const lookup: Lookup = (...lookupArgs) => setImmediate(() => answerLookup(addresses, ...lookupArgs));
     const request = { signal, lookup, authorise: () => undefined };
     // The probe sends no credentials, so it can skip the certificate check. The real request does that check.
-    const answer = await sendToNode(new URL('/livez', url), request, () => ({ rejectUnauthorized: false }));
+    const answer = await sendToNode(new URL('livez', url), request, () => ({ rejectUnauthorized: false }));
     const { remoteAddress } = answer.socket;
     answer.destroy();
     return remoteAddress;

@@ -44,6 +44,22 @@ export const UNREACHABLE: ReadonlySet<string> = new Set([
   'TLS_REQUIRED',
 ]);
 
+/** The URL of a path at a node, which a proxy may serve below a path of its own. */
+class NodeUrl extends URL {
+  /** Ends with a slash. */
+  readonly root: URL;
+
+  constructor(root: URL, path: string) {
+    super(`.${path}`, root);
+    this.root = root;
+  }
+
+  /** The path and the query, as the node receives them. */
+  get target(): string {
+    return this.pathname.slice(this.root.pathname.length - 1) + this.search;
+  }
+}
+
 interface RequestOptions extends Omit<NodeRequest, 'authorise'> {
   /** True for an event stream. The timeout then ends with the response headers, and the caller must detect stalls. */
   readonly isLive?: boolean;
@@ -133,7 +149,7 @@ function postJson<T>(node: string, path: string, body: NodeRequest['body'], work
 export async function acceptInvitation(node: string, invitation: string): Promise<string> {
   const url = urlAt(node, `/v1/join/${invitation}`);
   const { response, json } = await receiveWithin(url, timeoutMs(), (signal) => {
-    const lookup = chooseNode(url, signal);
+    const lookup = chooseNode(url.root, signal);
     const acceptAnyCertificate = () => ({ rejectUnauthorized: false });
     return requestNode(url, { method: 'POST', signal, lookup, authorise: noCredentials }, acceptAnyCertificate);
   });
@@ -146,7 +162,7 @@ export function get<T>(node: string, path: string): Promise<T> {
 }
 
 /** Returns the JSON of a successful response, and throws the error of any other response. */
-async function requestJson<T>(url: URL, request: RequestOptions, workMs: number): Promise<T> {
+async function requestJson<T>(url: NodeUrl, request: RequestOptions, workMs: number): Promise<T> {
   const { response, json } = await sendAndParse(url, request, workMs);
   return jsonOrThrow(url, response, json);
 }
@@ -160,7 +176,7 @@ function jsonOrThrow<T>(url: URL, response: Response, json: JsonBody): T {
 }
 
 /** Sends a request and reads the whole response, whatever its status. Errors: those of `connectionError`. */
-function sendAndParse(url: URL, request: RequestOptions, workMs: number): Promise<ParsedResponse> {
+function sendAndParse(url: NodeUrl, request: RequestOptions, workMs: number): Promise<ParsedResponse> {
   return receiveWithin(url, Math.max(workMs, timeoutMs()), (signal) => send(url, { ...request, signal }, workMs));
 }
 
@@ -249,10 +265,10 @@ function connectionError({ origin }: URL, error: Error): MerganserError {
 }
 
 /** Sends a request with the credentials of the environment. Errors: BAD_CONFIG, and those of the connection. */
-async function send(url: URL, { isLive, ...request }: RequestOptions, workMs: number): Promise<Response> {
+async function send(url: NodeUrl, { isLive, ...request }: RequestOptions, workMs: number): Promise<Response> {
   const [token, secret] = [tokenInEnvironment(), secretInEnvironment()];
   const { method } = request;
-  const target = `${url.pathname}${url.search}`;
+  const { target } = url;
   // Returns the Authorization header. `channel` identifies the TLS session, and is empty without TLS.
   const authorise = (channel: string, body: RequestBody): string | undefined => {
     if (token !== undefined) return `Bearer ${token}`;
@@ -263,11 +279,11 @@ async function send(url: URL, { isLive, ...request }: RequestOptions, workMs: nu
     return secret && administratorHeader(secret, { method, target, channel, port, body });
   };
   // The watchdog aborts the request through its signal if the node hangs.
-  const watchdog = new RequestWatchdog(url, workMs, (signal) => probeLiveness(url, signal));
+  const watchdog = new RequestWatchdog(url, workMs, (signal) => probeLiveness(url.root, signal));
   const signal = AbortSignal.any(request.signal === undefined ? [watchdog.signal] : [watchdog.signal, request.signal]);
   const onSocket = (socket: Socket): void => watchdog.watch(socket);
   // A host name can resolve to several nodes. `chooseNode` picks a responsive one, and keeps it for later requests.
-  const lookup = chooseNode(url, signal);
+  const lookup = chooseNode(url.root, signal);
   try {
     const response = await requestNode(url, { ...request, authorise, signal, onSocket, lookup }, () =>
       trustedAuthorities(url),
@@ -283,8 +299,8 @@ async function send(url: URL, { isLive, ...request }: RequestOptions, workMs: nu
 
 /** The liveness probe: resolves once the node has answered `/livez`, which needs neither work nor credentials. */
 async function probeLiveness(node: URL, signal: AbortSignal): Promise<void> {
-  const url = new URL('/livez', node);
-  const lookup = chooseNode(url, signal);
+  const url = new NodeUrl(node, '/livez');
+  const lookup = chooseNode(url.root, signal);
   const response = await sendToNode(url, { signal, lookup, authorise: noCredentials }, () => trustedAuthorities(url));
   response.destroy();
 }
@@ -309,14 +325,17 @@ export function portOf({ port, protocol }: URL): number {
 }
 
 /** The URL of a path at a node. Errors: BAD_ARGUMENT. */
-function urlAt(text: string, path: string): URL {
+function urlAt(text: string, path: string): NodeUrl {
   const full = withScheme(text, defaultScheme(text)).replace(/^ws/, 'http');
   if (lacksHost(text) || !URL.canParse(full) || !/^https?:/.test(full))
     throw new MerganserError(
       'BAD_ARGUMENT',
       `"${maskedAddress(text)}" is not an address; it looks like http://${DEFAULT_ADDRESS}`,
     );
-  return new URL(path, full);
+  const root = new URL(full);
+  // The address of an endpoint, as in --join, also names its node.
+  root.pathname = root.pathname.replace(/\/(?:peer|client|status)$|\/?$/, '/');
+  return new NodeUrl(root, path);
 }
 
 /**

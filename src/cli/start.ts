@@ -14,7 +14,14 @@ import { processLog } from './process-log.js';
 import { ProgressLine } from './progress-line.js';
 import { ServerNode } from './server-node.js';
 import { refuseOtherUser } from './settings/other-user.js';
-import { changedSettings, collectSettings, type Flags, resolveSettings, type Settings } from './settings/settings.js';
+import {
+  changedSettings,
+  collectSettings,
+  type Flags,
+  resolveSettings,
+  type Settings,
+  warningsAbout,
+} from './settings/settings.js';
 import type { StartedNode, Unready } from './threads/messages.js';
 import { planThreads } from './threads/plan.js';
 import { Supervisor } from './threads/supervisor.js';
@@ -31,6 +38,7 @@ export async function start(flags: Flags): Promise<void> {
   const log = processLog(settings.jsonLogs, settings.logLevel, () => progress.clear());
   // Keep a closed or stalled output pipe from crashing or blocking the server.
   for (const stream of [process.stdout, process.stderr]) detachFromReader(stream);
+  for (const warning of warningsAbout(collected, process.env)) log.warn({}, warning);
   const plan = planThreads(settings);
   const server = plan === undefined ? inMainThread(settings, log) : new Supervisor(settings, plan, log);
   onShutdown(

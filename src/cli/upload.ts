@@ -1,9 +1,10 @@
 /** Reads a file or standard input while showing the progress, and uploads it to a node. */
 import { type FileHandle, open } from 'node:fs/promises';
+import { Readable } from 'node:stream';
 import { MerganserError } from '../base/error.js';
 import { STDIO } from './files.js';
 import { bar, type ProgressLine } from './progress-line.js';
-import { requestStream } from './request.js';
+import { requestStream, requestWhole } from './request.js';
 import { bytes } from './table.js';
 
 /** The magic number of a compressed format, in hexadecimal → the program that decompresses it. */
@@ -15,10 +16,18 @@ const DECOMPRESSORS: Readonly<Record<string, string>> = { '1f8b': 'gunzip', '28b
  */
 export async function upload<T>(
   file: string,
-  { node, path }: { readonly node: string; readonly path: string },
+  {
+    node,
+    path,
+    convert = (content) => content,
+  }: {
+    readonly node: string;
+    readonly path: string;
+    readonly convert?: (content: AsyncGenerator<Uint8Array>) => AsyncGenerator<Uint8Array>;
+  },
   progress: ProgressLine,
 ): Promise<T> {
-  const content = contentOf(file, (done) => progress.show(done));
+  const content = convert(contentOf(file, (done) => progress.show(done)));
   // Reads the first chunk now, so that an unreadable file is reported before the node is contacted.
   const first = await content.next();
   let readError: unknown;
@@ -40,6 +49,12 @@ export async function upload<T>(
   } finally {
     void content.return(undefined);
   }
+}
+
+/** Like `upload`, for a text in memory. */
+export async function uploadText<T>(node: string, path: string, text: string): Promise<T> {
+  const response = await requestWhole(node, path, { method: 'POST', body: Readable.from([Buffer.from(text)]) });
+  return (await response.json()) as T;
 }
 
 /**

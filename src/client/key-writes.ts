@@ -6,6 +6,7 @@ import { type Calls, whetherExisted } from './calls.js';
 import { HandleSource } from './handle-source.js';
 import { anyTypeTarget } from './target.js';
 import { refuseSecondOptions } from './second-options.js';
+import type { Duration } from '../base/units.js';
 
 /** Adds deletion and expiry to `HandleSource`, which provides the typed handles such as `counter(key)`. */
 export abstract class KeyWrites extends HandleSource {
@@ -21,7 +22,7 @@ export abstract class KeyWrites extends HandleSource {
    * Lets a key of any type expire `ttl` milliseconds after the node has received the call; Infinity for never. Has no
    * effect if there is no such key. If regions change the expiry of a key concurrently, the latest time wins.
    */
-  expire(key: string, ttl: number, options?: WriteOptions): Promise<void> {
+  expire(key: string, ttl: Duration, options?: WriteOptions): Promise<void> {
     return this.#expire(key, () => ({ ttl: checkTtl(ttl) }), options);
   }
 

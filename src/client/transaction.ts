@@ -34,6 +34,7 @@ import { newHandle, type HandleMethods } from './handles.js';
 import { KeyWrites } from './key-writes.js';
 import { expiryIn } from './session.js';
 import { newTarget, type Target } from './target.js';
+import type { Duration } from '../base/units.js';
 
 export interface TransactionOptions extends WriteOptions, Pick<RightsOptions, 'timeoutMs'> {
   /** Keys with the versions that they must still have; see `Database.version`. */
@@ -141,7 +142,7 @@ export type Transaction = {
   /** Deletes the visible value of a key, whatever its type. */
   delete(key: string): void;
   /** Lets a key expire, as `Database.expire`. */
-  expire(key: string, ttl: number): void;
+  expire(key: string, ttl: Duration): void;
   expireAt(key: string, time: number): void;
   persist(key: string): void;
 };

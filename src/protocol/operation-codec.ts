@@ -12,7 +12,7 @@
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
-import type { ExpiryOptions } from '../base/expiry-time.js';
+import { checkTtl, type ExpiryOptions } from '../base/expiry-time.js';
 import { hasFlag, withFlag, withoutFlag } from '../base/flagged-number.js';
 import { entryOf, isShare, isWrite, ItemCode } from './methods.js';
 import { readOperands } from './operand-reader.js';
@@ -68,7 +68,7 @@ const NEVER_EXPIRES = 0;
 
 /** Writes the expiry prefix. The lowest bit of its number is 1 for an absolute `expireAt`, and 0 for a `ttl`. */
 function writeExpiry(writer: Writer, { ttl, expireAt }: ExpiryOptions): void {
-  const ms = Math.ceil(ttl ?? expireAt ?? 0);
+  const ms = Math.ceil(typeof ttl === 'string' ? checkTtl(ttl) : (ttl ?? expireAt ?? 0));
   writer.byte(ItemCode.expiringWrite);
   writer.uint(ms > LONGEST_EXPIRY_MS ? NEVER_EXPIRES : withFlag(ms, ttl === undefined));
 }

@@ -31,6 +31,7 @@ import { checkMemoryForExpiry, setExpiry, removeExpiry, timeLeft } from './expir
 import { writeToken } from './tokens/session-token.js';
 import { checkPage, type KeysOptions, Snapshot } from './snapshots/snapshot.js';
 import { checkConditions, versionOf } from './key-version.js';
+import type { Duration } from '../base/units.js';
 
 export interface TransactionOptions {
   /** Keys with the versions that they must still have; see `version`. */
@@ -126,7 +127,7 @@ export class Store extends DeprecatedStore {
    * expiry. If regions change the expiry of a key concurrently, the latest time wins. Returns whether the key exists.
    * Errors: BAD_ARGUMENT, also for gauges and presences; OUT_OF_MEMORY.
    */
-  expire(key: string, ttl: number, options?: NoOptions): boolean {
+  expire(key: string, ttl: Duration, options?: NoOptions): boolean {
     refuseOptions(options);
     return this.#setExpiry(key, timeAfter(ttl, this.#access.replica.expiryIndex.nowForWrite()));
   }

@@ -70,7 +70,7 @@ describe('a setting', () => {
   it('accepts a time in milliseconds or with a unit', () => {
     const times = ['250', '0', '250ms', '1.5s', '2m'];
     expect(times.map((grace) => nodeOptions({ grace }).graceMs)).toEqual([250, 0, 250, 1500, 120_000]);
-    for (const wrong of ['', 'soon', '-1', '1e99', '2 m', '400d'])
+    for (const wrong of ['', 'soon', '-1', '1e99', '2m30', '400d'])
       expect(refusal({ grace: wrong })).toBe(
         `BAD_CONFIG --grace: "${wrong}" is not a number of milliseconds from 0 to 86400000, or a time like 30s`,
       );
@@ -88,7 +88,7 @@ describe('a setting', () => {
     expect(['500kb', '10mb', '1.5GB', '20000', '20000b'].map(bandwidth)).toEqual([500e3, 10e6, 1.5e9, 20e3, 20e3]);
     expect(nodeOptions({}, { MERGANSER_MAX_BANDWIDTH: '1gb' }).maxBandwidth).toBe(1e9);
     expect(() => bandwidth('')).toThrow('--max-bandwidth');
-    for (const wrong of ['fast', '-1mb', '10 tb', '1e6', '5kb', '0'])
+    for (const wrong of ['fast', '-1mb', '10 Mbit', '1e6', '5kb', '0'])
       expect(refusal({}, { MERGANSER_MAX_BANDWIDTH: wrong })).toMatch(/^BAD_CONFIG MERGANSER_MAX_BANDWIDTH: /);
   });
 

@@ -37,7 +37,8 @@ export interface DataRequest {
 
 /** Returns the name if it is that of a built-in type. Errors: BAD_ARGUMENT, which suggests a similar name. */
 export function checkType(type: string): BuiltIn {
-  if (isBuiltIn(type)) return type;
+  const name = type.toLowerCase();
+  if (isBuiltIn(name)) return name;
   throw new MerganserError('BAD_ARGUMENT', `there is no type "${type}"; ${remedyFor(type, TYPE_NAMES)}`);
 }
 

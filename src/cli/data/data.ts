@@ -24,6 +24,7 @@ import {
 } from './data-request.js';
 import { readEvents } from './event-reader.js';
 import { valueText } from './value-text.js';
+import { decodeFile } from '../../base/file-decoder.js';
 
 export interface DataFlags {
   readonly at?: string;
@@ -270,7 +271,7 @@ async function readStandardInput(): Promise<string> {
   const parts: Buffer[] = [];
   for await (const part of process.stdin) parts.push(part as Buffer);
   try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(Buffer.concat(parts));
+    return decodeFile(Buffer.concat(parts));
   } catch {
     throw new MerganserError('BAD_VALUE', 'standard input is not UTF-8');
   }

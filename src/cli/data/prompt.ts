@@ -3,6 +3,7 @@
  * keys. Without a terminal it executes the lines of standard input, and ends with status 1 if one of them failed.
  */
 import { createInterface } from 'node:readline/promises';
+import { Readable } from 'node:stream';
 import { Command, CommanderError } from 'commander';
 import { readDocumentKey } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
@@ -15,6 +16,7 @@ import { DEFAULT_ADDRESS, readStatus } from '../request.js';
 import { addDataCommands } from './commands.js';
 import { keysAfter } from './data.js';
 import { wordsOf } from './words.js';
+import { inUtf8 } from '../files.js';
 
 export interface PromptFlags {
   readonly at?: string;
@@ -31,7 +33,8 @@ const MAX_PAGES = 20;
 export async function prompt({ at = DEFAULT_ADDRESS }: PromptFlags): Promise<void> {
   const isTerminal = process.stdin.isTTY;
   const terminal = createInterface({
-    input: process.stdin,
+    // A line with invalid bytes fails by itself, in `wordsOf`.
+    input: isTerminal ? process.stdin : Readable.from(inUtf8(process.stdin, { isLenient: true })),
     ...(isTerminal && { output: process.stdout, completer: (line: string) => complete(line, at) }),
   });
   if (isTerminal) {
@@ -52,6 +55,8 @@ export async function prompt({ at = DEFAULT_ADDRESS }: PromptFlags): Promise<voi
     else if (!hasSucceeded) process.exitCode = 1;
   }
   terminal.close();
+  // After `exit`, a pending read of an open pipe would keep the process alive.
+  if (!isTerminal) process.stdin.unref?.();
 }
 
 /** The node's name and region; an empty object if the credentials do not permit reading the status. */

@@ -18,6 +18,7 @@ import { playAll, playHeal } from './play.js';
 import { freePorts } from './ports.js';
 import { healLines, Terminal } from './terminal.js';
 import { MAX_REGIONS, MIN_REGIONS, regionNames } from './world.js';
+import { parseDuration } from '../../base/units.js';
 
 export interface DemoFlags {
   /** The port of the first region. The other regions use the following ports. */
@@ -55,7 +56,9 @@ export async function demo(flags: DemoFlags): Promise<void> {
   const firstPort = wholeNumber('--port', flags.port, DEFAULT_PORT, 1, 65_536 - count);
   const speed = wholeNumber('--speed', flags.speed, DEFAULT_SPEED, 1, 3_600);
   const seed = wholeNumber('--seed', flags.seed, DEFAULT_SEED, 0, 2 ** 32 - 1);
-  const apartMs = 1_000 * wholeNumber('--apart', flags.apart, DEFAULT_APART_S, 1, 3_600);
+  const withUnit = parseDuration(flags.apart ?? '');
+  const apart = withUnit === undefined ? flags.apart : `${withUnit / 1_000}`;
+  const apartMs = 1_000 * wholeNumber('--apart', apart, DEFAULT_APART_S, 1, 3_600);
   const terminal = new Terminal(process.stdout, process.stdin);
   const say = (text: string): void => terminal.say(text);
   const ports = await freePorts(firstPort, nodes === 1 ? count : count * (nodes + SPARE_NODES));

@@ -1,7 +1,7 @@
 /** `merganser plan`: reads a workload from the flags, and prints what it needs. It contacts no node. */
 import { MerganserError } from '../../base/error.js';
 import { MAX_KEY_BYTES, MAX_MEMBERS, MAX_VALUE_BYTES } from '../../base/limits.js';
-import { parseBytes } from '../../node/runtime/config.js';
+import { parseBytes } from '../../base/units.js';
 import { bytes } from '../table.js';
 import { planFor, type Workload } from './sizing.js';
 
@@ -40,7 +40,7 @@ export function plan(flags: PlanFlags): void {
 
 /** Errors: BAD_ARGUMENT. */
 export function workloadOf(flags: PlanFlags): Workload {
-  const { type = 'register' } = flags;
+  const type = flags.type?.toLowerCase() ?? 'register';
   if (type !== 'register' && type !== 'counter')
     throw new MerganserError(
       'BAD_ARGUMENT',

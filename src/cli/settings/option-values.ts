@@ -2,7 +2,8 @@
  * Parses the values of the options in server-options.ts. An invalid text causes BAD_CONFIG.
  */
 import { MerganserError } from '../../base/error.js';
-import { checkPrefix, parseBytes, parseTime, peerAddress } from '../../node/runtime/config.js';
+import { checkPrefix, peerAddress } from '../../node/runtime/config.js';
+import { parseBytes, parseDuration } from '../../base/units.js';
 
 /**
  * Matches a comma-separated list of key prefixes that each end in `:` or `/`, such as `cache:,answer/`. It does not
@@ -10,7 +11,7 @@ import { checkPrefix, parseBytes, parseTime, peerAddress } from '../../node/runt
  */
 const LIST_OF_PREFIXES = /^(?:[^,]+[:/],)+[^,]+[:/]$/;
 /** Matches a comma-separated list of expiry rules, such as `session:=30m,cart:=1d`. */
-const LIST_OF_EXPIRY_RULES = /=[\d.]+(?:ms|[smhd]),/;
+const LIST_OF_EXPIRY_RULES = /=\s*\d[\w. ]*[a-z]\s*,/i;
 
 /** The error for a value of the wrong form. */
 function invalidValue(text: string, expected: string): MerganserError {
@@ -18,14 +19,14 @@ function invalidValue(text: string, expected: string): MerganserError {
 }
 
 export function oneOf<Choice extends string>(text: string, choices: readonly Choice[]): Choice {
-  const choice = choices.find((candidate) => candidate === text);
+  const choice = choices.find((candidate) => candidate === text.trim().toLowerCase());
   if (choice === undefined) throw new MerganserError('BAD_CONFIG', `"${text}" is none of ${choices.join(', ')}`);
   return choice;
 }
 
 export function isOn(text: string): boolean {
-  if (['true', '1', 'yes', 'on'].includes(text)) return true;
-  if (['false', '0', 'no', 'off'].includes(text)) return false;
+  if (['true', '1', 'yes', 'on'].includes(text.trim().toLowerCase())) return true;
+  if (['false', '0', 'no', 'off'].includes(text.trim().toLowerCase())) return false;
   throw new MerganserError('BAD_CONFIG', `"${text}" is neither true nor false`);
 }
 
@@ -49,12 +50,12 @@ export function addressesIn(urls: readonly string[]): readonly string[] {
 
 /** Reads a number of milliseconds, or a time with a unit. */
 export function millisecondsIn(text: string, max: number): number {
-  const ms = text.trim() === '' ? Number.NaN : (parseTime(text) ?? Number(text));
+  const ms = text.trim() === '' ? Number.NaN : (parseDuration(text) ?? Number(text));
   if (ms >= 0 && ms <= max) return ms;
   throw invalidValue(text, `a number of milliseconds from 0 to ${max}, or a time like 30s`);
 }
 
-/** Reads an amount like `512mb`, in decimal units. @param expected completes the error `"TEXT" is not …` */
+/** Reads an amount like `512mb`. @param expected completes the error `"TEXT" is not …` */
 export function bytesIn(text: string, expected: string): number {
   const amount = parseBytes(text);
   if (amount === undefined) throw invalidValue(text, expected);
@@ -74,8 +75,8 @@ function checkSingleValue(text: string, list: RegExp): string {
 /** Reads a rule like `session:=30m`: a key prefix, and the default time to live of keys with that prefix. */
 export function expiryRule(text: string): readonly [prefix: string, ttl: number] {
   const equals = checkSingleValue(text, LIST_OF_EXPIRY_RULES).lastIndexOf('=');
-  const ttl = parseTime(text.slice(equals + 1));
-  if (equals >= 0 && ttl !== undefined) return [checkPrefix(text.slice(0, equals)), ttl];
+  const ttl = parseDuration(text.slice(equals + 1));
+  if (equals >= 0 && ttl !== undefined && ttl > 0) return [checkPrefix(text.slice(0, equals)), ttl];
   throw invalidValue(text, 'the beginning of keys with a time; it looks like session:=30m, in ms, s, m, h or d');
 }
 

@@ -269,7 +269,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'with --partitions, how many cores to use, or auto; each thread takes the next port',
     details: 'See [threads](#threads)',
     withoutValue: 'one',
-    read: ([text]) => ({ threads: text === 'auto' ? text : countIn(text) }),
+    read: ([text]) => ({ threads: text.toLowerCase() === 'auto' ? 'auto' : countIn(text) }),
   },
   {
     name: 'weight',
@@ -442,6 +442,8 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'the least important messages to log: debug, info, warn or error',
     details: '`debug` also logs every attempt to dial',
     defaultText: 'info',
-    read: ([level]) => ({ logLevel: FORMER_LOG_LEVELS.get(level) ?? oneOf(level, ['debug', 'info', 'warn', 'error']) }),
+    read: ([level]) => ({
+      logLevel: FORMER_LOG_LEVELS.get(level.toLowerCase()) ?? oneOf(level, ['debug', 'info', 'warn', 'error']),
+    }),
   },
 ];

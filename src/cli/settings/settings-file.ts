@@ -9,6 +9,7 @@ import { MerganserError } from '../../base/error.js';
 import { nearestTo } from '../../base/known-options.js';
 import { withHomeFolder } from './home-folder.js';
 import { NO_DATA_FOLDER, SERVER_OPTIONS, type ServerOption } from './server-options.js';
+import { decodeFile } from '../../base/file-decoder.js';
 
 /** The file that is read without `--config`, if it is in the working directory. */
 export const DEFAULT_FILE = 'merganser.toml';
@@ -81,7 +82,7 @@ export function readOwnedFile(name: string): { readonly text: string; readonly s
   try {
     const file = openSync(name, 'r');
     try {
-      return { text: readFileSync(file, 'utf8'), stats: fstatSync(file) };
+      return { text: decodeFile(readFileSync(file)), stats: fstatSync(file) };
     } finally {
       closeSync(file);
     }

@@ -56,7 +56,9 @@ const MASK = '(hidden)';
 /** The option that selects the file. The file itself cannot contain it. */
 const FILE_OPTION = 'config';
 /** Valid environment variables that are not options of a node. Commands that send requests to a node read them. */
-const COMMAND_VARIABLES = ['token', 'ca', 'timeout'];
+const COMMAND_VARIABLES = ['token', 'ca', 'timeout', 'source-token'];
+const NAMES = [FILE_OPTION, ...COMMAND_VARIABLES, ...SERVER_OPTIONS.map(({ name }) => name)];
+const SECOND_MS = 1000;
 
 /** Collects and checks all settings. Errors: BAD_CONFIG. */
 export function readSettings(flags: Flags, environment: Environment): Settings {
@@ -152,7 +154,7 @@ function findSetting(
 ): Omit<Setting, 'option'> {
   const flag = flags[flagProperty(name)];
   if (flag !== undefined) return { texts: Array.isArray(flag) ? flag : [String(flag)], source: `--${name}` };
-  const text = environment[variable(name)] ?? '';
+  const text = isInjected(variable(name), environment) ? '' : (environment[variable(name)] ?? '');
   const texts = isRepeatable === true ? text.split(',').map((part) => part.trim()) : [text];
   const values = texts.filter((part) => part !== '');
   if (values.length > 0) return { texts: values, source: variable(name) };
@@ -169,17 +171,41 @@ function flagProperty(name: string): string {
   return name.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase());
 }
 
-/**
- * Refuses MERGANSER_ variables that look like a typo of a valid name. Other unknown variables are ignored: Kubernetes,
- * for example, sets MERGANSER_SERVICE_HOST for a service named merganser.
- */
+/** Whether Kubernetes has set the variable for a Service, such as MERGANSER_REDIS_PORT for merganser-redis. */
+function isInjected(name: string, environment: Environment): boolean {
+  if (/_SERVICE_(?:HOST$|PORT(?:_|$))|_PORT_\d+_(?:TCP|UDP|SCTP)/.test(name)) return true;
+  return name.endsWith('_PORT') && /^(?:tcp|udp|sctp):\/\//.test(environment[name] ?? '');
+}
+
+function unknownVariables(environment: Environment): string[] {
+  const known = new Set(NAMES.map(variable));
+  return Object.keys(environment).filter(
+    (name) => name.startsWith(VARIABLE_PREFIX) && !known.has(name) && !isInjected(name, environment),
+  );
+}
+
+/** Refuses variables that look like a typo of a valid name. Other unknown ones may belong to the user's programs. */
 function checkVariables(environment: Environment): void {
-  const names = [FILE_OPTION, ...COMMAND_VARIABLES, ...SERVER_OPTIONS.map(({ name }) => name)];
-  const variables = names.map(variable);
-  for (const name of Object.keys(environment)) {
-    if (!name.startsWith(VARIABLE_PREFIX) || variables.includes(name)) continue;
-    const nearest = nearestTo(name.slice(VARIABLE_PREFIX.length), names);
+  for (const name of unknownVariables(environment)) {
+    const nearest = nearestTo(name.slice(VARIABLE_PREFIX.length), NAMES);
     if (nearest !== undefined)
       throw new MerganserError('BAD_CONFIG', `there is no variable ${name}; did you mean ${variable(nearest)}?`);
   }
+}
+
+/** Describes what is valid, but probably not meant: unknown variables, and times that look like seconds. */
+export function warningsAbout(settings: readonly Setting[], environment: Environment): string[] {
+  const warnings = unknownVariables(environment).map((name) => {
+    const similar = NAMES.map(variable).findLast((known) => name.startsWith(known));
+    const remedy = similar === undefined ? 'merganser config lists the settings' : `did you mean ${similar}?`;
+    return `${name} is no setting, and is ignored; ${remedy}`;
+  });
+  for (const { option, texts, source } of settings) {
+    const [ms, usualMs] = [Number(texts?.[0]), Number(option.defaultText ?? SECOND_MS)];
+    // Times that are usually some milliseconds, such as that of --flush, are not suspect.
+    if (option.value !== '<time>' || usualMs < SECOND_MS) continue;
+    if (ms > 0 && (ms < SECOND_MS || ms < usualMs / 15))
+      warnings.push(`${source}: ${ms} means ${ms} milliseconds; write ${ms}s for seconds, or ${ms}ms`);
+  }
+  return warnings;
 }

@@ -44,7 +44,10 @@ async function* textsIn(
   bytes: AsyncIterable<Uint8Array>,
   encoding: string | undefined,
 ): AsyncGenerator<[text: string, isLast: boolean]> {
-  const decoder = new FileDecoder(encoding, 'save it as UTF-8, or name its encoding, as in --encoding windows-1252');
+  const decoder = new FileDecoder({
+    encoding,
+    remedy: 'save it as UTF-8, or name its encoding, as in --encoding windows-1252',
+  });
   let [text, length, endsInReturn] = ['', SAMPLE_CHARACTERS, false];
   let isFirst = true;
   const append = (part: string): void => {

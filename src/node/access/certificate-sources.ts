@@ -7,6 +7,7 @@ import type { CredentialOptions } from './credential-options.js';
 import { hostsOf, isLoopback } from '../runtime/reachability.js';
 import { issueCertificate } from './authority.js';
 import type { ClusterSecret } from './secret.js';
+import { FileDecoder } from '../../base/file-decoder.js';
 
 /** In the PEM format. */
 interface PemFiles {
@@ -23,6 +24,11 @@ export interface CertificateSource {
   readPem(): Promise<PemFiles>;
 }
 
+/** PEM is ASCII, but the comments between its blocks can be in any encoding. */
+async function readPemFile(file: string): Promise<string> {
+  return new FileDecoder({ isLenient: true }).decode(await readFile(file), true);
+}
+
 /** A source that reads the configured certificate files; undefined if there are none. Errors: BAD_CONFIG. */
 export function fileSource({ tls, tlsCert, tlsKey, tlsCa }: CredentialOptions): CertificateSource | undefined {
   if ((tlsCert ?? tlsKey ?? tlsCa) === undefined) return undefined;
@@ -33,8 +39,8 @@ export function fileSource({ tls, tlsCert, tlsKey, tlsCa }: CredentialOptions): 
     files: tlsCa === undefined ? [tlsCert, tlsKey] : [tlsCert, tlsKey, tlsCa],
     isRequired: true,
     async readPem() {
-      const [cert, key] = await Promise.all([readFile(tlsCert), readFile(tlsKey)]);
-      return tlsCa === undefined ? { cert, key } : { cert, key, ca: await readFile(tlsCa) };
+      const [cert, key] = await Promise.all([readPemFile(tlsCert), readPemFile(tlsKey)]);
+      return tlsCa === undefined ? { cert, key } : { cert, key, ca: await readPemFile(tlsCa) };
     },
   };
 }

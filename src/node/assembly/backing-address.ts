@@ -24,7 +24,7 @@ import type { BackedBucketOptions } from '../../objects/backed-bucket.js';
 import type { BackingStores } from '../../objects/backing/backing-store.js';
 import type { S3Options } from '../../objects/backing/s3.js';
 import { within } from '../../objects/within.js';
-import { parseBytes, parseTime } from '../runtime/config.js';
+import { parseBytes, parseDuration } from '../../base/units.js';
 import type { NodeOptions } from './node-options.js';
 
 const DEFAULT_FRESH = '60s';
@@ -84,16 +84,17 @@ async function openBackingStore(
   const url = new URL(address);
   const {
     as: name,
-    write = 'behind',
+    write: writeText = 'behind',
     fresh = DEFAULT_FRESH,
     verify = DEFAULT_VERIFY,
     ...settings
   } = Object.fromEntries(url.searchParams);
-  const freshMs = parseTime(fresh);
-  const maxVerifiedBytes = verify === 'all' ? Number.POSITIVE_INFINITY : parseBytes(verify);
+  const write = writeText.toLowerCase();
+  const freshMs = parseDuration(fresh);
+  const maxVerifiedBytes = verify.toLowerCase() === 'all' ? Number.POSITIVE_INFINITY : parseBytes(verify);
   if (!['behind', 'through', 'unsafe'].includes(write))
     throw addressError(address, 'write is behind, through or unsafe');
-  if (freshMs === undefined) throw addressError(address, 'fresh is a time like 60s');
+  if (freshMs === undefined || freshMs === 0) throw addressError(address, 'fresh is a time like 60s');
   if (maxVerifiedBytes === undefined) throw addressError(address, 'verify is a size like 64mb, or all');
   if (name !== undefined) parseOrBadConfig(address, () => checkBucket(name));
   const [, openCustom] = Object.entries(customStores).find(([scheme]) => url.protocol === `${scheme}:`) ?? [];

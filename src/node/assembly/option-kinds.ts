@@ -3,6 +3,7 @@ import { isPlainObject } from '../../base/argument.js';
 import { silentLog } from '../runtime/log.js';
 import { FSYNC_POLICIES } from '../runtime/fsync-policy.js';
 import { SPILL_KINDS } from '../memory/spill-store.js';
+import { parseDuration } from '../../base/units.js';
 
 /** The expected type of an option's value, with its validator. */
 export interface Kind {
@@ -54,7 +55,11 @@ export const FSYNC: Kind = oneOf(FSYNC_POLICIES);
 export const SPILL: Kind = oneOf(SPILL_KINDS);
 export const TTLS: Kind = {
   description: "an object like { 'session:': 1_800_000 }, in milliseconds",
-  accepts: (value) => isPlainObject(value) && Object.values(value).every((ttl) => typeof ttl === 'number' && ttl > 0),
+  accepts: (value) =>
+    isPlainObject(value) &&
+    Object.values(value)
+      .map((ttl) => (typeof ttl === 'string' ? parseDuration(ttl) : ttl))
+      .every((ttl) => typeof ttl === 'number' && ttl > 0),
 };
 export const ADDRESS: Kind = {
   description: 'HOST:PORT, or a port',

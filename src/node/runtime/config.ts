@@ -1,6 +1,6 @@
 /**
  * The defaults of settings that servers and embedded nodes share, and functions that parse and check their values:
- * names, addresses, amounts and times.
+ * names, addresses and amounts.
  */
 import { lacksHost, withScheme, isPeerAddress } from '../../base/address.js';
 import { MerganserError } from '../../base/error.js';
@@ -119,23 +119,6 @@ export const MIN_MEMORY = 128e6;
 export function checkMemory(bytes: number): number {
   if (bytes >= MIN_MEMORY) return bytes;
   throw new MerganserError('BAD_CONFIG', `a node needs at least ${MIN_MEMORY / 1e6}mb of memory, not ${bytes} bytes`);
-}
-
-const MS_PER_UNIT: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-
-/** Parses a time like `30m` into milliseconds; undefined if it is not a positive time. */
-export function parseTime(text: string): number | undefined {
-  const match = /^(?<amount>\d{1,9}(?:\.\d{1,6})?)(?<unit>ms|s|m|h|d)$/.exec(text);
-  const ms = Number(match?.groups?.amount) * (MS_PER_UNIT[match?.groups?.unit ?? ''] ?? 0);
-  return ms > 0 ? ms : undefined;
-}
-
-/** Parses a size like `512mb` into bytes; undefined if the text is not a size. */
-export function parseBytes(text: string): number | undefined {
-  const match = /^(?<amount>\d{1,15}(?:\.\d{1,6})?)(?<unit>b|kb|mb|gb|tb)?$/i.exec(text.trim());
-  if (match === null) return undefined;
-  const factor = { b: 1, kb: 1e3, mb: 1e6, gb: 1e9, tb: 1e12 }[match.groups?.unit?.toLowerCase() ?? 'b'] as number;
-  return Number(match.groups?.amount) * factor;
 }
 
 /** Parses `HOST:PORT`, `:PORT` or a port alone. An IPv6 host is enclosed in brackets. Errors: BAD_CONFIG. */

@@ -32,6 +32,7 @@ import { checkKnown } from '../../base/known-options.js';
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
 import { parseField } from './field.js';
+import type { Duration } from '../../base/units.js';
 
 /** Reserved keys of policies begin with this. */
 export const POLICY_PREFIX = '\u0000collection/';
@@ -46,7 +47,7 @@ export interface CollectionPolicy {
   /** Further indexes, whose values no two documents may share: `['email', ['account', 'name']]`. */
   readonly unique?: readonly (string | readonly string[])[];
   /** Documents expire this many milliseconds after they were set; Infinity for never. */
-  readonly ttl?: number;
+  readonly ttl?: Duration;
   /** The bucket in whose backing store the documents are saved. */
   readonly backing?: string;
 }

@@ -2,17 +2,20 @@
  * The default expiry of new keys, by the prefixes of their names. The node that creates a key writes the expiry, which
  * then replicates like an explicit one. So regions with other settings still agree on when the key ends.
  */
-import { timeAfter } from '../../base/expiry-time.js';
+import { checkTtl, timeAfter } from '../../base/expiry-time.js';
+import type { Duration } from '../../base/units.js';
 
 /** Prefix → milliseconds from the creation of the key. The longest matching prefix counts. */
-export type DefaultTtls = Readonly<Record<string, number>>;
+export type DefaultTtls = Readonly<Record<string, Duration>>;
 
 export class DefaultExpiry {
   /** Longest prefix first. */
   readonly #ttls: readonly (readonly [prefix: string, ttl: number])[];
 
   constructor(ttls: DefaultTtls) {
-    this.#ttls = Object.entries(ttls).sort(([a], [b]) => b.length - a.length);
+    this.#ttls = Object.entries(ttls)
+      .map(([prefix, ttl]) => [prefix, checkTtl(ttl)] as const)
+      .sort(([a], [b]) => b.length - a.length);
   }
 
   /**

@@ -39,6 +39,7 @@ import { type Address, refuseParameters } from '../../http/address.js';
 import { concernsElement, type Kind, KINDS, namesOf } from './operand-kinds.js';
 import type { PageOptions } from './pages.js';
 import { MethodRefused, type TypeResource, typeAt, type Verb, type Verbs, verbsAt } from './resources.js';
+import { parseDuration } from '../../../base/units.js';
 
 /** A translated request: an operation, as an SDK client would send it, and the key that it applies to. */
 export interface Command {
@@ -239,7 +240,8 @@ export function expiryIn(parameters: Address['parameters']): ExpiryOptions | und
   const [ttl, expireAt] = ['ttl', 'expireAt'].map((name) => {
     const text = parameters.get(name);
     parameters.delete(name);
-    return text === undefined ? undefined : (parameterOf(text, 'number') as number);
+    if (text === undefined) return undefined;
+    return (name === 'ttl' ? parseDuration(text) : undefined) ?? (parameterOf(text, 'number') as number);
   });
   if (ttl === undefined && expireAt === undefined) return undefined;
   const options: { ttl?: number; expireAt?: number } = {};

@@ -63,7 +63,7 @@ const DELETE_OPTIONS: Json = {
 /** The options of PUT, POST and PATCH. */
 const WRITE_OPTIONS: Json = {
   ...DELETE_OPTIONS,
-  ttl: inQuery('ttl', NUMBER, 'Milliseconds until the written key expires'),
+  ttl: inQuery('ttl', { anyOf: [NUMBER, TEXT] }, 'When the written key expires: milliseconds, or a time like 1h30m'),
   expireAt: inQuery('expireAt', NUMBER, 'When the written key expires, in milliseconds since 1970'),
 };
 /** Options of every read. */

@@ -1,0 +1,34 @@
+/** Parses durations and sizes as people, Go, Docker and Kubernetes write them. */
+
+/** Milliseconds, or a text with units, such as `1h30m`. */
+export type Duration = number | string;
+
+const TIME_UNITS: readonly (readonly [names: RegExp, ms: number])[] = [
+  [/^(?:ms|msecs?|millis|milliseconds?)$/i, 1],
+  [/^(?:s|secs?|seconds?)$/i, 1000],
+  [/^(?:m|mins?|minutes?)$/i, 60_000],
+  [/^(?:h|hrs?|hours?)$/i, 3_600_000],
+  [/^(?:d|days?)$/i, 86_400_000],
+  [/^(?:w|weeks?)$/i, 604_800_000],
+];
+
+/** Returns milliseconds; undefined unless each number has a unit, and the units descend. */
+export function parseDuration(text: string): number | undefined {
+  let [rest, sum, previous] = [text.trim(), 0, Number.POSITIVE_INFINITY];
+  do {
+    const [part = '', amount, unit = ''] = /^(\d{1,15}(?:\.\d{1,6})?)\s*([a-z]+)\s*/i.exec(rest) ?? [];
+    const ms = TIME_UNITS.find(([names]) => names.test(unit))?.[1];
+    if (ms === undefined || ms >= previous) return undefined;
+    [rest, sum, previous] = [rest.slice(part.length), sum + Number(amount) * ms, ms];
+  } while (rest !== '');
+  // In floating point, 1.1 h would be 3960000.0000000005 ms.
+  return Number(sum.toFixed(6));
+}
+
+/** Returns bytes; undefined if the text is no size. `2G` and `2 GB` are decimal, `2Gi` and `2GiB` binary. */
+export function parseBytes(text: string): number | undefined {
+  const match = /^(\d{1,15}(?:\.\d{1,6})?)\s*(?:([kmgt])(i)?)?(?:b|bytes?)?$/.exec(text.trim().toLowerCase());
+  if (match === null) return undefined;
+  const [, amount, prefix = ' ', binary] = match;
+  return Math.round(Number(amount) * (binary === undefined ? 1000 : 1024) ** ' kmgt'.indexOf(prefix));
+}

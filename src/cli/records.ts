@@ -1,0 +1,122 @@
+/** `merganser import` and `merganser export` with `--collection`: documents as the records of CSV or JSON files. */
+import { describeValue } from '../base/argument.js';
+import { checkCollectionName, documentPrefix } from '../base/collection-name.js';
+import { MerganserError } from '../base/error.js';
+import { csvLine } from '../client/records/csv.js';
+import { readRecords } from '../client/records/read-records.js';
+import { DEFAULT_ID, type FileRecord, type RecordOptions } from '../client/records/record-format.js';
+import { linesIn } from '../node/storage/lines.js';
+import type { StoredPolicy } from '../store/collections/policy.js';
+import type { PlainKey } from '../store/export/key-format.js';
+import type { ImportSummary } from '../store/export/key-import.js';
+import { type ExportFlags, exportKeys, type ImportFlags, importPath, readExport, summaryOf } from './export.js';
+import { ProgressLine } from './progress-line.js';
+import { DEFAULT_ADDRESS, get } from './request.js';
+import { contentOf, nameOf, uploadText } from './upload.js';
+
+export interface RecordFlags extends Omit<RecordOptions, 'onNote'> {
+  readonly collection: string;
+  readonly format?: 'csv' | 'jsonl';
+}
+
+type Fields = Map<string, unknown>;
+type Bytes = AsyncIterable<Uint8Array>;
+
+const CHUNK_CHARACTERS = 1 << 16;
+
+/** Errors: BAD_ARGUMENT, which names the line; those of `contentOf` and of requests. */
+export async function importRecords(file: string, flags: ImportFlags & RecordFlags): Promise<void> {
+  const { at = DEFAULT_ADDRESS, collection, dryRun = false, json = false } = flags;
+  const path = `/v1/collections/${encodeURIComponent(checkCollectionName(collection))}?policy`;
+  const { ttl, unique } = await get<StoredPolicy>(at, path);
+  const progress = new ProgressLine(process.stderr);
+  const onNote = (note: string): void => {
+    progress.clear();
+    process.stderr.write(`${nameOf(file)}: ${note}\n`);
+  };
+  if (unique !== undefined) onNote('an import does not check the unique indexes of the collection');
+  const summary = { imported: 0, existing: 0, expired: 0, omitted: 0 };
+  const content = contentOf(file, (done) => progress.show(`${done}, ${summary.imported} records`));
+  try {
+    for await (const records of readRecords(content, { ...flags, onNote })) {
+      const part = await sendRecords(records, flags, ttl);
+      for (const outcome of ['imported', 'existing', 'expired'] as const) summary[outcome] += part[outcome];
+    }
+  } catch (error) {
+    if (!(error instanceof MerganserError) || dryRun || summary.imported === 0) throw error;
+    const state = `At least ${summary.imported} records are imported; it is safe to repeat the command`;
+    throw new MerganserError(error.code, `${error.message}. ${state}`);
+  } finally {
+    progress.clear();
+  }
+  process.stdout.write(`${json ? JSON.stringify(summary, null, 2) : summaryOf(summary, dryRun, 'records')}\n`);
+}
+
+async function sendRecords(
+  records: readonly FileRecord[],
+  flags: ImportFlags & RecordFlags,
+  ttl: number | undefined,
+): Promise<ImportSummary> {
+  const expireAt = ttl === undefined ? undefined : Date.now() + ttl;
+  const lines = records.map(({ id, doc }) => {
+    const value = Object.fromEntries(Object.entries(doc).map(([name, register]) => [name, { register }]));
+    return JSON.stringify({ key: documentPrefix(flags.collection) + id, type: 'map', value, expireAt });
+  });
+  try {
+    return await uploadText(flags.at ?? DEFAULT_ADDRESS, importPath(flags), lines.join('\n'));
+  } catch (error) {
+    if (!(error instanceof MerganserError)) throw error;
+    const lineInFile = (lineInBatch: string): string => `${records[Number(lineInBatch) - 1]?.line}`;
+    throw new MerganserError(error.code, error.message.replace(/(?<=^line )\d+/, lineInFile));
+  }
+}
+
+/** Errors: BAD_ARGUMENT if a field would hide an id; those of `exportKeys`. */
+export async function exportRecords(file: string, flags: ExportFlags & RecordFlags): Promise<void> {
+  const { at = DEFAULT_ADDRESS, id = DEFAULT_ID, format = /\.csv$/i.test(file) ? 'csv' : 'jsonl' } = flags;
+  const prefix = documentPrefix(checkCollectionName(flags.collection));
+  // The header needs the fields of all documents, so a table takes two passes.
+  const columns = new Set([id]);
+  if (format === 'csv')
+    for await (const fields of documentsIn(await readExport(at, prefix), prefix, id))
+      for (const name of fields.keys()) columns.add(name);
+  await exportKeys(file, { ...flags, prefix }, async function* (content) {
+    // Without a byte order mark, Excel does not read UTF-8.
+    let text = format === 'csv' ? `\uFEFF${csvLine([...columns])}` : '';
+    for await (const fields of documentsIn(content, prefix, id)) {
+      text += format === 'csv' ? rowOf(fields, columns) : `${JSON.stringify(Object.fromEntries(fields))}\n`;
+      if (text.length < CHUNK_CHARACTERS) continue;
+      yield Buffer.from(text);
+      text = '';
+    }
+    yield Buffer.from(text);
+  });
+}
+
+function rowOf(fields: Fields, columns: ReadonlySet<string>): string {
+  const added = [...fields.keys()].find((name) => !columns.has(name));
+  if (added === undefined) return csvLine(Array.from(columns, (name) => fields.get(name)));
+  const cause = `the field ${describeValue(added)} was added during the export`;
+  throw new MerganserError('BAD_ARGUMENT', `${cause}; repeat it, or use --format jsonl`);
+}
+
+/** Joins the lines of each map in an export, and drops the types of its fields. */
+async function* documentsIn(content: Bytes, prefix: string, idField: string): AsyncGenerator<Fields> {
+  let fields: Fields = new Map();
+  for await (const line of linesIn(content)) {
+    const { key, type, value, more } = JSON.parse(line) as PlainKey;
+    if (type !== 'map') continue;
+    for (const [name, typed] of Object.entries(value as Record<string, object>)) {
+      const [earlier, [part]] = [fields.get(name), Object.values(typed) as unknown[]];
+      fields.set(name, Array.isArray(earlier) ? earlier.concat(part) : part);
+    }
+    if (more === true) continue;
+    const [id, own] = [key.slice(prefix.length), fields.get(idField)];
+    if (own !== undefined && own !== id && JSON.stringify(own) !== id) {
+      const cause = `the field "${idField}" of ${describeValue(key)} is not its id`;
+      throw new MerganserError('BAD_ARGUMENT', `${cause}; name a further field for the ids, as in --id _id`);
+    }
+    yield new Map([[idField, id], ...fields]);
+    fields = new Map();
+  }
+}

@@ -1,0 +1,91 @@
+/** Declares `merganser export` and `merganser import`, and selects the code for their kind of source or target. */
+import type { Command } from 'commander';
+import { MerganserError } from '../base/error.js';
+import { collect } from './data/commands.js';
+import type { ExportFlags, ImportFlags } from './export.js';
+import type { RecordFlags } from './records.js';
+import type { RedisFlags } from './redis/copy.js';
+import { oneOf } from './settings/option-values.js';
+
+type Flags = ExportFlags & ImportFlags & RecordFlags & RedisFlags;
+
+const KINDS = {
+  keys: { name: 'a file of keys', options: ['dryRun', 'prefix', 'force', 'json', 'encoding'] },
+  records: {
+    name: 'a file with --collection',
+    options: ['dryRun', 'force', 'json', 'collection', 'id', 'format', 'text', 'decimal', 'encoding'],
+  },
+  redis: { name: 'a Redis server', options: ['once', 'functions'] },
+};
+type Kind = keyof typeof KINDS;
+
+const ID = ['--id <field>', 'with --collection: the field with the id of a record (default: id)'] as const;
+const ONCE = ['--once', 'with a server: copy all keys, but do not follow changes'] as const;
+const FUNCTIONS = ['--functions', 'with Redis: also copy its functions, which replace none'] as const;
+
+export function addTransferCommands(program: Command): Command[] {
+  return [
+    program
+      .command('export')
+      .description('write keys as JSON lines, a collection as JSON lines or CSV, or copy keys to Redis')
+      .argument('[file]', 'the new file, - for standard output, or redis://HOST:PORT for a Redis server', '-')
+      .option('--prefix <text>', 'only keys that begin with this text')
+      .option('--collection <name>', 'write the documents of this collection as records')
+      .option(...ID)
+      .option('--format <format>', 'with --collection: jsonl or csv (default: csv if the file ends in .csv)', (text) =>
+        oneOf(text, ['jsonl', 'csv']),
+      )
+      .option('--force', 'replace an existing file')
+      .option('--json', 'accepted for uniformity')
+      .option(...ONCE)
+      .option(...FUNCTIONS)
+      .action(runExport),
+    program
+      .command('import')
+      .description('load records from CSV or JSON, or keys from an export, from Redis or from another cluster')
+      .argument('<source>', 'a file, - for standard input, redis://HOST:PORT, or http://HOST:PORT of another cluster')
+      .option('--collection <name>', 'read CSV, TSV, a JSON array or JSON lines into this collection')
+      .option(...ID)
+      .option('--text <column>', 'keep this column of a table as text, although it has numbers; repeatable', collect)
+      .option('--decimal <mark>', 'point or comma, if the numbers of a table leave it open', (text) =>
+        oneOf(text, ['point', 'comma']),
+      )
+      .option('--encoding <name>', 'like windows-1252 (default: UTF-8 or UTF-16)')
+      .option('--replace', 'replace keys that exist (default: leave them; a copy from a server always replaces them)')
+      .option('--dry-run', 'check the whole file, and change nothing')
+      .option('--json', 'print JSON')
+      .option(...ONCE)
+      .option(...FUNCTIONS)
+      .action(runImport),
+  ];
+}
+
+async function runExport(target: string, flags: Flags): Promise<void> {
+  const kind = checkOptions(kindOf(target, flags), flags);
+  if (kind === 'redis') return (await import('./redis/copy.js')).copyToRedis(target, flags);
+  if (kind === 'records') return (await import('./records.js')).exportRecords(target, flags);
+  return (await import('./export.js')).exportKeys(target, flags);
+}
+
+async function runImport(source: string, flags: Flags): Promise<void> {
+  const kind = checkOptions(kindOf(source, flags), flags);
+  if (kind === 'redis') return (await import('./redis/copy.js')).copyFromRedis(source, flags);
+  if (kind === 'records') return (await import('./records.js')).importRecords(source, flags);
+  return (await import('./export.js')).importKeys(source, flags);
+}
+
+function kindOf(location: string, flags: object): Kind {
+  if (/^rediss?:\/\//.test(location)) return 'redis';
+  return 'collection' in flags ? 'records' : 'keys';
+}
+
+/** Refuses an option of another kind. Ignoring it would be unsafe: a `--dry-run` would change data. */
+function checkOptions(kind: Kind, flags: object): Kind {
+  for (const { name, options } of Object.values(KINDS)) {
+    const option = options.find((one) => one in flags && !KINDS[kind].options.includes(one));
+    if (option === undefined) continue;
+    const cause = `--${option.replace(/[A-Z]/, '-$&').toLowerCase()} applies to ${name}, not to ${KINDS[kind].name}`;
+    throw new MerganserError('BAD_ARGUMENT', `${cause}; nothing was copied. Omit the option`);
+  }
+  return kind;
+}

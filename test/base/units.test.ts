@@ -1,0 +1,14 @@
+import { expect, test } from 'vitest';
+import { parseBytes, parseDuration } from '../../src/base/units.js';
+
+test('sizes are decimal, and binary with an i', () => {
+  const sizes = ['2G', '2Gi', '2GiB', '512 MB', '512m', '1.1kb', '100'];
+  expect(sizes.map(parseBytes)).toEqual([2e9, 2 ** 31, 2 ** 31, 512e6, 512e6, 1100, 100]);
+  for (const text of ['', 'G', '2i', '1,5G', '-1', '10 Mbit']) expect(parseBytes(text)).toBeUndefined();
+});
+
+test('each number of a duration needs a unit', () => {
+  const times = ['1h30m', '1 h 30 min', '1.1H', '2 days', '5ms', '0s'];
+  expect(times.map(parseDuration)).toEqual([5_400_000, 5_400_000, 3_960_000, 172_800_000, 5, 0]);
+  for (const text of ['', '60', '1h30', '1m1h', '1 month', '-1s']) expect(parseDuration(text)).toBeUndefined();
+});
