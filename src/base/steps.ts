@@ -38,7 +38,20 @@ export function finish<T>(steps: Steps<T>): T {
 
 /** Collects all batches in one array, without pausing. */
 export function listAll<T>(batches: Batches<T>): T[] {
-  return finish(listInSteps(batches));
+  const all: T[] = [];
+  for (const batch of batches) {
+    assert(batch !== LATER, 'work without pauses cannot wait for other work');
+    if (batch !== undefined) for (const item of batch) all.push(item);
+  }
+  return all;
+}
+
+/** Like `listAll`, for a caller that stops early or keeps only some items. */
+export function* itemsOfBatches<T>(batches: Batches<T>): Generator<T, void> {
+  for (const batch of batches) {
+    assert(batch !== LATER, 'work without pauses cannot wait for other work');
+    if (batch !== undefined) yield* batch;
+  }
 }
 
 /** Collects all batches in one array, with pauses. */

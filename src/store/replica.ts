@@ -49,6 +49,7 @@ import { NO_SLOT, Slots } from '../crdt/slots.js';
 import type { SpilledBytes } from '../crdt/spilled-bytes.js';
 import { VersionVector } from '../crdt/version-vector.js';
 import { Cells, CHILD, CONTESTED, EXPIRED, EXPIRES, GHOST, INTERNAL, LIVE, NO_CELL, NO_PARENT } from './cells.js';
+import { Moment } from './moment.js';
 import { BeforeImages } from './snapshots/before-images.js';
 import { SnapshotCopies } from './snapshots/snapshot-copies.js';
 import type { Caches } from './caches.js';
@@ -200,11 +201,8 @@ export class Replica {
    * replicas receive either the old content or the new one.
    */
   readonly replacements: Set<Steps<void>> = new Set();
-  /**
-   * Containers add the memory of each element that a read returns, in bytes. node/frontends/redis/execution/large-reads.ts resets and reads
-   * this counter, to measure the memory of a command.
-   */
-  listedBytes = 0;
+  /** The clock and the temporary memory of the running command. */
+  readonly moment: Moment;
   /** True while `repair` runs. If it remains true after an exception, the state is inconsistent. */
   isRepairing = false;
 
@@ -259,8 +257,9 @@ export class Replica {
     this.orderTrees = new OrderTrees(this.cells);
     this.keyOrder = new KeyOrder(this.cells, this.orderTrees);
     this.reservedKeyOrder = new KeyOrder(this.cells, this.orderTrees, RESERVED_KEYS);
-    this.clock = new HybridClock(options.clock);
-    this.expiryIndex = new ExpiryIndex(this, options.clock);
+    this.moment = new Moment(this, options.clock);
+    this.clock = new HybridClock(this.moment.now);
+    this.expiryIndex = new ExpiryIndex(this, this.moment.now);
     this.beforeImages = new BeforeImages(this);
     this.onDrop.add((dropped) => {
       for (const cell of dropped) {

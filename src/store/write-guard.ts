@@ -54,6 +54,7 @@ export class WriteGuard {
     if (this.#undoLog !== undefined) return this.#runNested(work);
     const undoLog = new UndoLog(this.#replica);
     this.#undoLog = undoLog;
+    this.#replica.moment.stopClock();
     this.#updateIsActive();
     try {
       const result = work();
@@ -64,6 +65,7 @@ export class WriteGuard {
       undoLog.rollback();
       throw error;
     } finally {
+      this.#replica.moment.resumeClock();
       this.#undoLog = undefined;
       this.#nestedFailure = undefined;
       this.#updateIsActive();

@@ -70,9 +70,9 @@ describe('a cell number that another key gets during a pause', () => {
   it('does not continue the removal of an expired key that was written again', () => {
     let now = 1_700_000_000_000;
     const db = new Engine({ node: 'a', incarnation: 1, clock: () => now });
-    repeat(MANY, (i) => db.set('tags').add(`${i}`, { ttl: 10 }));
+    repeat(MANY + 500, (i) => db.set('tags').add(`${i}`, { ttl: 10 }));
     now += 20;
-    const removal = db.removeExpiredInSteps('tags') as Steps<void>;
+    const removal = db.removeBeforeCreation(['tags']) as Steps<void>;
     removal.next();
     repeat(MANY, (i) => db.set('tags').add(`${i}`));
     dropGhosts(db);

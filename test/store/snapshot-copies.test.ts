@@ -1,9 +1,6 @@
 import { expect, it } from 'vitest';
 import { finish, listAll } from '../../src/base/steps.js';
 import { ClientSnapshots } from '../../src/node/service/snapshots.js';
-import type { Context } from '../../src/node/frontends/redis/execution/command.js';
-import { moveKey } from '../../src/node/frontends/redis/keys/copy-key.js';
-import { HeldKeys } from '../../src/node/frontends/redis/execution/held-keys.js';
 import { Op } from '../../src/protocol/methods.js';
 import { blankOperation } from '../../src/protocol/operands.js';
 import { writeSnapshotRead } from '../../src/protocol/snapshot-read.js';
@@ -109,24 +106,6 @@ it('the node can free the copy of a paused read of a client', () => {
   while (encoder.size < 1000) steps.next();
   db.replica.snapshotCopies.makeRoom(5 * MB);
   expect(code(() => finish(steps))).toBe('OUT_OF_MEMORY');
-});
-
-it('the copy of a key that is renamed borrows its memory until the end', () => {
-  const db = storeWithRoom(10 * MB);
-  const { snapshotCopies, beforeImages } = db.replica;
-  let borrowedBytes = 0;
-  const strings = {
-    deleteInSteps: (key: string) => {
-      borrowedBytes = snapshotCopies.bytes;
-      expect(beforeImages.open).toEqual([]);
-      return db.deleteInSteps(key);
-    },
-  };
-  const server = { heldKeys: new HeldKeys(), scripts: { hasWritten: false } };
-  const context = { store: db, strings, server, client: { ignoresFreeMemory: false } } as unknown as Context;
-  finish(moveKey(context, 'large', 'renamed', false));
-  expect(borrowedBytes).toBeGreaterThan(3 * MB);
-  expect([snapshotCopies.bytes, db.set('renamed').size()]).toEqual([0, ELEMENTS]);
 });
 
 it('a full node closes a snapshot that keeps deleted data, even while it copies a key', () => {

@@ -52,7 +52,7 @@ export class CommandMemory {
    */
   checkRoom(heldBytes: number, neededBytes: number, isLastRoom: boolean): void {
     if (heldBytes < this.#harmlessBytes) return;
-    if (Math.abs(this.#source.inUse() - this.#inUseAtLastPass) < RECHECK_BYTES) return;
+    if (Math.abs(this.#source.inUse() - this.#inUseAtLastPass) + neededBytes < RECHECK_BYTES) return;
 
     // A ceiling has two thresholds, both fractions of the limit. Reaching `collectAt` triggers a garbage collection.
     // The command is refused if the use is then still at the slightly lower `refuseAt`.

@@ -136,6 +136,16 @@ export class ReadPace {
     }
   }
 
+  /** Waits in the queue, for a read that then builds its answer without a pause. */
+  *waitForRoom(): Steps<void> {
+    const read: Read = { bytes: 0, isWaiting: true, activeAt: 0, beganAt: this.#now() };
+    try {
+      for (this.#track(read, 0); !this.#mayContinue(read); this.#track(read, 0)) yield LATER;
+    } finally {
+      this.#remove(read);
+    }
+  }
+
   /** Counts a long answer until its connection has sent it. @param bytesLeft returns the bytes that are still unsent */
   noteUnsent(connection: object, bytesLeft: () => number): void {
     const bytes = this.#cappedBytes(bytesLeft);

@@ -17,9 +17,6 @@
  * Example: a batch has 100 increments, and the system suspends the process for 20 ms in the middle of it. Only one
  * group is slow, so the batch stays whole. In a batch of operations of 0.9 ms each, the first two groups are slow, and
  * the client pauses after 8 operations.
- *
- * A short multi-step Redis command should not be interrupted either, even if the share runs out halfway through it. So
- * after `beginCommand`, the share is extended until the command itself has taken `COMMAND_GRACE_MS`.
  */
 import { performance } from 'node:perf_hooks';
 import { TURN_MS, type TurnQueue } from './turn-queue.js';
@@ -32,8 +29,6 @@ const SLOW_MS = 1;
 const CHECK_MS = 4;
 /** Number of operations that are timed together. */
 const GROUP_OPERATIONS = 4;
-/** A multi-step command runs this long before it may pause. Each step counts as at most `SLOW_MS`, as groups do. */
-const COMMAND_GRACE_MS = 2;
 
 export class TurnShare {
   readonly #turns: TurnQueue;
@@ -52,10 +47,6 @@ export class TurnShare {
    * only mean that the process was suspended.
    */
   #groupsMs = 0;
-  /** The rest of `COMMAND_GRACE_MS` for the present command; 0 or less if it may pause. */
-  #commandGraceMs = 0;
-  /** When the current step of the command began. */
-  #stepBegan = 0;
 
   /** @param turns adds up the time that all clients use in a turn */
   constructor(turns: TurnQueue) {
@@ -112,24 +103,11 @@ export class TurnShare {
     this.#operationsUntilCheck = 0;
   }
 
-  /** Starts a command in steps. `renewIfUsedUp` must follow each step, and returns false while the command is short. */
-  beginCommand(): void {
-    this.#commandGraceMs = COMMAND_GRACE_MS;
-    this.#stepBegan = performance.now();
-  }
-
-  endCommand(): void {
-    this.#commandGraceMs = 0;
-  }
-
   /** If the share is used up, begins a new one and returns true. The caller must then pause the client. */
   renewIfUsedUp(): boolean {
     this.#operationsUntilCheck = UNCHECKED_OPERATIONS;
     this.#groupsMs = 0;
     const now = performance.now();
-    if (this.#commandGraceMs > 0) this.#commandGraceMs -= Math.min(now - this.#stepBegan, SLOW_MS);
-    this.#stepBegan = now;
-    if (this.#commandGraceMs > 0) return false;
     const hasTimeLeft = this.#usedMs + now - this.#workBegan < TURN_MS;
     if (hasTimeLeft) return false;
     this.#turns.countTime(now - this.#workBegan);

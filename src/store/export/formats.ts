@@ -82,8 +82,7 @@ function headOf(access: Access, tag: number, key: string): number {
 /** The elements of a set, or of a field that is a set, in order. */
 export function sortedElements({ replica }: Access, set: number): Batches<string> {
   return convertBatches(sortedNames(replica, set), (name) => {
-    // `listedBytes` lets the node measure the memory that a large read takes.
-    replica.listedBytes += listedBytesOf(name);
+    replica.moment.hold(listedBytesOf(name));
     return name;
   });
 }

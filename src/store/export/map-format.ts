@@ -64,7 +64,7 @@ function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
           yield* setFieldInParts(name, sortedElements(access, access.elementCell(sets.set.tag, mapCell, name)));
         else {
           const value = map.getInSteps(name);
-          access.replica.listedBytes += listedBytesOf([name, value]);
+          access.replica.moment.hold(listedBytesOf([name, value]));
           yield [[name, { [type]: toLazyJson(value) }]];
         }
       }

@@ -151,8 +151,8 @@ export abstract class ContainerHandle extends Handle {
 
   /**
    * Maps cells to items, and yields the items in batches. Skips the cells that are dropped during a pause. Drops are
-   * tracked only from the first step on, so the caller must not pause between choosing `cells` and that step. Adds the
-   * size of each batch to `replica.listedBytes`, by which the node measures the memory of a command.
+   * tracked only from the first step on, so the caller must not pause between choosing `cells` and that step. Each
+   * batch counts as memory of the running command.
    * @param toItem receives a cell and its index in `cells`; returns undefined to omit the cell
    */
   protected *mapCellsInSteps<T>(
@@ -176,12 +176,12 @@ export abstract class ContainerHandle extends Handle {
         }
         const hasRoomInBatch = i % ITEMS_PER_STEP !== ITEMS_PER_STEP - 1 && bytes < MAX_BATCH_BYTES;
         if (hasRoomInBatch) continue;
-        replica.listedBytes += bytes;
+        replica.moment.hold(bytes);
         yield batch;
         batch = [];
         bytes = 0;
       }
-      replica.listedBytes += bytes;
+      replica.moment.hold(bytes);
       yield batch;
     } finally {
       dropped.end();
@@ -227,7 +227,7 @@ export abstract class ContainerHandle extends Handle {
   }
 }
 
-/** The memory that a listed item adds to `Replica.listedBytes`. */
+/** The memory of a listed item. */
 export function listedBytesOf(item: unknown): number {
   return ITEM_BYTES + lengthOf(item);
 }

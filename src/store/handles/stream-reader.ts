@@ -41,7 +41,7 @@ export class StreamReader extends StreamCells {
         return !step.isFull;
       });
       // The node measures the memory of a command by this counter.
-      this.access.replica.listedBytes += step.bytes;
+      this.access.replica.moment.hold(step.bytes);
       bookmark.rank = next.rank;
       // `nextEntries` also reports the end if the callback has stopped it. In that case, continue after a pause.
       isAtEnd = next.isAtEnd && !step.isFull;

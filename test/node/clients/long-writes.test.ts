@@ -4,8 +4,6 @@ import { describe, expect, it, vi } from 'vitest';
 import { Dependants } from '../../../src/node/access/dependants.js';
 import { ClientConnection } from '../../../src/node/frontends/sdk/connection.js';
 import { Gateway } from '../../../src/node/frontends/sdk/gateway.js';
-import { TurnShare } from '../../../src/node/runtime/turn-share.js';
-import { DirectSocket } from '../../../src/node/runtime/private-apis/node/direct-socket.js';
 import { RedisClients } from '../../../src/node/frontends/redis/redis-clients.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { aClientAt, Wire } from '../../client/wire.js';
@@ -54,33 +52,14 @@ function withHttp(line: string, body?: object): Write {
   return async (url) => void httpTo(url.replace('ws', 'http'))(line, JSON.stringify(body)).catch(() => undefined);
 }
 
-function withRedis(...commands: readonly (readonly string[])[]): Write {
-  return async (url) => {
-    const client = await RawClient.open(url);
-    for (const command of commands) client.call(...command).catch(() => undefined);
-  };
-}
-
 describe.each<[name: string, write: Write, size: number]>([
   ['assign of the SDK', withSdk((db) => db.map('m').assign(FIELDS)), SIZE],
   ['delete of the SDK', withSdk((db) => db.delete('m')), 0],
   ['assign over HTTP', withHttp('POST /v1/maps/m', { assign: FIELDS }), SIZE],
   ['DELETE over HTTP', withHttp('DELETE /v1/keys/m'), 0],
-  ['HSET', withRedis(['HSET', 'm', ...Object.entries(FIELDS).flat()]), SIZE],
-  ['DEL', withRedis(['DEL', 'm']), 0],
-  [
-    'EXEC',
-    withRedis(['MULTI'], ['HSET', 'm', 'a', '1'], ['HDEL', 'm', 'a', ...NAMES], ['HSET', 'm', 'b', '1'], ['EXEC']),
-    1,
-  ],
-])('a long %s that has changed data is completed', (name, write, size) => {
+])('a long %s that has changed data is completed', (_, write, size) => {
   async function begin(node: MerganserNode): Promise<readonly [wire: Wire, resume: () => void]> {
     if (size < SIZE) node.store.map('m').assign(FIELDS);
-    // A transaction pauses only if it takes long.
-    const now = performance.now.bind(performance);
-    let added = 0;
-    const clock = vi.spyOn(performance, 'now');
-    if (name === 'EXEC') clock.mockImplementation(() => now() + (sizeAt(node) > SIZE ? (added = 1000) : added));
     const wire = await Wire.to(urlOf(node));
     const paused = pauseHalfway(node);
     await write(wire.url);
@@ -127,20 +106,6 @@ describe('a Redis client', () => {
     await client.call('PING');
     return [client, accept.mock.calls[0]![0]];
   }
-
-  it('that does not read its replies leaves no command half done', async () => {
-    const node = await aNode();
-    node.store.map('m').assign(FIELDS);
-    const [client, socket] = await aRedisClient(node);
-    // The socket is full from the next reply on.
-    vi.spyOn(DirectSocket.prototype, 'write').mockReturnValue(false);
-    Object.defineProperty(socket, 'writableLength', { value: 1 << 20 });
-    const paused = pauseHalfway(node);
-    vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => sizeAt(node) < SIZE);
-    client.send(Buffer.concat([requestOf(['PING']), requestOf(['DEL', 'm'])]));
-    (await paused)();
-    await vi.waitFor(() => expect(sizeAt(node)).toBe(0));
-  });
 
   it('that ends its half of the connection gets all of its commands executed', async () => {
     const node = await aNode();

@@ -326,63 +326,32 @@ describe('the move of a partition', () => {
     expect(b.storeOf(key).gauge(key).value()).toBe(0);
   });
 
-  it('answers a long write before it ends a connection with shares', async () => {
-    const { a, key, move, client } = await beforeMove();
-    withoutKeptShares(a);
-    const partitions = partitionsOf(a);
-    const staying = KEYS.find((one) => partitions.map.placement[partitions.of(one)]?.[0] === 'a') as string;
-    await send(client, `MG.GAUGE.INCR ${key}`, `SET ${staying} 1`);
-    const { store } = partitions.local(partitions.of(staying))!.service;
-    vi.spyOn(store, 'completeDeletions').mockImplementationOnce(function* () {
-      while (partitions.held.has(partitions.of(key))) yield;
-    });
-    expect(await Promise.all([client.call('RENAME', staying, `{${staying}}new`), move()])).toContain('OK');
-    await expect(client.reply()).rejects.toThrow(/closed/);
-  });
-
-  it('redirects without waiting for a long read, a disk, or the end of the copy', async () => {
+  it('redirects without waiting for a disk', async () => {
     const { a, b, key, move, client } = await beforeMove();
     const partition = partitionsOf(a).of(key);
     const { service } = partitionsOf(a).local(partition)!;
     const saves = vi.spyOn(partitionsOf(a).peers, 'requestSave');
     await client.call('SET', key, '1');
-    const end = new AbortController();
-    const listing = vi.spyOn(service.store, 'keysInSteps').mockImplementationOnce(function* () {
-      while (!end.signal.aborted) yield;
-      return [key];
-    });
-    const listed = (await clientOf(a)).call('KEYS', '*');
-    await vi.waitFor(() => expect(listing).toHaveBeenCalled());
     const moving = move();
     await vi.waitUntil(() => !service.isServing);
     expect(await client.call('GET', key)).toEqual(moved(key, b));
-    end.abort();
-    expect([...service.frontends].some((frontend) => 'keepShares' in frontend)).toBe(true);
     expect(saves.mock.calls.map(([, saved]) => saved)).not.toContain(partition);
-    expect(await listed).toEqual([key]);
     await moving;
   });
 
-  it('waits for a long command, and redirects only when the new copy has its writes', async () => {
+  it('redirects only when the new copy has its writes', async () => {
     const { a, b, key, move, client } = await beforeMove();
-    const { service } = partitionsOf(a).local(partitionsOf(a).of(key))!;
     await client.call('SET', key, '1');
-    const deletion = vi.spyOn(service.store, 'completeDeletions').mockImplementationOnce(function* () {
-      while (service.isServing) yield;
-      for (const end = performance.now() + 100; performance.now() < end;) yield;
-    });
-    const renamed = client.call('RENAME', key, `{${key}}new`);
-    await vi.waitFor(() => expect(deletion).toHaveBeenCalled());
+    await client.call('RENAME', key, `{${key}}new`);
     const [reader, moving] = [await clientOf(a), move()];
     const listAtB = async (atB: RawClient): Promise<Reply> => {
       while ((await atB.call('DBSIZE')) === 0);
       return atB.call('KEYS', '*');
     };
     const listed = clientOf(b).then(listAtB);
-    while ((await reader.call('GET', key)) === '1');
+    while ((await reader.call('GET', key)) === null);
     expect(b.storeOf(key).keys()).toEqual([`{${key}}new`]);
     expect(await listed).toEqual([`{${key}}new`]);
-    expect(await renamed).toBe('OK');
     await moving;
   });
 });

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { COMMANDS, FAMILIES, findCommand } from '../../../src/node/frontends/redis/execution/command-table.js';
-import { changesData, type Commands } from '../../../src/node/frontends/redis/execution/command.js';
+import type { Commands } from '../../../src/node/frontends/redis/execution/command.js';
 import { Request } from '../../../src/node/frontends/redis/resp/request.js';
 
 function requestNamed(name: string): Request {
@@ -16,7 +16,7 @@ function requestNamed(name: string): Request {
 
 it('each command is found by its name, in capitals or not', () => {
   for (const [name, command] of COMMANDS) {
-    expect(findCommand(requestNamed(name))).toEqual({ name, command });
+    expect(findCommand(requestNamed(name))).toMatchObject({ name, command });
     expect(findCommand(requestNamed(name.toUpperCase()))?.command).toBe(command);
   }
   for (const name of ['gett', 'eval\x7Fro']) expect(findCommand(requestNamed(name))).toBeUndefined();
@@ -27,14 +27,6 @@ it('a command that changes keys says what happens in two regions', () => {
     ([, { effects = [], mergeNote }]) => mergeNote === undefined && effects.some((effect) => effect !== 'read'),
   );
   expect(silent.map(([name]) => name)).toEqual([]);
-});
-
-it('each command that pops, moves, claims or gets data while it writes declares that it hands out data', () => {
-  const writes = [...COMMANDS].filter(([, command]) => changesData(command));
-  const expected = writes.filter(([name]) => /pop|lmove$|claim$|^get|^(xreadgroup|set|bitfield)$/.test(name));
-  expect(writes.filter(([, { handsOutData }]) => handsOutData).map(([name]) => name)).toEqual(
-    expected.map(([name]) => name),
-  );
 });
 
 /** A row for each behaviour, with all commands that have it. */

@@ -1,9 +1,7 @@
 /** Commands that are fast in Redis for a key of any size must not read all of a large key. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedValue } from '../../../src/base/encoded-value.js';
-import { TurnShare } from '../../../src/node/runtime/turn-share.js';
 import { scoreOf } from '../../../src/node/frontends/redis/containers/geography.js';
-import { ReplyWriter } from '../../../src/node/frontends/redis/resp/reply-writer.js';
 import { Cells } from '../../../src/store/cells.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient } from './raw-client.js';
@@ -73,25 +71,4 @@ it('commands for a part of a long string do not decode it, and edits leave other
   expect(decode).not.toHaveBeenCalled();
   expect(node.store.register('text').get()).toBe(`${'\0'.repeat(2000)}ab`);
   expect(node.store.register('bytes').get()).toBeInstanceOf(Uint8Array);
-});
-
-it.each(['XPENDING s g', 'XINFO STREAM s FULL'])('%s pauses while it writes many consumers', async (command) => {
-  const node = await aNode();
-  const group = node.store.stream('s').group('g');
-  group.startAfter();
-  for (let i = 0; i < SIZE; i++) {
-    group.noteConsumer(`${i}`);
-    group.assign(`1-${i}`, `${i}`);
-  }
-  const client = await RawClient.open(urlOf(node));
-  onTestFinished(() => void vi.restoreAllMocks());
-  let [written, most] = [0, 0];
-  const array = Reflect.get(ReplyWriter.prototype, 'array');
-  vi.spyOn(ReplyWriter.prototype, 'array').mockImplementation(function (this: ReplyWriter, count) {
-    most = Math.max(most, ++written);
-    array.call(this, count);
-  });
-  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => (written = 0) > 0);
-  expect(await client.call(...command.split(' '))).toBeInstanceOf(Array);
-  expect(most).toBeLessThan(SIZE / 2);
 });

@@ -1,8 +1,6 @@
 /** Values in the format of DUMP and RESTORE. The payloads come from Redis 7.0. */
 import { expect, it } from 'vitest';
-import { finish } from '../../../src/base/steps.js';
 import { entryWith, MAX_RANK, REGISTERS, Registers } from '../../../src/crdt/hyperloglog.js';
-import { plainPartsOf } from '../../../src/node/frontends/redis/dump/content-import.js';
 import { crc64 } from '../../../src/node/frontends/redis/dump/crc64.js';
 import { registersIn, stringOf } from '../../../src/node/frontends/redis/dump/hyperloglog-string.js';
 import { scoreOf } from '../../../src/node/frontends/redis/dump/payload-reader.js';
@@ -116,25 +114,11 @@ it('a stream with more pending entries than a function can have arguments is ser
   const groups = [
     { name: Buffer.from('g'), after: '0-0', consumers: [{ name: Buffer.from('c'), seenAt: 5, pending }] },
   ];
-  const payload = Buffer.concat(
-    finish(
-      payloadOf({ type: 'stream', entries: [], last: '0-0', deleted: '0-0', removed: 0, groups }, () => undefined),
-    ),
+  const payload = payloadOf(
+    { type: 'stream', entries: [], last: '0-0', deleted: '0-0', removed: 0, groups },
+    () => undefined,
   );
-  expect((finish(contentIn(payload, unlimited)) as StreamContent).groups[0]?.consumers[0]?.pending.length).toBe(
-    pending.length,
-  );
-});
-
-it('a long payload is read in steps', () => {
-  const items = Array.from({ length: 5000 }, (_, i) => Buffer.from(`${i}`));
-  const entries = items.map((item, i) => [`${i + 1}-0`, [item, item]] as const);
-  const stream = { type: 'stream', entries, last: '5000-0', deleted: '0-0', removed: 0, groups: [] } as const;
-  for (const content of [{ type: 'set', items } as const, stream]) {
-    const payload = Buffer.concat(finish(payloadOf(content, () => undefined)));
-    expect(Array.from(contentIn(payload, unlimited)).length).toBeGreaterThan(50);
-    expect(Array.from(plainPartsOf('key', content, unlimited)).length).toBeGreaterThan(50);
-  }
+  expect((contentIn(payload, unlimited) as StreamContent).groups[0]?.consumers[0]?.pending.length).toBe(pending.length);
 });
 
 it('a group keeps its number of read entries when it is restored, and when it is exported and imported', async () => {

@@ -81,14 +81,3 @@ it('a copy that is refused, or a RESTORE that creates no key, leaves the fields 
   expect(await writers(Object.entries(requests))).toEqual(['COPY']);
   expect([await client.call('GET', 'k'), store.ttl('k')]).toEqual(['a', Infinity]);
 });
-
-it('BITFIELD removes an expired key in steps even if its write follows several reads', async () => {
-  const { url, store, writers } = await withHiddenMap(2);
-  const client = await RawClient.open(url);
-  const step = vi.fn<() => undefined>();
-  vi.spyOn(store, 'removeBeforeCreation').mockImplementationOnce(function* () {
-    yield step();
-  });
-  await writers([['BITFIELD', () => client.call(...'BITFIELD k GET u8 0 GET u8 8 SET u8 0 1'.split(' '))]]);
-  expect(step).toHaveBeenCalledOnce();
-});

@@ -130,10 +130,10 @@ it.each([
   expect(await call(command)).toBe(reply);
 });
 
-it('a long command ends when the node has no room at all, and a long removal continues', async () => {
+it('a long command that was admitted is completed, and a long removal continues', async () => {
   engine.admitWrites = () => (engine.type('new') === undefined ? 0 : refuse());
   engine.replica.checkMemoryForFrame = refuse;
-  expect(String(await call(`SADD new ${ITEMS}`))).toMatch(/^Error: OOM a part of the command has taken effect/);
+  expect(await call(`SADD new ${ITEMS}`)).toBe(1200);
   expect(String(await call(`SADD new ${ITEMS}`))).toBe('Error: OOM memory is full');
   expect(await call(`SREM new ${ITEMS}`)).toBeGreaterThan(0);
 });
@@ -152,7 +152,8 @@ it.each([
 
 it('a transaction that replaces a set does not end after its deletion because of an estimate', async () => {
   engine.admitWrites = () => 0;
-  engine.replica.checkLastRoomForCommand = (_, neededBytes = 0) => (neededBytes > 100_000 ? refuse() : undefined);
+  engine.replica.checkLastRoomForCommand = (_, neededBytes = 0) =>
+    neededBytes > 0 && engine.type('new') === undefined ? refuse() : undefined;
   for (const command of ['SADD new a', 'MULTI', 'DEL new', `SADD new ${ITEMS}`]) await call(command);
   expect(await call('EXEC')).toEqual([1, 1200]);
 });

@@ -1,11 +1,6 @@
 /** A command that holds much memory is refused before the memory runs out, and then has changed nothing. */
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
-import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
-import type { Client } from '../../../src/node/frontends/redis/connections/client.js';
-import type { Command, Context } from '../../../src/node/frontends/redis/execution/command.js';
-import { STRINGS } from '../../../src/node/frontends/redis/commands/strings.js';
-import type { RedisConnection } from '../../../src/node/frontends/redis/connections/connection.js';
 import { crc64 } from '../../../src/node/frontends/redis/dump/crc64.js';
 import { lengthBytes } from '../../../src/node/frontends/redis/dump/payload-reader.js';
 import { LongReplyError } from '../../../src/node/frontends/redis/resp/redis-error.js';
@@ -42,12 +37,6 @@ function refuseIf(
 async function transaction(...commands: readonly string[]): Promise<Reply[]> {
   for (const command of ['MULTI', ...commands]) await call(command);
   return (await call('EXEC')) as Reply[];
-}
-
-async function serverOfClient(): Promise<Context['server']> {
-  const run = vi.spyOn(STRINGS.mget as Command, 'run');
-  await call('MGET absent');
-  return (run.mock.calls[0] as unknown as [Context])[0].server;
 }
 
 function payloadWith(...parts: readonly Buffer[]): Buffer {
@@ -130,6 +119,7 @@ it('a payload is refused while it is decoded', async () => {
   for (const payload of [compressed, manyItems])
     expect(await client.call('RESTORE', 'target', '0', payload, 'REPLACE')).toEqual(NO_ROOM);
   expect(await client.call('FUNCTION', 'RESTORE', libraries)).toEqual(NO_ROOM);
+  refuseIf((bytes) => bytes > 500_000, 'checkLastRoomForCommand');
   await call('MULTI');
   await client.call('RESTORE', 'target', '0', compressed, 'REPLACE');
   expect(await call('EXEC')).toEqual([NO_ROOM]);
@@ -188,9 +178,9 @@ it.each([
   ['LRANGE', ['LRANGE list 0 -1']],
   ['many GET', times(15, 'GET text')],
   ['COPY', ['COPY numbers copy']],
-  ['SORT', [`SORT target ALPHA${' GET #'.repeat(9000)} STORE copy`]],
+  ['SORT', ['SORT list ALPHA STORE copy']],
 ])('a transaction does not delete the keys of %s once the last room is used', async (_, commands) => {
-  for (let i = 0; i < 600; i++) engine.list('numbers').append(`${i}`);
+  for (let i = 0; i < 600; i++) engine.list('numbers').append(`${i}`.padEnd(1000));
   refuseIf((bytes) => bytes > 500_000, 'checkLastRoomForCommand');
   const replies = await transaction('INCR runs', ...commands, 'DEL list text numbers');
   expect([replies[0], replies.at(-2), String(replies.at(-1))]).toEqual([1, NO_ROOM, expect.stringContaining('OOM')]);
@@ -198,21 +188,21 @@ it.each([
   expect(await transaction('INCR runs', 'DEL text')).toEqual([2, 1]);
 });
 
-it('a transaction sets the expiry of a key after a write to it has lacked memory', async () => {
+it('a transaction is completed although its first write fills the memory', async () => {
   // The node becomes full with the first write of the transaction.
   engine.admitWrites = () => {
     if (engine.type('new') === undefined) return 0;
     throw new MerganserError('OUT_OF_MEMORY', 'no room');
   };
   const replies = await transaction('SADD new a', 'SADD new b', 'SREM new a', 'EXPIRE new 60');
-  expect(replies).toEqual([1, NO_ROOM, expect.any(Error), 1]);
+  expect(replies).toEqual([1, 1, 1, 1]);
   expect(engine.ttl('new')).toBeLessThanOrEqual(60_000);
 });
 
 it.each(['LRANGE list 0 -1', 'LPOP list 1000', 'COPY numbers copy'])(
   'no key expires after a refused %s',
   async (command) => {
-    for (let i = 0; i < 600; i++) engine.list('numbers').append(`${i}`);
+    for (let i = 0; i < 600; i++) engine.list('numbers').append(`${i}`.padEnd(1000));
     refuseIf((bytes) => bytes > 500_000, 'checkLastRoomForCommand');
     await transaction(command, `EXPIRE ${command.split(' ')[1]} 0`);
     expect(await call('EXISTS list numbers')).toBe(2);
@@ -221,6 +211,9 @@ it.each(['LRANGE list 0 -1', 'LPOP list 1000', 'COPY numbers copy'])(
 
 it('no key expires after a refused write that would have returned its value', async () => {
   const commands = ['SET text new GET', 'SET text new XX get KEEPTTL', 'BITFIELD text SET u8 0 1 GET u8 8'];
+  engine.replica.checkMemoryForFrame = () => {
+    throw new MerganserError('OUT_OF_MEMORY', 'no headroom');
+  };
   for (const [i, command] of commands.entries()) {
     // The node becomes full with the first write of the transaction.
     engine.admitWrites = () => {
@@ -279,23 +272,10 @@ it('a transaction does not delete a list whose reply was too long', async () => 
     'ERR',
     'OOM',
     'OOM',
-    1,
+    'OOM',
     'OOM',
   ]);
   expect([await call('LLEN list'), await call('LLEN target')]).toEqual([82, 1]);
-});
-
-it('a transaction does not delete a list after the budget of connections has dropped its reply', async () => {
-  const add = vi.spyOn(ConnectionMemory.prototype, 'add');
-  const reader = await RawClient.open(url);
-  for (const command of ['MULTI', 'LRANGE list 0 -1', 'DEL list']) await reader.call(...command.split(' '));
-  const [consumer] = add.mock.calls.findLast(([{ name }]) => name.startsWith('Redis client')) ?? [];
-  const close = (): boolean => Boolean(consumer?.release(new MerganserError('OVER_BUDGET', 'too large')));
-  refuseIf(close, 'checkLastRoomForCommand');
-  await reader.call('EXEC').catch(() => undefined);
-  const server = await serverOfClient();
-  await vi.waitFor(() => expect([server.clients.size, server.departed.size]).toEqual([1, 0]));
-  expect(await call('LLEN list')).toBe(12);
 });
 
 it('removals are not refused for the number of elements that they examine', async () => {
@@ -321,18 +301,10 @@ it('removals are not refused for the number of elements that they examine', asyn
   expect([await call('LREM list 0 even'), await call('ZRANGE sorted 0 -1')]).toEqual([300, ['2999']]);
 });
 
-it('LPOP checks the memory after each long element that it converts to a text', async () => {
-  let checks = 0;
-  // All elements are listed once the command holds this much.
-  refuseIf((bytes) => bytes > 1_200_000 && ++checks === 12);
+it('LPOP checks the memory while it writes its reply', async () => {
+  // The listed elements alone take less.
+  refuseIf((bytes) => bytes > 1_300_000);
   expect([await call('LPOP list 12'), engine.list('list').size()]).toEqual([NO_ROOM, 12]);
-});
-
-it.each(['LEFT', 'RIGHT'])('BLMPOP %s reads few more long JSON values than it pops', async (end) => {
-  for (let i = 0; i < 12; i++) engine.list('values').append({ text: TEXT.repeat(4) });
-  refuseIf((bytes) => bytes > 2_000_000);
-  expect(await call(`BLMPOP 0 1 values ${end} COUNT 12`)).not.toEqual(NO_ROOM);
-  expect(engine.list('values').size()).toBe(10);
 });
 
 it.each([
@@ -355,43 +327,6 @@ it.each([
   expect(await call(`${xread} STREAMS stream 9-0`)).toEqual(NO_ROOM);
   expect(await call('XREAD COUNT 1 STREAMS stream 9-0')).toEqual([['stream', [['7-0', expect.anything()]]]]);
   expect(await call('XREAD COUNT 1 STREAMS stream 7-0')).toEqual([['stream', [['10-0', expect.anything()]]]]);
-});
-
-it('a read of a megabyte does not wait for the large reader, even if the budget of connections is small', async () => {
-  vi.spyOn(ConnectionMemory.prototype, 'budgetBytes', 'get').mockReturnValue(8 << 20);
-  const server = await serverOfClient();
-  refuseIf(() => server.largeReader !== undefined);
-  expect(await call(`MGET${' text'.repeat(12)}`)).toEqual(times(12, TEXT));
-  expect(await call('LRANGE list 0 -1')).toEqual(times(12, TEXT));
-});
-
-it('a large MGET waits for the large reader, and then reads its values anew', async () => {
-  vi.spyOn(ConnectionMemory.prototype, 'budgetBytes', 'get').mockReturnValue(2 << 20);
-  const server = await serverOfClient();
-  engine.register('text').set(new Uint8Array(TEXT.length));
-  server.largeReader = {} as Client;
-  // The node checks the memory after the step in which the command begins to wait.
-  refuseIf(() => {
-    engine.register('text').set('new');
-    server.largeReader = undefined;
-    return false;
-  });
-  expect(await call(`MGET${' text'.repeat(12)}`)).toEqual(times(12, 'new'));
-});
-
-it('a command for which the large reader waits does not count towards the budget of connections', async () => {
-  vi.spyOn(ConnectionMemory.prototype, 'budgetBytes', 'get').mockReturnValue(1 << 20);
-  const server = await serverOfClient();
-  const largeReader = (server.largeReader = {} as Client);
-  server.heldKeys.waiters.set(largeReader, () => undefined);
-  const [{ connection }] = [...server.clients.values()] as [Client];
-  let mostBytes = 0;
-  refuseIf(() => {
-    mostBytes = Math.max(mostBytes, (connection as RedisConnection).usedBytes());
-    return false;
-  });
-  expect(await call('SORT list ALPHA STORE target')).toBe(12);
-  expect(mostBytes).toBeLessThan(1 << 20);
 });
 
 it('XREADGROUP is refused while it writes long pending entries, and has then not delivered them again', async () => {

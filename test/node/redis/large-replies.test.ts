@@ -1,12 +1,6 @@
 import { once } from 'node:events';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { MerganserError } from '../../../src/base/error.js';
-import { TurnShare } from '../../../src/node/runtime/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
-import type { Command } from '../../../src/node/frontends/redis/execution/command.js';
-import { STRINGS } from '../../../src/node/frontends/redis/commands/strings.js';
-import { ReplyParts } from '../../../src/node/frontends/redis/execution/long-replies.js';
 import { Scripts } from '../../../src/node/frontends/redis/scripts/scripts.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
@@ -37,7 +31,7 @@ it('a short request cannot make the node write a reply of any size', async () =>
   expect(await client.call('PING')).toBe('PONG');
 });
 
-it('all replies of a transaction together are limited; the others are complete', async () => {
+it('all replies of a transaction together are limited; no write follows a refusal', async () => {
   store.set('set').add('x'.repeat(4000));
   await client.call('MULTI');
   for (const command of [
@@ -46,7 +40,11 @@ it('all replies of a transaction together are limited; the others are complete',
     ['INCR', 'n'],
   ])
     await client.call(...command);
-  expect(await client.call('EXEC')).toEqual([1, TOO_LARGE, 2]);
+  expect(await client.call('EXEC')).toEqual([
+    1,
+    TOO_LARGE,
+    expect.objectContaining({ message: expect.stringMatching('not executed') }),
+  ]);
 });
 
 it('a transaction removes nothing that it cannot return, even if it was interrupted', async () => {
@@ -126,7 +124,7 @@ it('a short request cannot make the node keep many copies of a large value', asy
   for (const [error, ...request] of [
     ['the values of BY and GET', 'SORT', 'list', 'ALPHA', ...repeated(70, 'GET', '*'), 'STORE', 'result'],
     ['name each once', 'XREAD', 'STREAMS', ...repeated(12, 'stream'), ...repeated(12, '0')],
-    ['at most 1000 keys', 'PFMERGE', ...repeated(1001, 'unique')],
+    ['at most 5000 keys', 'PFMERGE', ...repeated(5001, 'unique')],
   ])
     expect(String(await client.call(...request))).toContain(error);
 });
@@ -136,74 +134,4 @@ it('a random element of a large set is chosen without reading the others', async
   const name = vi.spyOn(engineOf(store).replica.cells, 'name');
   for (const command of ['SRANDMEMBER', 'SPOP']) expect(await client.call(command, 'set')).toMatch(/^\d+$/);
   expect(name.mock.calls.length).toBeLessThan(10);
-});
-
-it.each([
-  ['the elements of a list', ['LRANGE', 'list', '0', '-1']],
-  ['one element many times', ['SRANDMEMBER', 'set', '-1000']],
-  ['very many keys', ['MGET', ...Array.from({ length: 2000 }, () => 'text')]],
-  ['the names of keys', ['KEYS', '*']],
-])('an unfinished reply with %s counts towards the budget for connections', async (_, command) => {
-  const text = 'x'.repeat(1000);
-  for (let i = 0; i < 1000; i++) {
-    store.list('list').append(text);
-    store.increment(`${i}${text}`);
-  }
-  store.set('set').add(text);
-  store.register('text').set(text);
-  // Pauses after each step, and measures the client instead of checking the budget.
-  let mostBytes = 0;
-  onTestFinished(() => void vi.restoreAllMocks());
-  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockReturnValue(true);
-  vi.spyOn(ConnectionMemory.prototype, 'noteGrowth').mockImplementation((consumer) => {
-    mostBytes = Math.max(mostBytes, consumer.usedBytes());
-  });
-  expect(await client.call(...command)).toBeInstanceOf(Array);
-  expect(mostBytes).toBeGreaterThan(800_000);
-});
-
-/** Makes a transaction pause after each step, and exceed the budget with its third `GET text`. */
-function limitBudget(): void {
-  store.register('text').set('x'.repeat(10_000));
-  onTestFinished(() => void vi.restoreAllMocks());
-  // The first GET seems to take so long that the transaction begins to pause.
-  const get = vi.spyOn(STRINGS.get as Command, 'run');
-  const began = performance.now();
-  vi.spyOn(performance, 'now').mockImplementation(() => began + (get.mock.calls.length > 0 ? 60 : 0));
-  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockReturnValue(true);
-  vi.spyOn(ConnectionMemory.prototype, 'noteGrowth').mockImplementation((consumer) => {
-    if (consumer.usedBytes() > 30_000) consumer.release(new MerganserError('OVER_BUDGET', 'too large'));
-  });
-}
-
-/** Sends a transaction that exceeds the budget between the commands `first` and `last`. */
-async function exceedBudget(first: string, ...last: readonly string[]): Promise<void> {
-  limitBudget();
-  for (const command of ['MULTI', first, 'GET text', 'GET text', 'GET text', ...last])
-    await client.call(...command.split(' '));
-  client.send(requestOf(['EXEC']));
-}
-
-it('a transaction that only reads is refused as soon as it pauses beyond the budget', async () => {
-  await exceedBudget('EXISTS n');
-  expect(await client.reply()).toEqual(new Error('ERR OVER_BUDGET too large'));
-  await expect(client.reply()).rejects.toThrow('closed');
-});
-
-it('a transaction beyond the budget receives no error after CLIENT REPLY OFF', async () => {
-  limitBudget();
-  for (const command of ['CLIENT REPLY OFF', 'MULTI', 'GET text', 'GET text', 'GET text', 'GET text', 'EXEC'])
-    client.send(requestOf(command.split(' ')));
-  await expect(client.reply()).rejects.toThrow('closed');
-});
-
-it('a transaction that has written is completed beyond the budget, but frees its replies at once', async () => {
-  const discard = vi.spyOn(ReplyParts.prototype, 'discard');
-  const join = vi.spyOn(ReplyParts.prototype, 'endInSteps');
-  for (let i = 0; i < 600; i++) store.list('list').append('x');
-  await exceedBudget('INCR first', 'LRANGE list 0 -1', 'INCR last');
-  await expect(client.reply()).rejects.toThrow('closed');
-  await vi.waitFor(() => expect(store.type('last')).toBeDefined());
-  expect(discard).toHaveBeenCalled();
-  expect(join).not.toHaveBeenCalled();
 });

@@ -1,7 +1,6 @@
 /** A command either replies with an error and has changed nothing, or its reply shows all that it has changed. */
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
-import { TurnShare } from '../../../src/node/runtime/turn-share.js';
 import { ReplyWriter } from '../../../src/node/frontends/redis/resp/reply-writer.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
@@ -101,22 +100,10 @@ it('XREADGROUP delivers nothing if the pending entries that it repeats do not fi
   expect(entriesIn(await withMemory(5, 'XREADGROUP GROUP g ann STREAMS old 0'))).toBe(ENTRIES);
 });
 
-it.each([
-  ['its reply', withRoom, 2000],
-  ['the memory', withMemory, 5],
-])('XAUTOCLAIM names the next entry if %s is full', async (_, execute, limit) => {
+it('XAUTOCLAIM names the next entry if its reply is full', async () => {
   fillStreams();
-  const [next] = (await execute(limit, 'XAUTOCLAIM old g bob 0 0')) as Reply[];
+  const [next] = (await withRoom(2000, 'XAUTOCLAIM old g bob 0 0')) as Reply[];
   expect(next).toBe(pendingOf('old', 'ann')[0]);
-});
-
-it.each(['old', 'new'])('XREADGROUP returns what it has delivered, although "%s" is deleted meanwhile', async (key) => {
-  fillStreams();
-  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => {
-    if (pendingOf('new', 'bob').length > 0) engine.delete(key);
-    return false;
-  });
-  expect(entriesIn(await call('XREADGROUP GROUP g bob STREAMS new old > >'))).toBe(key === 'old' ? ENTRIES : 64);
 });
 
 it('a pop of many elements returns all that it removes, even if the last one is a long JSON text', async () => {

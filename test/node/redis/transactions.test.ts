@@ -1,12 +1,11 @@
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { finish, type Steps } from '../../../src/base/steps.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { DirectSocket } from '../../../src/node/runtime/private-apis/node/direct-socket.js';
 import { Scripts } from '../../../src/node/frontends/redis/scripts/scripts.js';
 import { MAX_MS, TimeLimit } from '../../../src/node/frontends/redis/scripts/time-limit.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
-import { RawClient, type Reply, requestOf } from './raw-client.js';
+import { RawClient, requestOf } from './raw-client.js';
 
 let node: MerganserNode;
 let [client, other]: RawClient[] = [];
@@ -97,7 +96,7 @@ it('WATCH of an expired key notices its creation, but not its removal', async ()
   await callAll(client!, 'HSET k a 1; PEXPIRE k 1');
   await expire();
   await client!.call('WATCH', 'k');
-  finish(engine.removeExpiredInSteps('k') as Steps<void>);
+  Array.from(engine.removeExpiredInSteps('k')!);
   expect(await isAborted(client!)).toBe(false);
   await callAll(client!, 'SET k 1 PX 1');
   await expire();
@@ -220,42 +219,4 @@ it('a transaction that would fill the memory is refused, and so is EXEC', async 
   expect(reply).toEqual(new Error('ERR the transaction is too large; divide its commands among several'));
   for (queued++; queued < 120_000; queued++) expect(await client!.reply()).toBe('QUEUED');
   expect(await client!.call('EXEC')).toMatchObject({ message: expect.stringMatching(/^EXECABORT/) });
-});
-
-describe('a long transaction', () => {
-  const texts = ['ab', 'ba'].map((part) => part.repeat(1000)) as [string, string];
-  const slow = requestOf(['LCS', 'a', 'b', 'LEN']);
-
-  beforeEach(() => client!.call('MSET', 'a', texts[0], 'b', texts[1]));
-
-  it('lets other clients work, whose messages arrive before its replies', async () => {
-    await client!.call('HELLO', '3');
-    await client!.call('SUBSCRIBE', 'news');
-    await client!.call('MULTI');
-    for (let i = 0; i < 40; i++) client!.send(slow);
-    for (let i = 0; i < 40; i++) expect(await client!.reply()).toBe('QUEUED');
-    client!.send(requestOf(['EXEC']));
-    let messages = -1;
-    let reply: Reply;
-    do {
-      other!.send(requestOf(['PUBLISH', 'news', 'text']));
-      reply = await client!.reply();
-      messages++;
-    } while ((reply as Reply[])[0] === 'message');
-    expect(reply).toEqual(Array.from({ length: 40 }, () => 1999));
-    expect(messages).toBeGreaterThan(3);
-  });
-
-  it('has all of its effects, also if its client leaves before the end', async () => {
-    const requests = [
-      requestOf(['INCR', 'first']),
-      ...Array.from({ length: 40 }, () => slow),
-      requestOf(['INCR', 'last']),
-    ];
-    client!.send(Buffer.concat([requestOf(['MULTI']), ...requests, requestOf(['EXEC'])]));
-    while ((await other!.call('GET', 'first')) === null);
-    expect(await other!.call('GET', 'last')).toBeNull();
-    client!.socket.destroy();
-    while ((await other!.call('GET', 'last')) === null);
-  });
 });

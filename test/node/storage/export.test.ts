@@ -720,9 +720,10 @@ it.each<[string, (db: Engine, name: string) => unknown]>([
   const db = store();
   for (let i = 0; i < 3000; i++) add(db, `${i}`);
   const copy = db.snapshotView().accessTo('k');
+  const { calls } = vi.spyOn(copy.replica.moment, 'hold').mock;
   const listed: number[] = [];
-  for (const step of readPlainKey(copy, 'k')) if (Array.isArray(step)) listed.push(copy.replica.listedBytes);
-  expect(listed.map((bytes) => bytes < copy.replica.listedBytes)).toEqual([true, expect.any(Boolean), false]);
+  for (const step of readPlainKey(copy, 'k')) if (Array.isArray(step)) listed.push(calls.length);
+  expect(listed.map((bytes) => bytes < calls.length)).toEqual([true, expect.any(Boolean), false]);
 });
 
 it('a set that is sorted in several runs is exported in order', async () => {

@@ -82,7 +82,7 @@ export class RedisClients implements Frontend {
       name: `Redis client ${connection.address}`,
       connection: socket,
       usedBytes: () => (socket.destroyed ? 0 : connection.usedBytes()),
-      release: (reason) => connection.release(reason),
+      release: () => connection.destroy(),
     };
     const removeConsumer = this.#memory.add(consumer);
     this.#connections.add(connection);
@@ -94,17 +94,11 @@ export class RedisClients implements Frontend {
     });
   }
 
-  /** Whether a command that changes data has begun and not ended. */
-  get isWriting(): boolean {
-    // A `departed` client has disconnected, but its write is still running.
-    return this.#server.departed.size > 0 || [...this.#connections].some(({ isWriting }) => isWriting);
-  }
-
   disconnect(): void {
     for (const connection of this.#connections) connection.end();
   }
 
   close(timeoutMs: number): Promise<void> {
-    return this.#connections.whenEmpty(timeoutMs, (connection) => connection.abort());
+    return this.#connections.whenEmpty(timeoutMs, (connection) => connection.destroy());
   }
 }

@@ -9,13 +9,7 @@
  */
 import { hashSlotOfBytes, partitionOfHashSlot, partitionOfKey } from '../../../base/hash-slot.js';
 import type { KeyWatch } from '../../../store/key-watches.js';
-import {
-  changesData,
-  type Command,
-  type Context,
-  hasOneKey,
-  type Route,
-} from '../../frontends/redis/execution/command.js';
+import { type Command, type Context, hasOneKey, type Route } from '../../frontends/redis/execution/command.js';
 import { TRANSACTIONS } from '../../frontends/redis/commands/transactions.js';
 import type { Keyspace } from '../../frontends/redis/keys/keyspace.js';
 import { RedisError } from '../../frontends/redis/resp/redis-error.js';
@@ -34,16 +28,12 @@ const SERVED_WHILE_STOPPING: ReadonlySet<string> = new Set(['cluster', 'readonly
 const MOVED_WATCH: KeyWatch = { hasChanged: () => true, end: () => undefined };
 
 export class ConnectionRoute implements Route, KeyspaceUser {
-  mustRepeat = false;
   readonly #keyspaces: Keyspaces;
   readonly #context: Context;
   /** 1 for each partition whose present copy the client has used. */
   readonly #used: Uint8Array;
-  #command: Command | undefined;
   /** The hash slot of the running command. */
   #hashSlot = NO_HASH_SLOT;
-  /** Whether the running command uses other keyspaces than that of the context. */
-  #usesOthers = false;
   /** The first key since MULTI. */
   #queued: { readonly hashSlot: number; readonly quoted: string } | undefined;
   #regionsOfMoved = Number.POSITIVE_INFINITY;
@@ -58,16 +48,13 @@ export class ConnectionRoute implements Route, KeyspaceUser {
   enter(command: Command, request: Request): boolean {
     const { client } = this.#context;
     // The commands of a running transaction were checked when they were queued.
-    if (client.isInScript || client.mustFinishCommand) {
+    if (client.isInScript || client.isInExec) {
       if (client.isInScript) for (const i of keyPositionsOf(command, request)) this.checkKey(request.key(i));
       return true;
     }
-    this.#usesOthers = false;
-    this.#command = command;
     if (command.coversAllKeys === true) {
       // A new master can still lack the last writes of the previous one.
-      this.mustRepeat = [...this.#keyspaces.mastered().values()].some(({ isPaused }) => isPaused);
-      if (this.mustRepeat) return false;
+      if ([...this.#keyspaces.mastered().values()].some(({ isPaused }) => isPaused)) return false;
     }
     if (client.queue === undefined) return this.#select(hashSlotOf(command, request));
     if (client.queue.length === 0) this.#queued = undefined;
@@ -79,7 +66,6 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     if (this.#context.client.isInScript) return false;
     if (hashSlotOf(command, request) === NO_HASH_SLOT) return SERVED_WHILE_STOPPING.has(request.word(0));
     this.enter(command, request);
-    this.mustRepeat = false;
     // Clients repeat a transaction after TRYAGAIN too, without its WATCH.
     if (this.#context.client.watched.size > 0) return false;
     throw new RedisError('TRYAGAIN the node is stopping, and no other node is the master of the key yet');
@@ -109,14 +95,12 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       this.#used[partition] = 1;
       keyspace.wasUsed = true;
     }
-    this.#usesOthers = true;
     return mastered;
   }
 
   useHashSlot(hashSlot: number): Keyspace {
     const keyspace = this.#keyspaces.of(partitionOfHashSlot(hashSlot, this.#keyspaces.count));
     if (keyspace?.service.isServing !== true) throw this.#keyspaces.redirection(hashSlot);
-    this.#usesOthers = true;
     return keyspace;
   }
 
@@ -132,16 +116,6 @@ export class ConnectionRoute implements Route, KeyspaceUser {
 
   get client(): Context['client'] {
     return this.#context.client;
-  }
-
-  isBusyIn(keyspace: Keyspace): boolean {
-    return this.#context.client.connection.hasLongCommand && (this.#usesOthers || this.#context.keyspace === keyspace);
-  }
-
-  get isOnlyReading(): boolean {
-    const command = this.#command;
-    if (command === undefined) return true;
-    return !changesData(command) && command.mayWriteAnyKey !== true && command !== TRANSACTIONS.watch;
   }
 
   redirect(partition: number, keyspace: Keyspace): void {
@@ -177,10 +151,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       const partition = partitionOfHashSlot(hashSlot, this.#keyspaces.count);
       keyspace = this.#keyspaces.of(partition);
       if (keyspace?.isMaster !== true) keyspace = this.#keyspaces.insteadOfMaster(hashSlot, context.client.id);
-      if (keyspace === undefined || keyspace.isPaused || !keyspace.service.isServing) {
-        this.mustRepeat = true;
-        return false;
-      }
+      if (keyspace === undefined || keyspace.isPaused || !keyspace.service.isServing) return false;
       keyspace.wasUsed = true;
       this.#used[partition] = 1;
     }

@@ -19,10 +19,6 @@ import type { Frontend } from '../../service/frontend.js';
 
 export interface KeyspaceUser {
   readonly client: Context['client'];
-  /** Whether a long command uses the keyspace now. */
-  isBusyIn(keyspace: Keyspace): boolean;
-  /** Whether the running command changes no keys and no watches. */
-  readonly isOnlyReading: boolean;
   /** Ends the watches and the blocked command in a partition that has another master now. */
   redirect(partition: number, keyspace: Keyspace): void;
   /** Must drop all references to a keyspace that was removed. */
@@ -44,7 +40,6 @@ export class Keyspaces implements ClusterView {
     this.#server = server;
     this.#open = Array.from({ length: this.count }, () => undefined);
     this.#changes = new MasterChanges(partitions, {
-      isWritingIn: (keyspace) => [...this.users].some((user) => user.isBusyIn(keyspace) && !user.isOnlyReading),
       keepShares: (partition, keyspace) => this.#keepShares(partition, keyspace),
       redirect: (partition, keyspace) => {
         this.#keepShares(partition, keyspace);
@@ -139,7 +134,6 @@ export class Keyspaces implements ClusterView {
     const keyEvents = this.#server.keyEvents.forCopy(service.store, () => this.#reportsExpiry(partition));
     const keyspace = new Keyspace(service, keyEvents);
     keyspace.supersedeMember = (key, member, client) => copy.keptShares?.supersede(key, member, client);
-    const isBusy = (): boolean => [...this.users].some((user) => user.isBusyIn(keyspace));
     const remove = (): void => {
       service.frontends.delete(frontend);
       this.#open[partition] = undefined;
@@ -149,9 +143,6 @@ export class Keyspaces implements ClusterView {
       for (const user of this.users) user.leave(partition, keyspace);
     };
     const frontend: Frontend = {
-      get isWriting() {
-        return isBusy();
-      },
       keepShares: () => this.#keepShares(partition, keyspace),
       disconnect: remove,
       close: remove,
@@ -173,7 +164,7 @@ export class Keyspaces implements ClusterView {
     } catch (error) {
       host.internalErrors.report(error);
       // A client relies on its shares for as long as its connection lasts, so the connection must end with them.
-      for (const client of clients) if (client.dropSharesAt(service)) client.connection.endAfterCommand();
+      for (const client of clients) if (client.dropSharesAt(service)) client.connection.end();
     }
   }
 

@@ -26,8 +26,6 @@ const MAX_POLL_MS = 50;
 const MAX_PAUSE_MS = 3000;
 
 interface Clients {
-  /** Whether a long command may still write to the keyspace. */
-  isWritingIn(keyspace: Keyspace): boolean;
   /** Lets the shares of the connections outlast the change. */
   keepShares(partition: number, keyspace: Keyspace): void;
   /** Redirects the present connections. Returns the ID of the newest one. */
@@ -211,7 +209,8 @@ export class MasterChanges {
   async #giveUp(partition: number, keyspace: Keyspace): Promise<void> {
     const isOver = (): boolean => this.#removed.has(keyspace) || this.#masterOf(partition) === this.#partitions.self;
     keyspace.lastRedirectedClient = Number.POSITIVE_INFINITY;
-    await poll(() => isOver() || !this.#clients.isWritingIn(keyspace));
+    // A command may have noticed the change of the master, and must end first.
+    await Promise.resolve();
     // The next master must have the kept shares before their clients arrive there.
     if (!isOver()) this.#clients.keepShares(partition, keyspace);
     const isPassedOn = this.#trackWrites(partition, keyspace);

@@ -1,19 +1,14 @@
 /**
  * Commands for the bits of strings. Bit 0 is the highest one of the first byte.
  *
- * A write copies the whole string, changes the copy, and stores it. Commands that can take long are generators; other
- * clients are served at each `yield`. Argument 0 of a request is the name of the command.
+ * A write copies the whole string, changes the copy, and stores it. Argument 0 of a request is the name of the command.
  */
-import type { Steps } from '../../../../base/steps.js';
+import { checkKeyCount } from '../execution/request-limits.js';
 import { bitfield } from '../strings/bitfield.js';
 import { BAD_OFFSET, bitAt, copyWithRoomFor, LAST_WINS, MAX_BITS, setBit } from '../strings/bits.js';
 import { atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
-import { withHeldTarget } from '../execution/held-target.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
-
-/** Bytes of a string that are counted or combined before other clients may be served. */
-const BYTES_PER_STEP = 16 << 10;
 
 export const BITMAPS: Commands = {
   setbit: {
@@ -42,13 +37,13 @@ export const BITMAPS: Commands = {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read'],
-    *run({ strings, reply }, request) {
+    run({ strings, reply }, request) {
       const bytes = strings.bytes(request.key(1));
       const [from, to] = bitRangeIn(request, 2, bytes.length);
       // A reversed range of negative positions is empty. Check the original arguments, because `bitRangeIn` clamps
       // positions before the string to 0, which would turn `-100 -200` into the first byte.
       const isReversed = request.count > 3 && request.clamped(3) < request.clamped(2) && request.clamped(2) < 0;
-      reply.integer(isReversed ? 0 : yield* countOnes(bytes, from, to));
+      reply.integer(isReversed ? 0 : countOnes(bytes, from, to));
     },
   },
   bitpos: { arity: atLeast(3), keys: ONE_KEY, effects: ['read'], run: findBit },
@@ -56,10 +51,8 @@ export const BITMAPS: Commands = {
     arity: atLeast(4),
     keys: { first: 2, last: -1 },
     effects: ['read', 'write'],
-    // `withHeldTarget` locks the target, which can also be a source, and replies with the result of `bitop`.
-    holdsTarget: true,
     mergeNote: LAST_WINS,
-    run: (context, request) => withHeldTarget(context, request.key(2), bitop(context, request)),
+    run: (context, request) => context.reply.integer(bitop(context, request)),
   },
   bitfield: bitfield({ isReadOnly: false }),
   bitfield_ro: bitfield({ isReadOnly: true }),
@@ -76,37 +69,29 @@ const OPERATIONS: ReadonlyMap<string, Combine> = new Map<string, Combine>([
 ]);
 
 /** BITOP AND|OR|XOR|NOT TARGET KEY … Returns the length of the result. An empty result deletes the target. */
-function* bitop({ strings, client: { permissions } }: Context, request: Request): Steps<number> {
+function bitop({ strings, client: { permissions } }: Context, request: Request): number {
   const combine = OPERATIONS.get(request.word(1));
   if (combine === undefined) throw syntaxError();
   if (request.word(1) === 'not' && request.count !== 4)
     throw new RedisError('ERR BITOP NOT must be called with a single source key.');
   const target = request.key(2);
   const firstSource = 3;
+  checkKeyCount('BITOP', request.count - firstSource);
   let result = Buffer.alloc(0);
   // Holds only one source at a time, because a short request can name a long string many times.
   for (let at = firstSource; at < request.count; at++) {
     const bytes = strings.bytes(request.key(at));
     // Shorter strings count as padded with zeros.
     if (bytes.length > result.length) result = Buffer.concat([result], bytes.length);
-    // Even an empty source takes one step.
-    for (let from = 0; from < Math.max(1, result.length); from += BYTES_PER_STEP) {
-      const part = result.subarray(from, from + BYTES_PER_STEP);
-      for (let i = 0; i < part.length; i++)
-        part[i] = combine(at === firstSource ? undefined : part[i], bytes[from + i] ?? 0);
-      yield;
-    }
+    for (let i = 0; i < result.length; i++)
+      result[i] = combine(at === firstSource ? undefined : result[i], bytes[i] ?? 0);
   }
   const isEmpty = result.length === 0;
   // Deleting the target needs the permission to delete. So does overwriting a target that is not a string.
   if (isEmpty) permissions.check('delete', target);
   else strings.checkReplacement(permissions, target);
-  // `replace` runs the callback. If the old target has many elements, it returns steps that first remove them.
-  const steps = strings.replace([target], isEmpty ? [] : [result], () => {
-    if (isEmpty) strings.delete(target);
-    else strings.set(target, result);
-  });
-  if (steps !== undefined) yield* steps;
+  if (isEmpty) strings.delete(target);
+  else strings.set(target, result);
   return result.length;
 }
 
@@ -121,13 +106,12 @@ function startsWholeByte(bit: number, lastBit: number): boolean {
   return bit % 8 === 0 && bit + 7 <= lastBit;
 }
 
-function* countOnes(bytes: Uint8Array, firstBit: number, lastBit: number): Steps<number> {
+function countOnes(bytes: Uint8Array, firstBit: number, lastBit: number): number {
   let count = 0;
   for (let bit = firstBit; bit <= lastBit;) {
     const isWholeByte = startsWholeByte(bit, lastBit);
     count += isWholeByte ? onesIn(bytes[bit / 8] as number) : bitAt(bytes, bit);
     bit += isWholeByte ? 8 : 1;
-    if (bit % (8 * BYTES_PER_STEP) === 0) yield;
   }
   return count;
 }

@@ -1,10 +1,7 @@
 /** The commands with which Redis Cluster clients find the node of each hash slot. They need `--partitions`. */
 import { HASH_SLOTS, hashSlotOfBytes, hashSlotOfKey } from '../../../../base/hash-slot.js';
-import type { Steps } from '../../../../base/steps.js';
 import type { Master } from '../server/cluster-ports.js';
 import { type Command, type Commands, type Context, withSubcommands } from '../execution/command.js';
-import { withLimitedMemory } from '../execution/large-reads.js';
-import { replyTexts } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
@@ -36,7 +33,7 @@ const SUBCOMMANDS: Commands = {
   keyslot: clusterCommand(3, ({ reply }, request) => reply.integer(hashSlotOfBytes(request.bytesAt(2)))),
   countkeysinslot: { ...clusterCommand(3, countKeys), effects: ['read'] },
   getkeysinslot: {
-    ...clusterCommand(4, (context, request) => withLimitedMemory(context, listKeys(context, request))),
+    ...clusterCommand(4, listKeys),
     effects: ['read'],
   },
 };
@@ -126,31 +123,30 @@ function info(context: Context): void {
   context.reply.bulk(lines.join(''));
 }
 
-function* countKeys(context: Context, request: Request): Steps<void> {
+function countKeys(context: Context, request: Request): void {
   let count = 0;
-  yield* forEachKeyOfHashSlot(context, request, () => count++);
+  forEachKeyOfHashSlot(context, request, () => count++);
   context.reply.integer(count);
 }
 
-function* listKeys(context: Context, request: Request): Steps<void> {
+function listKeys(context: Context, request: Request): void {
   const limit = request.clamped(3);
   if (limit < 0) throw new RedisError('ERR the number of keys must not be negative');
   const keys: string[] = [];
-  yield* forEachKeyOfHashSlot(context, request, (key) => {
+  forEachKeyOfHashSlot(context, request, (key) => {
     if (keys.length === limit) return;
     keys.push(key);
-    context.store.replica.listedBytes += key.length;
+    context.store.replica.moment.hold(key.length);
   });
-  yield* replyTexts(context.reply, keys, bytesOfName);
+  context.reply.bulks(keys.map(bytesOfName));
 }
 
 /** Argument 2 is the hash slot. Cost: reads all keys of its partition. */
-function* forEachKeyOfHashSlot(context: Context, request: Request, visit: (key: string) => void): Steps<void> {
+function forEachKeyOfHashSlot(context: Context, request: Request, visit: (key: string) => void): void {
   const hashSlot = request.integer(2);
   if (hashSlot < 0 || hashSlot >= HASH_SLOTS) throw new RedisError(`ERR hash slots run from 0 to ${HASH_SLOTS - 1}`);
   const { store } = context.route?.useHashSlot(hashSlot) ?? context;
-  yield* forEachKey(store, 0, '', function* (key) {
+  forEachKey(store, 0, '', (key) => {
     if (hashSlotOfKey(key) === hashSlot) visit(key);
-    yield;
   });
 }

@@ -2,7 +2,6 @@
  * The Redis commands that set, remove and read the expiry of a key. Argument 0 of a request is the command's name, and
  * argument 1 is the key. Before `run` is called, the arity and the client's permissions for the `effects` are checked.
  */
-import type { Steps } from '../../../../base/steps.js';
 import { atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import {
   AT_MILLISECOND,
@@ -70,13 +69,12 @@ export const EXPIRY: Commands = {
 
 /** EXPIRE KEY TIME [NX | XX | GT | LT] */
 function expire(unit: TimeUnit) {
-  return ({ store, strings, reply }: Context, request: Request): Steps<void> | void => {
+  return ({ store, strings, reply }: Context, request: Request): void => {
     const key = request.key(1);
     // Either a relative `{ ttl }`, an absolute `{ expireAt }`, or PAST if the time has already passed.
     const expiry = expiryIn(request, 2, unit, store);
     const conditions = conditionsIn(request);
     if (store.type(key) === undefined) return reply.oneOrZero(false);
-    // GT and LT compare absolute times, because a remaining TTL would shrink between two readings of the clock.
     const currentExpiry = store.expiryTime(key) ?? NEVER;
     const now = store.replica.expiryIndex.nowForWrite();
     const newExpiry = expiry === PAST ? 0 : (expiry.expireAt ?? now + (expiry.ttl as number));
@@ -86,14 +84,8 @@ function expire(unit: TimeUnit) {
       (conditions.has('gt') && newExpiry <= currentExpiry) ||
       (conditions.has('lt') && newExpiry >= currentExpiry);
     if (isRefused) return reply.oneOrZero(false);
-    // An expiry in the past deletes the key. `strings.replace` handles keys of any type: it first empties a large key
-    // in steps, and then runs the callback.
-    if (expiry === PAST)
-      return strings.replace([key], /* values to store */ [], () => {
-        strings.delete(key);
-        reply.oneOrZero(true);
-      });
-    store.changeExpiry(key, expiry);
+    if (expiry === PAST) strings.delete(key);
+    else store.changeExpiry(key, expiry);
     return reply.oneOrZero(true);
   };
 }

@@ -3,7 +3,7 @@
  * the libraries, which are replicated to all nodes (scripts/functions.ts). FCALL runs a function as EVAL runs a script.
  *
  * `isReady` tells whether scripts can run: Lua is loaded, and no large transfer from another node is being merged.
- * `whenReady` delays a command until then. `mergeNote` is only text for docs/build/redis.md.
+ * `inLua` delays a command until then. `mergeNote` is only text for docs/build/redis.md.
  */
 import { atLeast, type Command, type Commands, type Context, withSubcommands } from '../execution/command.js';
 import { librariesIn, payloadOfLibraries } from '../dump/payload.js';
@@ -11,7 +11,7 @@ import { Glob } from '../keys/glob.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import type { Library } from '../scripts/functions.js';
-import { type Callee, scriptCommand, isReady, KILL, whenReady } from './scripts.js';
+import { type Callee, scriptCommand, isReady, KILL, inLua } from './scripts.js';
 
 /** The flag of a function that changes nothing. */
 const NO_WRITES = 'no-writes';
@@ -56,14 +56,14 @@ const SUBCOMMANDS: Commands = {
   }),
   dump: {
     arity: 2,
-    run: whenReady(({ server, reply }) =>
+    ...inLua(({ server, reply }) =>
       reply.bulk(payloadOfLibraries([...server.functions.libraries.values()].map(({ source }) => source))),
     ),
   },
-  list: { arity: atLeast(2), run: whenReady(list) },
+  list: { arity: atLeast(2), ...inLua(list) },
   stats: {
     arity: 2,
-    run: whenReady(({ server, reply }) => {
+    ...inLua(({ server, reply }) => {
       const libraries = [...server.functions.libraries.values()];
       reply.map(2);
       // The reply is { running_script: null, engines: { LUA: { libraries_count, functions_count } } }.
@@ -87,7 +87,7 @@ const SUBCOMMANDS: Commands = {
  * code.
  */
 function changeLibraries(arity: number, run: (context: Context, request: Request) => void): Command {
-  return { arity, isAdministrative: true, run: whenReady(run) };
+  return { arity, isAdministrative: true, ...inLua(run) };
 }
 
 /**

@@ -2,12 +2,11 @@
  * The GEO commands. As in Redis, places are members of a sorted set, and each score is a geohash: a number that encodes
  * the member's longitude and latitude (../containers/geography.ts).
  *
- * All search commands parse their arguments into a `Search`, and run it with `find`. A search is a generator (`Steps`),
- * so that other clients are served at each `yield`.
+ * All search commands parse their arguments into a `Search`, and run it with `find`.
  *
  * Cost of a search: proportional to the members in and near its area.
  */
-import { LATER, sortInSteps, type Steps } from '../../../../base/steps.js';
+import { itemsOfBatches } from '../../../../base/steps.js';
 import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../execution/command.js';
 import {
@@ -20,8 +19,7 @@ import {
   scoresAround,
   UNITS,
 } from '../containers/geography.js';
-import { replyInParts } from '../execution/long-replies.js';
-import { checkNames } from '../execution/long-requests.js';
+import { checkNames } from '../execution/request-keys.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
@@ -42,9 +40,6 @@ const STORE_NOTE = 'the result of each region is added: members of both remain';
  *
  *   effects          the permissions that the client needs on the keys
  *   mergeNote        text for docs/build/redis.md: the outcome if two regions run the command concurrently
- *   splitting        how a very long request is split into short requests, and how their replies are combined
- *   holdsTarget      the command locks its target key, so it waits while another client has locked any key
- *   mayWriteAnyKey   the command may write a key that `keys` does not list
  */
 export const GEO: Commands = {
   geoadd: {
@@ -52,15 +47,7 @@ export const GEO: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: 'of two positions the last wins',
-    splitting: {
-      firstItem: 2,
-      options: ADD_OPTIONS,
-      itemLength: ADD_ITEM_LENGTH,
-      combine: 'sum',
-      check(_, request, first) {
-        parseScores(request, first);
-      },
-    },
+    addsItems: true,
     run: add,
   },
   geodist: {
@@ -91,7 +78,6 @@ export const GEO: Commands = {
     arity: atLeast(8),
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
-    holdsTarget: true,
     mergeNote: STORE_NOTE,
     run(context, request) {
       const search = parseSearch(context, request, { keyAt: 2, storesResult: true });
@@ -207,7 +193,6 @@ function positionCommand(show: (reply: ReplyWriter, position: Position | undefin
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read'],
-    splitting: { firstItem: 2, combine: 'list' },
     run({ store, reply }, request) {
       const sorted = store.sorted(request.key(1));
       reply.array(request.count - 2);
@@ -285,7 +270,7 @@ function radiusCommand({ isFromMember, isReadOnly }: { isFromMember: boolean; is
     arity: atLeast(radiusAt + 2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write', 'delete'],
-    ...(!isReadOnly && { mayWriteAnyKey: true, mergeNote: `with STORE, ${STORE_NOTE}` }),
+    ...(!isReadOnly && { mergeNote: `with STORE, ${STORE_NOTE}` }),
     run(context, request) {
       const sorted = context.store.sorted(request.key(1));
       const metresPerUnit = parseUnit(request, radiusAt + 1);
@@ -320,27 +305,18 @@ function radiusCommand({ isFromMember, isReadOnly }: { isFromMember: boolean; is
  * Runs a search. Reads the ranges of scores that cover the bounding box of the area, and keeps the candidates that
  * really lie in the area. Then sorts them and applies COUNT.
  */
-function* find({ sorted, centre, radius = 0, box, order, count, stopsAtCount }: Search): Steps<Found[]> {
+function find({ sorted, centre, radius = 0, box, order, count, stopsAtCount }: Search): Found[] {
   const found: Found[] = [];
   const from = centre as Position;
   const [width, height] = box ?? [2 * radius, 2 * radius];
-  for (const batch of sorted.rangesByScoreInSteps(scoresAround(from, width, height))) {
-    // `batch` is an array of members, or only a request to pause: undefined, or LATER if other work must progress
-    // first. The `yield` below passes LATER on to the scheduler.
-    const candidates = typeof batch === 'object' ? batch : [];
-    for (const { member, score } of candidates) {
-      const position = positionOf(score);
-      const metres = distance(from, position);
-      const isInArea = box === undefined ? metres <= radius : isInBox(from, position, box);
-      if (isInArea) found.push({ member, score, position, distance: metres });
-    }
+  for (const { member, score } of itemsOfBatches(sorted.rangesByScoreInSteps(scoresAround(from, width, height)))) {
+    const position = positionOf(score);
+    const metres = distance(from, position);
+    const isInArea = box === undefined ? metres <= radius : isInBox(from, position, box);
+    if (isInArea) found.push({ member, score, position, distance: metres });
     if (stopsAtCount === true && found.length >= count) break;
-    yield batch === LATER ? LATER : undefined;
   }
-  // With ANY, drop the surplus of the last batch before sorting. Without ANY, COUNT applies after sorting.
-  if (stopsAtCount === true) found.splice(count);
-  if (order !== undefined)
-    yield* sortInSteps(found, (a, b) => (order === 'asc' ? a.distance - b.distance : b.distance - a.distance));
+  if (order !== undefined) found.sort((a, b) => (order === 'asc' ? a.distance - b.distance : b.distance - a.distance));
   return found.slice(0, count);
 }
 
@@ -356,28 +332,25 @@ function isInBox(
 }
 
 /** Runs the search, and replies with a list of names. With a WITH… option, each member is an array instead. */
-function* replyFound({ reply }: Context, search: Search): Steps<void> {
-  const found = yield* find(search);
+function replyFound({ reply }: Context, search: Search): void {
+  const found = find(search);
   const { withOptions, metresPerUnit } = search;
-  const begin = (): void => reply.array(found.length);
-  yield* replyInParts(reply, found, begin, ({ member, score, position, distance: metres }) => {
+  reply.array(found.length);
+  for (const { member, score, position, distance: metres } of found) {
     if (withOptions.size > 0) reply.array(1 + withOptions.size);
     reply.bulk(bytesOfName(member));
     if (withOptions.has('withdist')) reply.bulk((metres / metresPerUnit).toFixed(4));
     if (withOptions.has('withhash')) reply.integer(score);
     if (withOptions.has('withcoord')) writePosition(reply, position);
-  });
+  }
 }
 
 /** Replaces the key `search.targetKey` with the result of the search, and replies with the number of members. */
-function storeFound(context: Context, search: Search): Steps<void> {
+function storeFound(context: Context, search: Search): void {
   const { storesDistance = false, metresPerUnit, targetKey } = search;
-  function* compute(): Steps<Scored[]> {
-    const found = yield* find(search);
-    return found.map(({ member, score, distance: metres }) => ({
-      member,
-      score: storesDistance ? metres / metresPerUnit : score,
-    }));
-  }
-  return replaceMembers(context, targetKey as string, compute());
+  const members = find(search).map(({ member, score, distance: metres }) => ({
+    member,
+    score: storesDistance ? metres / metresPerUnit : score,
+  }));
+  replaceMembers(context, targetKey as string, members);
 }

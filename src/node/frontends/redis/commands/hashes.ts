@@ -2,30 +2,25 @@
  * Commands for hashes, which are maps in the store. A field is a register or a counter, as a string is (../strings/strings.ts).
  * SDK clients can also create fields that are sets or flags; Redis clients see these as JSON.
  *
- * Each entry is a `Command` (../execution/command.ts), usually made by `read`, `write` or `readAndWrite` below. Their first
- * parameter is the arity. Argument 0 of a request is the command, and 1 is the key. A generator pauses at each `yield`,
- * so that other clients are served (base/steps.ts). `splitting` lets a very long request run as several short ones.
+ * Each entry is a `Command` (../execution/command.ts), usually made by `read`, `write` or `readAndWrite` below. Their
+ * first parameter is the arity. Argument 0 of a request is the command, and 1 is the key.
  *
  * Redis sends bytes. `request.name(i)` converts argument `i` to a field name of the store, and `bytesOfName` converts
  * it back. `storedValueOf` and `textOf` do the same for values.
  */
-import { LARGE_BYTES } from '../../../../base/encoded-items.js';
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
-import { LATER, listInSteps, type Steps } from '../../../../base/steps.js';
+import { listAll } from '../../../../base/steps.js';
 import { map as mapType } from '../../../../crdt/map.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { MapHandle } from '../../../../store/handles/map.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
-import { replyInParts, replyTexts } from '../execution/long-replies.js';
-import { BY_NAMES, checkNames } from '../execution/long-requests.js';
+import { checkNames } from '../execution/request-keys.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
 import { randomItems } from '../containers/random-items.js';
-import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
-import { replyValues } from '../strings/several-values.js';
-import { checkValues, replyValue, type Text, textInSteps, textOf, storedValueOf } from '../strings/stored-text.js';
+import { checkValues, storedValueOf, type Text, textOf } from '../strings/stored-text.js';
 import { addFloat, addTo, BOTH_COUNT } from '../strings/increments.js';
 import { checkType } from '../keys/types.js';
 
@@ -35,14 +30,15 @@ const LAST_WINS = 'fields merge one by one; of each, the last write wins';
 export const HASHES: Commands = {
   // HSET key field value [field value …]
   hset: {
-    ...write(atLeast(4), (map, request, { store, reply }) =>
-      setFields(store, map, request, (created) => reply.integer(created)),
-    ),
-    splitting: { firstItem: 2, itemLength: 2, combine: 'sum', check: (_, part) => checkFields(part) },
+    ...write(atLeast(4), (map, request, { store, reply }) => reply.integer(setFields(store, map, request))),
+    addsItems: true,
   },
   hmset: {
-    ...write(atLeast(4), (map, request, { store, reply }) => setFields(store, map, request, () => reply.ok())),
-    splitting: { firstItem: 2, itemLength: 2, combine: 'last', check: (_, part) => checkFields(part) },
+    ...write(atLeast(4), (map, request, { store, reply }) => {
+      setFields(store, map, request);
+      reply.ok();
+    }),
+    addsItems: true,
   },
   // HSETNX key field value
   hsetnx: write(4, (map, request, { reply }) => {
@@ -77,46 +73,44 @@ export const HASHES: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: 'removes the value that has arrived in this region; concurrent writes survive',
-    // Split a long request between any two fields, and add up the replies.
-    splitting: BY_NAMES,
-    *run({ store, reply }, request) {
+    run({ store, reply }, request) {
       const map = store.map(request.key(1));
       // Check the length of all names first, so that an error leaves the hash unchanged.
       checkNames(request, 2);
       let count = 0;
       for (const field of request.names(2)) {
         if (!map.has(field)) continue;
-        yield* map.deleteInSteps(field);
+        map.delete(field);
         count++;
       }
       reply.integer(count);
     },
   },
-  hget: read(3, (map, request, { reply }) => replyValue(reply, map.getInSteps(request.name(2)))),
-  hmget: {
-    ...read(atLeast(3), (map, request, context) =>
-      replyValues(context, request.names(2), (field) => map.getInSteps(field)),
-    ),
-    splitting: { firstItem: 2, combine: 'list' },
-  },
+  hget: read(3, (map, request, { reply }) => reply.bulk(textOf(map.getInSteps(request.name(2))))),
+  hmget: read(atLeast(3), (map, request, { reply }) => {
+    reply.array(request.count - 2);
+    for (const field of request.names(2)) reply.bulk(textOf(map.getInSteps(field)));
+  }),
   hexists: read(3, (map, request, { reply }) => reply.oneOrZero(map.has(request.name(2)))),
   hstrlen: read(3, (map, request, { reply }) =>
     reply.integer(Buffer.byteLength(textOfField(map, request.name(2)) ?? '')),
   ),
   hlen: read(2, (map, _, { reply }) => reply.integer(map.size())),
-  hkeys: read(2, function* (map, _, { reply }) {
-    yield* replyTexts(reply, yield* listInSteps(map.fieldsInSteps()), bytesOfName);
+  hkeys: read(2, (map, _, { reply }) => {
+    reply.bulks(listAll(map.fieldsInSteps()).map(bytesOfName));
   }),
-  hvals: read(2, function* (map, _, { reply }) {
-    yield* replyTexts(reply, yield* allEntries(map, reply), ([, value]) => value);
+  hvals: read(2, (map, _, { reply }) => {
+    const fields = listAll(map.entriesInSteps());
+    reply.array(fields.length);
+    for (const [, value] of fields) reply.bulk(textOf(value));
   }),
-  hgetall: read(2, function* (map, _, { reply }) {
-    const fields = yield* allEntries(map, reply);
-    const begin = (): void => reply.map(fields.length);
-    yield* replyInParts(reply, fields, begin, ([name, value]) => {
-      reply.bulk(name);
-      reply.bulk(value);
-    });
+  hgetall: read(2, (map, _, { reply }) => {
+    const fields = listAll(map.entriesInSteps());
+    reply.map(fields.length);
+    for (const [name, value] of fields) {
+      reply.bulk(bytesOfName(name));
+      reply.bulk(textOf(value));
+    }
   }),
   // HRANDFIELD key [count [WITHVALUES]]
   hrandfield: read(atLeast(2), (map, request, { reply }) =>
@@ -127,19 +121,19 @@ export const HASHES: Commands = {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['read'],
-    *run({ store, reply }, request) {
+    run({ store, reply }, request) {
       const key = request.key(1);
       const map = store.map(key);
       checkType(map);
       const options = scanOptions(request, 2, 'novalues');
-      const page = yield* scanElements(store, mapType.tag, key, options);
+      const page = scanElements(store, mapType.tag, key, options);
       const readValue = options.omitsValues ? undefined : (field: string): unknown => map.getInSteps(field);
-      yield* replyPage(reply, page, readValue);
+      replyPage(reply, page, readValue);
     },
   },
 };
 
-type Run = (map: MapHandle, request: Request, context: Context) => Steps<void> | void;
+type Run = (map: MapHandle, request: Request, context: Context) => void;
 
 /** A command that reads the hash in argument 1. */
 function read(arity: number, run: Run): Command {
@@ -166,83 +160,24 @@ function textOfField(map: MapHandle, field: string): Text | undefined {
   return textOf(map.type(field) === 'register' ? map.getInSteps(field) : map.get(field));
 }
 
-/** All fields with their values. Errors: ERR as soon as they are too large for a reply. */
-function* allEntries(map: MapHandle, reply: ReplyWriter): Steps<(readonly [name: Text, value: Text])[]> {
-  const fields: (readonly [Text, Text])[] = [];
-  let bytes = 0;
-  for (const batch of map.entriesInSteps()) {
-    // LATER means that the store must finish other work first. An undefined batch is a pause without entries.
-    if (batch === LATER) {
-      yield LATER;
-      continue;
-    }
-    for (const [name, value] of batch ?? []) {
-      const text = (yield* textInSteps(value)) as Text;
-      bytes += text.length;
-      reply.checkRoom(bytes);
-      fields.push([bytesOfName(name), text]);
-      if (text.length > LARGE_BYTES) yield;
-    }
-    yield;
-  }
-  return fields;
-}
-
-/**
- * Sets the pairs FIELD VALUE … after the key. The usual HSET completes at once, without a generator. But overwriting a
- * field that holds a set can take long, so `setFieldsInSteps` takes over at the first such field.
- */
-function setFields(
-  store: Engine,
-  map: MapHandle,
-  request: Request,
-  sendReply: (created: number) => void,
-): Steps<void> | void {
+/** Sets the pairs FIELD VALUE … after the key. Returns the number of new fields. */
+function setFields(store: Engine, map: MapHandle, request: Request): number {
   if (request.count % 2 !== 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
   checkFields(request);
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
     const field = request.name(i);
     const type = map.type(field);
-    if (type === 'set') return setFieldsInSteps(store, map, request, i, (more) => sendReply(created + more));
     if (type === undefined) created++;
     setField(store, map, field, request.bytesAt(i + 1), type);
   }
-  return sendReply(created);
+  return created;
 }
 
 /** Checks the pairs FIELD VALUE … after the key. Errors: KEY_TOO_LONG, VALUE_TOO_LARGE. */
 function checkFields(request: Request): void {
   checkNames(request, /* first */ 2, /* step */ 2);
   checkValues(request, /* first */ 3, /* step */ 2);
-}
-
-/** Continues `setFields` at argument `from`. Pauses while it removes the elements of large sets. */
-function* setFieldsInSteps(
-  store: Engine,
-  map: MapHandle,
-  request: Request,
-  from: number,
-  sendReply: (created: number) => void,
-): Steps<void> {
-  let created = 0;
-  for (let i = from; i < request.count; i += 2) {
-    const field = request.name(i);
-    const type = map.type(field);
-    if (type === undefined) created++;
-    if (type !== 'set') {
-      setField(store, map, field, request.bytesAt(i + 1));
-      continue;
-    }
-    // Check the memory first, so that a refused write leaves the old set in place.
-    store.checkMemory();
-    const expiry = expiryToRestore(store, map);
-    yield* map.deleteInSteps(field);
-    // If the set was the only field, the key has vanished with it. Create the key again with its old expiry.
-    if (map.size() === 0) map.set(field, storedValueOf(request.bytesAt(i + 1)), expiry);
-    else setField(store, map, field, request.bytesAt(i + 1));
-  }
-  sendReply(created);
 }
 
 /** Replaces a field of any type. */

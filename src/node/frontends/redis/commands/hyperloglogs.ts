@@ -1,16 +1,14 @@
 /**
  * Commands for HyperLogLogs: sketches that estimate a number of distinct elements. Their store type is `unique`.
  *
- * PFCOUNT of several keys and PFMERGE export each sketch, and merge the sketches in a temporary `JointEstimate`. They
- * are generators, so that other clients are served between two keys.
+ * PFCOUNT of several keys and PFMERGE export each sketch, and merge the sketches in a temporary `JointEstimate`.
  */
-import type { Steps } from '../../../../base/steps.js';
 import { JointEstimate } from '../../../../crdt/unique.js';
 import { bytesIn } from '../../../../store/export/json-value.js';
 import type { PlainKey } from '../../../../store/export/key-format.js';
+import { readWholeKey } from '../../../../store/export/whole-key.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
-import { contentOf } from '../keys/copy-key.js';
-import { BY_NAMES, checkNames } from '../execution/long-requests.js';
+import { checkNames } from '../execution/request-keys.js';
 import { wrongType } from '../resp/redis-error.js';
 import { checkKeyCount } from '../execution/request-limits.js';
 import type { Request } from '../resp/request.js';
@@ -24,16 +22,15 @@ export const HYPERLOGLOGS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: UNION,
-    // A very long PFADD runs as several short ones. Their largest reply counts: 1 if any of them has changed the
-    // sketch.
-    splitting: { ...BY_NAMES, combine: 'largest' },
     run({ store, reply }, request) {
       const unique = store.unique(request.key(1));
       // Check the lengths of all elements (from argument 2 on) first, so that an invalid one does not leave half a
       // write.
       checkNames(request, 2);
       const lastWrite = store.dot;
-      for (const element of request.names(2)) unique.add(element);
+      store.withCheckedMemory(() => {
+        for (const element of request.names(2)) unique.add(element);
+      });
       // Reply 1 if the sketch has changed. `store.dot` counts local writes, and `add` writes only for a change.
       reply.oneOrZero(store.dot !== lastWrite);
     },
@@ -42,11 +39,12 @@ export const HYPERLOGLOGS: Commands = {
     arity: atLeast(2),
     keys: ALL_KEYS,
     effects: ['read'],
-    *run(context, request) {
+    run(context, request) {
       const { store, reply } = context;
       if (request.count === 2) return reply.integer(store.unique(request.key(1)).count());
+      checkKeyCount('PFCOUNT', request.count - 1);
       const union = new JointEstimate();
-      yield* forEachSketch(context, request, ({ value }) => union.add(bytesIn(value)));
+      forEachSketch(context, request, ({ value }) => union.add(bytesIn(value)));
       return reply.integer(union.count());
     },
   },
@@ -55,17 +53,14 @@ export const HYPERLOGLOGS: Commands = {
     keys: ALL_KEYS,
     effects: ['read', 'write'],
     mergeNote: UNION,
-    *run(context, request) {
+    run(context, request) {
       // The first key is the target, and is also one of the sources.
       checkKeyCount('PFMERGE', request.count - 1);
       const { store } = context;
       const union = new JointEstimate();
-      yield* forEachSketch(context, request, ({ value }) => union.add(bytesIn(value)));
+      forEachSketch(context, request, ({ value }) => union.add(bytesIn(value)));
       const hasElements = union.count() > 0;
       if (hasElements) {
-        // If the target is a large expired key, remove it in steps first.
-        yield* store.removeBeforeCreation([request.key(1)]) ?? [];
-        // Adding to the target, instead of replacing it, keeps the elements that other clients have added meanwhile.
         store.addEstimate(request.key(1), union.encode());
       }
       context.reply.ok();
@@ -77,12 +72,11 @@ export const HYPERLOGLOGS: Commands = {
  * Visits the sketch of each key in the request, in the export format, from which `bytesIn` extracts the bytes. Skips
  * absent keys. Errors: WRONGTYPE.
  */
-function* forEachSketch(context: Context, request: Request, visit: (sketch: PlainKey) => void): Steps<void> {
+function forEachSketch(context: Context, request: Request, visit: (sketch: PlainKey) => void): void {
   for (let i = 1; i < request.count; i++) {
     const key = request.key(i);
     const type = context.store.type(key);
     if (type !== undefined && type !== 'unique') throw wrongType();
-    for (const sketch of yield* contentOf(context, key)) visit(sketch);
-    yield;
+    for (const sketch of readWholeKey(context.store, key)) visit(sketch);
   }
 }

@@ -11,31 +11,17 @@
  *   keys        which arguments are keys
  *   effects     the permissions that the client needs for these keys
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
- *   splitting   how a very long request is validated and split into short ones, and how their replies are combined
- *   run         writes the reply. It may return a generator (`Steps`); other clients can be served at each `yield`
- *
- * Commands that lock keys while they copy them set `mayWriteAnyKey`, which makes them wait for any other client's lock.
  */
-import { databaseOf, databaseOfWord, DATABASES, markOf } from '../../../../base/databases.js';
-import type { Steps } from '../../../../base/steps.js';
+import { databaseOfWord, DATABASES, markOf } from '../../../../base/databases.js';
+import { finish } from '../../../../base/steps.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { Client } from '../connections/client.js';
 import { scanPartitions } from '../keys/scan-partitions.js';
-import {
-  ALL_KEYS,
-  atLeast,
-  type Commands,
-  type Context,
-  type Splitting,
-  ONE_KEY,
-  TWO_KEYS,
-} from '../execution/command.js';
-import { copyKey, moveKey, prepareCopy } from '../keys/copy-key.js';
+import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../execution/command.js';
+import { copyKey, moveKey } from '../keys/copy-key.js';
 import { databaseIn, forEachKey, hasOwnContent, SAME_KEY } from './databases.js';
 import { Glob } from '../keys/glob.js';
 import { type Keyspace, sumOver } from '../keys/keyspace.js';
-import { withLimitedMemory } from '../execution/large-reads.js';
-import { replyTexts } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
@@ -45,8 +31,6 @@ import { FIRST_PAGE, NO_CURSOR, type Page, replyPage, scanKeys, scanOptions } fr
 import { redisTypeOf } from '../keys/types.js';
 
 const REMOVAL_NOTE = 'removes the content that has arrived in this region; concurrent writes survive';
-/** Splits a very long list of keys into short requests, and adds up the counts in their replies. */
-const BY_KEYS: Splitting = { firstItem: 1, combine: 'sum', check: (_, part) => checkKeys(part) };
 /** RANDOMKEY chooses among this many consecutive keys. */
 const RANDOM_CANDIDATES = 32;
 /** After so many consecutive pages without a key of any database, RANDOMKEY stops scanning. */
@@ -60,7 +44,6 @@ export const KEYS: Commands = {
     keys: ALL_KEYS,
     effects: ['delete'],
     mergeNote: REMOVAL_NOTE,
-    splitting: BY_KEYS,
     run: remove,
   },
   unlink: {
@@ -68,11 +51,10 @@ export const KEYS: Commands = {
     keys: ALL_KEYS,
     effects: ['delete'],
     mergeNote: REMOVAL_NOTE,
-    splitting: BY_KEYS,
     run: remove,
   },
-  exists: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], splitting: BY_KEYS, run: countExisting },
-  touch: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], splitting: BY_KEYS, run: countExisting },
+  exists: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: countExisting },
+  touch: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: countExisting },
   type: {
     arity: 2,
     keys: ONE_KEY,
@@ -82,7 +64,7 @@ export const KEYS: Commands = {
   keys: {
     coversAllKeys: true,
     arity: 2,
-    run: (context, request) => withLimitedMemory(context, listKeys(context, request)),
+    run: listKeys,
   },
   scan: { coversAllKeys: true, arity: atLeast(2), run: scan },
   randomkey: { coversAllKeys: true, arity: 1, effects: ['read'], run: randomKey },
@@ -97,10 +79,9 @@ export const KEYS: Commands = {
     arity: 3,
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
-    mayWriteAnyKey: true,
     mergeNote: 'a copy and a removal: concurrent writes to the old key stay there',
-    *run(context, request) {
-      yield* move(context, request.key(1), request.key(2), /* replaces */ true);
+    run(context, request) {
+      move(context, request.key(1), request.key(2));
       context.reply.ok();
     },
   },
@@ -108,13 +89,13 @@ export const KEYS: Commands = {
     arity: 3,
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
-    mayWriteAnyKey: true,
     mergeNote: 'as RENAME; both may succeed',
-    *run(context, request) {
+    run(context, request) {
       const { store, reply } = context;
       const [from, to] = [request.key(1), request.key(2)];
       if (store.type(from) === undefined) throw new RedisError(NO_KEY);
-      const isRenamed = store.type(to) === undefined && (yield* move(context, from, to, /* replaces */ false));
+      const isRenamed = store.type(to) === undefined;
+      if (isRenamed) move(context, from, to);
       reply.oneOrZero(isRenamed);
     },
   },
@@ -122,7 +103,6 @@ export const KEYS: Commands = {
     arity: atLeast(3),
     keys: TWO_KEYS,
     effects: ['read', 'write'],
-    mayWriteAnyKey: true,
     mergeNote: 'the copy is a new write',
     run: copy,
   },
@@ -147,22 +127,22 @@ function keyspacesOf({ route, keyspace }: Context): Keyspace[] {
   return route === undefined ? [keyspace] : [...route.useMastered().values()];
 }
 
-function* scan({ keyspace, route, reply, client }: Context, request: Request): Steps<void> {
+function scan({ keyspace, route, reply, client }: Context, request: Request): void {
   const options = scanOptions(request, 1);
   // The client must be allowed to read all keys that begin with the literal prefix of the pattern.
   client.permissions.checkAll('read', options.pattern?.prefix ?? client.keyPrefix);
-  function* scanOne({ store }: Keyspace, cursor: number): Steps<Page> {
+  function scanOne({ store }: Keyspace, cursor: number): Page {
     const isWanted = (cell: number): boolean =>
       isInDatabase(store, client, cell) &&
       (options.type === undefined || redisTypeOf(store.replica.type(cell).name) === options.type);
     const isEmpty = keyCountOf(store, client) === 0;
-    return isEmpty ? { next: NO_CURSOR, names: [] } : yield* scanKeys(store, { ...options, cursor }, isWanted);
+    return isEmpty ? { next: NO_CURSOR, names: [] } : scanKeys(store, { ...options, cursor }, isWanted);
   }
   const page =
     route === undefined
       ? scanOne(keyspace, options.cursor)
       : scanPartitions(route.useMastered(), options.cursor, scanOne);
-  yield* replyPage(reply, yield* page);
+  replyPage(reply, page);
 }
 
 /** Chooses a store, with a chance in proportion to its keys. Undefined if there are no keys. */
@@ -187,7 +167,7 @@ function keyCountOf(store: Engine, { database }: Client): number {
  * taken from the sorted index of live keys, `keyOrder`. That is only the fallback, because the first use of `keyOrder`
  * visits every cell.
  */
-function* randomKey(context: Context): Steps<void> {
+function randomKey(context: Context): void {
   const { reply, client } = context;
   const store = randomStore(context);
   if (store === undefined) return reply.null();
@@ -201,23 +181,22 @@ function* randomKey(context: Context): Steps<void> {
   for (let cursor of [randomCursor, NO_CURSOR])
     do {
       if (emptyPages === MAX_EMPTY_PAGES) {
-        const key = yield* store.replica.keyOrder.keyAt(client.database, Math.random());
+        const key = finish(store.replica.keyOrder.keyAt(client.database, Math.random()));
         return key === undefined ? reply.null() : reply.bulk(bytesOfName(key));
       }
       // Count the page as empty in advance. `isWanted` resets the count if the scan meets any key.
       emptyPages++;
-      const { next, names } = yield* scanKeys(store, { ...FIRST_PAGE, count: RANDOM_CANDIDATES, cursor }, isWanted);
+      const { next, names } = scanKeys(store, { ...FIRST_PAGE, count: RANDOM_CANDIDATES, cursor }, isWanted);
       // Pick at random within the page. Taking the first key would favour a key that follows many deleted ones.
       const name = names[Math.floor(Math.random() * names.length)];
       if (name !== undefined) return reply.bulk(bytesOfName(name));
       cursor = next;
-      yield;
     } while (cursor !== NO_CURSOR);
   return reply.null();
 }
 
 /** COPY SOURCE TARGET [DB n] [REPLACE] */
-function* copy(context: Context, request: Request): Steps<void> {
+function copy(context: Context, request: Request): void {
   const { store, reply, client } = context;
   let replaces = false;
   let targetPrefix = client.keyPrefix;
@@ -231,14 +210,13 @@ function* copy(context: Context, request: Request): Steps<void> {
   if (from === to) throw new RedisError(SAME_KEY);
   client.permissions.check('write', to);
   if (replaces) client.permissions.check('delete', to);
-  // Complete any half-done deletions of the two keys before checking whether they exist.
-  yield* prepareCopy(store, [from, to]);
   const isPossible = store.type(from) !== undefined && (replaces || store.type(to) === undefined);
-  reply.oneOrZero(isPossible && (yield* copyKey(context, from, to, replaces)));
+  if (isPossible) copyKey(context, from, to);
+  reply.oneOrZero(isPossible);
 }
 
 /** DEL and UNLINK. */
-function* remove({ store, strings, reply }: Context, request: Request): Steps<void> {
+function remove({ store, strings, reply }: Context, request: Request): void {
   // With several keys, check their lengths first, so that the command cannot fail on a key after deleting others.
   if (request.count > 2) checkKeys(request);
   let count = 0;
@@ -246,8 +224,7 @@ function* remove({ store, strings, reply }: Context, request: Request): Steps<vo
     const key = request.key(i);
     if (store.type(key) === undefined) continue;
     count++;
-    // `strings.deleteInSteps` deletes a key of any type, not only a string.
-    yield* strings.deleteInSteps(key);
+    strings.delete(key);
   }
   reply.integer(count);
 }
@@ -258,34 +235,21 @@ function countExisting({ store, reply }: Context, request: Request): void {
   reply.integer(count);
 }
 
-/**
- * Renames a key. Returns false if the target exists and `replaces` is false. Errors: ERR if the source does not exist,
- * KEY_IN_IMPORT.
- */
-function* move(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
-  // Complete any half-done deletions of the two keys before checking whether the source exists.
-  yield* prepareCopy(context.store, [from, to]);
+/** Errors: ERR if the source does not exist, KEY_IN_IMPORT. */
+function move(context: Context, from: string, to: string): void {
   if (context.store.type(from) === undefined) throw new RedisError(NO_KEY);
-  return from === to || (yield* moveKey(context, from, to, replaces));
+  if (from !== to) moveKey(context, from, to);
 }
 
-/**
- * FLUSHDB and FLUSHALL. Deletes all keys of the databases except gauges and presences, which belong to connected
- * clients. The databases are locked against other Redis writers meanwhile (`heldKeys`). Otherwise RENAME or LMOVE could
- * move data to a key that the flush has already passed.
- */
-function* flush(context: Context, request: Request, databases: readonly number[]): Steps<void> {
-  const { server, client, reply } = context;
+/** FLUSHDB and FLUSHALL. Gauges and presences stay, because they belong to connected clients. */
+function flush(context: Context, request: Request, databases: readonly number[]): void {
   if (!request.endsWithOptional(1, 'sync', 'async')) throw syntaxError();
-  function* deleteKeys(): Steps<void> {
-    for (const { store, strings } of keyspacesOf(context))
-      for (const database of databases)
-        yield* forEachKey(store, database, markOf(database), function* (key) {
-          if (hasOwnContent(store, key)) yield* strings.deleteInSteps(key);
-        });
-  }
-  yield* server.heldKeys.hold(client, (key) => databases.includes(databaseOf(key)), deleteKeys());
-  reply.ok();
+  for (const { store, strings } of keyspacesOf(context))
+    for (const database of databases)
+      forEachKey(store, database, markOf(database), (key) => {
+        if (hasOwnContent(store, key)) strings.delete(key);
+      });
+  context.reply.ok();
 }
 
 /**
@@ -297,19 +261,17 @@ function isInDatabase({ replica }: Engine, { database }: Client, cell: number): 
 }
 
 /** KEYS PATTERN */
-function* listKeys(context: Context, request: Request): Steps<void> {
+function listKeys(context: Context, request: Request): void {
   const { reply, client } = context;
   const pattern = new Glob(request.key(1));
   client.permissions.checkAll('read', pattern.prefix);
   const found: string[] = [];
   for (const { store } of keyspacesOf(context))
-    yield* forEachKey(store, client.database, pattern.prefix, function* (key) {
+    forEachKey(store, client.database, pattern.prefix, (key) => {
       if (pattern.matches(key)) {
         found.push(key);
-        // `withLimitedMemory` reads this counter to limit the memory of the command.
-        context.store.replica.listedBytes += key.length;
+        context.store.replica.moment.hold(key.length);
       }
-      yield;
     });
-  yield* replyTexts(reply, found, bytesOfName);
+  reply.bulks(found.map(bytesOfName));
 }

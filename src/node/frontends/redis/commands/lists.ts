@@ -1,22 +1,16 @@
 /**
  * Commands for lists. Each element in the store has an ID. Commands find an element by its index or text, and then
  * change it by its ID, which stays valid while other clients insert and remove elements.
- *
- * Long commands are generators (`Steps`). Each `yield` is a *pause*, in which other clients may change the list. So a
- * command that has paused checks an element with `isUnchanged` before it removes the element or inserts next to it.
  */
-import type { Steps } from '../../../../base/steps.js';
+import { finish, listAll } from '../../../../base/steps.js';
 import type { List } from '../../../../store/handles/list.js';
 import { atLeast, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../execution/command.js';
-import { popInParts } from '../execution/long-pops.js';
-import { replyInParts } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
 import {
-  removingExpiredTarget,
   beginPopped,
-  blockOnKeys,
   blockingMultiPop,
   blockingPop,
+  blockOnKeys,
   multiPop,
   popCount,
   type Popping,
@@ -24,18 +18,8 @@ import {
 } from '../containers/pops.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
-import { checkValues, storedValueOf } from '../strings/stored-text.js';
-import {
-  countAtOnce,
-  type End,
-  hasBytes,
-  isUnchanged,
-  itemAt,
-  itemAtEnd,
-  itemsIn,
-  readForPop,
-  visitUntil,
-} from './list-items.js';
+import { checkValues, storedValueOf, textOf } from '../strings/stored-text.js';
+import { elementsAtEnd, type End, hasBytes, itemAt, itemAtEnd, visitUntil } from './list-items.js';
 
 /** Texts for docs/build/redis.md (`mergeNote`) about two regions that run a command at the same time. */
 const INSERTIONS = 'both are in the list, in the same order everywhere';
@@ -44,7 +28,7 @@ const POPS = 'both may return the same element';
 const MOVES = 'both may move the same element, which is then in the target twice';
 const ENDS = ['left', 'right'] as const;
 /** The callbacks from which ../containers/pops.ts builds LMPOP and the blocking pops. */
-const POPPING: Popping<End> = { type: 'list', mergeNote: POPS, ends: ENDS, popOne, popMany, countAtOnce };
+const POPPING: Popping<End> = { type: 'list', mergeNote: POPS, ends: ENDS, popOne, popMany };
 
 /**
  * The number in each definition is the arity, which includes the name of the command. So argument 0 is the name, and
@@ -55,18 +39,12 @@ export const LISTS: Commands = {
   rpush: push('right', { mustExist: false }),
   lpushx: push('left', { mustExist: true }),
   rpushx: push('right', { mustExist: true }),
-  linsert: searchAndWrite(5, INSERTIONS, function* (list, request, context) {
+  linsert: searchAndWrite(5, INSERTIONS, (list, request, context) => {
     const { reply } = context;
     const where = request.word(2);
     if (where !== 'before' && where !== 'after') throw syntaxError();
     const matches = hasBytes(request.bytesAt(3));
-    const pivot = yield* visitUntil(
-      context,
-      list,
-      'left',
-      list.size(),
-      (item) => matches(item) && isUnchanged(list, item),
-    );
+    const pivot = visitUntil(list, 'left', list.size(), matches);
     // Redis replies 0 for an absent key, and -1 for a list without the pivot.
     if (pivot === undefined) return reply.integer(list.size() === 0 ? 0 : -1);
     const value = storedValueOf(request.bytesAt(4));
@@ -83,10 +61,10 @@ export const LISTS: Commands = {
     reply.ok();
   }),
   lrem: searchAndWrite(4, REMOVAL, removeMatches),
-  ltrim: writeCommand(4, REMOVAL, function* (list, request, { reply }) {
+  ltrim: writeCommand(4, REMOVAL, (list, request, { reply }) => {
     const [from, to] = rangeIn(request, list.size());
     // `trimInSteps` keeps the given range, so an empty range removes all elements.
-    yield* from < to ? list.trimInSteps(from, to) : list.trimInSteps(0, 0);
+    finish(from < to ? list.trimInSteps(from, to) : list.trimInSteps(0, 0));
     reply.ok();
   }),
   lpop: pop('left'),
@@ -101,15 +79,15 @@ export const LISTS: Commands = {
   brpoplpush: blockingMove(4, () => ['right', 'left']),
   llen: readCommand(2, (list, _, { reply }) => reply.integer(list.size())),
   lindex: readCommand(3, (list, request, { reply }) => reply.bulk(itemAt(list, request.clamped(2))?.text)),
-  lrange: readCommand(4, function* (list, request, { reply }) {
-    const items = yield* itemsIn(list, ...rangeIn(request, list.size()));
-    const begin = (): void => reply.array(items.length);
-    yield* replyInParts(reply, items, begin, ({ text }) => reply.bulk(text));
+  lrange: readCommand(4, (list, request, { reply }) => {
+    const items = listAll(list.rangeInSteps(...rangeIn(request, list.size())));
+    reply.array(items.length);
+    for (const { value } of items) reply.bulk(textOf(value));
   }),
   lpos: readCommand(atLeast(3), positions),
 };
 
-type Run = (list: List, request: Request, context: Context) => Steps<void> | void;
+type Run = (list: List, request: Request, context: Context) => void;
 /** The end of the source from which an element moves, and the end of the target at which it arrives. */
 type Ends = readonly [source: End, target: End];
 
@@ -141,8 +119,7 @@ function push(end: End, { mustExist }: { readonly mustExist: boolean }): Command
         for (let i = 2; i < request.count; i++) add(list, end, storedValueOf(request.bytesAt(i)));
       reply.integer(list.size());
     }),
-    // A very long request runs as several short ones. The client receives the last reply, which has the final length.
-    splitting: { firstItem: 2, combine: 'last', check: (_, part) => checkValues(part, 2) },
+    addsItems: true,
   };
 }
 
@@ -160,13 +137,14 @@ function rangeIn(request: Request, size: number): [from: number, to: number] {
 }
 
 /** LREM KEY COUNT ELEMENT. A count of 2 removes the first two matches, -2 the last two, and 0 all. */
-function* removeMatches(list: List, request: Request, context: Context): Steps<void> {
+function removeMatches(list: List, request: Request, context: Context): void {
   const count = request.clamped(2);
   const limit = count === 0 ? Infinity : Math.abs(count);
   const matches = hasBytes(request.bytesAt(3));
   let removed = 0;
-  yield* visitUntil(context, list, count < 0 ? 'right' : 'left', list.size(), (item) => {
-    if (!matches(item) || !isUnchanged(list, item)) return false;
+  context.store.replica.moment.neverRefuse();
+  visitUntil(list, count < 0 ? 'right' : 'left', list.size(), (item) => {
+    if (!matches(item)) return false;
     list.delete(item.id);
     removed++;
     return removed === limit;
@@ -204,7 +182,7 @@ function positionOptions(request: Request): PositionOptions {
 }
 
 /** LPOS KEY ELEMENT [RANK n] [COUNT n] [MAXLEN n] */
-function* positions(list: List, request: Request, context: Context): Steps<void> {
+function positions(list: List, request: Request, context: Context): void {
   const { reply } = context;
   const { rank, count, maxlen } = positionOptions(request);
   const equals = hasBytes(request.bytesAt(2));
@@ -214,7 +192,7 @@ function* positions(list: List, request: Request, context: Context): Steps<void>
   let [visited, matches] = [0, 0];
   const isForward = rank > 0;
   const maxVisited = maxlen === 0 ? size : Math.min(maxlen, size);
-  yield* visitUntil(context, list, isForward ? 'left' : 'right', maxVisited, (item) => {
+  visitUntil(list, isForward ? 'left' : 'right', maxVisited, (item) => {
     if (equals(item)) {
       matches++;
       if (matches >= Math.abs(rank)) found.push(isForward ? visited : size - 1 - visited);
@@ -223,35 +201,21 @@ function* positions(list: List, request: Request, context: Context): Steps<void>
     return found.length === limit;
   });
   if (count === undefined) return found[0] === undefined ? reply.null() : reply.integer(found[0]);
-  const begin = (): void => reply.array(found.length);
-  return yield* replyInParts(reply, found, begin, (i) => reply.integer(i));
+  reply.array(found.length);
+  for (const i of found) reply.integer(i);
 }
 
 /**
  * Pops up to `length` elements and replies with them. Returns false, without a reply, if the list is empty.
  * @param begin writes the header of the reply, given the number of popped elements
  */
-function* popUpTo(
-  context: Context,
-  list: List,
-  end: End,
-  length: number,
-  begin: (count: number) => void,
-): Steps<boolean> {
-  const { reply } = context;
-  // Retry if other clients have removed or changed all of the chosen elements during a pause.
-  while (list.size() > 0) {
-    const hasPopped = yield* popInParts(reply, {
-      ...(yield* readForPop(context, list, length, end)),
-      begin,
-      write: ({ text }) => reply.bulk(text),
-      remove: ({ id }) => list.delete(id),
-      isThere: (item) => isUnchanged(list, item),
-      sizeOf: ({ text }) => Buffer.byteLength(text),
-    });
-    if (hasPopped) return true;
-  }
-  return false;
+function popUpTo(context: Context, list: List, end: End, length: number, begin: (count: number) => void): boolean {
+  if (list.size() === 0) return false;
+  const items = listAll(elementsAtEnd(list, length, end));
+  begin(items.length);
+  for (const { value } of items) context.reply.bulk(textOf(value));
+  for (const { id } of items) list.delete(id);
+  return true;
 }
 
 /** LPOP and RPOP: KEY [COUNT]. With a count, the reply is a list. */
@@ -267,22 +231,14 @@ function pop(end: End): Command {
         return undefined;
       }
       if (list.size() === 0) return reply.nullArray();
-      return length === 0 ? reply.array(0) : popOrNull(context, list, end, length);
+      return void popUpTo(context, list, end, length, (count) => reply.array(count));
     }),
     effects: ['read', 'write'],
-    // If the pop fails for lack of memory in a transaction, this flag keeps later commands from giving the key an
-    // expiry, because the client has not received the data.
-    handsOutData: true,
   };
 }
 
-function* popOrNull(context: Context, list: List, end: End, length: number): Steps<void> {
-  const { reply } = context;
-  if (!(yield* popUpTo(context, list, end, length, (count) => reply.array(count)))) reply.nullArray();
-}
-
 /** Pops for LMPOP and BLMPOP, which reply with the key and its elements. Returns false if the list is empty. */
-function popMany(context: Context, key: string, end: End, length: number): Steps<boolean> {
+function popMany(context: Context, key: string, end: End, length: number): boolean {
   const { reply, store } = context;
   return popUpTo(context, store.list(key), end, length, (count) => beginPopped(reply, key, count));
 }
@@ -303,7 +259,6 @@ function move(arity: number, endsIn: (request: Request) => Ends): Command {
     arity,
     keys: TWO_KEYS,
     effects: ['read', 'write'],
-    handsOutData: true,
     mergeNote: MOVES,
     run(context, request) {
       if (!moveOne(context, request.key(1), request.key(2), endsIn(request))) context.reply.null();
@@ -317,14 +272,14 @@ function blockingMove(arity: number, endsIn: (request: Request) => Ends): Comman
     arity,
     keys: TWO_KEYS,
     effects: ['read', 'write'],
-    handsOutData: true,
     mergeNote: MOVES,
     run(context, request) {
       const [source, target, ends] = [request.key(1), request.key(2), endsIn(request)];
       const timeoutMs = timeoutIn(request, arity - 1);
       const move = (): boolean => moveOne(context, source, target, ends);
-      // If the target is a large expired key, `removingExpiredTarget` removes it in steps before the move.
-      return removingExpiredTarget(source, target, context, blockOnKeys(context, 'list', [source], timeoutMs, move));
+      const blocked = blockOnKeys(context, 'list', [source], timeoutMs, move);
+      const { client, reply } = context;
+      return client.isInExec || client.isInScript ? { ...blocked, replyTimeout: () => reply.null() } : blocked;
     },
   };
 }

@@ -11,11 +11,10 @@
  * The comment of each handler begins with the syntax of its arguments. Argument 0 is the command, and 1 is the key.
  */
 import type { MerganserError } from '../../../../base/error.js';
-import { listInSteps, type Steps } from '../../../../base/steps.js';
+import { finish, listAll } from '../../../../base/steps.js';
 import { Bounded } from '../../../../store/handles/bounded.js';
 import type { PresenceShare } from '../../../../store/handles/presence-share.js';
 import { atLeast, type Blocked, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
-import { replyInParts } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
 import { syntaxError, textOfError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
@@ -124,7 +123,7 @@ function changeMember(
 }
 
 /** KEY [AFTER member] [COUNT n]. Replies with the members, by name, and their data. */
-function* members({ store, reply }: Context, request: Request): Steps<void> {
+function members({ store, reply }: Context, request: Request): void {
   let after: string | undefined;
   let count = PAGE_SIZE;
   for (let i = 2; i < request.count; i += 2) {
@@ -134,12 +133,12 @@ function* members({ store, reply }: Context, request: Request): Steps<void> {
     else if (word === 'count') count = request.clamped(i + 1);
     else throw syntaxError();
   }
-  const page = yield* listInSteps(store.presence(request.key(1)).pageInSteps(after, count));
-  const begin = (): void => reply.map(page.length);
-  yield* replyInParts(reply, page, begin, ({ member, meta }) => {
+  const page = listAll(store.presence(request.key(1)).pageInSteps(after, count));
+  reply.map(page.length);
+  for (const { member, meta } of page) {
     reply.bulk(bytesOfName(member));
     reply.bulk(textOf(meta));
-  });
+  }
 }
 
 /**
@@ -195,9 +194,9 @@ function addToWindow({ store, reply }: Context, request: Request): void {
 }
 
 /** KEY ms. Replies with the sum of the buckets that began in the last `ms` milliseconds. */
-function* sumOfWindow({ store, reply }: Context, request: Request): Steps<void> {
-  const now = Date.now();
-  reply.integer(yield* store.window(request.key(1)).sumInSteps(now - request.integer(2), now + 1));
+function sumOfWindow({ store, reply }: Context, request: Request): void {
+  const now = store.replica.clock.wall;
+  reply.integer(finish(store.window(request.key(1)).sumInSteps(now - request.integer(2), now + 1)));
 }
 
 /** Reads KEY [n] [OPTION n] …. The amount `n` is 1 if absent. Errors: ERR. */

@@ -1,6 +1,5 @@
 /** MEMORY STATS and MEMORY USAGE, which tools use to find large keys. */
-import { LARGE_BYTES } from '../../../../base/encoded-items.js';
-import { ITEMS_PER_STEP, mapInSteps, type Steps } from '../../../../base/steps.js';
+import { listAll } from '../../../../base/steps.js';
 import { dataTypeOf } from '../../../../store/data-type.js';
 import type { TypeName } from '../../../../crdt/crdt.js';
 import type { Engine } from '../../../../store/engine.js';
@@ -9,9 +8,8 @@ import { atLeast, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommand
 import { sumOver } from '../keys/keyspace.js';
 import { syntaxError } from '../resp/redis-error.js';
 import { FIRST_PAGE, scanElements } from '../keys/scan.js';
-import { textInSteps } from '../strings/stored-text.js';
+import { textOf } from '../strings/stored-text.js';
 import { isString } from '../strings/strings.js';
-import { readAnyType } from '../keys/types.js';
 
 /** The fixed memory of each key or element (store/cells.ts). */
 const CELL_BYTES = 64;
@@ -43,15 +41,14 @@ const SUBCOMMANDS: Commands = {
     arity: atLeast(3),
     keys: KEY_OF_SUBCOMMAND,
     effects: ['read'],
-    *run(context, request) {
+    run(context, request) {
       const hasSamples = request.count === 5 && request.word(3) === 'samples';
       if (request.count > 3 && !hasSamples) throw syntaxError();
       const samples = hasSamples ? request.integer(4) : DEFAULT_SAMPLES;
       // SAMPLES 0 means all elements.
       const count = samples === 0 ? Number.POSITIVE_INFINITY : samples;
       const key = request.key(2);
-      // `readAnyType` retries if another client deletes the key or changes its type during a pause.
-      const bytes = yield* readAnyType(context.store, key, () => bytesOfKey(context, key, count));
+      const bytes = bytesOfKey(context, key, count);
       if (bytes === undefined) context.reply.null();
       else context.reply.integer(bytes);
     },
@@ -62,14 +59,14 @@ const SUBCOMMANDS: Commands = {
  * Estimates the memory of a key; undefined if the key does not exist. For a container (a key with elements), measures a
  * sample and extrapolates. If the key is neither a string nor a container, its content is not counted.
  */
-function* bytesOfKey({ store, strings }: Context, key: string, samples: number): Steps<number | undefined> {
+function bytesOfKey({ store, strings }: Context, key: string, samples: number): number | undefined {
   const type = store.type(key);
   if (type === undefined) return undefined;
   const bytes = CELL_BYTES + Buffer.byteLength(key);
   if (isString(type)) return bytes + strings.bytes(key).length;
   const handle: unknown = store.open(type, key);
   if (!(handle instanceof ContainerHandle)) return bytes;
-  const { names = [], values = [] } = yield* sampleOf(store, key, type, samples);
+  const { names = [], values = [] } = sampleOf(store, key, type, samples);
   const count = Math.max(names.length, values.length);
   let sampleBytes = count * CELL_BYTES;
   for (let i = 0; i < count; i++) {
@@ -77,27 +74,24 @@ function* bytesOfKey({ store, strings }: Context, key: string, samples: number):
     // The sample of a map has only the field names, so read each value here. Its size is the length of its text in
     // Redis.
     const value = type === 'map' ? store.map(key).getInSteps(name) : values[i];
-    const length = Buffer.byteLength((yield* textInSteps(value)) ?? '');
+    const length = Buffer.byteLength(textOf(value) ?? '');
     sampleBytes += Buffer.byteLength(name) + length;
-    // Let other clients run after a large value, and after each batch of elements.
-    const isBatchEnd = i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1;
-    if (length > LARGE_BYTES || isBatchEnd) yield;
   }
   const bytesPerElement = sampleBytes / Math.max(1, count);
   return bytes + Math.round(bytesPerElement * handle.size());
 }
 
 /** Samples the first elements of a key. Returns `values` for a list or stream, and `names` for other types. */
-function* sampleOf(
+function sampleOf(
   store: Engine,
   key: string,
   type: TypeName,
   samples: number,
-): Steps<{ readonly names?: readonly string[]; readonly values?: readonly unknown[] }> {
+): { readonly names?: readonly string[]; readonly values?: readonly unknown[] } {
   if (type === 'list' || type === 'stream') {
     const values = type === 'list' ? store.list(key) : store.stream(key);
     const found = values.rangeInSteps(0, Math.min(samples, values.size()));
-    return { values: yield* mapInSteps(found, ({ value }) => value) };
+    return { values: listAll(found).map(({ value }) => value) };
   }
-  return yield* scanElements(store, dataTypeOf(type).crdt.tag, key, { ...FIRST_PAGE, count: samples });
+  return scanElements(store, dataTypeOf(type).crdt.tag, key, { ...FIRST_PAGE, count: samples });
 }

@@ -6,9 +6,9 @@
  * of Redis Cluster). `isForSubscribers` marks the commands that a RESP2 client may send while it has subscriptions.
  */
 import { MAX_SUBSCRIPTIONS } from '../../../../base/limits.js';
-import type { Steps } from '../../../../base/steps.js';
+import { finish } from '../../../../base/steps.js';
 import type { SubscriptionKind } from '../connections/client.js';
-import { atLeast, type Command, type Commands, type Context, withSubcommands } from '../execution/command.js';
+import { atLeast, type Command, type Commands, type Context, isMerged, withSubcommands } from '../execution/command.js';
 import { Glob } from '../keys/glob.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -17,7 +17,6 @@ import type { Request } from '../resp/request.js';
 /** The note in docs/build/redis.md on how publishing differs from Redis. */
 const EVERYWHERE = 'subscribers in all regions receive the message at most once; the reply counts those of this node';
 
-/** Limits the total length of a client's patterns, because PSUBSCRIBE parses them without a pause. */
 const MAX_PATTERN_CHARACTERS = 100_000;
 
 export const PUBSUB: Commands = {
@@ -44,10 +43,10 @@ function publish(kind: 'channel' | 'shard'): Command {
   return {
     arity: 3,
     mergeNote: EVERYWHERE,
-    *run({ server, client, reply }, request) {
+    run({ server, client, reply }, request) {
       const channel = request.name(1);
       client.permissions.check('write', channel);
-      reply.integer(yield* server.channels.publish(kind, channel, request.bytesAt(2)));
+      reply.integer(finish(server.channels.publish(kind, channel, request.bytesAt(2))));
       // Backpressure: if the outbox of published messages is full, the client's next request waits for room.
       client.hasFilledOutbox = server.channels.outbox.isFull();
     },
@@ -59,10 +58,10 @@ function subscribe(kind: SubscriptionKind, commandName: string): Command {
   return {
     arity: atLeast(2),
     isForSubscribers: true,
-    *run({ server, client, reply }, request): Steps<void> {
-      // `indexReservedNames` waits until any large transfer from another node has been merged. The transfer can contain
-      // messages that were published before this subscription, and the client must not receive them.
-      yield* server.keyspace.store.indexReservedNames();
+    // A large transfer can contain messages from before the subscription, which the client must not receive.
+    isReady: isMerged,
+    run({ server, client, reply }, request) {
+      finish(server.keyspace.store.indexReservedNames());
       const names = request.names(1);
       if (names.length + client.subscriptionCount > MAX_SUBSCRIPTIONS)
         throw new RedisError(`ERR a client can have at most ${MAX_SUBSCRIPTIONS} subscriptions`);
@@ -127,25 +126,24 @@ function confirm(
 
 /** Lists the channels that the client may read. */
 function listChannels(kind: SubscriptionKind) {
-  return function* ({ server, reply, client }: Context, request: Request): Steps<void> {
+  return ({ server, reply, client }: Context, request: Request): void => {
     const pattern = request.count > 2 ? new Glob(request.name(2)) : undefined;
     const found: string[] = [];
-    for (const name of (yield* server.channels.subscribersByName(kind)).keys()) {
+    for (const name of finish(server.channels.subscribersByName(kind)).keys()) {
       if (client.permissions.allows('read', name) && (pattern?.matches(name) ?? true)) found.push(name);
-      yield;
     }
     reply.bulks(found.map(bytesOfName));
   };
 }
 
-function* countPatterns({ server, reply }: Context): Steps<void> {
-  const { size } = yield* server.channels.subscribersByName('pattern');
+function countPatterns({ server, reply }: Context): void {
+  const { size } = finish(server.channels.subscribersByName('pattern'));
   reply.integer(size);
 }
 
 function countSubscribers(kind: SubscriptionKind) {
-  return function* ({ server, reply, client }: Context, request: Request): Steps<void> {
-    const subscribers = yield* server.channels.subscribersByName(kind);
+  return ({ server, reply, client }: Context, request: Request): void => {
+    const subscribers = finish(server.channels.subscribersByName(kind));
     const names = request.names(2);
     for (const name of names) client.permissions.check('read', name);
     reply.array(2 * names.length);

@@ -1,21 +1,20 @@
 /**
  * Commands that execute scripts in Lua (scripts/scripts.ts). Each command in a script needs its own permissions.
  *
- * EVAL takes this path: `whenReady` waits until Lua can run, and starts the time limit. `scriptCommand` parses the
- * arguments, and runs the script without a pause. Each `redis.call` in the script comes back to `commandCallerFor`.
+ * EVAL takes this path: `inLua` starts the time limit. Each `redis.call` in the script comes back to
+ * `commandCallerFor`.
  */
-import { LATER, type Steps } from '../../../../base/steps.js';
 import {
   atLeast,
   type Command,
   type Commands,
   type Context,
   countedKeys,
+  isMerged,
   withSubcommands,
 } from '../execution/command.js';
 import { checkMaxMemory } from '../execution/full-memory.js';
 import { RedisError } from '../resp/redis-error.js';
-import { checkArgumentCount } from '../execution/request-limits.js';
 import type { Request } from '../resp/request.js';
 import { commandCallerFor } from '../execution/script-calls.js';
 import { flagsOf } from '../scripts/first-line.js';
@@ -53,11 +52,11 @@ export const KILL: Command = {
 const SUBCOMMANDS: Commands = {
   load: {
     arity: 3,
-    run: whenReady((context, request) => context.reply.bulk(cacheScript(context, request.bytesAt(2)))),
+    ...inLua((context, request) => context.reply.bulk(cacheScript(context, request.bytesAt(2)))),
   },
   show: {
     arity: 3,
-    run: whenReady(({ server, reply }, request) => reply.bulk(server.scripts.textOf(request.word(2)))),
+    ...inLua(({ server, reply }, request) => reply.bulk(server.scripts.textOf(request.word(2)))),
   },
   exists: {
     arity: atLeast(3),
@@ -70,7 +69,7 @@ const SUBCOMMANDS: Commands = {
   flush: {
     arity: atLeast(2),
     isAdministrative: true,
-    run: whenReady(({ server, reply }, request) => {
+    ...inLua(({ server, reply }, request) => {
       if (!request.endsWithOptional(2, 'sync', 'async'))
         throw new RedisError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
       server.scripts.clear();
@@ -108,10 +107,8 @@ export function scriptCommand(
   return {
     arity: atLeast(3),
     keys: countedKeys(2),
-    isReady,
-    // A script can write undeclared keys. `mayWriteAnyKey` makes it wait while another client has locked any key.
-    ...(isReadOnly ? {} : { mayWriteAnyKey: true, mergeNote: RUNS_IN_ONE_REGION }),
-    run: whenReady((context, request) => {
+    ...(isReadOnly ? {} : { mergeNote: RUNS_IN_ONE_REGION }),
+    ...inLua((context, request) => {
       const { keys, parameters } = argumentsOfScript(request);
       const { server, client, reply } = context;
       const { database } = client;
@@ -137,7 +134,6 @@ export function scriptCommand(
 
 /** Reads NUMKEYS KEY … ARG …. Errors: ERR. */
 function argumentsOfScript(request: Request): Pick<ScriptCall, 'keys' | 'parameters'> {
-  checkArgumentCount(request);
   const keyCount = request.integer(2);
   if (keyCount < 0) throw new RedisError("ERR Number of keys can't be negative");
   const firstKey = 3;
@@ -158,16 +154,15 @@ function cacheScript({ server, client }: Context, source: Buffer): string {
  * Whether a script can run. A script cannot wait, so Lua must be loaded, and no large transfer from another node (the
  * `overlay`) may still be merging.
  */
-export function isReady({ server, store }: Context): boolean {
-  // With partitions, the libraries of functions are in another store than the keys.
-  return server.scripts.isReady() && (store.replica.overlay ?? server.keyspace.store.replica.overlay) === undefined;
+export function isReady(context: Context): boolean {
+  return context.server.scripts.isReady() && isMerged(context);
 }
 
 /**
- * Returns a `Command.run` that waits for `isReady`, and then calls `execute` under the time limit for scripts. The
+ * Makes a command wait for `isReady`, and then call `execute` under the time limit for scripts. The
  * client needs a permission for at least one key, because even a script without commands can block the node.
  */
-export function whenReady(execute: (context: Context, request: Request) => void): Command['run'] {
+export function inLua(execute: (context: Context, request: Request) => void): Pick<Command, 'isReady' | 'run'> {
   const run = (context: Context, request: Request): void => {
     context.client.permissions.checkAny(['read', 'write', 'delete']);
     const { server, client, store } = context;
@@ -181,10 +176,5 @@ export function whenReady(execute: (context: Context, request: Request) => void)
     };
     server.scripts.withinLimit(scriptRun, () => execute(context, request));
   };
-  function* wait(context: Context, request: Request): Steps<void> {
-    while (!isReady(context)) yield LATER;
-    run(context, request);
-  }
-  // Copy a request that must wait, because the parser reuses its `Request` object.
-  return (context, request) => (isReady(context) ? run(context, request) : wait(context, request.copy()));
+  return { isReady, run };
 }

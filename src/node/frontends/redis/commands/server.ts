@@ -35,13 +35,13 @@ export const SERVER: Commands = {
   },
   wait: {
     arity: 3,
-    mergeNote: 'returns when so many other regions have all writes of this node',
+    mergeNote: 'returns when so many other regions have all writes of this node; with only one region, other nodes',
     run: waitForRegions,
   },
   time: {
     arity: 1,
-    run({ reply }) {
-      const now = Date.now();
+    run({ store, reply }) {
+      const now = Math.floor(store.replica.clock.wall);
       const seconds = Math.floor(now / 1000);
       const microseconds = (now % 1000) * 1000;
       reply.bulks([`${seconds}`, `${microseconds}`]);
@@ -93,7 +93,6 @@ function waitForRegions({ server, route, client, reply }: Context, request: Requ
   const timeoutMs = request.integer(2, 'ERR timeout is not an integer or out of range');
   if (timeoutMs < 0) throw new RedisError('ERR timeout is negative');
   const used = (): Service[] => [server.keyspace, ...(route?.used() ?? [])].map(({ service }) => service);
-  // The sequence number of the latest write in each store. The map is weak, because a copy may be dropped meanwhile.
   const lastWrites = new WeakMap(used().map((service) => [service, service.store.dot]));
   let ofMoved = Number.POSITIVE_INFINITY;
   const count = (): number => {
@@ -133,11 +132,10 @@ function waitForRegions({ server, route, client, reply }: Context, request: Requ
 const CONFIG: Commands = {
   get: {
     arity: atLeast(3),
-    *run({ server, reply }, request) {
+    run({ server, reply }, request) {
       const found = new Map<string, string>();
       for (let i = 2; i < request.count; i++) {
         for (const [name, value] of server.settings.matching(request.word(i))) found.set(name, value);
-        yield;
       }
       reply.map(found.size);
       reply.fields(Object.fromEntries(found));

@@ -1,9 +1,5 @@
-/**
- * Commands for sets.
- *
- * Long commands are generators (`Steps`). Each `yield` is a pause in which other clients can run and change the data.
- */
-import { finish, forEachInSteps, mapInSteps, type Steps } from '../../../../base/steps.js';
+/** Commands for sets. */
+import { finish, itemsOfBatches } from '../../../../base/steps.js';
 import { set as setType } from '../../../../crdt/set.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { SetHandle } from '../../../../store/handles/set.js';
@@ -18,11 +14,8 @@ import {
   ONE_KEY,
   TWO_KEYS,
 } from '../execution/command.js';
-import { completeWrites } from '../execution/full-memory.js';
-import { withHeldTarget } from '../execution/held-target.js';
-import { popInParts } from '../execution/long-pops.js';
-import { ITEMS_AT_ONCE, replyInParts } from '../execution/long-replies.js';
-import { BY_NAMES, checkNames } from '../execution/long-requests.js';
+import { storeItems } from '../execution/full-memory.js';
+import { checkNames } from '../execution/request-keys.js';
 import { bytesOfName } from '../keys/names.js';
 import { popCount } from '../containers/pops.js';
 import { randomItems } from '../containers/random-items.js';
@@ -42,9 +35,6 @@ const ANY_SCORE = Math.min;
  *
  *   effects        the permissions that the client needs on the keys
  *   mergeNote      text for docs/build/redis.md: the outcome if two regions run the command concurrently
- *   splitting      how a very long request is split into short requests, and how their replies are combined
- *   holdsTarget    the command locks its target key, so it waits while another client has locked any key
- *   handsOutData   the command writes and also returns stored data, as a pop does
  */
 export const SETS: Commands = {
   sadd: {
@@ -52,7 +42,7 @@ export const SETS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: ADD_WINS_NOTE,
-    splitting: BY_NAMES,
+    addsItems: true,
     run({ store, reply }, request) {
       const set = store.set(request.key(1));
       checkNames(request, 2);
@@ -66,7 +56,6 @@ export const SETS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: ADD_WINS_NOTE,
-    splitting: BY_NAMES,
     run({ store, reply }, request) {
       const set = store.set(request.key(1));
       const found = new Set(request.names(2).filter((element) => set.has(element)));
@@ -78,7 +67,6 @@ export const SETS: Commands = {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read', 'write'],
-    handsOutData: true,
     mergeNote: 'both may return the same element',
     run: popRandom,
   },
@@ -118,7 +106,6 @@ export const SETS: Commands = {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['read'],
-    splitting: { firstItem: 2, combine: 'list' },
     run({ store, reply }, request) {
       const set = store.set(request.key(1));
       const found = request.names(2).map((element) => set.has(element));
@@ -137,10 +124,10 @@ export const SETS: Commands = {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['read'],
-    *run({ store, reply }, request) {
+    run({ store, reply }, request) {
       const key = request.key(1);
       checkType(store.set(key));
-      yield* replyPage(reply, yield* scanElements(store, setType.tag, key, scanOptions(request, 2)));
+      replyPage(reply, scanElements(store, setType.tag, key, scanOptions(request, 2)));
     },
   },
   sunion: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(unionOfKeys) },
@@ -164,60 +151,43 @@ function add(store: Engine, set: SetHandle, element: string): boolean {
 }
 
 /** SPOP KEY [COUNT]. With a count, the reply is a set; without, one element or null. */
-function* popRandom(context: Context, request: Request): Steps<void> {
+function popRandom(context: Context, request: Request): void {
   const { store, reply } = context;
   const set = store.set(request.key(1));
   const hasCount = request.count > 2;
   const count = popCount(request);
-  const isThere = (element: string): boolean => set.has(element);
-  const sample = (): Steps<string[]> => set.sampleInSteps(count, /* mayRepeat */ false, Math.random);
-  let chosen = yield* sample();
-  // Sampling pauses, so other clients may have removed some of the chosen elements. `popInParts` skips such elements in
-  // a large sample, but pops a small sample unchecked. So if a small sample is stale, draw it again with `finish`,
-  // which runs all steps without a pause.
-  const mustResample = chosen.length <= ITEMS_AT_ONCE && !chosen.every(isThere);
-  if (mustResample) chosen = finish(sample());
-  // Remove the elements and reply with them. If there are none left, this returns false and writes no reply.
-  const hasPopped = yield* popInParts(reply, {
-    items: chosen,
-    begin: (length) => (hasCount ? reply.set(length) : undefined),
-    write: (element) => reply.bulk(bytesOfName(element)),
-    remove: (element) => set.delete(element),
-    isThere,
-    sizeOf: (element) => Buffer.byteLength(element),
-  });
-  if (hasPopped) return;
-  // Retry if other clients have removed all of the chosen elements.
-  if (chosen.length > 0) yield* popRandom(context, request);
-  else if (hasCount) reply.set(0);
-  else reply.null();
+  const chosen = finish(set.sampleInSteps(count, /* mayRepeat */ false, Math.random));
+  if (hasCount) reply.set(chosen.length);
+  else if (chosen.length === 0) reply.null();
+  for (const element of chosen) reply.bulk(bytesOfName(element));
+  for (const element of chosen) set.delete(element);
 }
 
 /** Computes a union, intersection or difference. `keys()` of the result (a Set or a Map) lists its elements. */
-type Combine = (context: Context, keys: readonly string[]) => Steps<Pick<ReadonlySet<string>, 'size' | 'keys'>>;
+type Combine = (context: Context, keys: readonly string[]) => Pick<ReadonlySet<string>, 'size' | 'keys'>;
 
-function* unionOfKeys({ store }: Context, keys: readonly string[]): ReturnType<Combine> {
+function unionOfKeys({ store }: Context, keys: readonly string[]): ReturnType<Combine> {
   const all = new Set<string>();
   for (const key of new Set(keys))
-    yield* mapInSteps(store.set(key).valuesInSteps(), (element) => {
+    for (const element of itemsOfBatches(store.set(key).valuesInSteps())) {
       all.add(element);
-    });
+    }
   return all;
 }
 
-function* intersectionOfKeys(context: Context, keys: readonly string[]): ReturnType<Combine> {
-  return yield* intersection(yield* openOperands(context, new Set(keys)), ANY_SCORE);
+function intersectionOfKeys(context: Context, keys: readonly string[]): ReturnType<Combine> {
+  return intersection(openOperands(context, new Set(keys)), ANY_SCORE);
 }
 
-function* differenceOfKeys(context: Context, keys: readonly string[]): ReturnType<Combine> {
+function differenceOfKeys(context: Context, keys: readonly string[]): ReturnType<Combine> {
   // Drop duplicates only among the subtracted keys, because `SDIFF a a` must still subtract `a`.
-  return yield* difference(yield* openOperands(context, [...keys.slice(0, 1), ...new Set(keys.slice(1))]));
+  return difference(openOperands(context, [...keys.slice(0, 1), ...new Set(keys.slice(1))]));
 }
 
 /** Opens the sets as operands for `intersection` and `difference`. Errors: WRONGTYPE. */
-function* openOperands({ store }: Context, keys: Iterable<string>): Steps<Input[]> {
+function openOperands({ store }: Context, keys: Iterable<string>): Input[] {
   const inputs: Input[] = [];
-  yield* forEachInSteps(keys, (key) => inputs.push(inputOfSet(store.set(key))));
+  for (const key of keys) inputs.push(inputOfSet(store.set(key)));
   return inputs;
 }
 
@@ -226,19 +196,19 @@ function* openOperands({ store }: Context, keys: Iterable<string>): Steps<Input[
  * limit.
  * @param open opens the keys as operands of the intersection
  */
-export function countCommon(open: (context: Context, keys: readonly string[]) => Steps<Input[]>): Command {
+export function countCommon(open: (context: Context, keys: readonly string[]) => Input[]): Command {
   return {
     arity: atLeast(3),
     keys: countedKeys(1),
     effects: ['read'],
-    *run(context, request): Steps<void> {
+    run(context, request): void {
       const end = endOfCountedKeys(request, 1, "ERR Number of keys can't be greater than number of args");
       const hasLimit = request.word(end) === 'limit' && request.count === end + 2;
       if (!hasLimit && request.count !== end) throw syntaxError();
       const limit = hasLimit ? request.clamped(end + 1, "ERR LIMIT can't be negative") : 0;
       if (limit < 0) throw new RedisError("ERR LIMIT can't be negative");
-      const inputs = yield* open(context, request.keys(2, end));
-      const { size } = yield* intersection(inputs, ANY_SCORE, limit === 0 ? Infinity : limit);
+      const inputs = open(context, request.keys(2, end));
+      const { size } = intersection(inputs, ANY_SCORE, limit === 0 ? Infinity : limit);
       context.reply.integer(size);
     },
   };
@@ -246,38 +216,31 @@ export function countCommon(open: (context: Context, keys: readonly string[]) =>
 
 /** A command that combines the sets of all its keys, and replies with the result. */
 function replyCombined(combine: Combine): Command['run'] {
-  return function* (context, request): Steps<void> {
+  return (context, request): void => {
     const { reply } = context;
-    const found = yield* combine(context, request.keys(1));
-    const begin = (): void => reply.set(found.size);
-    yield* replyInParts(reply, found.keys(), begin, (element) => reply.bulk(bytesOfName(element)));
+    const found = combine(context, request.keys(1));
+    reply.set(found.size);
+    for (const element of found.keys()) reply.bulk(bytesOfName(element));
   };
 }
 
-/**
- * Builds a command TARGET KEY … that combines the sets, and replaces the target with the result. `withHeldTarget` locks
- * the target meanwhile, and replies with the size of the result.
- */
+/** Builds a command TARGET KEY … that combines the sets, and replaces the target with the result. */
 function storeCombined(combine: Combine): Command {
-  function* replace(context: Context, key: string, sources: readonly string[]): Steps<number> {
-    const found = yield* combine(context, sources);
-    // Delete the old target, of any type. If memory is already full, this throws before deleting anything.
-    yield* context.strings.clearTargetInSteps(key, found.size);
-    const set = context.store.set(key);
-    // The old content is gone, so `completeWrites` lets the additions use the memory reserve if memory becomes full.
-    yield* completeWrites(
-      context.store,
-      forEachInSteps(found.keys(), (element) => set.add(element)),
-    );
-    return found.size;
-  }
   return {
     arity: atLeast(3),
     keys: ALL_KEYS,
     effects: ['read', 'write', 'delete'],
-    holdsTarget: true,
     mergeNote: STORE_NOTE,
-    run: (context, request) =>
-      withHeldTarget(context, request.key(1), replace(context, request.key(1), request.keys(2))),
+    run(context, request) {
+      const found = [...combine(context, request.keys(2)).keys()];
+      const set = context.store.set(request.key(1));
+      storeItems(
+        context,
+        set.key,
+        found,
+        ({ length }) => length,
+        (element) => set.add(element),
+      );
+    },
   };
 }

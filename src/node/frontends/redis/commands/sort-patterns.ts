@@ -1,10 +1,8 @@
 /** Reads the values that the BY and GET patterns of SORT (sort.ts) name, such as `age:*` or `user:*->name`. */
-import type { Steps } from '../../../../base/steps.js';
 import type { Context } from '../execution/command.js';
-import { countMemory } from '../execution/large-reads.js';
 import { nameOf } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
-import { bytesOf, textInSteps } from '../strings/stored-text.js';
+import { bytesOf, textOf } from '../strings/stored-text.js';
 import { isString } from '../strings/strings.js';
 
 /** In a pattern, `*` stands for the element, and `->` precedes the name of a field. */
@@ -18,16 +16,16 @@ const MAX_READ_BYTES = 64 << 20;
 const VALUE_OVERHEAD_BYTES = 64;
 
 /** Returns the value that a pattern names for an element; undefined if there is none. */
-export type PatternReader = (pattern: Buffer, element: Buffer) => Steps<Buffer | undefined>;
+export type PatternReader = (pattern: Buffer, element: Buffer) => Buffer | undefined;
 
 /** Wraps `readPattern`, and counts the bytes that one request reads. The reader throws ERR above `MAX_READ_BYTES`. */
 export function limitedReader(context: Context): PatternReader {
   let bytes = 0;
-  return function* read(pattern, element) {
-    const value = yield* readPattern(context, pattern, element);
+  return (pattern, element) => {
+    const value = readPattern(context, pattern, element);
     const valueBytes = VALUE_OVERHEAD_BYTES + (value?.length ?? 0);
     // Also charge the bytes to the client. This throws OUT_OF_MEMORY if the node runs short.
-    countMemory(context, valueBytes);
+    context.store.replica.moment.hold(valueBytes);
     bytes += valueBytes;
     if (bytes <= MAX_READ_BYTES) return value;
     throw new RedisError(`ERR the values of BY and GET take more than ${MAX_READ_BYTES} bytes; sort fewer elements`);
@@ -35,11 +33,7 @@ export function limitedReader(context: Context): PatternReader {
 }
 
 /** The value of the key, or of the field, that a pattern names for an element; undefined if there is none. */
-function* readPattern(
-  { store, strings, client, route }: Context,
-  pattern: Buffer,
-  element: Buffer,
-): Steps<Buffer | undefined> {
+function readPattern({ store, strings, client, route }: Context, pattern: Buffer, element: Buffer): Buffer | undefined {
   if (pattern.length === 1 && pattern.toString() === ITSELF) return element;
   const starAt = pattern.indexOf(ELEMENT);
   if (starAt < 0) return undefined;
@@ -52,6 +46,6 @@ function* readPattern(
   const type = store.type(key);
   if (!hasField) return isString(type) ? strings.bytes(key) : undefined;
   if (type !== 'map') return undefined;
-  const value = yield* textInSteps(store.map(key).getInSteps(nameOf(pattern, arrow + FIELD.length, pattern.length)));
+  const value = textOf(store.map(key).getInSteps(nameOf(pattern, arrow + FIELD.length, pattern.length)));
   return value === undefined ? undefined : bytesOf(value);
 }

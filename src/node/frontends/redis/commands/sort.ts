@@ -5,23 +5,19 @@
  * Example: `SORT ids BY age:* GET user:*->name` sorts the element 7 by the value of the key `age:7`, and replies with
  * the field `name` of the hash `user:7`.
  *
- * The functions are generators, and each `yield` lets the node serve other clients. Keys and members are bytes in
- * Redis, but strings in the store; `nameOf` and `bytesOfName` convert between the two.
+ * Keys and members are bytes in Redis, but strings in the store; `nameOf` and `bytesOfName` convert between the two.
  *
  * Cost: all elements are in memory together, with the value by which each is sorted.
  */
 import { compareBytes } from '../../../../base/byte-array.js';
-import { LARGE_BYTES } from '../../../../base/encoded-items.js';
-import { ITEMS_PER_STEP, mapInSteps, sortInSteps, type Steps } from '../../../../base/steps.js';
+import { listAll } from '../../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
-import { completeWrites } from '../execution/full-memory.js';
-import { withHeldTarget } from '../execution/held-target.js';
-import { replyTexts } from '../execution/long-replies.js';
+import { storeItems } from '../execution/full-memory.js';
 import { bytesOfName, nameOf } from '../keys/names.js';
 import { RedisError, syntaxError, wrongType } from '../resp/redis-error.js';
 import { floatIn, type Request } from '../resp/request.js';
 import { type Limit, NO_LIMIT, type Ranks } from '../containers/sorted-ranges.js';
-import { bytesOf, type Text, textsInSteps, storedValueOf } from '../strings/stored-text.js';
+import { bytesOf, checkSize, storedValueOf, textOf } from '../strings/stored-text.js';
 import { ELEMENT, limitedReader, type PatternReader } from './sort-patterns.js';
 
 /** Values up to this length are compared in JavaScript (`compareValues`). */
@@ -57,73 +53,50 @@ function sortCommand({ isReadOnly }: { readonly isReadOnly: boolean }): Command 
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write'],
-    // The target of STORE is not listed in `keys`, so `mayWriteAnyKey` makes SORT wait while any key is locked.
-    // `mergeNote` is the text for docs/build/redis.md about concurrent calls in two regions.
-    ...(isReadOnly
-      ? {}
-      : { mayWriteAnyKey: true, mergeNote: 'with STORE, the result of each region is added: elements of both remain' }),
-    *run(context, request) {
+    ...(isReadOnly ? {} : { mergeNote: 'with STORE, the result of each region is added: elements of both remain' }),
+    run(context, request) {
       const options = optionsIn(context, request, isReadOnly);
       const { target } = options;
       if (target !== undefined) context.route?.checkKey(target);
-      // This generator has not started yet. With STORE, it runs inside `withHeldTarget`, which first locks the target
-      // (it may also be the source), and finally replies with the length of the list.
       const result = resultOf(context, request.key(1), options);
-      if (target !== undefined) return yield* withHeldTarget(context, target, replaceList(context, target, result));
-      return yield* replyTexts(context.reply, yield* result, (text) => text);
+      if (target === undefined) return context.reply.bulks(result);
+      const texts = result.map((text) => text ?? Buffer.alloc(0));
+      for (const text of texts) checkSize(text);
+      const list = context.store.list(target);
+      storeItems(
+        context,
+        target,
+        texts,
+        ({ length }) => length,
+        (text) => list.append(storedValueOf(text)),
+      );
     },
   };
 }
 
 /** Sorts the elements, and applies LIMIT and GET. An item is undefined if a GET pattern finds no value. */
-function* resultOf(context: Context, key: string, options: Options): Steps<(Buffer | undefined)[]> {
+function resultOf(context: Context, key: string, options: Options): (Buffer | undefined)[] {
   const read = limitedReader(context);
   const order = withDeterministicOrder(context, key, options);
   const [offset, count] = options.limit;
   const from = Math.max(0, offset);
   const page = [from, count < 0 ? Infinity : from + count] as const;
   let chosen: Buffer[];
-  if (keepsOrder(order.by)) chosen = yield* elementsOf(context, key, page, order.isReversed);
+  if (keepsOrder(order.by)) chosen = elementsOf(context, key, page, order.isReversed);
   else {
     const readsBackwards = false;
-    const all = yield* elementsOf(context, key, [0, Infinity], readsBackwards);
-    chosen = (yield* sortElements(read, all, order)).slice(...page);
+    const all = elementsOf(context, key, [0, Infinity], readsBackwards);
+    chosen = sortElements(read, all, order).slice(...page);
   }
-  return options.getPatterns.length === 0 ? chosen : yield* readGetPatterns(read, chosen, options.getPatterns);
-}
-
-/** The option STORE: replaces `key` with a list of the results, and returns its length. The caller locks the key. */
-function* replaceList({ store, strings }: Context, key: string, result: Steps<(Buffer | undefined)[]>): Steps<number> {
-  const texts = yield* result;
-  yield* strings.clearTargetInSteps(key, texts.length);
-  const list = store.list(key);
-  function* fill(): Steps<void> {
-    for (const [i, text] of texts.entries()) {
-      list.append(storedValueOf(text ?? Buffer.alloc(0)));
-      if (isPauseDue(i + 1, text)) yield;
-    }
-  }
-  // The old content is gone, so `completeWrites` lets the writes use the memory reserve instead of failing halfway.
-  yield* completeWrites(store, fill());
-  return texts.length;
-}
-
-/** Whether to pause after `text`, the `count`-th value: at regular intervals, and after each large value. */
-function isPauseDue(count: number, text: Text | undefined): boolean {
-  return count % ITEMS_PER_STEP === 0 || (text?.length ?? 0) > LARGE_BYTES;
+  return options.getPatterns.length === 0 ? chosen : readGetPatterns(read, chosen, options.getPatterns);
 }
 
 /** For each element, the values of all patterns of GET. */
-function* readGetPatterns(
-  read: PatternReader,
-  elements: Buffer[],
-  patterns: readonly Buffer[],
-): Steps<(Buffer | undefined)[]> {
+function readGetPatterns(read: PatternReader, elements: Buffer[], patterns: readonly Buffer[]): (Buffer | undefined)[] {
   const values: (Buffer | undefined)[] = [];
   for (const element of elements)
     for (const pattern of patterns) {
-      values.push(yield* read(pattern, element));
-      yield;
+      values.push(read(pattern, element));
     }
   return values;
 }
@@ -172,26 +145,24 @@ function withDeterministicOrder({ store, client }: Context, key: string, options
  * Reads the elements at the positions [from, to) in their stored order. With `isReversed`, a list or sorted set is read
  * from its end. Errors: WRONGTYPE.
  */
-function* elementsOf({ store }: Context, key: string, [from, to]: Ranks, isReversed: boolean): Steps<Buffer[]> {
+function elementsOf({ store }: Context, key: string, [from, to]: Ranks, isReversed: boolean): Buffer[] {
   const type = store.type(key);
   if (type === undefined) return [];
   if (type === 'set')
-    return (yield* mapInSteps(store.set(key).valuesInSteps(), (name) => bytesOf(bytesOfName(name)))).slice(from, to);
+    return listAll(store.set(key).valuesInSteps())
+      .map((name) => bytesOf(bytesOfName(name)))
+      .slice(from, to);
   // Converts [from, to) into positions that count from the start, clamped to `size`.
   const ranksAmong = (size: number): Ranks =>
     isReversed ? [Math.max(0, size - to), Math.max(0, size - from)] : [Math.min(from, size), Math.min(to, size)];
-  let elements: Buffer[] = [];
+  let elements: Buffer[];
   if (type === 'list') {
     const list = store.list(key);
-    const values = yield* mapInSteps(list.rangeInSteps(...ranksAmong(list.size())), ({ value }) => value);
-    for (const text of yield* textsInSteps(values)) {
-      elements.push(bytesOf(text));
-      if (isPauseDue(elements.length, text)) yield;
-    }
+    elements = listAll(list.rangeInSteps(...ranksAmong(list.size()))).map(({ value }) => bytesOf(textOf(value) ?? ''));
   } else if (type === 'sorted') {
     const sortedSet = store.sorted(key);
     const members = sortedSet.rangeInSteps(...ranksAmong(sortedSet.size()));
-    elements = yield* mapInSteps(members, ({ member }) => bytesOf(bytesOfName(member)));
+    elements = listAll(members).map(({ member }) => bytesOf(bytesOfName(member)));
   } else throw wrongType();
   return isReversed ? elements.reverse() : elements;
 }
@@ -201,19 +172,14 @@ function keepsOrder(by: Buffer | undefined): boolean {
   return by !== undefined && !by.includes(ELEMENT);
 }
 
-function* sortElements(
-  read: PatternReader,
-  elements: Buffer[],
-  { by, isAlphabetic, isReversed }: Options,
-): Steps<Buffer[]> {
+function sortElements(read: PatternReader, elements: Buffer[], { by, isAlphabetic, isReversed }: Options): Buffer[] {
   const items: Item[] = [];
   for (const element of elements) {
-    const text = by === undefined ? element : yield* read(by, element);
+    const text = by === undefined ? element : read(by, element);
     items.push({ element, text, score: isAlphabetic ? 0 : scoreIn(text) });
-    if (isPauseDue(items.length, text) || element.length > LARGE_BYTES) yield;
   }
   const compare = isAlphabetic ? compareTexts : compareScores;
-  const inOrder = yield* sortInSteps(items, isReversed ? (a, b) => compare(b, a) : compare);
+  const inOrder = items.sort(isReversed ? (a, b) => compare(b, a) : compare);
   return inOrder.map(({ element }) => element);
 }
 

@@ -2,10 +2,9 @@
  * Commands that combine several sorted sets: ZUNION, ZINTER and ZDIFF. Sets take part with the score 1.
  *
  * `parseAndCombine` does the work: it opens each key as an `Input` (its members with weighted scores), applies an
- * `Operation`, and sorts the result. The functions are generators (`Steps`), so that other clients are served during
- * long work.
+ * `Operation`, and sorts the result.
  */
-import { forEachInSteps, mapInSteps, sortInSteps, type Steps } from '../../../../base/steps.js';
+import { itemsOfBatches } from '../../../../base/steps.js';
 import type { Scored } from '../../../../store/handles/sorted.js';
 import {
   atLeast,
@@ -33,7 +32,7 @@ import { replyMembers } from '../containers/sorted-replies.js';
 import { countCommon } from './sets.js';
 import { replaceMembers } from './sorted-sets.js';
 
-type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Steps<Scores>;
+type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Scores;
 
 /** Limits the members that one command reads in total, because a request can name a large key many times. */
 const MAX_MEMBERS = 4_000_000;
@@ -74,30 +73,29 @@ export const SORTED_SET_ALGEBRA: Commands = {
   zintercard: countCommon((context, keys) => inputsOf(context, keys, /* weights */ [], INTERSECTION)),
 };
 
-function* union(inputs: readonly Input[], aggregate: Aggregate): Steps<Scores> {
+function union(inputs: readonly Input[], aggregate: Aggregate): Scores {
   const all = new Map<string, number>();
   for (const input of inputs)
-    yield* mapInSteps(input.members(), ({ member, score }) => {
+    for (const { member, score } of itemsOfBatches(input.members())) {
       const before = all.get(member);
       all.set(member, before === undefined ? score : aggregate(before, score));
-    });
+    }
   return all;
 }
 
 /** Opens the keys as weighted operands. Errors: WRONGTYPE; ERR for too many keys, or above `MAX_MEMBERS`. */
-function* inputsOf(
+function inputsOf(
   { store }: Context,
   keys: readonly string[],
   weights: readonly number[],
   { maxReadsPerInput }: Operation,
-): Steps<Input[]> {
+): Input[] {
   checkOpenedKeys(keys);
   const inputs: Input[] = [];
-  yield* forEachInSteps(keys.entries(), ([i, key]) =>
+  for (const [i, key] of keys.entries())
     inputs.push(
       store.type(key) === 'set' ? inputOfSet(store.set(key), weights[i]) : inputOfSorted(store.sorted(key), weights[i]),
-    ),
-  );
+    );
   const sizes = inputs.map(({ size }) => size);
   const maxReads = maxReadsPerInput(sizes);
   const totalReads = sizes.reduce((sum, size) => sum + Math.min(size, maxReads), 0);
@@ -107,12 +105,12 @@ function* inputsOf(
 }
 
 /** Reads [TARGET] NUMKEYS KEY … [WEIGHTS n …] [AGGREGATE SUM|MIN|MAX] [WITHSCORES], and combines the sorted sets. */
-function* parseAndCombine(
+function parseAndCombine(
   context: Context,
   request: Request,
   operation: Operation,
   { hasTarget }: { readonly hasTarget: boolean },
-): Steps<{ readonly members: Scored[]; readonly hasScores: boolean }> {
+): { readonly members: Scored[]; readonly hasScores: boolean } {
   const { combine, hasWeights } = operation;
   // NUMKEYS is at `countAt`. The keys follow it, and the options begin at `end`.
   const countAt = hasTarget ? 2 : 1;
@@ -133,10 +131,10 @@ function* parseAndCombine(
     } else throw syntaxError();
   }
   if (aggregate === undefined) throw syntaxError();
-  const scores = yield* combine(yield* inputsOf(context, keys, weights, operation), aggregate);
+  const scores = combine(inputsOf(context, keys, weights, operation), aggregate);
   const members: Scored[] = [];
-  yield* forEachInSteps(scores, ([member, score]) => members.push({ member, score }));
-  return { members: yield* sortInSteps(members, byScoreThenName), hasScores };
+  for (const [member, score] of scores) members.push({ member, score });
+  return { members: members.sort(byScoreThenName), hasScores };
 }
 
 function byScoreThenName(a: Scored, b: Scored): number {
@@ -149,9 +147,9 @@ function replyingCommand(operation: Operation): Command {
     arity: atLeast(3),
     keys: countedKeys(1),
     effects: ['read'],
-    *run(context, request): Steps<void> {
-      const { members, hasScores } = yield* parseAndCombine(context, request, operation, { hasTarget: false });
-      yield* replyMembers(context.reply, members, hasScores);
+    run(context, request): void {
+      const { members, hasScores } = parseAndCombine(context, request, operation, { hasTarget: false });
+      replyMembers(context.reply, members, hasScores);
     },
   };
 }
@@ -163,15 +161,11 @@ function storingCommand(operation: Operation): Command {
     // Argument 1 is the target. Argument 2 is NUMKEYS, followed by the sources.
     keys: { first: 1, last: 1, countAt: 2 },
     effects: ['read', 'write', 'delete'],
-    // `replaceMembers` locks the target against other Redis writers while it runs `compute`.
-    holdsTarget: true,
     // For docs/build/redis.md: the outcome if two regions run the command concurrently.
     mergeNote: 'the result of each region is added: members of both remain',
     run(context, request) {
-      function* compute(): Steps<Scored[]> {
-        return (yield* parseAndCombine(context, request, operation, { hasTarget: true })).members;
-      }
-      return replaceMembers(context, request.key(1), compute());
+      const { members } = parseAndCombine(context, request, operation, { hasTarget: true });
+      replaceMembers(context, request.key(1), members);
     },
   };
 }

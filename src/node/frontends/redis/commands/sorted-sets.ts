@@ -4,18 +4,14 @@
  * A request gives a range by rank, by score or by name ('lex'). `ranksIn` converts each kind into the ranks [from, to),
  * and `membersIn` reads the members with these ranks. Example: in { a: 1, b: 5, c: 9 }, the scores 2 to 9 are the ranks
  * [1, 3), which are the members b and c.
- *
- * Long commands are generators (`Steps`). Each `yield` is a pause in which other clients can run and change the data.
  */
-import { forEachInSteps, LATER, type Steps } from '../../../../base/steps.js';
+import { itemsOfBatches } from '../../../../base/steps.js';
 import { sorted as sortedType } from '../../../../crdt/sorted.js';
 import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../execution/command.js';
-import { completeWrites } from '../execution/full-memory.js';
-import { withHeldTarget } from '../execution/held-target.js';
-import { uncounted } from '../execution/large-reads.js';
-import { BY_NAMES, checkNames } from '../execution/long-requests.js';
+import { storeItems } from '../execution/full-memory.js';
 import { randomItems } from '../containers/random-items.js';
+import { checkNames } from '../execution/request-keys.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import { textOfFloat } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
@@ -40,8 +36,6 @@ const ADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'];
  *
  *   effects        the permissions that the client needs on the keys
  *   mergeNote      text for docs/build/redis.md: the outcome if two regions run the command concurrently
- *   splitting      how a very long request is split into short requests, and how their replies are combined
- *   holdsTarget    the command locks its target key, so it waits while another client has locked any key
  */
 export const SORTED_SETS: Commands = {
   zadd: {
@@ -49,15 +43,7 @@ export const SORTED_SETS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: ADD_NOTE,
-    splitting: {
-      firstItem: 2,
-      options: ADD_OPTIONS,
-      itemLength: 2,
-      combine: 'sum',
-      check: (_, request, first) => {
-        parseScores(request, first);
-      },
-    },
+    addsItems: true,
     run: zadd,
   },
   zincrby: {
@@ -75,7 +61,6 @@ export const SORTED_SETS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: REMOVAL_NOTE,
-    splitting: BY_NAMES,
     run({ store, reply }, request) {
       const sorted = store.sorted(request.key(1));
       const found = new Set(request.names(2).filter((member) => sorted.has(member)));
@@ -89,13 +74,10 @@ export const SORTED_SETS: Commands = {
   ...SORTED_SET_POPS,
   zcard: readCommand(2, (sorted, _, { reply }) => reply.integer(sorted.size())),
   zscore: readCommand(3, (sorted, request, { reply }) => replyScore(reply, scoreOf(sorted, request.name(2)))),
-  zmscore: {
-    ...readCommand(atLeast(3), (sorted, request, { reply }) => {
-      reply.array(request.count - 2);
-      for (const member of request.names(2)) replyScore(reply, scoreOf(sorted, member));
-    }),
-    splitting: { firstItem: 2, combine: 'list' },
-  },
+  zmscore: readCommand(atLeast(3), (sorted, request, { reply }) => {
+    reply.array(request.count - 2);
+    for (const member of request.names(2)) replyScore(reply, scoreOf(sorted, member));
+  }),
   zcount: countCommand('score'),
   zlexcount: countCommand('lex'),
   zrank: rankCommand('ascending'),
@@ -114,7 +96,6 @@ export const SORTED_SETS: Commands = {
     arity: atLeast(5),
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
-    holdsTarget: true,
     mergeNote: 'the result of each region is added: members of both remain',
     run(context, request) {
       const options = rangeOptions(request, 5, ['byscore', 'bylex', 'rev', 'limit']);
@@ -128,19 +109,19 @@ export const SORTED_SETS: Commands = {
       of: (member) => scoreOf(sorted, member) ?? 0,
     }),
   ),
-  zscan: readCommand(atLeast(3), function* (sorted, request, { store, reply }) {
+  zscan: readCommand(atLeast(3), (sorted, request, { store, reply }) => {
     checkType(sorted);
     const options = scanOptions(request, 2, 'noscores');
-    const page = yield* scanElements(store, sortedType.tag, request.key(1), options);
+    const page = scanElements(store, sortedType.tag, request.key(1), options);
     const readScore = (member: string): string | undefined => {
       const score = scoreOf(sorted, member);
       return score === undefined ? undefined : textOfFloat(score);
     };
-    yield* replyPage(reply, page, options.omitsValues ? undefined : readScore);
+    replyPage(reply, page, options.omitsValues ? undefined : readScore);
   }),
 };
 
-type Run = (sorted: Sorted, request: Request, context: Context) => Steps<void> | void;
+type Run = (sorted: Sorted, request: Request, context: Context) => void;
 
 /** A command that reads the sorted set in argument 1. */
 function readCommand(arity: number, run: Run): Command {
@@ -212,45 +193,37 @@ function optionsAllow(options: ReadonlySet<string>, before: number | undefined, 
   return !isRefused;
 }
 
-/**
- * Replaces `key` with a sorted set of the members that `compute` returns, and replies with their number. An empty
- * result deletes the key. The key is locked against other Redis writers meanwhile.
- */
-export function replaceMembers(context: Context, key: string, compute: Steps<readonly Scored[]>): Steps<void> {
-  function* replace(): Steps<number> {
-    const members = yield* compute;
-    yield* forEachInSteps(members, ({ score }) => checkScore(score));
-    // Delete the old target, of any type. If memory is already full, this throws before deleting anything.
-    yield* context.strings.clearTargetInSteps(key, members.length);
-    const sorted = context.store.sorted(key);
-    // The old content is gone, so `completeWrites` lets the writes use the memory reserve if memory becomes full.
-    yield* completeWrites(
-      context.store,
-      forEachInSteps(members, ({ member, score }) => setScore(sorted, member, score)),
-    );
-    return members.length;
-  }
-  return withHeldTarget(context, key, replace());
+/** Replaces `key` with a sorted set of these members, and replies with their number. */
+export function replaceMembers(context: Context, key: string, members: readonly Scored[]): void {
+  for (const { score } of members) checkScore(score);
+  const sorted = context.store.sorted(key);
+  storeItems(
+    context,
+    key,
+    members,
+    ({ member }) => member.length,
+    ({ member, score }) => setScore(sorted, member, score),
+  );
 }
 
 /** The members between two bounds, which are the arguments `from` and `from + 1`. */
-function* membersInRange(
+function membersInRange(
   sorted: Sorted,
   request: Request,
   from: number,
   { by, isReversed, limit }: RangeOptions,
-): Steps<Scored[]> {
+): Scored[] {
   if (limit !== undefined && by === 'rank')
     throw new RedisError('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX');
   // Reversed ranges by score and name begin with the larger bound.
   const bounds = isReversed && by !== 'rank' ? ([from + 1, from] as const) : ([from, from + 1] as const);
-  return yield* membersIn(sorted, ranksIn(sorted, request, by, bounds, isReversed), isReversed, limit);
+  return membersIn(sorted, ranksIn(sorted, request, by, bounds, isReversed), isReversed, limit);
 }
 
-function* replyRange(sorted: Sorted, request: Request, { reply }: Context, options: RangeOptions): Steps<void> {
+function replyRange(sorted: Sorted, request: Request, { reply }: Context, options: RangeOptions): void {
   if (options.hasScores && options.by === 'lex')
     throw new RedisError('ERR syntax error, WITHSCORES not supported in combination with BYLEX');
-  yield* replyMembers(reply, yield* membersInRange(sorted, request, 2, options), options.hasScores);
+  replyMembers(reply, membersInRange(sorted, request, 2, options), options.hasScores);
 }
 
 /** Builds a variant of ZRANGE with a fixed selection and order, such as ZREVRANGEBYSCORE. */
@@ -291,25 +264,12 @@ function removeRangeCommand(by: Selection): Command {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: REMOVAL_NOTE,
-    *run(context, request): Steps<void> {
+    run(context, request): void {
       const sorted = context.store.sorted(request.key(1));
       const [from, to] = ranksIn(sorted, request, by, BOUND_POSITIONS);
-      let removed = 0;
-      // Only one batch is in memory at a time, so `uncounted` exempts the batches from the command's memory limit.
-      const batches = from < to ? uncounted(context, sorted.rangeInSteps(from, to)) : [];
-      for (const batch of batches) {
-        // `batch` is an array of members, or only a request to pause: undefined, or LATER if other work must progress
-        // first. Pause in each case, and pass LATER on to the scheduler.
-        yield batch === LATER ? LATER : undefined;
-        if (typeof batch !== 'object') continue;
-        for (const { member, score } of batch) {
-          // Another client may have changed the member's score during a pause.
-          if (sorted.score(member) !== score) continue;
-          sorted.delete(member);
-          removed++;
-        }
-      }
-      context.reply.integer(removed);
+      context.store.replica.moment.neverRefuse();
+      if (from < to) for (const { member } of itemsOfBatches(sorted.rangeInSteps(from, to))) sorted.delete(member);
+      context.reply.integer(Math.max(0, to - from));
     },
   };
 }

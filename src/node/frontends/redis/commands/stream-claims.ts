@@ -4,19 +4,14 @@
  *
  * Both commands work in two phases, so that an entry is never claimed without appearing in the reply. `prepare` encodes
  * the reply item of each entry, which can fail, but changes nothing. `commit` then claims the entries. The reply is
- * assembled from the items of the entries that were really claimed. Both phases pause at each `yield`, so other clients
- * can change the stream in between.
+ * assembled from the items of the entries that were really claimed.
  */
-import { forEachInSteps, type Steps } from '../../../../base/steps.js';
 import { FIRST_ID } from '../../../../crdt/stream-id.js';
 import type { PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';
 import type { Stream } from '../../../../store/handles/stream.js';
 import { atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
-import { ITEMS_AT_ONCE, ReplyParts } from '../execution/long-replies.js';
-import { untilRefused } from '../execution/partial-changes.js';
 import { LongReplyError, RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
-import { checkArgumentCount } from '../execution/request-limits.js';
 import type { Request } from '../resp/request.js';
 import { lowerBound, parseId } from '../streams/stream-arguments.js';
 import { replyEntry } from '../streams/stream-entries.js';
@@ -38,14 +33,12 @@ const DEFAULT_CLAIMED = 100;
  *
  *   effects        the permissions that the client needs on the keys
  *   mergeNote      text for docs/build/redis.md: the outcome if two regions run the command concurrently
- *   handsOutData   the command writes and also returns stored data, as a pop does
  */
 export const STREAM_CLAIMS: Commands = {
   xclaim: {
     arity: atLeast(6),
     keys: ONE_KEY,
     effects: ['read', 'write'],
-    handsOutData: true,
     mergeNote: CLAIM_NOTE,
     run: xclaim,
   },
@@ -53,7 +46,6 @@ export const STREAM_CLAIMS: Commands = {
     arity: atLeast(6),
     keys: ONE_KEY,
     effects: ['read', 'write'],
-    handsOutData: true,
     mergeNote: CLAIM_NOTE,
     run: xautoclaim,
   },
@@ -84,7 +76,7 @@ interface Candidate {
   readonly id: string;
   readonly isRemoved: boolean;
   /** The encoded reply item for the entry, buffered until the entry has been claimed. */
-  readonly item: ReplyParts;
+  readonly item: Buffer;
 }
 
 /** The pending entry with this ID, if it has been idle long enough. FORCE supplies a stand-in if it is not pending. */
@@ -99,70 +91,53 @@ function claimable({ group, now, minIdle, isForced }: Claim, id: string): Pendin
  * Errors: ERR if the item does not fit into the reply.
  * @param otherBytes the length of the earlier items, which counts towards the size limit of the reply
  */
-function* prepare(reply: ReplyWriter, claim: Claim, id: string, otherBytes: number): Steps<Candidate | undefined> {
+function prepare(reply: ReplyWriter, claim: Claim, id: string, otherBytes: number): Candidate | undefined {
   // `getInSteps` looks the entry up at once. Only the value that it returns is read lazily.
   const value = claim.stream.getInSteps(id);
   const isRemoved = value === undefined;
   // An entry that was removed from the stream leaves the pending list regardless of its idle time.
   const pending = isRemoved ? claim.group.pendingEntry(id) : claimable(claim, id);
   if (pending === undefined) return undefined;
-  const item = new ReplyParts(reply);
-  // `item.add` captures the output of the callback. For a long entry, `replyEntry` returns steps that finish the
-  // output.
-  const longEntrySteps = item.add(
-    () => (isRemoved || claim.isJustId ? reply.bulk(id) : replyEntry(reply, id, value)),
-    otherBytes,
-  );
-  if (longEntrySteps !== undefined) yield* item.addInSteps(longEntrySteps, otherBytes);
-  return { id, isRemoved, item };
+  const start = reply.size;
+  try {
+    if (isRemoved || claim.isJustId) reply.bulk(id);
+    else replyEntry(reply, id, value);
+    reply.checkRoom(otherBytes);
+    return { id, isRemoved, item: reply.cut(start) };
+  } finally {
+    reply.truncate(start);
+  }
 }
 
-/**
- * Phase 2: claims the candidates, and acknowledges the ones that were removed from the stream. If the store refuses a
- * write after earlier ones have succeeded, for example because memory is full, `untilRefused` stops without an error.
- * `firstUnprocessed` is then the candidate at which the work stopped.
- */
-function* commit(
+/** Phase 2: claims the candidates, and acknowledges the ones that were removed from the stream. */
+function commit(
   { store }: Context,
   claim: Claim,
   candidates: readonly Candidate[],
-): Steps<{
-  readonly claimed: Candidate[];
-  readonly removed: Candidate[];
-  readonly firstUnprocessed: Candidate | undefined;
-}> {
-  const { stream, group, consumer } = claim;
+): { readonly claimed: Candidate[]; readonly removed: Candidate[] } {
+  const { group, consumer } = claim;
   const claimed: Candidate[] = [];
   const removed: Candidate[] = [];
-  let processedCount = 0;
-  function* change(): Steps<void> {
-    if (!group.exists()) return;
+  store.withCheckedMemory(() => {
     group.noteConsumer(consumer);
     for (const candidate of candidates) {
-      const { id } = candidate;
-      // Read again, because another client may have acknowledged, claimed or removed the entry during a pause.
-      const isThere = stream.getInSteps(id) !== undefined;
-      const entry = isThere && !candidate.isRemoved ? claimable(claim, id) : undefined;
+      const { id, isRemoved } = candidate;
+      // Read again, because a request can name an entry twice.
+      const entry = isRemoved ? undefined : claimable(claim, id);
       if (entry !== undefined) {
         const deliveries = claim.deliveries ?? (claim.isJustId ? entry.deliveries : oneMoreDelivery(entry));
         group.assign(id, consumer, claim.deliveredAt, deliveries);
         claimed.push(candidate);
-      } else if (!isThere && candidate.isRemoved) {
-        const wasPending = group.acknowledge(id);
-        if (wasPending) removed.push(candidate);
-      }
-      processedCount++;
-      yield;
+      } else if (isRemoved && group.acknowledge(id)) removed.push(candidate);
     }
-  }
-  yield* untilRefused(store, change());
-  return { claimed, removed, firstUnprocessed: candidates[processedCount] };
+  });
+  return { claimed, removed };
 }
 
 /** Adds a list with the items of these candidates to a reply. */
-function addItems(parts: ReplyParts, reply: ReplyWriter, candidates: readonly Candidate[]): Steps<void> {
-  parts.add(() => reply.array(candidates.length));
-  return forEachInSteps(candidates, ({ item }) => parts.append(item));
+function replyItems(reply: ReplyWriter, candidates: readonly Candidate[]): void {
+  reply.array(candidates.length);
+  for (const { item } of candidates) reply.append(item);
 }
 
 /** Reads the options of XCLAIM from argument `from` on. Errors: ERR. */
@@ -192,9 +167,8 @@ function claimOptions(
 }
 
 /** XCLAIM KEY GROUP CONSUMER MIN-IDLE ID … [IDLE ms] [TIME ms] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID ID] */
-function* xclaim(context: Context, request: Request): Steps<void> {
+function xclaim(context: Context, request: Request): void {
   const { store, reply } = context;
-  checkArgumentCount(request);
   // The IDs end at the first argument that does not begin with a digit.
   const firstId = 5;
   let end = firstId;
@@ -202,7 +176,6 @@ function* xclaim(context: Context, request: Request): Steps<void> {
   const ids: string[] = [];
   for (let i = firstId; i < end; i++) {
     ids.push(parseId(request.text(i)));
-    if (ids.length % ITEMS_AT_ONCE === 0) yield;
   }
   const group = groupOfCommand(context, request);
   const minIdle = Math.max(0, request.clamped(4, 'ERR Invalid min-idle-time argument for XCLAIM'));
@@ -214,19 +187,16 @@ function* xclaim(context: Context, request: Request): Steps<void> {
   const candidates: Candidate[] = [];
   let bytes = 0;
   for (const id of ids) {
-    const candidate = yield* prepare(reply, claim, id, bytes);
+    const candidate = prepare(reply, claim, id, bytes);
     if (candidate !== undefined) candidates.push(candidate);
-    bytes += candidate?.item.bytes ?? 0;
-    yield;
+    bytes += candidate?.item.length ?? 0;
   }
-  const { claimed } = yield* commit(context, claim, candidates);
-  const parts = new ReplyParts(reply);
-  yield* addItems(parts, reply, claimed);
-  yield* parts.endInSteps();
+  const { claimed } = commit(context, claim, candidates);
+  replyItems(reply, claimed);
 }
 
 /** XAUTOCLAIM KEY GROUP CONSUMER MIN-IDLE START [COUNT n] [JUSTID] */
-function* xautoclaim(context: Context, request: Request): Steps<void> {
+function xautoclaim(context: Context, request: Request): void {
   const { store, reply } = context;
   const minIdle = Math.max(0, request.clamped(4, 'ERR Invalid min-idle-time argument for XAUTOCLAIM'));
   const start = lowerBound(request.text(5));
@@ -235,17 +205,13 @@ function* xautoclaim(context: Context, request: Request): Steps<void> {
   const now = store.replica.clock.wall;
   const [stream, consumer] = [store.stream(request.key(1)), request.name(3)];
   const claim: Claim = { stream, group, now, consumer, minIdle, deliveredAt: now, isJustId, isForced: false };
-  const { candidates, firstUnexamined } = yield* preparePending(reply, claim, start, limit);
-  const { claimed, removed, firstUnprocessed } = yield* commit(context, claim, candidates);
-  const parts = new ReplyParts(reply);
-  parts.add(() => {
-    reply.array(3);
-    // The cursor for the next call. `FIRST_ID` (0-0) means that the scan is complete.
-    reply.shortBulk((firstUnprocessed ?? firstUnexamined)?.id ?? FIRST_ID);
-  });
-  yield* addItems(parts, reply, claimed);
-  yield* addItems(parts, reply, removed);
-  yield* parts.endInSteps();
+  const { candidates, firstUnexamined } = preparePending(reply, claim, start, limit);
+  const { claimed, removed } = commit(context, claim, candidates);
+  reply.array(3);
+  // The cursor for the next call. `FIRST_ID` (0-0) means that the scan is complete.
+  reply.shortBulk(firstUnexamined?.id ?? FIRST_ID);
+  replyItems(reply, claimed);
+  replyItems(reply, removed);
 }
 
 function autoclaimOptions(request: Request): { readonly limit: number; readonly isJustId: boolean } {
@@ -262,28 +228,27 @@ function autoclaimOptions(request: Request): { readonly limit: number; readonly 
 }
 
 /** Phase 1 of XAUTOCLAIM: prepares up to `limit` of the pending entries from `start` on. */
-function* preparePending(
+function preparePending(
   reply: ReplyWriter,
   claim: Claim,
   start: ReturnType<typeof lowerBound>,
   limit: number,
-): Steps<{ readonly candidates: Candidate[]; readonly firstUnexamined: PendingEntry | undefined }> {
+): { readonly candidates: Candidate[]; readonly firstUnexamined: PendingEntry | undefined } {
   // A START of the form `(ID` excludes that ID.
   const isWanted = ({ id }: PendingEntry): boolean => !(start.isExcluded && id === start.id);
   const maxExamined = limit * EXAMINED_PER_CLAIM;
   // Fetch one extra entry, so that its ID can be the cursor for the next call.
-  const pending = yield* firstPending(claim.group.pendingInSteps(start.id), isWanted, maxExamined + 1);
+  const pending = firstPending(claim.group.pendingInSteps(start.id), isWanted, maxExamined + 1);
   const candidates: Candidate[] = [];
   let examined = 0;
   let bytes = 0;
   try {
     for (const { id } of pending) {
       if (examined === maxExamined || candidates.length === limit || bytes >= MAX_DELIVERED_BYTES) break;
-      const candidate = yield* prepare(reply, claim, id, bytes);
+      const candidate = prepare(reply, claim, id, bytes);
       if (candidate !== undefined) candidates.push(candidate);
-      bytes += candidate?.item.bytes ?? 0;
+      bytes += candidate?.item.length ?? 0;
       examined++;
-      yield;
     }
   } catch (error) {
     // If the reply is full, claim the candidates so far. The next call continues with the entry that did not fit.

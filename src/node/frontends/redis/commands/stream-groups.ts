@@ -9,11 +9,9 @@
  *   keys        which arguments are keys
  *   effects     the permissions that the client needs for these keys
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
- *   splitting   how a very long request is validated and split into short ones, and how their replies are combined
- *   run         writes the reply. It may return a generator (`Steps`); other clients can be served at each `yield`
  */
 import { DEFAULT_MAX_SKEW_MS } from '../../../../base/limits.js';
-import { forEachInSteps, sortInSteps, type Steps } from '../../../../base/steps.js';
+import { finish } from '../../../../base/steps.js';
 import type { PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';
 import type { Stream } from '../../../../store/handles/stream.js';
 import {
@@ -26,8 +24,6 @@ import {
   ONE_KEY,
   withSubcommands,
 } from '../execution/command.js';
-import { withoutRefusal } from '../execution/large-reads.js';
-import { replyInParts } from '../execution/long-replies.js';
 import { bytesOfName, compareAsBytes } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
@@ -46,8 +42,6 @@ export const STREAM_GROUPS: Commands = {
     arity: atLeast(7),
     keys: keysAfterStreams(4),
     effects: ['read', 'write'],
-    // Marks a write whose reply hands stored data to the client, like LPOP.
-    handsOutData: true,
     mergeNote: READ_NOTE,
     run: xreadgroup,
   },
@@ -56,7 +50,6 @@ export const STREAM_GROUPS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: ACK_NOTE,
-    splitting: { firstItem: 3, combine: 'sum', check: (_, request, first) => idsIn(request, first) },
     run({ store, reply }, request) {
       const ids = idsIn(request, 3);
       const group = store.stream(request.key(1)).group(request.name(2));
@@ -98,12 +91,12 @@ const XGROUP: Commands = {
     groupOf(context, stream, request).startAfter(parseStartId(stream, request.text(4), parseIdOrEnd), entriesRead);
     context.reply.ok();
   }),
-  destroy: xgroupSubcommand(4, function* (context, stream, request): Steps<void> {
+  destroy: xgroupSubcommand(4, (context, stream, request): void => {
     checkExists(context, stream);
     const group = stream.group(request.name(3));
     const exists = group.exists();
     const { last, deleted } = stream.history();
-    yield* group.clearInSteps();
+    finish(group.clearInSteps());
     // In Redis, an empty stream outlives its last group. Here the key can vanish with the group, so write the stream's
     // metadata (`history`) to keep the key in existence.
     const removedEntries = 0;
@@ -117,14 +110,15 @@ const XGROUP: Commands = {
     if (isNew) group.noteConsumer(name);
     context.reply.oneOrZero(isNew);
   }),
-  delconsumer: xgroupSubcommand(5, function* (context, stream, request) {
+  delconsumer: xgroupSubcommand(5, (context, stream, request) => {
     const removal = groupOf(context, stream, request).deleteConsumerInSteps(request.name(4));
     // The removal needs memory to list the pending entries. Skip the memory check, so that it works on a full node.
-    context.reply.integer(yield* withoutRefusal(context, removal));
+    context.store.replica.moment.neverRefuse();
+    context.reply.integer(finish(removal));
   }),
 };
 
-type RunOnStream = (context: Context, stream: Stream, request: Request) => Steps<void> | void;
+type RunOnStream = (context: Context, stream: Stream, request: Request) => void;
 
 /** A subcommand of XGROUP, which changes the stream in argument 2. */
 function xgroupSubcommand(arity: number, run: RunOnStream): Command {
@@ -171,10 +165,10 @@ function parseEntriesRead(request: Request, i: number, end: number): number | un
 // Pending entries
 
 /** XPENDING KEY GROUP [[IDLE ms] START END COUNT [CONSUMER]] */
-function* xpending(context: Context, request: Request): Steps<void> {
+function xpending(context: Context, request: Request): void {
   const { store, reply } = context;
   const isSummary = request.count === 3;
-  if (isSummary) return yield* summarize(groupOfCommand(context, request), reply);
+  if (isSummary) return summarize(groupOfCommand(context, request), reply);
   const hasIdle = request.word(3) === 'idle';
   const start = hasIdle ? 5 : 3;
   const hasConsumer = request.count === start + 4;
@@ -190,37 +184,34 @@ function* xpending(context: Context, request: Request): Steps<void> {
     !(from.isExcluded && entry.id === from.id) &&
     !(to.isExcluded && entry.id === to.id);
   const pending = groupOfCommand(context, request).pendingInSteps(from.id, to.id);
-  const found = yield* firstPending(pending, isWanted, limit);
-  const begin = (): void => reply.array(found.length);
-  return yield* replyInParts(reply, found, begin, (entry) => {
+  const found = firstPending(pending, isWanted, limit);
+  reply.array(found.length);
+  for (const entry of found) {
     reply.array(4);
     reply.bulk(entry.id);
     reply.bulk(bytesOfName(entry.consumer));
     reply.integer(Math.max(0, Math.round(now - entry.deliveredAt)));
     reply.integer(entry.deliveries);
-  });
+  }
 }
 
 /** Replies with the number of pending entries, their first and last ID, and the number that each consumer has. */
-function* summarize(group: StreamGroup, reply: ReplyWriter): Steps<void> {
-  // Read the first and last ID now, because other clients can change them while the count pauses.
+function summarize(group: StreamGroup, reply: ReplyWriter): void {
   const bounds = group.pendingBounds();
-  const counts = yield* group.countPendingInSteps();
+  const counts = finish(group.countPendingInSteps());
   let total = 0;
   const byName: [name: string, count: number][] = [];
-  yield* forEachInSteps(counts, (entry) => {
+  for (const entry of counts) {
     total += entry[1];
     byName.push(entry);
-  });
-  yield* sortInSteps(byName, ([a], [b]) => compareAsBytes(a, b));
-  const begin = (): void => {
-    reply.array(4);
-    reply.integer(total);
-    for (const id of total === 0 ? [undefined, undefined] : (bounds ?? [])) reply.bulk(id);
-    if (total === 0) reply.nullArray();
-    else reply.array(byName.length);
-  };
-  yield* replyInParts(reply, byName, begin, ([name, count]) => reply.bulks([bytesOfName(name), `${count}`]));
+  }
+  byName.sort(([a], [b]) => compareAsBytes(a, b));
+  reply.array(4);
+  reply.integer(total);
+  for (const id of total === 0 ? [undefined, undefined] : (bounds ?? [])) reply.bulk(id);
+  if (total === 0) reply.nullArray();
+  else reply.array(byName.length);
+  for (const [name, count] of byName) reply.bulks([bytesOfName(name), `${count}`]);
 }
 
 /**

@@ -1,11 +1,9 @@
 /**
  * XINFO: describes a stream, its consumer groups (stream-groups.ts) and their consumers.
  *
- * Replies can be long, so the commands are generators that pause at each `yield`, while other clients run.
- * `writeInParts` and `replyInParts` collect a reply across these pauses. `reply.map(n)` announces n pairs of a name and
- * a value, and the following calls must write exactly that many.
+ * `reply.map(n)` announces n pairs of a name and a value, and the following calls must write exactly that many.
  */
-import { forEachInSteps, listInSteps, type Steps } from '../../../../base/steps.js';
+import { finish, listAll } from '../../../../base/steps.js';
 import { FIRST_ID } from '../../../../crdt/stream-id.js';
 import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
 import type { Progress } from '../../../../store/handles/group-progress.js';
@@ -19,7 +17,6 @@ import {
   KEY_OF_SUBCOMMAND,
   withSubcommands,
 } from '../execution/command.js';
-import { replyInParts, writeInParts, writeItems } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
@@ -39,28 +36,26 @@ export const STREAM_INFO: Commands = {
 };
 
 const XINFO: Commands = {
-  stream: xinfoSubcommand(atLeast(3), (stream, request, context) =>
-    writeInParts(context.reply, streamInfo(stream, request, context)),
-  ),
-  groups: xinfoSubcommand(3, function* (stream, _, { reply }) {
-    const groups = yield* mapGroups(stream, summarizeGroup);
-    const begin = (): void => reply.array(groups.length);
-    yield* replyInParts(reply, groups, begin, ({ name, last, read, lag, consumerCount, pendingCount }) => {
+  stream: xinfoSubcommand(atLeast(3), (stream, request, context) => streamInfo(stream, request, context)),
+  groups: xinfoSubcommand(3, (stream, _, { reply }) => {
+    const groups = mapGroups(stream, summarizeGroup);
+    reply.array(groups.length);
+    for (const { name, last, read, lag, consumerCount, pendingCount } of groups) {
       reply.map(6);
       reply.bulk('name');
       reply.bulk(bytesOfName(name));
       reply.fields({ consumers: consumerCount, pending: pendingCount, 'last-delivered-id': last });
       replyProgress(reply, read, lag);
-    });
+    }
   }),
-  consumers: xinfoSubcommand(4, function* (stream, request, context) {
+  consumers: xinfoSubcommand(4, (stream, request, context) => {
     const { reply, store } = context;
     const group = groupOf(context, stream, request);
-    const consumers = yield* listInSteps(group.consumersInSteps());
-    const counts = yield* group.countPendingInSteps();
+    const consumers = listAll(group.consumersInSteps());
+    const counts = finish(group.countPendingInSteps());
     const now = store.replica.clock.wall;
-    const begin = (): void => reply.array(consumers.length);
-    yield* replyInParts(reply, consumers, begin, ({ name, seenAt, activeAt }) => {
+    reply.array(consumers.length);
+    for (const { name, seenAt, activeAt } of consumers) {
       reply.map(4);
       reply.bulk('name');
       reply.bulk(bytesOfName(name));
@@ -69,7 +64,7 @@ const XINFO: Commands = {
         idle: Math.max(0, Math.round(now - seenAt)),
         inactive: activeAt === undefined ? -1 : Math.max(0, Math.round(now - activeAt)),
       });
-    });
+    }
   }),
 };
 
@@ -92,28 +87,21 @@ interface GroupDescription extends GroupSummary {
   readonly pendingOf: ReadonlyMap<string, readonly PendingEntry[]>;
 }
 
-function* mapGroups<T>(stream: Stream, describe: (stream: Stream, group: StreamGroup) => Steps<T>): Steps<T[]> {
-  const groups: T[] = [];
-  for (const name of stream.groups()) {
-    const group = stream.group(name);
-    // Another client may have destroyed the group during a pause.
-    if (group.exists()) groups.push(yield* describe(stream, group));
-    yield;
-  }
-  return groups;
+function mapGroups<T>(stream: Stream, describe: (stream: Stream, group: StreamGroup) => T): T[] {
+  return stream.groups().map((name) => describe(stream, stream.group(name)));
 }
 
-/** Describes a group for XINFO STREAM FULL. The group must exist at the start, but may be destroyed during a pause. */
-function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescription> {
-  const summary = yield* summarizeGroup(stream, group);
-  const consumers = yield* listInSteps(group.consumersInSteps());
-  const pending = yield* listInSteps(group.pendingInSteps());
+/** Describes a group for XINFO STREAM FULL. */
+function describeGroup(stream: Stream, group: StreamGroup): GroupDescription {
+  const summary = summarizeGroup(stream, group);
+  const consumers = listAll(group.consumersInSteps());
+  const pending = listAll(group.pendingInSteps());
   const pendingOf = new Map<string, PendingEntry[]>();
-  yield* forEachInSteps(pending, (entry) => {
+  for (const entry of pending) {
     const own = pendingOf.get(entry.consumer);
     if (own === undefined) pendingOf.set(entry.consumer, [entry]);
     else own.push(entry);
-  });
+  }
   return { ...summary, consumers, pending, pendingOf };
 }
 
@@ -121,11 +109,9 @@ function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescript
  * Summarizes a group for XINFO GROUPS. Monitoring tools poll that command, so consumers and pending entries are only
  * counted, not listed. The group must exist at the start.
  */
-function* summarizeGroup(stream: Stream, group: StreamGroup): Steps<GroupSummary> {
-  const progressAtStart = group.progress() as Progress;
-  const late = yield* group.lateInSteps();
-  // Use the earlier progress if another client has destroyed the group during a pause.
-  const { start, last, read } = group.progress() ?? progressAtStart;
+function summarizeGroup(stream: Stream, group: StreamGroup): GroupSummary {
+  const late = finish(group.lateInSteps());
+  const { start, last, read } = group.progress() as Progress;
   // The lag includes the entries after `last`, and undelivered earlier ones that arrived late from other regions.
   const lag = stream.size() - countUpTo(stream, last) + late.length;
   const entriesAdded = stream.size() + stream.history().removed;
@@ -150,10 +136,7 @@ function replyProgress(reply: ReplyWriter, read: number | undefined, lag: number
 }
 
 /** A subcommand that describes the stream in argument 2. Errors: WRONGTYPE, ERR if the key does not exist. */
-function xinfoSubcommand(
-  arity: number,
-  show: (stream: Stream, request: Request, context: Context) => Steps<void>,
-): Command {
+function xinfoSubcommand(arity: number, show: (stream: Stream, request: Request, context: Context) => void): Command {
   return {
     arity,
     keys: KEY_OF_SUBCOMMAND,
@@ -168,9 +151,9 @@ function xinfoSubcommand(
 }
 
 /** XINFO STREAM KEY [FULL [COUNT n]] */
-function* streamInfo(stream: Stream, request: Request, { reply }: Context): Steps<void> {
-  if (request.count === 3) yield* writeSummary(reply, stream);
-  else yield* writeFull(reply, stream, parseFullLimit(request));
+function streamInfo(stream: Stream, request: Request, { reply }: Context): void {
+  if (request.count === 3) writeSummary(reply, stream);
+  else writeFull(reply, stream, parseFullLimit(request));
 }
 
 /** Reads FULL [COUNT n], and returns the longest length of each list. Errors: ERR. */
@@ -183,23 +166,23 @@ function parseFullLimit(request: Request): number {
   return count < 0 ? DEFAULT_FULL_COUNT : count;
 }
 
-function* writeSummary(reply: ReplyWriter, stream: Stream): Steps<void> {
+function writeSummary(reply: ReplyWriter, stream: Stream): void {
   const firstEntry = beginStreamInfo(reply, stream, /* furtherPairs */ 3);
   reply.fields({ groups: stream.groups().length });
   const [lastEntry] = stream.last(1);
-  yield* writeNamedEntry(reply, 'first-entry', firstEntry);
-  yield* writeNamedEntry(reply, 'last-entry', lastEntry);
+  writeNamedEntry(reply, 'first-entry', firstEntry);
+  writeNamedEntry(reply, 'last-entry', lastEntry);
 }
 
-function* writeFull(reply: ReplyWriter, stream: Stream, limit: number): Steps<void> {
-  const entries = yield* listInSteps(stream.rangeInSteps(0, limit));
-  const groups = yield* mapGroups(stream, describeGroup);
+function writeFull(reply: ReplyWriter, stream: Stream, limit: number): void {
+  const entries = listAll(stream.rangeInSteps(0, limit));
+  const groups = mapGroups(stream, describeGroup);
   beginStreamInfo(reply, stream, /* furtherPairs */ 2);
   reply.bulk('entries');
-  yield* writeEntries(reply, entries);
+  writeEntries(reply, entries);
   reply.bulk('groups');
   reply.array(groups.length);
-  for (const group of groups) yield* writeGroup(reply, group, limit);
+  for (const group of groups) writeGroup(reply, group, limit);
 }
 
 /** Writes the pairs with which both forms of XINFO STREAM begin. Returns the first entry of the stream. */
@@ -221,18 +204,17 @@ function beginStreamInfo(reply: ReplyWriter, stream: Stream, furtherPairs: numbe
   return first;
 }
 
-function* writeNamedEntry(reply: ReplyWriter, name: string, entry: StreamEntry | undefined): Steps<void> {
+function writeNamedEntry(reply: ReplyWriter, name: string, entry: StreamEntry | undefined): void {
   reply.bulk(name);
   if (entry === undefined) return reply.null();
-  const stepsOfLongEntry = replyEntry(reply, entry.id, entry.value);
-  if (stepsOfLongEntry !== undefined) yield* stepsOfLongEntry;
+  replyEntry(reply, entry.id, entry.value);
 }
 
 /**
  * Writes a group for XINFO STREAM FULL. "PEL" is Redis' word for the list of pending entries.
  * @param limit the most pending entries in each list
  */
-function* writeGroup(reply: ReplyWriter, group: GroupDescription, limit: number): Steps<void> {
+function writeGroup(reply: ReplyWriter, group: GroupDescription, limit: number): void {
   const { name, last, read, lag, consumers, pending, pendingOf } = group;
   reply.map(7);
   reply.bulk('name');
@@ -240,7 +222,7 @@ function* writeGroup(reply: ReplyWriter, group: GroupDescription, limit: number)
   reply.fields({ 'last-delivered-id': last });
   replyProgress(reply, read, lag);
   reply.fields({ 'pel-count': pending.length });
-  yield* writePending(reply, pending.slice(0, limit), { hasConsumer: true });
+  writePending(reply, pending.slice(0, limit), { hasConsumer: true });
   reply.bulk('consumers');
   reply.array(consumers.length);
   for (const { name: consumer, seenAt, activeAt } of consumers) {
@@ -253,8 +235,7 @@ function* writeGroup(reply: ReplyWriter, group: GroupDescription, limit: number)
       'active-time': Math.round(activeAt ?? -1),
       'pel-count': own.length,
     });
-    yield* writePending(reply, own.slice(0, limit), { hasConsumer: false });
-    yield;
+    writePending(reply, own.slice(0, limit), { hasConsumer: false });
   }
 }
 
@@ -262,14 +243,14 @@ function writePending(
   reply: ReplyWriter,
   pending: readonly PendingEntry[],
   { hasConsumer }: { readonly hasConsumer: boolean },
-): Steps<void> {
+): void {
   reply.bulk('pending');
-  const begin = (): void => reply.array(pending.length);
-  return writeItems(reply, pending, begin, ({ id, consumer, deliveredAt, deliveries }) => {
+  reply.array(pending.length);
+  for (const { id, consumer, deliveredAt, deliveries } of pending) {
     reply.array(hasConsumer ? 4 : 3);
     reply.bulk(id);
     if (hasConsumer) reply.bulk(bytesOfName(consumer));
     reply.integer(Math.round(deliveredAt));
     reply.integer(deliveries);
-  });
+  }
 }

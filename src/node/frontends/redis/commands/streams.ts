@@ -11,10 +11,8 @@
  *   keys        which arguments are keys
  *   effects     the permissions that the client needs for these keys
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
- *   splitting   how a very long request is validated and split into short ones, and how their replies are combined
- *   run         writes the reply. It may return a generator (`Steps`); other clients can be served at each `yield`
  */
-import { listInSteps, type Steps } from '../../../../base/steps.js';
+import { finish, listAll } from '../../../../base/steps.js';
 import { FIRST_ID, isAfter, isNumber, LAST_ID, nextId } from '../../../../crdt/stream-id.js';
 import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
 import type { Stream } from '../../../../store/handles/stream.js';
@@ -27,13 +25,11 @@ import {
   keysAfterStreams,
   ONE_KEY,
 } from '../execution/command.js';
-import { ITEMS_AT_ONCE, writeInParts } from '../execution/long-replies.js';
 import { blockOnKeys } from '../containers/pops.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
-import { checkArgumentCount } from '../execution/request-limits.js';
 import type { Request } from '../resp/request.js';
 import { countBefore, countUpTo, idsIn, lowerBound, parseId, upperBound } from '../streams/stream-arguments.js';
-import { encodedFieldsIn, fieldsIn, writeEntries } from '../streams/stream-entries.js';
+import { fieldsIn, writeEntries } from '../streams/stream-entries.js';
 import { type Found, readOptions, replyFound, replyIfFound } from '../streams/xread.js';
 import { excessOf, parseTrimming, type Trimming } from '../streams/stream-trimming.js';
 
@@ -54,7 +50,6 @@ export const STREAMS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: REMOVAL_NOTE,
-    splitting: { firstItem: 2, combine: 'sum', check: (_, request, first) => idsIn(request, first) },
     run({ store, reply }, request) {
       const stream = store.stream(request.key(1));
       const ids = idsIn(request, 2);
@@ -68,12 +63,12 @@ export const STREAMS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: REMOVAL_NOTE,
-    *run({ store, reply }, request) {
+    run({ store, reply }, request) {
       const { end, trimming } = parseWriteOptions(request);
       if (trimming === undefined || end !== request.count) throw syntaxError();
       const stream = store.stream(request.key(1));
       const count = excessOf(stream, trimming);
-      yield* stream.removeOldestInSteps(count);
+      finish(stream.removeOldestInSteps(count));
       reply.integer(count);
     },
   },
@@ -114,32 +109,22 @@ function parseWriteOptions(request: Request): WriteOptions {
 }
 
 /** XADD KEY [NOMKSTREAM] [MAXLEN|MINID …] ID FIELD VALUE … */
-function xadd(context: Context, request: Request): Steps<void> | undefined {
-  // An entry cannot be split into short requests, so its number of fields is limited.
-  checkArgumentCount(request);
+function xadd(context: Context, request: Request): void {
   const options = parseWriteOptions(request);
   const { end } = options;
   // The ID is at `end`, and pairs of a field and a value follow.
   const pairs = (request.count - end - 1) / 2;
   if (pairs < 1 || !Number.isInteger(pairs)) throw new RedisError("ERR wrong number of arguments for 'xadd' command");
-  if (request.count > ITEMS_AT_ONCE) return addLongEntry(context, request, options);
   return addEntry(context, request, options, fieldsIn(request, end + 1));
 }
 
-/** Like `addEntry`, for an entry with so many fields that they must be encoded in steps. */
-function* addLongEntry(context: Context, request: Request, options: WriteOptions): Steps<void> {
-  const value = yield* encodedFieldsIn(request, options.end + 1);
-  const trimSteps = addEntry(context, request, options, value);
-  if (trimSteps !== undefined) yield* trimSteps;
-}
-
-/** Adds an entry, and replies with its ID. Returns the steps that trim the stream, if it is too long. */
+/** Adds an entry, and replies with its ID. Trims the stream if it is too long. */
 function addEntry(
   { store, reply }: Context,
   request: Request,
   { end, mustExist, trimming }: WriteOptions,
   value: unknown,
-): Steps<void> | undefined {
+): void {
   const key = request.key(1);
   const stream = store.stream(key);
   const text = request.text(end);
@@ -155,7 +140,7 @@ function addEntry(
     throw stream.history().last === LAST_ID ? new RedisError(NO_LARGER_ID) : error;
   }
   const excess = trimming === undefined ? 0 : excessOf(stream, trimming);
-  return excess === 0 ? undefined : stream.removeOldestInSteps(excess);
+  if (excess > 0) store.withoutMemoryCheck(() => finish(stream.removeOldestInSteps(excess)));
 }
 
 /** The ID that a client has given for a new entry. `5-*` stands for the next free ID with the time 5. Errors: ERR. */
@@ -213,7 +198,7 @@ function range({ isReversed }: { readonly isReversed: boolean }): Command {
     arity: atLeast(4),
     keys: ONE_KEY,
     effects: ['read'],
-    *run({ store, reply }, request): Steps<void> {
+    run({ store, reply }, request): void {
       const [lowerAt, upperAt] = isReversed ? [3, 2] : [2, 3];
       const [lower, upper] = [lowerBound(request.text(lowerAt)), upperBound(request.text(upperAt))];
       const hasCount = request.count === 6 && request.word(4) === 'count';
@@ -227,20 +212,20 @@ function range({ isReversed }: { readonly isReversed: boolean }): Command {
       const shown = isReversed
         ? stream.rangeInSteps(Math.max(from, to - limit), to)
         : stream.rangeInSteps(from, Math.min(to, from + limit));
-      const entries: StreamEntry[] = yield* listInSteps(shown);
-      yield* writeInParts(reply, writeEntries(reply, isReversed ? entries.reverse() : entries));
+      const entries: StreamEntry[] = listAll(shown);
+      writeEntries(reply, isReversed ? entries.reverse() : entries);
     },
   };
 }
 
 /** XREAD [COUNT n] [BLOCK ms] STREAMS KEY … ID … */
-function xread(context: Context, request: Request): Steps<void> | Blocked {
+function xread(context: Context, request: Request): void | Blocked {
   const { store } = context;
   const firstOption = 1;
   const newEntriesSign = '$';
   const { keys, ids, limit, timeoutMs } = readOptions(request, firstOption, newEntriesSign);
   const starts = ids.map((id, i) => startOf(store.stream(keys[i] as string), id));
-  const read = (): Steps<Found[]> => readStreams(context, keys, starts, limit);
+  const read = (): Found[] => readStreams(context, keys, starts, limit);
   if (timeoutMs === undefined) return replyFound(context, read());
   // With BLOCK, the read is retried when one of the keys changes, until it finds entries or times out.
   return blockOnKeys(context, 'stream', keys, timeoutMs, () => replyIfFound(context, read()));
@@ -272,18 +257,18 @@ function startOf(stream: Stream, id: string): string {
  * too, `streamReaders` remembers between calls which entries this client has received. `noteSent` updates that state,
  * and is called once the reply is complete.
  */
-function* readStreams(
+function readStreams(
   { store, client: { streamReaders } }: Context,
   keys: readonly string[],
   starts: readonly string[],
   limit: number,
-): Steps<Found[]> {
+): Found[] {
   const found: Found[] = [];
   for (const [i, key] of keys.entries()) {
     if (store.type(key) !== 'stream') continue;
     const start = starts[i] as string;
     const reader = streamReaders.open(store.stream(key), start);
-    const entries = yield* reader.readInSteps(limit);
+    const entries = finish(reader.readInSteps(limit));
     const noteSent = (): void => streamReaders.noteSent(reader, entries.at(-1)?.id ?? start);
     if (entries.length > 0) found.push({ key, entries, noteSent });
     else noteSent();

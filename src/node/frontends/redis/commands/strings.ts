@@ -5,14 +5,11 @@
  *
  *   effects        the permissions that the client needs for each key. Setting an expiry counts as 'delete'
  *   runQuickly     a fast path that works on the raw bytes of the request. If it returns false, `run` is called
- *   handsOutData   marks a write that also replies with stored data; transactions need this when memory is short
- *   splitting      how a very long request is cut into short ones, and how their replies are combined
  *   mergeNote      text for docs/build/redis.md: the outcome if two regions ("both") run the command concurrently
  */
 import { ANY_INTEGER, ANY_STRING } from '../../../../base/bytes.js';
 import { EncodedPrimitive } from '../../../../base/encoded-primitive.js';
 import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
-import type { Steps } from '../../../../base/steps.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import {
   type Expiry,
@@ -24,12 +21,8 @@ import {
   UNITS,
 } from '../keys/expiry-options.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
-import { checkKeyCount } from '../execution/request-limits.js';
 import type { Request } from '../resp/request.js';
-import { checkKeys } from '../execution/request-keys.js';
-import { replyValues } from '../strings/several-values.js';
 import { editableCopy } from '../strings/string-edits.js';
-import { checkValues, replyValue } from '../strings/stored-text.js';
 import { addFloat, BOTH_COUNT } from '../strings/increments.js';
 import { isString } from '../strings/strings.js';
 
@@ -45,14 +38,12 @@ export const STRINGS: Commands = {
     keys: ONE_KEY,
     effects: ['read'],
     runQuickly: getQuickly,
-    // `lazyValue` leaves a long value encoded, and `replyValue` converts it.
-    run: ({ strings, reply }, request) => replyValue(reply, strings.lazyValue(request.key(1))),
+    run: ({ strings, reply }, request) => reply.bulk(strings.get(request.key(1))),
   },
   set: {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['write'],
-    handsOutData: (request) => request.hasWord('get', FIRST_SET_OPTION),
     mergeNote: LAST_WINS,
     runQuickly: setQuickly,
     run: set,
@@ -81,7 +72,6 @@ export const STRINGS: Commands = {
     arity: 3,
     keys: ONE_KEY,
     effects: ['read', 'write'],
-    handsOutData: true,
     mergeNote: LAST_WINS,
     run({ strings, reply }, request) {
       const key = request.key(1);
@@ -93,7 +83,6 @@ export const STRINGS: Commands = {
     arity: 2,
     keys: ONE_KEY,
     effects: ['read', 'delete'],
-    handsOutData: true,
     mergeNote: 'both may return the value',
     run({ strings, reply }, request) {
       const key = request.key(1);
@@ -106,7 +95,6 @@ export const STRINGS: Commands = {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read', 'write'],
-    handsOutData: true,
     mergeNote: 'the latest expiry wins',
     run: getex,
   },
@@ -114,12 +102,9 @@ export const STRINGS: Commands = {
     arity: atLeast(2),
     keys: ALL_KEYS,
     effects: ['read'],
-    splitting: { firstItem: 1, combine: 'list' },
-    run(context, request) {
-      const { store, strings } = context;
-      return replyValues(context, request.keys(1), (key) =>
-        isString(store.type(key)) ? strings.lazyValue(key) : undefined,
-      );
+    run({ store, strings, reply }, request) {
+      reply.array(request.count - 1);
+      for (const key of request.keys(1)) reply.bulk(isString(store.type(key)) ? strings.get(key) : undefined);
     },
   },
   mset: {
@@ -127,31 +112,25 @@ export const STRINGS: Commands = {
     keys: PAIRS,
     effects: ['write'],
     mergeNote: LAST_WINS,
-    splitting: { firstItem: 1, itemLength: 2, combine: 'last', check: checkMsetPart },
+    addsItems: true,
     run(context, request) {
       checkPairs(request);
       checkReplacements(context, request);
       const [keys, texts] = pairsIn(request);
-      // A key may hold a large set or hash. `replace` first empties such keys in steps, and then runs the callback.
-      return context.strings.replace(keys, texts, () => {
-        context.strings.setAll(keys, texts);
-        context.reply.ok();
-      });
+      context.strings.setAll(keys, texts);
+      context.reply.ok();
     },
   },
   msetnx: {
     arity: atLeast(3),
     keys: PAIRS,
     effects: ['write'],
+    addsItems: true,
     mergeNote: 'both may succeed; the last write wins',
-    *run(context, request) {
+    run(context, request) {
       checkPairs(request);
-      checkKeyCount('MSETNX', (request.count - 1) / 2);
       const [keys, texts] = pairsIn(request);
       const exists = (key: string): boolean => context.store.type(key) !== undefined;
-      // Large expired keys must be removed in steps first. That pauses, so check again afterwards that no key exists.
-      const removal = context.store.removeBeforeCreation(keys);
-      if (removal !== undefined && !keys.some(exists)) yield* removal;
       const isAnyThere = keys.some(exists);
       if (!isAnyThere) context.strings.setAll(keys, texts);
       context.reply.oneOrZero(!isAnyThere);
@@ -292,7 +271,7 @@ function parseSetOptions(
 }
 
 /** SET KEY VALUE [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
-function set({ store, strings, reply, client: { permissions } }: Context, request: Request): Steps<void> | void {
+function set({ store, strings, reply, client: { permissions } }: Context, request: Request): void {
   const key = request.key(1);
   const { flags, expiry } = parseSetOptions(request, store);
   const returnsOldValue = flags.has('get');
@@ -311,23 +290,17 @@ function set({ store, strings, reply, client: { permissions } }: Context, reques
   strings.checkReplacement(permissions, key);
   const text = request.bytesAt(2);
   const newExpiry = flags.has('keepttl') ? strings.expiryOf(key) : expiry;
-  // `replace` first empties a large key in steps, and then runs the callback. An expiry in the past deletes the key.
-  return strings.replace([key], newExpiry === PAST ? [] : [text], () => {
-    if (newExpiry === PAST) strings.delete(key);
-    else strings.set(key, text, newExpiry);
-    if (!returnsOldValue) reply.ok();
-  });
+  if (newExpiry === PAST) strings.delete(key);
+  else strings.set(key, text, newExpiry);
+  if (!returnsOldValue) reply.ok();
 }
 
 /** SETEX and PSETEX: KEY TIME VALUE. The time is a positive duration, so it is never `PAST`. */
 function setExpiring(unit: TimeUnit) {
-  return ({ store, strings, reply }: Context, request: Request): Steps<void> | undefined => {
+  return ({ store, strings, reply }: Context, request: Request): void => {
     const expiry = positiveExpiryIn(request, 2, unit, store) as { readonly ttl: number };
-    const [key, text] = [request.key(1), request.bytesAt(3)];
-    return strings.replace([key], [text], () => {
-      strings.set(key, text, expiry);
-      reply.ok();
-    });
+    strings.set(request.key(1), request.bytesAt(3), expiry);
+    reply.ok();
   };
 }
 
@@ -370,14 +343,6 @@ function pairsIn(request: Request): readonly [keys: string[], texts: Uint8Array[
 /** Checks the permission to delete for each key that is not a string, because MSET would delete that key. */
 function checkReplacements({ strings, client }: Context, request: Request): void {
   for (let i = 1; i < request.count; i += 2) strings.checkReplacement(client.permissions, request.key(i));
-}
-
-/** Validates one part of a split MSET. All parts are validated first, so an invalid pair leaves all keys unchanged. */
-function checkMsetPart(context: Context, request: Request): void {
-  checkKeys(request, PAIRS.step);
-  checkReplacements(context, request);
-  const firstValueAt = PAIRS.first + 1;
-  checkValues(request, firstValueAt, PAIRS.step);
 }
 
 /** INCR and its variants. @param amount reads the number to add */

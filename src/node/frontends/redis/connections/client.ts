@@ -48,8 +48,6 @@ export interface ClientConnection {
   /** Whether the client can still receive replies. */
   readonly isReachable: boolean;
   readonly state: ConnectionState;
-  /** Whether a command that runs in steps has begun and not ended. */
-  readonly hasLongCommand: boolean;
   /** Sends a message that answers no request, such as one of a subscription. It arrives between two replies. */
   push(write: (reply: ReplyWriter) => void): void;
   /**
@@ -61,8 +59,6 @@ export interface ClientConnection {
   answerWhileBusy(): void;
   /** Closes the connection after the replies so far. */
   end(): void;
-  /** Like `end`, but a long command first gets its reply. Without that, clients would send the command again. */
-  endAfterCommand(): void;
   /** Begins to use other credentials. Errors: NOT_AUTHENTICATED. */
   authenticate(token: string): void;
   /** Ends the use of the credentials, and the subscriptions and shares that were opened with them. */
@@ -102,8 +98,6 @@ export class Client {
   };
   /** The memory of `subscriptions`. A running total, because summing it for each check of the budget would be slow. */
   subscriptionBytes = 0;
-  /** Whether the node has closed the connection to free its memory. */
-  isOverBudget = false;
   /**
    * The client's XREAD position in each stream, so that it also receives entries that arrive late from other regions.
    */
@@ -126,49 +120,22 @@ export class Client {
   hasQueueFailed = false;
   /** The keys of WATCH. */
   readonly watched: Map<string, KeyWatch> = new Map();
-  /** Whether EXEC is executing a transaction that may change data. */
-  isInWritingTransaction = false;
-  /** Whether EXEC is executing a transaction that only reads. It can be aborted despite `mustFinishCommand`. */
-  isInReadingTransaction = false;
-  /** Set during EXEC. The connection calls it when it closes, to free the collected replies. */
-  discardReplies: (() => void) | undefined;
-  /**
-   * Whether the present command of a transaction has failed for lack of memory, or of room in its reply. EXEC resets
-   * the flag for each command. If it is set afterwards, EXEC protects the command's keys from the remaining commands.
-   */
+  /** Whether a command since EXEC has failed for lack of memory, or of room in its reply. */
   hasLackedRoom = false;
 
   // The current command.
 
-  /** Memory for the elements and the unfinished reply of the current command, in bytes (large-reads.ts). */
-  commandBytes = 0;
-  /**
-   * Further memory of the current command. Unlike `commandBytes`, it does not count towards the memory budget for
-   * connections, so it cannot get the client disconnected in the middle of a transaction (large-reads.ts).
-   */
-  unbudgetedBytes = 0;
-  /**
-   * Whether the current command must be completed even if the connection ends. True during EXEC, which has applied a
-   * part of its transaction, and during SWAPDB, which holds the content of some keys outside the store. For an
-   * exception, see `isInReadingTransaction`.
-   */
-  mustFinishCommand = false;
+  /** Whether EXEC executes the present command. */
+  isInExec = false;
   /** Whether a script executes the present command. */
   isInScript = false;
   /** Whether the running script has the flag `allow-oom`, which exempts it from the setting `maxmemory`. */
   ignoresMaxMemory = false;
-  /** Whether the current command continues even if its memory takes the node beyond its limit (large-reads.ts). */
-  ignoresFreeMemory = false;
   /**
    * Backpressure for PUBLISH: set if the *outbox*, the node's queue of messages for subscribers at other nodes, is
    * full. The client's next request then waits until there is room.
    */
   hasFilledOutbox = false;
-  /**
-   * Set when the current command releases locked keys for which other clients have waited (held-keys.ts). The
-   * connection then lets those clients go first, and clears the flag.
-   */
-  hasWokenWaiters = false;
 
   /** Ends the shares that the client has in partitions with another master (partitions/shares/kept-shares.ts). */
   endKeptShares: (() => void) | undefined;

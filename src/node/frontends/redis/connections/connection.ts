@@ -4,11 +4,7 @@
  * together after the turn (output.ts).
  *
  * `#receive` buffers the bytes of the socket. `#work` then calls `#executeNext` in a loop, which parses one request and
- * executes it (execution.ts). A command has one of three results:
- *
- *   it has written its reply     the usual case
- *   it returns steps             a long command, as a generator that can pause between its steps (`#continueSteps`)
- *   it returns `Blocked`         a command such as BLPOP, which waits for other clients (`#block`)
+ * executes it (execution.ts). A command writes its reply at once, or returns `Blocked` to wait for other clients.
  *
  * All connections write their replies into one shared buffer (`host.replies`). A connection must therefore empty the
  * buffer before another connection executes commands.
@@ -16,15 +12,12 @@
  * The connection executes no requests (`#mustWait`) while it is
  *
  *   paused    the client has used up its time slice (runtime/turn-share.ts), and other clients are served first;
- *             or its command waits for a key that another client has locked (*held*), or for room in the *outbox*,
- *             the queue of published messages for other nodes
+ *             or its request is not ready, or waits for room for a long reply or a published message
  *   full      the client does not read its replies. The node then stops reading from the client as well
  *   blocked   a command waits for other clients
  *   ending    this node is closing the connection
  *
- * `#workIfReady` continues when a wait is over. Two kinds of commands wait only while the connection is paused, because
- * other clients depend on them: a write that has begun, and the command of the *large reader*, the one client at a time
- * that may hold much memory for a read (large-reads.ts).
+ * `#workIfReady` continues when a wait is over.
  *
  * A client that has not authenticated can send only short requests, and is disconnected after some seconds.
  */
@@ -32,7 +25,7 @@ import { NO_PERMISSIONS } from '../../../access/permissions.js';
 import { noteCredentials, noteCredentialsEnd } from '../../../access/strangers.js';
 import type { Socket } from 'node:net';
 import type { MerganserError } from '../../../../base/error.js';
-import { isSteps, LATER, type Steps } from '../../../../base/steps.js';
+import type { Steps } from '../../../../base/steps.js';
 import { TurnShare } from '../../../runtime/turn-share.js';
 import { LONG_ANSWER_BYTES } from '../../../memory/read-pace.js';
 import { answerWhileBusy } from './busy-replies.js';
@@ -40,12 +33,10 @@ import { Client, type ClientConnection, type ConnectionState } from './client.js
 import { type Blocked, changesData, type Context, type Route } from '../execution/command.js';
 import { COMMANDS } from '../execution/command-table.js';
 import { DirectSocket } from '../../../runtime/private-apis/node/direct-socket.js';
-import { attempt, commandOf, execute } from '../execution/execution.js';
-import { isAwaitedByLargeReader } from '../execution/large-reads.js';
+import { attempt, commandOf, execute, executeNested, NOT_READY } from '../execution/execution.js';
 import { BATCH_BYTES, Output, type Outputs } from './output.js';
 import { RedisError, textOfError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
-import { mustWaitForHold } from '../execution/request-keys.js';
 import { RequestReader } from '../resp/request-reader.js';
 import type { Server } from '../server/server.js';
 import { waitBytes } from './waiting-clients.js';
@@ -62,12 +53,6 @@ const LARGE_INPUT_BYTES = 1 << 20;
 const LARGE_WAIT_BYTES = 16 << 10;
 /** The largest incomplete request of a client without credentials. */
 const MAX_UNAUTHENTICATED_BYTES = 64 << 10;
-/**
- * A client that disconnects during a write has *departed* (`Server.departed`). Its write is still completed, but the
- * memory budget no longer counts it. To bound the memory, clients with more buffered input than this wait until that
- * write ends.
- */
-const MAX_BYTES_BESIDE_DEPARTED = 64 << 10;
 /** How long a client may take to authenticate. Otherwise clients without credentials could occupy all connections. */
 const AUTHENTICATION_MS = 10_000;
 /** How long a client may take to read its last replies and close its half of an ended connection. */
@@ -83,7 +68,7 @@ const PROBE_AFTER_MS = 60_000;
 const NO_TOKEN = '';
 /** A publisher polls at this interval while the outbox, which holds the messages for other nodes, is full. */
 const FULL_OUTBOX_MS = 2;
-/** A request is repeated at this interval while its partition is being handed over. */
+/** A request is repeated at this interval while it is not ready, or its partition is being handed over. */
 const HANDOVER_MS = 1;
 
 /** The objects that all connections share. */
@@ -126,15 +111,11 @@ export class RedisConnection implements ClientConnection {
   readonly #context: Context;
   /** Measures how much of its time slice this client has used. */
   readonly #turnShare: TurnShare;
-  /** The remaining steps of a long command that has begun. */
-  #steps: Steps<void> | undefined;
-  /** Whether the long command in `#steps` changes data. */
-  #stepsChangeData = false;
-  /** Whether CLIENT REPLY suppresses the reply to the last command that began in steps, such as EXEC. */
-  #areStepsSilent = false;
-  #endsAfterSteps = false;
+  /** Set while a read waits in the queue for long replies (memory/read-pace.ts). */
+  #replyTurn: Steps<void> | undefined;
+  readonly #checkReplyMemory = (bytes: number): void => this.#context.store.replica.moment.checkRoom(bytes);
   #blocked: BlockedState | undefined;
-  /** Whether the connection waits for a later turn, for the end of a hold (held-keys.ts), or for `#pauseForMs`. */
+  /** Whether the connection waits for a later turn, or for `#pauseForMs`. */
   #isPaused = false;
   /** Whether `#reader.request` is parsed but had to wait. It must be executed before the next request is parsed. */
   #isPostponed = false;
@@ -172,7 +153,7 @@ export class RedisConnection implements ClientConnection {
       client: this.client,
       server,
       commands: COMMANDS,
-      call: (request) => execute(this.#context, request),
+      call: (request) => executeNested(this.#context, request),
     };
     this.#context.route = host.newRoute?.(this.#context);
     if (server.service.access.isOpen) this.authenticate(NO_TOKEN);
@@ -195,19 +176,6 @@ export class RedisConnection implements ClientConnection {
     return this.#socket.writable;
   }
 
-  /**
-   * Whether a command that changes data has begun and not ended. It continues even if its client leaves or does not
-   * read. Otherwise a SET that has removed a part of the old value would leave neither value.
-   */
-  get isWriting(): boolean {
-    // EXEC and SWAPDB set `mustFinishCommand`.
-    return this.client.mustFinishCommand || this.#stepsChangeData;
-  }
-
-  get hasLongCommand(): boolean {
-    return this.#steps !== undefined;
-  }
-
   get state(): ConnectionState {
     return {
       idleMs: this.#turnShare.idleMs ?? Date.now() - this.client.connectedAt,
@@ -219,19 +187,12 @@ export class RedisConnection implements ClientConnection {
 
   /** Memory for requests and replies, in bytes. */
   usedBytes(): number {
-    // A command that may hold much memory is limited by large-reads.ts, and does not count towards the budget.
-    const mayBeLarge = this.#isLargeReader || isAwaitedByLargeReader(this.#host.server, this.client);
-    const commandBytes = mayBeLarge ? 0 : this.client.commandBytes;
     const blockedBytes = this.#blocked?.bytes ?? 0;
-    return this.#reader.heldBytes + this.client.usedBytes() + commandBytes + blockedBytes + this.#unsentBytes;
+    return this.#reader.heldBytes + this.client.usedBytes() + blockedBytes + this.#unsentBytes;
   }
 
   get #unsentBytes(): number {
     return this.#socket.writableLength + this.#output.collectedBytes + this.#ownMessageBytes;
-  }
-
-  get #isLargeReader(): boolean {
-    return this.#host.server.largeReader === this.client;
   }
 
   /** Gives the client the permissions of a token. If the token is refused, throws and sets `#loginPenaltyMs`. */
@@ -249,7 +210,6 @@ export class RedisConnection implements ClientConnection {
     if (!this.client.isAuthenticated) this.#markAuthenticated();
     // The callback runs when the token ceases to be valid.
     this.#unfollowToken = identity.follow('Redis client', (error) => {
-      // A running transaction outlives its connection. Remove the permissions, so that its remaining commands fail.
       this.client.permissions = NO_PERMISSIONS;
       this.fail(error);
       // Count the socket as unauthenticated again, so that it can be evicted if the client keeps it open.
@@ -319,7 +279,7 @@ export class RedisConnection implements ClientConnection {
    */
   answerWhileBusy(): void {
     const { isAuthenticated, replyMode } = this.client;
-    const isIdle = !this.#isWorking && !this.#mustWait && this.#steps === undefined && !this.#isPostponed;
+    const isIdle = !this.#isWorking && !this.#mustWait && !this.#isPostponed;
     if (!isIdle || !isAuthenticated || replyMode !== 'on' || this.#reader.usedBytes > LARGE_INPUT_BYTES) return;
     const bytes = this.#direct.readNow();
     if (bytes === undefined) return;
@@ -353,40 +313,15 @@ export class RedisConnection implements ClientConnection {
     if (!this.#isWorking) this.#endSocket();
   }
 
-  endAfterCommand(): void {
-    if (this.hasLongCommand) this.#endsAfterSteps = true;
-    else this.end();
-  }
-
   /** Ends the connection with an error that the client receives. */
   fail(error: MerganserError): void {
     if (!this.isEnding) this.push((reply) => reply.error(textOfError(error)));
     this.end();
   }
 
-  /** Closes the connection and frees its memory. A command that has begun to change data is completed. */
+  /** Closes the connection and frees its memory. */
   destroy(): void {
     this.#socket.destroy();
-  }
-
-  /**
-   * Like `destroy`, for a connection that exceeds the memory budget. A paused transaction that only reads gets `reason`
-   * as the reply to EXEC. A transaction that writes gets no error, because its client would assume it had no effect.
-   */
-  release(reason: MerganserError): void {
-    this.client.isOverBudget = true;
-    if (this.client.isInReadingTransaction && this.#isPaused) {
-      // If the pause has only just begun, the replies to earlier requests are still in the shared writer.
-      if (this.#isWorking) this.#sendReplies();
-      if (!this.#areStepsSilent) this.#output.send(Buffer.from(`-${textOfError(reason)}\r\n`));
-    }
-    this.destroy();
-  }
-
-  /** Like `destroy`, but also gives up a command that is changing data. Used when the node has stopped. */
-  abort(): void {
-    this.#stepsChangeData = false;
-    this.destroy();
   }
 
   /** Ends the sending half of the connection. The client reads its last replies, and then ends the other half. */
@@ -429,12 +364,7 @@ export class RedisConnection implements ClientConnection {
 
   /** Whether no request can be executed now. */
   get #mustWait(): boolean {
-    // A command on which other clients depend continues even if the connection is full or ending: a write that has
-    // begun, or the one read that may hold much memory, for which other large reads wait (large-reads.ts).
-    if (this.isWriting || this.#isLargeReader) return this.#isPaused;
-    // Any other command that has begun continues in a full connection too: later reads may queue behind it.
-    const isHeldBack = this.#isOutputFull && this.#steps === undefined;
-    return this.#isPaused || isHeldBack || this.isEnding || this.#blocked !== undefined;
+    return this.#isPaused || this.#isOutputFull || this.isEnding || this.#blocked !== undefined;
   }
 
   /**
@@ -470,6 +400,7 @@ export class RedisConnection implements ClientConnection {
     server.refusal = server.service.refusal;
     server.hasReadClock = false;
     replies.respVersion = this.client.respVersion;
+    replies.checkMemory = this.#checkReplyMemory;
     this.#isWorking = true;
     this.#turnShare.beginWork();
     this.#turnShare.beginBatch();
@@ -487,11 +418,10 @@ export class RedisConnection implements ClientConnection {
         error instanceof RedisError ? error.message : textOfError(server.service.internalErrors.report(error)),
       );
       this.isEnding = true;
-      this.#stepsChangeData = false;
     }
     this.#turnShare.endWork();
     this.#isWorking = false;
-    if (this.#steps === undefined && this.#blocked === undefined) this.#context.route?.release();
+    if (this.#blocked === undefined) this.#context.route?.release();
     // Messages can be left if an error has ended the loop.
     this.#sendOwnMessages();
     this.#sendReplies();
@@ -500,58 +430,54 @@ export class RedisConnection implements ClientConnection {
     else if (this.#isFinished) this.end();
   }
 
-  /**
-   * Executes the next request, or continues a long command. Returns false if no request is complete, or if the request
-   * must wait: for a departed client, a held key or the outbox. Errors: a `RedisError`.
-   */
+  /** Executes the next request. Returns false if none is complete, or if it must wait. Errors: a `RedisError`. */
   #executeNext(): boolean {
-    if (this.#steps !== undefined) {
-      if (this.#pauseIfKeyHeld()) return false;
-      this.#continueSteps(this.#steps);
-      return true;
-    }
     const { client } = this;
     const { replies, server } = this.#host;
-    if (server.departed.size > 0 && this.#reader.usedBytes > MAX_BYTES_BESIDE_DEPARTED) {
-      this.#yieldToOthers();
-      return false;
-    }
     if (!this.#isPostponed && !this.#reader.next()) {
       // The reader copies a very long request in portions. Let it continue in a later turn.
       if (this.#reader.isJoining) this.#yieldToOthers();
       return false;
     }
-    this.#isPostponed = (client.hasFilledOutbox && this.#pauseIfOutboxFull()) || this.#pauseIfKeyHeld();
+    this.#isPostponed = client.hasFilledOutbox && this.#pauseIfOutboxFull();
     if (this.#isPostponed) return false;
-    const sizeBefore = replies.size;
     // CLIENT REPLY sets the mode: 'on', 'off', or 'skip', which suppresses only the next reply.
     const modeBefore = client.replyMode;
+    if (this.#replyTurn?.next().done === false) return this.#repeatLater(modeBefore);
+    const isRepeated = this.#replyTurn !== undefined;
+    this.#replyTurn = undefined;
+    const sizeBefore = replies.size;
     if (modeBefore === 'skip') client.replyMode = 'on';
-    server.commandCount++;
-    // Undefined if the command is complete; otherwise its steps, or `Blocked`.
-    const rest = execute(this.#context, this.#reader.request);
-    if (this.#context.route?.mustRepeat === true) return this.#repeatLater(this.#context.route, modeBefore);
+    const outcome = execute(this.#context, this.#reader.request, isRepeated);
+    if (outcome === NOT_READY) return this.#repeatLater(modeBefore);
     const isSilent = isReplySuppressed(client, modeBefore);
     if (isSilent) replies.truncate(sizeBefore);
-    if (rest !== undefined) {
-      if (isSteps(rest)) {
-        this.#steps = isSilent ? withoutReply(rest, replies) : rest;
-        this.#areStepsSilent = isSilent;
-        this.#stepsChangeData = changesData(commandOf(this.#reader.request).command);
-        this.#turnShare.beginCommand();
-      } else this.#block(rest, isSilent);
+    if (replies.size - sizeBefore >= LONG_ANSWER_BYTES && !isRepeated && this.#queueIfNoRoom()) {
+      replies.truncate(sizeBefore);
+      return this.#repeatLater(modeBefore);
     }
+    server.commandCount++;
+    if (outcome !== undefined) this.#block(outcome, isSilent);
     if (this.#loginPenaltyMs > 0) this.#delayReplies();
     this.#sendOwnMessages();
     this.#serveBlockedClients();
     return true;
   }
 
-  /** Postpones a request that was not executed, because its partition is being handed over. */
-  #repeatLater(route: Route, replyMode: Client['replyMode']): false {
-    route.mustRepeat = false;
+  /** Backpressure: returns true if the request is a read that must wait until other long replies are sent. */
+  #queueIfNoRoom(): boolean {
+    const { readPace } = this.#host.server.connectionMemory;
+    if (readPace.hasRoom) return false;
+    const { command } = commandOf(this.#reader.request);
+    // XREAD cannot be repeated, because it has advanced the client's position.
+    if (command.effects === undefined || changesData(command) || command.keys?.streamsFrom !== undefined) return false;
+    this.#replyTurn = readPace.waitForRoom();
+    return true;
+  }
+
+  /** Postpones a request that has had no effect. */
+  #repeatLater(replyMode: Client['replyMode']): false {
     this.client.replyMode = replyMode;
-    this.#host.server.commandCount--;
     this.#isPostponed = true;
     this.#pauseForMs(HANDOVER_MS);
     return false;
@@ -564,24 +490,6 @@ export class RedisConnection implements ClientConnection {
     return this.client.hasFilledOutbox;
   }
 
-  /**
-   * Pauses if the current request may write a key that another client has locked (a *hold*, as during RENAME). The
-   * connection continues when the hold ends. Returns whether it has paused.
-   */
-  #pauseIfKeyHeld(): boolean {
-    if (!mustWaitForHold(this.#context, this.#reader.request)) return false;
-    this.#isPaused = true;
-    this.#socket.pause();
-    this.#afterHold(() => this.#unpause());
-    return true;
-  }
-
-  /** Schedules `work` for when the other client releases its held keys. */
-  #afterHold(work: () => void): void {
-    const { heldKeys, service } = this.#host.server;
-    heldKeys.waiters.set(this.client, () => service.turns.add(work));
-  }
-
   /** Serves other clients that are blocked on a key which this client has just changed. */
   #serveBlockedClients(): void {
     const { waiting } = this.#context.keyspace;
@@ -592,31 +500,6 @@ export class RedisConnection implements ClientConnection {
     waiting.serve();
     // The other clients have set the shared writer to their own RESP version.
     replies.respVersion = this.client.respVersion;
-  }
-
-  /** Runs the steps of a long command until it ends, or the connection is paused. */
-  #continueSteps(steps: Steps<void>): void {
-    for (;;) {
-      const { done, value } = steps.next();
-      if (done === true) break;
-      if (value === LATER) this.#yieldToOthers();
-      else this.#pauseIfSliceUsed();
-      if (!this.#isPaused) continue;
-      // Check the budget now, because many other clients could grow before its next regular check. The replies of a
-      // transaction that writes cause no such check, because its client could not request them again.
-      if (this.client.commandBytes > 0 || this.client.isInReadingTransaction) this.#host.noteGrowth();
-      return;
-    }
-    this.#steps = undefined;
-    this.#stepsChangeData = false;
-    if (this.#endsAfterSteps) this.end();
-    this.#turnShare.endCommand();
-    // If other clients have waited for keys that this command held, let them go first. Otherwise this client's next
-    // command could hold the keys again, and starve them.
-    if (this.client.hasWokenWaiters) this.#yieldToOthers();
-    this.client.hasWokenWaiters = false;
-    this.#sendOwnMessages();
-    this.#serveBlockedClients();
   }
 
   /**
@@ -642,16 +525,9 @@ export class RedisConnection implements ClientConnection {
         cancelRetry = access.timers.after(HANDOVER_MS, () => tryReplyAndResume());
         return false;
       }
-      if (giveUp === undefined && mustWaitForHold(this.#context, this.#reader.request)) {
-        this.#afterHold(() => tryReplyAndResume());
-        return false;
-      }
       replies.respVersion = this.client.respVersion;
       giveUp?.();
-      // True: the reply is written. False: the command must wait further. Otherwise: the steps that write a long reply.
-      const outcome = giveUp !== undefined || attempt(this.#context, command);
-      if (outcome === false) return false;
-      if (outcome !== true) this.#steps = isSilent ? withoutReply(outcome, replies) : outcome;
+      if (giveUp === undefined && !attempt(this.#context, command)) return false;
       const reply = replies.take();
       if (!isSilent) this.#output.send(reply);
       unblock();
@@ -755,20 +631,9 @@ export class RedisConnection implements ClientConnection {
     return false;
   }
 
-  /**
-   * Frees everything that belongs to the connection. A command that must complete runs first; `#work` then calls this
-   * again.
-   */
+  /** Frees everything that belongs to the connection. */
   #cleanUp(): void {
     this.isEnding = true;
-    const { departed } = this.#host.server;
-    // The budget no longer counts this connection, so its replies must not stay in memory until its next turn.
-    this.client.discardReplies?.();
-    if (this.isWriting && !this.client.isInReadingTransaction) {
-      departed.add(this.client);
-      return this.#yieldToOthers();
-    }
-    departed.delete(this.client);
     this.#cancelDestroyTimer?.();
     this.#unfollowToken?.();
     this.#blocked?.unblock();
@@ -776,10 +641,7 @@ export class RedisConnection implements ClientConnection {
     this.#host.server.monitors.remove(this.client);
     this.client.streamReaders.end();
     this.client.dropShares();
-    // Abort an unfinished command. It cleans up in its `finally` blocks.
-    this.#steps?.return(undefined);
-    this.#steps = undefined;
-    this.#stepsChangeData = false;
+    this.#replyTurn?.return();
     // Drop the queued and buffered requests now. The budget no longer counts them, and the gradual cleanup of
     // subscriptions can keep this object from being garbage collected for a while.
     this.client.endTransaction();
@@ -794,14 +656,4 @@ function isReplySuppressed({ replyMode, lastCommand }: Client, modeBefore: Clien
   const isUnwanted = modeBefore === 'skip' || (modeBefore === 'off' && replyMode === 'off');
   // The confirmation of a subscription is a message, not a reply.
   return isUnwanted && !lastCommand.endsWith('subscribe');
-}
-
-/** Removes the reply of a long command, which its last step writes. */
-function* withoutReply(steps: Steps<void>, replies: ReplyWriter): Steps<void> {
-  let before = replies.size;
-  for (const step of steps) {
-    yield step;
-    before = replies.size;
-  }
-  replies.truncate(before);
 }

@@ -3,16 +3,11 @@
  * key that has elements. A command whose name begins with B blocks until a key has some.
  *
  * To block, a command returns a `Blocked` (see `blockOnKeys`). The connection calls its `attempt` at once, and again
- * whenever one of the keys has changed, until the timeout. `attempt` returns:
- *
- *   false   keep waiting
- *   true    done; the reply is written
- *   steps   done, once this generator has written the long reply
+ * whenever one of the keys has changed, until the timeout.
  *
  * In a `Command`, `keys` locates the keys among the arguments (-1 is the last argument), and `effects` are the required
- * permissions. `handsOutData` marks a write that replies with stored data.
+ * permissions.
  */
-import { finish, type Steps } from '../../../../base/steps.js';
 import type { BuiltIn } from '../../../../crdt/crdt.js';
 import {
   atLeast,
@@ -22,15 +17,11 @@ import {
   countedKeys,
   endOfCountedKeys,
 } from '../execution/command.js';
-import { ITEMS_AT_ONCE } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import { checkOpenedKeys } from '../execution/request-limits.js';
 import type { Request } from '../resp/request.js';
-
-/** How many steps one attempt of a blocked move spends on removing an expired target: about a millisecond. */
-const REMOVAL_STEPS = 8;
 
 /** How elements of a type are popped. `End` names the two ends: left and right, or min and max. */
 export interface Popping<End extends string> {
@@ -42,9 +33,7 @@ export interface Popping<End extends string> {
   /** Replies with the key and its element at one end, and removes the element. Returns false if there is none. */
   popOne(this: void, context: Context, key: string, end: End): boolean;
   /** Removes up to `count` elements, and replies with the key and the elements. Returns false if there are none. */
-  popMany(this: void, context: Context, key: string, end: End, count: number): Steps<boolean>;
-  /** How many of `count` elements fit into one step, if their values can be long. */
-  countAtOnce?(this: void, context: Context, key: string, end: End, count: number): number;
+  popMany(this: void, context: Context, key: string, end: End, count: number): boolean;
 }
 
 /** BLPOP and BZPOPMIN: KEY … TIMEOUT */
@@ -53,7 +42,6 @@ export function blockingPop<End extends string>({ type, mergeNote, popOne }: Pop
     arity: atLeast(3),
     keys: { first: 1, last: -2 },
     effects: ['read', 'write'],
-    handsOutData: true,
     mergeNote,
     run(context, request) {
       const keys = request.keys(1, request.count - 1);
@@ -71,39 +59,27 @@ export function multiPop<End extends string>({ mergeNote, ends, popMany }: Poppi
     arity: atLeast(4),
     keys: countedKeys(1),
     effects: ['read', 'write'],
-    handsOutData: true,
     mergeNote,
-    *run(context, request) {
+    run(context, request) {
       const { keys, end, wantedCount } = multiPopOptions(request, /* numKeysAt */ 1, ends);
-      for (const key of keys) if (yield* popMany(context, key, end, wantedCount)) return;
+      for (const key of keys) if (popMany(context, key, end, wantedCount)) return;
       context.reply.nullArray();
     },
   };
 }
 
 /** BLMPOP and BZMPOP: TIMEOUT NUMKEYS KEY … END [COUNT n] */
-export function blockingMultiPop<End extends string>({
-  type,
-  mergeNote,
-  ends,
-  popMany,
-  countAtOnce,
-}: Popping<End>): Command {
+export function blockingMultiPop<End extends string>({ type, mergeNote, ends, popMany }: Popping<End>): Command {
   return {
     arity: atLeast(5),
     keys: countedKeys(2),
     effects: ['read', 'write'],
-    handsOutData: true,
     mergeNote,
     run(context, request) {
       const timeoutMs = timeoutIn(request, 1);
       const { keys, end, wantedCount } = multiPopOptions(request, /* numKeysAt */ 2, ends);
       return blockOnKeys(context, type, keys, timeoutMs, (candidates) =>
-        candidates.some((key) => {
-          // Other clients can wait for the same elements, so pop only as many as fit into one step.
-          const count = Math.min(wantedCount, ITEMS_AT_ONCE);
-          return finish(popMany(context, key, end, countAtOnce?.(context, key, end, count) ?? count));
-        }),
+        candidates.some((key) => popMany(context, key, end, wantedCount)),
       );
     },
   };
@@ -149,9 +125,8 @@ export function blockOnKeys(
   type: BuiltIn,
   keys: readonly string[],
   timeoutMs: number,
-  attempt: (keys: readonly string[]) => boolean | Steps<void>,
+  attempt: (keys: readonly string[]) => boolean,
 ): Blocked {
-  // Limit the number of keys, because each attempt looks all of them up without a pause.
   checkOpenedKeys(keys);
   let isFirstAttempt = true;
   return {
@@ -164,53 +139,6 @@ export function blockOnKeys(
     },
     replyTimeout: () => reply.nullArray(),
   };
-}
-
-/**
- * Wraps a blocking move such as BLMOVE, for the case that its target is a large expired key. The move itself would
- * remove all old elements in one long step. Instead, once the source has an element, each attempt removes a portion and
- * schedules a retry. The move follows when the target is gone. Every attempt checks the target, because it can expire
- * at any time during the wait.
- */
-export function removingExpiredTarget(
-  source: string,
-  target: string,
-  { store, client, reply }: Context,
-  blocked: Blocked,
-): Blocked | Steps<void> {
-  // Returns undefined unless the source has an element, and the target is expired and large.
-  const beginRemoval = (): Steps<void> | undefined =>
-    store.type(source) === 'list' ? store.removeBeforeCreation([target]) : undefined;
-  const cannotBlock = client.mustFinishCommand || client.isInScript;
-  if (cannotBlock) return attemptOnce(beginRemoval(), blocked, reply);
-  let removal: Steps<void> | undefined;
-  /** Schedules another attempt. Set by `watch`, which the connection calls after the first attempt has failed. */
-  let retry: (() => void) | undefined;
-  return {
-    ...blocked,
-    attempt() {
-      removal ??= beginRemoval();
-      for (let left = REMOVAL_STEPS; removal !== undefined && left > 0; left--)
-        if (removal.next().done === true) removal = undefined;
-      if (removal === undefined) return blocked.attempt();
-      retry?.();
-      return false;
-    },
-    watch(changed) {
-      retry = changed;
-      // If the first attempt has begun a removal, it could not schedule its retry yet.
-      if (removal !== undefined) changed();
-      return () => removal?.return();
-    },
-  };
-}
-
-/** Completes the removal, and attempts the move once, like LMOVE. For transactions and scripts, which cannot block. */
-function* attemptOnce(removal: Steps<void> | undefined, blocked: Blocked, reply: ReplyWriter): Steps<void> {
-  if (removal !== undefined) yield* removal;
-  const outcome = blocked.attempt();
-  if (outcome === false) reply.null();
-  else if (outcome !== true) yield* outcome;
 }
 
 /** The longest timeout in seconds, as in Redis. */

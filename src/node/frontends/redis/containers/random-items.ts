@@ -1,7 +1,6 @@
 /** Replies with random fields, elements or members, for HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. */
-import type { Steps } from '../../../../base/steps.js';
+import { finish } from '../../../../base/steps.js';
 import type { ContainerHandle } from '../../../../store/handles/container.js';
-import { replyInParts } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
@@ -22,12 +21,12 @@ interface ValueOption {
  * Executes KEY [COUNT [option]]. Without a count, the reply is one item. A negative count allows repetitions.
  * @param valueOption undefined for sets, whose elements have no values
  */
-export function* randomItems(
+export function randomItems(
   request: Request,
   reply: ReplyWriter,
   container: ContainerHandle,
   valueOption?: ValueOption,
-): Steps<void> {
+): void {
   // The words of the request are: the command (0), KEY (1), COUNT (2), and the option (3).
   const hasCount = request.count > 2;
   const hasOption = request.count > 3;
@@ -35,19 +34,17 @@ export function* randomItems(
   if (request.count > 4 || (hasOption && request.word(3) !== valueOption?.option)) throw syntaxError();
   if (-count > MAX_REPEATED_ITEMS) throw new RedisError('ERR value is out of range');
   const mayRepeat = count < 0;
-  const names = yield* container.sampleInSteps(Math.abs(count), mayRepeat, Math.random);
+  const names = finish(container.sampleInSteps(Math.abs(count), mayRepeat, Math.random));
   const [first] = names;
   if (!hasCount) return reply.bulk(first === undefined ? undefined : bytesOfName(first));
   const withValues = hasOption ? valueOption : undefined;
   // With values, RESP 3 has a list of pairs, and RESP 2 a flat list of names and values.
-  const writeHeader = (): void =>
-    reply.array(withValues !== undefined && reply.respVersion === 2 ? 2 * names.length : names.length);
-  // Write the items with pauses, so that a long reply does not block the node.
-  return yield* replyInParts(reply, names, writeHeader, (name) => {
+  reply.array(withValues !== undefined && reply.respVersion === 2 ? 2 * names.length : names.length);
+  for (const name of names) {
     if (withValues !== undefined && reply.respVersion === 3) reply.array(2);
     reply.bulk(bytesOfName(name));
     const value = withValues?.of(name);
     if (typeof value === 'number') reply.double(value);
     else if (value !== undefined) reply.bulk(value);
-  });
+  }
 }

@@ -3,7 +3,7 @@
  * selection to an interval of ranks, and then lists the members in that interval. Rank 0 has the lowest score.
  */
 import { compareBytes } from '../../../../base/byte-array.js';
-import { mapInSteps, type Steps } from '../../../../base/steps.js';
+import { listAll } from '../../../../base/steps.js';
 import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
@@ -93,19 +93,18 @@ function rankOfBound(sorted: Sorted, size: number, bound: Buffer, side: 'min' | 
 }
 
 /** The members with these ranks. If reversed, the highest comes first, and the offset counts from there. */
-export function* membersIn(
+export function membersIn(
   sorted: Sorted,
   [from, to]: Ranks,
   isReversed = false,
   [offset, count]: Limit = NO_LIMIT,
-): Steps<Scored[]> {
+): Scored[] {
   if (offset < 0 || to <= from) return [];
   const length = count < 0 ? to - from : count;
   const [first, end] = isReversed
     ? [Math.max(from, to - offset - length), Math.max(from, to - offset)]
     : [Math.min(to, from + offset), Math.min(to, from + offset + length)];
-  // Read with pauses for other clients. `withShownScore` turns the extreme scores back into ±inf.
-  const members = yield* mapInSteps(sorted.rangeInSteps(first, end), withShownScore);
+  const members = listAll(sorted.rangeInSteps(first, end)).map(withShownScore);
   return isReversed ? members.reverse() : members;
 }
 

@@ -1,9 +1,7 @@
 /**
  * Writes the members and scores of a sorted set into replies.
  */
-import type { Steps } from '../../../../base/steps.js';
 import type { Scored } from '../../../../store/handles/sorted.js';
-import { replyInParts } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
@@ -16,11 +14,11 @@ export function replyScore(reply: ReplyWriter, score: number | undefined): void 
 }
 
 /** Replies with members, and their scores if wanted: as pairs in RESP 3, and as a flat list in RESP 2. */
-export function replyMembers(reply: ReplyWriter, members: readonly Scored[], hasScores: boolean): Steps<void> {
+export function replyMembers(reply: ReplyWriter, members: readonly Scored[], hasScores: boolean): void {
   const layoutWithScores = reply.respVersion === 3 ? 'pairs' : 'flat';
   const layout = hasScores ? layoutWithScores : 'names';
-  const begin = (): void => beginMembers(reply, members.length, layout);
-  return replyInParts(reply, members, begin, (member) => replyMember(reply, member, layout));
+  beginMembers(reply, members.length, layout);
+  for (const member of members) replyMember(reply, member, layout);
 }
 
 export function beginMembers(reply: ReplyWriter, count: number, layout: Layout): void {

@@ -6,7 +6,6 @@
  */
 import { toBase64url } from '../../../../base/base64url.js';
 import { MAX_TRANSACTION_WRITES } from '../../../../base/limits.js';
-import { ITEMS_PER_STEP, type Steps } from '../../../../base/steps.js';
 import { checkSize } from '../../../../base/value.js';
 import { FIRST_ID } from '../../../../crdt/stream-id.js';
 import { encodeRegisters } from '../../../../crdt/unique.js';
@@ -75,10 +74,10 @@ function* elementsOf(content: Exclude<Content, { type: 'string' }>, counted: Cou
 }
 
 /**
- * Converts a value to the import format. A large value is split into parts, because the import writes each part without
- * a pause. All parts but the last have `more` set. Errors: VALUE_TOO_LARGE; any error of `countMemory`.
+ * Converts a value to the import format. All parts but the last have `more` set. Errors: VALUE_TOO_LARGE; any error of
+ * `countMemory`.
  */
-export function* plainPartsOf(key: string, content: Content, countMemory: CountMemory): Steps<PlainKey[]> {
+export function plainPartsOf(key: string, content: Content, countMemory: CountMemory): PlainKey[] {
   if (content.type === 'string') {
     checkSize(content.value.length);
     // A string in the HyperLogLog format of Redis becomes the type `unique`.
@@ -108,7 +107,6 @@ export function* plainPartsOf(key: string, content: Content, countMemory: CountM
     elements.push(element);
     isFull = elements.length === MAX_TRANSACTION_WRITES || partBytes >= BYTES_PER_PART;
     if (isFull) partBytes = 0;
-    if (isFull || elements.length % ITEMS_PER_STEP === 0) yield;
   }
   endPart({ more: false });
   return parts;

@@ -12,7 +12,6 @@
  *
  * An ordinary string is its length followed by its bytes. Source: rdb.c in Valkey.
  */
-import { ITEMS_PER_STEP, type Steps } from '../../../../base/steps.js';
 import { RedisError } from '../resp/redis-error.js';
 import { listpackItems } from './packed-lists.js';
 
@@ -28,12 +27,9 @@ const COMPRESSED = 3;
 const [PLUS_INFINITY, MINUS_INFINITY] = [254, 255];
 /** Marks a quicklist node that holds a single long element instead of a listpack. */
 const PLAIN_NODE = 1;
-/** Limits the size of a decompressed string, which can be a whole listpack, because decompression cannot pause. */
 const MAX_UNPACKED = 4 << 20;
 /** The best ratio of compression: three bytes can stand for a repetition of 264. */
 const MAX_RATIO = 88;
-/** A step ends after this many decompressed bytes. */
-const UNPACKED_PER_STEP = 64 << 10;
 /** The memory of a decoded item besides its bytes. */
 const ITEM_BYTES = 100;
 
@@ -68,24 +64,18 @@ export class PayloadReader {
   readonly #bytes: Buffer;
   readonly #countMemory: CountMemory;
   #at = 0;
-  /** The bytes that `readString` has decompressed since `collect` last paused. */
-  #unpackedInStep = 0;
 
   constructor(bytes: Buffer, countMemory: CountMemory) {
     this.#bytes = bytes;
     this.#countMemory = countMemory;
   }
 
-  /** Collects lazily decoded items in an array, and counts their memory. Pauses after many items or bytes. */
-  *collect<T>(items: Iterable<T>): Steps<T[]> {
+  /** Collects lazily decoded items in an array, and counts their memory. */
+  collect<T>(items: Iterable<T>): T[] {
     const all: T[] = [];
     for (const item of items) {
       this.#countMemory(ITEM_BYTES);
       all.push(item);
-      const isPauseDue = all.length % ITEMS_PER_STEP === 0 || this.#unpackedInStep >= UNPACKED_PER_STEP;
-      if (!isPauseDue) continue;
-      this.#unpackedInStep = 0;
-      yield;
     }
     return all;
   }
@@ -131,7 +121,6 @@ export class PayloadReader {
     if (form === COMPRESSED) {
       const [packedLength, unpackedLength] = [this.readLength(), this.readLength()];
       const unpacked = decompressLzf(this.take(packedLength), unpackedLength);
-      this.#unpackedInStep += unpacked.length;
       this.#countMemory(unpacked.length);
       return unpacked;
     }

@@ -9,12 +9,10 @@
  * Intsets, ziplists and listpacks are Redis' ways of packing many small items into one string (packed-lists.ts). A
  * quicklist is a list of such strings.
  *
- * Values can be large, so the generators (`Steps`) pause at each `yield` to let other clients run. The callback
- * `countMemory` receives the bytes that decoding allocates, and throws if memory is short.
+ * The callback `countMemory` receives the bytes that decoding allocates, and throws if memory is short.
  *
  * Sources: rdb.h and rdb.c in Valkey.
  */
-import { finish, type Steps } from '../../../../base/steps.js';
 import { RedisError } from '../resp/redis-error.js';
 import { crc64 } from './crc64.js';
 import { intsetItems, listpackItems, ziplistItems } from './packed-lists.js';
@@ -53,12 +51,10 @@ const STREAM_2 = 19;
 const STREAM_3 = 21;
 /** The first byte of a library of functions. */
 const LIBRARY = 0xf5;
-/** `payloadOf` pauses after this many small buffers, or after one buffer of this length. */
-const [PARTS_PER_STEP, LONG_PART_BYTES] = [256, 1024];
-/** `checksumInSteps` pauses after this many bytes. */
-const CHECKED_PER_STEP = 1 << 16;
+/** `payloadOf` joins this many buffers at a time, because each takes more memory than its bytes. */
+const PARTS_PER_BLOCK = 256;
 
-type FormReader = (reader: PayloadReader) => Steps<Content>;
+type FormReader = (reader: PayloadReader) => Content;
 
 /** The reader for each form except STRING, which `contentIn` handles. The types of Redis modules are not supported. */
 const READERS_BY_FORM: ReadonlyMap<number, FormReader> = new Map<number, FormReader>([
@@ -104,48 +100,30 @@ const READERS_BY_FORM: ReadonlyMap<number, FormReader> = new Map<number, FormRea
 ]);
 
 /** Decodes a payload. Errors: ERR if it is damaged or has an unsupported type; any error of `countMemory`. */
-export function contentIn(payload: Buffer, countMemory: CountMemory): Steps<Content> {
-  return readCompletely(payload, countMemory, function* (reader): Steps<Content> {
+export function contentIn(payload: Buffer, countMemory: CountMemory): Content {
+  return readCompletely(payload, countMemory, (reader): Content => {
     const form = reader.readByte();
     if (form === STRING) return { type: 'string', value: reader.readString() };
     const read = READERS_BY_FORM.get(form);
     if (read === undefined) throw new RedisError(`ERR Bad data format: the type ${form} is not supported`);
-    return yield* read(reader);
+    return read(reader);
   });
 }
 
 /**
- * Serializes a value. Joins its many small parts into one block per step, and returns the blocks.
+ * Serializes a value.
  * @param checkSize receives the length so far, and throws if it is too large
  */
-export function* payloadOf(content: Content, checkSize: (bytes: number) => void): Steps<Buffer[]> {
+export function payloadOf(content: Content, checkSize: (bytes: number) => void): Buffer {
   const blocks: Buffer[] = [];
-  let parts: Buffer[] = [];
+  const parts: Buffer[] = [];
   let bytes = 0;
-  let checksum: Buffer | undefined;
   for (const part of partsOf(content)) {
     bytes += part.length;
     checkSize(bytes);
-    parts.push(part);
-    const endsStep = parts.length >= PARTS_PER_STEP || part.length >= LONG_PART_BYTES;
-    if (!endsStep) continue;
-    const block = Buffer.concat(parts);
-    checksum = yield* checksumInSteps(block, checksum);
-    blocks.push(block);
-    parts = [];
-    yield;
+    if (parts.push(part) === PARTS_PER_BLOCK) blocks.push(Buffer.concat(parts.splice(0)));
   }
-  return [...blocks, withTrailer(parts, checksum)];
-}
-
-/** Like `crc64`, with pauses. @param before the checksum of the preceding bytes */
-function* checksumInSteps(bytes: Buffer, before: Buffer = Buffer.alloc(CHECKSUM_BYTES)): Steps<Buffer> {
-  let checksum = before;
-  for (let at = 0; at < bytes.length; at += CHECKED_PER_STEP) {
-    if (at > 0) yield;
-    checksum = crc64(bytes.subarray(at, at + CHECKED_PER_STEP), checksum);
-  }
-  return checksum;
+  return withTrailer([...blocks, ...parts]);
 }
 
 /** The form and the content of a payload, as a sequence of small buffers. */
@@ -176,7 +154,7 @@ function textParts(bytes: Buffer): Buffer[] {
 
 /** Decodes a payload of FUNCTION DUMP into the source of each library. Errors: ERR; any error of `countMemory`. */
 export function librariesIn(payload: Buffer, countMemory: CountMemory): Buffer[] {
-  return finish(readCompletely(payload, countMemory, (reader) => reader.collect(sourcesIn(reader))));
+  return readCompletely(payload, countMemory, (reader) => reader.collect(sourcesIn(reader)));
 }
 
 function* sourcesIn(reader: PayloadReader): Generator<Buffer, void> {
@@ -190,20 +168,17 @@ export function payloadOfLibraries(sources: readonly Buffer[]): Buffer {
   return withTrailer(sources.flatMap((source) => [Buffer.of(LIBRARY), lengthBytes(source.length), source]));
 }
 
-/**
- * Joins the last parts of a payload, and appends the version and the checksum.
- * @param before the checksum of the bytes that precede these parts
- */
-function withTrailer(parts: readonly Buffer[], before?: Buffer): Buffer {
+/** Joins the parts of a payload, and appends the version and the checksum. */
+function withTrailer(parts: readonly Buffer[]): Buffer {
   // The version has two bytes, in little-endian order.
   const content = Buffer.concat([...parts, Buffer.of(WRITTEN_VERSION, 0)]);
-  return Buffer.concat([content, crc64(content, before)]);
+  return Buffer.concat([content, crc64(content)]);
 }
 
 /** Verifies a payload, and returns a reader for its form and content. Errors: ERR for a wrong version or checksum. */
-function* verifiedReader(payload: Buffer, countMemory: CountMemory): Steps<PayloadReader> {
+function verifiedReader(payload: Buffer, countMemory: CountMemory): PayloadReader {
   const end = payload.length - CHECKSUM_BYTES;
-  const checksum = yield* checksumInSteps(payload.subarray(0, end));
+  const checksum = crc64(payload.subarray(0, end));
   const isValid =
     end >= VERSION_BYTES &&
     payload.readUInt16LE(end - VERSION_BYTES) <= NEWEST_VERSION &&
@@ -216,14 +191,10 @@ function* verifiedReader(payload: Buffer, countMemory: CountMemory): Steps<Paylo
  * Verifies a payload and decodes it with `read`, which must consume all of it. Errors: ERR for a wrong version or
  * checksum, damaged content, or leftover bytes.
  */
-function* readCompletely<T>(
-  payload: Buffer,
-  countMemory: CountMemory,
-  read: (reader: PayloadReader) => Steps<T>,
-): Steps<T> {
-  const reader = yield* verifiedReader(payload, countMemory);
+function readCompletely<T>(payload: Buffer, countMemory: CountMemory, read: (reader: PayloadReader) => T): T {
+  const reader = verifiedReader(payload, countMemory);
   try {
-    const result = yield* read(reader);
+    const result = read(reader);
     if (reader.isAtEnd) return result;
   } catch (error) {
     // The readers throw a `RangeError` for damaged content. It is reported below, like leftover bytes.
@@ -232,16 +203,16 @@ function* readCompletely<T>(
   throw new RedisError('ERR Bad data format');
 }
 
-function* collectItems(reader: PayloadReader, type: 'list' | 'set', items: Iterable<Buffer>): Steps<Content> {
-  return { type, items: yield* reader.collect(items) };
+function collectItems(reader: PayloadReader, type: 'list' | 'set', items: Iterable<Buffer>): Content {
+  return { type, items: reader.collect(items) };
 }
 
-function* collectHash(reader: PayloadReader, fields: Iterable<readonly [Buffer, Buffer]>): Steps<Content> {
-  return { type: 'hash', fields: yield* reader.collect(fields) };
+function collectHash(reader: PayloadReader, fields: Iterable<readonly [Buffer, Buffer]>): Content {
+  return { type: 'hash', fields: reader.collect(fields) };
 }
 
-function* collectZset(reader: PayloadReader, members: Iterable<readonly [Buffer, number]>): Steps<Content> {
-  return { type: 'zset', members: yield* reader.collect(members) };
+function collectZset(reader: PayloadReader, members: Iterable<readonly [Buffer, number]>): Content {
+  return { type: 'zset', members: reader.collect(members) };
 }
 
 function* itemsOfZiplists(ziplists: Iterable<Buffer>): Generator<Buffer, void> {

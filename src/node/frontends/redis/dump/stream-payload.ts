@@ -1,7 +1,7 @@
 /**
  * Reads and writes Redis streams in the format of DUMP and RESTORE. This file reads all three versions of the format.
  * It writes version 1, which every Redis since 5 understands, although that version lacks the number of removed
- * entries. The functions are generators, so that the caller can pause at each `yield` and serve other clients.
+ * entries.
  *
  * A *node* here is a block of consecutive entries, not a server. A *listpack* is Redis's compact list of strings and
  * integers (*items*). In this layout, `count` is the length of the next list, and (2) and (3) mark fields that those
@@ -18,7 +18,6 @@
  * An ID is a time and a sequence number. It is *raw* (16 bytes) as a base ID and for pending entries, and elsewhere two
  * integers in the variable-length encoding of payload-reader.ts. Sources: rdb.c and t_stream.c in Valkey.
  */
-import { forEachInSteps, type Steps } from '../../../../base/steps.js';
 import { totalLength } from '../../../../protocol/pieces.js';
 import { FIRST_ID, isAfter } from '../../../../crdt/stream-id.js';
 import { integerIn } from '../resp/request.js';
@@ -81,13 +80,12 @@ interface PendingContent {
 }
 
 /** Errors: `RangeError` for damaged bytes. */
-export function* readStream(reader: PayloadReader, version: Version): Steps<StreamContent> {
+export function readStream(reader: PayloadReader, version: Version): StreamContent {
   const entries: Entry[] = [];
   for (let nodes = reader.readLength(); nodes > 0; nodes--) {
     const baseId = reader.readString();
-    const items = yield* reader.collect(listpackItems(reader.readString()));
-    yield* forEachInSteps(entriesIn(items, baseId), (entry) => entries.push(entry));
-    yield;
+    const items = reader.collect(listpackItems(reader.readString()));
+    for (const entry of entriesIn(items, baseId)) entries.push(entry);
   }
   const size = reader.readLength();
   if (size !== entries.length) throw new RangeError('a stream has another number of entries');
@@ -102,7 +100,7 @@ export function* readStream(reader: PayloadReader, version: Version): Steps<Stre
     removed = Math.max(0, entriesAdded - size);
   }
   const groups: GroupContent[] = [];
-  for (let left = reader.readLength(); left > 0; left--) groups.push(yield* readGroup(reader, version, entries));
+  for (let left = reader.readLength(); left > 0; left--) groups.push(readGroup(reader, version, entries));
   return { type: 'stream', entries, last, deleted, removed, groups };
 }
 
@@ -140,8 +138,7 @@ function* entriesIn(items: readonly Buffer[], baseId: Buffer): Generator<Entry, 
   }
 }
 
-function* readGroup(reader: PayloadReader, version: Version, entries: readonly Entry[]): Steps<GroupContent> {
-  yield;
+function readGroup(reader: PayloadReader, version: Version, entries: readonly Entry[]): GroupContent {
   const [name, after] = [reader.readString(), readId(reader)];
   // Redis writes -1 if the number of read entries is unknown. As an unsigned number that is not a safe integer, so it
   // is dropped below. Version 1 lacks the field, so count the entries up to the group's position instead.
@@ -151,21 +148,19 @@ function* readGroup(reader: PayloadReader, version: Version, entries: readonly E
   for (let left = reader.readLength(); left > 0; left--) {
     const id = readRawId(reader);
     allPending.set(id, { id, deliveredAt: readTime(reader), deliveries: reader.readLength() });
-    yield;
   }
   const consumers: ConsumerContent[] = [];
   for (let left = reader.readLength(); left > 0; left--) {
-    consumers.push(yield* readConsumer(reader, version, allPending));
-    yield;
+    consumers.push(readConsumer(reader, version, allPending));
   }
   return Number.isSafeInteger(read) ? { name, after, read, consumers } : { name, after, consumers };
 }
 
-function* readConsumer(
+function readConsumer(
   reader: PayloadReader,
   version: Version,
   allPending: ReadonlyMap<string, PendingContent>,
-): Steps<ConsumerContent> {
+): ConsumerContent {
   const [name, seenAt] = [reader.readString(), readTime(reader)];
   // Before version 3 there is no separate active time. The active time -1 means "never".
   const activeAt = version >= 3 ? readTime(reader) : seenAt;
@@ -174,7 +169,6 @@ function* readConsumer(
     const entry = allPending.get(readRawId(reader));
     if (entry === undefined) throw new RangeError('a consumer has an entry that is not pending');
     pending.push(entry);
-    yield;
   }
   return activeAt >= 0 ? { name, seenAt, activeAt, pending } : { name, seenAt, pending };
 }
@@ -205,8 +199,6 @@ function readTime(reader: PayloadReader): number {
 
 /** Serializes a stream in version 1, as a sequence of small buffers. */
 export function* writeStream({ entries, last, groups }: StreamContent): Generator<Buffer, void> {
-  // The format begins with the number of nodes, so find their boundaries first. The empty buffers add nothing to the
-  // payload, but give the caller a chance to pause.
   const ends: number[] = [];
   for (let end = 0; end < entries.length;) {
     end = endOfNode(entries, end);

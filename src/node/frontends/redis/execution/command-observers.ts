@@ -2,7 +2,7 @@
  * Reports the commands that execution.ts runs to their observers: monitors, blocked clients, subscribers of keyspace
  * notifications, and the slow log.
  */
-import { type Blocked, changesData, type Command, type Context, hasOneKey } from './command.js';
+import { type Blocked, changesData, type Command, type Context } from './command.js';
 import type { NamedCommand } from './command-table.js';
 import type { Request } from '../resp/request.js';
 import { keyPositionsIn } from './request-keys.js';
@@ -62,31 +62,22 @@ export function withObservedChanges(
     attempt() {
       const noteChanges = observeChanges(context, named, request);
       const outcome = blocked.attempt();
-      if (outcome !== false) noteChanges?.();
+      if (outcome) noteChanges?.();
       return outcome;
     },
   };
 }
 
-/**
- * Whether the slow log can skip a command. A command with one key and a fixed arity takes less than a millisecond,
- * unless it returns steps. It is timed only if the threshold of the slow log is very low (`timesSmallWrites`).
- */
-export function isUntimed({ server }: Context, command: Command): boolean {
-  const hasFixedArity = command.arity > 0;
-  return hasFixedArity && hasOneKey(command) && !server.service.slowLog.timesSmallWrites;
-}
-
-/** Returns a function to call when the command ends, which adds the command to the slow log if it was slow. */
-export function startTiming(
+/** Adds a command that has just ended to the slow log, if it was slow. */
+export function noteDuration(
   { client, server }: Context,
   { code, command }: NamedCommand,
   request: Request,
-): () => void {
+  ms: number,
+): void {
   const { slowLog } = server.service;
-  const began = performance.now();
+  if (ms < slowLog.thresholdMs) return;
   const keyPosition = command.keys?.first ?? 0;
   const hasKey = keyPosition > 0 && keyPosition < request.count;
-  const key = hasKey ? request.key(keyPosition) : '';
-  return () => slowLog.note(code, key, performance.now() - began, client.connection.address);
+  slowLog.note(code, hasKey ? request.key(keyPosition) : '', ms, client.connection.address);
 }

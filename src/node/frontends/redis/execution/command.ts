@@ -16,20 +16,14 @@
  *     },
  *   }
  *
- * Checklist for such a command:
+ * A command runs without a pause, and the clock stands still meanwhile (store/moment.ts). Checklist:
  *
  *   - Check all arguments before the first write, because nothing undoes a write after an exception. The reply is
- *     undone: execution.ts discards the output since the command's last pause. So if writing the reply can fail, write
- *     the reply before the data.
- *   - If the command creates a key, an expired key with that name may still have many elements. Removing them at once
- *     would block the node. To remove them in steps, list the command in expired-keys.ts, or call
- *     `store.removeBeforeCreation` (as MSETNX does) or `strings.replace` (as MSET does).
- *   - If the command overwrites a key of any type, as SET does, that key may be large too: write within
- *     `strings.replace`. Call `strings.set` directly only if the key is a string or absent, as in GETSET and SETNX.
+ *     undone, so if writing it can fail, write the reply before the data.
+ *   - Make several writes that need memory within `addItems` (full-memory.ts), which admits all of them or none.
  *   - Overwriting another type, or setting an expiry, needs the permission to delete. Either list 'delete' in `effects`
  *     (SETEX), or check it when it applies, with `strings.checkReplacement` and `permissions.check` (SET).
  */
-import type { Steps } from '../../../../base/steps.js';
 import type { Effect } from '../../../../protocol/methods.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { Client } from '../connections/client.js';
@@ -57,13 +51,11 @@ export interface Context {
   /** All commands by name, for COMMAND, scripts and transactions. */
   readonly commands: ReadonlyMap<string, Command>;
   /** Executes another request within the current command, for EXEC and scripts. That request writes its own reply. */
-  call(this: void, request: Request): Steps<void> | Blocked | undefined;
+  call(this: void, request: Request): void;
 }
 
 /** Selects the partition for each command of a connection (partitions/redis/connection-route.ts). */
 export interface Route extends ClientRoute {
-  /** Set if `enter` has returned false. The connection clears it, and executes the request again later. */
-  mustRepeat: boolean;
   /**
    * Points the context at the keyspace of a request. Returns false while its partition is being handed over.
    * Errors: MOVED, CROSSSLOT, TRYAGAIN, CLUSTERDOWN.
@@ -133,24 +125,6 @@ export function endOfCountedKeys(request: Request, countAt: number, missingKeysE
   return end;
 }
 
-/**
- * How a very long request is split into short ones (long-requests.ts). The request ends with a list of *items*: keys,
- * elements, or fields with their values. Example: `HSET key f1 v1 f2 v2 …` has items of two arguments from position 2
- * on, and its reply is the sum of the replies to the short requests.
- */
-export interface Splitting {
-  /** The position of the first item, if no option precedes it. */
-  readonly firstItem: number;
-  /** Options that can precede the first item, such as NX. */
-  readonly options?: readonly string[];
-  /** Number of arguments of each item; 1 if absent. */
-  readonly itemLength?: number;
-  /** How the replies to the short requests are combined into one reply. */
-  readonly combine: 'sum' | 'largest' | 'last' | 'list';
-  /** Throws if the command would refuse an item of a short request. All are checked before the first is executed. */
-  check?(this: void, context: Context, request: Request, firstItem: number): void;
-}
-
 export interface Command {
   /** Number of arguments, including the name of the command: an exact number, or `atLeast(n)`. */
   readonly arity: number;
@@ -161,27 +135,10 @@ export interface Command {
    * command has effects but no `keys`, the client needs the permissions for all keys of the store.
    */
   readonly effects?: readonly Effect[];
-  /**
-   * A long command such as RENAME *holds* (locks) keys while it pauses (held-keys.ts). This flag makes a command wait
-   * while another client holds any key at all. Set it if the command may write keys that are not listed in `keys`, or
-   * if it holds keys itself without `holdsTarget`. It is implied for a command that changes data and has no `keys`.
-   */
-  readonly mayWriteAnyKey?: true;
   /** With partitions, such a command waits while this node takes over the role of master for any of them. */
   readonly coversAllKeys?: true;
-  /**
-   * Whether the command locks its target key with `withHeldTarget`, as SUNIONSTORE does. Only one client can hold keys,
-   * so the command waits while any key is held. Unlike with `mayWriteAnyKey`, it writes only its `keys`.
-   */
-  readonly holdsTarget?: true;
-  /**
-   * Set for a write that hands stored data to the client, such as LPOP or GETDEL. Use a function if that depends on the
-   * request's options. If the command runs out of memory in a transaction, a later EXPIRE of its key is refused,
-   * because the expiry would delete data that the client never received (commands/transactions.ts).
-   */
-  readonly handsOutData?: true | ((request: Request) => boolean);
-  /** How to run a very long request as several short ones. Absent if a request must be atomic, or is never long. */
-  readonly splitting?: Splitting;
+  /** Whether the command writes each item among its arguments, as SADD does. It then runs within `addItems`. */
+  readonly addsItems?: true;
   /** Whether a client can use the command before it has authenticated. */
   readonly allowsAnonymous?: true;
   /** Whether the node replies although it is joining its cluster or stopping. */
@@ -201,7 +158,7 @@ export interface Command {
    * Redis. In these texts, "both" means the commands of the two regions.
    */
   readonly mergeNote?: string;
-  /** Whether the command can be executed without waiting. EXEC waits until all of its commands are ready. */
+  /** Whether the command can begin. Until then, its connection repeats the request in each turn. */
   isReady?(this: void, context: Context): boolean;
   /**
    * The fast path: executes the most frequent form of the command without creating strings. Returns false if it has
@@ -209,11 +166,10 @@ export interface Command {
    */
   runQuickly?(this: void, context: Context, request: Request): boolean;
   /**
-   * Writes one reply, or throws a `RedisError` or `MerganserError`. Nothing undoes the writes before an error, so a
-   * command should check its arguments first. Returns nothing if the command is complete, steps for long work (other
-   * clients are served in between), or `Blocked` if the command waits for other clients.
+   * Writes one reply, or throws a `RedisError` or `MerganserError`. Returns `Blocked` instead if the command may wait
+   * for other clients.
    */
-  run(context: Context, request: Request): Steps<void> | Blocked | undefined | void;
+  run(context: Context, request: Request): Blocked | undefined | void;
 }
 
 /** The arity of a command with `count` or more arguments. It is negative, as in the reply to COMMAND. */
@@ -238,11 +194,8 @@ export interface Blocked {
   readonly wait?: Wait;
   /** In milliseconds; 0: without a limit. */
   readonly timeoutMs: number;
-  /**
-   * Retries the command. Returns false if it must keep waiting. Otherwise writes the reply and returns true, or returns
-   * the steps that write a long reply.
-   */
-  attempt(): boolean | Steps<void>;
+  /** Retries the command. Returns false if it must keep waiting. Otherwise writes the reply and returns true. */
+  attempt(): boolean;
   /** Writes the reply for a timeout. Transactions and scripts cannot wait, so they call this at once. */
   replyTimeout(this: void): void;
   /**
@@ -268,4 +221,9 @@ export function withSubcommands(table: () => Commands, mergeNote?: string): Comm
   // `run` is a placeholder, because a request executes the `run` of its subcommand.
   const command: Command = { arity: atLeast(2), subcommands, run: () => undefined };
   return mergeNote === undefined ? command : { ...command, mergeNote };
+}
+
+/** Whether all large transfers from other nodes are merged. With partitions, a command uses two stores. */
+export function isMerged({ server, store }: Context): boolean {
+  return (store.replica.overlay ?? server.keyspace.store.replica.overlay) === undefined;
 }

@@ -2,36 +2,17 @@
  * Executes a request: finds its command, checks the number of arguments and the permissions of the client, and runs it.
  * Also notifies its observers (command-observers.ts) and the audit log. Every error becomes a reply.
  *
- * `execute` has three outcomes:
- *
- *   undefined   the reply is complete, as for GET
- *   `Steps`     long work, as a generator. The connection runs it, and serves other clients at each `yield`
- *   `Blocked`   the command waits, as BLPOP does on an empty list. It is retried with `attempt`
- *
  * Commands append their replies to `context.reply`, a buffer that all clients share. A command can fail after it has
  * written half a reply. So the functions here note `replyStart`, and truncate the buffer there before they write an
  * error.
  */
-import { isSteps, type Steps } from '../../../../base/steps.js';
-import { LONG_ANSWER_BYTES } from '../../../memory/read-pace.js';
-import { auditCommand, auditSteps } from '../server/audit.js';
-import {
-  countCommand,
-  isUntimed,
-  observeChanges,
-  showMonitors,
-  startTiming,
-  withObservedChanges,
-} from './command-observers.js';
+import { assert } from '../../../../base/assert.js';
+import { auditCommand } from '../server/audit.js';
+import { countCommand, noteDuration, observeChanges, showMonitors, withObservedChanges } from './command-observers.js';
 import { acceptsCount, type Blocked, type Context } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
-import { expiredKeyRemoval } from './expired-keys.js';
-import { checkMaxMemory, runAsOneWrite } from './full-memory.js';
-import { withLimitedMemory } from './large-reads.js';
-import { executeInParts, splittingIfLong } from './long-requests.js';
-import { mayBePaced, runPaced } from './paced-reads.js';
+import { addItems, checkMaxMemory } from './full-memory.js';
 import { isLackOfRoom, RedisError, textOfError } from '../resp/redis-error.js';
-import { checkLength } from './request-limits.js';
 import type { Request } from '../resp/request.js';
 import { checkPermissions } from './request-keys.js';
 
@@ -40,14 +21,18 @@ const MAX_QUOTED_CHARACTERS = 128;
 /** The error for an unknown command quotes at most this many arguments. */
 const MAX_QUOTED_ARGUMENTS = 20;
 
-/** The unfinished work of a request: one of the three outcomes in the header. */
-type Remainder = Steps<void> | Blocked | undefined;
+/** The outcome of a request that has had no effect, and must be repeated in a later turn. */
+export const NOT_READY = 'not ready';
 
 /**
- * Executes a request. Between MULTI and EXEC, `client.queue` exists, and the request is queued there instead.
- * @param isAfterRemoval whether this is the second call for the request, after its expired key was removed in steps
+ * Executes a request, or queues it between MULTI and EXEC. Returns nothing if the reply is complete.
+ * @param isRepeated whether the request was counted and shown to monitors before
  */
-export function execute(context: Context, request: Request, isAfterRemoval = false): Remainder {
+export function execute(
+  context: Context,
+  request: Request,
+  isRepeated = false,
+): Blocked | typeof NOT_READY | undefined {
   const { client, reply } = context;
   const replyStart = reply.size;
   let named: NamedCommand | undefined;
@@ -59,109 +44,68 @@ export function execute(context: Context, request: Request, isAfterRemoval = fal
     checkClientState(context, named, request);
     client.lastCommand = named.name;
     const { command } = named;
-    if (context.route !== undefined && !isAfterRemoval && !context.route.enter(command, request)) return undefined;
-    if (!isAfterRemoval) {
+    if (context.route !== undefined && !context.route.enter(command, request)) return NOT_READY;
+    const isQueued = client.queue !== undefined && command.isNeverQueued !== true;
+    if (!isQueued && command.isReady?.(context) === false) return NOT_READY;
+    if (!isRepeated) {
       countCommand(context, named, request);
       showMonitors(context, command, request);
     }
-    // Try the command's fast path, which returns false if it cannot handle this request.
     if (command.runQuickly !== undefined && allowsFastPath(context) && command.runQuickly(context, request)) {
       request.wasQuick = true;
       return undefined;
     }
-    checkLength(command, request);
-    if (!isAfterRemoval) checkMaxMemory(context, request);
-    // If the command recreates a large expired key, remove the old elements in steps first, and then start over.
-    const removal = isAfterRemoval ? undefined : expiredKeyRemoval(context, named, request);
-    if (removal !== undefined) return replyInSteps(context, executeAfter(removal, context, request));
-    // A very long request, such as SADD with thousands of elements, runs as several short ones.
-    const splitting = client.queue === undefined ? splittingIfLong(command, request) : undefined;
-    if (splitting !== undefined) {
-      // `executeInParts` checks the permissions, part by part.
-      const parts = executeInParts(context, command, splitting, request);
-      // If the replies of the parts are joined into one list, that list can grow large, so limit its memory.
-      const steps = splitting.combine === 'list' ? withLimitedMemory(context, parts) : parts;
-      return replyInSteps(context, steps, observeChanges(context, named, request));
-    }
     checkPermissions(client.permissions, command, request);
-    if (client.queue !== undefined && command.isNeverQueued !== true) {
-      if (command.mustRunAlone === true) throw new RedisError('ERR Command not allowed inside a transaction');
-      client.enqueue(request);
-      reply.status('QUEUED');
-      return undefined;
-    }
-    return runObserved(context, named, request);
+    checkMaxMemory(context, request);
+    if (!isQueued) return runObserved(context, named, request);
+    if (command.mustRunAlone === true) throw new RedisError('ERR Command not allowed inside a transaction');
+    client.enqueue(request);
+    reply.status('QUEUED');
   } catch (error) {
     reply.truncate(replyStart);
     if (named !== undefined) auditCommand(context, named, error);
     // As in Redis, a request that fails to be queued makes EXEC refuse the whole transaction.
     if (client.queue !== undefined && named?.command.isNeverQueued !== true) client.markTransactionFailed();
     replyError(context, error);
-    return undefined;
   }
+  return undefined;
+}
+
+/** Executes a command of a transaction or script. These cannot wait, so a command that would block times out. */
+export function executeNested(context: Context, request: Request): void {
+  const { store } = context;
+  // After a write, a refusal would leave the work half done, so it may use the headroom (full-memory.ts).
+  const outcome = store.replica.moment.hasWritten
+    ? store.withReplicationMemoryLimit(() => execute(context, request))
+    : execute(context, request);
+  assert(outcome !== NOT_READY, 'a transaction or script begins when all its commands are ready');
+  outcome?.replyTimeout();
 }
 
 /** Runs a command that has passed all checks. At its end, reports its changes, its duration and its audit entry. */
-function runObserved(context: Context, named: NamedCommand, request: Request): Remainder {
+function runObserved(context: Context, named: NamedCommand, request: Request): Blocked | undefined {
   const { command } = named;
-  const noteChanges = observeChanges(context, named, request);
-  const noteDuration = isUntimed(context, command) ? undefined : startTiming(context, named, request);
-  const remainder = runWithinMemory(context, named, request);
-  if (remainder === undefined) {
-    auditCommand(context, named);
-    noteChanges?.();
-    noteDuration?.();
-    return undefined;
-  }
-  if (isSteps(remainder)) {
-    // Steps can take long, so they are timed for every command.
-    const noteEnd = noteDuration ?? startTiming(context, named, request);
-    const steps = command.isAdministrative === true ? auditSteps(context, named, remainder) : remainder;
-    return replyInSteps(context, steps, () => {
-      noteChanges?.();
-      noteEnd();
+  const { store } = context;
+  const began = performance.now();
+  try {
+    return store.replica.moment.run(() => {
+      const noteChanges = observeChanges(context, named, request);
+      const blocked =
+        command.addsItems === true
+          ? addItems(store, request.count, request.usedBytes, () => command.run(context, request))
+          : command.run(context, request);
+      if (blocked === undefined) {
+        auditCommand(context, named);
+        noteChanges?.();
+        return undefined;
+      }
+      // The connection reuses the request object.
+      const waiting = withObservedChanges(blocked, context, named, request.copy());
+      return attempt(context, waiting) ? undefined : waiting;
     });
+  } finally {
+    noteDuration(context, named, request, performance.now() - began);
   }
-  // A blocking command such as BLPOP: attempt it once, and block the client only if that fails. Copy the request,
-  // because the connection reuses the object.
-  const waiting = withObservedChanges(remainder, context, named, request.copy());
-  const outcome = attempt(context, waiting);
-  if (outcome === false) return waiting;
-  return outcome === true ? undefined : outcome;
-}
-
-/**
- * Runs a command under two memory limits. `withLimitedMemory` limits the memory that its steps hold. `runPaced` delays
- * a read with a long reply while too many other long replies are in flight.
- */
-function runWithinMemory(context: Context, { name, command }: NamedCommand, request: Request): Remainder {
-  const { reply, server } = context;
-  const replyStart = reply.size;
-  // This calls `command.run`. For a write of several items, it checks the memory once, so the write cannot fail
-  // halfway.
-  const remainder = runAsOneWrite(context, name, command, request);
-  if (remainder !== undefined && isSteps(remainder)) {
-    // Only plain reads outside transactions and scripts may be paced, because pacing aborts and retries the command.
-    if (mayBePaced(context, command)) return runPaced(context, command, request, remainder);
-    return command.keys === undefined ? remainder : withLimitedMemory(context, remainder);
-  }
-  const isLong = reply.size - replyStart >= LONG_ANSWER_BYTES;
-  const mustRetry = isLong && !server.connectionMemory.readPace.hasRoom && mayBePaced(context, command);
-  if (!mustRetry) return remainder ?? undefined;
-  // The read has completed, but there is no room for its long reply. Discard the reply, and retry later.
-  reply.truncate(replyStart);
-  return runPaced(context, command, request);
-}
-
-/** Completes the removal of an expired key, and then executes the request. */
-function* executeAfter(removal: Steps<void>, context: Context, request: Request): Steps<void> {
-  yield* removal;
-  const isAfterRemoval = true;
-  const remainder = execute(context, request, isAfterRemoval);
-  // A generator cannot hand a `Blocked` to the connection, so a command that would block times out at once. An example
-  // is a change of a bounded counter that would have to wait for quota ("rights") from other nodes.
-  if (isSteps(remainder)) yield* remainder;
-  else remainder?.replyTimeout();
 }
 
 /** Whether `runQuickly` may be used. It skips queueing, permissions, `maxmemory`, notifications and the slow log. */
@@ -175,20 +119,11 @@ function allowsFastPath({ client, server }: Context): boolean {
   );
 }
 
-/**
- * Tries to complete a blocked command. Returns false if it must keep waiting, and true if it has replied, possibly with
- * an error. If it has succeeded with a long reply, returns the steps that write the reply.
- */
-export function attempt(context: Context, command: Blocked): boolean | Steps<void> {
+/** Tries to complete a blocked command. Returns whether it has replied, possibly with an error. */
+export function attempt(context: Context, command: Blocked): boolean {
   const replyStart = context.reply.size;
-  // `store.dot` is the number of this node's last write.
-  const dotBefore = context.store.dot;
   try {
-    const outcome = command.attempt();
-    if (typeof outcome === 'boolean') return outcome;
-    // A command that has written must deliver its reply, so it is exempt from the memory limit.
-    const hasWritten = context.store.dot !== dotBefore;
-    return replyInSteps(context, hasWritten ? outcome : withLimitedMemory(context, outcome));
+    return context.store.replica.moment.run(() => command.attempt());
   } catch (error) {
     context.reply.truncate(replyStart);
     replyError(context, error);
@@ -196,28 +131,7 @@ export function attempt(context: Context, command: Blocked): boolean | Steps<voi
   }
 }
 
-/**
- * Runs the steps of a command, and turns an error into its reply.
- * @param onSuccess is called after the last step
- */
-function* replyInSteps(context: Context, steps: Steps<void>, onSuccess?: () => void): Steps<void> {
-  const { reply } = context;
-  let replyStart = reply.size;
-  try {
-    for (const step of steps) {
-      yield step;
-      // Take the position again, because other clients have used the reply buffer during the pause.
-      replyStart = reply.size;
-    }
-    onSuccess?.();
-  } catch (error) {
-    reply.truncate(replyStart);
-    replyError(context, error);
-  }
-}
-
 function replyError({ client, reply, server }: Context, error: unknown): void {
-  // EXEC reads this flag. If a command has lacked memory, EXEC protects its keys from the rest of the transaction.
   if (isLackOfRoom(error)) client.hasLackedRoom = true;
   if (error instanceof RedisError) reply.error(error.message);
   else reply.error(textOfError(server.service.internalErrors.report(error)));
@@ -255,9 +169,8 @@ function checkArity({ name, command }: NamedCommand, count: number): void {
 function checkClientState({ client, route, server }: Context, { name, command }: NamedCommand, request: Request): void {
   if (command.allowsAnonymous !== true) {
     if (!client.isAuthenticated) throw new RedisError('NOAUTH Authentication required.');
-    // `refusal` is set while the node serves no clients, for example while it stops. The commands of a running EXEC
-    // (`mustFinishCommand`) are exempt, so that the transaction does not stay half done.
-    if (server.refusal !== undefined && command.isAlwaysServed !== true && !client.mustFinishCommand) {
+    // `refusal` is set while the node serves no clients, for example while it stops.
+    if (server.refusal !== undefined && command.isAlwaysServed !== true) {
       const isServed = server.refusal.code === 'SHUTTING_DOWN' && route?.servesWhileStopping(command, request) === true;
       if (!isServed) throw server.refusal;
     }

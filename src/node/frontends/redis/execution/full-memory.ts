@@ -5,10 +5,9 @@
  * A full node still has *headroom*, which it keeps for the writes of other nodes. `store.withReplicationMemoryLimit`
  * lets local writes use that headroom, so that work that has begun can complete.
  *
- * - A command that adds several items, such as `RPUSH list a b c`, is checked before its first item. If it takes
- *   several steps, it continues in the headroom.
+ * - A command that adds several items, such as `RPUSH list a b c`, is checked once, before its first item.
  * - A transaction is refused as a whole, unless it only reads and removes.
- * - The commands of a script are not known in advance. Once a script has removed something, it may use the headroom.
+ * - The commands of a script are not known in advance. Once a script has written, it may use the headroom.
  *
  * The setting `maxmemory` is a second limit, only for the Redis clients of this node. It is checked before a command.
  * The two limits treat the commands of a transaction differently:
@@ -19,9 +18,9 @@
  *   other writes (`addsData`)       refused             refused
  */
 import { MerganserError } from '../../../../base/error.js';
-import { isSteps, type Steps } from '../../../../base/steps.js';
+import { checkCapacity } from '../../../../store/capacity.js';
 import type { Engine } from '../../../../store/engine.js';
-import { changesData, type Command, type Context, subcommandOf } from './command.js';
+import { type Context, subcommandOf } from './command.js';
 import { sumOver } from '../keys/keyspace.js';
 import { RedisError, textOfError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
@@ -45,53 +44,36 @@ const METADATA_WRITES: ReadonlySet<string> = new Set(
   ].flatMap((names) => names.split(' ')),
 );
 
-/**
- * Calls `Command.run`. If the command adds items, memory is checked once for all of them, so that the command does not
- * fail halfway. One check is enough, because a very long request does not get here whole: long-requests.ts splits it
- * into short ones.
- */
-export function runAsOneWrite(
-  context: Context,
-  name: string,
-  command: Command,
-  request: Request,
-): ReturnType<Command['run']> {
-  if (!addsItems(name, command)) return command.run(context, request);
-  const rest = context.store.withCheckedMemory(() => command.run(context, request));
-  // A command that is not finished returns a generator with its remaining steps.
-  return rest !== undefined && isSteps(rest) ? completeWrites(context.store, rest) : rest;
-}
-
-/** Whether a command writes a list of items, as RPUSH, SADD and HSET do. */
-export function addsItems(name: string, command: Command): boolean {
-  // Only commands that take a list of items have `splitting`, the rule for dividing a long request.
-  return command.splitting !== undefined && changesData(command) && !REMOVALS.has(name);
-}
+/** The estimated memory for items: a multiple of their length, and a fixed amount for each. */
+const [MEMORY_FACTOR, ITEM_BYTES] = [2, 200];
 
 /**
- * Runs the steps of a write that has passed the memory check. If memory becomes full, they continue in the headroom.
- * Errors: OUT_OF_MEMORY if the headroom is used up too; the message states if a part of the command has taken effect.
+ * Admits all writes of `work`, or none. Errors: OUT_OF_MEMORY, TOO_MANY_KEYS.
+ * @param bytes the total length of the `count` items
  */
-export function* completeWrites(store: Engine, steps: Steps<void>): Steps<void> {
-  let hasWritten = false;
-  // `store.dot` advances with each local write. Read it again after each pause, to ignore the writes of other clients.
-  let { dot } = store;
-  try {
-    for (;;) {
-      const step = store.withReplicationMemoryLimit(() => steps.next());
-      if (step.done === true) return;
-      hasWritten ||= store.dot !== dot;
-      yield step.value;
-      ({ dot } = store);
-    }
-  } catch (error) {
-    const isFull = error instanceof MerganserError && error.code === 'OUT_OF_MEMORY';
-    const isHalfDone = isFull && (hasWritten || store.dot !== dot);
-    if (!isHalfDone) throw error;
-    throw new MerganserError('OUT_OF_MEMORY', `a part of the command has taken effect, but ${error.message}`);
-  } finally {
-    steps.return();
-  }
+export function addItems<T>(store: Engine, count: number, bytes: number, work: () => T): T {
+  if (count === 0) return work();
+  checkCapacity(store.replica.cells, count);
+  // The estimate can be far too high, so it must not end a transaction that was admitted as a whole.
+  if (!store.replica.moment.hasWritten) store.replica.moment.checkRoom(MEMORY_FACTOR * bytes + ITEM_BYTES * count);
+  return store.withCheckedMemory(work);
+}
+
+/** Replaces a key of any type with the items that `add` writes, and replies with their number. */
+export function storeItems<T>(
+  { store, strings, reply }: Context,
+  key: string,
+  items: readonly T[],
+  lengthOf: (item: T) => number,
+  add: (item: T) => void,
+): void {
+  const bytes = items.reduce((sum, item) => sum + lengthOf(item), 0);
+  store.replica.moment.checkRoom(bytes);
+  addItems(store, items.length, bytes, () => {
+    strings.delete(key);
+    for (const item of items) add(item);
+  });
+  reply.integer(items.length);
 }
 
 /**
@@ -103,7 +85,7 @@ export function checkMemoryFor(context: Context, queue: readonly Request[]): voi
   const anyRequest = (test: typeof writesBeyondRemovals): boolean =>
     queue.some((request) => test(context, request) || runsScript(request));
   if (isAboveMaxMemory(context) && anyRequest(addsData)) throw execAbort(ABOVE_MAX_MEMORY);
-  const refusal = refusalIfFull(context.store);
+  const refusal = refusalIfFull(context.store, queue);
   if (refusal !== undefined && anyRequest(writesBeyondRemovals)) throw execAbort(refusal);
 }
 
@@ -119,7 +101,7 @@ function execAbort(refusal: string): RedisError {
 export function checkMaxMemory(context: Context, request?: Request): void {
   if (!isAboveMaxMemory(context)) return;
   const { client, server } = context;
-  if (client.mustFinishCommand || client.ignoresMaxMemory || server.scripts.hasWritten) return;
+  if (client.isInExec || client.ignoresMaxMemory || server.scripts.hasWritten) return;
   if (request === undefined || addsData(context, request)) throw new RedisError(ABOVE_MAX_MEMORY);
 }
 
@@ -131,9 +113,12 @@ function isAboveMaxMemory({ server, store }: Context): boolean {
 }
 
 /** The error reply with which the store refuses writes for lack of memory, if it does. */
-function refusalIfFull(store: Engine): string | undefined {
+function refusalIfFull(store: Engine, queue: readonly Request[]): string | undefined {
   try {
     store.checkMemory();
+    store.replica.moment.checkRoom(
+      queue.reduce((sum, { count, usedBytes }) => sum + usedBytes + ITEM_BYTES * count, 0),
+    );
     return undefined;
   } catch (error) {
     if (!(error instanceof MerganserError)) throw error;
@@ -157,23 +142,4 @@ function addsData(context: Context, request: Request): boolean {
   if (name === 'function') return ['load', 'restore'].includes(request.word(1));
   const fullName = name === 'xgroup' ? `${name}|${request.word(1)}` : name;
   return writesBeyondRemovals(context, request) && !METADATA_WRITES.has(fullName);
-}
-
-/** Runs the commands of one script. After the first removal, all further commands may use the headroom. */
-export class ScriptWrites {
-  readonly #store: Engine;
-  #hasRemoved = false;
-
-  constructor(store: Engine) {
-    this.#store = store;
-  }
-
-  /** @param name of the command that `execute` runs, in lower case */
-  run(name: string, execute: () => void): void {
-    if (this.#hasRemoved) return this.#store.withReplicationMemoryLimit(execute);
-    const dotBefore = this.#store.dot;
-    execute();
-    // `dot` advances only if the command has changed data, so DEL of an absent key does not count.
-    this.#hasRemoved = this.#store.dot !== dotBefore && REMOVALS.has(name);
-  }
 }

@@ -1,7 +1,5 @@
 /** Checks and executes the commands that a script sends with `redis.call`. */
-import { isSteps } from '../../../../base/steps.js';
 import { acceptsCount, type Command, type Context, subcommandOf } from './command.js';
-import { ScriptWrites } from './full-memory.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import type { ScriptCall } from '../scripts/interpreter.js';
@@ -11,10 +9,8 @@ import type { ScriptCall } from '../scripts/interpreter.js';
  * The callback then cuts that reply out of the writer, and returns the bytes to the script.
  */
 export function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['execute'] {
-  const { store, server, reply, client, commands, call } = context;
-  // Lets a script that has removed data finish its writes even if memory is full.
-  const writes = new ScriptWrites(store);
-  return (request, scriptRespVersion, checkTime) => {
+  const { server, reply, client, commands, call } = context;
+  return (request, scriptRespVersion) => {
     const { respVersion, size: replyStart, errorCounts } = reply;
     reply.respVersion = scriptRespVersion;
     // Disable the error statistics. An error counts only if the script passes it on to its client.
@@ -22,15 +18,8 @@ export function commandCallerFor(context: Context, isReadOnly: boolean): ScriptC
     client.isInScript = true;
     try {
       checkCommand(commands, request, isReadOnly);
-      const run = (): void => {
-        const unfinished = call(request);
-        // `call` returns steps for a long command, a `Blocked` for a blocking one, and otherwise undefined. A script
-        // cannot wait: steps run without pauses, and a blocked command times out at once.
-        if (isSteps(unfinished)) for (const _ of unfinished) checkTime();
-        else unfinished?.replyTimeout();
-      };
       // Limit the reply to the size that Lua can receive, so that a larger pop fails before it removes anything.
-      reply.withLimit(server.scripts.maxReplyBytes, () => writes.run(request.word(0), run));
+      reply.withLimit(server.scripts.maxReplyBytes, () => call(request));
     } catch (error) {
       if (!(error instanceof RedisError)) throw error;
       reply.error(error.message);
@@ -48,7 +37,7 @@ function isAllowedInScript(name: string, command: Command): boolean {
   // `allowsAnonymous` marks commands such as AUTH and HELLO, and `isNeverQueued` commands such as EXEC.
   const changesConnection = command.allowsAnonymous === true || command.isNeverQueued === true || name === 'client';
   const changesSubscriptions = command.isForSubscribers === true && name !== 'ping';
-  // Only the commands for scripts and functions have `isReady`.
+  // A command with `isReady` may have to wait, or is a script itself.
   const concernsScripts = command.isReady !== undefined;
   return !changesConnection && !changesSubscriptions && !concernsScripts && command.mustRunAlone !== true;
 }

@@ -3,7 +3,7 @@
  * in that range, `[^a]` any character except `a`. A backslash makes the next character literal.
  *
  * Cost: at most the length of the pattern times that of the text, whatever the pattern: some milliseconds for the
- * longest ones. A caller that compares many texts must do it in steps.
+ * longest ones.
  */
 import { MAX_KEY_BYTES } from '../../../../base/limits.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -67,7 +67,8 @@ export class Glob {
 }
 
 function matchesPart(part: Part, character: string): boolean {
-  if (typeof part === 'string') return part === ANY_CHARACTER || part.slice(LITERAL.length) === character;
+  if (typeof part === 'string')
+    return part === ANY_CHARACTER || part.codePointAt(LITERAL.length) === character.codePointAt(0);
   return part.ranges.some(([from, to]) => from <= character && character <= to) !== part.isNegated;
 }
 

@@ -5,7 +5,6 @@
  */
 import { createHash } from 'node:crypto';
 import { MAX_PARTITIONS } from '../../../../base/limits.js';
-import type { Steps } from '../../../../base/steps.js';
 import { HASHES } from '../../../../store/indexes/key-index.js';
 import type { Keyspace } from './keyspace.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -13,11 +12,11 @@ import { NO_CURSOR, type Page } from './scan.js';
 
 const CHECKSUMS = Math.floor(Number.MAX_SAFE_INTEGER / HASHES / MAX_PARTITIONS);
 
-export function* scanPartitions(
+export function scanPartitions(
   mastered: ReadonlyMap<number, Keyspace>,
   cursor: number,
-  scanOne: (keyspace: Keyspace, cursor: number) => Steps<Page>,
-): Steps<Page> {
+  scanOne: (keyspace: Keyspace, cursor: number) => Page,
+): Page {
   const digest = createHash('sha1')
     .update([...mastered.keys()].join())
     .digest();
@@ -30,7 +29,7 @@ export function* scanPartitions(
     if (cursor === NO_CURSOR) return { next: NO_CURSOR, names: [] };
     throw new RedisError('ERR invalid cursor: partitions have moved, or it is from another node; scan all nodes again');
   }
-  const { next, names } = yield* scanOne(keyspace, cursor % HASHES);
+  const { next, names } = scanOne(keyspace, cursor % HASHES);
   const nextIndex = next === NO_CURSOR ? nextWithKeys(index + 1) : index;
   return { next: nextIndex < 0 ? NO_CURSOR : (base + nextIndex) * HASHES + next, names };
 }

@@ -12,18 +12,15 @@
  *
  * Cost: a page visits a limited number of cells, so it can be empty although more pages follow.
  */
-import { LARGE_BYTES } from '../../../../base/encoded-items.js';
-import type { Steps } from '../../../../base/steps.js';
 import { type Cells, CHILD, INTERNAL, LIVE } from '../../../../store/cells.js';
 import type { Engine } from '../../../../store/engine.js';
 import { HASHES } from '../../../../store/indexes/key-index.js';
 import { Glob } from './glob.js';
-import { ITEMS_AT_ONCE, replyInParts } from '../execution/long-replies.js';
 import { bytesOfName } from './names.js';
 import { NOT_INTEGER, RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
-import { type Text, textInSteps } from '../strings/stored-text.js';
+import { textOf } from '../strings/stored-text.js';
 
 const DEFAULT_COUNT = 10;
 const MAX_VISITED_ELEMENTS = 10_000;
@@ -106,7 +103,7 @@ export function scanOptions(request: Request, from: number, noValuesOption?: str
  * A page of the elements of a key. A small key returns all its elements at once, in the order of their creation.
  * @param tag type of the key
  */
-export function* scanElements({ replica }: Engine, tag: number, key: string, options: ScanOptions): Steps<Page> {
+export function scanElements({ replica }: Engine, tag: number, key: string, options: ScanOptions): Page {
   const { cells, containers } = replica;
   // The container is the cell of the key itself. It has no parent, and the elements are its children.
   const container = cells.find(tag, cells.encode(key, NO_CELL), NO_CELL);
@@ -119,14 +116,14 @@ export function* scanElements({ replica }: Engine, tag: number, key: string, opt
   const candidates: Candidate[] = [];
   for (const cell of elements.slice(0, maxVisited))
     if ((cells.flags(cell) & LIVE) !== 0) candidates.push({ position: cell, name: cells.name(cell) });
-  return yield* pageOf(candidates, elements[maxVisited] ?? NO_CURSOR, { ...options, count });
+  return pageOf(candidates, elements[maxVisited] ?? NO_CURSOR, { ...options, count });
 }
 
 /**
  * A page of the keys of all databases.
  * @param accepts whether to list the key with this cell
  */
-export function* scanKeys({ replica }: Engine, options: ScanOptions, accepts: (cell: number) => boolean): Steps<Page> {
+export function scanKeys({ replica }: Engine, options: ScanOptions, accepts: (cell: number) => boolean): Page {
   replica.finishMerging();
   const { cells } = replica;
   const candidates: Candidate[] = [];
@@ -143,40 +140,21 @@ export function* scanKeys({ replica }: Engine, options: ScanOptions, accepts: (c
     visited += range.visited;
     rangeSize = Math.min(2 * rangeSize, LARGEST_RANGE);
   }
-  return yield* pageOf(candidates, next < HASHES ? next : NO_CURSOR, options);
+  return pageOf(candidates, next < HASHES ? next : NO_CURSOR, options);
 }
 
 /**
  * Replies with the next cursor and the names of a page.
  * @param readValue if given, each name is followed by its value, which may still be encoded
  */
-export function* replyPage(
-  reply: ReplyWriter,
-  { next, names }: Page,
-  readValue?: (name: string) => unknown,
-): Steps<void> {
-  const texts: Text[] = [];
-  let bytes = 0;
-  for (const [i, name] of names.entries()) {
-    let length = 0;
-    if (readValue === undefined) texts.push(bytesOfName(name));
-    else {
-      const value = yield* textInSteps(readValue(name));
-      // Another client may have removed the element during a pause.
-      if (value !== undefined) texts.push(bytesOfName(name), value);
-      length = value?.length ?? 0;
-    }
-    bytes += length;
-    // Throws as soon as the values exceed the size limit for a reply.
-    reply.checkRoom(bytes);
-    if (length > LARGE_BYTES || (i + 1) % ITEMS_AT_ONCE === 0) yield;
+export function replyPage(reply: ReplyWriter, { next, names }: Page, readValue?: (name: string) => unknown): void {
+  reply.array(2);
+  reply.bulk(`${next}`);
+  reply.array(readValue === undefined ? names.length : 2 * names.length);
+  for (const name of names) {
+    reply.bulk(bytesOfName(name));
+    if (readValue !== undefined) reply.bulk(textOf(readValue(name)));
   }
-  const begin = (): void => {
-    reply.array(2);
-    reply.bulk(`${next}`);
-    reply.array(texts.length);
-  };
-  yield* replyInParts(reply, texts, begin, (text) => reply.bulk(text));
 }
 
 /** A key or an element that was visited. */
@@ -190,7 +168,7 @@ interface Candidate {
  * point between them, so the page includes all of them even beyond `count`.
  * @param next the cursor to return if the page uses up `candidates`
  */
-function* pageOf(candidates: readonly Candidate[], next: number, { pattern, count }: ScanOptions): Steps<Page> {
+function pageOf(candidates: readonly Candidate[], next: number, { pattern, count }: ScanOptions): Page {
   const names: string[] = [];
   let lastListed = NO_CURSOR;
   for (const { position, name } of candidates) {
@@ -200,7 +178,6 @@ function* pageOf(candidates: readonly Candidate[], next: number, { pattern, coun
       names.push(name);
       lastListed = position;
     }
-    if (pattern !== undefined) yield;
   }
   return { next, names };
 }

@@ -1,7 +1,4 @@
 /** The types of keys, as Redis clients see them. */
-import { MerganserError } from '../../../../base/error.js';
-import type { Steps } from '../../../../base/steps.js';
-import type { Engine } from '../../../../store/engine.js';
 
 /**
  * Type of the store → its name in Redis. For a type without an entry, TYPE returns the name that the store uses. Redis
@@ -24,21 +21,4 @@ export function redisTypeOf(type: string | undefined): string {
 /** Throws TYPE_CONFLICT (WRONGTYPE) if the handle's key has another type. Any read checks that, so `size` will do. */
 export function checkType(handle: { size(): number }): void {
   handle.size();
-}
-
-/**
- * For commands that accept a key of any type, and so must not reply with WRONGTYPE. Repeats `read` if another client
- * deletes the key or gives it another type during a pause.
- */
-export function* readAnyType<T>(store: Engine, key: string, read: () => Steps<T>): Steps<T> {
-  for (;;) {
-    const type = store.type(key);
-    try {
-      const result = yield* read();
-      if (store.type(key) === type) return result;
-    } catch (error) {
-      const isConflict = error instanceof MerganserError && error.code === 'TYPE_CONFLICT';
-      if (!isConflict || store.type(key) === type) throw error;
-    }
-  }
 }

@@ -9,7 +9,7 @@
  *
  *   [0, #start)      taken: the socket may still be sending them, so they are not overwritten, except after `reuse`
  *   [#start, #end)   pending: `take` removes them all for sending. `truncate` discards their tail, for example after
- *                    an error. `cut` removes and returns their tail, for a command that pauses within its reply
+ *                    an error. `cut` removes and returns their tail, for a script
  *   [#end, …)        free
  *
  * Cost: one allocation for many replies; a large value is not copied twice.
@@ -42,10 +42,8 @@ export class ReplyWriter {
   respVersion: 2 | 3 = 2;
   /** Counts the errors that are written; undefined while they do not reach a client. */
   errorCounts: ErrorCounts | undefined;
-  /** Bytes of the current reply that a long command has cut out before a pause. They count towards its limit. */
-  keptBytes = 0;
-  /** The bytes that `cut` has returned. large-reads.ts resets and reads this counter to measure a command's memory. */
-  cutBytes = 0;
+  /** Called before a long reply allocates this many bytes. Throws if they do not fit. */
+  checkMemory: ((bytes: number) => void) | undefined;
   #hasLimit = true;
   #maxBytes = MAX_REPLY_BYTES;
   #block: Buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES);
@@ -86,7 +84,6 @@ export class ReplyWriter {
   cut(size: number): Buffer {
     const removed = this.#block.subarray(this.#start + size, this.#end);
     this.truncate(size);
-    this.cutBytes += removed.length;
     // Later replies must not overwrite `removed`, which is a view of the block. Usually, return a copy. If it is huge,
     // it is cheaper to return the view, and to continue in a new block.
     if (removed.length <= Math.max(size, MAX_KEPT_BLOCK_BYTES)) return Buffer.from(removed);
@@ -99,20 +96,6 @@ export class ReplyWriter {
     this.#reserve(replies.length);
     this.#block.set(replies, this.#end);
     this.#end += replies.length;
-  }
-
-  /** Like `append`, but without a copy if the replies are long and no others precede them. */
-  adopt(replies: Buffer): void {
-    if (this.size > 0 || replies.length <= BLOCK_BYTES) return this.append(replies);
-    this.#block = replies;
-    this.#start = 0;
-    this.#end = replies.length;
-  }
-
-  /** Like `append` for each part, but the buffer grows only once. */
-  appendAll(parts: readonly Buffer[]): void {
-    this.#reserve(parts.reduce((sum, { length }) => sum + length, 0));
-    for (const part of parts) this.append(part);
   }
 
   ok(): void {
@@ -159,9 +142,8 @@ export class ReplyWriter {
     if (value === undefined) return this.null();
     if (isBytes(value)) return this.#bulkBytes(value);
     const { length } = value;
-    // A UTF-16 unit takes at most three bytes.
-    this.#reserveWithinLimit(3 * length + NUMBER_BYTES);
     const bytes = Buffer.byteLength(value);
+    this.#reserveWithinLimit(bytes + NUMBER_BYTES);
     this.#numberLine(BULK, bytes);
     const isAscii = bytes === length;
     if (isAscii) this.#end += this.#block.write(value, this.#end, 'latin1');
@@ -297,14 +279,14 @@ export class ReplyWriter {
 
   /** Errors: ERR if the reply would become too large with this many further bytes. */
   checkRoom(bytes: number): void {
-    if (this.keptBytes + this.size + bytes > this.#maxBytes && this.#hasLimit)
+    if (this.size + bytes > this.#maxBytes && this.#hasLimit)
       throw new LongReplyError(`ERR the reply would have more than ${this.#maxBytes} bytes; request less at once`);
   }
 
   /** Calls `write` with a lower limit, so that it can add at most this many bytes. */
   withLimit(bytes: number, write: () => void): void {
     const before = this.#maxBytes;
-    this.#maxBytes = Math.min(before, this.keptBytes + this.size + bytes);
+    this.#maxBytes = Math.min(before, this.size + bytes);
     try {
       write();
     } finally {
@@ -329,7 +311,9 @@ export class ReplyWriter {
   /** Like `#reserve`, but throws ERR beyond the size limit. Only bulks use it, so an error reply always fits. */
   #reserveWithinLimit(bytes: number): void {
     this.checkRoom(bytes);
-    this.#reserve(bytes);
+    if (this.#block.length - this.#end >= bytes) return;
+    if (this.#hasLimit && this.size + bytes > BLOCK_BYTES) this.checkMemory?.(this.size + bytes);
+    this.#moveToNewBlock(bytes);
   }
 
   /** Makes room for this many bytes. If the block is too full, moves the replies that were not taken to a new one. */

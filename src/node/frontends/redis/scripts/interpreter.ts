@@ -65,9 +65,8 @@ export interface ScriptCall {
   readonly functionName?: string;
   /**
    * Executes a command for the script, and returns its reply in this version of the protocol.
-   * @param checkTime throws an error when the script has used its time
    */
-  execute(this: void, request: Request, respVersion: RespVersion, checkTime: () => void): Buffer;
+  execute(this: void, request: Request, respVersion: RespVersion): Buffer;
 }
 
 type RespVersion = ReplyWriter['respVersion'];
@@ -170,9 +169,8 @@ export class Interpreter {
     return {
       call: (stack) => {
         const request = requestIn(stack);
-        const checkTime = (): void => this.#lua.checkTime();
-        pushReply(stack, (this.#runningScript as ScriptCall).execute(request, this.#respVersion, checkTime));
-        checkTime();
+        pushReply(stack, (this.#runningScript as ScriptCall).execute(request, this.#respVersion));
+        this.#lua.checkTime();
         return 1;
       },
       setresp: (stack) => {

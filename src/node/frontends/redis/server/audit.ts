@@ -2,7 +2,6 @@
  * Writes the administrative commands of Redis clients to the audit log, such as CONFIG SET, CLIENT KILL and FUNCTION
  * LOAD. Commands of clients without credentials are omitted, because the node executes none of them.
  */
-import type { Steps } from '../../../../base/steps.js';
 import { MerganserError } from '../../../../base/error.js';
 import { logAction } from '../../../runtime/audit.js';
 import type { Context } from '../execution/command.js';
@@ -26,15 +25,4 @@ export function auditCommand({ client, server }: Context, { name, command }: Nam
   // The subcommand `config|set` is logged as CONFIG SET.
   const action = name.replace('|', ' ').toUpperCase();
   logAction(server.service.log, action, requester, error === undefined ? undefined : code);
-}
-
-/** Wraps a command that runs as a generator (`steps`), and logs the command once it has finished or failed. */
-export function* auditSteps(context: Context, named: NamedCommand, steps: Steps<void>): Steps<void> {
-  try {
-    yield* steps;
-  } catch (error) {
-    auditCommand(context, named, error);
-    throw error;
-  }
-  auditCommand(context, named);
 }

@@ -7,7 +7,6 @@ import type { Client } from '../connections/client.js';
 import type { ClusterView } from './cluster-ports.js';
 import { CommandRate } from './command-rate.js';
 import { ErrorCounts } from './error-counts.js';
-import { HeldKeys } from '../execution/held-keys.js';
 import { KeyEvents } from '../pubsub/key-events.js';
 import { Keyspace } from '../keys/keyspace.js';
 import { Monitors } from './monitors.js';
@@ -40,16 +39,10 @@ export class Server {
    * Whether a SET in the current batch of requests has read the wall clock. Later ones in the batch reuse that time.
    */
   hasReadClock = false;
-  /** Only one command at a time may use much memory. This is its client, if there is one (large-reads.ts). */
-  largeReader: Client | undefined;
-  /** Clients whose connection has closed while their command, which changes data, is still running. */
-  readonly departed: Set<Client> = new Set();
   /** The node's own store. With partitions, it has no keys, and only commands without keys run in it. */
   readonly keyspace: Keyspace;
   /** Undefined without partitions. */
   cluster: ClusterView | undefined;
-  /** The write lock of long commands such as RENAME. */
-  readonly heldKeys: HeldKeys = new HeldKeys();
   /** The clients that have sent MONITOR. */
   readonly monitors: Monitors = new Monitors();
   /** The ID of the newest client. IDs are never used again, as CLIENT KILL and CLIENT UNBLOCK name clients by them. */

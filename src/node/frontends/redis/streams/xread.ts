@@ -1,24 +1,12 @@
-/**
- * What XREAD and XREADGROUP share: their arguments and their replies.
- *
- * Steps that pause in the middle of a reply must run within `writeInParts`, which sets the unfinished reply aside while
- * other clients are served.
- */
-import { MAX_OPENED_KEYS } from '../../../../base/limits.js';
-import type { Steps } from '../../../../base/steps.js';
+/** What XREAD and XREADGROUP share: their arguments and their replies. */
 import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
 import type { Context } from '../execution/command.js';
-import { finishWithinMemory } from '../execution/large-reads.js';
-import { withoutLimit, writeInParts } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import { checkKeyCount, checkOpenedKeys } from '../execution/request-limits.js';
 import type { Request } from '../resp/request.js';
 import { writeEntries } from './stream-entries.js';
-
-/** A blocking read cannot pause while it collects entries, so their number is limited. The next read gets the rest. */
-const MAX_BLOCKING_ENTRIES = 1000;
 /** The most repeated keys in one read. Each repetition keeps the entries of its stream in memory once more. */
 const MAX_REPEATED_KEYS = 10;
 
@@ -58,7 +46,6 @@ export function readOptions(request: Request, from: number, newEntriesSign: stri
     } else throw syntaxError();
   }
   const { keys, ids } = keysAndIdsIn(request, i + 1, newEntriesSign);
-  if (timeoutMs !== undefined) limit = Math.min(limit, Math.ceil(MAX_BLOCKING_ENTRIES / keys.length));
   return { keys, ids, limit, timeoutMs, needsNoAcknowledgement };
 }
 
@@ -71,7 +58,7 @@ function keysAndIdsIn(request: Request, from: number, newEntriesSign: string): P
     const message = `for each stream key an ID or '${newEntriesSign}' must be specified.`;
     throw new RedisError(`ERR Unbalanced '${request.word(0)}' list of streams: ${message}`);
   }
-  checkKeyCount('this command', keyCount, MAX_OPENED_KEYS);
+  checkKeyCount('this command', keyCount);
   const firstId = from + keyCount;
   const ids = Array.from({ length: keyCount }, (_, i) => request.text(firstId + i));
   const keys = request.keys(from, firstId);
@@ -92,37 +79,21 @@ export interface Found {
   readonly noteSent?: () => void;
 }
 
-/** Reads entries and replies with them, or with null if there are none. For reads that do not block. */
-export function* replyFound(context: Context, read: Steps<Found[]>): Steps<void> {
-  yield* sendFound(context, yield* read);
-}
-
-/**
- * One attempt of a blocking read. It finds the entries without a pause, because other clients may compete for them.
- * Returns false if there are none, true if the reply is complete, or else the steps that write the rest of the reply.
- */
-export function replyIfFound(context: Context, read: Steps<Found[]>): boolean | Steps<void> {
-  const found = finishWithinMemory(context, read);
-  if (found.length === 0) return false;
-  const steps = sendFound(context, found);
-  // Run the first step now. It completes a short reply.
-  const isComplete = steps.next().done === true;
-  return isComplete ? true : steps;
-}
-
-function* sendFound(context: Context, found: readonly Found[]): Steps<void> {
-  yield* writeInParts(context.reply, writeFound(context, found));
+/** Replies with the entries, or with null if there are none. */
+export function replyFound({ reply }: Context, found: readonly Found[]): void {
+  // Entries that a group has recorded as delivered must reach the client.
+  if (found.some(({ isDelivered }) => isDelivered)) reply.withoutLimit(() => writeStreams(reply, found));
+  else writeStreams(reply, found);
   for (const { noteSent } of found) noteSent?.();
 }
 
-/** Writes the reply to a read. Must run within `writeInParts`. */
-export function writeFound({ reply }: Context, found: readonly Found[]): Steps<void> {
-  const writing = writeStreams(reply, found);
-  // Entries that a group has recorded as delivered must reach the client, so turn off the size limit for replies.
-  return found.some(({ isDelivered }) => isDelivered) ? withoutLimit(reply, writing) : writing;
+/** One attempt of a blocking read. Returns whether it has replied. */
+export function replyIfFound(context: Context, found: readonly Found[]): boolean {
+  if (found.length > 0) replyFound(context, found);
+  return found.length > 0;
 }
 
-function* writeStreams(reply: ReplyWriter, found: readonly Found[]): Steps<void> {
+function writeStreams(reply: ReplyWriter, found: readonly Found[]): void {
   if (found.length === 0) return reply.nullArray();
   // RESP3 has a map, RESP2 a list of pairs.
   if (reply.respVersion === 3) reply.map(found.length);
@@ -130,6 +101,6 @@ function* writeStreams(reply: ReplyWriter, found: readonly Found[]): Steps<void>
   for (const { key, entries } of found) {
     if (reply.respVersion === 2) reply.array(2);
     reply.bulk(bytesOfName(key));
-    yield* writeEntries(reply, entries);
+    writeEntries(reply, entries);
   }
 }

@@ -2,21 +2,19 @@
  * XREADGROUP: delivers new entries of streams to a consumer of a group, or repeats its *pending* entries, which it has
  * received but not acknowledged.
  */
-import { forEachInSteps, LATER, type Batches, type Steps } from '../../../../base/steps.js';
+import { type Batches, finish, itemsOfBatches } from '../../../../base/steps.js';
 import { type LazyValue, toStorable } from '../../../../base/value.js';
 import { entryBytes } from '../../../../crdt/log-codec.js';
 import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
 import type { PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';
 import type { Stream } from '../../../../store/handles/stream.js';
 import type { Blocked, Context } from '../execution/command.js';
-import { ReplyParts, writeInParts } from '../execution/long-replies.js';
 import { bytesOfName } from '../keys/names.js';
-import { untilRefused } from '../execution/partial-changes.js';
 import { blockOnKeys } from '../containers/pops.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { parseId } from './stream-arguments.js';
-import { type Found, type ReadOptions, readOptions, replyIfFound, writeFound } from './xread.js';
+import { type Found, readOptions, type ReadOptions, replyFound, replyIfFound } from './xread.js';
 
 /** In XREADGROUP, this takes the place of an ID to ask for entries that no consumer has received. */
 const UNDELIVERED = '>';
@@ -34,7 +32,7 @@ interface GroupRead extends ReadOptions {
 }
 
 /** XREADGROUP GROUP group consumer [COUNT n] [BLOCK ms] [NOACK] STREAMS KEY … ID … */
-export function xreadgroup(context: Context, request: Request): Steps<void> | Blocked {
+export function xreadgroup(context: Context, request: Request): void | Blocked {
   if (request.word(1) !== 'group') throw syntaxError();
   const [group, consumer] = [request.name(2), request.name(3)];
   const firstOption = 4;
@@ -54,11 +52,11 @@ export function xreadgroup(context: Context, request: Request): Steps<void> | Bl
   context.reply.checkRoom(0);
   // Only a read of new entries can block. A read of pending entries replies at once, even if there are none.
   const canBlock = timeoutMs !== undefined && ids.every((id) => id === UNDELIVERED);
-  if (!canBlock) return writeInParts(context.reply, readWithoutBlocking(context, read));
+  if (!canBlock) return readWithoutBlocking(context, read);
   for (const each of groups) each.noteConsumer(consumer);
   // `blockOnKeys` ignores deleted keys, but a client must receive NOGROUP if its stream is deleted while it waits. So
   // override two fields of its result: `attempt` reads all keys, and `endsWithKey` wakes the client on a deletion.
-  const attempt = (): boolean | Steps<void> => replyIfFound(context, deliverNew(context, read));
+  const attempt = (): boolean => replyIfFound(context, deliverNew(context, read));
   const wait = { type: 'stream', keys, endsWithKey: true } as const;
   return { ...blockOnKeys(context, 'stream', keys, timeoutMs, attempt), attempt, wait };
 }
@@ -73,10 +71,9 @@ function groupForRead(context: Context, key: string, name: string): StreamGroup 
 
 /**
  * Reads each stream of the request. The ID `>` delivers new entries; any other ID repeats the consumer's pending
- * entries after that ID. All checks come before the first delivery, because a delivery cannot be undone. Must run
- * within `writeInParts`, which buffers the reply across pauses.
+ * entries after that ID. All checks come before the first delivery, because a delivery cannot be undone.
  */
-function* readWithoutBlocking(context: Context, read: GroupRead): Steps<void> {
+function readWithoutBlocking(context: Context, read: GroupRead): void {
   const { store, reply } = context;
   const { keys, ids, consumer } = read;
   const repeated: Found[] = [];
@@ -85,19 +82,22 @@ function* readWithoutBlocking(context: Context, read: GroupRead): Steps<void> {
     const group = groupForRead(context, key, read.group);
     repeated.push({
       key,
-      entries: yield* ownPendingEntries(store.stream(key), group, consumer, ids[i] as string, read.limit),
+      entries: ownPendingEntries(store.stream(key), group, consumer, ids[i] as string, read.limit),
     });
   }
   // A reply with new entries is exempt from the size limit, but its repeated entries must still respect the limit. So
   // encode them into a throwaway buffer first, which throws if they are too large.
   const isMixed = repeated.length > 0 && repeated.length < keys.length;
-  if (isMixed) yield* new ReplyParts(reply).addInSteps(writeFound(context, repeated));
-  const delivered = yield* deliverNew(context, read);
-  yield* writeFound(context, inRequestOrder(read, repeated, delivered));
-  // Once entries have been delivered, the client must get the reply. `untilRefused` therefore swallows errors such as
-  // OUT_OF_MEMORY in this bookkeeping if the command has written.
-  const hasWritten = delivered.length > 0;
-  yield* untilRefused(store, noteRead(context, read, repeated, delivered), hasWritten);
+  if (isMixed) {
+    const replyStart = reply.size;
+    replyFound(context, repeated);
+    reply.truncate(replyStart);
+  }
+  store.withCheckedMemory(() => {
+    const delivered = deliverNew(context, read);
+    replyFound(context, inRequestOrder(read, repeated, delivered));
+    noteRead(context, read, repeated, delivered);
+  });
 }
 
 /** Merges both results in the order of the request, which may name a stream twice. */
@@ -113,7 +113,7 @@ function inRequestOrder({ keys, ids }: GroupRead, repeated: readonly Found[], de
 }
 
 /** Delivers the new entries of the streams for which the request has `UNDELIVERED`. */
-function* deliverNew(context: Context, read: GroupRead): Steps<Found[]> {
+function deliverNew(context: Context, read: GroupRead): Found[] {
   const found: Found[] = [];
   let room = MAX_DELIVERED_BYTES;
   // Called before each entry is delivered. Returning false stops the delivery.
@@ -122,64 +122,58 @@ function* deliverNew(context: Context, read: GroupRead): Steps<Found[]> {
     room -= entryBytes(toStorable(value));
     return true;
   };
-  function* deliver(): Steps<void> {
+  // A missing group must fail before the first delivery.
+  const groups = read.keys.map((key) => groupForRead(context, key, read.group));
+  context.store.withCheckedMemory(() => {
     for (const [i, key] of read.keys.entries()) {
       if (read.ids[i] !== UNDELIVERED) continue;
-      const group = groupForRead(context, key, read.group);
+      const group = groups[i] as StreamGroup;
       const needsAck = !read.needsNoAcknowledgement;
-      const entries = yield* group.readInSteps(read.consumer, read.limit, needsAck, reserve);
+      const entries = finish(group.readInSteps(read.consumer, read.limit, needsAck, reserve));
       if (entries.length > 0) found.push({ key, entries, isDelivered: true });
     }
-  }
-  // If a write is refused after some deliveries, return the entries so far instead of an error.
-  yield* untilRefused(context.store, deliver());
+  });
   return found;
 }
 
 /** Marks the consumer as seen in each group, and counts another delivery for each repeated entry. */
-function* noteRead(
+function noteRead(
   context: Context,
   { keys, group, consumer }: GroupRead,
   repeated: readonly Found[],
   delivered: readonly Found[],
-): Steps<void> {
+): void {
   // A delivery has recorded the consumer already.
   const noted = new Set(delivered.map(({ key }) => key));
   for (const key of keys) if (!noted.has(key)) groupForRead(context, key, group).noteConsumer(consumer);
-  for (const { key, entries } of repeated)
-    yield* countRedeliveries(context.store.stream(key).group(group), consumer, entries);
+  for (const { key, entries } of repeated) countRedeliveries(context.store.stream(key).group(group), consumer, entries);
 }
 
 /** The pending entries of a consumer after an ID. */
-function* ownPendingEntries(
+function ownPendingEntries(
   stream: Stream,
   group: StreamGroup,
   consumer: string,
   after: string,
   limit: number,
-): Steps<StreamEntry[]> {
+): StreamEntry[] {
   // `pendingInSteps` includes the entry `after` itself, so filter it out.
   const isWanted = ({ id, consumer: owner }: PendingEntry): boolean => owner === consumer && id !== after;
-  const pending = yield* firstPending(group.pendingInSteps(after), isWanted, limit);
-  const entries: StreamEntry[] = [];
-  yield* forEachInSteps(pending, ({ id }) => {
-    // Read again, because another client may have acknowledged or claimed the entry during a pause.
-    if (group.pendingEntry(id)?.consumer === consumer) entries.push({ id, value: stream.getInSteps(id) });
-  });
-  return entries;
+  const pending = firstPending(group.pendingInSteps(after), isWanted, limit);
+  return pending.map(({ id }) => ({ id, value: stream.getInSteps(id) }));
 }
 
 /**
  * Counts a repeated read of pending entries as a delivery, so that programs can find an entry that crashes its consumer
  * each time, and so that others do not claim the entries as idle.
  */
-function countRedeliveries(group: StreamGroup, consumer: string, entries: readonly StreamEntry[]): Steps<void> {
-  return forEachInSteps(entries, ({ id, value }) => {
+function countRedeliveries(group: StreamGroup, consumer: string, entries: readonly StreamEntry[]): void {
+  for (const { id, value } of entries) {
     // An entry without a value was removed from the stream, and does not count as delivered.
     const entry = value === undefined ? undefined : group.pendingEntry(id);
     // The undefined delivery time means now.
     if (entry?.consumer === consumer) group.assign(id, consumer, undefined, oneMoreDelivery(entry));
-  });
+  }
 }
 
 /** The delivery count plus one. It saturates, because XCLAIM RETRYCOUNT can set it to the largest safe integer. */
@@ -188,19 +182,17 @@ export function oneMoreDelivery({ deliveries }: PendingEntry): number {
 }
 
 /** The first `limit` of these pending entries for which `isWanted` is true. */
-export function* firstPending(
+export function firstPending(
   all: Batches<PendingEntry>,
   isWanted: (entry: PendingEntry) => boolean,
   limit: number,
-): Steps<PendingEntry[]> {
+): PendingEntry[] {
   const found: PendingEntry[] = [];
-  // Besides batches, `all` yields pauses: undefined, or LATER if it waits for other work. Pass these on.
-  for (const batch of all) {
-    if (batch !== LATER) found.push(...(batch ?? []).filter(isWanted));
+  for (const entry of itemsOfBatches(all)) {
     if (found.length >= limit) break;
-    yield batch === LATER ? LATER : undefined;
+    if (isWanted(entry)) found.push(entry);
   }
-  return found.slice(0, limit);
+  return found;
 }
 
 export function existingGroup({ store }: Context, key: string, name: string): StreamGroup | undefined {

@@ -1,10 +1,7 @@
 /** BITFIELD and BITFIELD_RO, which read and write integers of 1 to 64 bits at any bit offset of a string. */
-import { ITEMS_PER_STEP, type Steps } from '../../../../base/steps.js';
 import { BAD_OFFSET, bitAt, copyWithRoomFor, LAST_WINS, MAX_BITS, setBit } from './bits.js';
 import { atLeast, type Command, ONE_KEY } from '../execution/command.js';
-import { replyInParts } from '../execution/long-replies.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
-import { checkArgumentCount } from '../execution/request-limits.js';
 import type { Request } from '../resp/request.js';
 
 const BAD_TYPE = 'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.';
@@ -32,17 +29,16 @@ export function bitfield({ isReadOnly }: { readonly isReadOnly: boolean }): Comm
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write'],
-    // `handsOutData` marks a write that also returns stored data. EXEC needs to know that if the command lacks memory.
-    ...(!isReadOnly && { mergeNote: LAST_WINS, handsOutData: (request) => request.hasWord('get', 2) }),
-    *run({ strings, reply }, request) {
-      checkArgumentCount(request);
+    ...(!isReadOnly && { mergeNote: LAST_WINS }),
+    run({ strings, reply }, request) {
       const key = request.key(1);
-      const operations = yield* operationsIn(request, isReadOnly);
-      // All operations take effect in one step, so that no other client changes the string in between.
+      const operations = operationsIn(request, isReadOnly);
       const { results, changed } = applyAll(operations, strings.bytes(key));
       if (changed !== undefined) strings.setKeepingExpiry(key, changed);
-      const write = (result: bigint | undefined): void => (result === undefined ? reply.null() : reply.integer(result));
-      yield* replyInParts(reply, results, () => reply.array(results.length), write);
+      reply.array(results.length);
+      for (const result of results)
+        if (result === undefined) reply.null();
+        else reply.integer(result);
     },
   };
 }
@@ -66,7 +62,7 @@ function applyAll(
 }
 
 /** Reads the operations of BITFIELD. Errors: ERR. */
-function* operationsIn(request: Request, isReadOnly: boolean): Steps<FieldOperation[]> {
+function operationsIn(request: Request, isReadOnly: boolean): FieldOperation[] {
   const operations: FieldOperation[] = [];
   let overflow = 'wrap';
   for (let i = 2; i < request.count;) {
@@ -84,7 +80,6 @@ function* operationsIn(request: Request, isReadOnly: boolean): Steps<FieldOperat
     const offset = fieldOffset(request, i + 2, type);
     const operand = name === 'get' ? 0n : request.bigint(i + 3);
     operations.push({ name, type, offset, operand, overflow });
-    if (operations.length % ITEMS_PER_STEP === 0) yield;
     i += length;
   }
   return operations;

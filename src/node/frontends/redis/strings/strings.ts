@@ -10,15 +10,13 @@
  */
 import { LARGE_BYTES } from '../../../../base/encoded-items.js';
 import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
-import type { Steps } from '../../../../base/steps.js';
-import type { Move } from '../../../../store/moved-key.js';
+import { finish } from '../../../../base/steps.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
 import type { Permissions } from '../../../access/permissions.js';
 import { addTo } from './increments.js';
-import { ITEMS_AT_ONCE } from '../execution/long-replies.js';
 import { wrongType } from '../resp/redis-error.js';
-import { bytesOf, checkSize, storedValueOf, type Text, textOf } from './stored-text.js';
+import { bytesOf, storedValueOf, type Text, textOf } from './stored-text.js';
 import { contentOf, encodedEdit } from './string-edits.js';
 
 /** Whether a key of this type of the store is a string for Redis. */
@@ -69,12 +67,13 @@ export class Strings {
 
   /** Like `set`, for all keys or none. */
   setAll(keys: readonly string[], values: readonly Uint8Array[], expiry?: ExpiryOptions): void {
-    this.#store.transaction(() => {
+    const write = (): void => {
       for (const [i, key] of keys.entries()) {
         if (this.#hasOtherType(key)) this.delete(key);
         this.#store.register(key).set(storedValueOf(values[i] as Uint8Array), expiry);
       }
-    });
+    };
+    this.#store.withCheckedMemory(() => this.#store.transaction(write));
   }
 
   /** Whether the key exists as anything but a register. Regions may have created it with several types. */
@@ -84,67 +83,15 @@ export class Strings {
   }
 
   /**
-   * Calls `write`, which replaces or deletes keys of any type. If the keys have many elements, or an expired one is
-   * still to be removed, returns steps that remove the elements first and then call `write`. Other clients then see the
-   * elements vanish before the new strings appear.
-   * @param values the strings that `write` stores
-   */
-  replace(keys: readonly string[], values: readonly Uint8Array[], write: () => void): Steps<void> | undefined {
-    let elements = 0;
-    let isAnyExpired = false;
-    for (const key of keys) {
-      elements += this.#store.elementCount(key);
-      // This only tests for an expired key. The returned steps are not run.
-      isAnyExpired ||= this.#store.removeExpiredInSteps(key) !== undefined;
-    }
-    if (elements > ITEMS_AT_ONCE || isAnyExpired) return this.#replaceInSteps(keys, values, write);
-    write();
-    return undefined;
-  }
-
-  *#replaceInSteps(keys: readonly string[], values: readonly Uint8Array[], write: () => void): Steps<void> {
-    // Check the size of the values and the free memory first, so that a refused write leaves the old elements in place.
-    for (const value of values) checkSize(value);
-    if (values.length > 0) this.#store.checkMemory();
-    for (const key of keys) {
-      if (!isString(this.#store.type(key))) yield* this.deleteInSteps(key);
-      yield;
-    }
-    // The old content is gone, so let the write use the node's memory reserve if memory has become full meanwhile.
-    this.#store.withReplicationMemoryLimit(write);
-  }
-
-  /**
    * Deletes a key of any type. A register can hide a counter that another region has created at the same time under the
    * same name. This deletes both.
    */
   delete(key: string): void {
+    const removal = this.#store.removeExpiredInSteps(key);
+    if (removal !== undefined) finish(removal);
     const type = this.#store.type(key);
     this.#store.delete(key);
     if (type === 'register' && this.#store.type(key) === 'counter') this.#store.delete(key);
-  }
-
-  /**
-   * Like `delete`, in steps, for a key that can have many elements. Also removes the elements of an expired key.
-   * @param move given if the key was just copied, as by RENAME. Writes that are newer than the copy are then preserved,
-   *   except those to a counter that a register hides
-   */
-  *deleteInSteps(key: string, move?: Move): Steps<void> {
-    const store = this.#store;
-    yield* store.removeExpiredInSteps(key) ?? [];
-    const type = store.type(key);
-    yield* store.deleteInSteps(key, move);
-    // Delete a hidden counter without `move`, because deleting the register has itself been a write after the copy.
-    if (type === 'register' && store.type(key) === 'counter') store.delete(key);
-  }
-
-  /**
-   * Deletes a key that a command will fill with `size` new elements. Errors: OUT_OF_MEMORY, before the old content is
-   * lost.
-   */
-  *clearTargetInSteps(key: string, size: number): Steps<void> {
-    if (size > 0) this.#store.checkMemory();
-    yield* this.deleteInSteps(key);
   }
 
   /**

@@ -1,0 +1,46 @@
+/** Reads and replaces a whole key at one moment, as plain data (plain-key.ts). */
+import { toBase64url } from '../../base/base64url.js';
+import { NEVER } from '../../base/expiry-time.js';
+import { finish, listAll } from '../../base/steps.js';
+import type { Access } from '../access.js';
+import type { Engine } from '../engine.js';
+import { expiryTime } from '../expiry/key-expiry.js';
+import type { PlainKey } from './key-format.js';
+import { markComplete } from './partial-key.js';
+import { checkSetting, newCheckOfParts, plainWrites, readPlainKey, withPresentSetting } from './plain-key.js';
+
+/** The content of a key, in parts if it is large; none if the key does not exist. */
+export function readWholeKey(store: Engine, key: string): PlainKey[] {
+  const access = presentOf(store);
+  const { replica } = access;
+  for (const cell of replica.cells.cellsOfKey(key)) replica.resolveTree(cell);
+  if (store.type(key) !== 'doc') return listAll(readPlainKey(access, key));
+  // The export of a doc would wait for its other readers.
+  const expireAt = expiryTime(access, 'doc', key);
+  return [{ key, type: 'doc', value: toBase64url(store.doc(key).update()), ...(expireAt !== NEVER && { expireAt }) }];
+}
+
+/** Replaces a key of any type, or changes nothing. Errors: BAD_ARGUMENT, CONFIG_CONFLICT, and those of writes. */
+export function writeWholeKey(store: Engine, key: string, content: readonly PlainKey[]): void {
+  const access = presentOf(store);
+  const parts = content.map((part) => withPresentSetting(access, { ...part, key }));
+  const [first] = parts;
+  if (first !== undefined) {
+    access.guard.checkMemory();
+    checkSetting(access, first);
+    const check = newCheckOfParts(access, first, /* isReplacement */ false);
+    for (const part of parts) finish(check(part));
+  }
+  access.guard.atomically(() => {
+    // Regions may have created the key as several types. Each deletion uncovers the next one.
+    for (let deleted: string | undefined; store.type(key) !== deleted; store.delete(key)) deleted = store.type(key);
+    for (const part of parts) for (const write of plainWrites(store, access, part)) write();
+    if (first !== undefined) markComplete(store, access, first);
+  });
+}
+
+function presentOf(store: Engine): Access {
+  const view = store.snapshotView();
+  view.close();
+  return view.present;
+}
