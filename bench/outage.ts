@@ -17,11 +17,11 @@ import { type Benchmark, type Figure, median } from './figure.js';
 import { memoryMb, startRegion, statusOf } from './peer.js';
 
 const LIMIT_MB = 200;
-const VALUE = 'v'.repeat(2000);
+const VALUE = 'v'.repeat(16_000);
 const TTL_MS = 1000;
 /** A round has VISITS visits with two values each, and JOBS jobs with one. */
-const VISITS = 100;
-const JOBS = 10;
+const VISITS = 12;
+const JOBS = 1;
 const ROUND_MS = 80;
 const ROUND_MB = ((2 * VISITS + JOBS) * VALUE.length) / 1e6;
 const WRITES_PER_ROUND = 4 * VISITS + JOBS;
@@ -41,7 +41,7 @@ class Application {
     this.#redis = connection;
     this.#limiter = new RateLimiterRedis({ storeClient: connection, points: 10, duration: TTL_MS / 1000 });
     this.#queue = new Queue('mail', { connection, defaultJobOptions: { removeOnComplete: 100, delay: 10 } });
-    this.#worker = new Worker('mail', () => Promise.resolve(), { connection, concurrency: 2 * JOBS });
+    this.#worker = new Worker('mail', () => Promise.resolve(), { connection, concurrency: 10 });
     this.#worker.on('completed', () => this.unfinishedJobs--).on('error', () => this.refused++);
   }
 
