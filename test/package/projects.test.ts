@@ -192,6 +192,13 @@ describe('the package runs', () => {
     expect([modules.length > 0, refused]).toEqual([true, []]);
   });
 
+  it('with all parts that it loads on demand, such as the demo', async () => {
+    const folder = './node_modules/merganser/dist/bundle/chunks';
+    const chunks = readdirSync(join(project, folder)).filter((file) => file.endsWith('.cjs'));
+    const loads = chunks.map((file) => `require('${folder}/${file}');`);
+    expect(await node(write('chunks.cjs', ...loads, "console.log('loaded');"))).toBe('loaded\n');
+  });
+
   it('in an ES module', async () => {
     expect(await node(write('app.mjs', IMPORTS, BODY, PRINT))).toBe(`${SEEN}\n`);
   });
