@@ -1,9 +1,8 @@
 /** All methods of the store and its handles, with the values that each argument accepts. */
 import * as Y from 'yjs';
 import { utf8 } from '../../src/base/text.js';
-import { MAX_AHEAD_MS, MAX_ELEMENT_BYTES, MAX_KEY_BYTES } from '../../src/base/limits.js';
+import { MAX_AHEAD_MS, MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_TOP_ITEM_BYTES } from '../../src/base/limits.js';
 import type { BuiltIn } from '../../src/crdt/crdt.js';
-import { MAX_SCORE } from '../../src/crdt/sorted.js';
 import { SCHEMA, TYPE_NAMES } from '../../src/crdt/schema.js';
 import type { Methods } from '../../src/protocol/methods.js';
 import type { ShapeName } from '../../src/protocol/operands.js';
@@ -121,6 +120,10 @@ const KEY: Kind = {
   takes: (value) => isText(value) && value !== '' && !value.startsWith('\u0000') && bytesOf(value) <= MAX_KEY_BYTES,
 };
 const ELEMENT: Kind = { good: 'element', takes: (value) => isText(value) && bytesOf(value) <= MAX_ELEMENT_BYTES };
+const TOP_ITEM: Kind = {
+  ...ELEMENT,
+  takes: (value) => ELEMENT.takes(value) && (value as string).length <= MAX_TOP_ITEM_BYTES,
+};
 const field = (good: string): Kind => ({ good, takes: (value) => ELEMENT.takes(value) && value !== '__proto__' });
 const TEXT: Kind = { good: '', takes: (value) => typeof value === 'string' && !/\p{Surrogate}/u.test(value) };
 const ANYTHING: Kind = { good: 'any', takes: () => true };
@@ -138,7 +141,7 @@ const FUNCTION: Kind = { good: () => {}, takes: (value) => typeof value === 'fun
 /** A function that is called at once, and whose exceptions reach the caller. */
 const CALLED: Kind = { good: () => {}, takes: (value) => typeof value === 'function' && value !== THROWS };
 const SHARE = number(0.5, (n) => n >= 0 && n <= 1);
-const SCORE = number(1, (n) => Math.abs(n) <= MAX_SCORE);
+const SCORE = number(1, (n) => !Number.isNaN(n));
 const BOUND = number(1, (n) => !Number.isNaN(n));
 /** A time that is at most slightly ahead of the clock. */
 const AT = number(NOW, (n) => n <= NOW + MAX_AHEAD_MS && n > -1e300);
@@ -570,6 +573,6 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     type: 'top',
     open: (store, key) => store.top(key),
     fill: (store, key) => store.top(key).add('element'),
-    methods: { add: [ELEMENT, optional(POSITIVE), EXPIRY], largest: [optional(COUNT)], total: [], clear: [] },
+    methods: { add: [TOP_ITEM, optional(POSITIVE), EXPIRY], largest: [optional(COUNT)], total: [], clear: [] },
   },
 };

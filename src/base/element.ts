@@ -8,9 +8,9 @@ import { MAX_ELEMENT_BYTES } from './limits.js';
 export const AN_ELEMENT = 'an element or field';
 
 /** Errors: BAD_ARGUMENT, KEY_TOO_LONG. */
-export function checkElement(text: unknown, name: string = AN_ELEMENT): string {
-  if (fitsInBytes(checkWellFormed(name, text), MAX_ELEMENT_BYTES)) return text as string;
-  throw new MerganserError('KEY_TOO_LONG', `${name} may have at most ${MAX_ELEMENT_BYTES} bytes`);
+export function checkElement(text: unknown, name: string = AN_ELEMENT, maxBytes: number = MAX_ELEMENT_BYTES): string {
+  if (fitsInBytes(checkWellFormed(name, text), maxBytes)) return text as string;
+  throw new MerganserError('KEY_TOO_LONG', `${name} may have at most ${maxBytes} bytes`);
 }
 
 /**

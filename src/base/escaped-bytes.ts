@@ -39,13 +39,14 @@ export function compareUnescaped(a: Uint8Array, b: Uint8Array): number {
 /** The original bytes of an escaped name in UTF-8. */
 export function unescaped(name: Uint8Array): Uint8Array {
   if (!name.includes(ESCAPE_LEAD)) return name;
-  const bytes: number[] = [];
+  const bytes = new Uint8Array(name.length);
+  let length = 0;
   for (let i = 0; i < name.length;) {
     const escaped = escapedAt(name, i);
-    if (escaped !== NO_BYTE) bytes.push(escaped ?? (name[i] as number));
+    if (escaped !== NO_BYTE) bytes[length++] = escaped ?? (name[i] as number);
     i += escaped === undefined ? 1 : ESCAPE_BYTES;
   }
-  return Uint8Array.from(bytes);
+  return bytes.subarray(0, length);
 }
 
 /**

@@ -5,17 +5,24 @@
 
 // Keys and values.
 
-/** Every node keeps each key in memory, and sends it once per link. A long key is almost always a mistake. */
-export const MAX_KEY_BYTES: number = 1024;
+/** Room for a binary Redis key of 64 KiB: each byte can take four (escaped-bytes.ts), as does its database. */
+export const MAX_KEY_BYTES: number = (256 << 10) + 4;
+/** The key of an object, as in S3. */
+export const MAX_OBJECT_KEY_BYTES: number = 1024;
 /**
  * A reserved key has data of Merganser itself. Its name can contain an application's key, such as `\u0000scale/KEY`, or
  * the names of a bucket and an object. The 80 further bytes are for those additions.
  */
 export const MAX_RESERVED_KEY_BYTES: number = MAX_KEY_BYTES + 80;
-/** An element of a set is a cell of its own; it may contain a small document or a URL. */
-export const MAX_ELEMENT_BYTES: number = 4096;
-/** One register or log value, encoded. Larger objects belong in an object store. */
-export const MAX_VALUE_BYTES: number = 1 << 20;
+/** One value: 64 MiB, and room for its encoding. Larger objects belong in an object store. */
+export const MAX_VALUE_BYTES: number = (64 << 20) + 1024;
+/** As long as a value, because job queues move the items of lists into sorted sets. */
+export const MAX_ELEMENT_BYTES: number = MAX_VALUE_BYTES;
+/** The limits of protocol 1. Anything larger must pass the version gate (store/large-items.ts). */
+export const SMALL_KEY_BYTES: number = 1024;
+export const SMALL_RESERVED_KEY_BYTES: number = SMALL_KEY_BYTES + 80;
+export const SMALL_ELEMENT_BYTES: number = 4096;
+export const SMALL_VALUE_BYTES: number = 1 << 20;
 /** Nesting of a value. Deeper values are refused, because recursion could overflow the stack. */
 export const MAX_VALUE_DEPTH: number = 64;
 /** Cells in one store. The hash index has 26 bits for a cell number, and 0 means no cell. */
@@ -26,7 +33,7 @@ export const MAX_CELLS: number = (1 << 26) - 1;
  */
 export const MAX_VERSIONED_ELEMENTS: number = 1000;
 /**
- * Total size of the values from which `version(key)` is computed. A register with the largest value fits, even if three
+ * Total size of the values from which `version(key)` is computed. A register with a value of 1 MiB fits, even if three
  * regions write it concurrently.
  */
 export const MAX_VERSIONED_BYTES: number = 4 << 20;
@@ -45,6 +52,8 @@ export const DEFAULT_LOG_CAP: number = 100;
 export const MAX_AHEAD_MS: number = 300_000;
 /** Items that one region may track in a key of type `top`. Each takes about 100 bytes in every region. */
 export const MAX_TOP_ITEMS: number = 10_000;
+/** One item of a `top`, all of which share a cell. */
+export const MAX_TOP_ITEM_BYTES: number = 4096;
 /** A `top` of this size finds each item that makes up at least a thousandth of a region's counts. */
 export const DEFAULT_TOP_ITEMS: number = 1000;
 /** Quantiles per read. */
@@ -84,11 +93,11 @@ export const MAX_DOC_DEPTH: number = 500;
 
 // Per message of a client, or answer to it.
 
-/** One message from a client. node/frontends/sdk/connection.ts: MESSAGE_TOO_LARGE. */
-export const MAX_CLIENT_MESSAGE_BYTES: number = 4 << 20;
+/** One message from a client, with room for a field and its value. node/frontends/sdk/connection.ts: MESSAGE_TOO_LARGE. */
+export const MAX_CLIENT_MESSAGE_BYTES: number = 132 << 20;
 /**
- * A text or byte array among the operands of a client's operation. Half of a message, so that it fits beside other
- * operations. The SDK refuses a longer one (protocol/operands.ts: MESSAGE_TOO_LARGE); the node only limits the message.
+ * A text or byte array among the operands of a client's operation, other than a value or an element.
+ * The SDK refuses a longer one (protocol/operands.ts: MESSAGE_TOO_LARGE); the node only limits the message.
  */
 export const MAX_OPERAND_BYTES: number = 2 << 20;
 /**
@@ -105,7 +114,7 @@ export const MAX_TOKEN_CHARACTERS: number = 65_536;
  * One answer to a client, encoded. A log, a set or a series is sent as a whole. protocol/value-encoder.ts:
  * VALUE_TOO_LARGE.
  */
-export const MAX_ANSWER_BYTES: number = 64 << 20;
+export const MAX_ANSWER_BYTES: number = 65 << 20;
 /** The text of an error that a client receives. protocol/answer.ts truncates longer texts. */
 export const MAX_ERROR_BYTES: number = 4096;
 
@@ -127,6 +136,8 @@ export const MAX_DOCUMENT_CHANGES: number = 5 * MAX_DOCUMENT_FIELDS;
  * BAD_ARGUMENT.
  */
 export const MAX_TRANSACTION_WRITES: number = 1000;
+/** The encoded writes of one transaction. protocol/operands.ts: MESSAGE_TOO_LARGE. */
+export const MAX_TRANSACTION_BYTES: number = 65 << 20;
 /**
  * Keys, elements and fields that one transaction may change. A write with an expiry changes two.
  * node/service/operations.ts: BAD_ARGUMENT.

@@ -13,3 +13,10 @@ export const OLDEST_PROTOCOL: number = 1;
 export const INQUIRIES: number = 2;
 /** Merges keep the resets of sums that the sender has dropped, and so can forward them (crdt/resettable-sums.ts). */
 export const KEPT_RESETS: number = 2;
+
+/** Keys, elements and values beyond the limits of protocol 1, and finite scores from ±(2^53 − 1) on. */
+export const LARGE_ITEMS: number = 2;
+/** Touches, initial writes and decimal sums in registers (crdt/register-codec.ts). */
+export const EXTENDED_WRITES: number = 2;
+/** Expiry cells among the fields of a map. */
+export const FIELD_EXPIRY: number = 2;

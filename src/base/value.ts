@@ -24,7 +24,7 @@ import { LARGE_BYTES, skipEncoded } from './encoded-items.js';
 import { EncodedValue } from './encoded-value.js';
 import { MerganserError } from './error.js';
 import { IN_PAGE } from './in-page.js';
-import { MAX_VALUE_BYTES } from './limits.js';
+import { MAX_VALUE_BYTES, SMALL_VALUE_BYTES } from './limits.js';
 import { checkStorable, isStorable } from './storable.js';
 
 export type Value =
@@ -144,9 +144,9 @@ function decodeStorable(value: Storable): Value {
   return typeof value === 'string' ? ownText(value) : value;
 }
 
-/** Whether a text can be stored as it is: it has no lone surrogates, and fits even with three bytes per UTF-16 unit. */
+/** Whether a text can be stored as it is: it has no lone surrogates, and is small even at three bytes per unit. */
 function isPlainText(text: string): boolean {
-  return text.length < MAX_VALUE_BYTES / 3 && isWellFormed(text);
+  return text.length < SMALL_VALUE_BYTES / 3 && isWellFormed(text);
 }
 
 /** Errors: VALUE_TOO_LARGE. */

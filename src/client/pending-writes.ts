@@ -19,7 +19,7 @@
  *   `done` 1   the node lacks 3 and 4, which are answered and so never sent again. Write 2 is rejected if a
  *              repetition could overwrite them (`#isUnsafeToResend`)
  */
-import type { MerganserError } from '../base/error.js';
+import { type MerganserError, type ErrorCode } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { errorOf, type Welcome, WRITES_AWAITING_DISK } from '../protocol/answer.js';
 import { isShare, Op } from '../protocol/methods.js';
@@ -28,6 +28,8 @@ import { ON_DISK } from '../protocol/request.js';
 import { type Call, PendingCalls } from './pending.js';
 import { applyPolicy, applyShare, applySum, type Repetition, SUM_CODES, ReplayState } from './shares.js';
 import type { Target } from './target.js';
+import { EncodedValue } from '../base/encoded-value.js';
+import { MAX_OPERAND_BYTES } from '../base/limits.js';
 
 /**
  * The base class numbers and stores the calls. Its `removeCall` removes one call without settling its promise, and its
@@ -123,6 +125,15 @@ export class PendingWrites extends PendingCalls {
     // If a later write was already answered, resending this write could overwrite it. Counter increments are safe,
     // because they commute.
     return id < this.highestAnswered && code !== Op.counter.increment;
+  }
+
+  /** Rejects the large writes in flight. The node has no room for them, so they would end each new connection. */
+  dropLarge(code: ErrorCode, message: string): void {
+    this.drop(code, `${message}; the write may be done`, ({ sent, operation: { name, value } }) => {
+      const content = EncodedValue.is(value) ? value.encoded : value;
+      const length = typeof content === 'string' || content instanceof Uint8Array ? content.length : 0;
+      return sent && name.length + length > MAX_OPERAND_BYTES;
+    });
   }
 
   /**

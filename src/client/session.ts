@@ -538,6 +538,7 @@ export class Session implements NodeMessageHandler {
     // resending them would end the next connection as well.
     if (code === 'OVER_BUDGET')
       for (const { sent, id } of this.#reads.all()) if (sent) this.readFailed(id, code, message);
+    if (code === 'OVER_BUDGET' || code === 'MESSAGE_TOO_LARGE') this.#writes.dropLarge(code, message);
     if (code === 'SESSION_EXPIRED') this.#renewIfExactlyOnce();
     this.#events.closingError(errorOf(code, message));
   }

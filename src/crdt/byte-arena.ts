@@ -222,7 +222,9 @@ export class ByteArena {
 
   lengthOf(reference: number): number {
     if (isBlock(reference)) return Math.floor(reference / LENGTH_FACTOR);
-    return SpilledBytes.isReference(reference) ? SpilledBytes.lengthOf(reference) : this.bufferOf(reference).length;
+    return SpilledBytes.isReference(reference)
+      ? (this.#disk as SpilledBytes).lengthOf(reference)
+      : this.bufferOf(reference).length;
   }
 
   /** The bytes of a string. The view is valid until the string is released or moved. Errors: DISK_FAILED. */

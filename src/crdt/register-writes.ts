@@ -87,7 +87,10 @@ export function storeWrite(slots: Slots, header: WriteHeader, value: Storable): 
   }
   draft.restart();
   encodeWrite(draft, header, value);
-  return slots.storeBytes(draft.buffer, 0, draft.length);
+  const stored = slots.storeBytes(draft.buffer, 0, draft.length);
+  // Releases the buffer of a large value.
+  draft.restart();
+  return stored;
 }
 
 /** Whether the slot has a value that was not evicted. */

@@ -9,6 +9,8 @@
  *     sum
  *     with HAS_BASE: the dot of its BASE slot, and the *base value*: the score or the removed part of the sum
  *     with HAS_SCORE: the time at which the score was set
+ *
+ * An infinite score is written as the integer ±MAX_SCORE, as in protocol 1. So that finite score is written as a double.
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
@@ -47,7 +49,8 @@ export function write(slots: Slots, head: number, w: Writer, top: VersionVector)
     writeNumber(w, slots.value(slot));
     if (base === NO_SLOT) continue;
     writeDot(w, actor, slots.dot(base), top);
-    writeNumber(w, numberAt(slots, base));
+    if (hasDoubleBase(slots, base)) w.float(numberAt(slots, base));
+    else w.int(finiteNumberAt(slots, base));
     if (isScore(slots, base)) w.uint(timeAt(slots, base));
   }
 }
@@ -57,8 +60,24 @@ function flagsOf(slots: Slots, slot: number, base: number): number {
   if (base === NO_SLOT) return flags;
   flags |= HAS_BASE;
   if (isScore(slots, base)) flags |= HAS_SCORE;
-  if (!Number.isSafeInteger(numberAt(slots, base))) flags |= DOUBLE_BASE;
+  if (hasDoubleBase(slots, base)) flags |= DOUBLE_BASE;
   return flags;
+}
+
+function finiteNumberAt(slots: Slots, base: number): number {
+  const n = numberAt(slots, base);
+  return Number.isFinite(n) ? n : Math.sign(n) * MAX_SCORE;
+}
+
+function hasDoubleBase(slots: Slots, base: number): boolean {
+  return !Number.isSafeInteger(finiteNumberAt(slots, base)) || Math.abs(numberAt(slots, base)) === MAX_SCORE;
+}
+
+function readScore(r: Reader, isDouble: boolean): number {
+  const n = isDouble ? r.float() : r.int();
+  if (!Number.isFinite(n)) throw new MerganserError('MALFORMED_MESSAGE', 'a score is not a finite number');
+  // Adding 0 turns −0 into 0.
+  return !isDouble && Math.abs(n) === MAX_SCORE ? n * Number.POSITIVE_INFINITY : n + 0;
 }
 
 function writeNumber(w: Writer, n: number): void {
@@ -69,7 +88,7 @@ function writeNumber(w: Writer, n: number): void {
 function readNumber(r: Reader, isDouble: boolean): number {
   const n = isDouble ? r.float() : r.int();
   // Written as a negated `<=`, so that NaN is rejected too.
-  if (!(Math.abs(n) <= MAX_SCORE)) throw new MerganserError('MALFORMED_MESSAGE', 'a score lies beyond ±2^53');
+  if (!(Math.abs(n) <= MAX_SCORE)) throw new MerganserError('MALFORMED_MESSAGE', 'a sum lies beyond ±2^53');
   // Turns −0 into 0.
   return n === 0 ? 0 : n;
 }
@@ -89,7 +108,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
       const baseDot = readDot(r, actor, context);
       if (baseDot > dot)
         throw new MerganserError('MALFORMED_MESSAGE', 'a BASE slot is later than the last dot of its actor');
-      const baseValue = readNumber(r, (flags & DOUBLE_BASE) !== 0);
+      const baseValue = ((flags & HAS_SCORE) === 0 ? readNumber : readScore)(r, (flags & DOUBLE_BASE) !== 0);
       const time = (flags & HAS_SCORE) === 0 ? NO_SCORE : r.uint();
       // A slot holds only one number, so the base value and the time go into `pairs`, and the slot gets their index.
       head = slots.push(head, baseKindOf(actor), baseDot, slots.pairs.add(baseValue, time));
@@ -122,7 +141,7 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
     }
     if (hasScore) {
       w.uint(slots.dot(base));
-      w.float(numberAt(slots, base));
+      w.float(finiteNumberAt(slots, base));
       w.uint(timeAt(slots, base));
     }
   }

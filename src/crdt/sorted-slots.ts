@@ -20,7 +20,7 @@ import { LARGE_SUM } from './counter.js';
 import { hasUnresetSum } from './resettable-sums.js';
 import { actorOfKind, baseKindOf, isBaseKind, NO_SLOT, type Slots } from './slots.js';
 
-/** Limit of scores, additions and sums. Whole numbers are exact up to here. */
+/** Limit of an actor's sum, and of scores in protocol 1. Whole numbers are exact up to here. */
 export const MAX_SCORE: number = Number.MAX_SAFE_INTEGER;
 /** Stored as the time of a BASE slot that holds a removed sum rather than a score. */
 export const NO_SCORE = -1;

@@ -23,7 +23,7 @@
  * Each sum and each score has a single writer, so a merge keeps the version with the later dot. At equal dots, a
  * removal wins. A member with neither a score nor additions left is a tombstone, and may be dropped.
  *
- * Scores and sums are doubles within ±2^53: whole numbers add up exactly; fractions are rounded in an order that is the
+ * Scores are doubles. Whole numbers add up exactly within ±2^53; fractions are rounded in an order that is the
  * same on all replicas.
  *
  * A state is a linked list in `slots`, which begins at the slot `head`. Writes take an `actor` and its new `dot`, and
@@ -32,7 +32,6 @@
  * Source: counter.ts, register.ts.
  * Cost: 20 bytes per actor that adds, 56 per actor that sets; an operation touches only the slots of its cell.
  */
-import { MerganserError } from '../base/error.js';
 import { cloneChain } from './chain.js';
 import type { Crdt } from './crdt.js';
 import { dropRemoved, hasUnresetSum, type MergeBase, mergeSums, resetRemoved } from './resettable-sums.js';
@@ -53,18 +52,19 @@ export function remove(slots: Slots, head: number, actor: number, dot: number): 
   return restartOwn(slots, removeOthers(slots, head, actor), actor, dot, 0, NO_SCORE);
 }
 
+/** Whether the actor's sum stays within ±2^53. It outlives removals, so a larger one would swallow later additions. */
+export function canAdd(slots: Slots, head: number, actor: number, n: number): boolean {
+  const slot = slots.find(head, actor);
+  return Math.abs(slot === NO_SLOT ? n : slots.value(slot) + n) <= MAX_SCORE;
+}
+
 /**
- * Adds to the score; an absent member starts at zero. Errors: COUNTER_OVERFLOW; then nothing has changed.
+ * Adds to the score, if `canAdd`; an absent member starts at zero.
  * @param wasDropped whether earlier slots of this actor may have been dropped from this replica as a tombstone
  */
 export function add(slots: Slots, head: number, actor: number, dot: number, n: number, wasDropped: boolean): number {
   const slot = slots.find(head, actor);
   const sum = slot === NO_SLOT ? n : slots.value(slot) + n;
-  const before = score(slots, head);
-  // Concurrent additions may have pushed the score beyond the limit. Changes towards zero are then still accepted.
-  const movesAwayFromZero = before * n >= 0;
-  if (Math.abs(sum) > MAX_SCORE || (Math.abs(before + n) > MAX_SCORE && movesAwayFromZero))
-    throw new MerganserError('COUNTER_OVERFLOW', `adding ${n} would take a score beyond ±2^53`);
   if (slot !== NO_SLOT) {
     slots.setValue(slot, sum);
     slots.setDot(slot, dot);

@@ -17,7 +17,7 @@
  * Cost: 8 bytes per string on disk, none in memory; one page in memory.
  */
 import { MerganserError } from '../base/error.js';
-import type { Relocate } from './relocation.js';
+import { type Relocate, NO_OWNER } from './relocation.js';
 
 /** The file. Its content is not needed after the process has ended. */
 export interface SpillFile {
@@ -27,7 +27,11 @@ export interface SpillFile {
   read(target: Uint8Array, position: number): void;
 }
 
-/** A page has room for two of the longest strings. */
+/** A longer string is divided into records of this length, which have no owner and so never move. */
+const PIECE_BYTES = (1 << 20) + 256;
+/** The length in the reference to a divided string. Its position is that of the first piece. */
+const DIVIDED = PIECE_BYTES + 1;
+/** A page has room for two of the longest records. */
 const PAGE_BYTES = (2 << 20) + 1024;
 /** The owner and the length, with four bytes each. */
 const HEADER_BYTES = 8;
@@ -59,7 +63,15 @@ interface Page {
   isImmovable: boolean;
 }
 
+interface DividedString {
+  readonly pieces: readonly number[];
+  readonly length: number;
+  readonly owner: number;
+}
+
 export class SpilledBytes {
+  /** By reference. */
+  readonly #divided = new Map<number, DividedString>();
   readonly #file: SpillFile;
   readonly #pages: Page[] = [];
   /** Empty pages, which are reused before the file grows. */
@@ -97,8 +109,8 @@ export class SpilledBytes {
     return reference <= -TWO_32;
   }
 
-  static lengthOf(reference: number): number {
-    return lengthOf(reference);
+  lengthOf(reference: number): number {
+    return this.#divided.get(reference)?.length ?? lengthOf(reference);
   }
 
   /** Whether the arena should store a new string without an owner here, rather than in memory. */
@@ -108,6 +120,7 @@ export class SpilledBytes {
 
   /** Copies the string. Returns its reference. */
   add(bytes: Uint8Array, owner: number): number {
+    if (bytes.length > PIECE_BYTES) return this.#addDivided(bytes, owner);
     const size = recordSize(bytes.length);
     const page = this.#pageFor(size);
     const memory = this.#bufferFor(page, size);
@@ -125,18 +138,40 @@ export class SpilledBytes {
     return referenceTo(position, bytes.length);
   }
 
+  #addDivided(bytes: Uint8Array, owner: number): number {
+    const pieces: number[] = [];
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES)
+      pieces.push(this.add(bytes.subarray(at, at + PIECE_BYTES), NO_OWNER));
+    const reference = referenceTo(positionOf(pieces[0] as number), DIVIDED);
+    this.#divided.set(reference, { pieces, length: bytes.length, owner });
+    return reference;
+  }
+
   /** Returns a copy of the string. Errors: DISK_FAILED. */
   read(reference: number): Uint8Array {
-    return this.#readFile(positionOf(reference) + HEADER_BYTES, lengthOf(reference));
+    const divided = this.#divided.get(reference);
+    if (divided === undefined) return this.#readFile(positionOf(reference) + HEADER_BYTES, lengthOf(reference));
+    const bytes = new Uint8Array(divided.length);
+    for (const [i, piece] of divided.pieces.entries()) bytes.set(this.read(piece), i * PIECE_BYTES);
+    return bytes;
   }
 
   /** The cell to whose state the string belongs. Errors: DISK_FAILED. */
   owner(reference: number): number {
-    return headerIn(this.#readFile(positionOf(reference), HEADER_BYTES)).getUint32(OWNER_OFFSET);
+    return (
+      this.#divided.get(reference)?.owner ??
+      headerIn(this.#readFile(positionOf(reference), HEADER_BYTES)).getUint32(OWNER_OFFSET)
+    );
   }
 
   /** Marks a string as no longer used. Releasing the last string of a page frees the page. */
   release(reference: number): void {
+    const divided = this.#divided.get(reference);
+    if (divided !== undefined) {
+      this.#divided.delete(reference);
+      for (const piece of divided.pieces) this.release(piece);
+      return;
+    }
     const page = this.#pageAt(positionOf(reference));
     const size = recordSize(lengthOf(reference));
     page.liveBytes -= size;

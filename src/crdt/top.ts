@@ -16,7 +16,7 @@
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
-import { MAX_ELEMENT_BYTES, MAX_TOP_ITEMS } from '../base/limits.js';
+import { MAX_TOP_ITEM_BYTES, MAX_TOP_ITEMS } from '../base/limits.js';
 import { sortInSteps, type Steps } from '../base/steps.js';
 import { writeActor } from './chain-codec.js';
 import { LARGE_SUM } from './counter.js';
@@ -63,12 +63,12 @@ function readTable(r: Reader, dot: number): Table {
   const table = new Table();
   table.dot = dot;
   table.total = r.uint();
-  table.raiseFloor(r.uint(), r.string(MAX_ELEMENT_BYTES));
+  table.raiseFloor(r.uint(), r.string(MAX_TOP_ITEM_BYTES));
   if (table.total > LARGE_SUM) throw new MerganserError('MALFORMED_MESSAGE', 'the total of a table is out of range');
   const items = r.count(MIN_ITEM_BYTES);
   if (items > MAX_TOP_ITEMS) throw new MerganserError('MALFORMED_MESSAGE', `${items} items are over the limit`);
   for (let i = 1; i <= items; i++) {
-    const item = r.string(MAX_ELEMENT_BYTES);
+    const item = r.string(MAX_TOP_ITEM_BYTES);
     const count = r.uint();
     const error = r.uint();
     // `heapIndex` is a placeholder: only the writer of a table keeps its items in a heap.
@@ -232,7 +232,7 @@ export function wouldExceed(
   if (tables.size === 0) return false;
   const bytes = bytesOf(slots, head);
   // Fast path: even the longest item fits, including its overhead.
-  if (bytes + 2 * MAX_ELEMENT_BYTES <= maxBytes) return false;
+  if (bytes + 2 * MAX_TOP_ITEM_BYTES <= maxBytes) return false;
   const growth = (tables.get(actor) ?? new Table()).growthBy(item, capacity);
   return growth > 0 && bytes + growth > maxBytes;
 }

@@ -7,14 +7,14 @@
  */
 import { compareUtf8 } from '../base/text-order.js';
 import { setImmediate } from 'node:timers/promises';
-import { MAX_KEY_BYTES } from '../base/limits.js';
+import { MAX_OBJECT_KEY_BYTES } from '../base/limits.js';
 import type { ListOptions, ObjectInfo, ObjectPage } from './object-store.js';
 
 /**
  * `a/` followed by this text sorts after all keys that begin with `a/`. The text is the greatest possible key: the
  * highest Unicode character, which takes 4 bytes, repeated up to the maximum key length.
  */
-const LAST_TEXT = '\u{10ffff}'.repeat(MAX_KEY_BYTES / 4);
+const LAST_TEXT = '\u{10ffff}'.repeat(MAX_OBJECT_KEY_BYTES / 4);
 
 /** The number of keys that are read before other clients are served. */
 const KEYS_PER_TURN = 200;

@@ -24,7 +24,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { checkBucket } from '../base/bucket-name.js';
 import { MerganserError } from '../base/error.js';
 import { HybridClock } from '../base/hlc.js';
-import { MAX_KEY_BYTES } from '../base/limits.js';
+import { MAX_OBJECT_KEY_BYTES } from '../base/limits.js';
 import { fitsInBytes, isWellFormed } from '../base/text.js';
 import type { Engine } from '../store/engine.js';
 import type { Synchronous } from '../store/store.js';
@@ -354,7 +354,7 @@ export class Records {
 function checkObjectKey(key: string): string {
   if (key === '') throw new MerganserError('BAD_KEY', 'the key of an object is empty');
   if (!isWellFormed(key)) throw new MerganserError('BAD_KEY', 'the key of an object contains a lone surrogate');
-  if (!fitsInBytes(key, MAX_KEY_BYTES))
-    throw new MerganserError('KEY_TOO_LONG', `the key of an object takes more than ${MAX_KEY_BYTES} bytes`);
+  if (!fitsInBytes(key, MAX_OBJECT_KEY_BYTES))
+    throw new MerganserError('KEY_TOO_LONG', `the key of an object takes more than ${MAX_OBJECT_KEY_BYTES} bytes`);
   return key;
 }

@@ -56,7 +56,7 @@ const STORE = {
     /** Removes the target's key, whatever its type. */
     delete: { code: 12 },
     /** The operand is encoded by transaction.ts. */
-    transaction: { code: 16, takes: 'bytes' },
+    transaction: { code: 16, takes: 'operations' },
     /**
      * Has no operands, because the time travels in `Operation.expiry`, as for any write. Needs the permission `delete`,
      * because the key may expire at once.

@@ -20,7 +20,7 @@ import { readEncoded } from '../base/encoded-items.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
 import { decodeLimited, readLimited } from '../base/limited-decoding.js';
-import { MAX_CLIENT_MESSAGE_BYTES, MAX_VALUE_BYTES } from '../base/limits.js';
+import { MAX_CLIENT_MESSAGE_BYTES, SMALL_VALUE_BYTES } from '../base/limits.js';
 import { entryOf, FIRST_REGISTERED_CODE } from './methods.js';
 import type { Operation, ShapeName } from './operands.js';
 
@@ -59,6 +59,13 @@ const NUMBER: ShapeReader = {
   ...INTEGER,
   read(reader, operation) {
     operation.n = readNumber(reader);
+  },
+};
+
+const SCORE: ShapeReader = {
+  ...INTEGER,
+  read(reader, operation) {
+    operation.n = readBound(reader);
   },
 };
 
@@ -184,6 +191,7 @@ const READERS: Readonly<Record<ShapeName, ShapeReader>> = {
   page: KEY_PAGE,
   element: TEXT,
   bytes: BYTES,
+  operations: BYTES,
   update: UPDATE,
   entry: ENTRY,
   names: ELEMENT_PAGE,
@@ -193,7 +201,7 @@ const READERS: Readonly<Record<ShapeName, ShapeReader>> = {
   'named value': withName(VALUE, 'value'),
   'named element': withName(TEXT, 'value'),
   'named integer': withName(INTEGER, 'n'),
-  'named number': withName(NUMBER, 'n'),
+  'named number': withName(SCORE, 'n'),
 };
 
 /** How a node executes the operations with a code. */
@@ -206,7 +214,7 @@ interface Execution {
 }
 
 /** The most arrays, objects and fields that a storable value can have, because each takes at least two bytes. */
-const MAX_VALUE_PARTS = MAX_VALUE_BYTES / 2;
+const MAX_VALUE_PARTS = SMALL_VALUE_BYTES / 2;
 
 /** By operation code. `executionOf` fills it on first use. */
 const EXECUTIONS: Execution[] = [];

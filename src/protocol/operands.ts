@@ -25,7 +25,7 @@ import { AN_ELEMENT, checkElement, checkWellFormed } from '../base/element.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
 import type { ExpiryOptions } from '../base/expiry-time.js';
-import { MAX_OPERAND_BYTES } from '../base/limits.js';
+import { MAX_OPERAND_BYTES, MAX_TRANSACTION_BYTES } from '../base/limits.js';
 import { type Storable, toOperand, writeValue } from '../base/value.js';
 
 /**
@@ -156,7 +156,12 @@ const TEXT: Operand = {
 const ELEMENT: Operand = { field: 'value', label: 'text', check: (text) => checkElement(text), write: writeString };
 
 /** The name of a field or member, which is followed by another operand. */
-const NAME: Operand = { field: 'name', label: AN_ELEMENT, check: checkElement, write: writeString };
+const NAME: Operand = {
+  field: 'name',
+  label: AN_ELEMENT,
+  check: (name, label) => checkElement(name, label),
+  write: writeString,
+};
 
 /** The last key of the previous page of keys; '' for the first page. */
 const AFTER_KEY: Operand = {
@@ -175,7 +180,7 @@ const AFTER_ELEMENT: Operand = {
 const YJS_UPDATE: Operand = {
   field: 'value',
   label: 'bytes',
-  check: checkBytes,
+  check: (bytes, label) => checkBytes(bytes, label),
   write: (writer, bytes) => writer.bytes((bytes as Uint8Array | undefined) ?? new Uint8Array()),
 };
 
@@ -198,6 +203,7 @@ export type ShapeName =
   | 'element'
   | 'bytes'
   | 'update'
+  | 'operations'
   | 'entry'
   | 'names'
   | 'integer at'
@@ -226,6 +232,7 @@ export const SHAPES: Readonly<Record<ShapeName, readonly Operand[]>> = {
   element: [ELEMENT],
   bytes: [OPTIONAL_BYTES],
   update: [YJS_UPDATE],
+  operations: [{ ...YJS_UPDATE, check: (bytes) => checkBytes(bytes, 'a transaction', MAX_TRANSACTION_BYTES) }],
   entry: [VALUE, ENTRY_OPTIONS],
   // A page of the elements of a key.
   names: [AFTER_ELEMENT, LIMIT],
@@ -235,18 +242,19 @@ export const SHAPES: Readonly<Record<ShapeName, readonly Operand[]>> = {
   'named value': [NAME, VALUE],
   'named element': [NAME, ELEMENT],
   'named integer': [NAME, INTEGER],
-  'named number': [NAME, NUMBER],
+  'named number': [NAME, { ...NUMBER, check: checkBound }],
 };
 
 /** Returns a copy. Errors: BAD_ARGUMENT, MESSAGE_TOO_LARGE. */
-function checkBytes(bytes: unknown, label: string): Uint8Array {
+function checkBytes(bytes: unknown, label: string, maxBytes: number = MAX_OPERAND_BYTES): Uint8Array {
   if (!isBytes(bytes)) throw wrongArgument(`${label} must be a Uint8Array`, bytes);
   // Copy with the constructor, because `slice` of a Buffer returns a view.
-  if (bytes.length <= MAX_OPERAND_BYTES) return new Uint8Array(bytes);
-  const remedy = 'send smaller updates, or connect a Yjs provider to /doc';
+  if (bytes.length <= maxBytes) return new Uint8Array(bytes);
+  const remedy =
+    maxBytes === MAX_OPERAND_BYTES ? 'send smaller updates, or connect a Yjs provider to /doc' : 'divide it';
   throw new MerganserError(
     'MESSAGE_TOO_LARGE',
-    `${label} may have at most ${MAX_OPERAND_BYTES} bytes, not ${bytes.length}; ${remedy}`,
+    `${label} may have at most ${maxBytes} bytes, not ${bytes.length}; ${remedy}`,
   );
 }
 

@@ -37,7 +37,7 @@ import { MerganserError } from '../base/error.js';
 import { NEVER } from '../base/expiry-time.js';
 import { toMilliseconds } from '../base/hlc.js';
 import { checkKey, checkKeyStart, checkKeyEncoding } from '../base/key.js';
-import { MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_RESERVED_KEY_BYTES } from '../base/limits.js';
+import { MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_RESERVED_KEY_BYTES, SMALL_KEY_BYTES } from '../base/limits.js';
 import * as counters from '../crdt/counter.js';
 import { FIRST_REGISTERED_TAG, type TypeName } from '../crdt/crdt.js';
 import { expireAt, expiry } from '../crdt/expiry.js';
@@ -61,6 +61,7 @@ import { cellOfType, examineName, hasExpired, type NamedCells } from './same-nam
 import { VersionGate } from './version-gate.js';
 import { Watch } from './watch.js';
 import { WriteGuard } from './write-guard.js';
+import { admitNames } from './large-items.js';
 
 /** Seed of the hash that numbers Yjs clients. */
 const YJS_CLIENT_SEED = 0x79646f63;
@@ -307,6 +308,7 @@ export class Access {
    */
   mutate(cell: number, change: (head: number, dot: number) => number): void {
     const { replica } = this;
+    if (replica.cells.longestName > SMALL_KEY_BYTES && replica.cells.head(cell) === NO_SLOT) admitNames(this, cell);
     // Compaction moves encoded values, so it must run before `change` holds references to them.
     replica.slots.compact();
     if (this.guard.isActive) this.guard.beforeChange(cell);

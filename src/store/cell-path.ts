@@ -101,3 +101,8 @@ export function writePath({ tag, parent, key }: CellPath, w: Writer): void {
   }
   w.bytes(key);
 }
+
+/** The length of all names in a path. */
+export function pathBytes({ key, parent }: CellPath): number {
+  return key.length + (parent === undefined ? 0 : pathBytes(parent));
+}

@@ -10,7 +10,8 @@
  *   3 to 7   the *home slot*: room for one of these slots, so that most writes touch only the record. A container
  *            has no state, and keeps a directory of its first children there (indexes/adjacent-children.ts)
  *   8 to 15  KEY, padded with zeros, so that names of equal length compare word by word. A name over 32 bytes
- *            keeps 28 bytes here, then the address of the rest, the *tail*, in a separate arena (crdt/byte-arena.ts)
+ *            keeps 28 bytes here, then the address of the rest, the *tail*, in a separate arena (crdt/byte-arena.ts).
+ *            Names from 8 KiB on are in long-names.ts
  *
  * KEY holds the *encoded name* of the cell, in UTF-8. For a child cell, such as a set element, it starts with the
  * number of the parent cell. Example: the set `tags` is cell 7, so its element `red` has the encoded name (7, `red`).
@@ -75,6 +76,7 @@ import {
   removeAdjacent,
 } from './indexes/adjacent-children.js';
 import { beginHash, finishHash, FREE_ENTRY, type HashRange, hashWord, KeyIndex } from './indexes/key-index.js';
+import { LONG_NAME, LongNames } from './long-names.js';
 
 /** No cell has this number: the result of a search that finds none. */
 export const NO_CELL: number = 0;
@@ -159,6 +161,9 @@ export class Cells {
   readonly #allocatesAhead: boolean;
   /** The arena for the tails. It names each tail by a *reference*: one number that packs its length and its address. */
   readonly #tails = new ByteArena();
+  readonly #longNames = new LongNames();
+  /** The length of the longest name with a tail that was ever created. */
+  longestName = 0;
   /**
    * Callback for the compaction of `#tails`: moves the tail of a cell, and stores the new address in its record. `move`
    * returns the new reference, and `| 0` extracts its address.
@@ -222,6 +227,11 @@ export class Cells {
     this.#index.prefetch(hashes, count);
   }
 
+  /** Forgets the encoded name if it takes much memory. */
+  trimBuffer(): void {
+    this.#nameBuffer.trim();
+  }
+
   /** Whether the encoded name is reserved for Merganser itself: it begins with the character 0. */
   get isReserved(): boolean {
     return this.#nameBuffer.bytes[0] === 0;
@@ -231,7 +241,7 @@ export class Cells {
   find(tag: number, length: number, parent: number): number {
     this.rival = NO_CELL;
     // `nameBitsOf` is inlined by hand, because a call here slows down every counter increment.
-    if (parent === NO_PARENT) return this.#findIndexed(tag, length << LENGTH_SHIFT);
+    if (parent === NO_PARENT) return this.#findIndexed(tag, Math.min(length, LONG_NAME) << LENGTH_SHIFT);
     return this.#findInParent(tag, nameBitsOf(length, parent), parent);
   }
 
@@ -411,6 +421,11 @@ export class Cells {
 
   /** Stores the tail of the encoded name, and returns its address. */
   #storeTail(cell: number, length: number): number {
+    this.longestName = Math.max(this.longestName, length);
+    if (length >= LONG_NAME) {
+      this.#longNames.add(cell, this.#nameBuffer);
+      return 0;
+    }
     const reference = this.#tails.storeWords(this.#nameBuffer.words, INLINE_WORDS - 1, tailBytes(length), cell);
     assert(reference > 0, 'the tails of all names take at most 16 GiB');
     // The address is the low 32 bits of the reference.
@@ -419,6 +434,7 @@ export class Cells {
 
   /** Frees the tail of a cell. Also compacts the arena a little, so that it shrinks as long names are dropped. */
   #releaseTail(cell: number): void {
+    if (this.keyLength(cell) >= LONG_NAME) return this.#longNames.delete(cell);
     this.#tails.release(this.#word(cell, TAIL) >>> 0);
     if (this.#tails.needsCompaction) this.#tails.compact(this.#relocateTail);
   }
@@ -553,7 +569,8 @@ export class Cells {
 
   /** Length of the encoded name in bytes. For a child, it includes the parent number. */
   keyLength(cell: number): number {
-    return this.#meta(cell) >>> LENGTH_SHIFT;
+    const length = this.#meta(cell) >>> LENGTH_SHIFT;
+    return length === LONG_NAME ? this.#longNames.get(cell).length : length;
   }
 
   /** The parent cell, or NO_PARENT. */
@@ -566,6 +583,7 @@ export class Cells {
   /** Word `i` of the encoded name, little-endian. Word 0 of a child is the number of its parent. */
   keyWord(cell: number, i: number): number {
     if (i < INLINE_WORDS - 1 || this.keyLength(cell) <= INLINE_WORDS * 4) return this.#word(cell, KEY + i);
+    if (this.#meta(cell) >>> LENGTH_SHIFT === LONG_NAME) return this.#longNames.get(cell).words[i] as number;
     const tail = this.#word(cell, TAIL);
     return this.#tails.segmentOf(tail).words[firstWordOf(tail) + i - (INLINE_WORDS - 1)] as number;
   }
@@ -589,6 +607,8 @@ export class Cells {
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
     const start = (recordAt(cell) + KEY) * 4 + parentBytes;
     if (length + parentBytes <= INLINE_WORDS * 4) return new Uint8Array(segment.buffer, start, length);
+    if (length + parentBytes >= LONG_NAME)
+      return new Uint8Array(this.#longNames.get(cell).words.buffer, parentBytes, length);
     // Joins the part in the record and the tail.
     const bytes = new Uint8Array(length);
     const inlineBytes = (INLINE_WORDS - 1) * 4 - parentBytes;
@@ -644,7 +664,7 @@ export class Cells {
 
   /** Memory outside the heap in bytes: records, keys and index. */
   get bytes(): number {
-    return this.recordBytes + this.#tails.bytes + this.#index.bytes;
+    return this.recordBytes + this.#tails.bytes + this.#longNames.bytes + this.#index.bytes;
   }
 
   /** Memory of the records in bytes, which V8 does not count as external memory if it is shared. */
@@ -683,15 +703,18 @@ export class Cells {
     const wordCount = wordsOf(nameBits >>> LENGTH_SHIFT);
     const inline = inlineWords(wordCount);
     for (let i = 0; i < inline; i++) if (segment[base + KEY + i] !== words[i]) return NO_TAG;
-    if (inline < wordCount && !this.#hasEncodedTail(segment[base + TAIL] as number, wordCount)) return NO_TAG;
+    if (inline < wordCount && !this.#hasEncodedTail(cell, nameBits >>> LENGTH_SHIFT)) return NO_TAG;
     return (meta >>> TAG_SHIFT) & 0xff;
   }
 
   /**
-   * Whether the tail stored at `address` equals the tail of the encoded name.
-   * @param wordCount the length of the whole name
+   * Whether the tail of a cell equals the tail of the encoded name.
+   * @param length of the whole name, as the record states it
    */
-  #hasEncodedTail(address: number, wordCount: number): boolean {
+  #hasEncodedTail(cell: number, length: number): boolean {
+    if (length === LONG_NAME) return this.#longNames.matches(cell, this.#nameBuffer);
+    const address = this.#word(cell, TAIL);
+    const wordCount = wordsOf(length);
     const stored = this.#tails.segmentOf(address).words;
     const { words } = this.#nameBuffer;
     for (let i = INLINE_WORDS - 1, at = firstWordOf(address); i < wordCount; i++, at++)
@@ -725,6 +748,7 @@ export class Cells {
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(cell);
     const length = (segment[base + META] as number) >>> LENGTH_SHIFT;
+    if (length === LONG_NAME) return this.#longNames.get(cell).hash;
     const wordCount = wordsOf(length);
     const inline = inlineWords(wordCount);
     let hash = beginHash(length, this.parent(cell));
@@ -785,7 +809,7 @@ export function homeOf(cell: number): number {
 
 /** The NAME_BITS of a cell with this name. */
 function nameBitsOf(length: number, parent: number): number {
-  return (length << LENGTH_SHIFT) | (parent === NO_PARENT ? 0 : CHILD);
+  return (Math.min(length, LONG_NAME) << LENGTH_SHIFT) | (parent === NO_PARENT ? 0 : CHILD);
 }
 
 /** Number of words that a name of this many bytes takes. */

@@ -8,14 +8,14 @@
  * A `ChildName` omits the parent, so it serves all documents with that field.
  * Cost: the cache has at most 1,000 names of up to 64 characters.
  */
-import { MAX_ELEMENT_BYTES } from '../base/limits.js';
+import { SMALL_ELEMENT_BYTES } from '../base/limits.js';
 import { NameBuffer, PARENT_BYTES } from './name-buffer.js';
 
 export interface ChildName {
   readonly text: string;
   /** Bytes of the key, including the parent. An invalid name has a length above the limit, so it matches no cell. */
   readonly length: number;
-  /** Whether a field can have this name. */
+  /** Whether a field can have this name, and it is short enough for `words`. */
   readonly isValid: boolean;
   /** The words of the key after the parent. */
   readonly words: readonly number[];
@@ -33,11 +33,12 @@ export function childName(text: string): ChildName {
   const known = CACHE.get(text);
   if (known !== undefined) return known;
   const length = buffer.encode(text, ANY_PARENT);
-  const isEncoded = length <= MAX_ELEMENT_BYTES + PARENT_BYTES;
+  const isEncoded = length <= SMALL_ELEMENT_BYTES + PARENT_BYTES;
   const wordCount = isEncoded ? Math.ceil(length / 4) : 0;
   const words: number[] = [];
   // Word 0 is the parent.
   for (let i = 1; i < wordCount; i++) words.push(buffer.words[i] as number);
+  buffer.trim();
   const name = { text, length, isValid: isEncoded && text !== '__proto__', words };
   if (text.length > MAX_CACHED_CHARACTERS) return name;
   if (CACHE.size === MAX_CACHED) CACHE.clear();

@@ -538,6 +538,7 @@ export class Engine extends Store {
    * @param now milliseconds of a monotonic clock
    */
   runBackgroundWork(now: number): void {
+    this.replica.cells.trimBuffer();
     let failure: { readonly error: unknown } | undefined;
     for (const task of this.#backgroundTasks) {
       try {

@@ -8,9 +8,8 @@
  * Invariant: the bytes between the end of the name and the next word are zero, so names can be compared word by word.
  * Cost: one pass over the characters, which also computes the hash.
  */
-import { assert } from '../base/assert.js';
 import { charCodeAt as importedCharCodeAt, utf8, isWellFormed } from '../base/text.js';
-import { MAX_ELEMENT_BYTES, MAX_KEY_BYTES } from '../base/limits.js';
+import { MAX_ELEMENT_BYTES } from '../base/limits.js';
 import { beginHash, finishHash, hashWord } from './indexes/key-index.js';
 
 /** A local alias, because V8 does not inline the call through an import. That would double the time of a look-up. */
@@ -18,12 +17,11 @@ const charCodeAt = importedCharCodeAt;
 
 /** Size of the parent number at the start of a child cell's key. */
 export const PARENT_BYTES = 4;
-/** Room for the longest name that can be looked up: a UTF-16 code unit takes at most three bytes. */
-const BUFFER_BYTES: number = Math.max(MAX_KEY_BYTES, MAX_ELEMENT_BYTES) * 3 + PARENT_BYTES;
 /** The length that `encode` returns for names that are too long or contain lone surrogates. It exceeds every limit. */
-const NO_NAME: number = BUFFER_BYTES + 1;
+const NO_NAME: number = MAX_ELEMENT_BYTES + PARENT_BYTES + 1;
 /** Most names are short, so a buffer begins with room for this many bytes. */
 const FIRST_BYTES = 256;
+const KEPT_BYTES = 64 << 10;
 
 export class NameBuffer {
   bytes: Uint8Array = new Uint8Array(PARENT_BYTES + FIRST_BYTES);
@@ -31,6 +29,8 @@ export class NameBuffer {
   words: Int32Array = new Int32Array(this.bytes.buffer);
   /** The hash of the name that was encoded last. */
   hash = 0;
+  /** The length of the last name that was invalid or had more than FIRST_BYTES. */
+  longLength = 0;
 
   /**
    * Encodes a name into the buffer, and sets `hash`. Returns the length in bytes, or NO_NAME.
@@ -40,8 +40,8 @@ export class NameBuffer {
     const characterCount = name.length;
     if (characterCount > FIRST_BYTES) {
       // Elements may be longer than keys, so this is the limit of all names.
-      if (characterCount > MAX_ELEMENT_BYTES) return NO_NAME;
-      this.#enlarge();
+      if (characterCount > MAX_ELEMENT_BYTES) return (this.longLength = NO_NAME);
+      this.#makeRoom(characterCount + (parent === 0 ? 0 : PARENT_BYTES));
     }
     const words = this.words;
     let length = characterCount;
@@ -78,7 +78,7 @@ export class NameBuffer {
       hash = hashWord(hash, word);
     }
     // Not ASCII: the name must be encoded as UTF-8.
-    if (bits > 127) return isWellFormed(name) ? this.encodeBytes(utf8(name), parent) : NO_NAME;
+    if (bits > 127) return isWellFormed(name) ? this.encodeBytes(utf8(name), parent) : (this.longLength = NO_NAME);
     this.hash = finishHash(hash);
     return length;
   }
@@ -88,7 +88,7 @@ export class NameBuffer {
    * @param length the length in bytes, including PARENT_BYTES
    */
   encodeWords(nameWords: readonly number[], length: number, parent: number): number {
-    if (length > FIRST_BYTES) this.#enlarge();
+    if (length > FIRST_BYTES) this.#makeRoom(length);
     const words = this.words;
     words[0] = parent;
     let hash = hashWord(beginHash(length, parent), parent);
@@ -110,8 +110,8 @@ export class NameBuffer {
   encodePart(message: Uint8Array, start: number, end: number, parent: number): number {
     const length = end - start + (parent === 0 ? 0 : PARENT_BYTES);
     if (length > FIRST_BYTES) {
-      assert(length <= BUFFER_BYTES, 'a key is checked before it is looked up');
-      this.#enlarge();
+      if (length >= NO_NAME) return (this.longLength = NO_NAME);
+      this.#makeRoom(length);
     }
     const words = this.words;
     let hash = beginHash(length, parent);
@@ -129,9 +129,18 @@ export class NameBuffer {
     return length;
   }
 
-  #enlarge(): void {
-    if (this.bytes.length === BUFFER_BYTES) return;
-    this.bytes = new Uint8Array(BUFFER_BYTES);
+  /** Releases the memory that a long name has needed. */
+  trim(): void {
+    if (this.bytes.length > KEPT_BYTES) this.#allocate(FIRST_BYTES);
+  }
+
+  #makeRoom(length: number): void {
+    this.longLength = length;
+    if (length > this.bytes.length) this.#allocate(length);
+  }
+
+  #allocate(length: number): void {
+    this.bytes = new Uint8Array(PARENT_BYTES + Math.ceil(length / FIRST_BYTES) * FIRST_BYTES);
     this.words = new Int32Array(this.bytes.buffer);
   }
 }

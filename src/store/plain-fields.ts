@@ -44,6 +44,8 @@ import { type ChildName, childName } from './child-name.js';
 import { OTHER_CELLS } from './register-fields.js';
 import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
+import { SMALL_KEY_BYTES } from '../base/limits.js';
+import { fitsInBytes } from '../base/text.js';
 
 const MAP = map.tag;
 const REGISTER = register.tag;
@@ -108,6 +110,7 @@ export class PlainFields {
     const replica = this.#replica;
     const { cells } = replica;
     replica.scope?.check(key);
+    if (!fitsInBytes(key, SMALL_KEY_BYTES)) return false;
     // `cells.room` is the number of cells that can still be created. OTHER_CELLS includes the map and its expiry.
     if (count > MAX_FIELDS || cells.room < count + OTHER_CELLS || !this.#guard.admitsAtOnce(count)) return false;
     for (let i = 0; i < count; i++) if (!this.#nameAt(i, names[i] as string).isValid) return false;

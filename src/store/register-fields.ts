@@ -22,6 +22,9 @@ import { childName } from './child-name.js';
 import { overwriteLiveRegister } from './register-overwrite.js';
 import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
+import { SMALL_ELEMENT_BYTES } from '../base/limits.js';
+import { fitsInBytes } from '../base/text.js';
+import { isLargeValue } from './large-items.js';
 
 const REGISTER = registers.register.tag;
 /** Cells that a write can need besides the cells of the fields: the map, its expiry, and one that must stay free. */
@@ -54,7 +57,7 @@ export class RegisterFields {
 
   /**
    * Prepares the fields for `write`, which must follow at once. Returns false if the caller must set them another way:
-   * a field is not a register, the limit of cells is near, or received writes are not merged yet (`overlay`).
+   * a field is large or no register, the limit of cells is near, or received writes are not merged yet (`overlay`).
    * Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, KEY_TOO_LONG, OUT_OF_MEMORY. Also throws if the store refuses all
    * writes, for example because the node is stopping.
    * @param mapCell the cell of the map, or NO_CELL if it must be created
@@ -68,6 +71,7 @@ export class RegisterFields {
     // Convert all values first. A value can have a getter that writes to the store, which would overwrite `#fields` and
     // `#encoded` while they are in use.
     const values = names.map((name, i) => toStorable(given[i], name));
+    if (values.some(isLargeValue)) return false;
     this.#guard.checkWritable();
     if (!this.#findCells(mapCell, names)) return false;
     const encoded = this.#encoded;
@@ -96,6 +100,7 @@ export class RegisterFields {
     let previousCell = mapCell;
     for (let i = 0; i < names.length; i++) {
       const name = names[i] as string;
+      if (!fitsInBytes(name, SMALL_ELEMENT_BYTES)) return false;
       // Try `previousCell + 1` first, because fields that were created together usually have consecutive cell numbers.
       const cell =
         mapCell === NO_CELL ? NO_CELL : cells.findChild(previousCell + 1, REGISTER, childName(name), mapCell);

@@ -14,6 +14,7 @@ import { HOSTILE, THROWS } from '../hostile-values.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';
 import { DATABASE, isPlain, type Method, SUBJECTS, type Verdict } from './methods.js';
 import { engineOf } from '../../src/store/engine.js';
+import { MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
 
 const NOT_ASKED = ['constructor', 'start', 'status', 'close', 'handle'];
 /** All methods return a promise, except these, which return a handle or a function that cancels. */
@@ -119,7 +120,9 @@ describe.each(Object.entries(SUBJECTS))('of %s', (_, subject) => {
       );
       // The first refused write creates the session's record at the node.
       await db.counter('other').increment();
-      await expect(db.set('s').add('ä'.repeat(4_000))).rejects.toMatchObject({ code: 'KEY_TOO_LONG' });
+      await expect(db.set('s').add('ä'.repeat(MAX_ELEMENT_BYTES / 2 + 1))).rejects.toMatchObject({
+        code: 'KEY_TOO_LONG',
+      });
       for (const [name, method] of Object.entries(subject.methods)) {
         const run = async (some: readonly Call[], key: (i: number) => string): Promise<string[]> => {
           const asked = some.map((call, i) => async () => {

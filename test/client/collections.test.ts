@@ -1,5 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
 
 function codeOf(answer: Promise<unknown>): Promise<string> {
   return answer.then(
@@ -58,7 +59,7 @@ describe('a map through the SDK', () => {
       [map.add('tags', 1 as never), 'BAD_ARGUMENT'],
       [map.assign([] as never), 'BAD_ARGUMENT'],
       [map.set('v', undefined), 'BAD_VALUE'],
-      [map.set('f'.repeat(5000), 1), 'KEY_TOO_LONG'],
+      [map.set('f'.repeat(MAX_ELEMENT_BYTES + 1), 1), 'KEY_TOO_LONG'],
     ] as const;
     expect(await Promise.all(refused.map(([promise]) => codeOf(promise)))).toEqual(refused.map(([, code]) => code));
     expect(await map.value()).toEqual({ calls: 1 });
@@ -113,8 +114,7 @@ describe('a sorted set through the SDK', () => {
     const sorted = (await aClient(urlOf(await aNode()))).sorted('s');
     const refused = [
       sorted.set('a', NaN),
-      sorted.set('a', 2 ** 53),
-      sorted.increment('a', Infinity),
+      sorted.increment('a', NaN),
       sorted.set(1 as never, 1),
       sorted.top(-1),
       sorted.range(0, 0.5),

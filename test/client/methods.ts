@@ -6,6 +6,7 @@ import type { BuiltIn } from '../../src/crdt/crdt.js';
 import { SCHEMA, TYPE_NAMES } from '../../src/crdt/schema.js';
 import type { Methods } from '../../src/protocol/methods.js';
 import type { ShapeName } from '../../src/protocol/operands.js';
+import { MAX_ELEMENT_BYTES, MAX_TOP_ITEM_BYTES } from '../../src/base/limits.js';
 
 /** Whether a value is accepted; undefined if that depends on the state of the key. */
 export type Verdict = boolean | undefined;
@@ -57,7 +58,9 @@ const POSITIVE = number(1, (n) => Number.isSafeInteger(n) && n > 0);
 const COUNT = number(1, (n) => Number.isSafeInteger(n) && n >= 0);
 const FINITE = number(1, Number.isFinite);
 const BORDER = number(1, (n) => !Number.isNaN(n));
-const SCORE = number(1, (n) => Math.abs(n) < 2 ** 52 || (Math.abs(n) <= 2 ** 53 ? undefined : false));
+const SCORE = number(1, (n) => !Number.isNaN(n));
+/** Opposite infinities have no sum. */
+const ADDEND = number(1, (n) => (Math.abs(n) === Infinity ? undefined : !Number.isNaN(n)));
 const SHARE = number(0.5, (n) => n >= 0 && n <= 1);
 const QUANTITY = number(1, (n) => Math.abs(n) <= 1e15);
 const MOMENT = number(1_700_000_000_000, (n) => (Number.isFinite(n) ? undefined : false));
@@ -66,7 +69,11 @@ const TEXT: Kind = { good: 'some', takes: (value) => typeof value === 'string' &
 /** Short texts are accepted everywhere. Whether empty texts and lone surrogates are accepted depends on the type. */
 const ELEMENT: Kind = {
   good: 'e',
-  takes: (value) => typeof value === 'string' && value.length < 5_000 && (isDigits(value) || undefined),
+  takes: (value) => typeof value === 'string' && value.length <= MAX_ELEMENT_BYTES && (isDigits(value) || undefined),
+};
+const TOP_ITEM: Kind = {
+  ...ELEMENT,
+  takes: (value) => ELEMENT.takes(value) && (value as string).length <= MAX_TOP_ITEM_BYTES,
 };
 const FIELD: Kind = { good: 'f', takes: (value) => (value === '__proto__' ? undefined : ELEMENT.takes(value)) };
 const VALUE: Kind = { good: 1, takes: (value) => attempt(() => toValue(value)) };
@@ -242,7 +249,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     open: (db, key) => db.sorted(key),
     methods: {
       set: [ELEMENT, SCORE, WRITE],
-      increment: [ELEMENT, optional(SCORE), WRITE],
+      increment: [ELEMENT, optional(ADDEND), WRITE],
       delete: [ELEMENT, WRITE],
       clear: [WRITE],
       score: [ELEMENT, CALL],
@@ -358,7 +365,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
   top: {
     open: (db, key) => db.top(key),
     methods: {
-      add: [ELEMENT, optional(POSITIVE), WRITE],
+      add: [TOP_ITEM, optional(POSITIVE), WRITE],
       clear: [WRITE],
       largest: [optional(COUNT), CALL],
       total: NONE,

@@ -3,6 +3,7 @@ import type { Database, Member } from '../../src/client/index.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { aClient, aCluster, aNode, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
+import { MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
 
 function there(node: MerganserNode): string[] {
   return node.store
@@ -133,8 +134,8 @@ describe("a client's members of a presence", () => {
     const refused = (answer: Promise<unknown>, code: string): Promise<void> =>
       expect(answer).rejects.toMatchObject({ code });
     await refused(room.join(7 as never), 'BAD_ARGUMENT');
-    await refused(room.join('x'.repeat(5000)), 'KEY_TOO_LONG');
-    await refused(room.join('é'.repeat(3000)), 'KEY_TOO_LONG');
+    await refused(room.join('x'.repeat(MAX_ELEMENT_BYTES + 1)), 'KEY_TOO_LONG');
+    await refused(room.join('é'.repeat(MAX_ELEMENT_BYTES / 2 + 1)), 'KEY_TOO_LONG');
     await refused(
       room.join('ann', () => 1),
       'BAD_VALUE',

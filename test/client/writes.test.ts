@@ -6,6 +6,7 @@ import { TurnQueue } from '../../src/node/runtime/turn-queue.js';
 import { engineOf } from '../../src/store/engine.js';
 import { Service } from '../../src/node/service/service.js';
 import { DurabilityQueue } from '../../src/node/cluster/durability.js';
+import { MAX_KEY_BYTES, MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
 
 describe('a write through the client', () => {
   it('reaches the node for every type', async () => {
@@ -117,11 +118,13 @@ describe('a write through the client', () => {
   it('to an invalid key is refused with a code', async () => {
     const db = await aClient(urlOf(await aNode()));
     expect(() => db.counter('')).toThrow(expect.objectContaining({ code: 'BAD_KEY' }));
-    expect(() => db.counter('k'.repeat(2_000))).toThrow(expect.objectContaining({ code: 'KEY_TOO_LONG' }));
-    expect(() => db.counter('ä'.repeat(1_000))).toThrow(expect.objectContaining({ code: 'KEY_TOO_LONG' }));
+    expect(() => db.counter('k'.repeat(MAX_KEY_BYTES + 1))).toThrow(expect.objectContaining({ code: 'KEY_TOO_LONG' }));
+    expect(() => db.counter('ä'.repeat(MAX_KEY_BYTES / 2 + 1))).toThrow(
+      expect.objectContaining({ code: 'KEY_TOO_LONG' }),
+    );
     expect(() => db.counter('half \ud800')).toThrow(expect.objectContaining({ code: 'BAD_KEY' }));
     expect(() => db.counter('\u0000session/x')).toThrow(expect.objectContaining({ code: 'BAD_KEY' }));
-    await expect(db.set('s').add('e'.repeat(5_000))).rejects.toMatchObject({ code: 'KEY_TOO_LONG' });
+    await expect(db.set('s').add('e'.repeat(MAX_ELEMENT_BYTES + 1))).rejects.toMatchObject({ code: 'KEY_TOO_LONG' });
     await expect(db.set('s').add('half \ud800')).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
   });
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
+import { SMALL_ELEMENT_BYTES } from '../../src/base/limits.js';
 import { positionBetween } from '../../src/crdt/list-position.js';
 import { Random } from '../../src/testing/random.js';
 
@@ -48,5 +48,5 @@ it('a few thousand elements fit between the two that were inserted last', () => 
     if (i % 2 === 0) before = between;
     else after = between;
   }
-  expect(longest([before, after])).toBeLessThanOrEqual(MAX_ELEMENT_BYTES);
+  expect(longest([before, after])).toBeLessThanOrEqual(SMALL_ELEMENT_BYTES);
 });

@@ -65,13 +65,14 @@ describe('a score', () => {
     expect(new Set(nodes.map(({ store }) => store.digest())).size).toBe(1);
   });
 
-  it('stays within the exactly represented integers', () => {
+  it('adds beyond the exactly represented integers', () => {
     const { store } = new Lab().start('a');
     const s = store.sorted('s');
     s.set('m', MAX_SCORE - 1);
     s.increment('m');
-    expect([code(() => s.increment('m')), s.score('m')]).toEqual(['COUNTER_OVERFLOW', MAX_SCORE]);
-    s.increment('m', -MAX_SCORE);
+    s.increment('m');
+    expect([s.score('m')]).toEqual([2 ** 53]);
+    s.increment('m', -(2 ** 53));
     expect(s.score('m')).toBe(0);
     s.set('m', -0);
     expect(Object.is(s.score('m'), 0)).toBe(true);

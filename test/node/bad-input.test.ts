@@ -121,7 +121,9 @@ describe('a client is disconnected with a code if it sends', () => {
       code: 'MESSAGE_TOO_LARGE',
       status: 1009,
     });
-    expect(await say(node, HELLO, new Uint8Array(3 * MAX_CLIENT_MESSAGE_BYTES))).toMatchObject({ status: 1009 });
+    expect(await say(node, HELLO, new Uint8Array(MAX_CLIENT_MESSAGE_BYTES + (5 << 20)))).toMatchObject({
+      status: 1009,
+    });
   });
 
   it('deeply nested values', async () => {

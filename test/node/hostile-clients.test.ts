@@ -189,9 +189,9 @@ describe('many large reads', () => {
 describe('a name that exceeds its limit', () => {
   it('is not stored', async () => {
     const node = await aNode();
-    const slot = new Target('counter', 'k'.repeat(5_000), PLAIN);
+    const slot = new Target('counter', 'k'.repeat(500_000), PLAIN);
     expect(slot.key).toBe('');
-    expect(() => slot.handle(engineOf(node.store))).toThrow('the key has 5000 characters');
+    expect(() => slot.handle(engineOf(node.store))).toThrow('the key has 500000 characters');
     expect(() => slot.delete(engineOf(node.store))).toThrow(expect.objectContaining({ code: 'KEY_TOO_LONG' }));
   });
 });

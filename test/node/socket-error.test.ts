@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { MAX_PEER_MESSAGE_BYTES } from '../../src/base/limits.js';
+import { MAX_PEER_MESSAGE_BYTES, MAX_CLIENT_MESSAGE_BYTES } from '../../src/base/limits.js';
 import { CLIENT_PROTOCOL, encodeHello } from '../../src/protocol/request.js';
 import { silentLog } from '../../src/node/runtime/log.js';
 import { aNode, atTheEnd, urlOf } from './nodes.js';
@@ -22,7 +22,7 @@ describe('a message that the socket itself refuses', () => {
       );
       await once(socket, 'message');
     }
-    socket.send(new Uint8Array(3 * MAX_PEER_MESSAGE_BYTES));
+    socket.send(new Uint8Array(path === 'client' ? MAX_CLIENT_MESSAGE_BYTES + (5 << 20) : 3 * MAX_PEER_MESSAGE_BYTES));
     await once(socket, 'close');
     await vi.waitFor(() => expect(codes).toContain('MESSAGE_TOO_LARGE'));
     node.store.increment('calls');

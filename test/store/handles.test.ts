@@ -4,6 +4,7 @@ import type { Engine } from '../../src/store/engine.js';
 import { pair } from '../sync/lab.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
+import { MAX_KEY_BYTES, MAX_ELEMENT_BYTES, MAX_VALUE_BYTES } from '../../src/base/limits.js';
 
 describe('a key', () => {
   it('can be any text except the empty one and reserved ones', () => {
@@ -19,9 +20,9 @@ describe('a key', () => {
 
   it('is limited in bytes, not in characters', () => {
     const db = store();
-    expect(code(() => db.increment('k'.repeat(1025)))).toBe('KEY_TOO_LONG');
-    expect(code(() => db.register('é'.repeat(513)).set(1))).toBe('KEY_TOO_LONG');
-    expect(code(() => db.set('s').add('e'.repeat(4097)))).toBe('KEY_TOO_LONG');
+    expect(code(() => db.increment('k'.repeat(MAX_KEY_BYTES + 1)))).toBe('KEY_TOO_LONG');
+    expect(code(() => db.register('é'.repeat(MAX_KEY_BYTES / 2 + 1)).set(1))).toBe('KEY_TOO_LONG');
+    expect(code(() => db.set('s').add('e'.repeat(MAX_ELEMENT_BYTES + 1)))).toBe('KEY_TOO_LONG');
     expect([db.size, db.dot]).toEqual([0, 0]);
   });
 
@@ -45,7 +46,7 @@ describe('a key', () => {
     const { lab, a, b } = pair();
     const long = ['e'.repeat(4096), 'é'.repeat(2048)];
     for (const element of long) a.store.set('k'.repeat(1024)).add(element);
-    expect(code(() => a.store.set('k'.repeat(1024)).add('e'.repeat(4097)))).toBe('KEY_TOO_LONG');
+    expect(code(() => a.store.set('k'.repeat(1024)).add('e'.repeat(MAX_ELEMENT_BYTES + 1)))).toBe('KEY_TOO_LONG');
     lab.run(50);
     expect(b.store.set('k'.repeat(1024)).values().toSorted()).toEqual(long);
   });
@@ -181,7 +182,7 @@ describe('a value', () => {
     cycle['self'] = cycle;
     const wrong = [undefined, () => 1, Symbol('s'), 5n, new Date(0), new Map(), NaN, Infinity, cycle, [undefined]];
     expect(wrong.map((value) => code(() => db.register('v').set(value)))).toEqual(wrong.map(() => 'BAD_VALUE'));
-    expect(code(() => db.register('v').set('x'.repeat(1 << 20)))).toBe('VALUE_TOO_LARGE');
+    expect(code(() => db.register('v').set('x'.repeat(MAX_VALUE_BYTES)))).toBe('VALUE_TOO_LARGE');
     expect([db.size, db.dot]).toEqual([0, 0]);
   });
 
@@ -326,7 +327,7 @@ describe('a counter of decimals', () => {
     db.increment('large', Number.MAX_SAFE_INTEGER);
     const cells = db.replica.cells.end;
     expect(code(() => db.counter('large', { scale: 2 }).increment(1))).toBe('COUNTER_OVERFLOW');
-    expect(code(() => db.counter('k'.repeat(1025), { scale: 2 }).increment(1))).toBe('KEY_TOO_LONG');
+    expect(code(() => db.counter('k'.repeat(MAX_KEY_BYTES + 1), { scale: 2 }).increment(1))).toBe('KEY_TOO_LONG');
     expect([db.replica.cells.end, db.dot]).toEqual([cells, 1]);
   });
 });

@@ -4,6 +4,7 @@ import type { MapHandle } from '../../src/store/handles/map.js';
 import { Lab, type LabNode, pair } from '../sync/lab.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
+import { MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
 
 /** Writes a field of each type. */
 function fill(map: MapHandle): void {
@@ -76,7 +77,7 @@ describe('a map', () => {
       () => map.set('__proto__', 1),
     ];
     expect(wrong.map(code)).toEqual(wrong.map(() => 'BAD_ARGUMENT'));
-    expect([code(() => map.set('f'.repeat(5000), 1)), code(() => map.set('v', undefined))]).toEqual([
+    expect([code(() => map.set('f'.repeat(MAX_ELEMENT_BYTES + 1), 1)), code(() => map.set('v', undefined))]).toEqual([
       'KEY_TOO_LONG',
       'BAD_VALUE',
     ]);

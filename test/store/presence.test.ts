@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { MAX_META_BYTES } from '../../src/base/limits.js';
+import { MAX_META_BYTES, MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
 import { code } from '../error-code.js';
 import { Lab, type LabNode, pair } from '../sync/lab.js';
 import { store as aStore } from './a-store.js';
@@ -127,7 +127,7 @@ describe('a presence', () => {
     const store = aStore();
     const room = store.presence('room');
     expect(code(() => room.join(7 as never))).toBe('BAD_ARGUMENT');
-    expect(code(() => room.join('x'.repeat(5000)))).toBe('KEY_TOO_LONG');
+    expect(code(() => room.join('x'.repeat(MAX_ELEMENT_BYTES + 1)))).toBe('KEY_TOO_LONG');
     expect(code(() => room.join('ann', Number.NaN))).toBe('BAD_VALUE');
     expect(code(() => room.join('ann', () => 1))).toBe('BAD_VALUE');
     expect(code(() => room.join('ann', 'x'.repeat(MAX_META_BYTES)))).toBe('VALUE_TOO_LARGE');

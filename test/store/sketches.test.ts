@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { pair } from '../sync/lab.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
+import { MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
 
 describe('sketches', () => {
   it('of two regions are merged', () => {
@@ -119,7 +120,10 @@ describe('sketches', () => {
     ]) {
       expect([String(work), code(work)]).toEqual([String(work), 'BAD_ARGUMENT']);
     }
-    expect([code(() => unique.add(long)), code(() => top.add(long))]).toEqual(['KEY_TOO_LONG', 'KEY_TOO_LONG']);
+    expect([code(() => unique.add('x'.repeat(MAX_ELEMENT_BYTES + 1))), code(() => top.add(long))]).toEqual([
+      'KEY_TOO_LONG',
+      'KEY_TOO_LONG',
+    ]);
     const tooMany = [() => quantiles.add(1, 2 ** 40), () => top.add('a', 2 ** 40)];
     expect(tooMany.map(code)).toEqual(['COUNTER_OVERFLOW', 'COUNTER_OVERFLOW']);
     expect([db.dot, db.keys(), db.replica.cells.end]).toEqual([0, [], cells]);

@@ -4,6 +4,7 @@ import type { Sorted } from '../../src/store/handles/sorted.js';
 import { pair } from '../sync/lab.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
+import { MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
 
 function shown(sorted: Sorted): [string, number][] {
   return sorted.range(0, 100).map(({ member, score }) => [member, score]);
@@ -65,10 +66,8 @@ describe('a sorted set', () => {
     const sorted = db.sorted('s');
     const wrong = [
       () => sorted.set('a', NaN),
-      () => sorted.set('a', Infinity),
-      () => sorted.set('a', 2 ** 53),
       () => sorted.set('a', '1' as never),
-      () => sorted.increment('a', 2 ** 54),
+      () => sorted.increment('a', NaN),
       () => sorted.set(1 as never, 1),
       () => sorted.top(-1),
       () => sorted.top(0.5),
@@ -78,11 +77,11 @@ describe('a sorted set', () => {
       () => sorted.rangeByScore(0, 1, -1),
     ];
     expect(wrong.map(code)).toEqual(wrong.map(() => 'BAD_ARGUMENT'));
-    expect(code(() => sorted.set('m'.repeat(5000), 1))).toBe('KEY_TOO_LONG');
-    sorted.set('a', 2 ** 53 - 1);
-    expect([code(() => sorted.increment('a')), sorted.score('a'), db.dot]).toEqual([
-      'COUNTER_OVERFLOW',
-      2 ** 53 - 1,
+    expect(code(() => sorted.set('m'.repeat(MAX_ELEMENT_BYTES + 1), 1))).toBe('KEY_TOO_LONG');
+    sorted.set('a', Infinity);
+    expect([code(() => sorted.increment('a', -Infinity)), sorted.score('a'), db.dot]).toEqual([
+      'BAD_ARGUMENT',
+      Infinity,
       1,
     ]);
   });

@@ -68,7 +68,7 @@ it('passes over a document on disk that is too large for the answer to a take', 
   const { db, spill } = withDisk();
   const jobs = db.collection('jobs');
   jobs.set('large', { at: 0 });
-  for (const field of keys(68)) db.map('jobs:large').set(field, new Uint8Array(1e6));
+  for (const field of keys(69)) db.map('jobs:large').set(field, new Uint8Array(1e6));
   jobs.set('small', { at: 1 });
   spill();
   expect(finish(jobs.takeInSteps({ order: 'at' }, { atLeastOnce: true }, (take) => take()?.id))).toBe('small');

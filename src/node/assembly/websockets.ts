@@ -75,7 +75,7 @@ const SERVER_OPTIONS = { noServer: true, clientTracking: false, perMessageDeflat
 export class WebSocketEndpoints {
   // The limits of clients and peers are twice those of the protocol. A message between the two limits is answered with
   // an error code; a larger one ends the connection.
-  readonly #clientServer = new WebSocketServer({ ...SERVER_OPTIONS, maxPayload: 2 * MAX_CLIENT_MESSAGE_BYTES });
+  readonly #clientServer = new WebSocketServer({ ...SERVER_OPTIONS, maxPayload: MAX_CLIENT_MESSAGE_BYTES + (4 << 20) });
   readonly #peerServer = new WebSocketServer({
     ...SERVER_OPTIONS,
     ...PEER_SOCKET,

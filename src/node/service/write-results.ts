@@ -17,7 +17,7 @@
  */
 import { joinBytes } from '../../base/byte-array.js';
 import { MerganserError } from '../../base/error.js';
-import { MAX_ANSWER_BYTES, MAX_VALUE_BYTES } from '../../base/limits.js';
+import { MAX_ANSWER_BYTES, SMALL_VALUE_BYTES } from '../../base/limits.js';
 import { finish } from '../../base/steps.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
 import type { Engine } from '../../store/engine.js';
@@ -25,11 +25,11 @@ import type { Permissions } from '../access/permissions.js';
 import { type KeptResult, partName, type ResultEntry, type ResultParts } from './result-window.js';
 
 /** The limit for all results in the window. The window is one value, and needs room for its other fields too. */
-const MAX_BYTES_IN_WINDOW = MAX_VALUE_BYTES / 2;
+const MAX_BYTES_IN_WINDOW = SMALL_VALUE_BYTES / 2;
 /** Large results may fill the window up to this size. The rest is for small results and the names of parts. */
 const MAX_INLINE_BYTES = MAX_BYTES_IN_WINDOW / 2;
 /** The size of a part, which must fit into one value too. */
-const PART_BYTES = MAX_VALUE_BYTES / 2;
+const PART_BYTES = SMALL_VALUE_BYTES / 2;
 /** A result up to this size is always stored inline, because listing the name of a part would save no room. */
 const SMALL_BYTES = 1 << 10;
 

@@ -32,7 +32,7 @@ import * as quantileSketches from '../../crdt/quantiles.js';
 import * as sets from '../../crdt/set.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import { sorted as sortedType } from '../../crdt/sorted.js';
-import { isScore } from '../../crdt/sorted-slots.js';
+import { isScore, MAX_SCORE } from '../../crdt/sorted-slots.js';
 import * as uniques from '../../crdt/unique.js';
 import * as windows from '../../crdt/window.js';
 import type { Access } from '../access.js';
@@ -232,10 +232,10 @@ function* inBatches<T>(items: readonly T[]): Batches<T> {
 export const sortedFormat: KeyFormat<Sorted> = {
   elements: LIST,
   read: (sorted) => ({
-    value: convertBatches(sorted.rangeInSteps(0, sorted.size()), ({ member, score }) => [member, score]),
+    value: convertBatches(sorted.rangeInSteps(0, sorted.size()), ({ member, score }) => [member, exportedScore(score)]),
   }),
   write(sorted, { value }, access) {
-    const pairs = pairsIn<string, number>(value);
+    const pairs = pairsIn<string, unknown>(value).map(([member, score]) => [member, importedScore(score)] as const);
     // Other writers may have created members during the import. If a writer has set the score, that score wins. If it
     // has only incremented, the imported score is added. Collect these members before writing, so that a member that
     // occurs twice in this part is not mistaken for another writer's.
@@ -246,6 +246,19 @@ export const sortedFormat: KeyFormat<Sorted> = {
     }
   },
 };
+
+/** JSON has no infinity, and earlier exports have the number ±MAX_SCORE in its place. So these scores are texts. */
+const TEXT_SCORES: readonly number[] = [Infinity, -Infinity, MAX_SCORE, -MAX_SCORE];
+
+export function exportedScore(score: number): number | string {
+  return TEXT_SCORES.includes(score) ? `${score}` : score;
+}
+
+/** The handle refuses a result that is no number. */
+function importedScore(given: unknown): number {
+  if (typeof given === 'number') return Math.abs(given) === MAX_SCORE ? given * Infinity : given;
+  return TEXT_SCORES.find((score) => `${score}` === given) ?? (given as number);
+}
 
 /** Whether an existing member has a score that was set, and not only increments. */
 function wasSet(access: Access, key: string, member: string): boolean {

@@ -16,6 +16,8 @@ export const OBJECT = '$object';
 
 /** Converts a stored value to data that JSON can represent, using the special forms. The result is not yet text. */
 export function toJson(value: unknown): unknown {
+  // A score can be infinite, which JSON would turn into null.
+  if (value === Infinity || value === -Infinity) return `${value}`;
   if (typeof value !== 'object' || value === null) return value;
   // The store may return a value that is still in its binary encoding.
   if (EncodedValue.is(value)) return toJson(value.decode());

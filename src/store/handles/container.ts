@@ -19,7 +19,7 @@
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkElement } from '../../base/element.js';
 import { EncodedValue } from '../../base/encoded-value.js';
-import { MAX_VALUE_BYTES } from '../../base/limits.js';
+import { SMALL_VALUE_BYTES } from '../../base/limits.js';
 import { finish, type Batches, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { LIVE, NO_CELL } from '../cells.js';
 import type { OrderTrees } from '../indexes/order-tree.js';
@@ -30,7 +30,7 @@ const ITEM_BYTES = 100;
 /** Drawing one random element takes about as long as copying this many cell numbers. */
 const CELLS_PER_DRAW = 256;
 /** A batch ends early once its items reach the size of one maximal value. */
-const MAX_BATCH_BYTES = MAX_VALUE_BYTES;
+const MAX_BATCH_BYTES = SMALL_VALUE_BYTES;
 
 type CellTest = (cell: number) => boolean;
 

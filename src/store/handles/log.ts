@@ -22,6 +22,7 @@ import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { isReservedName, NO_CELL } from '../cells.js';
 import { Handle } from './handle.js';
 import { inBatches, type LogEntry, type LogPage, type PageInBatches, pageSince } from './log-pages.js';
+import { admitValue } from '../large-items.js';
 
 export type { LogEntry, LogPage };
 
@@ -60,6 +61,7 @@ export class Log<T = unknown> extends Handle {
     const { wall } = this.access.replica.clock;
     if (at !== undefined) checkAhead(at, wall);
     const storable = toStorable(value);
+    admitValue(this.access, storable);
     const copy = toLazyValue(storable);
     const cell = this.writableCell();
     const { slots, self, cells } = this.access.replica;

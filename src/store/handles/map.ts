@@ -47,6 +47,7 @@ import { CONTESTED, NO_CELL } from '../cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { expireIfLive, expiryTime } from '../expiry/key-expiry.js';
 import { ContainerHandle } from './container.js';
+import { admitValue } from '../large-items.js';
 
 const REGISTER = registers.register.tag;
 const COUNTER = counters.counter.tag;
@@ -352,6 +353,7 @@ export class MapHandle extends ContainerHandle {
   }
 
   #setRegister(field: string, value: Storable): void {
+    admitValue(this.access, value);
     const { slots, self, clock } = this.access.replica;
     const cell = this.#writableFieldCell(REGISTER, field);
     this.access.mutate(cell, (head, dot) => registers.assign(slots, head, self, dot, clock.next(), value));

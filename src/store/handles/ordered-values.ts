@@ -9,6 +9,7 @@ import * as registers from '../../crdt/register.js';
 import { NO_CELL } from '../cells.js';
 import { hashBytes } from '../indexes/key-index.js';
 import { ContainerHandle } from './container.js';
+import { admitValue } from '../large-items.js';
 
 /** For up to so many cells, a plain array is faster than the typed arrays of `OrderTree.copy`. */
 const FEW_CELLS = 128;
@@ -46,6 +47,7 @@ export abstract class OrderedValues extends ContainerHandle {
    * @param time the hybrid-clock timestamp, which decides between concurrent writes
    */
   protected writeValue(name: string, value: Storable, time: number = this.access.replica.clock.next()): void {
+    admitValue(this.access, value);
     const { slots, self } = this.access.replica;
     this.access.mutate(this.writableElementCell(name), (head, dot) =>
       registers.assign(slots, head, self, dot, time, value),

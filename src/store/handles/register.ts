@@ -19,6 +19,7 @@ import type { Access } from '../access.js';
 import { EXPIRED } from '../cells.js';
 import { requestedExpiry } from '../expiry/key-expiry.js';
 import { Handle } from './handle.js';
+import { admitValue } from '../large-items.js';
 
 export class Register<T = unknown> extends Handle {
   constructor(access: Access, key: string) {
@@ -35,6 +36,7 @@ export class Register<T = unknown> extends Handle {
     const requestedTime = options === undefined ? undefined : requestedExpiry(this.access, options);
     const expiresAt = requestedTime ?? this.access.defaultTime(this.key);
     const storable = toStorable(value);
+    admitValue(this.access, storable);
     const cell = this.writableCell();
     const isCached = caches?.isCacheKey(this.key) === true;
     if (isCached) caches.noteWrite(cell);

@@ -7,7 +7,7 @@
  * pause a long read. `expiring` runs a write together with the change of the key's expiry that its options request.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { checkNumber, checkWhole, wrongArgument } from '../../base/argument.js';
+import { checkNumber, checkWhole } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { listAll, type Batches } from '../../base/steps.js';
 import * as type from '../../crdt/sorted.js';
@@ -15,6 +15,7 @@ import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { NO_CELL } from '../cells.js';
 import { ContainerHandle } from './container.js';
+import { LARGE_ITEMS } from '../../base/protocol-version.js';
 
 export interface Scored {
   readonly member: string;
@@ -27,7 +28,7 @@ export class Sorted extends ContainerHandle {
   }
 
   /**
-   * Sets a member's score to a number within ±2^53. Concurrent additions survive. Errors: BAD_ARGUMENT, KEY_TOO_LONG,
+   * Sets a member's score, which may be infinite. Concurrent additions survive. Errors: BAD_ARGUMENT, KEY_TOO_LONG,
    * TYPE_CONFLICT; then nothing has changed.
    */
   set(member: string, score: number, options?: ExpiryOptions): void {
@@ -35,18 +36,21 @@ export class Sorted extends ContainerHandle {
     const { slots, self, clock } = this.access.replica;
     // Throw for a member that is not a string. Strings are validated when `#change` looks up the member's cell.
     if (typeof member !== 'string') checkElement(member);
-    const checked = checkScore('score', score);
+    const checked = this.#admitted(checkScore('score', score));
     this.#change(member, (head, dot) => type.assign(slots, head, self, dot, clock.next(), checked));
   }
 
   /**
-   * Adds to a member's score; a new member starts at 0. Errors: as `set`, COUNTER_OVERFLOW; then nothing has changed.
+   * Adds to a member's score; a new member starts at 0. An addition beyond ±2^53 sets the score to the sum. Errors: as
+   * `set`; then nothing has changed.
    */
   increment(member: string, n = 1, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.increment(member, n));
     const { slots, self } = this.access.replica;
     if (typeof member !== 'string') checkElement(member);
     const checked = checkScore('n', n);
+    if (!type.canAdd(slots, this.access.replica.cells.head(this.elementCell(member)), self, checked))
+      return this.set(member, (this.score(member) ?? 0) + checked);
     // `hasDroppedSums` means that this replica may have discarded the member's tombstone, while other replicas still
     // have it. `add` then records that this actor's sum of increments starts again from zero.
     this.#change(member, (head, dot) => type.add(slots, head, self, dot, checked, slots.hasDroppedSums));
@@ -144,6 +148,16 @@ export class Sorted extends ContainerHandle {
     this.access.mutate(cell, (head, dot) => type.remove(slots, head, self, dot));
   }
 
+  /** The score to store. Errors: UNSUPPORTED_VERSION. */
+  #admitted(score: number): number {
+    if (Math.abs(score) < type.MAX_SCORE || !Number.isFinite(score)) return score;
+    const { gate } = this.access;
+    // Protocol 1 has one form for this number and for infinity.
+    if (Math.abs(score) === type.MAX_SCORE && !gate.allows(LARGE_ITEMS)) return score * Number.POSITIVE_INFINITY;
+    gate.use(LARGE_ITEMS, 'a score beyond ±2^53');
+    return score;
+  }
+
   #change(member: string, change: (head: number, dot: number) => number): void {
     this.access.mutate(this.writableElementCell(member), change);
   }
@@ -176,6 +190,5 @@ export class Sorted extends ContainerHandle {
 
 /** Returns the number, with 0 for −0. Errors: BAD_ARGUMENT. */
 function checkScore(name: string, n: number): number {
-  if (typeof n === 'number' && Math.abs(n) <= type.MAX_SCORE) return n === 0 ? 0 : n;
-  throw wrongArgument(`${name} must be a number within ±2^53`, n);
+  return checkNumber(name, n) + 0;
 }

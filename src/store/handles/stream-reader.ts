@@ -8,7 +8,7 @@
  *
  * The reader is local to this process, and is not replicated. Call `end` to remove its bookmark from the index.
  */
-import { MAX_VALUE_BYTES } from '../../base/limits.js';
+import { SMALL_VALUE_BYTES } from '../../base/limits.js';
 import type { Steps } from '../../base/steps.js';
 import type { LazyValue } from '../../base/value.js';
 import { VersionVector } from '../../crdt/version-vector.js';
@@ -36,7 +36,7 @@ export class StreamReader extends StreamCells {
       // Limit the bytes per step: once the callback returns false, `nextEntries` stops before that entry.
       const step = { bytes: 0, isFull: false };
       const next = this.nextEntries(bookmark, this.#received, limit - entries.length, (value) => {
-        step.isFull = step.bytes >= MAX_VALUE_BYTES;
+        step.isFull = step.bytes >= SMALL_VALUE_BYTES;
         if (!step.isFull) step.bytes += listedBytesOf(value);
         return !step.isFull;
       });

@@ -5,10 +5,10 @@
  * rarest one. A read combines the tables of all nodes.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { checkElement } from '../../base/element.js';
+import { checkElement, AN_ELEMENT } from '../../base/element.js';
 import { checkWhole, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
-import { DEFAULT_TOP_ITEMS } from '../../base/limits.js';
+import { DEFAULT_TOP_ITEMS, MAX_TOP_ITEM_BYTES } from '../../base/limits.js';
 import { LARGE_SUM } from '../../crdt/counter.js';
 import type { Estimate } from '../../crdt/space-saving.js';
 import { checkRanges } from '../../crdt/settings.js';
@@ -40,7 +40,7 @@ export class Top extends Handle {
    */
   add(item: string, n = 1, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.add(item, n));
-    const text = checkElement(item);
+    const text = checkElement(item, AN_ELEMENT, MAX_TOP_ITEM_BYTES);
     if (!(Number.isSafeInteger(n) && n > 0)) throw wrongArgument('n must be a positive integer', n);
     // Check before `writableCell`, so that a refused write creates no cell.
     if (n > LARGE_SUM) throw new MerganserError('COUNTER_OVERFLOW', `a region can count up to ${LARGE_SUM}`);

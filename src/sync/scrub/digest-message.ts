@@ -20,12 +20,12 @@
 import type { ActorTable } from '../../base/actor.js';
 import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
-import { MAX_ELEMENT_BYTES, MAX_RESERVED_KEY_BYTES, MAX_VALUE_BYTES } from '../../base/limits.js';
+import { MAX_ELEMENT_BYTES, MAX_RESERVED_KEY_BYTES, SMALL_VALUE_BYTES } from '../../base/limits.js';
 import { printable } from '../../base/printable.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Digest } from '../../store/digest.js';
 import type { ListedCell } from '../../store/digest-walk.js';
-import type { CellPath } from '../../store/cell-path.js';
+import { type CellPath, pathBytes } from '../../store/cell-path.js';
 import { DIGEST, readVector, writeVector } from '../wire/message.js';
 import { type ActorNumbers, writeActors } from '../wire/actor-numbers.js';
 
@@ -105,7 +105,7 @@ const HAS_STATE = 4;
 /** The excluded buckets are sent as one bit per bucket. */
 const MAX_EXCLUDED_BYTES = 2 ** MAX_BITS / 8;
 const MAX_REASON_BYTES = 1024;
-const MAX_STATE_BYTES = 2 * MAX_VALUE_BYTES;
+const MAX_STATE_BYTES = 2 * SMALL_VALUE_BYTES;
 const INT_BYTES = 4;
 const INTS_PER_DIGEST = 2;
 /** A path has a tag, the kind of its parent, and a key. A listed cell also has a digest of 8 bytes, and a flag. */
@@ -315,4 +315,14 @@ function readInts(r: Reader, count: number): Int32Array {
 
 function throwMalformed(content: string): never {
   throw new MerganserError('MALFORMED_MESSAGE', `${content} in a DIGEST`);
+}
+
+/** Leaves room for a state, within the limit of a message. */
+const MAX_PATH_BYTES = 2 << 20;
+
+/** How many of the first paths fit into one message. */
+export function fittingPaths(paths: readonly CellPath[]): number {
+  let bytes = 0;
+  const count = paths.findIndex((path) => (bytes += pathBytes(path)) > MAX_PATH_BYTES);
+  return count < 0 ? paths.length : count;
 }

@@ -34,7 +34,7 @@ import {
   MAX_REPAIRED,
   wrongSide,
 } from './comparison.js';
-import { type CellState, type DigestMessage, MAX_BITS, MIN_BITS } from './digest-message.js';
+import { type CellState, type DigestMessage, MAX_BITS, MIN_BITS, fittingPaths } from './digest-message.js';
 
 /** Maximum number of buckets whose cells are compared one by one. Later comparisons find further differences. */
 const MAX_LISTED_BUCKETS = 64;
@@ -187,8 +187,9 @@ export class Requester extends Comparison {
     const found = differencesOf(this.list.found, this.#theirCells);
     // A cell is not lost if this side has merely dropped its tombstone during the comparison.
     this.#differences = found.filter(({ path }) => !this.wasDropped(path));
-    if (this.#mode === 'report' || this.#differences.length === 0) return this.#complete();
-    for (const difference of this.#differences.slice(0, MAX_REPAIRED)) {
+    const repairable = this.#differences.filter(({ path }) => fittingPaths([path]) === 1);
+    if (this.#mode === 'report' || repairable.length === 0) return this.#complete();
+    for (const difference of repairable.slice(0, MAX_REPAIRED)) {
       this.#awaitedStates.set(pathAsText(difference.path), difference);
       this.sendState(difference.path, { isAnswer: false, mayGuess: this.#mode === 'guess' });
     }
@@ -220,7 +221,13 @@ export class Requester extends Comparison {
     // listed buckets differed only by concurrent changes, no difference is confirmed, and the others do not count.
     const unlistedBuckets = Math.max(0, this.#differingBuckets.length - MAX_LISTED_BUCKETS);
     const differing = paths.length === 0 ? 0 : paths.length + unlistedBuckets;
-    this.send({ kind: 'end', id: this.id, compared, differing, paths: paths.slice(0, MAX_REPORTED_PATHS) });
+    this.send({
+      kind: 'end',
+      id: this.id,
+      compared,
+      differing,
+      paths: paths.slice(0, Math.min(fittingPaths(paths), MAX_REPORTED_PATHS)),
+    });
     this.finish({ compared, reason, differing: paths, differingCount: differing });
   }
 }

@@ -19,7 +19,7 @@ import type { Replica } from '../../store/replica.js';
 import type { Link } from '../link.js';
 import { bucketsOf, groupDigests, totalOf } from './bucket-digests.js';
 import { ABSENT, type Ask, Comparison, pathAsText, MAX_REPAIRED, wrongSide } from './comparison.js';
-import { type CellState, type DigestMessage, GROUPS } from './digest-message.js';
+import { type CellState, type DigestMessage, GROUPS, fittingPaths } from './digest-message.js';
 
 /** Number of listed cells in one CELLS message. */
 const CELLS_PER_MESSAGE = 100;
@@ -93,9 +93,13 @@ export class Responder extends Comparison {
   /** Called when the cells that LIST has requested are collected. Sends their names and digests. */
   protected finishList({ found }: CellList): void {
     // At least one message is sent, even for an empty list.
-    for (let at = 0; at === 0 || at < found.length; at += CELLS_PER_MESSAGE) {
-      const last = at + CELLS_PER_MESSAGE >= found.length;
-      this.send({ kind: 'cells', id: this.id, cells: found.slice(at, at + CELLS_PER_MESSAGE), last });
+    for (let at = 0, last = false; !last;) {
+      const count = fittingPaths(found.slice(at, at + CELLS_PER_MESSAGE));
+      last = at + count === found.length;
+      if (count === 0 && !last)
+        return this.abortBothSides('the replicas differ near an element that is too long to list');
+      this.send({ kind: 'cells', id: this.id, cells: found.slice(at, at + count), last });
+      at += count;
     }
   }
 

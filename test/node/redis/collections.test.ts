@@ -6,6 +6,7 @@ import { KeyOrder } from '../../../src/store/indexes/key-order.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 import { twoRegions } from './regions.js';
+import { MAX_VALUE_BYTES } from '../../../src/base/limits.js';
 
 async function aNodeWithClient() {
   const node = await aNode();
@@ -357,7 +358,7 @@ describe('after changes in two regions at the same time', () => {
 
 it('a command with a value that is too large writes none of its values', async () => {
   const client = await RawClient.open(urlOf(await aNode()));
-  const large = 'x'.repeat(2 ** 20 + 1);
+  const large = Buffer.alloc(MAX_VALUE_BYTES + 1);
   for (const command of ['RPUSH', 'LPUSH', 'HSET', 'HMSET'])
     // The longer request takes effect in parts.
     for (const count of [3, 1201]) {

@@ -6,7 +6,7 @@ import { engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from './raw-client.js';
 
-const TOO_LARGE = new Error('ERR the reply would have more than 67108864 bytes; request less at once');
+const TOO_LARGE = new Error('ERR the reply would have more than 68157440 bytes; request less at once');
 
 let client: RawClient;
 let store: MerganserNode['store'];

@@ -6,7 +6,7 @@ import { type Engine, engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';
 
-const MAX_REPLY_BYTES = 64 << 20;
+const MAX_REPLY_BYTES = 65 << 20;
 /** More than one step reads. */
 const ENTRIES = 70;
 const TEXT = 'x'.repeat(100);

@@ -70,12 +70,12 @@ it('joins a long request in several calls, between which further bytes can arriv
   expect([reader.next(), reader.request.text(0), reader.isJoining]).toEqual([true, 'QUIT', false]);
 });
 
-it('allows more than 16 MiB only for the payload of RESTORE', () => {
+it('refuses a request over the limit before its content arrives', () => {
   const announce = (name: string, bytes: number): unknown =>
     requestsIn([Buffer.from(`*4\r\n$7\r\n${name}\r\n$1\r\nk\r\n$1\r\n0\r\n$${bytes}\r\n`)]);
   expect(announce('Restore', 64 << 20)).toEqual([]);
-  expect(announce('RESTORE', 65 << 20)).toEqual(['ERR Protocol error: too big request']);
-  expect(announce('HINCRBY', 17 << 20)).toEqual(['ERR Protocol error: invalid bulk length']);
+  expect(announce('RESTORE', 66 << 20)).toEqual(['ERR Protocol error: too big request']);
+  expect(announce('HINCRBY', 67 << 20)).toEqual(['ERR Protocol error: invalid bulk length']);
 });
 
 /** The arguments of all complete requests, and the message of the error that ends them. */

@@ -387,9 +387,9 @@ describe('a document that is too large for one step', () => {
   const GROW = {
     fields: (map: MapHandle) => NAMES.forEach((name) => map.set(name, 1)),
     elements: (map: MapHandle) => NAMES.forEach((name) => map.add('tags', name)),
-    bytes: (map: MapHandle) => NAMES.slice(0, 68).forEach((name) => map.set(name, new Uint8Array(1e6))),
+    bytes: (map: MapHandle) => NAMES.slice(0, 69).forEach((name) => map.set(name, new Uint8Array(1e6))),
     'long elements': (map: MapHandle) => {
-      for (const name of NAMES.slice(0, 66)) map.set(name, new Uint8Array(1e6));
+      for (const name of NAMES.slice(0, 67)) map.set(name, new Uint8Array(1e6));
       for (const name of NAMES.slice(0, 500)) map.add('tags', name.padEnd(4000));
     },
   };

@@ -283,6 +283,7 @@ const NUMBER = /^-?(?:\d+(?:\.\d+)?(?:e[+-]?\d+)?|Infinity)$/i;
 function operandFromBody(value: unknown, kind: Kind): unknown {
   // Methods accept values and objects in encoded form. Decode all other kinds, up to a limit on their item count.
   if (EncodedValue.is(value)) return kind === 'value' || kind === 'object' ? value : decodeLimited(value);
+  if (kind === 'number' && (value === 'Infinity' || value === '-Infinity')) return Number(value);
   // `fromJson` resolves the notation for bytes within JSON: {"$bytes": "AQI"}.
   return isBytes(value) || kind === 'text' || kind === 'number' ? value : fromJson(value);
 }

@@ -25,6 +25,7 @@ export const KINDS: Readonly<Record<ShapeName, readonly Kind[]>> = {
   page: ['text', 'text', 'number'],
   element: ['text'],
   bytes: ['bytes'],
+  operations: ['bytes'],
   update: ['bytes'],
   entry: ['value', 'number'],
   names: ['text', 'number'],

@@ -8,7 +8,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
-import { MAX_OPERAND_BYTES } from '../../../base/limits.js';
 import type { Steps } from '../../../base/steps.js';
 import { parseJsonInSteps } from '../../../store/export/json-encoder.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
@@ -23,6 +22,9 @@ const SHORT_CHARACTERS = 1 << 10;
  * round, or an escaped surrogate, which might be unpaired.
  */
 const NEEDS_STRICT_PARSER = /\d{16}|\\u[dD][89a-fA-F]/;
+
+/** Room for the largest value in base64. */
+export const MAX_BODY_BYTES: number = 96 << 20;
 
 /** The error for a body that is not the value itself, but a compressed form or a part of it; otherwise undefined. */
 export function bodyRefusal({ headers }: IncomingMessage): MerganserError | undefined {
@@ -54,11 +56,11 @@ export function readBody(request: IncomingMessage, connectionMemory: ConnectionM
   };
   const body = new Promise<Buffer>((resolve, reject) => {
     const rejectAsTooLarge = (): void =>
-      reject(new MerganserError('MESSAGE_TOO_LARGE', `a body may have at most ${MAX_OPERAND_BYTES} bytes`));
-    if (length > MAX_OPERAND_BYTES) return rejectAsTooLarge();
+      reject(new MerganserError('MESSAGE_TOO_LARGE', `a body may have at most ${MAX_BODY_BYTES} bytes`));
+    if (length > MAX_BODY_BYTES) return rejectAsTooLarge();
     request.on('data', keep);
     request.on('data', () => {
-      if (bytes > MAX_OPERAND_BYTES) rejectAsTooLarge();
+      if (bytes > MAX_BODY_BYTES) rejectAsTooLarge();
     });
     request.once('end', () => {
       // Remove the listeners, which would keep the body in memory while a durable write waits for replication.

@@ -5,6 +5,7 @@ import { expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../../src/node/index.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { type Http, httpTo, rawAnswer } from './http.js';
+import { MAX_BODY_BYTES } from '../../../../src/node/frontends/rest/request-body.js';
 
 async function aServer(): Promise<{ readonly node: MerganserNode; readonly http: Http }> {
   const node = await aNode({ region: 'us' });
@@ -18,7 +19,7 @@ it('a request that cannot be read is answered with the reason', async () => {
   const requests: readonly (readonly [request: string, status: number, detail: string])[] = [
     [`GET /v1/counters/ő HTTP/1.1\r\n${END}`, 400, 'percent-encode'],
     [`GET /v1/counters/a b HTTP/1.1\r\n${END}`, 400, 'percent-encode'],
-    [`GET /v1/counters/${'a'.repeat(70_000)} HTTP/1.1\r\n${END}`, 431, 'too long'],
+    [`GET /v1/counters/${'a'.repeat(270_000)} HTTP/1.1\r\n${END}`, 431, 'too long'],
     ['GET / HTTP/1.1\r\nno header\r\n\r\n', 400, 'Invalid header'],
   ];
   for (const [request, status, detail] of requests) {
@@ -138,7 +139,7 @@ it('bodies are accepted as other programs write them, or refused', async () => {
 
 it('a connection stays usable after a body that is too large', async () => {
   const { node } = await aServer();
-  const [size, text] = [3_000_000, 'x'.repeat(3_000_000)];
+  const [size, text] = [MAX_BODY_BYTES + 1, 'x'.repeat(MAX_BODY_BYTES + 1)];
   const bodies = [
     `Content-Length: ${size}\r\n\r\n${text}`,
     `Transfer-Encoding: chunked\r\n\r\n${size.toString(16)}\r\n${text}\r\n0\r\n\r\n`,

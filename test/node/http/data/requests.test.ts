@@ -1,13 +1,13 @@
 import { connect } from 'node:net';
 import { Readable } from 'node:stream';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { MAX_OPERAND_BYTES } from '../../../../src/base/limits.js';
 import { silentLog } from '../../../../src/node/runtime/log.js';
 import { DelayedLink, type MerganserNode } from '../../../../src/node/index.js';
 import { Waits } from '../../../../src/node/cluster/waits.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../../nodes.js';
 import { type Answer, type Http, httpTo } from './http.js';
+import { MAX_BODY_BYTES } from '../../../../src/node/frontends/rest/request-body.js';
 
 async function aServer(): Promise<{ readonly node: MerganserNode; readonly http: Http }> {
   const node = await aNode({ region: 'us' });
@@ -183,7 +183,7 @@ describe('data over HTTP', () => {
 
   it('refuses a body that is too large, declared or not, and keeps serving', async () => {
     const { http } = await aServer();
-    const large = Buffer.alloc(MAX_OPERAND_BYTES + 1, 0x20);
+    const large = Buffer.alloc(MAX_BODY_BYTES + 1, 0x20);
     expect((await http('PUT /v1/registers/a', large)).status).toBe(413);
     expect((await http('PUT /v1/registers/a', large, { 'transfer-encoding': 'chunked' })).status).toBe(413);
     expect((await http('PUT /v1/registers/a', '1')).status).toBe(204);

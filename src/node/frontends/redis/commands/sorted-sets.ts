@@ -15,7 +15,7 @@ import { checkNames } from '../execution/request-keys.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import { textOfFloat } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
-import { addToScore, checkScore, scoreOf, setScore, setScoreEvenIfSame } from '../containers/scores.js';
+import { addToScore, checkScore, setScoreEvenIfSame } from '../containers/scores.js';
 import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
 import { membersIn, type RangeOptions, rangeOptions, ranksIn, type Selection } from '../containers/sorted-ranges.js';
 import { replyMembers, replyScore } from '../containers/sorted-replies.js';
@@ -73,10 +73,10 @@ export const SORTED_SETS: Commands = {
   zremrangebylex: removeRangeCommand('lex'),
   ...SORTED_SET_POPS,
   zcard: readCommand(2, (sorted, _, { reply }) => reply.integer(sorted.size())),
-  zscore: readCommand(3, (sorted, request, { reply }) => replyScore(reply, scoreOf(sorted, request.name(2)))),
+  zscore: readCommand(3, (sorted, request, { reply }) => replyScore(reply, sorted.score(request.name(2)))),
   zmscore: readCommand(atLeast(3), (sorted, request, { reply }) => {
     reply.array(request.count - 2);
-    for (const member of request.names(2)) replyScore(reply, scoreOf(sorted, member));
+    for (const member of request.names(2)) replyScore(reply, sorted.score(member));
   }),
   zcount: countCommand('score'),
   zlexcount: countCommand('lex'),
@@ -106,7 +106,7 @@ export const SORTED_SETS: Commands = {
   zrandmember: readCommand(atLeast(2), (sorted, request, { reply }) =>
     randomItems(request, reply, sorted, {
       option: 'withscores',
-      of: (member) => scoreOf(sorted, member) ?? 0,
+      of: (member) => sorted.score(member) ?? 0,
     }),
   ),
   zscan: readCommand(atLeast(3), (sorted, request, { store, reply }) => {
@@ -114,7 +114,7 @@ export const SORTED_SETS: Commands = {
     const options = scanOptions(request, 2, 'noscores');
     const page = scanElements(store, sortedType.tag, request.key(1), options);
     const readScore = (member: string): string | undefined => {
-      const score = scoreOf(sorted, member);
+      const score = sorted.score(member);
       return score === undefined ? undefined : textOfFloat(score);
     };
     replyPage(reply, page, options.omitsValues ? undefined : readScore);
@@ -156,13 +156,14 @@ function zadd({ store, reply, client }: Context, request: Request): void {
   // With INCR, the reply reveals the score, so the client also needs the permission to read.
   if (isIncrement) client.permissions.check('read', request.key(1));
   const scores = parseScores(request, from);
+  for (const score of scores) checkScore(store, score);
   const sorted = store.sorted(request.key(1));
   let [added, changed] = [0, 0];
   // The reply for INCR. It stays undefined if an option prevents the write.
   let finalScore: number | undefined;
   for (const [i, n] of scores.entries()) {
     const member = request.name(from + 2 * i + 1);
-    const before = scoreOf(sorted, member);
+    const before = sorted.score(member);
     const score = isIncrement ? (before ?? 0) + n : n;
     if (!optionsAllow(options, before, score)) continue;
     if (isIncrement) addToScore(sorted, member, n);
@@ -170,7 +171,7 @@ function zadd({ store, reply, client }: Context, request: Request): void {
     else setScoreEvenIfSame(store, sorted, member, score, before);
     if (before === undefined) added++;
     else if (score !== before) changed++;
-    finalScore = scoreOf(sorted, member);
+    finalScore = sorted.score(member);
   }
   if (isIncrement) replyScore(reply, finalScore);
   else reply.integer(options.has('ch') ? added + changed : added);
@@ -182,7 +183,7 @@ function zadd({ store, reply, client }: Context, request: Request): void {
  */
 function parseScores(request: Request, from: number): number[] {
   checkNames(request, from + 1, 2);
-  return Array.from({ length: (request.count - from) / 2 }, (_, i) => checkScore(request.float(from + 2 * i)));
+  return Array.from({ length: (request.count - from) / 2 }, (_, i) => request.float(from + 2 * i));
 }
 
 /** Whether the options permit a write. XX: only existing members; NX: only new ones; GT, LT: only up, only down. */
@@ -195,14 +196,14 @@ function optionsAllow(options: ReadonlySet<string>, before: number | undefined, 
 
 /** Replaces `key` with a sorted set of these members, and replies with their number. */
 export function replaceMembers(context: Context, key: string, members: readonly Scored[]): void {
-  for (const { score } of members) checkScore(score);
+  for (const { score } of members) checkScore(context.store, score);
   const sorted = context.store.sorted(key);
   storeItems(
     context,
     key,
     members,
     ({ member }) => member.length,
-    ({ member, score }) => setScore(sorted, member, score),
+    ({ member, score }) => sorted.set(member, score),
   );
 }
 
@@ -252,7 +253,7 @@ function rankCommand(order: Order): Command {
     if (ascendingRank === undefined) return hasScore ? reply.nullArray() : reply.null();
     if (hasScore) reply.array(2);
     reply.integer(order === 'ascending' ? ascendingRank : sorted.size() - 1 - ascendingRank);
-    if (hasScore) reply.double(scoreOf(sorted, member) as number);
+    if (hasScore) reply.double(sorted.score(member) as number);
     return undefined;
   });
 }

@@ -17,7 +17,7 @@ import type { Service } from '../../../service/service.js';
 export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
 
 /** The limit for the queued requests of one transaction, as `Request.usedBytes` counts them. */
-const MAX_QUEUED_BYTES = 64 << 20;
+const MAX_QUEUED_BYTES = 65 << 20;
 /** Memory for a subscription, and for a watched key, besides its name. */
 const SUBSCRIPTION_BYTES = 300;
 const WATCH_BYTES = 600;

@@ -8,7 +8,6 @@
 import { type Batches, convertBatches, itemsOfBatches } from '../../../../base/steps.js';
 import type { SetHandle } from '../../../../store/handles/set.js';
 import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
-import { scoreOf, withShownScore } from './scores.js';
 
 /** Member → its score. */
 export type Scores = ReadonlyMap<string, number>;
@@ -33,20 +32,17 @@ export function inputOfSet(set: SetHandle, weight = 1): Input {
   };
 }
 
-/**
- * Wraps a sorted set. The store represents infinite scores by finite limits, which `withShownScore` and `scoreOf`
- * convert back. Errors: TYPE_CONFLICT.
- */
+/** Wraps a sorted set. Errors: TYPE_CONFLICT. */
 export function inputOfSorted(sorted: Sorted, weight = 1): Input {
   return {
     size: sorted.size(),
     members: () =>
       convertBatches(sorted.rangeInSteps(0, sorted.size()), (stored) => ({
         member: stored.member,
-        score: zeroIfNaN(withShownScore(stored).score * weight),
+        score: zeroIfNaN(stored.score * weight),
       })),
     scoreOf(member) {
-      const score = scoreOf(sorted, member);
+      const score = sorted.score(member);
       return score === undefined ? undefined : zeroIfNaN(score * weight);
     },
   };

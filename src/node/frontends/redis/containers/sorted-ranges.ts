@@ -8,7 +8,6 @@ import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import { floatIn, type Request } from '../resp/request.js';
-import { storedScore, withShownScore } from './scores.js';
 import { bytesOf } from '../strings/stored-text.js';
 
 /** Ranks from `from` to `to`, which is not included. */
@@ -59,8 +58,7 @@ function scoreBound(text: string): { readonly score: number; readonly isExclusiv
   const isExclusive = text.startsWith('(');
   const score = floatIn(isExclusive ? text.slice(1) : text);
   if (score === undefined) throw new RedisError('ERR min or max is not a float');
-  // The store has no infinite scores, so `storedScore` maps ±inf to the largest and smallest score that it allows.
-  return { score: storedScore(score), isExclusive };
+  return { score, isExclusive };
 }
 
 /** The ranks between two names. As in Redis, the result is meaningful only if all members have the same score. */
@@ -104,7 +102,7 @@ export function membersIn(
   const [first, end] = isReversed
     ? [Math.max(from, to - offset - length), Math.max(from, to - offset)]
     : [Math.min(to, from + offset), Math.min(to, from + offset + length)];
-  const members = listAll(sorted.rangeInSteps(first, end)).map(withShownScore);
+  const members = listAll(sorted.rangeInSteps(first, end));
   return isReversed ? members.reverse() : members;
 }
 

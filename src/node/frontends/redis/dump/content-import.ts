@@ -12,13 +12,13 @@ import { encodeRegisters } from '../../../../crdt/unique.js';
 import { toJson } from '../../../../store/export/json-value.js';
 import type { PlainKey } from '../../../../store/export/key-format.js';
 import { nameOf } from '../keys/names.js';
-import { storedScore } from '../containers/scores.js';
 import { storedValueOf } from '../strings/stored-text.js';
 import { valueOfFields } from '../streams/stream-entries.js';
 import { registersIn } from './hyperloglog-string.js';
 import type { Content } from './payload.js';
 import type { CountMemory } from './payload-reader.js';
 import type { StreamContent } from './stream-payload.js';
+import { exportedScore } from '../../../../store/export/formats.js';
 
 /** Type in Redis → type in the store. */
 const STORED_TYPES = { list: 'list', set: 'set', stream: 'stream', hash: 'map', zset: 'sorted' } as const;
@@ -67,7 +67,7 @@ function* elementsOf(content: Exclude<Content, { type: 'string' }>, counted: Cou
     for (const [name, value] of content.fields)
       yield [storedName(counted(name)), { register: toJson(storedValueOf(counted(value))) }];
   else if (content.type === 'zset')
-    for (const [name, score] of content.members) yield [storedName(counted(name)), storedScore(score)];
+    for (const [name, score] of content.members) yield [storedName(counted(name)), exportedScore(score)];
   else
     for (const item of content.items)
       yield content.type === 'set' ? storedName(counted(item)) : toJson(storedValueOf(counted(item)));

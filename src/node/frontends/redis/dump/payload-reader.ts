@@ -14,6 +14,7 @@
  */
 import { RedisError } from '../resp/redis-error.js';
 import { listpackItems } from './packed-lists.js';
+import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
 
 /** The two top bits of a length. */
 const [SHORT_LENGTH, MEDIUM_LENGTH, SPECIAL_STRING] = [0b00, 0b01, 0b11];
@@ -27,7 +28,7 @@ const COMPRESSED = 3;
 const [PLUS_INFINITY, MINUS_INFINITY] = [254, 255];
 /** Marks a quicklist node that holds a single long element instead of a listpack. */
 const PLAIN_NODE = 1;
-const MAX_UNPACKED = 4 << 20;
+const MAX_UNPACKED = MAX_VALUE_BYTES;
 /** The best ratio of compression: three bytes can stand for a repetition of 264. */
 const MAX_RATIO = 88;
 /** The memory of a decoded item besides its bytes. */

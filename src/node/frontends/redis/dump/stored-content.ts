@@ -13,7 +13,6 @@ import type { Stream } from '../../../../store/handles/stream.js';
 import type { Context } from '../execution/command.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
-import { withShownScore } from '../containers/scores.js';
 import { bytesOf, textOf } from '../strings/stored-text.js';
 import { isString } from '../strings/strings.js';
 import { textsOf } from '../streams/stream-entries.js';
@@ -50,7 +49,7 @@ export function readContent(context: Context, key: string): Content | undefined 
   if (type !== 'sorted') throw new RedisError(`ERR Redis has no form for a ${type}`);
   const sorted = store.sorted(key);
   const members = listAll(sorted.rangeInSteps(0, sorted.size())).map(
-    (scored) => [redisName(scored.member), withShownScore(scored).score] as const,
+    (scored) => [redisName(scored.member), scored.score] as const,
   );
   return { type: 'zset', members };
 }

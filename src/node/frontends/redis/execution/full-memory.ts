@@ -24,6 +24,8 @@ import { type Context, subcommandOf } from './command.js';
 import { sumOver } from '../keys/keyspace.js';
 import { RedisError, textOfError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
+import { SMALL_ELEMENT_BYTES } from '../../../../base/limits.js';
+import { LARGE_ITEMS } from '../../../../base/protocol-version.js';
 
 const ABOVE_MAX_MEMORY = "OOM command not allowed when used memory > 'maxmemory'.";
 
@@ -56,7 +58,9 @@ export function addItems<T>(store: Engine, count: number, bytes: number, work: (
   checkCapacity(store.replica.cells, count);
   // The estimate can be far too high, so it must not end a transaction that was admitted as a whole.
   if (!store.replica.moment.hasWritten) store.replica.moment.checkRoom(MEMORY_FACTOR * bytes + ITEM_BYTES * count);
-  return store.withCheckedMemory(work);
+  // During an upgrade, the version gate may refuse a large item after others were written.
+  const mayBeRefused = 4 * bytes > SMALL_ELEMENT_BYTES && !store.gate.allows(LARGE_ITEMS);
+  return store.withCheckedMemory(mayBeRefused ? () => store.transaction(() => ({ result: work() })).result : work);
 }
 
 /** Replaces a key of any type with the items that `add` writes, and replies with their number. */

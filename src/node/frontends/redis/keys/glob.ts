@@ -5,7 +5,7 @@
  * Cost: at most the length of the pattern times that of the text, whatever the pattern: some milliseconds for the
  * longest ones.
  */
-import { MAX_KEY_BYTES } from '../../../../base/limits.js';
+import { SMALL_KEY_BYTES } from '../../../../base/limits.js';
 import { RedisError } from '../resp/redis-error.js';
 
 const ANY_TEXT = '*';
@@ -24,8 +24,8 @@ export class Glob {
 
   /** Errors: ERR for a pattern that is longer than a key. */
   constructor(pattern: string) {
-    if (pattern.length > MAX_KEY_BYTES)
-      throw new RedisError(`ERR a pattern can have at most ${MAX_KEY_BYTES} characters`);
+    if (pattern.length > SMALL_KEY_BYTES)
+      throw new RedisError(`ERR a pattern can have at most ${SMALL_KEY_BYTES} characters`);
     this.#parts = parsePattern(Array.from(pattern));
     const firstWildcard = this.#parts.findIndex((part) => typeof part !== 'string' || !part.startsWith(LITERAL));
     const literals = firstWildcard < 0 ? this.#parts : this.#parts.slice(0, firstWildcard);

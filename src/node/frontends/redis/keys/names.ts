@@ -17,14 +17,13 @@
  * Cost: names in ASCII are copied; an escaped byte takes four bytes in the store.
  */
 import { withoutMark } from '../../../../base/databases.js';
-import { compareUnescaped, EMPTY_NAME, FIRST_ESCAPE } from '../../../../base/escaped-bytes.js';
+import { compareUnescaped, EMPTY_NAME, FIRST_ESCAPE, unescaped } from '../../../../base/escaped-bytes.js';
 import { compareUtf16 } from '../../../../base/text-order.js';
 import { decodeShort, fromUtf8, isUtf8, utf8 } from '../../../../base/text.js';
 
 /** The first UTF-16 unit of all these private characters. A text without this unit contains none of them. */
 const PRIVATE_SURROGATE = '\udbff';
 const SURROGATE = /[\ud800-\udfff]/;
-const ESCAPE = /[\u{10fe00}-\u{10feff}]/u;
 const PRIVATE_CHARACTER = /[\u{10fe00}-\u{10ff0f}]/u;
 
 const UNDERSCORE = 0x5f;
@@ -62,12 +61,7 @@ export function bytesOfName(storedName: string): string | Uint8Array {
   if (!storedName.includes(PRIVATE_SURROGATE)) return storedName;
   const name = withoutMark(storedName);
   if (name === EMPTY_NAME) return '';
-  const bytes: number[] = [];
-  for (const character of name) {
-    if (ESCAPE.test(character)) bytes.push((character.codePointAt(0) as number) - FIRST_ESCAPE);
-    else bytes.push(...utf8(character));
-  }
-  return Uint8Array.from(bytes);
+  return unescaped(utf8(name));
 }
 
 /** Orders names by the bytes that Redis clients see. */
@@ -86,16 +80,26 @@ function validText(bytes: Uint8Array): string | undefined {
 
 /** The slow path of `nameOf`: keeps each valid character, and escapes all other bytes one by one. */
 function escapedName(bytes: Uint8Array): string {
-  let name = '';
+  // UTF-16 has at most two units for each byte.
+  const name = Buffer.allocUnsafe(4 * bytes.length);
+  let end = 0;
   for (let at = 0; at < bytes.length;) {
-    const length = lengthOfCharacter(bytes[at] as number);
-    const character = validText(bytes.subarray(at, at + length));
-    const isLeadingZero = at === 0 && bytes[0] === 0;
-    const isKept = character !== undefined && at + length <= bytes.length && !isLeadingZero;
-    name += isKept ? character : escapeOf(bytes[at] as number);
-    at += isKept ? length : 1;
+    const first = bytes[at] as number;
+    const kept = at === 0 && first === 0 ? undefined : characterAt(bytes, at);
+    const character = kept ?? escapeOf(first);
+    for (let i = 0; i < character.length; i++) end = name.writeUInt16LE(character.charCodeAt(i), end);
+    at += kept === undefined ? 1 : lengthOfCharacter(first);
   }
-  return name;
+  return name.toString('utf16le', 0, end);
+}
+
+/** Undefined if the byte at this position must be escaped. */
+function characterAt(bytes: Uint8Array, at: number): string | undefined {
+  const first = bytes[at] as number;
+  if (first < 0x80) return String.fromCharCode(first);
+  const end = at + lengthOfCharacter(first);
+  const mayBeValid = first >= 0xc0 && end <= bytes.length && ((bytes[end - 1] as number) & 0xc0) === 0x80;
+  return mayBeValid ? validText(bytes.subarray(at, end)) : undefined;
 }
 
 function escapeOf(byte: number): string {

@@ -20,7 +20,7 @@
  * remaining copies of A, in steps. So a publisher depends neither on other publishers nor on later messages.
  */
 import { MerganserError } from '../../../../base/error.js';
-import { MAX_KEY_BYTES } from '../../../../base/limits.js';
+import { SMALL_KEY_BYTES } from '../../../../base/limits.js';
 import type { Engine } from '../../../../store/engine.js';
 import { ITEMS_PER_STEP, type Steps } from '../../../../base/steps.js';
 import { type Cleanup, CleanupQueue } from '../../../runtime/cleanup-queue.js';
@@ -38,7 +38,7 @@ import type { ReplyWriter } from '../resp/reply-writer.js';
 import { type Text, storedValueOf } from '../strings/stored-text.js';
 
 /** Messages are limited, because the outbox is a replicated log that all nodes keep in memory. */
-const MAX_MESSAGE_BYTES = 1 << 16;
+const MAX_MESSAGE_BYTES = 8 << 20;
 /** The time slice for deliveries grows with the backlog, up to a limit, so that delivery keeps up with busy writers. */
 const EXTRA_MS_PER_MESSAGE = 0.1;
 const MAX_EXTRA_MS = 20;
@@ -171,8 +171,8 @@ export class Channels {
     if (message.length > MAX_MESSAGE_BYTES)
       throw new RedisError(`ERR VALUE_TOO_LARGE a message can have ${MAX_MESSAGE_BYTES} bytes`);
     // A long name would take long to compare with the patterns of all subscribers.
-    if (channel.length > MAX_KEY_BYTES)
-      throw new RedisError(`ERR the name of a channel can have at most ${MAX_KEY_BYTES} characters`);
+    if (channel.length > SMALL_KEY_BYTES)
+      throw new RedisError(`ERR the name of a channel can have at most ${SMALL_KEY_BYTES} characters`);
     const content = storedValueOf(message);
     // Deliver the queued notifications first, because the message must not overtake those of earlier commands.
     while (this.#notificationDrain !== undefined && this.#notificationDrain.next().done !== true) yield;

@@ -26,7 +26,7 @@ const MAX_KEPT_BLOCK_BYTES = 8 << 20;
  * The limit for one reply, or for all replies of a transaction. Without it, a short request that names a large value
  * many times could exhaust the memory.
  */
-const MAX_REPLY_BYTES = 64 << 20;
+const MAX_REPLY_BYTES = 65 << 20;
 /** Room for a line with a number: an integer, or the header of a string or array. */
 const NUMBER_BYTES = 40;
 /** Bytes up to this length are copied one by one, which is faster than a call of `set`. */

@@ -22,10 +22,8 @@ import { parseInlineRequest } from './inline-request.js';
 import { Request } from './request.js';
 import { protocolError } from './redis-error.js';
 
-/** The limit for one argument, except the payload of RESTORE. The store has lower limits, and reports those itself. */
-const MAX_ARGUMENT_BYTES = 16 << 20;
 /** The limit for one request. Large enough for RESTORE with the longest reply of DUMP, a key and options. */
-const MAX_REQUEST_BYTES = (64 << 20) + 4096;
+const MAX_REQUEST_BYTES = 66 << 20;
 const MAX_ARGUMENTS = 1 << 20;
 const MAX_LINE_BYTES = 64 << 10;
 /**
@@ -244,8 +242,7 @@ export class RequestReader {
     if (kind !== DOLLAR) throw protocolError(`expected '$', got '${String.fromCharCode(kind)}'`);
     const length = this.#readNumber('bulk');
     if (length === INCOMPLETE) return false;
-    if (length < 0 || (length > MAX_ARGUMENT_BYTES && !this.#isAtRestorePayload()))
-      throw protocolError('invalid bulk length');
+    if (length < 0 || length > MAX_REQUEST_BYTES) throw protocolError('invalid bulk length');
     const start = this.#at;
     const end = start + length;
     if (end - this.#start > MAX_REQUEST_BYTES) throw protocolError('too big request');
@@ -260,13 +257,6 @@ export class RequestReader {
     request.ends[request.count++] = end - this.#start;
     this.#at = end + 2;
     return true;
-  }
-
-  /** Whether the next argument is the payload in RESTORE KEY TTL PAYLOAD. */
-  #isAtRestorePayload(): boolean {
-    const { count, starts, ends } = this.request;
-    const name = this.#bytes.subarray(this.#start).subarray(starts[0], ends[0]);
-    return count === 3 && name.toString('latin1').toLowerCase() === 'restore';
   }
 
   /**

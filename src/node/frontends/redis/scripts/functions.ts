@@ -8,7 +8,7 @@
  * A call executes the library from its beginning, and then the function. Variables of a library therefore never keep
  * values from one call to the next.
  */
-import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
+import { SMALL_VALUE_BYTES } from '../../../../base/limits.js';
 import type { Engine } from '../../../../store/engine.js';
 import { unpooled } from '../../../runtime/unpooled.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -98,8 +98,8 @@ export class Functions {
     }
     // Limit the total size, because the getter `libraries` loads all of them without a pause.
     const totalBytes = [...libraries.values()].reduce((sum, { source }) => sum + source.length, 0);
-    if (totalBytes > MAX_VALUE_BYTES)
-      throw new RedisError(`ERR VALUE_TOO_LARGE the libraries can have ${MAX_VALUE_BYTES} bytes together`);
+    if (totalBytes > SMALL_VALUE_BYTES)
+      throw new RedisError(`ERR VALUE_TOO_LARGE the libraries can have ${SMALL_VALUE_BYTES} bytes together`);
     this.#write(libraries, added);
     return added.map(({ name }) => name);
   }

@@ -13,13 +13,16 @@ import { EncodedValue } from '../../../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
 import { finish, isSteps, type Steps } from '../../../../base/steps.js';
 import { decodeShort } from '../../../../base/text.js';
-import { toStorable } from '../../../../base/value.js';
+import { checkSize as checkEncodedSize } from '../../../../base/value.js';
 import { jsonPieces } from '../../../../store/export/json-text.js';
 import { toJson } from '../../../../store/export/json-value.js';
 import type { Request } from '../resp/request.js';
 
 /** A value up to this length needs no exact size check: even when encoded, it stays well below the limit. */
 const ALWAYS_FITTING_BYTES = MAX_VALUE_BYTES / 2;
+
+/** The kind and the length of a value near the limit. */
+const HEADER_BYTES = 5;
 
 /** A string of Redis: any bytes. A JavaScript string stands for its UTF-8. */
 export type Text = string | Uint8Array;
@@ -40,7 +43,7 @@ export function checkValues(request: Request, first: number, step = 1): void {
 
 /** Throws VALUE_TOO_LARGE if the store would refuse these bytes. */
 export function checkSize(bytes: Uint8Array): void {
-  toStorable(storedValueOf(bytes));
+  checkEncodedSize(bytes.length + HEADER_BYTES);
 }
 
 /** Converts the value of a register or field to the string that Redis clients receive. */

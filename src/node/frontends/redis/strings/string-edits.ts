@@ -12,16 +12,26 @@
 import { isUtf8 } from 'node:buffer';
 import { ANY_BYTES, ANY_STRING, Reader, Writer } from '../../../../base/bytes.js';
 import { EncodedValue } from '../../../../base/encoded-value.js';
-import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
+import { SMALL_VALUE_BYTES } from '../../../../base/limits.js';
+import { checkSize } from '../../../../base/value.js';
 
 /** Room for the kind and the length of a value, which precede its content. */
 const HEADER_BYTES = 8;
 
 const header = new Writer();
 let shared: Buffer | undefined;
+/** Garbage collection may take the buffer for longer strings. */
+let large: WeakRef<Buffer> | undefined;
 
-function sharedBuffer(): Buffer {
-  return (shared ??= Buffer.allocUnsafeSlow(HEADER_BYTES + MAX_VALUE_BYTES));
+function sharedBuffer(length: number): Buffer {
+  if (length <= SMALL_VALUE_BYTES) return (shared ??= Buffer.allocUnsafeSlow(HEADER_BYTES + SMALL_VALUE_BYTES));
+  let buffer = large?.deref();
+  if (buffer === undefined || buffer.length < HEADER_BYTES + length) {
+    // The spare room serves a string that grows.
+    buffer = Buffer.allocUnsafeSlow(length + SMALL_VALUE_BYTES);
+    large = new WeakRef(buffer);
+  }
+  return buffer;
 }
 
 /** The content of an encoded text or byte array, not copied; undefined for any other value. */
@@ -35,10 +45,8 @@ export function contentOf(value: unknown): Uint8Array | undefined {
 /** A copy to edit, padded with zeros to `minLength`. Valid until the next call of this function or of `encodedEdit`. */
 export function editableCopy(bytes: Uint8Array, minLength: number): Buffer {
   const length = Math.max(bytes.length, minLength);
-  const copy =
-    length > MAX_VALUE_BYTES
-      ? Buffer.allocUnsafe(length)
-      : sharedBuffer().subarray(HEADER_BYTES, HEADER_BYTES + length);
+  checkSize(length);
+  const copy = sharedBuffer(length).subarray(HEADER_BYTES, HEADER_BYTES + length);
   copy.set(bytes);
   return copy.fill(0, bytes.length);
 }
@@ -48,7 +56,7 @@ export function editableCopy(bytes: Uint8Array, minLength: number): Buffer {
  * The result is in the shared buffer, so it is valid only until the next call of this function or of `editableCopy`.
  */
 export function encodedEdit(bytes: Uint8Array): EncodedValue {
-  const buffer = sharedBuffer();
+  const buffer = sharedBuffer(bytes.length);
   header.restart();
   header.byte(isUtf8(bytes) ? ANY_STRING : ANY_BYTES);
   header.uint(bytes.length);

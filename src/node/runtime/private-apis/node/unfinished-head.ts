@@ -13,9 +13,9 @@ import type { Socket } from 'node:net';
 
 /**
  * The size limit for a head. The default of Node.js, 16 KB, is too small on `localhost`: cookies ignore ports, so
- * browsers send the cookies of all local programs.
+ * browsers send the cookies of all local programs. A path can also have a key of 64 KiB, at three characters per byte.
  */
-export const MAX_HEADER_BYTES: number = 1 << 16;
+export const MAX_HEADER_BYTES: number = 256 << 10;
 /** Approximate memory for the name or value of a header, besides its characters. */
 export const TEXT_BYTES = 32;
 
