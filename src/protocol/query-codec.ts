@@ -12,10 +12,9 @@ export function toSentQuery(query: object | undefined): unknown {
   const given = checkDefined(query);
   const { after, order } = given;
   if (!isPlainObject(after)) return toSentSelection(given);
-  // `after` is the pagination cursor: the last document of the previous page. Send only its id and its sort field,
-  // because the other fields may be too large for a query, or have no encoding. `order` is the path of the sort field,
-  // such as `caller.name`, with a leading `-` for descending order.
-  const doc = onlyPath(after['doc'], String(order).replace(/^-/, '').split('.'));
+  // `after` is the pagination cursor: the last document of the previous page. Send only its id and its sort fields,
+  // because the other fields may be too large for a query, or have no encoding.
+  const doc = onlySortFields(after['doc'], order);
   return toSentSelection({ ...given, after: { id: after['id'] ?? null, doc: doc ?? null } });
 }
 
@@ -32,14 +31,27 @@ export function restoreQuery(query: unknown): void {
   }
 }
 
+/** Copies the fields of a document that an order such as `state,-caller.name` uses. */
+function onlySortFields(doc: unknown, order: unknown): unknown {
+  const names = String(order).split(',');
+  return onlyPaths(
+    doc,
+    names.map((name) => name.replace(/^-/, '').split('.')),
+  );
+}
+
 /**
- * Copies only the given path of a value: `{ a: { b: 1 }, c: 2 }` with the path `a.b` becomes `{ a: { b: 1 } }`. An
+ * Copies only the given paths of a value: `{ a: { b: 1 }, c: 2 }` with the path `a.b` becomes `{ a: { b: 1 } }`. An
  * object, an array or bytes at the end of the path become `{}`, because all of these sort alike.
  */
-function onlyPath(value: unknown, [first, ...rest]: readonly string[]): unknown {
+function onlyPaths(value: unknown, paths: readonly (readonly string[])[]): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  if (first === undefined || !Object.hasOwn(value, first)) return {};
-  return withoutUndefined({ [first]: onlyPath(Reflect.get(value, first), rest) });
+  const fields = paths.flatMap(([name]) => {
+    if (name === undefined || !Object.hasOwn(value, name)) return [];
+    const within = paths.filter(([first]) => first === name).map((path) => path.slice(1));
+    return [[name, onlyPaths(Reflect.get(value, name), within)]];
+  });
+  return withoutUndefined(Object.fromEntries(fields));
 }
 
 /**

@@ -3,10 +3,8 @@
  * `limit`. The first `limit` items of the whole are then among the items that the partitions return.
  */
 import { compareUtf8 } from '../../base/text-order.js';
-import type { Value } from '../../base/value.js';
-import { parseField, valueWithin } from '../../store/collections/field.js';
 import type { Explanation } from '../../store/collections/search.js';
-import { compareValues } from '../../store/collections/value-order.js';
+import { checkOrder, compareSortKeys, sortKeyOf } from '../../store/collections/sort-order.js';
 
 /** Merges pages of keys, or of the ids of documents. */
 export function mergeKeys(pages: readonly (readonly string[])[], limit?: number): string[] {
@@ -16,18 +14,14 @@ export function mergeKeys(pages: readonly (readonly string[])[], limit?: number)
 /** Merges results of `find`. Documents with equal values are ordered by their ids, as pages require. */
 export function mergeEntries<E extends { readonly id: string; readonly doc: object }>(
   results: readonly (readonly E[])[],
-  { order, limit }: { readonly order?: string | undefined; readonly limit?: number | undefined } = {},
+  { order, limit }: { readonly order?: unknown; readonly limit?: number | undefined } = {},
 ): E[] {
   const entries = results.flat();
   if (order === undefined) return entries.slice(0, limit);
-  const sign = order.startsWith('-') ? -1 : 1;
-  const field = parseField(order.replace(/^-/, ''));
-  const [name] = field.path;
-  const valueOf = ({ doc }: E): Value | undefined =>
-    valueWithin(field, Object.hasOwn(doc, name) ? (doc as Record<string, Value>)[name] : undefined);
+  const checked = checkOrder(order);
   return entries
-    .map((entry) => ({ entry, value: valueOf(entry) }))
-    .sort((a, b) => sign * compareValues(a.value, b.value) || compareUtf8(a.entry.id, b.entry.id))
+    .map((entry) => ({ entry, key: sortKeyOf(checked, entry.id, entry.doc) }))
+    .sort((a, b) => compareSortKeys(checked, a.key, b.key))
     .slice(0, limit)
     .map(({ entry }) => entry);
 }

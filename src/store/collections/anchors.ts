@@ -31,7 +31,7 @@ interface Anchored<Q> {
 export class Anchors<Q> {
   readonly #documents: Documents;
   readonly #byField = new Map<string, Anchored<Q>>();
-  /** Queries without conditions. */
+  /** Queries without conditions, or with only negations. */
   readonly #unconditional = new Set<Q>();
 
   constructor(documents: Documents) {
@@ -44,7 +44,7 @@ export class Anchors<Q> {
 
   /** Adds a query with its conditions. Returns a function that removes it. */
   add(query: Q, filters: readonly Filter[]): () => void {
-    const anchor = this.#chooseAnchor(filters);
+    const anchor = this.#chooseAnchor(filters.filter(({ not }) => not === undefined));
     if (anchor === undefined) {
       this.#unconditional.add(query);
       return () => this.#unconditional.delete(query);

@@ -18,9 +18,9 @@ import { MerganserError } from '../../base/error.js';
 import { checkKnown, NO_OPTIONS } from '../../base/known-options.js';
 import { checkDefined, QUERY_OPTIONS } from '../../base/query-options.js';
 import type { Value } from '../../base/value.js';
-import { type Field, parseField, valueWithin } from './field.js';
+import { type Field, parseField } from './field.js';
+import { checkOrder, type Order, type SortKey, sortKeyOf } from './sort-order.js';
 import type { Range } from './value-index.js';
-import { compareUtf8 } from '../../base/text-order.js';
 import { compareValues, kindOf, MAX_COMPARED_CHARACTERS, NUMBER, STRING } from './value-order.js';
 
 /** A value that a condition can name. */
@@ -32,6 +32,8 @@ export interface Comparison<V> {
   readonly gte?: V;
   readonly lt?: V;
   readonly lte?: V;
+  /** Not this value, or none of these. A missing field differs from every value but `null`. */
+  readonly ne?: V | readonly V[];
   /** One of these values. */
   readonly in?: readonly V[];
   /** The first characters of a string. */
@@ -53,11 +55,13 @@ export type Conditions<T> = {
   >;
 } & { readonly [path: `${string}.${string}`]: Condition<Scalar> };
 
+type OrderName<T> = (keyof T & string) | `-${keyof T & string}` | `${string}.${string}`;
+
 export interface QueryOptions<T> {
   /** Further conditions. Needed for a field that has the name of an option, such as `limit`. */
   readonly where?: Conditions<T>;
-  /** The field by which the documents are sorted; with a minus sign, in descending order. */
-  readonly order?: (keyof T & string) | `-${keyof T & string}` | `${string}.${string}`;
+  /** The field or fields by which the documents are sorted; with a minus sign, in descending order. */
+  readonly order?: OrderName<T> | readonly OrderName<T>[];
   /** Maximum number of documents; all by default. */
   readonly limit?: number;
   /**
@@ -69,7 +73,7 @@ export interface QueryOptions<T> {
   readonly scan?: boolean;
 }
 
-/** The last document of a page. Only its id and the field of the order are used. */
+/** The last document of a page. Only its id and the fields of the order are used. */
 export interface Previous {
   readonly id: string;
   readonly doc: object;
@@ -78,7 +82,7 @@ export interface Previous {
 /** A query of documents whose fields are not declared. */
 interface OpenQuery {
   readonly where?: Readonly<Record<string, Condition<Scalar>>>;
-  readonly order?: string;
+  readonly order?: string | readonly string[];
   readonly limit?: number;
   readonly after?: Previous | null | undefined;
   readonly scan?: boolean;
@@ -90,7 +94,7 @@ export type Query<T> = string extends keyof T
   ? OpenQuery
   : QueryOptions<T> & Omit<Conditions<T>, keyof QueryOptions<T>>;
 
-/** A checked condition: the values that the field may have, or a range. */
+/** A checked condition: the values that the field may have, a range, or a negation. */
 export interface Filter {
   readonly field: Field;
   /** The allowed values of an equality or of `in`. The value `undefined` matches a missing field. */
@@ -98,23 +102,8 @@ export interface Filter {
   /** For `in`: `values` as a set, so that a document is tested in constant time. */
   readonly distinct?: ReadonlySet<Value | undefined>;
   readonly range?: Range;
-}
-
-export interface Order {
-  readonly field: Field;
-  readonly isDescending: boolean;
-}
-
-/** The sort key of a document in a query: the value of the field in `order`, and the id as a tie-breaker. */
-export interface SortKey {
-  readonly id: string;
-  readonly value: Value | undefined;
-}
-
-/** Compares two documents of a paginated query: by the value, and for equal values by the id. */
-export function compareSortKeys({ isDescending }: Order, a: SortKey, b: SortKey): number {
-  const byValue = compareValues(a.value, b.value);
-  return (isDescending ? -byValue : byValue) || compareUtf8(a.id, b.id);
+  /** For `ne`: the condition that must not hold. No index serves it. */
+  readonly not?: Filter;
 }
 
 export interface CheckedQuery {
@@ -131,12 +120,7 @@ export interface CheckedQuery {
 const MAX_VALUES = 10_000;
 /** Maximum number of conditions. It is limited because hundreds of documents are tested without a pause. */
 const MAX_CONDITIONS = 64;
-const COMPARISONS = { gt: true, gte: true, lt: true, lte: true, in: true, startsWith: true };
-/**
- * Recognises the order syntax of other databases, so that it is refused instead of being taken for a field name: `at
- * desc`, `at:asc`, `state,at` and `+at`. In a URL, the plus sign arrives as a space.
- */
-const FOREIGN_ORDER = /[\s:](?:asc|desc)$|,|^-?[+ ]/i;
+const COMPARISONS = { gt: true, gte: true, lt: true, lte: true, ne: true, in: true, startsWith: true };
 
 /** Validates a query, and converts its top-level conditions and those in `where` to filters. Errors: BAD_ARGUMENT. */
 export function checkQuery(query: object): CheckedQuery {
@@ -152,11 +136,15 @@ export function checkQuery(query: object): CheckedQuery {
     );
   if (typeof scan !== 'boolean') throw wrongArgument('scan must be true or false', scan);
   const checkedOrder = order === undefined ? undefined : checkOrder(order);
+  const filters: Filter[] = [];
+  for (const [name, condition] of conditions) filters.push(...checkFilters(name, condition));
+  // Further fields need all documents that tie in the first one, which is how a page is read.
+  const start = checkedOrder?.further === undefined ? undefined : null;
   return {
-    filters: conditions.map(([name, condition]) => checkFilter(name, condition)),
+    filters,
     order: checkedOrder,
     limit: limit === undefined ? Number.POSITIVE_INFINITY : checkWhole('limit', limit, 0),
-    after: after === undefined ? undefined : checkPrevious(after, checkedOrder),
+    after: after === undefined ? start : checkPrevious(after, checkedOrder),
     mayScan: scan,
   };
 }
@@ -172,6 +160,7 @@ export function checkCountQuery(query: object = NO_OPTIONS): CheckedQuery {
 
 /** Whether a value fulfils the condition. For a field such as `skills[]`, one element must fulfil it. */
 export function isMatch(filter: Filter, value: Value | undefined): boolean {
+  if (filter.not !== undefined) return !isMatch(filter.not, value);
   if (filter.field.isList)
     return Array.isArray(value) && (value as readonly Value[]).some((item) => isAllowed(filter, item));
   return isAllowed(filter, value);
@@ -201,20 +190,15 @@ function checkPrevious(after: Previous | null, order: Order | undefined): SortKe
   if (after === null) return null;
   if (!isPlainObject(after) || typeof after.id !== 'string' || !isPlainObject(after.doc))
     throw wrongArgument('after must be the last document of a page, with its id, or null', after);
-  const fields = after.doc as Readonly<Record<string, Value>>;
-  // For the order `customer.city`, `name` is `customer`, and `valueWithin` follows the rest of the path.
-  const [name] = order.field.path;
-  return { id: after.id, value: valueWithin(order.field, Object.hasOwn(fields, name) ? fields[name] : undefined) };
+  return sortKeyOf(order, after.id, after.doc);
 }
 
-function checkOrder(order: string): Order {
-  if (typeof order !== 'string' || FOREIGN_ORDER.test(order))
-    throw wrongArgument("order is one field, such as 'at', or '-at' for descending order", order);
-  const isDescending = order.startsWith('-');
-  const field = parseField(isDescending ? order.slice(1) : order);
-  if (field.isList)
-    throw new MerganserError('BAD_ARGUMENT', `documents cannot be sorted by the elements of ${field.name}`);
-  return { field, isDescending };
+/** `ne` becomes a filter of its own, so that an index can still serve the rest of the condition. */
+function checkFilters(name: string, condition: unknown): Filter[] {
+  if (!isPlainObject(condition) || !('ne' in condition)) return [checkFilter(name, condition)];
+  const { ne, ...rest } = condition;
+  const not = checkFilter(name, { in: Array.isArray(ne) ? ne : [ne] });
+  return [{ field: not.field, not }, ...(Object.keys(rest).length === 0 ? [] : [checkFilter(name, rest)])];
 }
 
 function checkFilter(name: string, condition: unknown): Filter {

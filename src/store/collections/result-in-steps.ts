@@ -42,11 +42,15 @@ export function* resultInSteps(
     // Collect the cells that are released while the caller pauses, because other keys may reuse their numbers.
     const dropped = documents.watchDrops();
     try {
-      for (const { document, value, id } of items) {
+      for (const { document, value, further, id } of items) {
         found?.push(document);
         if (earlier.has(id) || dropped.cells.has(document) || !documents.matches(document, query.filters)) continue;
         const hasMoved =
-          pageOrder !== undefined && compareValues(value, documents.valueOf(document, pageOrder.field)) !== 0;
+          pageOrder !== undefined &&
+          (compareValues(value, documents.valueOf(document, pageOrder.field)) !== 0 ||
+            pageOrder.further?.some(
+              ({ field }, i) => compareValues(further?.[i], documents.valueOf(document, field)) !== 0,
+            ));
         if (hasMoved) continue;
         yield document;
         missing--;
@@ -60,7 +64,7 @@ export function* resultInSteps(
     if (pageOrder === undefined || last === undefined || items.length < currentQuery.limit) return;
     for (const { id } of items) earlier.add(id);
     // Continue after the last item. Raise the limit, because each earlier document may turn up again and be skipped.
-    const after = { id: last.id.slice(prefix.length), value: last.value };
+    const after = { id: last.id.slice(prefix.length), value: last.value, further: last.further };
     currentQuery = { ...query, limit: missing + earlier.size, after };
   }
 }

@@ -31,7 +31,8 @@ import { documentKey, documentPrefix } from '../../base/collection-name.js';
 import { forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../base/steps.js';
 import type { CellSet } from '../indexes/cell-set.js';
 import type { Documents } from './documents.js';
-import { type CheckedQuery, compareSortKeys, type Filter, type Order, type SortKey } from './query.js';
+import type { CheckedQuery, Filter } from './query.js';
+import { compareSortKeys, type Order, type SortKey } from './sort-order.js';
 import { choosePlan, type Lookup, type Plan } from './query-plan.js';
 import { type IndexedCollection, SkippedDocuments } from './skipped-documents.js';
 import type { ValueIndex, Visit } from './value-index.js';
@@ -335,7 +336,8 @@ export class Search {
   #itemOf(document: number, order: Order | undefined): Item {
     const value = order === undefined ? undefined : this.#documents.valueOf(document, order.field);
     const id = this.#query.after === undefined ? '' : this.#documents.keyOf(document);
-    return { document, value, id, stillMatches: undefined };
+    const further = order?.further?.map(({ field }) => this.#documents.valueOf(document, field));
+    return { document, value, further, id, stillMatches: undefined };
   }
 
   /**

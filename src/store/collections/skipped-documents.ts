@@ -75,7 +75,11 @@ export class SkippedDocuments {
     const next = order?.field.name ?? filters.find(({ range }) => range !== undefined)?.field.name;
     const wanted = asDeclared([...new Set(next === undefined ? equal : [...equal, next])]);
     const exists = indexes.some(({ fields }) => asDeclared(fields.map(({ name }) => name)) === wanted);
-    const remedy = exists ? `, despite the index ${wanted}; narrow its conditions` : `; declare the index ${wanted}`;
+    const hasOnlyNegations = next === undefined && equal.length === 0;
+    const indexRemedy = exists
+      ? `, despite the index ${wanted}; narrow its conditions`
+      : `; declare the index ${wanted}`;
+    const remedy = hasOnlyNegations ? '; no index serves ne, so add another condition' : indexRemedy;
     throw new MerganserError(
       'MISSING_INDEX',
       `the query read ${MAX_SKIPPED} documents of ${collection} that it does not return${remedy}, or allow the query with scan: true`,

@@ -26,16 +26,8 @@ import type { Fields } from './document-cache.js';
 import { Documents, type Form } from './documents.js';
 import { type Field, valueWithin } from './field.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
-import {
-  type CheckedQuery,
-  checkCountQuery,
-  checkQuery,
-  compareSortKeys,
-  isMatch,
-  type Order,
-  type SortKey,
-  type Query,
-} from './query.js';
+import { type CheckedQuery, checkCountQuery, checkQuery, isMatch, type Query } from './query.js';
+import { compareSortKeys, type Order, type SortKey, sortKeyOf } from './sort-order.js';
 import { checkUniqueQuery, type UniqueValues } from './unique.js';
 import { compareValues } from './value-order.js';
 import { isWide, readCopy } from './wide-documents.js';
@@ -210,7 +202,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   }
 
   #sortKeyOf(order: Order, key: string, fields: Fields): SortKey {
-    return { id: key.slice(this.#prefix.length), value: valueOf(fields, order.field) };
+    return sortKeyOf(order, key.slice(this.#prefix.length), fields);
   }
 
   /** Like `Collection.count`. Can also fail with SNAPSHOT_CLOSED. */

@@ -44,5 +44,5 @@ export class VainSearches {
 
 /** Identifies a query across retries. Range bounds are left out, because they often contain the current time. */
 function keyOf(collection: string, { filters }: CheckedQuery): string {
-  return JSON.stringify([collection, filters.map(({ field, values }) => [field.name, values])]);
+  return JSON.stringify([collection, filters.map(({ field, values, not }) => [field.name, values, not?.values])]);
 }

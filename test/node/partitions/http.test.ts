@@ -48,7 +48,7 @@ test('a collection spans all partitions', async () => {
     expect((await at(b)(`GET ${headers.location}`)).json).toEqual({ n });
   }
   const found: unknown[] = [];
-  for (let next: string | undefined = `${jobs}?order=-n&limit=7&after`; next !== undefined;) {
+  for (let next: string | undefined = `${jobs}?n:ne=-1&order=none,-n&limit=7&after`; next !== undefined;) {
     const page = await http(`GET ${next}`);
     found.push(...(page.json as unknown[]));
     next = /<(.*)>/.exec(String(page.headers['link']))?.[1];

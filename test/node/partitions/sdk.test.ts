@@ -67,6 +67,10 @@ describe.each([
     jobs.subscribe((entries) => seen.push(entries.map(({ id }) => id).join()), { order: 'at', limit: 2 });
     expect(await jobs.count()).toBe(20);
     expect(await jobs.keys('', { limit: 3 })).toEqual(KEYS.slice(0, 3));
+    expect(await jobs.find({ none: { ne: 1 }, order: ['none', '-at'], limit: 2 })).toMatchObject([
+      { id: 'k29' },
+      { id: 'k28' },
+    ]);
     expect(await jobs.find({ order: '-at', limit: 2 })).toMatchObject([{ id: 'k29' }, { id: 'k28' }]);
     expect(await (await db.snapshot()).collection('jobs').count()).toBe(20);
     expect(await jobs.take({ order: 'at' })).toMatchObject({ id: 'k10' });

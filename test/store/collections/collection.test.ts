@@ -418,7 +418,7 @@ describe('a query', () => {
     { order: 'skills[]' },
     { order: 'at desc' },
     { order: 'at:ASC' },
-    { order: 'state,at' },
+    { order: 'state,at desc' },
     { order: '+at' },
     { limit: -1 },
     { scan: 1 },
@@ -1021,7 +1021,7 @@ describe('the policy of a collection', () => {
     db.collection<Job>('jobs', { indexes: ['priority[]'] });
     // @ts-expect-error: a number has no first characters
     expect(jobs.find({ priority: { startsWith: 'a' } })).toEqual([]);
-    expect(() => jobs.find({ order: ['priority', 'owner'] as never })).toThrow('order is one field');
+    expect(() => jobs.find({ order: { priority: 1 } as never })).toThrow('order is one field');
   });
 
   it('cannot be declared with another ttl, but changed', () => {

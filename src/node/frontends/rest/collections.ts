@@ -51,10 +51,10 @@ const ID_LIST_PARAMETERS = { after: true, before: true, match: true, limit: true
 /** The fields in the body of `PUT ?policy`. */
 const POLICY_FIELDS = { indexes: true, unique: true, ttl: true, backing: true };
 /** The name of a parameter such as `at:gte`: a field and a comparison. */
-const COMPARISON = /^(.+):(gt|gte|lt|lte|in|startsWith)$/s;
+const COMPARISON = /^(.+):(gt|gte|lt|lte|ne|in|startsWith)$/s;
 /**
  * Matches a parameter name that is certainly just a field. Other characters suggest a comparison in the syntax of
- * another database: `at:ne`, `at[gte]`, or `at>=5`, which is parsed as the name `at>`.
+ * another database: `at:neq`, `at[gte]`, or `at>=5`, which is parsed as the name `at>`.
  */
 const PLAIN_FIELD = /^(?:[\p{L}\p{M}\p{N}_.@-]|\[\])*$/u;
 /** A number as in JSON. */
@@ -250,8 +250,7 @@ function conditionsIn(parameters: Parameters): Record<string, Condition<Scalar>>
           `${describeValue(field)} has a value and a comparison; omit one of them`,
         );
       const otherComparisons = where.get(field) as object | undefined;
-      const value = comparison === 'in' ? splitList(text).flatMap(scalarsIn) : comparisonOperand(text, comparison);
-      where.set(field, { ...otherComparisons, [comparison]: value });
+      where.set(field, { ...otherComparisons, [comparison]: comparisonOperand(text, comparison) });
     }
   }
   return Object.fromEntries(where);
@@ -264,7 +263,7 @@ function checkPlainField(name: string): string {
   if (PLAIN_FIELD.test(name)) return name;
   throw new MerganserError(
     'BAD_ARGUMENT',
-    `${describeValue(name)} has an unknown comparison; write FIELD:gte=VALUE, with gt, gte, lt, lte, in or startsWith. If a field really has this name, add :in`,
+    `${describeValue(name)} has an unknown comparison; write FIELD:gte=VALUE, with gt, gte, lt, lte, ne, in or startsWith. If a field really has this name, add :in`,
   );
 }
 
@@ -287,8 +286,10 @@ function scalarsIn(text: string): Scalar[] {
   return isExactNumber(text) ? [Number(text), text] : [text];
 }
 
-/** The operand of a comparison. It must have a single type, so `5` is only the number, except for `startsWith`. */
-function comparisonOperand(text: string, comparison: string): Scalar {
+/** The operand of a comparison. A range has a single type, so `5` is only the number, except for `startsWith`. */
+function comparisonOperand(text: string, comparison: string): Scalar | Scalar[] {
+  if (comparison === 'in') return splitList(text).flatMap(scalarsIn);
+  if (comparison === 'ne') return scalarsIn(text);
   const quoted = quotedText(text);
   const isNumber = isExactNumber(text) || /^-?Infinity$/.test(text);
   return quoted ?? (comparison !== 'startsWith' && isNumber ? Number(text) : text);

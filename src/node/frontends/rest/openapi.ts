@@ -163,7 +163,7 @@ function collectionPaths(): Json {
   const indexes = { type: 'array', items: ANY };
   const policy = objectOf({ indexes, unique: indexes, ttl: NUMBER, backing: TEXT }, []);
   const others = [
-    inQuery('order', TEXT, 'The field by which the documents are sorted; with a minus sign, in descending order'),
+    inQuery('order', TEXT, 'The fields to sort by, such as state,-at; a minus sign means descending order'),
     inQuery('limit', NUMBER, 'The maximum number of documents'),
     inQuery('after', TEXT, 'Where the page begins; empty for the first one'),
     inQuery('scan', NO_VALUE, 'Allow a query that has no suitable index'),

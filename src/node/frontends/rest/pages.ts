@@ -12,7 +12,7 @@ import { MerganserError } from '../../../base/error.js';
 import type { Batches } from '../../../base/steps.js';
 import type { Value } from '../../../base/value.js';
 import type { AnyDocument, Entry } from '../../../store/collections/collection.js';
-import { parseField, valueWithin } from '../../../store/collections/field.js';
+import { checkOrder, sortKeyOf } from '../../../store/collections/sort-order.js';
 import { kindOf, orderedPart, UNORDERED } from '../../../store/collections/value-order.js';
 import type { HeaderList } from '../../http/whole-answer.js';
 
@@ -50,17 +50,24 @@ export function* withNextPage(
 
 /** Encodes the place of a document for the parameter `after`: its id, its sort value, and the order. */
 function placeOf({ id, doc }: Entry<AnyDocument>, order: string): string {
-  // A minus sign before the field means a descending order.
-  const field = parseField(order.replace(/^-/, ''));
-  // Follow the path of the field: for `user.age`, take `doc.user` and then its `age`.
-  const value = valueWithin(field, doc[field.path[0]]);
-  // Keep the URL short. A string is cut to the prefix that determines its order. Lists and objects are not ordered by
-  // their content, so `{}` stands for all of them.
-  const valueOrPlaceholder = kindOf(value) === UNORDERED ? {} : value;
-  const orderedValue = typeof value === 'string' ? orderedPart(value) : valueOrPlaceholder;
-  // A document with only this field: for `order=user.age` it is { user: { age: 30 } }.
-  const fields = field.path.reduceRight<Value | undefined>((inner, name) => ({ [name]: inner }) as Value, orderedValue);
+  const checked = checkOrder(order);
+  const { value: first, further = [] } = sortKeyOf(checked, id, doc);
+  // A document with only these fields: for `order=user.age` it is { user: { age: 30 } }.
+  const fields = Object.create(null) as Record<string, unknown>;
+  for (const [i, { field }] of [checked, ...(checked.further ?? [])].entries()) {
+    const value = i === 0 ? first : further[i - 1];
+    if (value === undefined) continue;
+    let parent = fields;
+    for (const name of field.path.slice(0, -1)) parent = (parent[name] ??= Object.create(null)) as typeof fields;
+    parent[field.path.at(-1) as string] ??= shortened(value);
+  }
   return toBase64url(utf8(JSON.stringify({ id, doc: fields, order })));
+}
+
+/** Keeps the URL short: a string is cut to the prefix that determines its order, and all objects sort alike. */
+function shortened(value: Value): unknown {
+  if (kindOf(value) === UNORDERED) return Object.create(null);
+  return typeof value === 'string' ? orderedPart(value) : value;
 }
 
 /** Reads the parameter `after`: the end of the previous page; null if it is empty. Errors: BAD_ARGUMENT. */

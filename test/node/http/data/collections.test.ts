@@ -64,7 +64,7 @@ describe('collections over HTTP', () => {
     const { http } = await aServer();
     const statusFor = async (condition: string): Promise<number> =>
       (await http(`GET /v1/collections/calls?${condition}`)).status;
-    const foreign = ['at:ne=1', 'at:GTE=1', 'state:startswith=q', 'at[gte]=2', 'at[$lt]=2', 'at%3E=2', 'state!=up'];
+    const foreign = ['at:neq=1', 'at:GTE=1', 'state:startswith=q', 'at[gte]=2', 'at[$lt]=2', 'at%3E=2', 'state!=up'];
     foreign.push('at:between=1,2', 'from:regex=a', 'at[after]=1', 'from~=a', 'at.$gt=1', 'state+=+up', '$limit=1');
     expect(await Promise.all(foreign.map(statusFor))).toEqual(foreign.map(() => 400));
     const valid = ['og:title:in=a', 'at:ne:in=1', 'skills[]=a', 'v%C3%A1ros.zip_code-2=1', '@type=a'];
