@@ -38,8 +38,8 @@ export class HybridClock {
   #wall: () => number;
   /** The latest timestamp that was issued or observed. */
   #last = 0;
-  /** The ticks that `next` subtracts from its result: a year while `backdated` runs, otherwise 0. */
-  #backdating = 0;
+  /** The timestamp of all writes while `backdated` runs, otherwise 0. */
+  #backdated = 0;
 
   /** @param wall milliseconds since 1970 */
   constructor(wall: () => number) {
@@ -54,27 +54,33 @@ export class HybridClock {
     const now = this.#now();
     const wasSetBack = isFarAhead(this.#last, now);
     this.#last = now > this.#last || wasSetBack ? now : this.#last + 1;
-    return this.#backdating === 0 ? this.#last : Math.max(FIRST_TIMESTAMP, this.#last - this.#backdating);
+    return this.#backdated === 0 ? this.#last : this.#backdated;
   }
 
   /**
    * Runs `work` with timestamps from a year ago, so that its writes lose against concurrent writes. Used when documents
    * are loaded from a backing store.
+   * @param version a timestamp of the loaded content. Nodes that pass the same one make the same writes, so that their
+   *   concurrent increments of these writes add up (crdt/register-sums.ts)
    */
-  backdated(work: () => void): void {
-    this.#backdating = YEAR_TICKS;
+  backdated(work: () => void, version: number = Infinity): void {
+    const now = this.next();
+    this.#backdated = Math.max(
+      FIRST_TIMESTAMP + 1,
+      (isFarAhead(version, now) ? now : Math.floor(version)) - YEAR_TICKS,
+    );
     try {
       work();
     } finally {
-      this.#backdating = 0;
+      this.#backdated = 0;
     }
   }
 
   /**
-   * A faster `next` for an event directly after another one. It does not read the wall clock, and is never backdated.
+   * A faster `next` for an event directly after another one. It does not read the wall clock.
    */
   nextAtOnce(): number {
-    return ++this.#last;
+    return this.#backdated === 0 ? ++this.#last : this.#backdated;
   }
 
   get last(): number {

@@ -94,8 +94,8 @@ function describeDeletions({ deleted = 0, undeleted }: BackupSummary, undelete: 
 /** Warns if object storage has content that is neither in the backup nor in an external backing store. */
 function warnOfObjects({ lacksObjectBytes }: BackupSummary): void {
   if (lacksObjectBytes !== true) return;
-  const remedy = 'they need a copy of their own: see "Objects" in docs/operate/backup.md';
-  process.stderr.write(`! the backup lacks the bytes of the objects that are in no backing store; ${remedy}\n`);
+  const remedy = 'see "Objects" in docs/operate/backup.md';
+  process.stderr.write(`! the backup lacks the bytes of objects that are in no backing store; ${remedy}\n`);
 }
 
 function summaryOf({ keys, node, cluster, time }: BackupSummary): string {

@@ -9,7 +9,8 @@
  *   1. `Objects` writes a *change record* (records.ts), and answers the client. Readers see this record, and ignore
  *      the store. The record replicates to all nodes, and names the *uploader*: the node that takes the next steps
  *   2. `noteChange` puts the key into the upload queue (upload-queue.ts)
- *   3. the queue calls `#attemptUpload`, which sends the change unless the store has a later one (write-order.ts)
+ *   3. the queue calls `#attemptUpload`, which sends the change after those that precede it (change-order.ts), unless
+ *      the store has a later one (write-order.ts)
  *   4. `#finishChange` deletes the change record, and puts the object into the cache
  *
  * If the uploader is lost, another node continues with step 2 (`takeOver`). In a partition, both sides upload.
@@ -20,9 +21,11 @@
  *   no disk and no other node has the record                    `uploadAndWait`, after step 1
  *   no disk and no other node has the bytes                     `writeDirectly`, without a change record
  *   the write has a condition, or the store may refuse it       `writeDirectly`
+ *   the bytes bypass the cache, or are copied in the store      `sendDirectly`
  *
  * Invariant: a change record is deleted only when the store has the change or a later one, or an operator discards it.
  */
+import { buffer } from 'node:stream/consumers';
 import { hash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { Readable } from 'node:stream';
@@ -31,21 +34,41 @@ import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
 import { hashText } from '../base/hash.js';
 import { BackedCache, type BackedCacheOptions, type CacheStorage } from './backed-cache.js';
-import type { BackedPart } from './backing/backing-store.js';
+import type { BackedPart, BackedWrite, BackingStore } from './backing/backing-store.js';
 import { toBackingError } from './backing/failure.js';
 import type { StoredObject } from './backing/whole-object.js';
 import { chooseNode, otherUploaders } from './copies.js';
-import type { Condition } from './object-store.js';
+import type { Condition, StoredHeaders } from './object-store.js';
 import { type BackedRecord, type ChangeRecord, isDeletion, type ObjectRecord, type UploadPlan } from './records.js';
 import type { Blob } from './slices/slice.js';
 import { Tombstones, type TombstoneStorage } from './tombstones.js';
 import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
 import { within } from './within.js';
-import { withTimestamp, WriteOrder } from './write-order.js';
+import { withoutTimestamp, withTimestamp, WriteOrder, type OrderedChange, type Stored } from './write-order.js';
+import { ChangeOrder } from './change-order.js';
+import { ReplacedChanges } from './replaced-changes.js';
+import { isNamedBlob } from './named-blobs.js';
+import type { QueueStatus } from './status.js';
 
 /** How long a client waits for another node to upload a change. */
 const OTHER_UPLOADER_TIMEOUT_MS = 30_000;
+
+/** An older save of a document reads the stored timestamp first, because some stores ignore conditions. */
+const MAX_GUESS_AGE_MS = 5_000;
+const MAX_LOADED_VERSIONS = 10_000;
+
+/** A write that bypasses the upload queue. */
+export interface DirectWrite {
+  readonly headers: StoredHeaders;
+  readonly condition: Condition;
+  readonly began: number;
+
+  /** Returns the ETag in the store. */
+  send(write: BackedWrite): Promise<string>;
+  /** Called after `send`: the record to cache. */
+  record(): ObjectRecord | undefined;
+}
 
 export interface BackedBucketOptions extends BackedCacheOptions {
   /** Whether writes are acknowledged only when the store has them. */
@@ -54,6 +77,10 @@ export interface BackedBucketOptions extends BackedCacheOptions {
   readonly isUnsafe: boolean;
   /** The largest blob that the node reads completely to verify a range of it (blob-checks.ts). */
   readonly maxVerifiedBytes: number;
+  /** A shorter range is not worth that. */
+  readonly minVerifiedRange?: number;
+  /** How long a changed document waits for further changes, in milliseconds. */
+  readonly delayMs?: number;
   /** The address at which this node reaches the store, if it is known. */
   readonly place?: () => string | undefined;
 }
@@ -69,6 +96,11 @@ interface NodeServices extends CacheStorage, TombstoneStorage {
   readDocument(this: void, bucket: string, key: string): Promise<Buffer | undefined>;
   /** Whether the node has received the records of its cluster since its start. */
   readonly isReady: () => boolean;
+  /** All buckets of this node that have a backing store. */
+  readonly buckets: () => Iterable<BackedBucket>;
+  releaseUnused(this: void, bucket: string, key: string, blobs: readonly Blob[]): void;
+  /** Reports that the store has kept a newer object than a change from a backup or a data folder. */
+  overtaken(this: void, bucket: string, key: string): void;
   uploadFailed(this: void, bucket: string, key: string, error: MerganserError): void;
   /** Warns that a request goes to the store without the condition that keeps it from overwriting a later change. */
   orderUnprotected(this: void, bucket: string, key: string, cause: string): void;
@@ -77,6 +109,10 @@ interface NodeServices extends CacheStorage, TombstoneStorage {
 export class BackedBucket {
   readonly isWriteThrough: boolean;
   readonly maxVerifiedBytes: number;
+  readonly minVerifiedRange: number;
+  readonly delayMs: number;
+  readonly backing: BackingStore;
+  readonly replaced: ReplacedChanges;
   readonly cache: BackedCache;
   /** Remembers deletions, to protect them against the late upload of an older write by a disconnected node. */
   readonly tombstones: Tombstones;
@@ -85,6 +121,15 @@ export class BackedBucket {
   /** Sends writes and deletions to the store, unless the store has a version with a later timestamp. */
   readonly #orderedWrites: WriteOrder;
   readonly #queue: UploadQueue;
+  readonly #order = new ChangeOrder();
+  /** Resolves once `#order` has the records from the disk. */
+  #indexed: Promise<void> = Promise.resolve();
+  /** This node has all changes that reachable nodes have acknowledged before this timestamp. */
+  #caughtUpTo = 0;
+  /** Earlier changes may come from an old data folder or a backup. */
+  #oldBefore = 0;
+  /** By key: the version from which a document was loaded. */
+  readonly #loadedVersions = new Map<string, Stored>();
   /** By key: aborts the running upload. */
   readonly #runningUploads = new Map<string, AbortController>();
   /** By key: the change whose last upload has failed. Only this change may be discarded. */
@@ -103,6 +148,10 @@ export class BackedBucket {
     this.#node = node;
     this.isWriteThrough = options.isWriteThrough;
     this.maxVerifiedBytes = options.maxVerifiedBytes;
+    this.minVerifiedRange = options.minVerifiedRange ?? 0;
+    this.delayMs = options.delayMs ?? 0;
+    this.backing = backing;
+    this.replaced = new ReplacedChanges(bucket, records, (key, blobs) => node.releaseUnused(bucket, key, blobs));
     const warn = (key: string, cause: string): void => node.orderUnprotected(bucket, key, cause);
     this.#orderedWrites = new WriteOrder({ backing, now: () => records.nextTimestamp(), caughtUp, warn });
     this.cache = new BackedCache(options, node, this.#closed.signal);
@@ -119,13 +168,20 @@ export class BackedBucket {
 
   /** Resumes the uploads and registers the cached objects that the node has recovered from its disk. */
   async start(): Promise<void> {
-    await this.takeOver();
+    this.noteOldState(this.#node.records.nextTimestamp());
+    this.#indexed = this.takeOver();
+    await this.#indexed;
     const cachedKeys = await this.#node.records.backedKeys(this.#options.bucket);
     await this.#visitInTurns(cachedKeys, (key) => this.cache.noteRecord(key));
   }
 
+  noteOldState(before: number): void {
+    this.#oldBefore = Math.max(this.#oldBefore, before);
+  }
+
   /** Rescans all change records and tombstones, because this node may have inherited the work of a lost node. */
   async takeOver(): Promise<void> {
+    await this.#visitInTurns(await this.#node.records.replacedIds(this.#options.bucket), (id) => this.noteReplaced(id));
     await this.#visitInTurns(await this.changedKeys(), (key) => this.noteChange(key));
     const deletedKeys = await this.#node.records.tombstoneKeys(this.#options.bucket);
     await this.#visitInTurns(deletedKeys, (key) => this.tombstones.noteRecord(key));
@@ -171,6 +227,11 @@ export class BackedBucket {
     return this.#queue;
   }
 
+  get status(): QueueStatus {
+    const { blocking } = this.#order;
+    return { ...this.#queue.status, ...(blocking && { blocking }) };
+  }
+
   /** The keys of the changes that the store lacks, whichever node uploads them. */
   changedKeys(prefix = ''): Promise<string[]> {
     return this.#node.records.objectKeys(
@@ -193,7 +254,23 @@ export class BackedBucket {
   async readStored(key: string, maxBytes: number): Promise<StoredObject | undefined | 'changed'> {
     if (this.#changeOf(key) !== undefined) return 'changed';
     const found = await this.cache.readUncached(key, maxBytes);
-    return this.#changeOf(key) === undefined ? found : 'changed';
+    if (found === 'changed' || this.#changeOf(key) !== undefined) return 'changed';
+    if (this.#loadedVersions.size >= MAX_LOADED_VERSIONS) this.#loadedVersions.clear();
+    if (found?.etag !== undefined)
+      this.#loadedVersions.set(key, { etag: found.etag, headers: found.headers, modified: 0 });
+    return found;
+  }
+
+  /** Like `readStored`, but returns the content of a waiting change. */
+  async readLatest(key: string, maxBytes: number): Promise<StoredObject | undefined | 'changed'> {
+    const change = this.#changeOf(key);
+    if (change === undefined) return this.readStored(key, maxBytes);
+    if (isDeletion(change)) return undefined;
+    if (change.size > maxBytes)
+      throw new MerganserError('VALUE_TOO_LARGE', `the object ${key} has more than ${maxBytes} bytes`);
+    const parts = await Promise.all(this.partsOf(change, this.#closed.signal).map(({ read }) => buffer(read())));
+    if (!isDeepStrictEqual(change, this.#changeOf(key))) return 'changed';
+    return { bytes: Buffer.concat(parts), headers: withTimestamp(change.headers, change.timestamp ?? 0) };
   }
 
   #changeOf(key: string): ChangeRecord | undefined {
@@ -231,15 +308,47 @@ export class BackedBucket {
    * uploader is up, that node stays the uploader, so that the two uploads do not overlap. Otherwise it is this node.
    * @param madeAt backdates the change, as for a document from a backup. A later version in the store then wins
    */
-  planUpload(key: string, madeAt?: number): Required<UploadPlan> {
+  planUpload(key: string, began: number, isDocument: boolean, madeAt?: number): UploadPlan {
     const { cluster } = this.#node;
     const previous = this.#changeOf(key)?.uploader;
     const staysUploader = previous !== undefined && otherUploaders(cluster, this.#options.bucket).includes(previous);
-    return { uploader: staysUploader ? previous : cluster.self, timestamp: this.#nextTimestamp(key, madeAt) };
+    const timestamp = this.nextTimestamp(key, madeAt);
+    const replaces = madeAt === undefined ? this.cache.recordOf(key)?.backedEtag : undefined;
+    return {
+      uploader: staysUploader ? previous : cluster.self,
+      timestamp,
+      began: Math.min(began, timestamp),
+      ...(this.isWriteThrough && { isAwaited: true }),
+      ...(isDocument && { isDocument }),
+      ...(madeAt !== undefined && { isOld: true }),
+      ...(replaces !== undefined && { replaces }),
+    };
+  }
+
+  /** Writes a change record in one transaction with `otherChanges`, and keeps the change that it replaces. */
+  record(key: string, change: ChangeRecord, otherChanges?: () => void): void {
+    const { records } = this.#node;
+    const previous = this.#changeOf(key);
+    // A change that waits for nothing is sent next. Two earlier ones keep the key's place: one may be in flight.
+    const isNeeded = previous?.isAwaited !== true && (change.began !== 0 || this.replaced.of(key).length < 2);
+    const replacedId = records.write(() => {
+      const id = previous !== undefined && isNeeded ? this.replaced.write(key, previous) : undefined;
+      records.object(this.#options.bucket, key).set(change);
+      otherChanges?.();
+      return id;
+    });
+    if (replacedId !== undefined) this.replaced.noteRecord(replacedId);
+    this.#index(key);
+  }
+
+  /** @param isAwaited whether the client gets its answer only after the upload */
+  acknowledge(key: string, timestamp: number, isAwaited: boolean): void {
+    const isAlone = timestamp === this.#changeOf(key)?.timestamp;
+    this.#order.acknowledge(key, timestamp, isAwaited && isAlone ? Infinity : this.#node.records.nextTimestamp());
   }
 
   /** A timestamp after those of all known versions of an object, even if one came from a clock that was ahead. */
-  #nextTimestamp(key: string, madeAt?: number): number {
+  nextTimestamp(key: string, madeAt?: number): number {
     const known = [
       this.#changeOf(key)?.timestamp,
       // A backdated change must not overtake the version in the store, so it ignores the cached record.
@@ -250,7 +359,56 @@ export class BackedBucket {
     return Math.max(madeAt ?? this.#node.records.nextTimestamp(), latestKnown + 1);
   }
 
+  // The order between keys.
+
+  #oldestOf(key: string): ChangeRecord | undefined {
+    const present = this.#changeOf(key);
+    return present && (this.replaced.of(key)[0] ?? present);
+  }
+
+  #index(key: string): void {
+    const oldest = this.#oldestOf(key);
+    this.#order.set(key, oldest?.isAwaited ? undefined : oldest?.timestamp);
+  }
+
+  /** The first key that a change waits for. A deletion may end a move to another bucket, so it waits for all buckets. */
+  #blockerOf(key: string, change: ChangeRecord): readonly [BackedBucket, string] | undefined {
+    for (const bucket of isDeletion(change) ? this.#node.buckets() : [this]) {
+      const blocker = bucket.#order.before(beginningOf(change), bucket === this ? key : undefined);
+      if (blocker !== undefined) return [bucket, blocker];
+    }
+    return undefined;
+  }
+
+  /** The latest version of a key that may be sent now. */
+  #nextToSend(key: string): ChangeRecord | undefined {
+    const present = this.#changeOf(key);
+    if (present === undefined || this.#blockerOf(key, present) === undefined) return present;
+    const versions = this.replaced.of(key);
+    const held = versions.findIndex((version) => this.#blockerOf(key, version) !== undefined);
+    return versions[(held === -1 ? versions.length : held) - 1];
+  }
+
+  /** Waits until the orders have all changes from before `began`, also those that other nodes have acknowledged. */
+  async #learnChangesBefore(began: number): Promise<void> {
+    const { records, hasMembers, caughtUp, buckets } = this.#node;
+    for (const bucket of buckets()) await bucket.#indexed;
+    if (began === 0) return;
+    if (began > this.#caughtUpTo && hasMembers() && !this.isWriteThrough) {
+      const now = records.nextTimestamp();
+      await caughtUp();
+      this.#caughtUpTo = now;
+    }
+    await records.reported();
+  }
+
   // Step 2: choosing the uploader.
+
+  /** Like `noteChange`, for the record of a replaced change. */
+  noteReplaced(id: string): void {
+    const key = this.replaced.noteRecord(id);
+    if (key !== undefined) this.noteChange(key);
+  }
 
   /**
    * Must be called when this node or another one has written or deleted the change record of an object. Queues the
@@ -260,15 +418,18 @@ export class BackedBucket {
   noteChange(key: string, isNew = false): void {
     const isReady = this.#node.isReady();
     const change = this.#changeOf(key);
+    this.#index(key);
     // Reads from the store that are in flight may return the old version. Keep their answers out of the cache.
     this.cache.outdateRequests(key);
     if (change === undefined || !this.#isUploader(key, change)) {
       this.#runningUploads.get(key)?.abort();
+      this.#queue.resume(key);
     } else if (isNew || isReady) {
       // An old record is queued only once the node is ready: the cluster may have uploaded a record from disk long ago.
       this.#queue.add(key, change.modified);
     }
     const isUploaded = change === undefined && isReady;
+    if (isUploaded && !this.#node.records.isFenced) this.replaced.deleteUpTo(key, Infinity);
     if (isUploaded) this.#dropCachedUnlessFromUpload(key);
     this.#resumeChangeWaiters();
   }
@@ -299,15 +460,22 @@ export class BackedBucket {
   // Steps 3 and 4: uploading.
 
   /**
-   * Makes one attempt to upload the present change of an object, if that is still the task of this node.
+   * Makes one attempt to upload the next change of an object, if that is still the task of this node.
    * @param stopped aborted when the node stops
    */
-  async #attemptUpload(key: string, stopped: AbortSignal): Promise<void> {
-    const change = this.#changeOf(key);
-    if (change === undefined || !this.#isUploader(key, change)) {
+  async #attemptUpload(key: string, stopped: AbortSignal): Promise<'unfinished' | undefined> {
+    const first = this.#changeOf(key);
+    const known = first === undefined ? 0 : beginningOf(first);
+    await this.#learnChangesBefore(known);
+    const present = this.#changeOf(key);
+    if (present === undefined || !this.#isUploader(key, present)) {
       this.#failedChanges.delete(key);
-      return;
+      return undefined;
     }
+    const next = this.#nextToSend(key);
+    // The predecessors of a version that has arrived during the wait may still be unknown.
+    const change = next === undefined || beginningOf(next) <= known || next.isAwaited ? next : this.#oldestOf(key);
+    if (change === undefined || this.#blockerOf(key, change) !== undefined) return this.#hold(key);
     // A fenced (evicted or stopping) node accepts no writes. It could not delete the change record, and would repeat
     // the upload forever.
     if (this.#node.records.isFenced)
@@ -320,7 +488,8 @@ export class BackedBucket {
       upload.signal.throwIfAborted();
       this.#finishChange(key, change, stored);
       this.#failedChanges.delete(key);
-      return;
+      if (stored === undefined && this.#isOld(change)) this.#node.overtaken(this.#options.bucket, key);
+      return change.timestamp === present.timestamp ? undefined : this.#hold(key);
     } catch (error) {
       this.#failedChanges.set(key, change);
       const wasWithdrawn = upload.signal.aborted && !stopped.aborted;
@@ -335,17 +504,50 @@ export class BackedBucket {
     return this.#attemptUpload(key, stopped);
   }
 
+  /** Has the queue try a key again once its oldest version may be sent. */
+  #hold(key: string): 'unfinished' {
+    const oldest = this.#oldestOf(key);
+    const [bucket] = (oldest && this.#blockerOf(key, oldest)) ?? [];
+    const resume = (): void => this.#queue.resume(key);
+    if (oldest === undefined || bucket === undefined) resume();
+    else bucket.#order.hold(`${this.#options.bucket}/${key}`, beginningOf(oldest), resume);
+    return 'unfinished';
+  }
+
+  #isOld({ isOld, timestamp = Infinity }: ChangeRecord): boolean {
+    return isOld ?? timestamp < this.#oldBefore;
+  }
+
+  /** The version that a new save of a document is likely to replace. */
+  #guessStored(key: string, change: ChangeRecord): OrderedChange['guess'] {
+    const loaded = this.#loadedVersions.get(key);
+    this.#loadedVersions.delete(key);
+    if (!change.isDocument || this.#isOld(change) || Date.now() - change.modified > MAX_GUESS_AGE_MS) return undefined;
+    const cached = this.cache.recordOf(key);
+    return {
+      stored:
+        loaded ??
+        (cached && { etag: cached.backedEtag, headers: withTimestamp({}, cached.timestamp ?? 0), modified: 0 }),
+    };
+  }
+
   /**
    * Sends a change to the store. Returns the record to cache; undefined for a deletion, or if the store has a later
    * version.
    */
   async #sendChange(key: string, change: ChangeRecord, signal: AbortSignal): Promise<BackedRecord | undefined> {
-    const timestamp = change.timestamp ?? this.#nextTimestamp(key);
+    const timestamp = change.timestamp ?? this.nextTimestamp(key);
+    const order = {
+      timestamp,
+      isOld: this.#isOld(change),
+      replaces: change.replaces,
+      guess: this.#guessStored(key, change),
+    };
     if (isDeletion(change)) {
-      await this.#orderedWrites.delete(key, timestamp, signal, (deleted) => this.tombstones.add(key, deleted));
+      await this.#orderedWrites.delete(key, order, signal, (deleted) => this.tombstones.add(key, deleted));
       return undefined;
     }
-    const backedEtag = await this.#putObject(key, change, timestamp, signal);
+    const backedEtag = await this.#putObject(key, change, order, signal);
     return backedEtag === undefined ? undefined : { ...change, backedEtag, checked: Date.now() };
   }
 
@@ -353,31 +555,43 @@ export class BackedBucket {
   async #putObject(
     key: string,
     change: ObjectRecord,
-    timestamp: number,
+    order: OrderedChange,
     signal: AbortSignal,
   ): Promise<string | undefined> {
     const { size, etag, headers } = change;
+    const send = (parts: readonly BackedPart[]): Promise<string | undefined> =>
+      this.#orderedWrites.write(key, headers, order, signal, (write, stored) => this.#write(key, parts, write, stored));
     try {
-      return await this.#orderedWrites.write(key, this.#partsOf(change, signal), headers, timestamp, signal);
+      return await send(this.partsOf(change, signal));
     } catch (error) {
       if (!(error instanceof MerganserError) || error.code !== 'OBJECT_UNAVAILABLE') throw error;
       // No node has the bytes, for example because the record comes from a backup. The upload can still succeed if the
       // store already has this write, or if the bytes can be rebuilt from the document that the object holds.
-      if (await this.#orderedWrites.has(key, etag, timestamp, signal)) return etag;
+      if (await this.#orderedWrites.has(key, etag, order.timestamp, signal)) return etag;
       const bytes = await this.#node.readDocument(this.#options.bucket, key);
       // Fail if the document is gone or has changed. The next save of a changed document replaces this change record.
       if (bytes === undefined || hash('md5', bytes) !== etag) throw error;
-      return this.#orderedWrites.write(
-        key,
-        [{ size, md5: etag, read: () => Readable.from(bytes) }],
-        headers,
-        timestamp,
-        signal,
-      );
+      return send([{ size, md5: etag, read: () => Readable.from(bytes) }]);
     }
   }
 
-  #partsOf(record: ObjectRecord, signal: AbortSignal): BackedPart[] {
+  /** Sends an object, but no bytes of a blob that the store has under its checksum. */
+  async #write(key: string, parts: readonly BackedPart[], write: BackedWrite, stored?: Stored): Promise<string> {
+    const { backing, bucket } = this.#options;
+    if (stored === undefined || stored.etag !== parts[0]?.md5 || !isNamedBlob(bucket, key))
+      return backing.write(key, parts, write);
+    // With other members, only a new timestamp protects the blob from an earlier deletion that arrives late.
+    const isSame = Object.entries(withoutTimestamp(write.headers)).every(
+      ([name, value]) => stored.headers[name] === value,
+    );
+    if (isSame && !this.#node.hasMembers() && this.tombstones.timestampOf(key) === 0) return stored.etag;
+    const copied = await backing
+      .copy?.(key, { store: backing, key, etag: stored.etag }, write, false)
+      .catch(() => undefined);
+    return copied ?? backing.write(key, parts, write);
+  }
+
+  partsOf(record: ObjectRecord, signal: AbortSignal): BackedPart[] {
     const { read } = this.#node;
     return record.blobs.map((blob) => ({
       size: blob.size,
@@ -391,13 +605,16 @@ export class BackedBucket {
    * allows the eviction of the bytes. This must work even while memory is full, because it frees memory.
    * @param stored the record to cache; undefined if the next reader must query the store
    */
-  #finishChange(key: string, change: ChangeRecord, stored: BackedRecord | undefined): void {
+  #finishChange(key: string, change: ChangeRecord | undefined, stored: BackedRecord | undefined): void {
     const register = this.#node.records.object(this.#options.bucket, key);
     this.cache.outdateRequests(key);
     for (const write of this.#directWrites) if (write.key === key) write.isOvertaken = true;
     this.cache.replace(key, stored);
+    if (change === undefined) return;
     // A newer change, made during the upload, keeps its record.
     if (isDeepStrictEqual(register.get(), change)) register.delete();
+    this.replaced.deleteUpTo(key, change.timestamp ?? 0);
+    this.#index(key);
     if (!isDeletion(change)) this.#node.release(change.blobs);
   }
 
@@ -406,7 +623,7 @@ export class BackedBucket {
    * failed to upload this very change: a client may have replaced it since the operator saw the failure.
    */
   discard(key: string): boolean {
-    const change = this.#changeOf(key);
+    const change = this.#nextToSend(key);
     if (change === undefined || !isDeepStrictEqual(change, this.#failedChanges.get(key))) return false;
     // The operator wants to keep the version in the store. Abort the upload in flight and remove the tombstone, because
     // either could still destroy that version.
@@ -423,39 +640,78 @@ export class BackedBucket {
 
   /** Resolves once the store has the present version of an object, or a later one. Errors: BACKING_STORE_FAILED. */
   async uploadAndWait(key: string): Promise<void> {
-    const deadline = performance.now() + OTHER_UPLOADER_TIMEOUT_MS;
-    for (let change = this.#changeOf(key); change !== undefined; change = this.#changeOf(key)) {
-      if (this.#isUploader(key, change)) {
-        if (!this.#queue.has(key)) this.#queue.add(key, change.modified);
-        await this.#queue.uploadAndWait(key);
-        // The queue also reports success for a key that has passed to another node. Then the wait continues.
-        const isStillUploader = this.#isUploader(key, this.#changeOf(key) ?? change);
-        if (isStillUploader) return;
-      } else {
-        // The other node deletes the change record after its upload.
-        const anyRecordChanged = new Promise<void>((resolve) => this.#changeWaiters.push(resolve));
-        if ((await within(deadline - performance.now(), anyRecordChanged)) === 'timeout')
-          throw toBackingError(new Error(`${change.uploader} has not written ${key} yet; its status says why`));
-      }
+    const last = this.#changeOf(key)?.timestamp ?? 0;
+    for (let change = this.#oldestOf(key); change && (change.timestamp ?? 0) <= last; change = this.#oldestOf(key))
+      await this.#advance(key);
+  }
+
+  /** Waits for one upload, which makes its bytes evictable. Returns false if none waits. Errors: BACKING_STORE_FAILED. */
+  async uploadOne(): Promise<boolean> {
+    const key = this.#order.before(Infinity) ?? this.#queue.firstKey;
+    if (key === undefined) return false;
+    await (this.#changeOf(key) === undefined ? this.#queue.uploadAndWait(key) : this.#advance(key));
+    await this.#node.records.reported();
+    return true;
+  }
+
+  /** Waits for the next upload of a key, or of the key that holds it back. */
+  async #advance(key: string): Promise<void> {
+    this.#index(key);
+    const [present, oldest] = [this.#changeOf(key), this.#oldestOf(key)];
+    if (present === undefined || oldest === undefined) return;
+    const blocker = this.#nextToSend(key) === undefined ? this.#blockerOf(key, oldest) : undefined;
+    if (blocker !== undefined) return blocker[0].#advanceBlocker(blocker[1]);
+    if (this.#isUploader(key, present)) {
+      if (!this.#queue.has(key)) this.#queue.add(key, present.modified);
+      return this.#queue.uploadAndWait(key);
     }
+    // The other node deletes the record after its upload.
+    const deadline = performance.now() + OTHER_UPLOADER_TIMEOUT_MS;
+    while (isDeepStrictEqual(this.#oldestOf(key), oldest) && !this.#isUploader(key, present)) {
+      const anyRecordChanged = new Promise<void>((resolve) => this.#changeWaiters.push(resolve));
+      if ((await within(deadline - performance.now(), anyRecordChanged)) === 'timeout')
+        throw toBackingError(new Error(`${present.uploader} has not written ${key} yet; its status says why`));
+    }
+  }
+
+  /** The error of another key must not pass for a refusal of the caller's own change, or reveal that key. */
+  async #advanceBlocker(key: string): Promise<void> {
+    await this.#advance(key).catch(() => {
+      throw toBackingError(new Error('an earlier change must reach it first, and has not; merganser status says why'));
+    });
   }
 
   /**
    * Writes an object to the store without a change record, if the client's condition holds there. First waits until
-   * the store has the earlier changes of the object. Errors: VERSION_CHANGED, BACKING_STORE_FAILED.
+   * the store has the earlier changes. Errors: VERSION_CHANGED, BACKING_STORE_FAILED.
    */
-  async writeDirectly(key: string, record: ObjectRecord, condition: Condition): Promise<void> {
+  writeDirectly(key: string, record: ObjectRecord, condition: Condition, began: number): Promise<void> {
+    const mayBeStored = isNamedBlob(this.#options.bucket, key) && Object.keys(condition).length === 0;
+    const send = async (write: BackedWrite): Promise<string> => {
+      const stored = mayBeStored ? await this.backing.info(key, write.signal).catch(() => undefined) : undefined;
+      return this.#write(key, this.partsOf(record, write.signal), write, stored);
+    };
+    return this.sendDirectly(key, { headers: record.headers, condition, began, send, record: () => record });
+  }
+
+  /** Like `writeDirectly`, with any request that creates the object. */
+  async sendDirectly(key: string, direct: DirectWrite): Promise<void> {
+    const { condition, began } = direct;
+    await this.#learnChangesBefore(began);
     await this.uploadAndWait(key);
+    for (let first = this.#order.before(began); first !== undefined; first = this.#order.before(began))
+      await this.#advanceBlocker(first);
     const { signal } = this.#closed;
     const cached = this.cache.recordOf(key);
-    const timestamp = this.#nextTimestamp(key);
-    const headers = withTimestamp(record.headers, timestamp, 'direct');
+    const timestamp = this.nextTimestamp(key);
+    const headers = withTimestamp(direct.headers, timestamp, 'direct');
     const write = { ...withBackedEtags(condition, cached), headers, signal };
     const running = { key, isOvertaken: false };
     this.#directWrites.add(running);
     try {
-      const backedEtag = await this.#options.backing.write(key, this.#partsOf(record, signal), write);
-      const stored = { ...record, timestamp, backedEtag, checked: Date.now() };
+      const backedEtag = await direct.send(write);
+      const record = direct.record();
+      const stored = record && { ...record, timestamp, backedEtag, checked: Date.now() };
       // Cache nothing after a race with another change: answers arrive in any order, so the winner is unknown here.
       this.#finishChange(key, record, running.isOvertaken ? undefined : stored);
     } catch (error) {
@@ -467,6 +723,10 @@ export class BackedBucket {
       this.#directWrites.delete(running);
     }
   }
+}
+
+function beginningOf({ began = Infinity, timestamp = 0 }: ChangeRecord): number {
+  return Math.min(began, timestamp);
 }
 
 /** Translates the ETag that clients have received into the ETag that the store has given the same object. */

@@ -21,22 +21,27 @@ import { isDeepStrictEqual } from 'node:util';
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
 import type { BackedContent, BackedInfo, BackingStore } from './backing/backing-store.js';
-import { toBackingError } from './backing/failure.js';
+import { toBackingError, StoreRefusal } from './backing/failure.js';
 import { readPartSizes, readSize } from './backing/part-sizes.js';
 import { readWhole, type StoredObject } from './backing/whole-object.js';
 import { expectChecksum } from './expected-checksum.js';
 import type { BlobSource } from './fetches.js';
 import { KnownObjects } from './known-objects.js';
 import { withChecksumOfKey } from './named-blobs.js';
-import type { ListOptions, ObjectPage, Purpose } from './object-store.js';
+import type { ListOptions, ObjectPage, Purpose, ObjectInfo } from './object-store.js';
 import type { BackedRecord, Records } from './records.js';
 import { type Blob, checkBlobSize } from './slices/slice.js';
 import { within } from './within.js';
 import { withoutTimestamp } from './write-order.js';
-import { toBackedRecord } from './backed-record.js';
+import { toBackedRecord, isSameVersion } from './backed-record.js';
+import { listNames } from './listing.js';
+import { compareUtf8 } from '../base/text-order.js';
 
 /** How long a reader waits for a validation. After this time, the reader receives the stale record. */
 const VALIDATION_TIMEOUT_MS = 1_000;
+
+/** How long the status reports a refused read. */
+const REFUSAL_MS = 60_000;
 
 export interface BackedCacheOptions {
   readonly bucket: string;
@@ -79,12 +84,30 @@ export class BackedCache {
   readonly #uncachedReads = new Set<{ readonly key: string; isOutdated: boolean }>();
   /** The number of requests that wait for the store. */
   #requestsInFlight = 0;
+  #refusal: { readonly message: string; readonly at: number } | undefined;
 
   constructor(options: BackedCacheOptions, storage: CacheStorage, closed: AbortSignal) {
     this.#options = options;
     this.#storage = storage;
     this.#closed = closed;
     this.#known = new KnownObjects(storage.maxKnown, (key) => this.drop(key));
+  }
+
+  /** Why the store has refused a recent read, unless a later one has succeeded. */
+  get problem(): string | undefined {
+    const { message, at = -Infinity } = this.#refusal ?? {};
+    return performance.now() - at < REFUSAL_MS
+      ? `a read of the bucket ${this.#options.bucket} has failed: ${message}`
+      : undefined;
+  }
+
+  #noteFailure(error: unknown): void {
+    const failure = toBackingError(error);
+    if (failure instanceof StoreRefusal) this.#refusal = { message: failure.message, at: performance.now() };
+  }
+
+  #freshMsOf({ headers }: BackedRecord): number {
+    return /no-cache|no-store/i.test(headers['cache-control'] ?? '') ? 0 : this.#options.freshMs;
   }
 
   // Records.
@@ -166,13 +189,13 @@ export class BackedCache {
    * @param onUnknown called if the object has no record
    */
   async find(key: string, purpose: Purpose, onUnknown?: () => void): Promise<BackedRecord | undefined> {
-    const { freshMs } = this.#options;
     const cached = this.recordOf(key);
     if (cached === undefined) {
       onUnknown?.();
       const wantsBytes = purpose !== 'describe';
       return this.#validate(key, /* cached */ undefined, wantsBytes);
     }
+    const freshMs = this.#freshMsOf(cached);
     const local = this.#known.use(key);
     const age = ageOf(cached, local.checkedAt);
     if (age < freshMs / 2) return cached;
@@ -188,12 +211,20 @@ export class BackedCache {
   /** Whether `find` would return this record without asking the store. Counts as a use of the record. */
   isFresh(key: string, record: BackedRecord): boolean {
     if (this.recordOf(key) !== record) return false;
-    return ageOf(record, this.#known.use(key).checkedAt) < this.#options.freshMs / 2;
+    return ageOf(record, this.#known.use(key).checkedAt) < this.#freshMsOf(record) / 2;
   }
 
   /** Validates a record now, whatever its age. Never rejects. */
   async refresh(key: string, cached: BackedRecord): Promise<void> {
     await this.#validate(key, cached, /* wantsBytes */ false).catch(() => undefined);
+  }
+
+  /** Like `refresh`, but joins no earlier request. Errors: BACKING_STORE_FAILED. */
+  async revalidate(key: string): Promise<void> {
+    await this.#validations.get(key)?.result.catch(() => undefined);
+    await nextTurn();
+    const cached = this.recordOf(key);
+    if (cached !== undefined) await this.#validate(key, cached, /* wantsBytes */ false);
   }
 
   /** Asks the store for an object and updates the cache, or joins the request that is under way. */
@@ -235,7 +266,12 @@ export class BackedCache {
     }
     this.#requestsInFlight++;
     try {
-      return await request();
+      const answer = await request();
+      if (answer !== undefined) this.#refusal = undefined;
+      return answer;
+    } catch (error) {
+      this.#noteFailure(error);
+      throw error;
     } finally {
       this.#requestsInFlight--;
     }
@@ -320,11 +356,14 @@ export class BackedCache {
     const { backing } = this.#options;
     const index = record.blobs.findIndex(({ id }) => id === blob.id);
     const blobOffset = record.blobs.slice(0, index).reduce((sum, { size }) => sum + size, 0);
-    return async (start, signal) => {
-      const content = await backing.read(key, blobOffset + start, record.backedEtag, signal).catch((error: unknown) => {
-        // Treat a replaced object like a missing one: `content` is undefined in both cases.
-        if (!(error instanceof MerganserError) || error.code !== 'VERSION_CHANGED') throw error;
-      });
+    return async (start, signal, end) => {
+      const content = await backing
+        .read(key, blobOffset + start, record.backedEtag, signal, end && blobOffset + end)
+        .catch((error: unknown) => {
+          this.#noteFailure(error);
+          // Treat a replaced object like a missing one: `content` is undefined in both cases.
+          if (!(error instanceof MerganserError) || error.code !== 'VERSION_CHANGED') throw error;
+        });
       if (content !== undefined && content.info.etag === record.backedEtag && content.info.size === record.size)
         return content.body;
       this.forget(key, blob);
@@ -358,7 +397,7 @@ export class BackedCache {
    * Reads a small object from the store itself, and caches nothing of it. Returns 'changed' if the cluster has changed
    * the object meanwhile. Errors: BACKING_STORE_FAILED, BAD_CHECKSUM, VALUE_TOO_LARGE.
    */
-  async readUncached(key: string, maxBytes: number): Promise<StoredObject | undefined | 'changed'> {
+  async readUncached(key: string, maxBytes: number, mayRetry = true): Promise<StoredObject | undefined | 'changed'> {
     const read = { key, isOutdated: false };
     const etagBefore = this.recordOf(key)?.backedEtag;
     this.#uncachedReads.add(read);
@@ -369,6 +408,10 @@ export class BackedCache {
       const etagAfter = this.recordOf(key)?.backedEtag;
       const hasNewRecord = etagAfter !== undefined && etagAfter !== etagBefore;
       return read.isOutdated || hasNewRecord ? 'changed' : found;
+    } catch (error) {
+      if (toBackingError(error).code === 'VERSION_CHANGED' && mayRetry)
+        return await this.readUncached(key, maxBytes, false);
+      throw error;
     } finally {
       this.#uncachedReads.delete(read);
     }
@@ -377,11 +420,51 @@ export class BackedCache {
   /** Lists the objects in the store, ignoring changes that are not uploaded yet. Errors: BACKING_STORE_FAILED. */
   async list(options: ListOptions): Promise<ObjectPage> {
     try {
+      const began = Date.now();
       const page = await this.#withRequestLimit(() => this.#options.backing.list(options, this.#closed));
-      return { ...page, objects: page.objects.map((info) => ({ ...info, headers: withoutTimestamp(info.headers) })) };
+      await this.#dropUnlisted(options, page, began);
+      return { ...page, objects: page.objects.map((info) => this.#reconcile(info, began)) };
     } catch (error) {
       throw toBackingError(error);
     }
+  }
+
+  /** Returns a listed object as HEAD describes it, and ends a cached version that the store no longer has. */
+  #reconcile(listed: ObjectInfo, began: number): ObjectInfo {
+    const info = { ...listed, headers: withoutTimestamp(listed.headers) };
+    const cached = this.#known.has(info.key) ? this.recordOf(info.key) : undefined;
+    if (cached !== undefined && isSameVersion(info, cached))
+      return {
+        ...info,
+        etag: cached.etag,
+        modified: isRounded(cached.modified, info.modified) ? info.modified : cached.modified,
+      };
+    if (cached !== undefined) this.#dropIfOlder(info.key, began);
+    return info;
+  }
+
+  /** Ends the cached objects that a page of the store should have, and lacks. */
+  async #dropUnlisted(options: ListOptions, page: ObjectPage, began: number): Promise<void> {
+    const { records } = this.#storage;
+    const { bucket } = this.#options;
+    const listed = new Set([...page.prefixes, ...page.objects.map(({ key }) => key)]);
+    // A read writes its record a turn after its answer, and `#known` learns of it later still.
+    await nextTurn();
+    await records.reported();
+    const { names } = await listNames(options, (after, limit) =>
+      records.backedKeys(bucket, { prefix: options.prefix, after, limit }),
+    );
+    for (const { name, isPrefix } of names) {
+      if (listed.has(name) || (page.next !== undefined && compareUtf8(name, page.next) > 0)) continue;
+      for (const key of isPrefix ? await records.backedKeys(bucket, { prefix: name }) : [name])
+        this.#dropIfOlder(key, began);
+    }
+  }
+
+  /** A record from the time of the listing may be newer than the listing. */
+  #dropIfOlder(key: string, began: number): void {
+    const { checked = 0 } = this.recordOf(key) ?? {};
+    if (checked <= began || checked > Date.now()) this.drop(key);
   }
 }
 
@@ -403,4 +486,9 @@ function ageOf({ checked }: BackedRecord, checkedAt: number): number {
   const now = Date.now();
   // Use absolute differences, so that a time far in the future, from a wrong clock, does not keep the record fresh.
   return Math.min(Math.abs(now - checked), Math.abs(now - checkedAt));
+}
+
+/** Whether a time is the form in whole seconds that HEAD gives of an exact one. */
+function isRounded(time: number, exact: number): boolean {
+  return time === exact - (exact % 1000);
 }

@@ -35,7 +35,7 @@ import {
 import { MerganserError } from '../base/error.js';
 import { checkKey } from '../base/key.js';
 import { LATER, type Steps } from '../base/steps.js';
-import type { VersionVector } from '../crdt/version-vector.js';
+import { VersionVector } from '../crdt/version-vector.js';
 import { ChangedKeys } from '../store/changed-keys.js';
 import { POLICY_PREFIX } from '../store/collections/policy.js';
 import type { Engine } from '../store/engine.js';
@@ -55,6 +55,7 @@ import {
   valueAt,
   valueInSteps,
   writeFrom,
+  completeFrom,
 } from './document-objects.js';
 import { OldDocuments } from './old-documents.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
@@ -62,6 +63,9 @@ import { isDeletionMarker, NO_MD5, SavedRecords } from './saved-records.js';
 import { StorePlaces, versionOf } from './store-places.js';
 import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
+import { UnloadedDocuments } from './unloaded-documents.js';
+import { namedVector } from '../store/tokens/session-token.js';
+import { toTimestamp } from '../base/hlc.js';
 
 /**
  * The name prefix of the internal keys that hold collection policies, without the character that marks them internal.
@@ -75,6 +79,9 @@ const PAGE_SIZE = 1000;
 const CONCURRENCY = 16;
 /** Backpressure: while a bucket has more pending uploads, each save waits for its upload, to bound the memory. */
 const MAX_UPLOADS = 1000;
+
+/** A delayed document is saved at least this long before it expires. */
+const EXPIRY_MARGIN_MS = 5_000;
 
 /** Callbacks for `Storage.change`. It calls both when it writes the metadata of a document's object. */
 export interface DocumentSave {
@@ -98,6 +105,9 @@ interface Storage extends Replication {
     /** Resolves once the present records of the buckets would survive a crash. */
     awaitBucket(): Promise<void>;
   };
+  /** Like `caughtUp`, for the records of the buckets. */
+  catchUpBuckets(): Promise<unknown>;
+  failed(this: void, error: unknown): void;
   uploadFailed(bucket: string, key: string, error: MerganserError): void;
   /** Writes an object, or deletes it if `object` is undefined. */
   change(bucket: string, key: string, object: StoredObject | undefined, save: DocumentSave): Promise<void>;
@@ -137,8 +147,13 @@ export class BackedCollections {
   readonly #toExamine = new Set<string>();
   /** The deletion markers of this node's documents. They wait here until all members have received them. */
   readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
-  /** Set from the restore of a backup until its documents are saved. */
-  #restored: Restore | undefined;
+  /** The data folder and the restored backups, until their documents are saved. */
+  readonly #restores = new Set<Restore>();
+  readonly #unloaded: UnloadedDocuments;
+  /** The changed documents that wait for further changes, with the time at which they are queued. */
+  readonly #delayed = new Map<string, number>();
+  /** The running calls of `#writeToBucket` for existing documents. */
+  readonly #runningSaves = new Set<Promise<void>>();
   /** Whether a policy may have changed since the last `#updateBuckets`. */
   #hasNewPolicy = true;
   /** A fingerprint of the other nodes at the last `#updateNodes`. When it changes, documents may have new owners. */
@@ -158,11 +173,18 @@ export class BackedCollections {
   constructor(storage: Storage) {
     this.#storage = storage;
     this.#savedRecords = new SavedRecords(storage);
+    this.#unloaded = new UnloadedDocuments({
+      ...storage,
+      saved: this.#savedRecords,
+      load: (key) => this.#loadFresh(...(readDocumentKey(key) as [string, string])),
+    });
     this.#markers = new Deliveries(storage);
     for (const [bucket, backed] of storage.backed)
       this.#places.set(bucket, new StorePlaces(bucket, backed, storage.records));
     storage.store.watchReservedNames(POLICIES.slice(0, WATCHED_CHARACTERS), (name) => {
-      this.#hasNewPolicy ||= name.startsWith(POLICIES);
+      if (!name.startsWith(POLICIES)) return;
+      this.#hasNewPolicy = true;
+      this.#unloaded.notePolicy();
     });
   }
 
@@ -174,6 +196,10 @@ export class BackedCollections {
   /** An error message if the nodes seem to have different backing stores for the same bucket. */
   get storeProblem(): string | undefined {
     return [...this.#places.values()].map(({ problem }) => problem).find((problem) => problem !== undefined);
+  }
+
+  start(): void {
+    this.#unloaded.start();
   }
 
   stop(): void {
@@ -195,7 +221,7 @@ export class BackedCollections {
       const result = await (method === 'save' ? this.save(name, id, signal) : this.load(name, signal));
       return new Turn().run(encode(result));
     }
-    const key = await this.#loadDocument(name, id as string, signal);
+    const key = await this.#loadFresh(name, id as string, signal);
     function* answer(): Steps<T> {
       return yield* encode(yield* valueInSteps(store, key));
     }
@@ -238,7 +264,44 @@ export class BackedCollections {
    * BAD_CONFIG, BAD_KEY, BACKING_STORE_FAILED, BAD_VALUE, and those of writing a document.
    */
   async fresh(collection: string, id: string): Promise<unknown> {
-    return valueAt(this.#storage.store, await this.#loadDocument(collection, id));
+    return valueAt(this.#storage.store, await this.#loadFresh(collection, id));
+  }
+
+  /** Other nodes may have acknowledged writes that neither this node nor the backing store has yet. */
+  async #loadFresh(collection: string, id: string, signal?: AbortSignal): Promise<string> {
+    if (this.#storage.hasMembers() || this.#storage.partition !== undefined) {
+      await this.#storage.caughtUp();
+      if (this.#storage.partition !== undefined) await this.#storage.catchUpBuckets();
+    }
+    return this.#loadDocument(collection, id, signal);
+  }
+
+  /** Adds the content of its object to a partial document. */
+  async #complete(bucket: string, backed: BackedBucket, key: string): Promise<void> {
+    const { store, records, hasMembers, caughtUp } = this.#storage;
+    this.#unloaded.markCreated();
+    const isPartial = (): boolean => this.#savedRecords.isPartial(bucket, key) && store.type(key) === 'map';
+    while (isPartial()) {
+      const found = await backed.readLatest(objectKeyOf(key), MAX_DOCUMENT_BYTES);
+      // The object may be this very document, which another node has completed and saved.
+      if (found !== undefined && hasMembers()) await caughtUp();
+      if (found === 'changed' || !isPartial()) continue;
+      records.write(() => {
+        // An old document stays as it is beside a newer object, which then wins, and may contain it already.
+        const isOvertaken =
+          found !== undefined && timestampOf(found) > (this.#restoredTimestamp(bucket, key, false) ?? Infinity);
+        if (found !== undefined && !isOvertaken) store.replica.clock.backdated(() => completeFrom(store, key, found));
+        this.#savedRecords.writeUnsaved(bucket, key, false);
+      });
+    }
+  }
+
+  /** Replaces an old document whose object has turned out to be newer, unless a silent member may have written that. */
+  async reload(bucket: string, objectKey: string): Promise<void> {
+    const key = this.#savedDocumentOf(bucket, objectKey);
+    if (key === undefined || this.#storage.store.type(key) === undefined || !(await this.#storage.caughtUp())) return;
+    await this.#storage.records.reported();
+    await this.#loadDocument(...(readDocumentKey(key) as [string, string]));
   }
 
   /** Like `fresh`, but returns the key of the document. */
@@ -250,10 +313,15 @@ export class BackedCollections {
     let arePlacesChecked = false;
     // Each iteration is one attempt to load. Stop as soon as the document has an unsaved change, which must be kept.
     for (;;) {
+      await this.#complete(bucket, backed, key);
       const present = await this.#runInTurns(key, objectAtInSteps(store, key), signal);
       if (this.#savedRecords.isUnsaved(bucket, key, present)) break;
-      const found = await backed.readStored(objectKeyOf(key), MAX_DOCUMENT_BYTES);
-      // The cluster has a newer change than the backing store, so keep the document.
+      const found = await backed[present === undefined ? 'readLatest' : 'readStored'](
+        objectKeyOf(key),
+        MAX_DOCUMENT_BYTES,
+      );
+      // The cluster has a newer change than the backing store, so keep the document if there is one.
+      if (found === 'changed' && store.type(key) === undefined) continue;
       if (found === 'changed') break;
       const doubt = places?.compareWithSaved(key, found);
       // `doubt` is an error if this node may be reading the wrong backing store, so that loading could destroy data.
@@ -269,6 +337,7 @@ export class BackedCollections {
       const isDone = await this.#runInTurns(key, load, signal);
       if (isDone) break;
     }
+    await this.#complete(bucket, backed, key);
     return key;
   }
 
@@ -300,7 +369,10 @@ export class BackedCollections {
     const { store, records } = this.#storage;
     records.write(() => {
       // The loaded content gets an old timestamp, so that a concurrent change in another region wins over it.
-      store.replica.clock.backdated(() => (found === undefined ? store.delete(key) : writeFrom(store, key, found)));
+      store.replica.clock.backdated(
+        () => (found === undefined ? store.delete(key) : writeFrom(store, key, found)),
+        found && timestampOf(found),
+      );
       const expires = store.expiryTime(key);
       const loaded = objectAt(store, key);
       // After a recent deletion, the object may be a late upload of an older write, which the bucket will delete again.
@@ -348,26 +420,51 @@ export class BackedCollections {
   }
 
   /**
-   * Backdates the saves of restored documents, so that they do not overwrite newer objects in the backing store. Call
-   * it after a restore, but only if the cluster has no other members: a newer object could otherwise come from a member
-   * that lacks the restored writes.
+   * Backdates the saves of restored documents, so that they do not overwrite newer objects in the backing store. Other
+   * members save documents too, so they learn of the restore by a record.
    * @param writes covers the writes in the backup
    * @param timestamp later than all of these writes; the documents are saved with it
    */
   noteRestore(writes: VersionVector, timestamp: number): void {
+    const { store, records, backed, hasMembers } = this.#storage;
+    this.noteOldState(writes, timestamp);
+    if (backed.size > 0 && hasMembers())
+      records.tryWrite(() => records.restored().set({ writes: namedVector(writes, store.replica.actors), timestamp }));
+  }
+
+  /** Must be called when the record of the last restore has changed. */
+  noteRestoreRecord(): void {
+    const { vv, actors } = this.#storage.store.replica;
+    const record = this.#storage.records.restored().get();
+    if (record === undefined) return;
+    const writes = new VersionVector();
+    vv.dots.forEach((dot, actor) => {
+      if (dot > 0) writes.set(actor, record.writes[`${actors.get(actor).node}@${actors.get(actor).incarnation}`] ?? 0);
+    });
+    this.noteOldState(writes, record.timestamp);
+  }
+
+  /** Like `noteRestore`, for this node only. Call it with the content of the data folder. */
+  noteOldState(writes: VersionVector, timestamp: number): void {
     if (this.#storage.backed.size === 0) return;
+    for (const backed of this.#storage.backed.values()) backed.noteOldState(timestamp);
     const isBackupEmpty = !writes.dots.some((dot) => dot > 0);
     if (isBackupEmpty) return;
-    this.#restored?.documents.close();
-    this.#restored = { documents: new OldDocuments(this.#storage.store.replica, writes, timestamp) };
+    this.#restores.add({ documents: new OldDocuments(this.#storage.store.replica, writes, timestamp) });
   }
 
   /** The current JSON of the document that is saved as `objectKey`; undefined if there is no such document. */
   async bytesOf(bucket: string, objectKey: string): Promise<Buffer | undefined> {
+    const key = this.#savedDocumentOf(bucket, objectKey);
+    return key === undefined
+      ? undefined
+      : (await this.#runInTurns(key, objectAtInSteps(this.#storage.store, key)))?.bytes;
+  }
+
+  #savedDocumentOf(bucket: string, objectKey: string): string | undefined {
     // The first folder of the object's key is the URL-encoded name of the collection.
     const key = documentKeyOf(unescape(objectKey.split('/')[0] ?? ''), objectKey);
-    if (key === undefined || this.#storage.records.saved(bucket, key).get() === undefined) return undefined;
-    return (await this.#runInTurns(key, objectAtInSteps(this.#storage.store, key)))?.bytes;
+    return key === undefined || this.#storage.records.saved(bucket, key).get() === undefined ? undefined : key;
   }
 
   /** Begins to save the documents that have changed. Call it every second while this node has its cluster's data. */
@@ -382,6 +479,7 @@ export class BackedCollections {
   /** Like `queueUnsaved`, but also shortens the retry backoff, because the node is about to stop. */
   async hasten(): Promise<void> {
     await this.queueUnsaved();
+    this.#queueDelayed(Infinity);
     for (const queue of this.#queues.values()) queue.hasten();
   }
 
@@ -400,16 +498,36 @@ export class BackedCollections {
     }
   }
 
-  /** Runs `#examineChanges`, and clears `#restored` once all restored documents are saved. */
+  /** Runs `#examineChanges`, and ends each restore once its documents are saved. */
   async #examineAndFinishRestore(): Promise<void> {
-    // Read `#restored` first: only an examination that begins after the restore queues all restored documents.
-    const restored = this.#restored;
+    // Only an examination that begins after a restore queues all restored documents.
+    const restores = [...this.#restores];
     await this.#examineChanges();
-    if (restored === undefined || restored !== this.#restored) return;
-    restored.completionChecks ??= [...this.#queues.values()].map((queue) => queue.track());
-    if (!restored.completionChecks.every((isSaved) => isSaved())) return;
-    restored.documents.close();
-    this.#restored = undefined;
+    this.#queueDelayed(restores.length > 0 ? Infinity : Date.now());
+    for (const restored of restores) {
+      restored.completionChecks ??= [...this.#queues.values()].map((queue) => queue.track());
+      if (!restored.completionChecks.every((isSaved) => isSaved())) continue;
+      restored.documents.close();
+      this.#restores.delete(restored);
+    }
+  }
+
+  #queueDelayed(now: number): void {
+    for (const [key, due] of this.#delayed) {
+      if (due > now) continue;
+      this.#delayed.delete(key);
+      const bucket = this.#cachedBucketOf(key);
+      if (bucket !== undefined) this.#queueOf(bucket).add(key, Date.now());
+    }
+  }
+
+  /** Queues an existing document, after the delay of its bucket unless it could vanish meanwhile. */
+  #queueSave(bucket: string, key: string): void {
+    const { store, backed } = this.#storage;
+    const delayMs = backed.get(bucket)?.delayMs ?? 0;
+    if (delayMs === 0 || store.isCached(key)) return this.#queueOf(bucket).add(key, Date.now());
+    const due = this.#delayed.get(key) ?? Date.now() + delayMs;
+    this.#delayed.set(key, Math.min(due, (store.expiryTime(key) ?? Infinity) - EXPIRY_MARGIN_MS));
   }
 
   /** Examines the documents that have changed, or all documents if the buckets or the nodes have changed. */
@@ -497,6 +615,7 @@ export class BackedCollections {
   async #examineKeys(keys: Iterable<string>): Promise<void> {
     const { store } = this.#storage;
     const turn = new Turn();
+    const gone: [bucket: string, key: string][] = [];
     for (const key of keys) {
       if (turn.isOver) await turn.next();
       const bucket = this.#cachedBucketOf(key);
@@ -507,11 +626,17 @@ export class BackedCollections {
       const isExpiryRecorded = this.#savedRecords.recordExpiry(bucket, key);
       // Queue a large document unchecked; `#prepareSave` compares it later. Hashing it here would delay `recordExpiry`
       // for the other keys.
-      if (!isExpiryRecorded || isLarge(store, key) || this.#savedRecords.isUnsaved(bucket, key, objectAt(store, key)))
-        this.#queueOf(bucket).add(key, Date.now());
+      if (!isExpiryRecorded || isLarge(store, key) || this.#savedRecords.isUnsaved(bucket, key, objectAt(store, key))) {
+        if (store.type(key) === undefined) gone.push([bucket, key]);
+        else this.#queueSave(bucket, key);
+      }
       const versions = this.#storage.records.saved(bucket, key).values();
       if (versions.length > 0 && versions.every(isDeletionMarker)) this.#markers.add(key, { bucket, versions });
     }
+    // Deletions come last, because the content of a deleted document may have moved to another one.
+    if (gone.some(([bucket, key]) => this.#savedRecords.isUnsaved(bucket, key, undefined)))
+      this.#queueDelayed(Infinity);
+    for (const [bucket, key] of gone) this.#queueOf(bucket).add(key, Date.now());
   }
 
   /**
@@ -525,18 +650,32 @@ export class BackedCollections {
     const queue =
       this.#queues.get(bucket) ??
       new UploadQueue(
-        (key) => this.#writeToBucket(bucket, key),
+        (key) => this.#saveInOrder(bucket, key),
         (key, error) => this.#storage.uploadFailed(bucket, key, error),
       );
     this.#queues.set(bucket, queue);
     return queue;
   }
 
-  /** The worker of `#queues`: writes or deletes the object of a document, and updates its saved record. */
+  /** The worker of `#queues`. A deletion follows the saves that have begun before it. */
+  async #saveInOrder(bucket: string, key: string): Promise<void> {
+    if (this.#storage.store.type(key) === undefined) {
+      await Promise.allSettled(this.#runningSaves);
+      return this.#writeToBucket(bucket, key);
+    }
+    const saved = this.#writeToBucket(bucket, key);
+    this.#runningSaves.add(saved);
+    await saved.finally(() => this.#runningSaves.delete(saved));
+  }
+
+  /** Writes or deletes the object of a document, and updates its saved record. */
   async #writeToBucket(bucket: string, key: string): Promise<void> {
     const isForced = this.#forcedKeys.delete(key);
     if (this.#currentBucketOf(key) !== bucket) return;
     const { backed } = this.#targetOf(readDocumentKey(key)?.[0] ?? '');
+    this.#unloaded.markCreated();
+
+    if (this.#savedRecords.isPartial(bucket, key)) await this.#complete(bucket, backed, key);
     const content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
     if (content === undefined) return;
     const { object, expires } = content;
@@ -555,7 +694,7 @@ export class BackedCollections {
     const postponed: SavedOrigin[] = [];
     try {
       await this.#storage.change(bucket, objectKeyOf(key), object, {
-        madeAt: () => (isForced ? undefined : this.#restoredTimestamp(bucket, key, content)),
+        madeAt: () => (isForced ? undefined : this.#restoredTimestamp(bucket, key, object === undefined)),
         otherChanges: () => (partition === undefined ? writeRecord(origin()) : void postponed.push(origin())),
       });
     } finally {
@@ -568,14 +707,14 @@ export class BackedCollections {
   }
 
   /** The backdated timestamp for saving content that comes from a backup (`noteRestore`); otherwise undefined. */
-  #restoredTimestamp(bucket: string, key: string, { object }: Content): number | undefined {
-    const { records, hasMembers } = this.#storage;
-    const restored = this.#restored?.documents;
-    if (restored === undefined || hasMembers() || !restored.isUnchanged(key)) return undefined;
+  #restoredTimestamp(bucket: string, key: string, isDeleted: boolean): number | undefined {
+    const { records } = this.#storage;
+    const restored = [...this.#restores].findLast(({ documents }) => documents.isUnchanged(key))?.documents;
+    if (restored === undefined) return undefined;
     const saved = records.saved(bucket, key);
     // A document that was deleted after the restore may have left no trace, and would look unchanged. So check that its
     // saved record is from the backup too.
-    if (object === undefined && !restored.isUnchanged(saved.key)) return undefined;
+    if (isDeleted && !restored.isUnchanged(saved.key)) return undefined;
     // The timestamp must still be later than every recorded save of this document.
     return Math.max(restored.timestamp, ...saved.values().map(({ timestamp = 0 }) => timestamp + 1));
   }
@@ -652,6 +791,12 @@ export class BackedCollections {
       after = names.length < PAGE_SIZE ? undefined : names[PAGE_SIZE - 1];
     }
   }
+}
+
+/** When an object was written. The CRC tells apart the versions that another program has written in one second. */
+function timestampOf(found: StoredObject): number {
+  const { timestamp, crc = 0 } = versionOf(found);
+  return timestamp ?? toTimestamp(found.modified ?? 0) + (crc % 4096);
 }
 
 /** Errors: BAD_KEY, KEY_TOO_LONG. */

@@ -10,6 +10,7 @@ import type { RecordProblems } from './record-problems.js';
 import { isDeletion, type Records } from './records.js';
 import { type Blob, sliceName, sliceNamesOf } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
+import type { BackedBucket } from './backed-bucket.js';
 
 /** Limits the memory of `#lastKnownBlobs` to about 25 MB. */
 const MAX_TRACKED_OBJECTS = 100_000;
@@ -20,6 +21,7 @@ interface NodeServices {
   readonly slices: Slices;
   readonly copies: Copies;
   readonly problems: RecordProblems;
+  readonly backed: ReadonlyMap<string, BackedBucket>;
 }
 
 export class BlobKeeper {
@@ -92,7 +94,8 @@ export class BlobKeeper {
       // Concurrent writes leave several versions in the register.
       const versions = this.#node.records.object(bucket, key).values();
       const used = new Set(versions.flatMap((one) => (isDeletion(one) ? [] : one.blobs.map(({ id }) => id))));
-      this.release(blobs.filter(({ id }) => !used.has(id)));
+      const replaced = this.#node.backed.get(bucket)?.replaced;
+      this.release(blobs.filter((blob) => !used.has(blob.id) && replaced?.uses(blob) !== true));
     };
     // Wait for the save, because until then a crash could bring back the old record, which needs its blobs. If the save
     // fails, garbage.ts finds the blobs later.

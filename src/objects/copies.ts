@@ -71,6 +71,15 @@ export const ALONE: Cluster = {
 /** Where to look for a slice. The owners suffice if a backing store (external storage such as S3) has it as well. */
 export type Search = 'all nodes' | 'owners in this region';
 
+/** The node that fetches an object from the backing store for its whole region. `object` is `BUCKET/KEY`. */
+export interface Fetcher {
+  readonly node: string;
+  readonly object: string;
+}
+
+/** In a request for a slice, precedes the object that the receiver shall fetch if it lacks the slice. */
+export const FETCH_MARK = '~';
+
 export class Copies {
   readonly #cluster: Cluster;
   /** The number of owners in each region. */
@@ -98,6 +107,17 @@ export class Copies {
   /** The other nodes that are up, and with which this one can exchange slices. */
   #reachable(): OtherNode[] {
     return this.#cluster.others().filter(({ name }) => this.#cluster.hasAddress(name));
+  }
+
+  /** Undefined if this node fetches the object itself. */
+  fetcherOf(bucket: string, key: string): Fetcher | undefined {
+    const cluster = this.#cluster;
+    const others = namesInRegion(this.#reachable()).filter(
+      (name) => cluster.canUpload(name, bucket) && !cluster.isSilent(name),
+    );
+    const object = `${bucket}/${key}`;
+    const node = chooseNode(object, [cluster.self, ...others]) as string;
+    return node === cluster.self ? undefined : { node, object };
   }
 
   /** The reachable nodes that do not fail together with this one. */
@@ -226,10 +246,12 @@ export class Copies {
    * Reads a slice from the nearest node that has it. Undefined if none has it. The read continues if a reader gives up,
    * because other readers may share it.
    */
-  read(blob: Blob, sliceName: string, search: Search): Promise<Buffer | undefined> {
+  read(blob: Blob, sliceName: string, search: Search, fetcher?: Fetcher): Promise<Buffer | undefined> {
     const inFlight = this.#readsInFlight.get(sliceName);
     if (inFlight === undefined) {
-      const result = this.#fetchFromNodes(blob, sliceName, search).finally(() => this.#readsInFlight.delete(sliceName));
+      const result = this.#fetchFromNodes(blob, sliceName, search, fetcher).finally(() =>
+        this.#readsInFlight.delete(sliceName),
+      );
       this.#readsInFlight.set(sliceName, { search, result });
       return result;
     }
@@ -239,9 +261,13 @@ export class Copies {
   }
 
   /** Tries one node after the other, until one returns the slice with a valid checksum (`unseal`). */
-  async #fetchFromNodes(blob: Blob, sliceName: string, search: Search): Promise<Buffer | undefined> {
-    for (const node of silentLast(this.#sourcesOf(blob, search), (one) => this.#cluster.isSilent(one))) {
-      const sealed = await this.#cluster.read(node, sliceName, this.#closed.signal);
+  async #fetchFromNodes(blob: Blob, sliceName: string, search: Search, fetcher?: Fetcher): Promise<Buffer | undefined> {
+    const nodes = silentLast(this.#sourcesOf(blob, search), (one) => this.#cluster.isSilent(one));
+    const requests = nodes.map((node): [string, string] => [node, sliceName]);
+    if (fetcher !== undefined)
+      requests.push([fetcher.node, sliceName + FETCH_MARK + Buffer.from(fetcher.object).toString('base64url')]);
+    for (const [node, name] of requests) {
+      const sealed = await this.#cluster.read(node, name, this.#closed.signal);
       const bytes = sealed && unseal(sliceName, sealed);
       if (bytes === undefined) continue;
       // The readers receive the bytes even if this node cannot store them.

@@ -5,6 +5,7 @@
  * way.
  */
 import { createHash, type Hash } from 'node:crypto';
+import { unescape } from 'node:querystring';
 import { isPlainObject } from '../base/argument.js';
 import { documentPrefix, readDocumentKey } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
@@ -26,6 +27,10 @@ const SUFFIX = '.json';
 const JSON_HEADERS: StoredHeaders = { 'content-type': 'application/json' };
 /** Marks the object of a register, whose JSON could otherwise be taken for a document. */
 const TYPE_HEADER = 'x-amz-meta-type';
+
+/** Names the sets and flags of a document, which its JSON does not tell from arrays and booleans. */
+const FIELDS_HEADER = 'x-amz-meta-typed-fields';
+const MAX_FIELDS_CHARACTERS = 1500;
 
 export interface DocumentObject extends StoredObject {
   /** A checksum of the bytes and of `isRegister`. It therefore differs from the ETag of the object. */
@@ -86,7 +91,9 @@ export function objectAt(store: Engine, key: string): DocumentObject | undefined
   if (value === undefined) return undefined;
   const isRegister = store.type(key) === 'register';
   const bytes = Buffer.from(stringify(toJson(value)));
-  const headers = isRegister ? { ...JSON_HEADERS, [TYPE_HEADER]: 'register' } : JSON_HEADERS;
+  const headers = isRegister
+    ? { ...JSON_HEADERS, [TYPE_HEADER]: 'register' }
+    : headersOf(store, key, value as Readonly<Record<string, unknown>>);
   const isCached = store.isCached(key);
   return { bytes, headers, isRegister, isCached, md5: newChecksum(isRegister).update(bytes).digest('hex') };
 }
@@ -113,7 +120,81 @@ export function* objectAtInSteps(store: Engine, key: string): Steps<DocumentObje
     yield;
   }
   const bytes = Buffer.from((yield* joinInSteps(pieces)).buffer);
-  return { bytes, headers: JSON_HEADERS, isRegister: false, isCached: false, md5: checksum.digest('hex') };
+  return {
+    bytes,
+    headers: headersOf(store, key, fields),
+    isRegister: false,
+    isCached: false,
+    md5: checksum.digest('hex'),
+  };
+}
+
+function headersOf(store: Engine, key: string, fields: Readonly<Record<string, unknown>>): StoredHeaders {
+  if (store.type(key) !== 'map') return JSON_HEADERS;
+  const map = store.map(key);
+  let text = '';
+  for (const name of namesOf(fields)) {
+    const type = fields[name] === true || Array.isArray(fields[name]) ? map.type(name) : undefined;
+    if (type !== 'set' && type !== 'flag') continue;
+    const longer = `${text}${encodeURIComponent(name)},`;
+    if (longer.length > MAX_FIELDS_CHARACTERS) break;
+    text = longer;
+  }
+  return text === '' ? JSON_HEADERS : { ...JSON_HEADERS, [FIELDS_HEADER]: text };
+}
+
+/** Turns the loaded fields that were saved from sets and flags into such fields again. */
+function restoreTypes(store: Engine, key: string, headers: StoredHeaders): void {
+  const map = store.map(key);
+  for (const name of (headers[FIELDS_HEADER] ?? '')
+    .split(',')
+    .slice(0, -1)
+    .map((text) => unescape(text))) {
+    const value: unknown = map.type(name) === 'register' ? map.get(name) : undefined;
+    const isSet = isTexts(value) && value.length > 0 && new Set(value).size === value.length;
+    if (value !== true && !isSet) continue;
+    keepingExpiry(store, key, () => {
+      map.delete(name);
+      if (isSet) for (const element of value) map.add(name, element);
+      else map.enable(name);
+    });
+  }
+}
+
+function isTexts(value: unknown): value is string[] {
+  return Array.isArray(value) && value.every((item) => typeof item === 'string');
+}
+
+/** A document loses its expiry with its last field. */
+function keepingExpiry(store: Engine, key: string, replaceField: () => void): void {
+  const expireAt = store.expiryTime(key);
+  replaceField();
+  if (expireAt !== undefined && store.expiryTime(key) !== expireAt) store.changeExpiry(key, { expireAt });
+}
+
+/**
+ * Adds the content of an object to a document that was created without it: missing fields, the numbers of counters and
+ * the elements of sets. Errors: BAD_VALUE, and those of the writes.
+ */
+export function completeFrom(store: Engine, key: string, { bytes, headers }: StoredObject): void {
+  const fields = fromJson(parse(store, key, bytes));
+  if (!isPlainObject(fields))
+    throw new MerganserError('BAD_VALUE', `the object ${objectKeyOf(key)} is no document; correct or delete it`);
+  const map = store.map(key);
+  for (const name of namesOf(fields)) {
+    const [type, value] = [map.type(name), fields[name]];
+    if (type === undefined) map.set(name, value);
+    else if (type === 'set' && isTexts(value)) for (const element of value) map.add(name, element);
+    else if (type === 'counter' && typeof value === 'number') {
+      // A register, because an increment would count twice if two nodes complete the document.
+      const sum = value + (map.get(name) as number);
+      keepingExpiry(store, key, () => {
+        map.delete(name);
+        map.set(name, sum);
+      });
+    }
+  }
+  restoreTypes(store, key, headers);
 }
 
 /** A sort key for JavaScript's property order: array indexes come first, ascending, and all other names tie. */
@@ -168,7 +249,8 @@ export function writeFrom(store: Engine, key: string, { bytes, headers }: Stored
   if (type === 'map') {
     deleteChangedCounters(store, key, value as Readonly<Record<string, unknown>>);
     // AS_COPY accepts a duplicate in a unique index, as a merge from another node does.
-    return collection.set(id, value as never, AS_COPY);
+    collection.set(id, value as never, AS_COPY);
+    return restoreTypes(store, key, headers);
   }
   const { ttl } = collection.policy();
   store.register(key).set(value, ttl === undefined ? undefined : { ttl });

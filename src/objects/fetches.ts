@@ -16,7 +16,7 @@
  */
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
-import { toBackingError } from './backing/failure.js';
+import { toBackingError, StoreRefusal } from './backing/failure.js';
 import type { SliceReaders } from './held-memory.js';
 import { ArrivingSlice } from './slices/arriving-slice.js';
 import { type Blob, sliceCount, sliceLength, sliceName, SLICE_BYTES } from './slices/slice.js';
@@ -33,7 +33,7 @@ const MAX_SLICES_BEHIND = 4;
 const MAX_ATTEMPTS = 3;
 
 /** Opens a blob's bytes from `start` on. Errors: OBJECT_UNAVAILABLE if the object has changed; those of the store. */
-export type BlobSource = (start: number, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
+export type BlobSource = (start: number, signal: AbortSignal, end?: number) => Promise<AsyncIterable<Uint8Array>>;
 
 export type SliceReceiver = (name: string, bytes: Buffer) => Promise<void>;
 
@@ -52,11 +52,13 @@ export class Fetches {
     this.#readers = readers;
   }
 
-  /** Returns a slice as a buffer that can be read while it fills. Joins a running request, or begins one. */
-  slice(blob: Blob, index: number, source: BlobSource): ArrivingSlice {
+  /** Returns a slice as a buffer that can be read while it fills. Joins a running request, or begins one up to `end`. */
+  slice(blob: Blob, index: number, source: BlobSource, end?: number): ArrivingSlice {
     const arriving = this.join(blob, index);
     if (arriving !== undefined) return arriving;
-    const fetch = new Fetch(blob, index, source, this.#storeSlice, this.#readers);
+    const size = Math.min(blob.size, Math.ceil((end ?? blob.size) / SLICE_BYTES) * SLICE_BYTES);
+    const bounded: BlobSource = (start, signal) => source(start, signal, end && size);
+    const fetch = new Fetch({ ...blob, size }, index, bounded, this.#storeSlice, this.#readers);
     this.#running.set(blob.id, [...(this.#running.get(blob.id) ?? []), fetch]);
     const slice = fetch.want(index);
     void this.#runAndRemove(blob, fetch);
@@ -129,6 +131,7 @@ class Fetch {
       !this.#hasFinished &&
       !this.#failure.signal.aborted &&
       index >= this.#arrivingIndex &&
+      index < sliceCount(this.#blob) &&
       index - this.#arrivingIndex <= MAX_SLICES_AHEAD
     );
   }
@@ -267,5 +270,6 @@ class Fetch {
 
 /** Whether another attempt would fail as well. */
 function isPermanent(error: unknown): boolean {
-  return error instanceof MerganserError && error.code === 'OBJECT_UNAVAILABLE';
+  const failure = toBackingError(error);
+  return failure instanceof StoreRefusal || failure.code === 'OBJECT_UNAVAILABLE';
 }

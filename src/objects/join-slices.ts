@@ -22,14 +22,14 @@ export async function* joinSlices(
   start: number,
   end: number,
   signal: AbortSignal,
-  read: (blob: Blob, index: number) => Promise<Buffer | ArrivingSlice>,
+  read: (blob: Blob, index: number, endInBlob: number) => Promise<Buffer | ArrivingSlice>,
   readers: SliceReaders,
   checkFor?: (blob: Blob, readsAllSlices: boolean) => SliceCheck | undefined,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const parts = partsOf(blobs, start, end);
   const held = new HeldSlices(readers);
-  const readPart = async ({ blob, index }: SlicePart): Promise<Buffer | ArrivingSlice> => {
-    const slice = await read(blob, index);
+  const readPart = async ({ blob, index, endInBlob }: SlicePart): Promise<Buffer | ArrivingSlice> => {
+    const slice = await read(blob, index, endInBlob);
     held.add(sliceName(blob.id, index), slice instanceof ArrivingSlice ? slice.bytes : slice);
     return slice;
   };
@@ -96,6 +96,8 @@ interface SlicePart {
   readonly index: number;
   readonly from: number;
   readonly to: number;
+  /** Where the reader's whole range ends in this blob. */
+  readonly endInBlob: number;
   /** Whether the reader's whole range touches every slice of this blob. */
   readonly readsAllSlices: boolean;
 }
@@ -116,7 +118,7 @@ function* partsOf(blobs: readonly Blob[], start: number, end: number): Generator
       const sliceStart = index * SLICE_BYTES;
       if (sliceStart >= endInBlob) break;
       const from = Math.max(0, startInBlob - sliceStart);
-      yield { blob, index, from, to: Math.min(SLICE_BYTES, endInBlob - sliceStart), readsAllSlices };
+      yield { blob, index, from, to: Math.min(SLICE_BYTES, endInBlob - sliceStart), endInBlob, readsAllSlices };
     }
   }
   return undefined;

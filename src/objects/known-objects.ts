@@ -32,6 +32,10 @@ export class KnownObjects {
     return this.#table.use(key) ?? this.#insert(key);
   }
 
+  has(key: string): boolean {
+    return this.#table.has(key);
+  }
+
   /** Tracks an object. Call it after a record was created. */
   add(key: string): void {
     if (!this.#table.has(key)) this.#insert(key);

@@ -17,6 +17,10 @@ function checksumIn(bucket: string, key: string): NamedChecksum | undefined {
   return { algorithm: key.length === 32 ? 'md5' : 'sha256', value: Buffer.from(key, 'hex').toString('base64') };
 }
 
+export function isNamedBlob(bucket: string, key: string): boolean {
+  return checksumIn(bucket, key) !== undefined;
+}
+
 /** Wraps a body so that it throws BAD_ARGUMENT at its end if the key is a checksum and the bytes do not match it. */
 export function verifyBodyAgainstKey(
   bucket: string,

@@ -3,7 +3,7 @@
  */
 import type { BackedBucket } from './backed-bucket.js';
 import type { BucketDirectory } from './bucket-directory.js';
-import { listNames, mergePages } from './listing.js';
+import { listNames, mergePages, listedName } from './listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage } from './object-store.js';
 import type { ObjectsOptions } from './objects-options.js';
 import { infoOf, isDeletion, type Records } from './records.js';
@@ -43,7 +43,12 @@ export class ObjectListings {
       const changed = await this.#queue.run(LISTING_WEIGHT, signal, () => this.#listRecords(bucket, rest, deleted));
       const stored = await backed.cache.list(rest);
       const remaining = stored.objects.filter(({ key }) => !deleted.has(key));
-      const page = mergePages(changed, { ...stored, objects: remaining }, options.limit);
+      const affected = new Set(Array.from(deleted, (key) => listedName(key, options.prefix, options.delimiter)));
+      const prefixes: string[] = [];
+      for (const prefix of stored.prefixes)
+        if (!affected.has(prefix) || changed.prefixes.includes(prefix) || (await hasOthers(backed, prefix, deleted)))
+          prefixes.push(prefix);
+      const page = mergePages(changed, { ...stored, objects: remaining, prefixes }, options.limit);
       if (page.next === undefined || page.objects.length + page.prefixes.length > 0) return page;
       after = page.next;
     }
@@ -76,4 +81,14 @@ export class ObjectListings {
     const next = hasMore ? names.at(-1)?.name : undefined;
     return { objects, prefixes, ...(next !== undefined && { next }) };
   }
+}
+
+/** Whether the backing store has an object with this prefix that is not deleted. */
+async function hasOthers({ cache }: BackedBucket, prefix: string, deleted: ReadonlySet<string>): Promise<boolean> {
+  for (let after: string | undefined = ''; after !== undefined;) {
+    const page = await cache.list({ prefix, delimiter: '', after, limit: Math.min(1000, deleted.size + 1) });
+    if (page.objects.some(({ key }) => !deleted.has(key))) return true;
+    after = page.next;
+  }
+  return false;
 }

@@ -12,8 +12,9 @@ import type { ObjectReader, Purpose } from './object-store.js';
 import type { ObjectsOptions } from './objects-options.js';
 import { type BackedRecord, infoOf, isDeletion, type ObjectRecord, type Records } from './records.js';
 import type { SliceFinder } from './slice-finder.js';
-import type { ArrivingSlice } from './slices/arriving-slice.js';
-import { type Blob, SLICE_BYTES, sliceName } from './slices/slice.js';
+import { ArrivingSlice } from './slices/arriving-slice.js';
+import { type Blob, SLICE_BYTES, sliceName, sliceCount } from './slices/slice.js';
+import type { Copies } from './copies.js';
 
 interface NodeServices {
   readonly options: ObjectsOptions;
@@ -24,6 +25,7 @@ interface NodeServices {
   readonly readers: SliceReaders;
   readonly directory: BucketDirectory;
   readonly finder: SliceFinder;
+  readonly copies: Copies;
 }
 
 export class ObjectReads {
@@ -40,7 +42,23 @@ export class ObjectReads {
    */
   async open(bucket: string, key: string, purpose: Purpose = 'read'): Promise<ObjectReader | undefined> {
     const reader = await this.#openWithCatchUp(bucket, key, purpose);
-    return reader === undefined || purpose === 'send' ? reader : copyingReader(reader);
+    return reader === undefined || purpose === 'send' || purpose === 'range' ? reader : copyingReader(reader);
+  }
+
+  /** Fetches a slice from the backing store for another node; undefined if the object there lacks it. */
+  async fetchForPeer(object: string, name: string, signal: AbortSignal): Promise<Buffer | undefined> {
+    const [bucket = '', key = ''] = object.split(/\/(.*)/s);
+    const [id, number] = name.split('.');
+    const cache = this.#node.backed.get(bucket)?.cache;
+    const record = await cache?.find(key, 'describe');
+    const [blob, index] = [record?.blobs.find((one) => one.id === id), Number(number)];
+    if (record === undefined || blob === undefined || index >= sliceCount(blob)) return undefined;
+    const slice = await this.#node.finder.read(record, blob, index, () => cache?.sourceOf(key, record, blob), {
+      end: (index + 1) * SLICE_BYTES,
+    });
+    if (!(slice instanceof ArrivingSlice)) return slice;
+    await slice.waitUntilComplete(signal);
+    return slice.bytes;
   }
 
   /**
@@ -87,19 +105,31 @@ export class ObjectReads {
     // The reader's `isCurrent` compares by identity: `get` returns the same JavaScript object until the value changes.
     // An eviction from the cache of decoded values only makes a current reader seem outdated.
     if (change !== undefined)
-      return isDeletion(change) ? undefined : this.#readerOf(key, change, backed, () => register.get() === change);
-    const record = await backed?.cache.find(key, purpose, onUnknown);
+      return isDeletion(change)
+        ? undefined
+        : this.#readerOf(bucket, key, change, purpose, () => register.get() === change);
+    const isCold = backed !== undefined && backed.cache.recordOf(key) === undefined;
+    const fetchesAll = isCold && purpose !== 'range' && this.#node.copies.fetcherOf(bucket, key) === undefined;
+    const record = await backed?.cache.find(key, fetchesAll ? purpose : 'describe', onUnknown);
     if (backed === undefined || record === undefined) return undefined;
-    return this.#readerOf(key, record, backed, () => register.get() === undefined && backed.cache.isFresh(key, record));
+    return this.#readerOf(
+      bucket,
+      key,
+      record,
+      purpose,
+      () => register.get() === undefined && backed.cache.isFresh(key, record),
+    );
   }
 
   /** Creates the reader of one version. A `BackedRecord` describes a version that the backing store has. */
   #readerOf(
+    bucket: string,
     key: string,
     record: ObjectRecord | BackedRecord,
-    backed: BackedBucket | undefined,
+    purpose: Purpose,
     isCurrent: () => boolean,
   ): ObjectReader {
+    const backed = this.#node.backed.get(bucket);
     const { blobs } = record;
     // `readNow` serves only objects with a single blob.
     const onlyBlob = blobs.length === 1 ? blobs[0] : undefined;
@@ -107,24 +137,36 @@ export class ObjectReads {
     const isBackedRecord = 'backedEtag' in record;
     const isCorrect = (bytes: Buffer): boolean =>
       backed === undefined || this.#node.checks.isCorrect(onlyBlob as Blob, bytes);
-    const readSlice = (blob: Blob, index: number): Promise<Buffer | ArrivingSlice> =>
+    const readSlice = (blob: Blob, index: number, end?: number): Promise<Buffer | ArrivingSlice> =>
       // The source is looked up for each slice: the backing store can receive a change while a client reads it, and
       // the nodes may then evict its bytes.
-      this.#node.finder.read(record, blob, index, () =>
-        isBackedRecord ? backed?.cache.sourceOf(key, record, blob) : backed?.cache.sourceOfWritten(key, blob),
+      this.#node.finder.read(
+        record,
+        blob,
+        index,
+        () => (isBackedRecord ? backed?.cache.sourceOf(key, record, blob) : backed?.cache.sourceOfWritten(key, blob)),
+        { end, fetcher: () => this.#node.copies.fetcherOf(bucket, key) },
       );
     // Returns a function that creates the checksum check of a blob; undefined without a backing store. Bytes that never
     // leave the cluster need no check here, because each slice carries a CRC on disk and between nodes.
-    const checksFor = (signal: AbortSignal) =>
+    const checksFor = (signal: AbortSignal, maxVerifiedBytes: number) =>
       backed &&
       ((blob: Blob, readsAllSlices: boolean) => {
         // Lets the check read the blob itself, from the slice `index` to the end.
         const readFrom: BlobOrigin['readFrom'] = (index, check) =>
-          joinSlices([blob], index * SLICE_BYTES, blob.size, signal, readSlice, this.#node.readers, () => check);
+          joinSlices(
+            [blob],
+            index * SLICE_BYTES,
+            blob.size,
+            signal,
+            (_, at) => readSlice(blob, at),
+            this.#node.readers,
+            () => check,
+          );
         return this.#node.checks.checkFor(
           blob,
           readsAllSlices,
-          this.#originOf(backed, key, record, blob, { signal, readFrom }),
+          this.#originOf(backed, key, record, blob, { signal, readFrom, maxVerifiedBytes }),
         );
       });
     return {
@@ -135,8 +177,13 @@ export class ObjectReads {
         backed === undefined && record.etag.includes('-')
           ? blobs.map((blob, i) => ({ size: blob.size, checksum: record.partChecksums?.[i] }))
           : undefined,
-      read: (start, end, signal) =>
-        joinSlices(blobs, start, end, signal, readSlice, this.#node.readers, checksFor(signal)),
+      read: (start, end, signal) => {
+        const maxVerifiedBytes =
+          backed !== undefined && end - start >= backed.minVerifiedRange ? backed.maxVerifiedBytes : 0;
+        const read: typeof readSlice = (blob, index, last) =>
+          readSlice(blob, index, purpose === 'range' || blobs.length > 1 ? last : undefined);
+        return joinSlices(blobs, start, end, signal, read, this.#node.readers, checksFor(signal, maxVerifiedBytes));
+      },
       readNow: (start, end) =>
         firstSlice === undefined ? undefined : this.#node.finder.readMemory(firstSlice, start, end, isCorrect),
     };
@@ -144,16 +191,15 @@ export class ObjectReads {
 
   /** The callbacks that `BlobChecks` needs to verify a blob, and to discard it if it is damaged. */
   #originOf(
-    { cache, maxVerifiedBytes }: BackedBucket,
+    { cache }: BackedBucket,
     key: string,
     record: ObjectRecord | BackedRecord,
     blob: Blob,
-    reader: Pick<BlobOrigin, 'signal' | 'readFrom'>,
+    reader: Pick<BlobOrigin, 'signal' | 'readFrom' | 'maxVerifiedBytes'>,
   ): BlobOrigin {
     const isBackedRecord = 'backedEtag' in record;
     return {
       ...reader,
-      maxVerifiedBytes,
       partSizes: async (first, count) => (isBackedRecord ? cache.partSizes(key, record, first, count) : undefined),
       storedSize: async () => (isBackedRecord ? cache.storedSize(key, record) : undefined),
       discard: async (mayRecordBeWrong) => {

@@ -190,8 +190,9 @@ export interface Uploads {
  * - 'describe': only the metadata is needed.
  * - 'read': the bytes are needed too, so a backing store may begin to send them.
  * - 'send': like 'read', but the reader returns the stored buffers instead of copies. The caller must not change them.
+ * - 'range': like 'send', for a part of the object. Only the slices that are read are fetched.
  */
-export type Purpose = 'read' | 'send' | 'describe';
+export type Purpose = 'read' | 'send' | 'describe' | 'range';
 
 export interface ObjectStore {
   readonly buckets: Buckets;

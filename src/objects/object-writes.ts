@@ -25,11 +25,22 @@ import type { Garbage } from './garbage.js';
 import { verifyBodyAgainstKey } from './named-blobs.js';
 import type { BodyOptions, Condition, ObjectInfo, PutOptions } from './object-store.js';
 import type { ObjectsOptions } from './objects-options.js';
-import type { WriteOptions } from './part-uploads.js';
-import { type ChangeRecord, infoOf, isDeletion, type ObjectRecord, type Records } from './records.js';
-import { type Blob, crcOf, MAX_RECORDED_CRCS, newBlobId, type SentBlob } from './slices/slice.js';
+import type { WriteOptions, Bypass } from './part-uploads.js';
+import { type ChangeRecord, infoOf, isDeletion, type ObjectRecord, type Records, blobsOf } from './records.js';
+import {
+  type Blob,
+  crcOf,
+  MAX_RECORDED_CRCS,
+  newBlobId,
+  type SentBlob,
+  SLICE_BYTES,
+  sliceNamesOf,
+} from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
 import type { IncomingBody } from './slow-uploads.js';
+import { PassingBlob } from './passing-blob.js';
+import type { BackedPart } from './backing/backing-store.js';
+import { MerganserError } from '../base/error.js';
 
 interface NodeServices {
   readonly options: ObjectsOptions;
@@ -48,6 +59,9 @@ export class ObjectWrites {
   /** The bodies that clients send now. */
   readonly incomingBodies: Set<IncomingBody> = new Set();
 
+  /** The direct writes in flight, whose bytes become evictable when they end. */
+  readonly #directWrites = new Set<Promise<void>>();
+
   constructor(node: NodeServices) {
     this.#node = node;
   }
@@ -64,6 +78,8 @@ export class ObjectWrites {
     { headers, ifMatch, ifNoneMatch, ...bodyOptions }: PutOptions,
     save?: DocumentSave,
   ): Promise<ObjectInfo> {
+    // Documents are saved in no order, so their writes wait for nothing.
+    const began = save === undefined ? this.#node.records.nextTimestamp() : 0;
     if (!this.#node.directory.has(bucket)) await this.#node.options.caughtUp();
     this.#node.directory.checkTarget(bucket, typeof key === 'string' ? key : undefined);
     const condition = { ...(ifMatch && { ifMatch }), ...(ifNoneMatch && { ifNoneMatch }) };
@@ -71,16 +87,37 @@ export class ObjectWrites {
     if (typeof key === 'string' && !this.#node.backed.has(bucket)) this.#checkCondition(bucket, key, condition);
     // In the bucket `blobs`, a key can be a checksum, which the body must match.
     const checked = typeof key === 'string' ? verifyBodyAgainstKey(bucket, key, body) : body;
-    return this.storeBody(bucket, checked, { ...bodyOptions, headers }, async (blob, areBytesUnsaved) => {
-      const record = { size: blob.size, etag: blob.md5, modified: this.#node.options.now(), headers, blobs: [blob] };
+    const recordOf = (blob: SentBlob): ObjectRecord => ({
+      size: blob.size,
+      etag: blob.md5,
+      modified: this.#node.options.now(),
+      headers,
+      blobs: [blob],
+    });
+    const backed = this.#node.backed.get(bucket);
+    let bypass: Bypass<ObjectInfo> | undefined;
+    if (backed !== undefined && typeof key === 'string' && save === undefined)
+      bypass = async (part, arrived) => {
+        let record!: ObjectRecord;
+        await backed.sendDirectly(key, {
+          headers,
+          condition,
+          began,
+          send: (write) => backed.backing.write(key, [part], write),
+          record: () => (record = recordOf(arrived())),
+        });
+        return infoOf(key, record);
+      };
+    return this.storeBody(bucket, checked, { ...bodyOptions, headers, bypass }, async (blob, areBytesUnsaved) => {
+      const record = recordOf(blob);
       const name = typeof key === 'string' ? key : key();
       const isDocument = save !== undefined;
       try {
-        return await this.writeObject(bucket, name, record, { condition, areBytesUnsaved, isDocument, ...save });
+        return await this.writeObject(bucket, name, record, { condition, areBytesUnsaved, isDocument, began, ...save });
       } catch (error) {
         // The error may have occurred after the record was written. In that case the record still needs the blob.
         const isRecorded = this.#node.records.writtenObject(bucket, name)?.blobs[0]?.id === blob.id;
-        if (!isRecorded) this.#node.keeper.abandon(blob);
+        if (!isRecorded && backed?.replaced.uses(blob) !== true) this.#node.keeper.abandon(blob);
         throw error;
       }
     });
@@ -94,7 +131,7 @@ export class ObjectWrites {
   async storeBody<T>(
     bucket: string,
     body: AsyncIterable<Uint8Array>,
-    options: BodyOptions,
+    options: BodyOptions & { readonly bypass?: Bypass<T> | undefined },
     writeRecord: (blob: SentBlob, areBytesUnsaved: boolean) => Promise<T>,
   ): Promise<T> {
     const blob = { id: newBlobId(), size: 0, node: this.#node.cluster.self };
@@ -102,11 +139,25 @@ export class ObjectWrites {
     const backed = this.#node.backed.get(bucket);
     let areBytesUnsaved = false;
     const crcs: number[] = [];
+    const { size, bypass } = options;
+    let passing: PassingBlob | undefined;
+    let arrived: SentBlob;
+    let result!: T;
     const sink = {
       store: async (name: string, bytes: Buffer) => {
         if (backed !== undefined) crcs.push(crcOf(name, bytes));
-        const isSaved = await this.#storeSlice(blob, name, bytes);
-        if (isSaved) return;
+        if (passing !== undefined) return passing.add(bytes);
+        const canPass = bypass !== undefined && size !== undefined;
+        try {
+          const awaitRoom = backed && (() => this.#awaitRoom(options, canPass));
+          if (await this.#storeSlice(blob, name, bytes, awaitRoom)) return;
+        } catch (error) {
+          if (!canPass) throw error;
+          options.signal.throwIfAborted();
+          const send = async (part: BackedPart): Promise<void> => void (result = await bypass(part, () => arrived));
+          passing = new PassingBlob(size, this.#takeSlices({ ...blob, size: (crcs.length - 1) * SLICE_BYTES }), send);
+          return passing.add(bytes);
+        }
         // The slice is only in this node's memory. Its second copy goes to the backing store, or to another region.
         if (backed !== undefined) areBytesUnsaved = true;
         else await this.#node.copies.sendToOtherRegion(blob, name, bytes);
@@ -121,20 +172,57 @@ export class ObjectWrites {
     try {
       const stored = await storeBody(blob, body, options, sink);
       const hasCrcs = crcs.length > 0 && crcs.length <= MAX_RECORDED_CRCS;
-      return await writeRecord(hasCrcs ? { ...stored, crcs } : stored, areBytesUnsaved);
+      arrived = hasCrcs ? { ...stored, crcs } : stored;
+      if (passing === undefined) return await writeRecord(arrived, areBytesUnsaved);
+      try {
+        if (stored.size !== size)
+          throw new MerganserError('BAD_ARGUMENT', `the body has ${stored.size} bytes, not ${size}`);
+        await passing.finish(stored.md5);
+        return result;
+      } finally {
+        this.#node.keeper.abandon(stored);
+      }
     } finally {
+      passing?.abort();
       endWrite();
     }
+  }
+
+  /** Reads the slices of an unfinished blob, and frees their room. */
+  async *#takeSlices(blob: Blob): AsyncGenerator<Buffer, void, undefined> {
+    for (const name of sliceNamesOf(blob)) {
+      const bytes = await this.#node.slices.read(name);
+      if (bytes === undefined)
+        throw new MerganserError('OBJECT_UNAVAILABLE', 'a part of the body is lost; send it again');
+      this.#node.slices.release(name);
+      yield bytes;
+    }
+  }
+
+  /** Waits for an upload that frees room in the cache. Returns false if waiting cannot help. */
+  async #awaitRoom({ size = 0, signal }: BodyOptions, canPass: boolean): Promise<boolean> {
+    if (signal.aborted || size > this.#node.slices.roomBytes) return false;
+    for (const backed of this.#node.backed.values()) if (await backed.uploadOne().catch(() => false)) return true;
+    if (canPass || this.#directWrites.size === 0) return false;
+    await Promise.race(this.#directWrites).catch(() => undefined);
+    return true;
   }
 
   /**
    * Stores a slice here and on other nodes. If no other node has stored it, it is synced to this node's disk. Returns
    * false if it is only in the memory of this node.
    */
-  async #storeSlice(blob: Blob, name: string, bytes: Buffer): Promise<boolean> {
+  async #storeSlice(blob: Blob, name: string, bytes: Buffer, awaitRoom?: () => Promise<boolean>): Promise<boolean> {
     const isAlone = this.#node.cluster.others().length === 0;
     const sent = this.#node.copies.send(blob, name, bytes);
-    const written = this.#node.slices.write(name, bytes, isAlone ? 'durable' : 'kept');
+    const write = (): Promise<void> => this.#node.slices.write(name, bytes, isAlone ? 'durable' : 'kept');
+    const writeWhenRoom = (): Promise<void> =>
+      write().catch(async (error: unknown) => {
+        if (awaitRoom === undefined) throw error;
+        // Even if nothing waits now, an upload may have ended during the attempt.
+        return (await awaitRoom()) ? writeWhenRoom() : write();
+      });
+    const written = writeWhenRoom();
     // Wait for both even if one fails. After an error the caller releases the copies, and that release must not
     // overtake a write that is still in flight.
     await Promise.allSettled([sent, written]);
@@ -156,6 +244,7 @@ export class ObjectWrites {
     {
       condition,
       areBytesUnsaved,
+      began = this.#node.records.nextTimestamp(),
       isDocument = false,
       otherChanges = () => undefined,
       madeAt,
@@ -165,25 +254,31 @@ export class ObjectWrites {
     const register = this.#node.records.object(bucket, key);
     this.#node.directory.checkTarget(bucket, key);
     // `mustAwaitStore` is false only in a cluster of one node: for documents, and if the bucket is set to be unsafe.
-    const areBytesAtRisk = areBytesUnsaved && backed?.mustAwaitStore(isDocument) === true;
+    // Old content must pass the queue, which compares its timestamp with the stored one.
+    const backdated = madeAt?.();
+    const areBytesAtRisk = areBytesUnsaved && backdated === undefined && backed?.mustAwaitStore(isDocument) === true;
     const mustWriteDirectly =
       backed !== undefined && (areBytesAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record));
     if (mustWriteDirectly) {
       // Bypass the upload queue in three cases. If the bytes are only in this node's memory, a crash would leave a
       // record without bytes. If the write has a condition, only the backing store can decide it for all regions. If
       // the backing store may refuse the object, the client must receive that error.
-      await backed.writeDirectly(key, record, condition);
+      const written = backed.writeDirectly(key, record, condition, began);
+      this.#directWrites.add(written);
+      await written.finally(() => this.#directWrites.delete(written));
       this.#node.records.write(otherChanges);
     } else {
       const previous = register.get();
       if (backed === undefined) this.#checkCondition(bucket, key, condition);
       // The plan names the node that will upload the change, and the `timestamp` that orders the change.
-      const plan = backed?.planUpload(key, madeAt?.());
-      this.#node.records.write(() => {
-        register.set({ ...record, ...plan });
-        otherChanges();
-      });
-      await this.finishChange(bucket, key, previous, isDocument);
+      if (backed !== undefined)
+        backed.record(key, { ...record, ...backed.planUpload(key, began, isDocument, backdated) }, otherChanges);
+      else
+        this.#node.records.write(() => {
+          register.set(record);
+          otherChanges();
+        });
+      await this.finishChange(bucket, key, previous, isDocument, backed?.timestampOf(key));
     }
     return infoOf(key, record);
   }
@@ -197,38 +292,35 @@ export class ObjectWrites {
     if (backed === undefined) register.delete();
     else {
       // A record marks the deletion until it is uploaded.
-      this.#node.records.write(() => {
-        register.set({
-          isDeleted: true,
-          modified: this.#node.options.now(),
-          ...backed.planUpload(key, save?.madeAt()),
-        });
-        save?.otherChanges();
-      });
+      const plan = backed.planUpload(key, this.#node.records.nextTimestamp(), save !== undefined, save?.madeAt());
+      backed.record(key, { isDeleted: true, modified: this.#node.options.now(), ...plan }, save?.otherChanges);
       // The replaced write was still waiting for its upload. A disconnected node can upload it after this deletion, so
       // leave a tombstone, which has the object deleted again (tombstones.ts).
       if (record?.timestamp !== undefined && !isDeletion(record)) backed.tombstones.add(key, record.timestamp);
     }
-    await this.finishChange(bucket, key, record, save !== undefined);
+    await this.finishChange(bucket, key, record, save !== undefined, backed?.timestampOf(key));
   }
 
   /**
    * Waits until a change may be answered, and passes it on to the backing store, if there is one.
    * @param previous the record that the change has replaced
+   * @param timestamp of the change, unless it was acknowledged before
    */
   async finishChange(
     bucket: string,
     key: string,
     previous: ChangeRecord | undefined,
     isDocument = false,
+    timestamp?: number,
   ): Promise<void> {
     const isSaved = await this.#node.options.saved();
-    if (previous !== undefined && !isDeletion(previous)) this.#node.keeper.release(previous.blobs);
     const backed = this.#node.backed.get(bucket);
+    this.#node.keeper.release(blobsOf(previous).filter((blob) => backed?.replaced.uses(blob) !== true));
     if (backed === undefined) return;
     backed.noteChange(key, /* isNew */ true);
     // Without a disk or another node, only the backing store can make the change survive a crash.
     const mustAwaitUpload = backed.isWriteThrough || (!isSaved && backed.mustAwaitStore(isDocument));
+    if (timestamp !== undefined) backed.acknowledge(key, timestamp, mustAwaitUpload);
     if (mustAwaitUpload) await backed.uploadAndWait(key);
   }
 

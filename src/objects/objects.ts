@@ -31,7 +31,7 @@ import { BlobChecks } from './blob-checks.js';
 import { BlobKeeper } from './blob-keeper.js';
 import { BucketDirectory } from './bucket-directory.js';
 import { joinSlices } from './join-slices.js';
-import { ALONE, type Cluster, Copies, describeUploaders, otherUploaders } from './copies.js';
+import { ALONE, type Cluster, Copies, describeUploaders, otherUploaders, FETCH_MARK } from './copies.js';
 import { type BlobSource, Fetches } from './fetches.js';
 import { Garbage } from './garbage.js';
 import { SliceReaders } from './held-memory.js';
@@ -51,7 +51,7 @@ import { ObjectWrites } from './object-writes.js';
 import type { ObjectsOptions } from './objects-options.js';
 import { PartUploads } from './part-uploads.js';
 import { RecordProblems } from './record-problems.js';
-import { infoOf, type ObjectRecord, type RecordKind, Records } from './records.js';
+import { infoOf, type ObjectRecord, type RecordKind, Records, blobsOf } from './records.js';
 import { SliceFinder } from './slice-finder.js';
 import { type Blob, blobIdOf, isSliceName, seal, type Sealed, sliceNamesOf, unseal } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
@@ -60,6 +60,8 @@ import { endSlowUploads } from './slow-uploads.js';
 import { type FailedUpload, joinQueues, type ObjectsStatus } from './status.js';
 import type { QueueState } from './upload-queue.js';
 import { within } from './within.js';
+import { ObjectEdits } from './object-edits.js';
+import { BackupSlices } from './backup-slices.js';
 
 /** A handover waits at least this long for the disk to tell which slices it has. */
 const MIN_DISK_WAIT_MS = 5_000;
@@ -69,7 +71,12 @@ const MAX_LISTED_FAILURES = 1000;
 /** Each bucket may have this many requests waiting for its backing store, however many buckets share the limit. */
 const MIN_BACKING_REQUESTS = 100;
 
+/** A node that has asked for a fetch gets its answer before it takes this one for silent, and then fetches itself. */
+const PEER_FETCH_MS = 8_000;
+
 export class Objects implements ObjectStore {
+  readonly edits: ObjectEdits;
+  readonly backups: BackupSlices;
   readonly buckets: Buckets;
   /** The multipart uploads of clients. Uploads to backing stores are queued by the buckets in `#backed`. */
   readonly uploads: PartUploads;
@@ -127,6 +134,8 @@ export class Objects implements ObjectStore {
       ...storage,
       store: options.store,
       backed: this.#host.#backed,
+      failed: options.recordFailed,
+      catchUpBuckets: () => this.#host.#options.caughtUp(),
       change: (bucket, key, object, save) => this.#host.#changeDocument(bucket, key, object, save),
       ...(host && { partition: { hasKey: host.hasKey, awaitBucket: () => this.#awaitHost() } }),
     });
@@ -148,6 +157,8 @@ export class Objects implements ObjectStore {
     this.#reads = new ObjectReads({ ...shared, directory, finder: this.#finder, readers: this.#readers });
     this.#listings = new ObjectListings({ ...shared, directory });
     this.#writes = new ObjectWrites({ ...shared, directory, keeper: this.#keeper });
+    this.edits = new ObjectEdits({ ...shared, uploads: this.uploads, writes: this.#writes });
+    this.backups = new BackupSlices(shared);
     this.buckets = {
       list: () => directory.list(),
       find: (name) => directory.find(name),
@@ -160,6 +171,7 @@ export class Objects implements ObjectStore {
     const options = this.#options;
     return new PartUploads(this.#records, {
       now: options.now,
+      backed: (bucket) => this.#backed.get(bucket),
       saved: options.saved,
       caughtUp: options.caughtUp,
       finishChange: (bucket, key) => this.#writes.finishChange(bucket, key, undefined),
@@ -186,6 +198,11 @@ export class Objects implements ObjectStore {
       release: (blobs: readonly Blob[]) => this.#keeper.release(blobs),
       cluster: this.#cluster,
       isReady: options.isReady,
+      buckets: () => this.#backed.values(),
+      releaseUnused: (bucket: string, key: string, blobs: readonly Blob[]) =>
+        this.#keeper.releaseUnused(bucket, key, blobs),
+      overtaken: (bucket: string, key: string) =>
+        this.#allCollections.forEach((one) => void one.reload(bucket, key).catch(() => undefined)),
       hasMembers: options.hasMembers,
       caughtUp: options.caughtUp,
       trackDelivery: options.trackDelivery,
@@ -215,6 +232,17 @@ export class Objects implements ObjectStore {
 
   open(bucket: string, key: string, purpose?: Purpose): Promise<ObjectReader | undefined> {
     return this.#reads.open(bucket, key, purpose);
+  }
+
+  /** Makes the next `open` see the latest version of all nodes and of the backing store. */
+  async revalidate(bucket: string, key: string): Promise<void> {
+    await this.#options.caughtUp();
+    if (this.#records.object(bucket, key).get() === undefined) await this.#backed.get(bucket)?.cache.revalidate(key);
+  }
+
+  /** Whether a bucket has server-side encryption and storage classes. */
+  hasStorageOptions(bucket: string): boolean {
+    return this.#backed.get(bucket)?.backing.hasStorageOptions === true;
   }
 
   list(bucket: string, options: ListOptions, signal?: AbortSignal): Promise<ObjectPage> {
@@ -282,7 +310,8 @@ export class Objects implements ObjectStore {
         this.#options.recordFailed(error);
       }
     }, this.#stopped.signal);
-    for (const backed of this.#backed.values()) await backed.start();
+    this.collections.start();
+    await Promise.all([...this.#backed.values()].map((backed) => backed.start()));
   }
 
   /**
@@ -305,20 +334,30 @@ export class Objects implements ObjectStore {
   #recordChanged(kind: RecordKind, bucket: string, key: string): void {
     const backed = this.#backed.get(bucket);
     if (kind === 'saved') return this.collections.noteRecord(key);
+    if (kind === 'restored') return this.collections.noteRestoreRecord();
+    if (kind === 'part') {
+      const [id = '', number] = key.split('/');
+      const part = this.#records.part(bucket, id, Number(number)).get();
+      if (part !== undefined && part.staged === undefined) this.backups.note(part.blob);
+    }
     if (kind === 'upload' || kind === 'part') return this.uploads.noteRecord(bucket, key);
     if (kind === 'backed') return backed?.cache.noteRecord(key);
     if (kind === 'tombstone') return backed?.tombstones.noteRecord(key);
-    // The remaining kind is 'object'.
-    backed?.noteChange(key);
-    const blobs = this.#records.writtenObject(bucket, key)?.blobs ?? [];
+    const isReplaced = kind === 'replaced';
+    if (isReplaced) backed?.noteReplaced(key);
+    else backed?.noteChange(key);
+    const blobs = blobsOf(
+      isReplaced ? this.#records.replaced(bucket, key).get()?.change : this.#records.object(bucket, key).get(),
+    );
     for (const blob of blobs) {
+      this.backups.note(blob);
       this.#garbage.noteUse(blob.id);
       if (backed === undefined) this.#keeper.keepIfOwner(blob);
       // With a backing store, keep the slices that are here, but copy none. `keep` also marks them as having had a
       // record, so that `releaseSlice` ignores them.
       else for (const name of sliceNamesOf(blob)) this.#slices.keep(name);
     }
-    this.#keeper.trackBlobs(bucket, key, blobs);
+    if (!isReplaced) this.#keeper.trackBlobs(bucket, key, blobs);
   }
 
   /**
@@ -417,25 +456,23 @@ export class Objects implements ObjectStore {
 
   get status(): ObjectsStatus {
     const { failure } = this.#keeper.copyQueue;
-    const [storeProblem] = [...this.#allCollections].flatMap((one) => one.storeProblem ?? []);
+    const collections = [...this.#allCollections];
+    const storeProblem = [
+      ...collections.map((one) => one.storeProblem),
+      ...[...this.#backed.values()].map(({ cache }) => cache.problem),
+    ].find(Boolean);
+    const queues = [...this.#backed, ...collections.flatMap((one) => [...one.queues])];
     return {
       bytesInMemory: this.#slices.bytesInMemory,
       bytesOnDisk: this.#slices.bytesOnDisk,
       hits: this.#finder.hits,
       misses: this.#finder.misses,
-      uploads: joinQueues(this.#queues.map(([bucket, { status }]) => [bucket, status])),
+      uploads: joinQueues(queues.map(([bucket, { status }]) => [bucket, status])),
       ...this.#problems.status,
       ...(storeProblem !== undefined && { storeProblem }),
       // No peer can read from a node without an address, so its failure to make copies is not worth reporting.
       ...(failure !== undefined && this.#cluster.hasAddress(this.#cluster.self) && { copyProblem: failure.message }),
     };
-  }
-
-  /** Whether a bucket without a backing store has objects. */
-  async hasUnbackedObjects(): Promise<boolean> {
-    for (const bucket of await this.#records.bucketNames())
-      if (!this.#isBackedAnywhere(bucket) && (await this.#records.hasObjects(bucket))) return true;
-    return false;
   }
 
   #isBackedAnywhere(bucket: string): boolean {
@@ -515,8 +552,18 @@ export class Objects implements ObjectStore {
   // Requests from other nodes (node/http/slice-requests.ts).
 
   /** A slice with its checksum, for another node; undefined if this node lacks it. */
-  async readOwnSlice(name: string): Promise<Sealed | undefined> {
-    const bytes = isSliceName(name) ? await this.#slices.read(name) : undefined;
+  async readOwnSlice(request: string): Promise<Sealed | undefined> {
+    const [name = '', object] = request.split(FETCH_MARK);
+    if (!isSliceName(name)) return undefined;
+    const read =
+      object === undefined
+        ? this.#slices.read(name)
+        : within(
+            PEER_FETCH_MS,
+            this.#reads.fetchForPeer(Buffer.from(object, 'base64url').toString(), name, new AbortController().signal),
+          );
+    const bytes = await read;
+    if (bytes === 'timeout') return undefined;
     return bytes && seal(name, bytes);
   }
 

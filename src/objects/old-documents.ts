@@ -6,8 +6,7 @@
  * Example: a backup of Monday has an unsaved document, which is changed and saved on Tuesday. On Wednesday a new
  * cluster restores the backup, and saves the document with the timestamp of Monday. The object of Tuesday stays.
  *
- * A node that starts from an old copy of its data folder has no such protection. It cannot tell the copy from its
- * current folder, and the writes in the current folder must reach the backing store regardless of any clock.
+ * A node cannot tell an old copy of its data folder from the current one, so each start counts as such a restore.
  *
  * Invariant: dots (the sequence numbers of writes) decide whether a document has changed, not clocks, so no new write
  * counts as old.
@@ -49,20 +48,12 @@ export class OldDocuments {
     const cells = this.#replica.cells.cellsOfKey(key);
     // First merge the changes from peers that are still pending for these cells.
     for (const cell of cells) this.#replica.resolveTree(cell);
-    return !cells.some((cell) => this.#hasLaterWrite(cell));
+    return !cells.some((cell) => hasLaterWrite(this.#replica, cell, this.#backupVersion));
   }
 
   close(): void {
     this.#replica.ghosts.beforeDrop.delete(this.#noteGhost);
     this.#keysWithRemovals = undefined;
-  }
-
-  /** Whether a cell, or any cell below it, has a write that the backup lacks. */
-  #hasLaterWrite(cell: number): boolean {
-    const { cells, slots, merger } = this.#replica;
-    if (!this.#replica.isContainer(cell)) return hasDotsBeyond(slots, cells.head(cell), this.#backupVersion);
-    for (const child of merger.children(cell)) if (this.#hasLaterWrite(child)) return true;
-    return false;
   }
 
   /** Called before a ghost is dropped. Remembers its document if the removal is not part of the backup. */
@@ -75,4 +66,12 @@ export class OldDocuments {
     this.#keysWithRemovals.add(key);
     if (this.#keysWithRemovals.size === MAX_CHANGED) this.close();
   };
+}
+
+/** Whether a cell, or any cell below it, has a write that `version` lacks. */
+export function hasLaterWrite(replica: Replica, cell: number, version: VersionVector): boolean {
+  const { cells, slots, merger } = replica;
+  if (!replica.isContainer(cell)) return hasDotsBeyond(slots, cells.head(cell), version);
+  for (const child of merger.children(cell)) if (hasLaterWrite(replica, child, version)) return true;
+  return false;
 }

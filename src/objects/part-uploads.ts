@@ -1,7 +1,8 @@
 /**
  * Objects that are uploaded in parts (the multipart uploads of S3). The bytes of each part are stored as a blob, and a
  * replicated record describes the part. When the upload is complete, the record of the object refers to these blobs,
- * so no byte is copied.
+ * so no byte is copied. A part for which the cache has no room, or that is copied within the backing store, is
+ * *staged* instead: it goes to an upload in that store, which `complete` finishes.
  *
  *   `create`     writes the upload's record
  *   `putPart`    stores a blob, and writes the part's record
@@ -25,12 +26,24 @@ import type {
   Upload,
   Uploads,
 } from './object-store.js';
-import type { ObjectRecord, PartRecord, Records, UploadRecord } from './records.js';
-import { type Blob, MAX_RECORDED_CRCS, type SentBlob } from './slices/slice.js';
+import {
+  type ObjectRecord,
+  type PartRecord,
+  type Records,
+  type UploadRecord,
+  infoOf,
+  type Staging,
+} from './records.js';
+import { type Blob, MAX_RECORDED_CRCS, type SentBlob, newBlobId } from './slices/slice.js';
 import { etagOfParts } from './etag.js';
 import { checkKeyForParts } from './named-blobs.js';
 import { Turn } from './turn.js';
 import { WorkQueue } from './work-queue.js';
+import type { BackedBucket } from './backed-bucket.js';
+import type { BackedPart, BackedSource } from './backing/backing-store.js';
+import { toBackingError } from './backing/failure.js';
+import { InOrder } from './in-order.js';
+import { withTimestamp } from './write-order.js';
 
 /** An upload that is not complete after this time is aborted, because its parts take room on the nodes. */
 const ABANDONED_MS = 7 * 86_400_000;
@@ -49,8 +62,13 @@ const ONE_LISTING = 1;
 /** A part as a client names it. */
 type NamedPart = Pick<Part, 'number' | 'etag'>;
 
+/** Sends a body to the backing store if the cache has no room. `arrived` describes it once `part` is read. */
+export type Bypass<T> = (part: BackedPart, arrived: () => SentBlob) => Promise<T>;
+
 /** How the record of an object is written. */
 export interface WriteOptions {
+  /** The hybrid timestamp at which the request began; by default now. */
+  readonly began?: number;
   /** The precondition for the existing object, as in `If-Match`. */
   readonly condition: Condition;
   /** Whether some of the bytes are only in the memory of one node. */
@@ -64,6 +82,7 @@ export interface WriteOptions {
 /** The functions of `Objects` (objects.ts) that uploads use. */
 interface Storage {
   readonly now: () => number;
+  readonly backed: (bucket: string) => BackedBucket | undefined;
   /** Resolves once the records written so far would survive a crash of this process. */
   readonly saved: () => Promise<unknown>;
   /** Resolves once this node has the records that the reachable nodes have now, or after a timeout. */
@@ -78,7 +97,7 @@ interface Storage {
   storeBody<T>(
     bucket: string,
     body: AsyncIterable<Uint8Array>,
-    options: BodyOptions,
+    options: BodyOptions & { readonly bypass?: Bypass<T> | undefined },
     writeRecord: (blob: SentBlob, areBytesUnsaved: boolean) => Promise<T>,
   ): Promise<T>;
   /** Writes the record of an object. */
@@ -98,6 +117,8 @@ export class PartUploads implements Uploads {
   readonly #tracked = new Map<string, { readonly key: string; readonly blobs: Map<number, Blob> }>();
   /** One listing runs at a time, because each holds all uploads of its bucket in memory. */
   readonly #listings = new WorkQueue(ONE_LISTING);
+
+  readonly #stagings = new InOrder();
 
   constructor(records: Records, storage: Storage) {
     this.#records = records;
@@ -143,11 +164,116 @@ export class PartUploads implements Uploads {
     options: BodyOptions,
   ): Promise<Part> {
     const { key } = await this.#awaitUpload(bucket, id);
-    return this.#storage.storeBody(bucket, body, options, async (blob, areBytesUnsaved) => {
+    const uploads = this.#storage.backed(bucket)?.backing.uploads;
+    const bypass: Bypass<Part> | undefined =
+      uploads &&
+      (async (part, arrived) => {
+        const staging = await this.#stage(bucket, id, options.signal);
+        const staged = { ...staging, etag: await uploads.put({ key, id: staging.id }, number, part, options.signal) };
+        const blob = arrived();
+        return this.#writePart(bucket, key, id, number, {
+          ...this.#stagedPart(blob, blob.md5, staged),
+          headers: options.headers,
+        });
+      });
+    return this.#storage.storeBody(bucket, body, { ...options, bypass }, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#storage.now(), headers: options.headers, blob };
       // `isAtRisk` makes `complete` wait for the backing store, because only one node has the bytes, in its memory.
       return this.#writePart(bucket, key, id, number, areBytesUnsaved ? { ...record, isAtRisk: true } : record);
     });
+  }
+
+  /** Copies a part within the backing store; undefined if that cannot do so. */
+  async copyPart(
+    bucket: string,
+    id: string,
+    number: number,
+    source: Required<BackedSource>,
+    signal: AbortSignal,
+  ): Promise<Part | undefined> {
+    const { key } = await this.#awaitUpload(bucket, id);
+    const uploads = this.#storage.backed(bucket)?.backing.uploads;
+    if (uploads?.copy === undefined) return undefined;
+    const staging = await this.#stage(bucket, id, signal);
+    const etag = await uploads.copy({ key, id: staging.id }, number, source, signal);
+    if (etag === undefined) return undefined;
+    const blob = { id: newBlobId(), size: source.range.end - source.range.start };
+    return this.#writePart(bucket, key, id, number, this.#stagedPart(blob, etag, { ...staging, etag }));
+  }
+
+  #stagedPart(blob: Blob, etag: string, staged: Required<PartRecord>['staged']): PartRecord {
+    // `isAtRisk` keeps an earlier release from acknowledging an object without bytes.
+    return { size: blob.size, etag, modified: this.#storage.now(), headers: {}, blob, staged, isAtRisk: true };
+  }
+
+  /** Finds or begins the upload in the backing store. If several nodes begin one, they all use the earliest. */
+  #stage(bucket: string, id: string, signal: AbortSignal): Promise<Staging> {
+    const backed = this.#storage.backed(bucket) as BackedBucket;
+    const register = this.#records.upload(bucket, id);
+    const earliest = (): Staging | undefined =>
+      register
+        .values()
+        .flatMap(({ staging }) => staging ?? [])
+        .sort((a, b) => a.timestamp - b.timestamp || compareUtf16(a.id, b.id))[0];
+    return this.#stagings.run(`${bucket}/${id}`, async () => {
+      const { key, headers } = this.#requireUpload(bucket, id);
+      let own: string | undefined;
+      try {
+        if (earliest() === undefined)
+          own = await backed.backing.uploads?.begin(
+            key,
+            withTimestamp(headers, backed.nextTimestamp(key), 'direct'),
+            signal,
+          );
+        const upload = this.#requireUpload(bucket, id);
+        if (own !== undefined && earliest() === undefined)
+          register.set({ ...upload, staging: { id: own, timestamp: this.#records.nextTimestamp() } });
+        await this.#storage.caughtUp();
+        this.#requireUpload(bucket, id);
+        return earliest() as Staging;
+      } finally {
+        if (own !== undefined && own !== earliest()?.id) this.#abortStaging(bucket, key, own);
+      }
+    });
+  }
+
+  #abortStaging(bucket: string, key: string, id: string): void {
+    this.#storage
+      .backed(bucket)
+      ?.backing.uploads?.abort({ key, id })
+      .catch(() => undefined);
+  }
+
+  /** Sends the cached parts after the staged ones, and completes the upload in the backing store. */
+  async #completeStaged(
+    bucket: string,
+    key: string,
+    object: ObjectRecord,
+    parts: readonly (PartRecord & { readonly number: number })[],
+    { condition, otherChanges }: WriteOptions,
+  ): Promise<ObjectInfo> {
+    const backed = this.#storage.backed(bucket);
+    const uploads = backed?.backing.uploads;
+    const [id, ...others] = new Set(parts.flatMap(({ staged }) => staged?.id ?? []));
+    if (backed === undefined || uploads === undefined || id === undefined || others.length > 0)
+      throw toBackingError(new Error('it has the parts in different uploads; upload the object again'));
+    await backed.sendDirectly(key, {
+      headers: object.headers,
+      condition,
+      began: this.#records.nextTimestamp(),
+      record: () => object,
+      send: (write) => {
+        const cached = backed.partsOf(object, write.signal);
+        const all = parts.map(({ number, staged }, i) => ({
+          ...(cached[i] as BackedPart),
+          number,
+          etag: staged?.etag,
+        }));
+        return uploads.complete({ key, id }, all, write);
+      },
+    });
+    this.#records.write(() => otherChanges?.());
+    return infoOf(key, object);
   }
 
   async #writePart(bucket: string, key: string, id: string, number: number, record: PartRecord): Promise<Part> {
@@ -184,14 +310,17 @@ export class PartUploads implements Uploads {
       const record = this.#records.part(bucket, id, number).get();
       if (record?.etag !== etag)
         throw new MerganserError('BAD_ARGUMENT', `part ${number} has not arrived, or was replaced`);
-      return record;
+      return { ...record, number };
     });
     const object = this.#objectOf(parts, headers, partChecksums);
-    const info = await this.#storage.writeObject(bucket, key, object, {
+    const write = {
       condition,
       areBytesUnsaved: parts.some(({ isAtRisk }) => isAtRisk),
       otherChanges: () => this.#deleteRecords(bucket, id, all),
-    });
+    };
+    const info = await (parts.some(({ staged }) => staged)
+      ? this.#completeStaged(bucket, key, object, parts, write)
+      : this.#storage.writeObject(bucket, key, object, write));
     const used = new Set(chosen.map(({ number }) => number));
     this.#storage.releaseUnused(
       bucket,
@@ -328,17 +457,20 @@ export class PartUploads implements Uploads {
   }
 
   #deleteRecords(bucket: string, id: string, parts: readonly [number, PartRecord][]): void {
+    // After a completion in the backing store, the abort finds nothing.
+    for (const { key, staging } of this.#records.upload(bucket, id).values())
+      if (staging !== undefined) this.#abortStaging(bucket, key, staging.id);
     this.#records.upload(bucket, id).delete();
     for (const [number] of parts) this.#records.part(bucket, id, number).delete();
   }
 }
 
-function withoutCrcs({ id, size, md5, node }: Blob): Blob {
-  return node === undefined ? { id, size, md5 } : { id, size, md5, node };
+function withoutCrcs(blob: Blob): Blob {
+  return { ...withoutDetails(blob), ...(blob.node !== undefined && { node: blob.node }) };
 }
 
 function withoutDetails({ id, size, md5 }: Blob): Blob {
-  return { id, size, md5 };
+  return { id, size, ...(md5 !== undefined && { md5 }) };
 }
 
 function partOf(number: number, { size, etag, modified, headers }: PartRecord): Part {

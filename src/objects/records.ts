@@ -9,6 +9,8 @@
  *   obj/bucket/BUCKET              when the bucket was created
  *   obj/object/BUCKET/KEY          the present version of an object. In a bucket with a backing store: a change that
  *                                  has not been uploaded there yet
+ *   obj/replaced/BUCKET/ID         a change that was replaced before its upload (replaced-changes.ts)
+ *   obj/restored/last/backup       the writes and the time of the last restored backup
  *   obj/backed/BUCKET/KEY          an object as it is in the backing store
  *   obj/tombstone/BUCKET/KEY       the timestamp of a write that was deleted from the backing store (tombstones.ts)
  *   obj/upload/BUCKET/ID           an object that is being uploaded in parts
@@ -42,7 +44,7 @@ const NAMES_PER_PAGE = 500;
  * The kinds of records that refer to blobs. A blob moves through them only in this order: from a part to the completed
  * object, and then to the object in the backing store. `eachBlob` relies on that.
  */
-const KINDS_WITH_BLOBS = ['part', 'object', 'backed'] as const;
+const KINDS_WITH_BLOBS = ['part', 'object', 'replaced', 'backed'] as const;
 /** The numbers of parts, up to 10,000, are padded to this length, so that their names sort by number. */
 const PART_DIGITS = 5;
 
@@ -52,6 +54,15 @@ export interface UploadPlan {
   readonly uploader?: string;
   /** Orders the changes of an object in the backing store (write-order.ts). */
   readonly timestamp?: number;
+  /** When the request began (change-order.ts); by default `timestamp`. With 0, the change waits for no other. */
+  readonly began?: number;
+  /** Set if the change is acknowledged only after its upload, so that no other change waits for it. */
+  readonly isAwaited?: true;
+  readonly isDocument?: true;
+  /** Set if the content comes from a backup or a data folder. */
+  readonly isOld?: true;
+  /** The ETag that the backing store was known to have before the change. */
+  readonly replaces?: string;
 }
 
 export interface ObjectRecord extends Omit<ObjectInfo, 'key'>, UploadPlan {
@@ -69,6 +80,15 @@ export interface Deletion extends UploadPlan {
 
 export type ChangeRecord = ObjectRecord | Deletion;
 
+export interface ReplacedRecord {
+  readonly key: string;
+  readonly change: ChangeRecord;
+}
+
+export function blobsOf(record: ChangeRecord | undefined): readonly Blob[] {
+  return record === undefined || isDeletion(record) ? [] : record.blobs;
+}
+
 export function infoOf(key: string, { size, etag, modified, headers }: ObjectRecord): ObjectInfo {
   return { key, size, etag, modified, headers };
 }
@@ -84,14 +104,23 @@ export interface BackedRecord extends ObjectRecord {
   readonly checked: number;
 }
 
+/** An unfinished upload in the backing store, which has the parts that bypass the cache. */
+export interface Staging {
+  readonly id: string;
+  readonly timestamp: number;
+}
+
 export interface UploadRecord extends Omit<Upload, 'id'> {
   readonly headers: StoredHeaders;
+  readonly staging?: Staging;
 }
 
 export interface PartRecord extends Omit<Part, 'number'> {
   readonly blob: Blob;
   /** Set if the bytes are only in the memory of one node. Completing the upload then waits for the backing store. */
   readonly isAtRisk?: true;
+  /** Set if only the backing store has the bytes. */
+  readonly staged?: Staging & { readonly etag: string };
 }
 
 /**
@@ -121,13 +150,17 @@ export interface SavedRecord extends SavedOrigin {
   readonly expires?: number;
   /** For a deleted document, the hybrid timestamp that identifies the deletion. `md5` is empty in that case. */
   readonly deleted?: number;
+  /** Set if the document was created without loading its object, whose fields it may lack (unloaded-documents.ts). */
+  readonly isPartial?: true;
 }
 
 /** The kinds of records that can be watched. */
-export type RecordKind = 'object' | 'backed' | 'tombstone' | 'upload' | 'part' | 'saved';
+export type RecordKind = 'object' | 'backed' | 'tombstone' | 'upload' | 'part' | 'saved' | 'replaced' | 'restored';
 
 /** The fields of all records that a search for blobs reads. */
-export type AnyRecord = Partial<Pick<ObjectRecord, 'blobs' | 'uploader'> & Pick<PartRecord, 'blob'>>;
+export type AnyRecord = Partial<
+  Pick<ObjectRecord, 'blobs' | 'uploader'> & Pick<PartRecord, 'blob' | 'staged'> & Pick<ReplacedRecord, 'change'>
+>;
 
 /** @param name without the kind of the record, such as `BUCKET/KEY` */
 type RecordVisitor = (name: string, record: AnyRecord) => void;
@@ -177,6 +210,14 @@ export class Records {
 
   backed(bucket: string, key: string): Register<BackedRecord> {
     return this.#register(`backed/${bucket}/${checkObjectKey(key)}`);
+  }
+
+  replaced(bucket: string, id: string): Register<ReplacedRecord> {
+    return this.#register(`replaced/${bucket}/${id}`);
+  }
+
+  restored(): Register<{ readonly writes: Readonly<Record<string, number>>; readonly timestamp: number }> {
+    return this.#register('restored/last/backup');
   }
 
   tombstone(bucket: string, key: string): Register<number> {
@@ -258,8 +299,12 @@ export class Records {
   }
 
   /** The keys of all objects in a backing store that have a record. */
-  backedKeys(bucket: string): Promise<string[]> {
-    return this.#listNames(`backed/${bucket}/`);
+  backedKeys(bucket: string, page?: { prefix: string; after?: string; limit?: number }): Promise<string[]> {
+    return this.#listNames(`backed/${bucket}/`, page);
+  }
+
+  replacedIds(bucket: string): Promise<string[]> {
+    return this.#listNames(`replaced/${bucket}/`);
   }
 
   tombstoneKeys(bucket: string): Promise<string[]> {
@@ -309,6 +354,11 @@ export class Records {
     visitObject?: RecordVisitor,
   ): Promise<void> {
     await this.eachBlob(visit, visitObject);
+    await this.reported();
+  }
+
+  /** Resolves once `watchObjects` has reported all changes so far. */
+  async reported(): Promise<void> {
     const areReported = this.#changes.barrier();
     while (!areReported()) await nextTurn();
   }
@@ -322,7 +372,8 @@ export class Records {
         const record = this.#store.reservedRegister<AnyRecord>(name).get() ?? {};
         visitRecord?.(name.slice(start.length), record);
         // The record of a part has one `blob`, and the record of an object has `blobs`.
-        const { blobs = [], blob } = record;
+        const { blobs = blobsOf(record.change) } = record;
+        const blob = record.staged === undefined ? record.blob : undefined;
         for (const referenced of blob === undefined ? blobs : [blob]) visit(referenced);
         if (turn.isOver) await turn.next();
       }

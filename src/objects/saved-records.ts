@@ -46,6 +46,22 @@ export class SavedRecords {
     return first !== undefined && others.every(({ md5 }) => md5 === first.md5) ? first.md5 : NO_MD5;
   }
 
+  /** Whether a document was created without its object, and no node has loaded that since. */
+  isPartial(bucket: string, key: string): boolean {
+    const versions = this.#storage.records.saved(bucket, key).values();
+    return versions.length > 0 && versions.every(({ isPartial }) => isPartial);
+  }
+
+  /** Marks an existing map as unsaved. */
+  writeUnsaved(bucket: string, key: string, isPartial: boolean): void {
+    this.write(
+      bucket,
+      key,
+      { md5: NO_MD5, isRegister: false, isCached: false, isPartial },
+      this.#storage.store.expiryTime(key),
+    );
+  }
+
   /**
    * Whether a document was changed or deleted since the bucket has received it.
    * @param object the current document as an object; undefined if the document is gone
@@ -61,7 +77,7 @@ export class SavedRecords {
     const isInOwnCache = store.replica.caches?.isCacheKey(key) === true;
     const mayBeEvicted = versions.some(({ isCached, isRegister }) => isCached ?? (isInOwnCache && isRegister));
     const mayBeExpired = versions.some(({ expires = Number.POSITIVE_INFINITY }) => expires <= now);
-    return !versions.every(isDeletionMarker) && !mayBeEvicted && !mayBeExpired;
+    return !versions.every(isDeletionMarker) && !mayBeEvicted && !mayBeExpired && !this.isPartial(bucket, key);
   }
 
   /**
@@ -94,7 +110,12 @@ export class SavedRecords {
     // The document is gone: only maps and registers can be saved.
     if (type !== 'map' && type !== 'register') return false;
     // The new record replaces all concurrent versions. If they disagree, it gets NO_MD5, so the document stays unsaved.
-    const saved = { md5: this.checksum(bucket, key), isRegister: type === 'register', isCached };
+    const saved = {
+      md5: this.checksum(bucket, key),
+      isRegister: type === 'register',
+      isCached,
+      isPartial: this.isPartial(bucket, key),
+    };
     return records.tryWrite(() => this.write(bucket, key, saved, expires));
   }
 
@@ -106,19 +127,21 @@ export class SavedRecords {
   write(
     bucket: string,
     key: string,
-    object: Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> | undefined,
+    object: (Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> & { readonly isPartial?: boolean }) | undefined,
     expires: number | undefined,
     origin?: SavedOrigin,
   ): void {
     const register = this.#storage.records.saved(bucket, key);
     if (object === undefined)
       return register.values().some(isDeletionMarker) ? this.writeDeletionMarker(bucket, key) : register.delete();
-    const { md5, isRegister, isCached } = object;
-    const { place, timestamp, crc } = origin ?? register.get() ?? {};
+    const { md5, isRegister, isCached, isPartial } = object;
+    const [latest] = register.values().toSorted((a, b) => (b.timestamp ?? 0) - (a.timestamp ?? 0));
+    const { place, timestamp, crc } = origin ?? latest ?? {};
     register.set({
       md5,
       ...(isRegister && { isRegister }),
       ...(isCached && { isCached }),
+      ...(isPartial && { isPartial }),
       ...(expires !== undefined && { expires }),
       ...(place !== undefined && { place }),
       ...(timestamp !== undefined && { timestamp }),

@@ -4,7 +4,7 @@
 import { MerganserError } from '../base/error.js';
 import type { BlobChecks } from './blob-checks.js';
 import { CHUNK_BYTES } from './join-slices.js';
-import type { Copies } from './copies.js';
+import type { Copies, Fetcher } from './copies.js';
 import type { BlobSource, Fetches } from './fetches.js';
 import type { ObjectRecord } from './records.js';
 import type { ArrivingSlice } from './slices/arriving-slice.js';
@@ -16,6 +16,12 @@ interface NodeServices {
   readonly fetches: Fetches;
   readonly checks: BlobChecks;
   readonly copies: Copies;
+}
+
+interface FetchOptions {
+  readonly fetcher?: () => Fetcher | undefined;
+  /** The offset in the blob at which the reader's range ends. */
+  readonly end?: number | undefined;
 }
 
 export class SliceFinder {
@@ -46,10 +52,11 @@ export class SliceFinder {
    * @param findSource returns the blob's source in the backing store, if that has it. Only clients' reads pass it
    */
   async read(
-    record: ObjectRecord,
+    record: Pick<ObjectRecord, 'size' | 'etag'>,
     blob: Blob,
     index: number,
     findSource?: () => BlobSource | undefined,
+    options: FetchOptions = {},
   ): Promise<Buffer | ArrivingSlice> {
     const name = sliceName(blob.id, index);
     // The reads for uploads to a backing store do not count for the hit rate.
@@ -75,19 +82,21 @@ export class SliceFinder {
     if (arriving !== undefined) return arriving;
     // After a failed checksum, skip the other nodes, because they may have cached the same wrong bytes.
     if (source !== undefined && this.#node.checks.wasDamaged(blob))
-      return this.#node.fetches.slice(blob, index, source);
+      return this.#node.fetches.slice(blob, index, source, options.end);
     // Try other nodes. If the backing store has the slice, only the owners in this region are tried.
     const bytes = await this.#node.copies.read(
       blob,
       name,
       source === undefined ? 'all nodes' : 'owners in this region',
+      source && options.fetcher?.(),
     );
     if (bytes !== undefined) return bytes;
     // The request of another reader may have brought the slice while this one waited for the other nodes.
-    if (diskFailure === undefined && this.#node.slices.has(name)) return this.read(record, blob, index, findSource);
+    if (diskFailure === undefined && this.#node.slices.has(name))
+      return this.read(record, blob, index, findSource, options);
     // The backing store may have received the object meanwhile.
     source ??= findSource?.();
-    if (source !== undefined) return this.#node.fetches.slice(blob, index, source);
+    if (source !== undefined) return this.#node.fetches.slice(blob, index, source, options.end);
     if (diskFailure !== undefined) throw diskFailure;
     const size = `${record.size} bytes and the ETag ${record.etag}`;
     throw new MerganserError('OBJECT_UNAVAILABLE', `no reachable node has all bytes of the object with ${size}`);

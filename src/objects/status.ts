@@ -20,7 +20,7 @@ export interface ObjectsStatus {
   readonly uploads: Readonly<Record<string, QueueStatus>>;
   /** Why the node fails to store objects of which it should keep a copy. */
   readonly copyProblem?: string;
-  /** Why the nodes seem to have different backing stores for one bucket. */
+  /** Why the nodes seem to have different backing stores for one bucket, or why one refuses reads. */
   readonly storeProblem?: string;
   /** Names an object whose bytes no node can supply, although all members are up. */
   readonly bytesProblem?: string;
@@ -38,6 +38,8 @@ export interface QueueStatus {
   readonly failedKey: string | undefined;
   /** The error message of the last attempt to upload `failedKey`. */
   readonly problem: string | undefined;
+  /** The key whose upload later changes wait for, and the number of these changes. */
+  readonly blocking?: { readonly key: string; readonly held: number };
 }
 
 /** A write or deletion whose last upload to the backing store has failed. The node keeps trying. */
@@ -69,5 +71,5 @@ function joinTwo(first: QueueStatus, second: QueueStatus): QueueStatus {
   const times = [first.oldest, second.oldest].filter((time) => time !== undefined);
   const { failedKey, problem } = first.failedKey === undefined ? second : first;
   const oldest = times.length === 0 ? undefined : Math.min(...times);
-  return { waiting: first.waiting + second.waiting, oldest, failedKey, problem };
+  return { ...first, waiting: first.waiting + second.waiting, oldest, failedKey, problem };
 }

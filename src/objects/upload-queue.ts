@@ -7,15 +7,13 @@
  * other nodes, or with writes that bypass the queue. A key that changes during its write goes to the end of the queue.
  * A failed write is retried with exponential backoff.
  *
- * Each unwritten key has an entry in `#entries`, and is in one of three states:
+ * Each unwritten key has an entry in `#entries`, and is in one of four states:
  *
  *   state       kept in      next
  *   due         `#due`       in flight, once fewer than MAX_RUNNING writes are running
  *   in flight   `#attempt`   after a success: removed, or due if the key has changed again. After a failure: paused
  *   paused      `#retries`   due, when its timer fires, or through `uploadAndWait` or `hasten`
- *
- * Example: `a` is written, replaced and deleted while the store cannot be reached. When the store is back, the queue
- * deletes `a` there, and sends none of the versions.
+ *   held        `#held`      due, through `resume`, `add` or `uploadAndWait`
  */
 import { setMaxListeners } from 'node:events';
 import { MerganserError } from '../base/error.js';
@@ -54,8 +52,12 @@ interface Entry {
 /** The view of a queue for status reports. */
 export type QueueState = Pick<UploadQueue, 'waiting' | 'status' | 'problems' | 'track'>;
 
+/** After 'unfinished', the key stays in the queue, and waits for `resume`. */
+type Write = (key: string, signal: AbortSignal) => Promise<'unfinished' | void>;
+
 export class UploadQueue {
-  readonly #write: (key: string, signal: AbortSignal) => Promise<void>;
+  readonly #write: Write;
+  readonly #held = new Set<string>();
   readonly #report: (key: string, error: MerganserError) => void;
   readonly #entries = new Map<string, Entry>();
   /** Keys that are ready to be written, oldest first. The other keys are being written, or pause after a failure. */
@@ -89,10 +91,7 @@ export class UploadQueue {
    * @param report called once for each failing key, but at most every REPORT_MS. A key that is skipped for this reason
    *   is reported at a later failure
    */
-  constructor(
-    write: (key: string, signal: AbortSignal) => Promise<void>,
-    report: (key: string, error: MerganserError) => void,
-  ) {
+  constructor(write: Write, report: (key: string, error: MerganserError) => void) {
     this.#write = write;
     this.#report = report;
     // All writes in flight share this signal, so turn off the warning of Node.js about many listeners (0: no limit).
@@ -125,6 +124,7 @@ export class UploadQueue {
     const entry = this.#entries.get(key);
     if (entry !== undefined) {
       entry.changedAgainAt ??= changedAt;
+      if (this.#held.has(key)) this.#retryNow(key);
       return;
     }
     if (this.#stopped.signal.aborted) return;
@@ -156,13 +156,23 @@ export class UploadQueue {
     if (this.#due.has(key)) this.#urgent.add(key);
   }
 
+  /** Makes another attempt for an unfinished key. */
+  resume(key: string): void {
+    const entry = this.#entries.get(key);
+    if (entry !== undefined) this.add(key, entry.unwrittenSince);
+  }
+
+  get firstKey(): string | undefined {
+    return this.#entries.keys().next().value;
+  }
+
   has(key: string): boolean {
     return this.#entries.has(key);
   }
 
   /**
    * Resolves once the store has the present version of a key, or a later one. If the key pauses after a failure, it is
-   * tried again at once. Rejects if the next attempt fails.
+   * tried again at once. Rejects if the next attempt fails, and resolves early if it is unfinished.
    */
   async uploadAndWait(key: string): Promise<void> {
     if (this.#stopped.signal.aborted) throw stopping();
@@ -184,7 +194,7 @@ export class UploadQueue {
   /** Ends the pause of a key whose write has failed. */
   #retryNow(key: string): void {
     clearTimeout(this.#retries.get(key));
-    if (!this.#retries.delete(key)) return;
+    if (!this.#retries.delete(key) && !this.#held.delete(key)) return;
     this.#due.add(key);
     this.#startDueWrites();
   }
@@ -222,7 +232,13 @@ export class UploadQueue {
     entry.changedAgainAt = undefined;
     try {
       signal.throwIfAborted();
-      await this.#write(key, signal);
+      if ((await this.#write(key, signal)) === 'unfinished') {
+        this.#problems.delete(key);
+        entry.failures = 0;
+        (this.#entries.get(key)?.changedAgainAt === undefined ? this.#held : this.#due).add(key);
+        for (const resolve of entry.waiters.splice(0)) resolve(undefined);
+        return;
+      }
       // All changes from before this attempt are written now.
       entry.round = roundAtStart;
       this.#noteSuccess(key, entry, waitersAtStart);

@@ -12,18 +12,19 @@
  *
  * Special cases:
  *
- *   an object without a timestamp    comes from another program, and counts as older than every change
+ *   an object without a timestamp    comes from another program, and counts as older, except than old state (`#isOvertaken`)
  *   an object that cannot be read    counts as one without a timestamp, and is replaced without a condition
  *   a timestamp in the future        is ignored if it turns out to come from a wrong clock (`#isLater`)
  *   a deleted object                 leaves no timestamp, so a stale upload can resurrect it (`deleteUpTo`)
  *   a store without conditions       can lose a write made between the read and the request (`#compareAndSwap`)
  *
- * Cost: one more request (HEAD) for each change.
+ * Cost: one more request (HEAD) for each change, unless the caller can guess the stored version.
  */
 import { MerganserError } from '../base/error.js';
-import type { BackedInfo, BackedPart, BackingStore } from './backing/backing-store.js';
+import type { BackedInfo, BackingStore, BackedWrite } from './backing/backing-store.js';
 import { toBackingError, UnreadableObjectError } from './backing/failure.js';
 import type { Condition, StoredHeaders } from './object-store.js';
+import { toMilliseconds } from '../base/hlc.js';
 
 const TIMESTAMP_HEADER = 'x-amz-meta-merganser-timestamp';
 /** Appended to the timestamp of a *direct write*, which bypasses the upload queue while its client waits. */
@@ -34,9 +35,19 @@ const CONDITIONAL_ATTEMPTS = 3;
 const FAULT_MS = 600_000;
 const UNCONDITIONAL: Condition = {};
 
-type Stored = Pick<BackedInfo, 'etag' | 'headers'>;
+export type Stored = Pick<BackedInfo, 'etag' | 'headers' | 'modified'>;
+
+export interface OrderedChange {
+  readonly timestamp: number;
+  /** Whether it comes from a data folder or a backup, so that it may have been uploaded long ago. */
+  readonly isOld: boolean;
+  /** The ETag of a version that is known to precede the change. */
+  readonly replaces: string | undefined;
+  /** The likely version in the store. It saves the first read; the condition detects a wrong guess. */
+  readonly guess?: { readonly stored: Stored | undefined } | undefined;
+}
 /** Returned by `#readMetadata` for an object that exists but cannot be read. Compared by identity. */
-const UNREADABLE: Stored = { etag: '', headers: {} };
+const UNREADABLE: Stored = { etag: '', headers: {}, modified: 0 };
 
 export interface WriteOrderOptions {
   readonly backing: BackingStore;
@@ -53,7 +64,8 @@ interface Replacement<T> {
   readonly kind: 'write' | 'delete';
   /** Whether the request should be sent at all. */
   isWanted(stored: Stored | undefined): boolean | Promise<boolean>;
-  send(condition: Condition): Promise<T>;
+  send(condition: Condition, stored?: Stored): Promise<T>;
+  readonly guess?: OrderedChange['guess'];
 }
 
 export class WriteOrder {
@@ -74,16 +86,17 @@ export class WriteOrder {
   /** Writes an object, and returns its ETag. Returns undefined if the write is overtaken. */
   write(
     key: string,
-    parts: readonly BackedPart[],
     headers: StoredHeaders,
-    timestamp: number,
+    change: OrderedChange,
     signal: AbortSignal,
+    send: (write: BackedWrite, stored: Stored | undefined) => Promise<string>,
   ): Promise<string | undefined> {
-    const options = { headers: withTimestamp(headers, timestamp), signal };
+    const options = { headers: withTimestamp(headers, change.timestamp), signal };
     return this.#compareAndSwap(key, signal, {
       kind: 'write',
-      isWanted: async (stored) => !(await this.#isLater(stored, timestamp)),
-      send: (condition) => this.#options.backing.write(key, parts, { ...options, ...condition }),
+      guess: change.guess,
+      isWanted: async (stored) => !(await this.#isOvertaken(key, stored, change, signal)),
+      send: (condition, stored) => send({ ...options, ...condition }, stored),
     });
   }
 
@@ -97,9 +110,14 @@ export class WriteOrder {
    * Deletes an object, unless the deletion is overtaken.
    * @param beforeRequest receives the timestamp of the object that is about to be deleted, if it has one
    */
-  delete(key: string, timestamp: number, signal: AbortSignal, beforeRequest: (deleted: number) => void): Promise<void> {
+  delete(
+    key: string,
+    change: OrderedChange,
+    signal: AbortSignal,
+    beforeRequest: (deleted: number) => void,
+  ): Promise<void> {
     return this.#deleteIf(key, signal, async (stored) => {
-      if (await this.#isLater(stored, timestamp)) return false;
+      if (await this.#isOvertaken(key, stored, change, signal)) return false;
       signal.throwIfAborted();
       const deleted = timestampIn(stored.headers);
       if (deleted !== undefined) beforeRequest(deleted);
@@ -138,6 +156,24 @@ export class WriteOrder {
     }
   }
 
+  /** Only old state is compared with the clock of the store, whose skew could otherwise cost any new change. */
+  async #isOvertaken(
+    key: string,
+    stored: Stored | undefined,
+    change: OrderedChange,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    if (!change.isOld || stored === undefined || timestampIn(stored.headers) !== undefined)
+      return this.#isLater(stored, change.timestamp);
+    if (stored.etag === change.replaces) return false;
+    const madeAt = toMilliseconds(change.timestamp);
+    if (stored.modified > madeAt || stored.modified + 1000 <= madeAt) return stored.modified > madeAt;
+    // HEAD has whole seconds. Some stores list exact times; in doubt, the stored object stays.
+    const { objects } = await this.#options.backing.list({ prefix: key, delimiter: '', after: '', limit: 1 }, signal);
+    const { modified } = objects.find((info) => info.key === key) ?? stored;
+    return modified > madeAt || modified % 1000 === 0;
+  }
+
   /**
    * Whether the object in the store has a later timestamp than a change.
    *
@@ -165,6 +201,15 @@ export class WriteOrder {
    * request is sent without a condition. The fault may be transient, so the condition is tried again after FAULT_MS.
    */
   async #compareAndSwap<T>(key: string, signal: AbortSignal, request: Replacement<T>): Promise<T | undefined> {
+    const { guess } = request;
+    const refusesConditions = this.#hasRecentFault('write ifMatch') || this.#hasRecentFault('write ifNoneMatch');
+    if (guess !== undefined && !refusesConditions && (await request.isWanted(guess.stored))) {
+      try {
+        return await request.send(conditionFor(guess.stored));
+      } catch (error) {
+        if (!mayBeRefusedCondition(error)) throw error;
+      }
+    }
     const versionsSeen = new Set<string>();
     for (let refusals = 0; ; refusals++) {
       const stored = await this.#readMetadata(key, signal);
@@ -172,7 +217,7 @@ export class WriteOrder {
       signal.throwIfAborted();
       if (stored === UNREADABLE) return request.send(UNCONDITIONAL);
       versionsSeen.add(`${stored?.etag} ${stored?.headers[TIMESTAMP_HEADER]}`);
-      const condition = stored === undefined ? { ifNoneMatch: ['*'] } : { ifMatch: [stored.etag] };
+      const condition = conditionFor(stored);
       const conditionName = `${request.kind} ${Object.keys(condition).join()}`;
       const isLastAttempt = refusals === CONDITIONAL_ATTEMPTS;
       // If the object has changed between the attempts, the refusals were justified, so the condition must stay.
@@ -184,7 +229,7 @@ export class WriteOrder {
         return result;
       }
       try {
-        return await request.send(condition);
+        return await request.send(condition, stored);
       } catch (error) {
         if (!mayBeRefusedCondition(error)) throw error;
       }
@@ -211,6 +256,10 @@ export class WriteOrder {
     this.#faultsUntil.set(name, performance.now() + FAULT_MS);
     this.#options.warn(key, cause);
   }
+}
+
+function conditionFor(stored: Stored | undefined): Condition {
+  return stored === undefined ? { ifNoneMatch: ['*'] } : { ifMatch: [stored.etag] };
 }
 
 /** Whether an error can mean that a condition does not hold, or that the store does not support it. */

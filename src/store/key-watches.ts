@@ -52,6 +52,7 @@ export class KeyWatches {
    */
   readonly #watchers = new Map<number, Set<Watcher>>();
   #isIgnoring = false;
+  #onCreation: ((cell: number) => void) | undefined;
 
   constructor(access: Access) {
     this.#access = access;
@@ -78,6 +79,12 @@ export class KeyWatches {
     };
   }
 
+  /** Sets the listener for all keys that become visible. It runs within the change, and must not use the store. */
+  watchCreations(listener: ((cell: number) => void) | undefined): void {
+    this.#onCreation = listener;
+    this.#updateListeners();
+  }
+
   /** Runs a write that changes nothing for readers, and hides it from the watches. */
   ignore(write: () => void): void {
     const { vv, self } = this.#access.replica;
@@ -96,11 +103,14 @@ export class KeyWatches {
     const { replica } = this.#access;
     const isWatching = this.#watchers.size > 0;
     replica.changes.onChange = isWatching ? this.#noteChange : undefined;
-    replica.onKeyCreated = isWatching ? this.#noteCreation : undefined;
+    replica.onKeyCreated = isWatching ? this.#noteCreation : this.#onCreation;
   }
 
   readonly #noteChange = (cell: number): void => this.#markWatchers(this.#access.replica.keyCellOf(cell), 'change');
-  readonly #noteCreation = (cell: number): void => this.#markWatchers(cell, 'creation');
+  readonly #noteCreation = (cell: number): void => {
+    this.#onCreation?.(cell);
+    this.#markWatchers(cell, 'creation');
+  };
 
   /** Marks the watchers of a key as changed. @param keyCell the top-level cell of the key */
   #markWatchers(keyCell: number, event: 'change' | 'creation'): void {

@@ -26,6 +26,7 @@ import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { bytesOf, inChunks, plain } from '../objects/an-object-store.js';
 import { COMMAND, giveTo, run, runAs } from './run.js';
+import { Slices } from '../../src/objects/slices/slices.js';
 
 let folder: string;
 
@@ -54,12 +55,14 @@ it('backup writes a file that restore merges into another cluster', async () => 
   expect(await readdir(folder)).toEqual(['all.backup']);
 });
 
-it('backup and restore warn that the bytes of objects are left out, and the status reports them', async () => {
+it('backup and restore warn of bytes of objects that no node has, and the status reports them', async () => {
   const [node, other] = [await aNode({ node: 'us-1' }), await aNode()];
   await node.objects.buckets.create('box');
   await node.objects.put('box', 'a', inChunks(bytesOf(10)), plain);
   const file = join(folder, 'all.backup');
-  const warned = { code: 0, err: expect.stringContaining('lacks the bytes of the objects') };
+  const lost = vi.spyOn(Slices.prototype, 'read').mockResolvedValue(undefined);
+  atTheEnd(() => lost.mockRestore());
+  const warned = { code: 0, err: expect.stringContaining('lacks the bytes of objects') };
   expect(await run(['backup', file, '--at', urlOf(node)])).toMatchObject(warned);
   expect(await run(['restore', file, '--at', urlOf(other)])).toMatchObject(warned);
   for (const now of [0, 60_000]) await (other.objects as Objects).maintain(now);

@@ -15,13 +15,12 @@ it('lists the changes that a backing store refuses, and discards only the versio
   await vi.waitUntil(() => objects.status.uploads['box']!.waiting === 0);
   const write = vi.spyOn(FolderBacking.prototype, 'write').mockRejectedValue(new Error('forbidden'));
   atTheEnd(() => write.mockRestore());
-  for (const [earlier, key] of ['a', 'b\u001B'].entries()) {
-    await put(key, 2);
-    await vi.waitUntil(() => objects.failedUploads().length > earlier);
-  }
+  await Promise.all([put('a', 2), put('b\u001B', 2)]);
+  await vi.waitUntil(() => objects.failedUploads().length === 2);
 
   const at = ['--at', urlOf(node)];
-  expect((await run(['failed-uploads', ...at])).out).toMatch(/box +"a" .*forbidden\n +box +"b\\u001b" .*forbidden\n/);
+  const { out } = await run(['failed-uploads', ...at]);
+  for (const line of [/box +"a" .*forbidden\n/, /box +"b\\u001b" .*forbidden\n/]) expect(out).toMatch(line);
   expect(await run(['discard-upload', 'box', 'a', '--yes', ...at])).toMatchObject({ code: 0 });
   expect(await read(objects, 'a')).toEqual(bytesOf(10, 1));
   expect(objects.failedUploads()).toMatchObject([{ key: 'b\u001B' }]);

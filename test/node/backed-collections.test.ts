@@ -413,21 +413,22 @@ describe('data that is older than its backing store', () => {
     expect(await stored()).toEqual({});
   });
 
-  it('does not include the data folder, whose last timestamp can precede an object that lacks its writes', async () => {
+  it('in a data folder replaces no later object, and is saved where there is none', async () => {
     const follow = vi.spyOn(BackedCollections.prototype, 'queueUnsaved').mockResolvedValue();
     onTestFinished(() => follow.mockRestore());
     const data = await testFolder();
     const first = await aBackedNode({ node: 'a', data });
-    first.store.collection('calls').set('a', { n: 2 });
+    for (const id of ['a', 'b']) first.store.collection('calls').set(id, { n: 2 });
     await first.close();
     const other = await aBackedNode();
     await other.objects.put(backing, 'calls/a.json', Readable.from(Buffer.from('{"n":1}')), plain);
     follow.mockRestore();
-    await reaches([await aBackedNode({ node: 'a', data })], { 'calls/a.json': '{"n":2}' });
-    expect(await stored()).toEqual({ 'calls/a.json': '{"n":2}' });
+    const second = await aBackedNode({ node: 'a', data });
+    await reaches([second], { 'calls/a.json': '{"n":1}', 'calls/b.json': '{"n":2}' });
+    await vi.waitFor(() => expect(second.store.collection('calls').get('a')).toEqual({ n: 1 }));
   });
 
-  it('ends the uploads without bytes that the store has received, or whose document it has', async () => {
+  it('in a backup brings its waiting uploads, which replace no later object of another program', async () => {
     const first = await aBackedNode({ data: await testFolder() });
     proxy.refusesWrites = true;
     for (const key of ['sent', 'lost']) await first.objects.put(backing, key, Readable.from(Buffer.from('x')), plain);
@@ -437,13 +438,11 @@ describe('data that is older than its backing store', () => {
     proxy.refusesWrites = false;
     const all = { sent: 'x', lost: 'x', 'calls/a.json': '{"n":1}' };
     await reaches([first], all);
-    // The same bytes, but not the same write.
-    await storeElsewhere('lost', 'x');
+    await storeElsewhere('lost', 'later');
     await server.client.send(new DeleteObjectCommand({ Bucket: backing, Key: 'calls/a.json' }));
     const second = await aBackedNode();
     await second.restore(Readable.from(backup));
-    await vi.waitFor(() => (second.objects as Objects).discardUpload(backing, 'lost'));
-    await reaches([second], all);
+    await reaches([second], { ...all, lost: 'later' });
     expect(String(await buffer((await second.objects.open(backing, 'sent'))!.read(0, 1, never)))).toBe('x');
   });
 });

@@ -210,7 +210,8 @@ it('logs why an object could not be sent completely', async () => {
 });
 
 it.each([
-  ['', 'BAD_CHECKSUM'],
+  ['', 'served'],
+  ['?verify=64mb', 'BAD_CHECKSUM'],
   ['?verify=all', 'BAD_CHECKSUM'],
   ['?verify=4mb', 'served'],
 ])('answers a range of a large damaged object in own://box%s with: %s', async (setting, outcome) => {

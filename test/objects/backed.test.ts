@@ -187,18 +187,17 @@ describe('a bucket in front of S3', () => {
     }
   });
 
-  it('reads further objects without the SDK, whatever their keys, and asks once for a missing one', async () => {
+  it('reads objects whatever their keys, and asks once for a missing one', async () => {
     const keys = ['first', 'a b+c', "é/(x)!*'~", '%2F?#&=', 'folder/'];
     for (const key of keys) await storeElsewhere(key, key.endsWith('/') ? Buffer.alloc(0) : Buffer.from(key));
     const objects = await backed();
-    const isFromSdk: boolean[] = [];
-    proxy.head = (_, { headers }) => isFromSdk.push('amz-sdk-request' in headers);
+
     for (const key of keys) expect(String(await read(objects, key))).toBe(key.endsWith('/') ? '' : key);
     expect(await read(objects, 'missing')).toBeUndefined();
-    expect(isFromSdk).toEqual([true, false, false, false, false, false]);
+    expect(proxy.requests).toHaveLength(keys.length + 1);
   });
 
-  it('leaves a read to the SDK if S3 refuses it, and takes no missing bucket for a missing object', async () => {
+  it('reads on condition, and takes no missing bucket for a missing object', async () => {
     await storeElsewhere('a', bytesOf(10));
     const backing = new S3Backing({ bucket, endpoint: proxy.endpoint, region: undefined });
     const bytesFrom = async (start: number, etag?: string): Promise<Buffer> =>
@@ -207,7 +206,7 @@ describe('a bucket in front of S3', () => {
     await expect(bytesFrom(0, 'other')).rejects.toMatchObject({ code: 'VERSION_CHANGED' });
     await bytesFrom(0);
     expect(await bytesFrom(4, md5(bytesOf(10)))).toEqual(bytesOf(10).subarray(4));
-    expect(proxy.requests).toHaveLength(5);
+    expect(proxy.requests).toHaveLength(4);
     await backing.delete('a', never);
     await server.client.send(new DeleteBucketCommand({ Bucket: bucket }));
     await expect(bytesFrom(0)).rejects.toMatchObject({ name: 'NoSuchBucket' });
@@ -480,21 +479,22 @@ describe('a bucket in front of an S3 that misbehaves', () => {
     expect(await stored('a')).toEqual(bytesOf(10));
   });
 
-  it('keeps the bytes of a key that S3 always refuses, and reports it while other keys arrive', async () => {
+  it('keeps the bytes of a key that S3 always refuses, and holds later keys back until it is discarded', async () => {
     const objects = await backed({ memoryBytes: 2000 });
     // MinIO keeps the description of `a` in a file with this name.
     await storeElsewhere('a', bytesOf(1));
     await put(objects, 'a/xl.meta', bytesOf(1000));
     await vi.waitUntil(() => objects.status.uploads[bucket]!.problem);
-    for (const key of ['c', 'd', 'e']) {
-      await put(objects, key, bytesOf(1000, 2));
-      await vi.waitUntil(() => objects.status.uploads[bucket]!.waiting === 1, { interval: 1, timeout: 60_000 });
-      expect(await stored(key)).toEqual(bytesOf(1000, 2));
-    }
+    await put(objects, 'c', bytesOf(1000, 2));
+    await vi.waitFor(() => expect(objects.status.uploads[bucket]!.blocking).toEqual({ key: 'a/xl.meta', held: 1 }));
     for (const hours of [0, 2]) await objects.maintain(hours * 3_600_000);
     expect(await read(objects, 'a/xl.meta')).toEqual(bytesOf(1000));
     const problem = expect.stringContaining('Access Denied');
     expect(objects.status.uploads[bucket]).toMatchObject({ failedKey: 'a/xl.meta', problem });
+    expect(await stored('c')).toBeUndefined();
+    objects.discardUpload(bucket, 'a/xl.meta');
+    await uploaded(objects);
+    expect(await stored('c')).toEqual(bytesOf(1000, 2));
   });
 
   it('passes on the refusal of an unusual object, and leaves no change that waits for ever', async () => {

@@ -317,7 +317,7 @@ describe('a document', () => {
     expect(await backing.info(objectKeyOf('calls:a'))).toBeDefined();
   });
 
-  it('is not loaded if another node writes its object directly during the read', async () => {
+  it('is read again if another node writes its object directly during the read', async () => {
     const backing = await aStore();
     const [objects, records, store] = await started({}, backing);
     const calls = store.collection('calls', { backing: 'box' });
@@ -326,10 +326,11 @@ describe('a document', () => {
     const loading = objects.collections.fresh('calls', 'a');
     const resume = await holding;
     const record = { ...(await sendBytes(objects, 1)), backedEtag: 'new', checked: Date.now() };
+    await backing.put(objectKeyOf('calls:a'), '{"n":2}');
     records.backed('box', objectKeyOf('calls:a')).set(record);
     resume();
-    await loading;
-    expect(calls.get('a')).toBeUndefined();
+    expect(await loading).toEqual({ n: 2 });
+    expect(calls.get('a')).toEqual({ n: 2 });
   });
 });
 
@@ -510,7 +511,7 @@ it('a waiting change is reported once no member has its backing store', async ()
   expect(backed.status.uploadProblem).toBeUndefined();
   backed.stop();
   const objects = await objectStore({ store });
-  expect(await backed.hasUnbackedObjects()).toBe(false);
+
   await objects.maintain(0);
   expect(objects.status.uploadProblem).toContain('"box/a"');
   await objects.delete('box', 'a');

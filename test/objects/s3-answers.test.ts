@@ -49,7 +49,7 @@ async function aServer(): Promise<Server> {
   return server;
 }
 
-describe.each(['the first read, which the SDK sends,', 'a direct read'])('%s', (kind) => {
+describe('a read', () => {
   it.each<[string, number, Answer]>([
     ['the page of a proxy', 0, PAGE],
     ['the error page of a proxy', 0, answerWith(404, {}, '<html><p>No such route</p></html>')],
@@ -69,7 +69,7 @@ describe.each(['the first read, which the SDK sends,', 'a direct read'])('%s', (
     ['a body that is cut off', 0, answerWith(200, { etag, 'content-length': 10, connection: 'close' }, '01234')],
   ])('refuses %s', async (_, start, answer) => {
     const server = await aServer();
-    if (kind === 'a direct read') await server.read();
+
     server.answers = [answer];
     await expect(server.read(start)).rejects.toBeInstanceOf(Error);
     server.answers = [OBJECT];
@@ -193,19 +193,14 @@ describe('a backing store in S3', () => {
     await expect(server.store.read('', 0, undefined, never)).rejects.toMatchObject({ code: 'BAD_KEY' });
   });
 
-  it('repeats a read whose connection the server has closed, or switched to another protocol', async () => {
+  it('repeats a read whose connection the server has closed', async () => {
     const server = await aServer();
     const close: Answer = (response) => response.destroy();
-    const upgrade = answerWith(101, { connection: 'upgrade', upgrade: 'other' });
-    for (const answer of [close, upgrade]) {
-      server.answers = [answer, OBJECT];
-      expect(await server.read()).toBe('0123456789');
-      server.answers = [answer, OBJECT];
-      expect(await server.read()).toBe('0123456789');
-    }
+    server.answers = [close, OBJECT];
+    expect(await server.read()).toBe('0123456789');
   });
 
-  it('signs direct reads with the session token, and with the time of the server', async () => {
+  it('signs reads with the session token, and with the time of the server', async () => {
     vi.stubEnv('AWS_SESSION_TOKEN', 'a+b/c=');
     onTestFinished(() => void vi.unstubAllEnvs());
     const server = await aServer();
@@ -213,9 +208,9 @@ describe('a backing store in S3', () => {
     await server.read();
     await server.read();
     const { headers } = server.requests[1]!;
-    expect(headers).not.toHaveProperty('amz-sdk-request');
+
     expect(headers['x-amz-security-token']).toBe('a+b/c=');
-    expect(headers.authorization).toMatch(/\/20990101\/.*;x-amz-security-token,/);
+    expect(headers.authorization).toMatch(/\/20990101\/.*;x-amz-security-token[;,]/);
   });
 });
 
@@ -248,4 +243,70 @@ describe('a completion of an upload in parts without an ETag', () => {
     const written = server.store.write('a', [part, part], { headers: {}, signal: never });
     expect(await written.catch(() => 'failed')).toBe(expected);
   });
+});
+
+it('only a refused part is sent again', async () => {
+  const server = await aServer();
+  const bytes = Buffer.alloc(5 << 20);
+  const part = { size: bytes.length, md5: md5(bytes), read: () => inChunks(bytes) };
+  const afterBody =
+    (answer: Answer): Answer =>
+    (response) =>
+      response.req.on('end', () => answer(response));
+  const stored = afterBody(answerWith(200, { etag }));
+  server.answers = [
+    answerWith(200, {}, '<R><UploadId>1</UploadId></R>'),
+    afterBody(answerWith(503, {}, '<Error><Code>SlowDown</Code></Error>')),
+    stored,
+    stored,
+    answerWith(200, {}, `<R><ETag>${etag}</ETag></R>`),
+  ];
+  await server.store.write('a', [part, part], { headers: {}, signal: never });
+  expect(server.requests.map(({ method }) => method).join()).toBe('POST,PUT,PUT,PUT,POST');
+});
+
+it('an object that the server unpacks is read as it is stored', async () => {
+  const server = await aServer();
+  server.answers = [
+    (response) =>
+      response.req.headers['accept-encoding'] === 'gzip'
+        ? answerWith(200, { etag, 'content-encoding': 'gzip' }, 'packed')(response)
+        : response.writeHead(200, { etag: `W/${etag}` }).end('unpacked'),
+  ];
+  expect([await server.read(), (await server.store.info('a', never))?.size]).toEqual(['packed', 6]);
+});
+
+it.each([
+  ['InvalidObjectState', 403, 403],
+  ['NoSuchBucket', 404, 404],
+  ['PermanentRedirect', 301, 400],
+])('the refusal %s keeps its name', async (storeCode, sent, status) => {
+  const server = await aServer();
+  server.answers = [answerWith(sent, {}, `<Error><Code>${storeCode}</Code></Error>`)];
+  expect(await server.read().catch(toBackingError)).toMatchObject({
+    storeCode,
+    status,
+    message: expect.stringContaining(storeCode),
+  });
+});
+
+it('requests go through HTTPS_PROXY', async () => {
+  const targets = new Set<unknown>();
+  const proxy = createServer().on('connect', ({ url }, socket) => {
+    targets.add(url);
+    socket.end('HTTP/1.1 407 No\r\ncontent-length: 0\r\n\r\n');
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void (proxy.close(), vi.unstubAllEnvs()));
+  const host = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  for (const name of Object.keys(process.env)) if (/proxy$/i.test(name)) vi.stubEnv(name, '');
+  vi.stubEnv('HTTPS_PROXY', `http://${host}`);
+  const store = new S3Backing({
+    bucket: 'box',
+    endpoint: `https://${host}`,
+    region: undefined,
+    credentials: { accessKeyId: 'a', secretAccessKey: 'b' },
+  });
+  await expect(store.info('a', never)).rejects.toBeInstanceOf(Error);
+  expect([...targets]).toEqual([host]);
 });

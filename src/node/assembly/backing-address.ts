@@ -12,6 +12,7 @@
  *            lets a cluster of one node acknowledge writes that are only in its memory
  *   fresh    how long a cached object is served without revalidation
  *   verify   the largest object that is read completely in order to verify a range of it
+ *   delay    how long a changed document waits for further changes before it is saved
  *   as       the name of the bucket in the cluster, if it differs from the name in the backing store
  */
 import { basename, dirname, join } from 'node:path';
@@ -30,6 +31,8 @@ import type { NodeOptions } from './node-options.js';
 const DEFAULT_FRESH = '60s';
 /** About as much as S3 sends over one connection in a second. */
 const DEFAULT_VERIFY = '64mb';
+/** Without `verify`, a shorter range fetches only its slices. The clients of AWS download whole objects in such ranges. */
+const MIN_VERIFIED_RANGE = 8 << 20;
 /** Timeout for checking a folder at startup. The node then starts anyway, because a network drive may just hang. */
 const FOLDER_TIMEOUT_MS = 5_000;
 const KNOWN_FORMS = 'it begins with s3://BUCKET or file:///FOLDER';
@@ -87,6 +90,7 @@ async function openBackingStore(
     write: writeText = 'behind',
     fresh = DEFAULT_FRESH,
     verify = DEFAULT_VERIFY,
+    delay = '0s',
     ...settings
   } = Object.fromEntries(url.searchParams);
   const write = writeText.toLowerCase();
@@ -95,6 +99,8 @@ async function openBackingStore(
   if (!['behind', 'through', 'unsafe'].includes(write))
     throw addressError(address, 'write is behind, through or unsafe');
   if (freshMs === undefined || freshMs === 0) throw addressError(address, 'fresh is a time like 60s');
+  const delayMs = parseDuration(delay);
+  if (delayMs === undefined) throw addressError(address, 'delay is a time like 10s');
   if (maxVerifiedBytes === undefined) throw addressError(address, 'verify is a size like 64mb, or all');
   if (name !== undefined) parseOrBadConfig(address, () => checkBucket(name));
   const [, openCustom] = Object.entries(customStores).find(([scheme]) => url.protocol === `${scheme}:`) ?? [];
@@ -107,6 +113,8 @@ async function openBackingStore(
     isUnsafe: write === 'unsafe',
     freshMs,
     maxVerifiedBytes,
+    minVerifiedRange: url.searchParams.has('verify') ? 0 : MIN_VERIFIED_RANGE,
+    delayMs,
     ...store,
     bucket: name ?? store.bucket,
   };

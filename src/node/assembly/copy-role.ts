@@ -54,10 +54,6 @@ export class CopyRole implements Role {
     return false;
   }
 
-  async hasUnbackedObjects(): Promise<boolean> {
-    return false;
-  }
-
   mayMeasureMemory(now: number): boolean {
     return this.#host.drivers.claimMeasurement(now);
   }

@@ -40,7 +40,7 @@ import type { Credentials } from '../access/credentials.js';
 import { Strangers } from '../access/strangers.js';
 import { RefusalLog } from '../http/refusal-log.js';
 import type { S3RequestContext } from '../frontends/s3/s3-requests.js';
-import { isSigned } from '../frontends/s3/is-signed.js';
+import { isSigned, hasSignedUrl } from '../frontends/s3/is-signed.js';
 import { createHttpServer } from '../http/server.js';
 import { closeWhenIdle, endWith, refuse } from '../http/refuse-connection.js';
 import { answerSlice, isSliceRequest } from '../http/slice-requests.js';
@@ -235,6 +235,14 @@ export class Listener {
     const bucket = answerS3 && this.#hosts.subdomain(headers.host);
     // S3 clients may name the bucket as a subdomain. `subdomain` has then verified the rest of the host already.
     const hostRefusal = bucket === undefined ? this.#hosts.refusal(headers.host) : undefined;
+    // A presigned link is its own permission in any page, but only a node with a secret verifies it.
+    if (
+      answerS3 !== undefined &&
+      hostRefusal === undefined &&
+      hasSignedUrl(request) &&
+      this.#handlers?.access.isOpen === false
+    )
+      return answerS3(request, response, { bucket, refusal: undefined });
     // Also refuse requests with which a foreign web page embeds content of this node, for example as an image.
     const refusal = hostRefusal ?? this.#origins.embeddingRefusal(headers);
     if (refusal !== undefined) this.#refuseRequest(response, refusal);

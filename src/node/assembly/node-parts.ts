@@ -310,14 +310,10 @@ export class NodeParts {
       secret,
       log,
       connectionMemory: this.connectionMemory,
-      hasUnbackedObjects: () => this.role.hasUnbackedObjects(),
+      slices: () => (this.host === undefined ? this.objects.backups : undefined),
       onRestored: (writes, timestamp) => {
         this.endUnknownNodes();
-        const { members, savedMembers } = this.replicator.membership;
-        const isOnlyMember = [...members.others(), ...savedMembers.unmet].length === 0;
-        // `noteRestore` lets newer objects in a backing store win over the restored documents. With other members that
-        // is unsafe, because a newer object could come from a member that lacks the restored writes.
-        if (isOnlyMember) this.objects.collections.noteRestore(writes, timestamp);
+        if (this.role.hasObjectWork) this.objects.collections.noteRestore(writes, timestamp);
       },
     });
   }

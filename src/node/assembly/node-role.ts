@@ -44,10 +44,6 @@ export class NodeRole implements Role {
     return thisThread.isSibling(node);
   }
 
-  async hasUnbackedObjects(): Promise<boolean> {
-    return this.objects.hasUnbackedObjects();
-  }
-
   mayMeasureMemory(): boolean {
     return true;
   }

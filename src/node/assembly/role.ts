@@ -63,8 +63,7 @@ export interface Role {
   readonly hasObjectWork: boolean;
   /** Whether a member ends together with this one. */
   isSibling(this: void, node: string): boolean;
-  /** Whether a backup of the store would lack the contents of objects. */
-  hasUnbackedObjects(): Promise<boolean>;
+
   /** Whether this step of the driver may measure the memory of the process. */
   mayMeasureMemory(now: number): boolean;
 

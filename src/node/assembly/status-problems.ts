@@ -80,14 +80,15 @@ function objectProblems(status: ObjectsStatus, now: number): string[] {
 }
 
 function uploadQueueProblems(bucket: string, queue: QueueStatus, now: number): string[] {
-  const { waiting, failedKey, problem } = queue;
+  const { waiting, failedKey, problem, blocking } = queue;
   const oldest = queue.oldest ?? now;
   if (problem === undefined && now - oldest < LATE_UPLOAD_MS) return [];
   const [changes, are, which] = waiting === 1 ? ['change', 'is', 'that of'] : ['changes', 'are', 'among them'];
   const subject = `${waiting} ${changes} of the bucket ${bucket} since ${timeOfDay(oldest)}`;
   const line = `BACKING_STORE_FAILED: ${subject} ${are} not in its backing store yet`;
-  if (problem === undefined) return [line];
-  return [`${line}, ${which} ${JSON.stringify(failedKey)}: ${problem}; see merganser failed-uploads`];
+  const held = blocking ? `; the upload of ${JSON.stringify(blocking.key)} holds back ${blocking.held} more` : '';
+  if (problem === undefined) return [line + held];
+  return [`${line}, ${which} ${JSON.stringify(failedKey)}: ${problem}${held}; see merganser failed-uploads`];
 }
 
 /** A linked peer that is further behind than this is reported. */

@@ -193,7 +193,7 @@ export class Copy {
   }
 
   async #takeDataOf(previous: Copy): Promise<void> {
-    const backup = writeBackup(previous.parts.engine.replica, this.node.cluster, undefined, false);
+    const backup = writeBackup(previous.parts.engine.replica, this.node.cluster, undefined);
     await restoreBackup(this.parts.engine, new StreamedFile(backup), undefined);
   }
 

@@ -17,6 +17,7 @@ import { FORMAT, PARTITIONED_FORMAT } from './backup.js';
 import { type Readable, RecordReader } from './records.js';
 import { StreamedFile } from './streamed-file.js';
 import { Turn } from '../../objects/turn.js';
+import type { SliceSink } from '../../objects/backup-slices.js';
 
 /** The first byte of JSON records. No message begins with it. */
 const BRACE = 0x7b;
@@ -27,6 +28,7 @@ export interface BackupVisitor {
   progress?(share: number): void;
   /** Called with each message. */
   message?(bytes: Uint8Array): void;
+  readonly slices?: SliceSink | undefined;
 }
 
 /**
@@ -61,6 +63,11 @@ async function readRecords(records: BackupDecoder, visitor: BackupVisitor): Prom
     // Yield to the event loop explicitly, because reading a stream that is already in memory never does.
     if (turn.isOver) await turn.next();
     const record = await records.next();
+    const [sliceLine, name = ''] = /^slice (\S+)\n/.exec(String.fromCharCode(...record.subarray(0, 64))) ?? [];
+    if (sliceLine !== undefined) {
+      await visitor.slices?.write(name, record.subarray(sliceLine.length));
+      continue;
+    }
     const fields = fieldsOf(record);
     if (fields === undefined) {
       if (heldBack !== undefined) visitor.message?.(heldBack);
@@ -85,8 +92,8 @@ export function fieldsOf(record: Uint8Array): Readonly<Record<string, unknown>> 
 }
 
 /** Errors: BAD_BACKUP. */
-export function endOf({ time, keys }: Readonly<Record<string, unknown>>): BackupEnd {
-  return { time: checkText('time', time), keys: Number(keys) };
+export function endOf({ time, keys, lacksObjectBytes }: Readonly<Record<string, unknown>>): BackupEnd {
+  return { time: checkText('time', time), keys: Number(keys), ...(lacksObjectBytes === true && { lacksObjectBytes }) };
 }
 
 /** Throws BAD_BACKUP unless the backup has `count` partitions. */
@@ -110,6 +117,7 @@ export async function restoreBackup(
   secret: ClusterSecret | undefined,
   around = (merge: () => void): void => merge(),
   copy?: JournalReader,
+  slices?: SliceSink,
 ): Promise<BackupSummary & { readonly deleted: number }> {
   const { replica } = store;
   const reader = new JournalReader(replica, { isBackup: true });
@@ -121,12 +129,17 @@ export async function restoreBackup(
     around(() => reader.read(bytes));
   };
   try {
-    const summary = await readAndClose(file, { header: (header) => checkPartitions(header, 1), message }, secret);
+    const summary = await readAndClose(
+      file,
+      { header: (header) => checkPartitions(header, 1), message, slices },
+      secret,
+    );
     return { ...summary, deleted: reader.deletedKeys };
   } catch (error) {
     throw explainError(error);
   } finally {
     reader.close();
+    slices?.close();
   }
 }
 

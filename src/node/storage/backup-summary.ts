@@ -11,10 +11,7 @@ export interface BackupHeader {
   readonly node: string;
   /** The number of partitions, if there are several. */
   readonly partitions?: number;
-  /**
-   * Set if the backup omits the contents of some objects. Backups never contain the bytes of objects, so this is the
-   * case if a bucket without a backing store (such as S3) had objects when the backup began.
-   */
+  /** Set by earlier releases, whose backups have no bytes of objects, if a bucket without a backing store had objects. */
   readonly lacksObjectBytes?: true;
 }
 
@@ -24,6 +21,8 @@ export interface BackupEnd {
   readonly time: string;
   /** The number of keys at that time. */
   readonly keys: number;
+  /** Set if no reachable node had the bytes of some objects. */
+  readonly lacksObjectBytes?: true;
 }
 
 /** What a restore has done with the keys that were deleted after the backup. */

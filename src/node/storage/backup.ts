@@ -2,9 +2,10 @@
  * Backups: all data of one moment in one file, in the records and messages of a journal (records.ts,
  * sync/journal/journal-writer.ts). This file writes them, and backup-reader.ts reads them.
  *
- *   header: JSON with the format, the cluster, the node, and whether bytes of objects are left out
+ *   header: JSON with the format, the cluster and the node
  *   all data, as one full frame of replication in many messages; JSON records with the progress lie between them
- *   end: JSON with the time that the backup shows, and the number of keys
+ *   the slices of the objects that no backing store has: `slice NAME`, a line feed, and the bytes
+ *   end: JSON with the time that the backup shows, the number of keys, and whether bytes of objects are missing
  *
  * Each of these records is followed by one with its signatures as JSON (backup-signature.ts): `{}` if the cluster
  * has no secret.
@@ -26,6 +27,7 @@ import { SignedRecords } from './backup-signature.js';
 import { RecordEncoder } from './records.js';
 import { Turn, TURN_MS } from '../../objects/turn.js';
 import { foregroundNow, shareOfLargeFrames } from '../runtime/work-clock.js';
+import type { SliceSource } from '../../objects/backup-slices.js';
 
 /** The number of the format. It rises when older releases can no longer read backups. */
 export const FORMAT = 1;
@@ -44,21 +46,20 @@ export async function* writeBackup(
   replica: Replica,
   cluster: string,
   secret: ClusterSecret | undefined,
-  lacksObjectBytes = false,
+  slices?: SliceSource,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const records = new BackupEncoder(secret);
   const writer = new JournalWriter(replica, { frameBytes: FRAME_BYTES, isBackup: true });
   const unread = new UnreadParts(replica);
+  let end: Partial<BackupEnd> = {};
   try {
     yield records.json({
       merganserBackup: FORMAT,
       cluster,
       node: replica.node,
-      ...(lacksObjectBytes && { lacksObjectBytes }),
     } satisfies BackupHeader);
     let bytesSinceProgress = 0;
     const turn = new Turn();
-    let end: Partial<BackupEnd> = {};
     let runsAhead = false;
     // A new journal writer begins with a *checkpoint*, a copy of all data. The backup consists of that checkpoint.
     while (!writer.isComplete) {
@@ -84,13 +85,29 @@ export async function* writeBackup(
       // that runs ahead gets longer slices under load, so that it outpaces the writes.
       if (message === undefined || turn.isOver) await nextTurn(turn, runsAhead);
     }
-    unread.add(records.json(end));
     for (const part of unread.takeAll()) {
       yield part;
       if (turn.isOver) await turn.next();
     }
   } finally {
     writer.close();
+  }
+  const hasAllBytes = slices === undefined || (yield* encodeSlices(slices, records));
+  yield records.json({ ...end, ...(!hasAllBytes && { lacksObjectBytes: true }) });
+}
+
+/** Returns false if bytes are missing. */
+async function* encodeSlices(
+  source: SliceSource,
+  records: BackupEncoder,
+): AsyncGenerator<Uint8Array, boolean, undefined> {
+  const turn = new Turn();
+  for (const slices = source.read(); ;) {
+    const next = await slices.next();
+    if (next.done === true) return next.value;
+    const [name, bytes] = next.value;
+    yield records.encode(joinBytes([utf8(`slice ${name}\n`), bytes]));
+    if (turn.isOver) await turn.next();
   }
 }
 

@@ -12,6 +12,7 @@ import type { BackupSummary, RestoreOptions } from './backup-summary.js';
 import { DownloadLimit } from './download-limit.js';
 import { StreamedFile } from './streamed-file.js';
 import { Undelete } from './undelete.js';
+import type { BackupSlices } from '../../objects/backup-slices.js';
 
 export interface BackupsOptions {
   readonly store: Engine;
@@ -21,11 +22,8 @@ export interface BackupsOptions {
   readonly log: NodeLog;
   /** The memory budget for connections. The buffer of a restore counts against it. */
   readonly connectionMemory: ConnectionMemory;
-  /**
-   * Whether a bucket without a backing store has objects. A backup lacks the bytes of objects, so it records this flag,
-   * and the command line warns of it.
-   */
-  readonly hasUnbackedObjects: () => Promise<boolean>;
+  /** Undefined in the copy of a partition, which has no objects. */
+  readonly slices: () => BackupSlices | undefined;
   /**
    * Called in the turn of the event loop in which a backup has been merged. The node uses the arguments to backdate the
    * restored documents, so that they do not overwrite newer objects in a backing store.
@@ -51,13 +49,16 @@ export class Backups {
   }
 
   async *#stream(): AsyncGenerator<Uint8Array, void, undefined> {
-    const { store, cluster, secret, log, hasUnbackedObjects } = this.#options;
+    const { store, cluster, secret, log } = this.#options;
+    const slices = await this.#options.slices()?.beginBackup();
     try {
-      yield* writeBackup(store.replica, cluster, secret, await hasUnbackedObjects());
+      yield* writeBackup(store.replica, cluster, secret, slices);
     } catch (error) {
       // Log the reason, because a download that has begun can no longer report it to the client.
       if (error instanceof MerganserError) log.warn({ code: error.code }, `ended a backup: ${error.message}`);
       throw error;
+    } finally {
+      slices?.close();
     }
   }
 
@@ -76,7 +77,14 @@ export class Backups {
       const before = replica.vv.clone();
       const undeletion = undelete ? new Undelete(store, log) : undefined;
       // Without a secret, `restoreBackup` does not verify the signature.
-      const summary = await restoreBackup(store, file, unsigned ? undefined : secret, around, undeletion?.reader);
+      const summary = await restoreBackup(
+        store,
+        file,
+        unsigned ? undefined : secret,
+        around,
+        undeletion?.reader,
+        this.#options.slices()?.beginRestore(),
+      );
       log.info({ ...summary }, 'merged a backup');
       const writes = new VersionVector();
       for (const [actor, dot] of replica.vv.dots.entries()) {

@@ -30,6 +30,49 @@ export interface BackedPart {
   readonly md5: string;
   /** Returns the bytes. Can be called again for another attempt. */
   read(this: void): AsyncIterable<Uint8Array>;
+  /** Set if the bytes still arrive from a client. They can be read only once, and `md5` is empty until their end. */
+  readonly isStreamed?: true;
+}
+
+/** An object, or a range of it, that is copied. `end` is excluded. */
+export interface BackedSource {
+  readonly store: BackingStore;
+  readonly key: string;
+  readonly etag: string;
+  readonly range?: { readonly start: number; readonly end: number };
+}
+
+export interface BackedUpload {
+  readonly key: string;
+  readonly id: string;
+}
+
+export interface NumberedPart extends BackedPart {
+  readonly number: number;
+  /** Set if the upload has the part already. It cannot be read then. */
+  readonly etag?: string | undefined;
+}
+
+/** Uploads in parts. `begin` returns an id; `put`, `copy` and `complete` return ETags. */
+export interface BackedUploads {
+  begin(key: string, headers: StoredHeaders, signal: AbortSignal): Promise<string>;
+  put(upload: BackedUpload, number: number, part: BackedPart, signal: AbortSignal): Promise<string>;
+  /** Undefined if the store cannot copy from this source. */
+  copy?(
+    upload: BackedUpload,
+    number: number,
+    source: Required<BackedSource>,
+    signal: AbortSignal,
+  ): Promise<string | undefined>;
+  /** Sends the parts without an ETag, and creates the object. Errors: VERSION_CHANGED. */
+  complete(upload: BackedUpload, parts: readonly NumberedPart[], write: BackedWrite): Promise<string>;
+  abort(upload: BackedUpload): Promise<void>;
+}
+
+/** The tags of objects, encoded as in the header `x-amz-tagging`. */
+export interface BackedTags {
+  get(key: string, signal: AbortSignal): Promise<string>;
+  set(key: string, tags: string, signal: AbortSignal): Promise<void>;
 }
 
 /** The options of a write. `Condition` adds preconditions on the current ETag: `ifMatch` and `ifNoneMatch`. */
@@ -39,6 +82,14 @@ export interface BackedWrite extends Condition {
 }
 
 export interface BackingStore {
+  /** Without this, all parts of an upload must fit into the cache. */
+  readonly uploads?: BackedUploads;
+  /** Without this, tags are a stored header. */
+  readonly tags?: BackedTags;
+  /** Whether the store obeys the headers of S3 for server-side encryption and storage classes. */
+  readonly hasStorageOptions?: boolean;
+  /** Copies an object, with new headers and no condition. Returns its ETag; undefined if the source is out of reach. */
+  copy?(key: string, source: BackedSource, write: BackedWrite, keepsTags: boolean): Promise<string | undefined>;
   /** Throws BAD_KEY for a key that the store never accepts, so that the cluster does not acknowledge such a write. */
   checkKey?(key: string): void;
   /**
@@ -54,8 +105,15 @@ export interface BackingStore {
   /**
    * Returns the bytes from `start` to the end, of which the caller may read only some. Undefined if the object does not
    * exist. Errors: VERSION_CHANGED if `etag` is given and the object has another ETag.
+   * @param end if given, the caller reads nothing from this offset on
    */
-  read(key: string, start: number, etag: string | undefined, signal: AbortSignal): Promise<BackedContent | undefined>;
+  read(
+    key: string,
+    start: number,
+    etag: string | undefined,
+    signal: AbortSignal,
+    end?: number,
+  ): Promise<BackedContent | undefined>;
   /**
    * The size of a part of the object with this ETag; undefined if the store does not report it.
    * @param number the part number, counted from 1

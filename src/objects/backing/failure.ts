@@ -11,6 +11,26 @@ export class UnreadableObjectError extends MerganserError {
   }
 }
 
+/** A refusal that no retry can fix. S3 clients receive it under the name that the store has given it. */
+export class StoreRefusal extends MerganserError {
+  readonly storeCode: string;
+  readonly status: number;
+
+  constructor(storeCode: string, status: number, message: string) {
+    super('BACKING_STORE_FAILED', message);
+    this.storeCode = storeCode;
+    this.status = status;
+  }
+
+  override withNewStack(): MerganserError {
+    return new StoreRefusal(this.storeCode, this.status, this.message);
+  }
+}
+
+/** Errors without a name from the store, and those that a retry can fix despite their status. */
+const NOT_PERMANENT =
+  /^(?:\d+|Error|Unknown.*|NotFound|RequestTime.*|BadDigest|IncompleteBody|ExpiredToken|.*Throttl.*)$/;
+
 interface StoreError extends Error {
   readonly code?: string;
   /** Set by the SDK for S3. */
@@ -24,5 +44,17 @@ export function toBackingError(error: unknown): MerganserError {
   const isMessageUseless = message === '' || message === 'UnknownError';
   const reason = isMessageUseless ? (code ?? name) : message;
   const status = $metadata?.httpStatusCode === undefined ? '' : ` (HTTP status ${$metadata.httpStatusCode})`;
+  const { httpStatusCode = 0 } = $metadata ?? {};
+  if ([301, 400, 403, 404, 405].includes(httpStatusCode) && !NOT_PERMANENT.test(name)) {
+    const remedy = /^(?:PermanentRedirect|AuthorizationHeaderMalformed)$/.test(name)
+      ? '; check the region in --objects'
+      : '';
+    // A client would follow a redirection, although it is the node that has the wrong address.
+    return new StoreRefusal(
+      name,
+      Math.max(400, httpStatusCode),
+      `the backing store answers ${name}: ${reason}${status}${remedy}`,
+    );
+  }
   return new MerganserError('BACKING_STORE_FAILED', `the backing store of objects has failed: ${reason}${status}`);
 }

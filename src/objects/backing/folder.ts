@@ -24,10 +24,18 @@ import { InOrder } from '../in-order.js';
 import type { Condition, ListOptions, ObjectPage } from '../object-store.js';
 import { ignoreMissing, PRIVATE_FILE, PRIVATE_FOLDER } from '../slices/disk-tier.js';
 import { syncFolder } from '../sync-folder.js';
-import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
+import type {
+  BackedContent,
+  BackedInfo,
+  BackedPart,
+  BackedWrite,
+  BackingStore,
+  BackedUploads,
+} from './backing-store.js';
 import { UnreadableObjectError } from './failure.js';
 import { describeParts, joinParts, listKeys } from './kit.js';
 import { encodeDescription, readDescription } from './folder-description.js';
+import { folderUploads } from './folder-uploads.js';
 
 /** The beginning of the names of files that are being written. It occurs in no encoded key. */
 const UNFINISHED = '~new-';
@@ -37,6 +45,7 @@ const NAME_CHARACTERS = 200;
 const NAMES_AT_ONCE = 1000;
 
 export class FolderBacking implements BackingStore {
+  readonly uploads: BackedUploads;
   readonly #folder: string;
   /** Serialises the writes and deletions of each file. Keys are passed in lower case, so that twins share a lock. */
   readonly #fileLocks = new InOrder();
@@ -44,6 +53,7 @@ export class FolderBacking implements BackingStore {
 
   constructor(folder: string) {
     this.#folder = folder;
+    this.uploads = folderUploads(this, join(folder, UNFINISHED));
   }
 
   /**

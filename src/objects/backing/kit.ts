@@ -13,12 +13,13 @@ import type { BackedInfo, BackedPart } from './backing-store.js';
 
 /** The bytes of all parts. Errors: BAD_CHECKSUM at the end of a part that does not match its MD5. */
 export async function* joinParts(parts: readonly BackedPart[]): AsyncGenerator<Uint8Array, void, undefined> {
-  for (const { md5, read } of parts) {
+  for (const part of parts) {
     const hash = createHash('md5');
-    for await (const chunk of read()) {
+    for await (const chunk of part.read()) {
       hash.update(chunk);
       yield chunk;
     }
+    const { md5 } = part;
     if (hash.digest('hex') !== md5) throw new MerganserError('BAD_CHECKSUM', `the bytes do not have the MD5 ${md5}`);
   }
 }

@@ -31,6 +31,17 @@ export async function withKnownErrors<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
+/** Whether S3 expects a request to be repeated, as after `SlowDown` or a broken connection. */
+export function isTransient(error: unknown): boolean {
+  const { name, code, $metadata } = error as Partial<S3ServiceException & NodeJS.ErrnoException>;
+  return (
+    [429, 500, 502, 503, 504].includes($metadata?.httpStatusCode ?? 0) ||
+    name === 'RequestTimeout' ||
+    code === 'ECONNRESET' ||
+    code === 'EPIPE'
+  );
+}
+
 export function versionChanged(): MerganserError {
   return new MerganserError('VERSION_CHANGED', 'the object in S3 is not the one that the request expects');
 }

@@ -7,6 +7,7 @@ import { ALGORITHMS } from '../checksums.js';
 import { parseHttpDate } from '../http-date.js';
 import type { NamedChecksum, StoredHeaders } from '../object-store.js';
 import type { BackedInfo, BackedWrite } from './backing-store.js';
+import { STORAGE_HEADERS } from '../storage-headers.js';
 
 /** Maps stored headers to the parameters with which the SDK sets them. */
 const PARAMETER_BY_HEADER = {
@@ -16,6 +17,7 @@ const PARAMETER_BY_HEADER = {
   'content-language': 'ContentLanguage',
   'content-type': 'ContentType',
   expires: 'Expires',
+  ...STORAGE_HEADERS,
 } as const;
 export const METADATA_PREFIX = 'x-amz-meta-';
 const NOT_ASCII = /[^\t -~]/g;
@@ -25,11 +27,26 @@ const ETAG_OF_PARTS = /^([0-9a-f]{32})-([2-9]|[1-9]\d{1,3}|10000)$/;
 /** A checksum in Base64. A composite checksum (computed from those of parts) ends with `-` and the number of parts. */
 const CHECKSUM = /^[\w+/]+={0,2}(?:-(?:[1-9]\d{0,3}|10000))?$/;
 
-/** Whether an answer has exactly the bytes of an object from `start` to its end. */
-export function hasBytesFrom(start: number, size: number, { statusCode, headers }: IncomingMessage): boolean {
+/** Whether an answer has exactly the bytes of an object from `start` to `end`, or to its end. */
+export function hasBytesFrom(
+  start: number,
+  size: number,
+  { statusCode, headers }: IncomingMessage,
+  end: number = size,
+): boolean {
   const range = headers['content-range'];
   if (range === undefined) return start === 0 && statusCode === 200;
-  return range === `bytes ${start}-${size - 1}/${size}`;
+  return range === `bytes ${start}-${end - 1}/${size}` && Number(headers['content-length']) === end - start;
+}
+
+/** Whether the server seems to have unpacked an object with `Content-Encoding: gzip`, as those of Google and R2 do. */
+export function isDecompressed(headers: IncomingHttpHeaders): boolean {
+  if (headers['content-encoding'] !== undefined) return false;
+  return (
+    headers['x-goog-stored-content-encoding'] === 'gzip' ||
+    headers['content-length'] === undefined ||
+    headers.etag?.startsWith('W/') === true
+  );
 }
 
 /** Describes an object by the headers of an answer that has its bytes from `start` on. */
@@ -45,7 +62,7 @@ export function infoOf(key: string, answer: IncomingHttpHeaders, start: number):
     if (Object.hasOwn(PARAMETER_BY_HEADER, name) || name.startsWith(METADATA_PREFIX))
       headers[name] = String(answer[name]);
   const etag = etagOf({ ETag: answer.etag });
-  const size = start + Number(length);
+  const size = Number(/\/(\d+)$/.exec(answer['content-range'] ?? '')?.[1] ?? start + Number(length));
   return {
     key,
     size,

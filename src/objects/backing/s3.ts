@@ -5,6 +5,9 @@
  * An HTTP status alone proves nothing, because a proxy can answer in place of the server. So each answer must also have
  * the headers or XML elements that S3 sends with it. In error messages, "it" is the server.
  */
+import { setTimeout as delay } from 'node:timers/promises';
+import { getProxyForUrl } from 'proxy-from-env';
+import { HttpsProxyAgent } from 'https-proxy-agent';
 import {
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,
@@ -19,6 +22,11 @@ import {
   S3Client,
   type S3ServiceException,
   UploadPartCommand,
+  CopyObjectCommand,
+  UploadPartCopyCommand,
+  GetObjectTaggingCommand,
+  PutObjectTaggingCommand,
+  DeleteObjectTaggingCommand,
 } from '@aws-sdk/client-s3';
 import { Agent, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
@@ -29,7 +37,18 @@ import { MIN_PART_BYTES } from '../expected-checksum.js';
 import { compareUtf8 } from '../../base/text-order.js';
 import { isCommonPrefix } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
-import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
+import type {
+  BackedContent,
+  BackedInfo,
+  BackedPart,
+  BackedWrite,
+  BackingStore,
+  BackedSource,
+  BackedTags,
+  BackedUpload,
+  BackedUploads,
+  NumberedPart,
+} from './backing-store.js';
 import { UnreadableObjectError } from './failure.js';
 import {
   conditionOf,
@@ -42,8 +61,11 @@ import {
   percentEncoded,
   quoted,
   unquoted,
+  isDecompressed,
 } from './s3-headers.js';
-import { ignoringErrors, versionChanged, withKnownErrors } from './s3-errors.js';
+import { ignoringErrors, versionChanged, withKnownErrors, isTransient } from './s3-errors.js';
+import { backoff } from '../../base/backoff.js';
+import { CLASS_HEADER, decodeTags, encodeTags, isStorageHeader, TAGS_HEADER } from '../storage-headers.js';
 
 export interface S3Options {
   readonly bucket: string;
@@ -63,6 +85,10 @@ const LAST_CHARACTER = '\u{10ffff}';
 /** An uploaded body up to this length is buffered in memory. A longer one is streamed. */
 const MAX_BUFFERED_BYTES = 4 << 20;
 const SILENCE_MS = 30_000;
+const PARTS_AT_ONCE = 4;
+/** The SDK does not retry a request with a stream, so this class does. */
+const STREAM_ATTEMPTS = 5;
+const MAX_ACCEPTED_OPTIONS = 1000;
 /** Without this header, a server or proxy may compress its answer (RFC 9110, section 12.5.3). */
 const AS_STORED = { 'accept-encoding': 'identity' } as const;
 /** Without this header, S3 omits the checksum of an object. */
@@ -89,7 +115,7 @@ interface Target {
 interface SentBody {
   readonly Body: Readable | Buffer;
   readonly ContentLength: number;
-  readonly ContentMD5: string;
+  readonly ContentMD5?: string;
 }
 
 /** The fields that the middleware of `#exposeHttpExchange` adds to each result of the SDK. */
@@ -101,18 +127,71 @@ interface HttpExchange {
 export class S3Backing implements BackingStore {
   readonly #client: S3Client;
   readonly #bucket: string;
-  /** Whether a custom endpoint is configured, so that the server may not be Amazon S3. */
-  readonly #hasEndpoint: boolean;
+  /** If set, the server may not be Amazon S3. */
+  readonly #endpoint: string | undefined;
+  /** The results of `optionsIn` with which a write has succeeded. */
+  readonly #acceptedOptions = new Set(['']);
+  readonly hasStorageOptions = true;
+
+  readonly uploads: BackedUploads = {
+    begin: async (key, headers, abortSignal) => {
+      const request = new CreateMultipartUploadCommand({ ...this.#target(key), ...parametersOf(headers) });
+      const { UploadId } = await withKnownErrors(() => this.#client.send(request, { abortSignal }));
+      if (UploadId === undefined) throw new Error('its answer lacks the id of the upload');
+      return UploadId;
+    },
+    put: async (upload, PartNumber, part, signal) =>
+      etagOf(
+        await this.#sendBody(
+          part,
+          signal,
+          (body) => new UploadPartCommand({ ...this.#upload(upload), PartNumber, ...body }),
+        ),
+      ),
+    copy: async (upload, PartNumber, source, abortSignal) => {
+      const from = this.#source(source);
+      if (from === undefined) return undefined;
+      const CopySourceRange = `bytes=${source.range.start}-${source.range.end - 1}`;
+      const request = new UploadPartCopyCommand({ ...this.#upload(upload), PartNumber, ...from, CopySourceRange });
+      return etagOf((await withKnownErrors(() => this.#client.send(request, { abortSignal }))).CopyPartResult ?? {});
+    },
+    complete: (upload, parts, write) => withKnownErrors(() => this.#complete(upload, parts, write)),
+    abort: async (upload) => void (await this.#client.send(new AbortMultipartUploadCommand(this.#upload(upload)))),
+  };
+
+  readonly tags: BackedTags = {
+    get: async (key, abortSignal) => {
+      // BAD_ARGUMENT: the server implements no tags.
+      const answer = await ignoringErrors(['BAD_ARGUMENT'], () =>
+        this.#client.send(new GetObjectTaggingCommand(this.#target(key)), { abortSignal }),
+      );
+      return encodeTags((answer?.TagSet ?? []).map(({ Key = '', Value = '' }) => [Key, Value]));
+    },
+    set: async (key, tags, abortSignal) => {
+      const target = this.#target(key);
+      await withKnownErrors(() =>
+        tags === ''
+          ? this.#client.send(new DeleteObjectTaggingCommand(target), { abortSignal })
+          : this.#client.send(new PutObjectTaggingCommand({ ...target, Tagging: { TagSet: decodeTags(tags) } }), {
+              abortSignal,
+            }),
+      );
+    },
+  };
 
   constructor({ bucket, endpoint, region, credentials, silenceMs = SILENCE_MS }: S3Options) {
     this.#bucket = bucket;
-    this.#hasEndpoint = [endpoint, process.env['AWS_ENDPOINT_URL_S3'], process.env['AWS_ENDPOINT_URL']].some(Boolean);
+    this.#endpoint = [endpoint, process.env['AWS_ENDPOINT_URL_S3'], process.env['AWS_ENDPOINT_URL']].find(Boolean);
+    const url =
+      this.#endpoint ?? `https://${bucket}.s3.${region ?? process.env['AWS_REGION'] ?? 'us-east-1'}.amazonaws.com`;
+    // The SDK ignores HTTPS_PROXY and NO_PROXY.
+    const proxy = url.startsWith('https:') ? getProxyForUrl(url) : '';
     // Silence the SDK's warning that it will drop this version of Node.js. The SDK is pinned, so users are unaffected.
     process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
     // Use agents without a connection limit. With the SDK's limit of 50, fifty slow readers would block all requests.
     const connections = {
       httpAgent: new Agent({ keepAlive: true }),
-      httpsAgent: new HttpsAgent({ keepAlive: true }),
+      httpsAgent: proxy === '' ? new HttpsAgent({ keepAlive: true }) : new HttpsProxyAgent(proxy, { keepAlive: true }),
       socketTimeout: silenceMs,
     };
     this.#client = new S3Client({
@@ -136,14 +215,21 @@ export class S3Backing implements BackingStore {
   /** Installs a middleware that runs around each signed request, and adds an `HttpExchange` to its result. */
   #exposeHttpExchange(): void {
     this.#client.middlewareStack.add(
-      (next) => async (args) => {
-        // Forbid compression. The header is added after signing, because proxies change it.
-        Object.assign((args.request as HttpExchange).headers, AS_STORED);
-        const result = await next(args);
-        const { headers } = result.response as HttpExchange;
-        Object.assign(result.output as object, { headers });
-        return result;
-      },
+      (next, { commandName }) =>
+        async (args) => {
+          // Forbid compression. The header is added after signing, because proxies change it.
+          Object.assign((args.request as HttpExchange).headers, AS_STORED);
+          let result = await next(args);
+          const isRead = commandName === 'GetObjectCommand' || commandName === 'HeadObjectCommand';
+          if (isRead && isDecompressed((result.response as HttpExchange).headers)) {
+            (result.output as { Body?: Readable }).Body?.destroy();
+            Object.assign((args.request as HttpExchange).headers, { 'accept-encoding': 'gzip' });
+            result = await next(args);
+          }
+          const { headers } = result.response as HttpExchange;
+          Object.assign(result.output as object, { headers });
+          return result;
+        },
       { step: 'deserialize', priority: 'high' },
     );
   }
@@ -171,7 +257,7 @@ export class S3Backing implements BackingStore {
     if (key.split('/').some((part) => part === '.' || part === '..'))
       throw new MerganserError('BAD_KEY', 'a backing store in S3 accepts no key with . or .. between slashes');
     // MinIO reads, replaces and deletes `a` in place of `/a`. Amazon keeps them apart.
-    if (this.#hasEndpoint && key.startsWith('/'))
+    if (this.#endpoint !== undefined && key.startsWith('/'))
       throw new MerganserError('BAD_KEY', 'a backing store with an endpoint accepts no key that begins with a slash');
   }
 
@@ -180,6 +266,7 @@ export class S3Backing implements BackingStore {
    * to S3 before it answers the client, so that the client receives the error.
    */
   mayRefuse(key: string, headers: StoredHeaders, partSizes: readonly number[]): boolean {
+    if (!this.#acceptedOptions.has(optionsIn(headers))) return true;
     let headerBytes = 0;
     for (const [name, value] of Object.entries(headers)) {
       // Some servers refuse unusual characters in the name of a header.
@@ -200,6 +287,35 @@ export class S3Backing implements BackingStore {
     return { Bucket: this.#bucket, Key: key };
   }
 
+  #upload({ key, id }: BackedUpload): Target & { readonly UploadId: string } {
+    return { ...this.#target(key), UploadId: id };
+  }
+
+  /** Undefined if the source is at another server. */
+  #source({ store, key, etag }: BackedSource): { CopySource: string; CopySourceIfMatch: string } | undefined {
+    if (!(store instanceof S3Backing) || store.#endpoint !== this.#endpoint) return undefined;
+    store.checkKey(key);
+    return {
+      CopySource: `${store.#bucket}/${encodeURIComponent(key).replaceAll('%2F', '/')}`,
+      CopySourceIfMatch: quoted([etag]),
+    };
+  }
+
+  async copy(key: string, source: BackedSource, write: BackedWrite, keepsTags: boolean): Promise<string | undefined> {
+    const from = this.#source(source);
+    if (from === undefined) return undefined;
+    const request = new CopyObjectCommand({
+      ...this.#target(key),
+      ...from,
+      ...parametersOf(write.headers),
+      MetadataDirective: 'REPLACE',
+      ...(!keepsTags && { TaggingDirective: 'REPLACE' }),
+    });
+    return etagOf(
+      (await withKnownErrors(() => this.#client.send(request, { abortSignal: write.signal }))).CopyObjectResult ?? {},
+    );
+  }
+
   /** The metadata of an object; undefined if the object does not exist. */
   async info(key: string, signal: AbortSignal): Promise<BackedInfo | undefined> {
     const request = new HeadObjectCommand(this.#target(key));
@@ -210,7 +326,7 @@ export class S3Backing implements BackingStore {
       const { statusCode, headers } = (error as S3ServiceException).$response ?? {};
       // Trust a 404 only if it has a request id, which shows that it comes from S3 and not from a proxy.
       if (statusCode === 404 && headers?.['x-amz-request-id'] !== undefined) return undefined;
-      if (statusCode !== 404 && statusCode !== 403 && statusCode !== 400) throw error;
+      if (![301, 400, 403, 404].includes(statusCode ?? 0)) throw error;
     }
     // The answer to HEAD has no body with an error name. So send a GET to learn the cause, and discard its bytes.
     const content = await this.read(key, /* start */ 0, /* etag */ undefined, signal).catch((error: Error) => {
@@ -229,10 +345,11 @@ export class S3Backing implements BackingStore {
     start: number,
     etag: string | undefined,
     signal: AbortSignal,
+    end?: number,
   ): Promise<BackedContent | undefined> {
     const command = new GetObjectCommand({
       ...this.#target(key),
-      Range: start > 0 ? `bytes=${start}-` : undefined,
+      Range: start > 0 || end !== undefined ? `bytes=${start}-${end === undefined ? '' : end - 1}` : undefined,
       IfMatch: etag === undefined ? undefined : `"${etag}"`,
     });
     const output = await ignoringErrors(['NoSuchKey'], () => this.#client.send(command, { abortSignal: signal }));
@@ -240,7 +357,7 @@ export class S3Backing implements BackingStore {
     const answer = output.Body as IncomingMessage;
     try {
       const info = infoOf(key, answer.headers, start);
-      if (!hasBytesFrom(start, info.size, answer))
+      if (!hasBytesFrom(start, info.size, answer, end))
         throw new Error(`it sent other bytes of ${key} than all from ${start} on`);
       return { info, body: answer };
     } catch (error) {
@@ -274,10 +391,11 @@ export class S3Backing implements BackingStore {
     const send = (): Promise<string> =>
       isWhole ? this.#writeWhole(target, first, write) : this.#writeInParts(target, parts, write);
     const isConditional = (write.ifMatch ?? write.ifNoneMatch) !== undefined;
-    if (!isConditional) return withKnownErrors(send);
+
     // If the object does not exist, S3 refuses a condition with NoSuchKey.
-    const etag = await ignoringErrors(['NoSuchKey'], send);
+    const etag = await ignoringErrors(isConditional ? ['NoSuchKey'] : [], send);
     if (etag === undefined) throw versionChanged();
+    if (this.#acceptedOptions.size < MAX_ACCEPTED_OPTIONS) this.#acceptedOptions.add(optionsIn(write.headers));
     return etag;
   }
 
@@ -289,31 +407,45 @@ export class S3Backing implements BackingStore {
 
   /** Writes an object as a multipart upload. Returns its ETag. */
   async #writeInParts(target: Target, parts: readonly BackedPart[], write: BackedWrite): Promise<string> {
-    const { headers, signal } = write;
-    const begin = new CreateMultipartUploadCommand({ ...target, ...parametersOf(headers) });
-    const { UploadId } = await this.#client.send(begin, { abortSignal: signal });
-    const upload = { ...target, UploadId };
+    const upload = { key: target.Key, id: await this.uploads.begin(target.Key, write.headers, write.signal) };
     try {
-      const Parts = [];
-      for (const [i, part] of parts.entries()) {
-        const PartNumber = i + 1;
-        const requestWith = (body: SentBody): UploadPartCommand =>
-          new UploadPartCommand({ ...upload, PartNumber, ...body });
-        const { ETag } = await this.#sendBody(part, signal, requestWith);
-        Parts.push({ ETag, PartNumber });
-      }
-      const parameters = { ...upload, ...conditionOf(write), MultipartUpload: { Parts } };
-      const answer = await this.#client.send(new CompleteMultipartUploadCommand(parameters), { abortSignal: signal });
-      // Ceph 16 confirms the upload with an empty ETag. The object must then have the ETag of these parts.
-      if (answer.ETag !== '') return etagOf(answer);
-      const expected = etagOfParts(parts.map(({ md5 }) => md5));
-      if ((await this.info(target.Key, signal))?.etag === expected) return expected;
-      throw new Error('its answer lacks an ETag, and it has another object than the uploaded one');
+      return await this.#complete(
+        upload,
+        parts.map((part, i) => ({ ...part, number: i + 1 })),
+        write,
+      );
     } catch (error) {
       // Abort the upload, because S3 keeps charging for the parts of an unfinished one.
-      await this.#client.send(new AbortMultipartUploadCommand(upload)).catch(() => undefined);
+      await this.uploads.abort(upload).catch(() => undefined);
       throw error;
     }
+  }
+
+  /** The SDK's lib-storage would cut other parts than the client has, and so change the ETag that it has received. */
+  async #complete(upload: BackedUpload, parts: readonly NumberedPart[], write: BackedWrite): Promise<string> {
+    const { signal } = write;
+    const Parts: { PartNumber: number; ETag: string }[] = [];
+    const [rest, errors] = [parts.entries(), [] as unknown[]];
+    const sendRest = async (): Promise<void> => {
+      for (const [i, part] of rest) {
+        if (errors.length > 0) return;
+        Parts[i] = {
+          PartNumber: part.number,
+          ETag: quoted([part.etag ?? (await this.uploads.put(upload, part.number, part, signal))]),
+        };
+      }
+    };
+    await Promise.all(
+      Array.from({ length: PARTS_AT_ONCE }, () => sendRest().catch((error: unknown) => errors.push(error))),
+    );
+    if (errors.length > 0) throw errors[0];
+    const parameters = { ...this.#upload(upload), ...conditionOf(write), MultipartUpload: { Parts } };
+    const answer = await this.#client.send(new CompleteMultipartUploadCommand(parameters), { abortSignal: signal });
+    // Ceph 16 confirms the upload with an empty ETag. The object must then have the ETag of these parts.
+    if (answer.ETag !== '') return etagOf(answer);
+    const expected = etagOfParts(parts.map(({ md5, etag }) => etag ?? md5));
+    if ((await this.info(upload.key, signal))?.etag === expected) return expected;
+    throw new Error('its answer lacks an ETag, and it has another object than the uploaded one');
   }
 
   /**
@@ -321,16 +453,21 @@ export class S3Backing implements BackingStore {
    * @param requestWith builds the SDK command around the body
    */
   async #sendBody(
-    { size, md5, read }: BackedPart,
+    part: BackedPart,
     signal: AbortSignal,
     requestWith: (body: SentBody) => PutObjectCommand | UploadPartCommand,
+    attempt = 1,
   ): Promise<{ readonly ETag?: string | undefined }> {
-    const lengthAndMd5 = { ContentLength: size, ContentMD5: Buffer.from(md5, 'hex').toString('base64') };
+    const { size, read } = part;
+    const lengthAndMd5 = (): Omit<SentBody, 'Body'> => ({
+      ContentLength: size,
+      ...(part.md5 !== '' && { ContentMD5: Buffer.from(part.md5, 'hex').toString('base64') }),
+    });
     if (size <= MAX_BUFFERED_BYTES) {
       // Buffer a short body, because the SDK can retry a request with a buffer by itself.
       const chunks: Uint8Array[] = [];
       for await (const chunk of requireLength(size, read())) chunks.push(chunk);
-      const request = requestWith({ Body: joined(chunks), ...lengthAndMd5 }) as PutObjectCommand;
+      const request = requestWith({ Body: joined(chunks), ...lengthAndMd5() }) as PutObjectCommand;
       return this.#client.send(request, { abortSignal: signal });
     }
     // A longer body is streamed. If reading it fails, the request is aborted, and that failure is reported.
@@ -342,13 +479,18 @@ export class S3Backing implements BackingStore {
       failed.abort();
     });
     try {
-      const request = requestWith({ Body, ...lengthAndMd5 }) as PutObjectCommand;
+      const request = requestWith({ Body, ...lengthAndMd5() }) as PutObjectCommand;
       return await this.#client.send(request, { abortSignal: AbortSignal.any([signal, failed.signal]) });
     } catch (error) {
-      throw failure ?? error;
+      const mayRetry = failure === undefined && !part.isStreamed && attempt < STREAM_ATTEMPTS && isTransient(error);
+      // After an early answer, the connection would wait for the rest of the body.
+      failed.abort();
+      if (!mayRetry) throw failure ?? error;
     } finally {
       Body.destroy();
     }
+    await delay(Math.random() * backoff(attempt, 100, 2000), undefined, { signal });
+    return this.#sendBody(part, signal, requestWith, attempt + 1);
   }
 
   /** Deletes an object if it exists. Errors: VERSION_CHANGED if `etag` is given and does not match. */
@@ -382,13 +524,15 @@ export class S3Backing implements BackingStore {
     const answer = await withKnownErrors(() => this.#firstNonEmptyPage(parameters, signal));
     // Some servers ignore the requested encoding.
     const decoded = answer.EncodingType === 'url' ? decodeKey : String;
-    const objects = (answer.Contents ?? []).map(({ Key = '', Size = 0, ETag, LastModified }): ObjectInfo => ({
-      key: decoded(Key),
-      size: Size,
-      etag: unquoted(ETag),
-      modified: LastModified?.getTime() ?? 0,
-      headers: {},
-    }));
+    const objects = (answer.Contents ?? []).map(
+      ({ Key = '', Size = 0, ETag, LastModified, StorageClass = 'STANDARD' }): ObjectInfo => ({
+        key: decoded(Key),
+        size: Size,
+        etag: unquoted(ETag),
+        modified: LastModified?.getTime() ?? 0,
+        headers: StorageClass === 'STANDARD' ? {} : { [CLASS_HEADER]: StorageClass },
+      }),
+    );
     const prefixes = (answer.CommonPrefixes ?? []).map(({ Prefix = '' }) => decoded(Prefix));
     // The next page begins after the last key or the last common prefix, whichever sorts later.
     const last = [objects.at(-1)?.key ?? '', prefixes.at(-1) ?? ''].sort(compareUtf8).at(-1);
@@ -411,6 +555,14 @@ export class S3Backing implements BackingStore {
       parameters = { ...first, ContinuationToken: token };
     }
   }
+}
+
+/** The options of a write that a server or a policy may refuse. Tags with ordinary characters count as one option. */
+function optionsIn(headers: StoredHeaders): string {
+  const options = Object.entries(headers).filter(([name]) => isStorageHeader(name));
+  return options
+    .map(([name, value]) => (name === TAGS_HEADER && /^[\w.=&-]*$/.test(value) ? name : `${name}:${value}`))
+    .join();
 }
 
 function ignore(): void {}

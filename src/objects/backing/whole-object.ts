@@ -13,6 +13,8 @@ const ANY_ETAG = undefined;
 export interface StoredObject {
   readonly bytes: Buffer;
   readonly headers: StoredHeaders;
+  readonly etag?: string;
+  readonly modified?: number;
 }
 
 /** Undefined if the object does not exist. Errors: BACKING_STORE_FAILED, BAD_CHECKSUM, VALUE_TOO_LARGE. */
@@ -51,7 +53,7 @@ export async function readWhole(
     await expected?.update(bytes);
     if (length !== size || (await expected?.matches()) === false)
       throw new MerganserError('BAD_CHECKSUM', `the backing store sent other bytes than those of ${key}; try again`);
-    return { bytes, headers };
+    return { bytes, headers, etag, modified: content.info.modified };
   } catch (error) {
     request.abort();
     throw toBackingError(error);

@@ -218,8 +218,15 @@ export class KeyImport {
           else markIncomplete(this.#access, key);
         });
       // There is no watch yet during the first write.
-      if (this.#newKeyWatch === undefined) commit();
-      else this.#newKeyWatch.runUnwatched(commit);
+      if (this.#newKeyWatch === undefined) {
+        // Tells a collection with a backing store that the new document is whole.
+        this.#keysInImport.add(key);
+        try {
+          commit();
+        } finally {
+          this.#keysInImport.delete(key);
+        }
+      } else this.#newKeyWatch.runUnwatched(commit);
       if (isLast) this.#unlockNewKey(key);
       else this.#lockNewKey(key);
       const hasElements = dataTypeOf(type).format?.elements !== undefined;

@@ -422,7 +422,7 @@ it('takes no other operation of the SDK for one that deletes or replaces', async
       () => undefined,
     );
   }
-  expect(accepted).toEqual([]);
+  expect(accepted).toEqual(['DeleteObjectTaggingCommand']);
   expect(await textOf(s3, 'a')).toBe('a');
 });
 

@@ -47,7 +47,7 @@ export function matches(header: string, tag: string | undefined): boolean {
 
 /** The versions against which the conditions of a request are checked, and the permissions of its sender. */
 export interface ConditionContext {
-  readonly versions: VersionReader;
+  readonly versions: Pick<VersionReader, 'read'>;
   readonly permissions: Permissions;
 }
 

@@ -51,6 +51,7 @@ import { operationCode } from '../../service/operation-codes.js';
 import { recordTransfer } from '../../http/record-transfer.js';
 import { Op } from '../../../protocol/methods.js';
 import type { Durability } from '../../../protocol/request.js';
+import { NotLoaded, requireDocuments } from './document-loads.js';
 
 export interface DataHost {
   /** The services that all client protocols share: the store, access control and scheduling. */
@@ -222,9 +223,9 @@ export class DataRequests implements Frontend {
     this.#turnsOf(exchange).execute(() => {
       try {
         const rest = work();
-        return rest && this.#answeringErrors(exchange, rest);
+        return rest && this.#answeringErrors(exchange, rest, work);
       } catch (error) {
-        this.#retryOrFail(exchange, error);
+        this.#loadOrFail(exchange, error, work);
         return undefined;
       }
     });
@@ -234,12 +235,26 @@ export class DataRequests implements Frontend {
     return turnsOf(socket, this.#host.service.turns, this.#longWrites);
   }
 
-  *#answeringErrors(exchange: Exchange, rest: Steps<void>): Steps<void> {
+  *#answeringErrors(exchange: Exchange, rest: Steps<void>, work: () => Steps<void> | undefined): Steps<void> {
     try {
       yield* rest;
     } catch (error) {
-      this.#retryOrFail(exchange, error);
+      this.#loadOrFail(exchange, error, work);
     }
+  }
+
+  /** Repeats `work` if it has only lacked documents of a backing store. */
+  #loadOrFail(exchange: Exchange, error: unknown, work: () => Steps<void> | undefined): void {
+    if (!(error instanceof NotLoaded)) return this.#retryOrFail(exchange, error);
+    this.#closeWhenCredentialsEnd(exchange);
+    this.#waitWhileConnected(
+      exchange,
+      Number(exchange.request.headers['content-length'] ?? 0),
+      () => error.loading,
+    ).then(
+      () => this.#schedule(exchange, work),
+      (failure: unknown) => this.#retryOrFail(exchange, failure),
+    );
   }
 
   /** Answers with an error, unless the request is retried. If the answer has already begun, closes the connection. */
@@ -306,6 +321,7 @@ export class DataRequests implements Frontend {
     const { request, response, permissions } = exchange;
     const read = this.#checkedRead(request, permissions);
     const { command } = read;
+    requireDocuments(this.#host.service.store, request, command.target.key, command.operation);
     this.#host.service.recorder.count(command.operation.code);
     // A watch, requested by the URL or the Accept header, is answered with server-sent events.
     if (read.isLive || request.headers.accept === EVENTS_TYPE)

@@ -44,6 +44,7 @@ import { isVerb, MethodRefused, type Verb } from './resources.js';
 import { translateWrite, transactionOf, transactionCommand } from './store-commands.js';
 import type { Service } from '../../service/service.js';
 import { RIGHTS_MS } from '../../cluster/rights-retry.js';
+import { requireDocuments } from './document-loads.js';
 
 /** The answer to a write. */
 export interface Reply {
@@ -255,6 +256,7 @@ export class WriteRequest {
     checkOperation(this.#permissions, target.key, operation);
     // A share of a gauge or presence ends with its client's session, so a single request cannot write one.
     if (isShare(operation.code)) throw noSession(target.type);
+    requireDocuments(this.#service.store, this.#request, target.key, operation);
     return command;
   }
 
@@ -262,7 +264,12 @@ export class WriteRequest {
   #translate(value: unknown): Command {
     const { method = '', headers } = this.#request;
     const { store } = this.#service;
-    const context = { versions: new VersionReader(store.replica), permissions: this.#permissions };
+    const versions = new VersionReader(store.replica);
+    const read = (key: string): string => {
+      requireDocuments(store, this.#request, key, { code: Op.store.version, value: key });
+      return versions.read(key);
+    };
+    const context = { versions: { read }, permissions: this.#permissions };
     const address = this.#address;
     if (address.resource === 'transaction' && method === 'POST') {
       checkKnown<object>(Object.fromEntries(address.parameters), { durable: true }, 'parameter');

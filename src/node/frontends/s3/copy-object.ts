@@ -11,16 +11,22 @@ import { NO_VERSION, noSuchKey, writeConditions } from './objects.js';
 import { decodeUri } from './query.js';
 import { S3Error } from './s3-error.js';
 import type { Xml } from './xml.js';
+import { storageOptions } from './storage-options.js';
+import { type OpenObject, withTags } from '../../../objects/object-edits.js';
+import { isStorageHeader, TAGS_HEADER } from '../../../objects/storage-headers.js';
 
 export async function copyObject(exchange: Exchange): Promise<void> {
   const { store, request, response, bucket, key, permissions, signal } = exchange;
   permissions.check('write', permissionKey(bucket, key));
-  const { reader, isSelfCopy } = await openSource(exchange);
+  const source = await openSource(exchange);
+  const { reader, isSelfCopy } = source;
+  const { [TAGS_HEADER]: newTags = '', ...storage } = storageOptions(request.headers, store.hasStorageOptions(bucket));
+  const keepsTags = request.headers['x-amz-tagging-directive'] !== 'REPLACE';
   const { 'x-amz-metadata-directive': directive = 'COPY' } = request.headers;
   const replacesMetadata = directive === 'REPLACE';
   if (!replacesMetadata && directive !== 'COPY')
     throw new S3Error('InvalidArgument', 'x-amz-metadata-directive is COPY or REPLACE');
-  if (isSelfCopy && !replacesMetadata)
+  if (isSelfCopy && !replacesMetadata && !Object.keys(request.headers).some(isStorageHeader))
     throw new S3Error('InvalidRequest', 'a copy of an object to itself must replace its metadata');
   const { size, headers } = reader.info;
   if (size > MAX_BODY_BYTES)
@@ -28,11 +34,20 @@ export async function copyObject(exchange: Exchange): Promise<void> {
   // Drop a composite checksum: it is derived from the source's parts, and the copy has no parts. `returnedHeaders`
   // filters it out.
   const copied = checksumType(headers) === 'COMPOSITE' ? returnedHeaders(headers) : headers;
-  const options = { headers: replacesMetadata ? storedHeaders(request) : copied, size, signal };
-  const conditions = await writeConditions(exchange);
-  const info = await queueCopy(exchange, size, () =>
-    store.put(bucket, key, reader.read(0, size, signal), { ...options, ...conditions }),
+  const inherited = Object.fromEntries(Object.entries(copied).filter(([name]) => !isStorageHeader(name)));
+  const stored = withTags(
+    { ...(replacesMetadata ? storedHeaders(request) : inherited), ...storage },
+    keepsTags ? '' : newTags,
   );
+  const conditions = await writeConditions(exchange);
+  // Many servers ignore conditions on the target of a copy.
+  let info =
+    Object.keys(conditions).length === 0 ? await store.edits.copy(source, bucket, key, stored, keepsTags) : undefined;
+  if (info === undefined) {
+    const tags = keepsTags ? await store.edits.tags(source, signal) : newTags;
+    const options = { headers: withTags(stored, tags), size, signal, ...conditions };
+    info = await queueCopy(exchange, size, () => store.put(bucket, key, reader.read(0, size, signal), options));
+  }
   await sendXml(response, 'CopyObjectResult', copyResult(info));
 }
 
@@ -55,7 +70,7 @@ export function copyResult({ etag, modified }: Pick<ObjectInfo, 'etag' | 'modifi
  * Opens the object that a request copies, and checks the permission and the conditions for it. Errors: InvalidArgument,
  * NoSuchKey, NOT_ALLOWED, VERSION_CHANGED.
  */
-export async function openSource(exchange: Exchange): Promise<{ reader: ObjectReader; isSelfCopy: boolean }> {
+export async function openSource(exchange: Exchange): Promise<OpenObject & { isSelfCopy: boolean }> {
   const { store, request, bucket, key, permissions } = exchange;
   const { headers } = request;
   const [path = '', version = ''] = String(headers['x-amz-copy-source']).split('?versionId=');
@@ -63,7 +78,7 @@ export async function openSource(exchange: Exchange): Promise<{ reader: ObjectRe
   if (sourceBucket === undefined || sourceKey === undefined || !['', NO_VERSION].includes(version))
     throw new S3Error('InvalidArgument', 'x-amz-copy-source is BUCKET/KEY, percent-encoded');
   permissions.check('read', permissionKey(sourceBucket, sourceKey));
-  const reader = await store.open(sourceBucket, sourceKey, 'send');
+  const reader = await store.open(sourceBucket, sourceKey, 'range');
   if (reader === undefined) throw noSuchKey(sourceKey);
   const condition = (name: string) => headers[`x-amz-copy-source-if-${name}`] as string | undefined;
   // Evaluate the conditions as for a GET. `needsFullResponse` throws if `match` or `unmodified-since` fails. It returns
@@ -75,7 +90,7 @@ export async function openSource(exchange: Exchange): Promise<{ reader: ObjectRe
     ifUnmodifiedSince: condition('unmodified-since'),
   });
   if (!isChanged) throw new S3Error('PreconditionFailed', 'the source has not changed');
-  return { reader, isSelfCopy: sourceBucket === bucket && sourceKey === key };
+  return { bucket: sourceBucket, reader, isSelfCopy: sourceBucket === bucket && sourceKey === key };
 }
 
 /** The byte range of the source to copy; `end` is exclusive. Errors: InvalidArgument, InvalidRange, BAD_RANGE. */

@@ -7,7 +7,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
 import { TextDecoder } from 'node:util';
 import { countMemory } from '../../../objects/held-memory.js';
-import type { ObjectStore, StoredHeaders } from '../../../objects/object-store.js';
+import type { Objects } from '../../../objects/objects.js';
+import type { StoredHeaders } from '../../../objects/object-store.js';
 import type { WorkQueue } from '../../../objects/work-queue.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Query } from './signature.js';
@@ -22,7 +23,7 @@ const XML_MEMORY_PER_BYTE = 32;
 const XML_BYTES_PER_TURN = 16 << 10;
 
 export interface Exchange {
-  readonly store: ObjectStore;
+  readonly store: Objects;
   /** Limits the server-side copies of objects and parts in flight at this node. Each is weighted by its size. */
   readonly copying: WorkQueue;
   readonly request: IncomingMessage;
@@ -116,11 +117,8 @@ const STORED_HEADERS = new Set([
 const METADATA_PREFIX = 'x-amz-meta-';
 const MAX_METADATA_BYTES = 2048;
 
-/** The headers of a request that are stored with its object. Errors: InvalidStorageClass, MetadataTooLarge. */
+/** The headers of a request that are stored with its object. Errors: MetadataTooLarge. */
 export function storedHeaders({ headers }: IncomingMessage): Record<string, string> {
-  const { 'x-amz-storage-class': storageClass = 'STANDARD' } = headers;
-  if (storageClass !== 'STANDARD' && storageClass !== 'REDUCED_REDUNDANCY')
-    throw new S3Error('InvalidStorageClass', 'objects have the storage class STANDARD');
   const stored: Record<string, string> = { 'content-type': 'binary/octet-stream' };
   let bytes = 0;
   for (const [name, value] of Object.entries(headers)) {

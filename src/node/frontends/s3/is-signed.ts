@@ -5,6 +5,10 @@
 import type { IncomingMessage } from 'node:http';
 
 /** Whether a request has an AWS signature of any version, supported or not. Does not verify it. */
-export function isSigned({ headers, url = '' }: IncomingMessage): boolean {
-  return headers.authorization?.startsWith('AWS') === true || /[?&](?:X-Amz-Signature|AWSAccessKeyId)=/.test(url);
+export function isSigned(request: IncomingMessage): boolean {
+  return request.headers.authorization?.startsWith('AWS') === true || hasSignedUrl(request);
+}
+
+export function hasSignedUrl({ url = '' }: IncomingMessage): boolean {
+  return /[?&](?:X-Amz-Signature|AWSAccessKeyId)=/.test(url);
 }

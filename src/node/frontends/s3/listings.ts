@@ -10,6 +10,7 @@ import { permissionKey } from '../../access/permission-key.js';
 import { type Exchange, numberIn, sendXml } from './exchange.js';
 import { S3Error } from './s3-error.js';
 import type { Xml } from './xml.js';
+import { CLASS_HEADER } from '../../../objects/storage-headers.js';
 
 const MAX_LISTED = 1000;
 /** Every object belongs to the cluster. */
@@ -101,13 +102,13 @@ async function list({ store, query, bucket, permissions, signal }: Exchange, aft
   return { objects, prefixes, ...(next !== undefined && { next }), max, common, encode };
 }
 
-function describe({ key, size, etag, modified }: ObjectInfo, encode: Listing['encode']): Xml {
+function describe({ key, size, etag, modified, headers }: ObjectInfo, encode: Listing['encode']): Xml {
   return {
     Key: encode(key),
     LastModified: new Date(modified).toISOString(),
     ETag: `"${etag}"`,
     Size: size,
-    StorageClass: 'STANDARD',
+    StorageClass: headers[CLASS_HEADER] ?? 'STANDARD',
   };
 }
 

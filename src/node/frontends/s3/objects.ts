@@ -21,6 +21,8 @@ import { headerValue } from './query.js';
 import { S3Error } from './s3-error.js';
 import { asMerganserError } from '../../../base/error.js';
 import type { Xml } from './xml.js';
+import { CLASS_HEADER } from '../../../objects/storage-headers.js';
+import { describeOptions, storageOptions } from './storage-options.js';
 
 /** The version id that S3 gives to unversioned objects. Merganser supports no other. */
 export const NO_VERSION = 'null';
@@ -44,11 +46,14 @@ export async function getObject(exchange: Exchange): Promise<void> {
 async function answerWithObject(exchange: Exchange): Promise<void> {
   const { store, request, response, query, bucket, key, permissions } = exchange;
   permissions.check('read', permissionKey(bucket, key));
-  const reader = await store.open(bucket, key, request.method === 'HEAD' ? 'describe' : 'send');
+  const { range = 'bytes=0-', pragma = '', 'cache-control': caching = pragma } = request.headers;
+  if (/no-cache|max-age=0\b/i.test(caching)) await store.revalidate(bucket, key);
+  const purpose = range === 'bytes=0-' ? 'send' : 'range';
+  const reader = await store.open(bucket, key, request.method === 'HEAD' ? 'describe' : purpose);
   if (reader === undefined) throw noSuchKey(key);
   // `partNumber` selects one part of an object that was created by a multipart upload.
   const part = query['partNumber'] === undefined ? undefined : requestedPart(exchange, reader);
-  const headers = returnedHeaders(reader.info.headers);
+  const headers = Object.assign(returnedHeaders(reader.info.headers), describeOptions(reader.info.headers));
   if (part !== undefined) headers['x-amz-mp-parts-count'] = `${part.count}`;
   for (const [name, value] of Object.entries(query))
     if (HEADER_OVERRIDE.test(name) && value !== '') headers[name.slice('response-'.length)] = headerValue(name, value);
@@ -73,7 +78,7 @@ export async function getAttributes({ store, request, response, bucket, key, per
     ETag: info.etag,
     Checksum: ChecksumType && { ...checksumElements(info.headers), ChecksumType },
     ObjectParts: describeParts(reader, request.headers),
-    StorageClass: 'STANDARD',
+    StorageClass: info.headers[CLASS_HEADER] ?? 'STANDARD',
     ObjectSize: info.size,
   };
   if (!requested.every((name) => name in attributes))
@@ -89,7 +94,7 @@ export async function getAttributes({ store, request, response, bucket, key, per
 export async function putObject(exchange: Exchange): Promise<void> {
   const { store, request, response, bucket, key, permissions, signal, size } = exchange;
   permissions.check('write', permissionKey(bucket, key));
-  const headers = storedHeaders(request);
+  const headers = { ...storedHeaders(request), ...storageOptions(request.headers, store.hasStorageOptions(bucket)) };
   const conditions = await writeConditions(exchange);
   const options = {
     headers,
@@ -100,7 +105,14 @@ export async function putObject(exchange: Exchange): Promise<void> {
   };
   // `body` verifies the checksum of the upload while it streams, and then adds that checksum to `headers`.
   const info = await store.put(bucket, key, exchange.body(headers), options);
-  response.writeHead(200, { etag: `"${info.etag}"`, ...checksumsIn(info.headers), 'content-length': 0 }).end();
+  response
+    .writeHead(200, {
+      etag: `"${info.etag}"`,
+      ...describeOptions(info.headers),
+      ...checksumsIn(info.headers),
+      'content-length': 0,
+    })
+    .end();
 }
 
 /** Parses `If-Match` and `If-None-Match` of a write. Errors: NOT_ALLOWED; NoSuchKey for `If-Match` on a missing key. */

@@ -22,6 +22,7 @@ import { getAttributes, getObject, putObject } from './objects.js';
 import { S3Error } from './s3-error.js';
 import type { Query } from './signature.js';
 import { abortUpload, completeUpload, copyPart, createUpload, listParts, listUploads, uploadPart } from './uploads.js';
+import { deleteTags, getTags, putTags } from './tags.js';
 
 /** The access control list of every bucket and object: full control for the owner, and nothing for others. */
 const PRIVATE_ACL = {
@@ -64,6 +65,9 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   'GET object attributes': getAttributes,
   'GET object acl': configuration('AccessControlPolicy', PRIVATE_ACL),
   'PUT object acl': acceptPrivateAcl,
+  'GET object tagging': getTags,
+  'PUT object tagging': putTags,
+  'DELETE object tagging': deleteTags,
   'GET object uploadId': listParts,
   'PUT object': putObject,
   'PUT object copy': copyObject,
@@ -85,7 +89,7 @@ const SELECTORS: ReadonlySet<string> = new Set(
 );
 /** Headers that request an unsupported S3 feature. */
 const UNSUPPORTED =
-  /^x-amz-(?:if-match|(?:copy-source-)?server-side-encryption|object-lock|tagging$|website-redirect|write-offset)/i;
+  /^x-amz-(?:if-match|(?:copy-source-)?server-side-encryption-customer|object-lock|website-redirect|write-offset)/i;
 /** Exceptions to `UNSUPPORTED`: the conditions that `deleteObject` implements. */
 const DELETE_CONDITION = /^x-amz-if-match-(?:size|last-modified-time)$/;
 /**
@@ -101,7 +105,7 @@ const MAX_KEY_BYTES = 1024;
  * the request fail. Otherwise `DELETE /photos/a?newFeature` would delete the object.
  */
 function selectorIn(query: Query, method: string | undefined): string | undefined {
-  const names = Object.keys(query).filter((name) => !/^x-/i.test(name));
+  const names = Object.keys(query).filter((name) => !/^(?:x-|(?:AWSAccessKeyId|Expires|Signature)$)/i.test(name));
   if (isRead(method)) return names.find((name) => SELECTORS.has(name));
   // Return stray parameters too, so that the request is refused. A DELETE with the misspelt `?uploadid=7` must not
   // delete the object, and a PUT with `partNumber` but no `uploadId` must not replace it. Other parameters of a PUT are

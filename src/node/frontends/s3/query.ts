@@ -4,7 +4,7 @@ import type { Query } from './signature.js';
 
 /** Headers that clients move into the query when they presign a URL. Only headers that this server uses are listed. */
 const MOVED_HEADER =
-  /^x-amz-(?:meta-|copy-source|checksum-|(?:acl|metadata-directive|mp-object-size|object-attributes|storage-class|(?:source-)?expected-bucket-owner)$)/;
+  /^x-amz-(?:meta-|tagging|server-side-encryption|copy-source|checksum-|(?:acl|metadata-directive|mp-object-size|object-attributes|storage-class|(?:source-)?expected-bucket-owner)$)/;
 /** Headers that describe a body in signed or checksummed chunks. They count only if the query announces such a body. */
 const CHUNKED_BODY_HEADER = /^x-amz-(?:content-sha256|decoded-content-length|trailer)$/;
 const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;

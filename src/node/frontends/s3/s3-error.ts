@@ -4,6 +4,7 @@ import type { ServerResponse } from 'node:http';
 import type { MerganserError } from '../../../base/error.js';
 import { statusOf } from '../../http/problem.js';
 import { toXml } from './xml.js';
+import { StoreRefusal } from '../../../objects/backing/failure.js';
 
 /** Code → HTTP status. */
 const STATUS = {
@@ -28,6 +29,7 @@ const STATUS = {
   InvalidRequest: 400,
   InvalidURI: 400,
   InvalidStorageClass: 400,
+  InvalidTag: 400,
   KeyTooLongError: 400,
   MalformedXML: 400,
   MetadataTooLarge: 400,
@@ -78,8 +80,14 @@ const CODES: Readonly<Partial<Record<MerganserError['code'], S3Code>>> = {
   VERSION_CHANGED: 'PreconditionFailed',
 };
 
+/** The code may also be one of the backing store. */
+type S3Failure = Pick<S3Error, 'message' | 'status'> & { readonly code: string };
+
 /** Converts an error of the node. @param missing the code for NOT_FOUND, which depends on the request */
-export function fromNodeError({ code, message }: MerganserError, missing: S3Code = 'NoSuchBucket'): S3Error {
+export function fromNodeError(error: MerganserError, missing: S3Code = 'NoSuchBucket'): S3Failure {
+  const { code, message } = error;
+  if (error instanceof StoreRefusal)
+    return { code: error.storeCode, status: error.status, message: `${code}: ${message}` };
   if (code === 'NOT_FOUND') return new S3Error(missing, message);
   return new S3Error(CODES[code] ?? generalCodeFor(statusOf(code)), `${code}: ${message}`);
 }
@@ -90,7 +98,7 @@ function generalCodeFor(httpStatus: number): S3Code {
 }
 
 /** Answers with an error. It has a random request id, because clients show one. */
-export function sendS3Error(response: ServerResponse, { code, message, status }: S3Error): void {
+export function sendS3Error(response: ServerResponse, { code, message, status }: S3Failure): void {
   const [resource = ''] = (response.req.url ?? '').split('?');
   const id = randomUUID();
   response.setHeader('x-amz-request-id', id);

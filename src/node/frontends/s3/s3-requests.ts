@@ -9,7 +9,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
-import type { ObjectStore } from '../../../objects/object-store.js';
+import type { Objects } from '../../../objects/objects.js';
 import { WorkQueue } from '../../../objects/work-queue.js';
 import type { Signer } from '../../access/access-control.js';
 import { connectionSignal } from '../../http/objects/connection-signal.js';
@@ -27,6 +27,8 @@ import type { Service } from '../../service/service.js';
 import { isSigned } from './is-signed.js';
 import { operationCode } from '../../service/operation-codes.js';
 import { recordTransfer } from '../../http/record-transfer.js';
+import { accessKeyOfV2, isSignedWithV2 } from './signature-v2.js';
+import type { ObjectStore } from '../../../objects/object-store.js';
 
 /** Facts that the HTTP listener derives from the host name and the origin of a request. */
 export interface S3RequestContext {
@@ -46,7 +48,7 @@ class RefusedCredentials extends S3Error {}
 const COPY_LEASE_MS = 2000;
 
 export class S3Requests {
-  readonly #store: ObjectStore;
+  readonly #store: Objects;
   /** Provides access control, error reporting, and the reason why the node cannot serve clients, if there is one. */
   readonly #service: Service;
   /** Limits the memory of the server-side copies in flight. */
@@ -55,7 +57,7 @@ export class S3Requests {
   /** @param transferBytes the memory budget for uploads and downloads. A copy is both, so the copy queue gets half */
   constructor(store: ObjectStore, service: Service, transferBytes: number) {
     this.#copying = new WorkQueue(transferBytes / 2, COPY_LEASE_MS);
-    this.#store = store;
+    this.#store = store as Objects;
     this.#service = service;
   }
 
@@ -89,7 +91,7 @@ export class S3Requests {
       if (!access.isOpen) closeWhenIdle(response);
       throw unavailableError;
     }
-    const { permissions, secretKey, signature } = this.#authenticate(request, query);
+    const { permissions, secretKey, signature } = this.#authenticate(request, query, hostBucket);
     // A presigned URL carries headers as query parameters. From here on, treat them like real headers.
     Object.assign(request.headers, headersIn(query));
     checkOwner(request);
@@ -124,10 +126,17 @@ export class S3Requests {
   }
 
   /** Verifies the signature of a request, and returns the permissions of its token. Errors: `RefusedCredentials`. */
-  #authenticate(request: IncomingMessage, query: Query): Signer & { readonly signature: Signature | undefined } {
+  #authenticate(
+    request: IncomingMessage,
+    query: Query,
+    hostBucket: string | undefined,
+  ): Signer & { readonly signature: Signature | undefined } {
     const { access } = this.#service;
     let signature: Signature | undefined;
     try {
+      const keyOfV2 = access.isOpen && query['Expires'] === undefined ? undefined : accessKeyOfV2(query, Date.now());
+      const matchesV2 = (secretKey: string): boolean => isSignedWithV2(secretKey, request, query, hostBucket);
+      if (keyOfV2 !== undefined) return { ...access.identifySigner(request, keyOfV2, matchesV2, true), signature };
       signature = signatureOf(request, query, Date.now());
       // Check the headers before looking up the token, so that the error does not reveal which token names exist.
       if (signature !== undefined && !access.isOpen) checkSignedHeaders(request, signature);
@@ -138,7 +147,10 @@ export class S3Requests {
     } catch (error) {
       if (error instanceof S3Error) throw new RefusedCredentials(error.code, error.message);
       if (!(error instanceof MerganserError)) throw error;
-      throw new RefusedCredentials(signature === undefined ? 'AccessDenied' : 'SignatureDoesNotMatch', error.message);
+      throw new RefusedCredentials(
+        (signature ?? query['AWSAccessKeyId']) === undefined ? 'AccessDenied' : 'SignatureDoesNotMatch',
+        error.message,
+      );
     }
   }
 
@@ -159,7 +171,10 @@ export class S3Requests {
     if (response.req.headers.expect !== undefined && !response.req.readableDidRead) response.shouldKeepAlive = false;
     // The answer to wrong credentials is delayed, because the client may be guessing them.
     let delayMs = 0;
-    if (answer instanceof RefusedCredentials || answer.code === 'SignatureDoesNotMatch') {
+    if (
+      answer instanceof RefusedCredentials ||
+      (answer instanceof S3Error && answer.code === 'SignatureDoesNotMatch')
+    ) {
       closeWhenIdle(response);
       const offered = isSigned(response.req) ? 'token' : 'nothing';
       delayMs = login.refuse(answer, { from: socket.remoteAddress, offered }).delayMs;

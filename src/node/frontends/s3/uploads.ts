@@ -29,6 +29,7 @@ import { MAX_LISTED, pageOfParts, partNumberIn } from './parts.js';
 import { writeConditions } from './objects.js';
 import { S3Error } from './s3-error.js';
 import type { Xml } from './xml.js';
+import { storageOptions } from './storage-options.js';
 
 /** In a listing, marks an entry that stands for a common prefix of keys, and not for an upload. */
 const COMMON_PREFIX_ID = '';
@@ -36,7 +37,8 @@ const COMMON_PREFIX_ID = '';
 export async function createUpload({ store, request, response, bucket, key, permissions }: Exchange): Promise<void> {
   permissions.check('write', permissionKey(bucket, key));
   const settings = checksumSettings(request.headers);
-  const { id } = await store.uploads.create(bucket, key, { ...storedHeaders(request), ...settings });
+  const options = storageOptions(request.headers, store.hasStorageOptions(bucket));
+  const { id } = await store.uploads.create(bucket, key, { ...storedHeaders(request), ...settings, ...options });
   for (const [name, value] of Object.entries(settings)) response.setHeader(name, value);
   await sendXml(response, 'InitiateMultipartUploadResult', { Bucket: bucket, Key: key, UploadId: id });
 }
@@ -61,13 +63,20 @@ export async function uploadPart(exchange: Exchange): Promise<void> {
 export async function copyPart(exchange: Exchange): Promise<void> {
   const { store, response, bucket, signal } = exchange;
   const { id, number, algorithm } = await checkPartRequest(exchange);
-  const { reader } = await openSource(exchange);
+  const source = await openSource(exchange);
+  const { reader } = source;
   const { start, end } = sourceRange(exchange, reader);
   const options = { headers: {}, size: end - start, signal };
   const bytes = reader.read(start, end, signal);
   const body = algorithm === undefined ? bytes : addingChecksum(bytes, algorithm, options.headers);
+  // A checksum needs the bytes.
+  const copied =
+    algorithm === undefined
+      ? await store.edits.copyPart(source, { start, end }, { bucket, id, number }, signal)
+      : undefined;
   // `queueCopy` waits until the other copies in flight leave enough memory.
-  const part = await queueCopy(exchange, options.size, () => store.uploads.putPart(bucket, id, number, body, options));
+  const part =
+    copied ?? (await queueCopy(exchange, options.size, () => store.uploads.putPart(bucket, id, number, body, options)));
   await sendXml(response, 'CopyPartResult', { ...copyResult(part), ...checksumElements(part.headers) });
 }
 

@@ -9,7 +9,7 @@ const NAMESPACE = 'http://s3.amazonaws.com/doc/2006-03-01/';
 /** Marks the fields that are written as attributes. */
 const ATTRIBUTE_PREFIX = '@';
 /** Elements that `XmlReader` always returns as an array, even if they occur only once. */
-const LISTS: ReadonlySet<string> = new Set(['Object', 'Part']);
+const LISTS: ReadonlySet<string> = new Set(['Object', 'Part', 'Tag']);
 /** Elements of a list that are written before other clients may be served. */
 const ELEMENTS_PER_PART = 100;
 /** The nesting limit of `XmlReader`: the document, the root, a list item, a field of the item, and one spare level. */

@@ -48,6 +48,7 @@ import { PROGRESS_PING, Outlet } from './outlet.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { ClientRequests, type RequestGateway } from './requests.js';
 import { TurnShare } from '../../runtime/turn-share.js';
+import { within } from '../../../objects/within.js';
 
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that a connection needs. */
 export interface ConnectionGateway extends RequestGateway {
@@ -343,7 +344,7 @@ export class ClientConnection implements RequestConnection {
   }
 
   /** Executes steps until the operation is done or the connection is paused. Back-pressure does not stop it. */
-  #advanceOperation({ steps, done, failed }: SteppedOperation): void {
+  #advanceOperation({ steps, done, failed, waitsFor }: SteppedOperation): void {
     try {
       for (;;) {
         const step = steps.next();
@@ -353,7 +354,8 @@ export class ClientConnection implements RequestConnection {
           return;
         }
         // A step that yields LATER waits for other work of the node, so the next one must run in a later turn.
-        if (step.value === LATER) this.#outlet.pauseForOthers();
+        const awaited = waitsFor?.();
+        if (step.value === LATER) this.#outlet.pauseForOthers(awaited && within(SIGN_OF_LIFE_MS, awaited));
         else this.#pauseIfTimeIsUp();
         if (this.#outlet.isPaused) return;
       }

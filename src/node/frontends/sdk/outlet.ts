@@ -143,19 +143,21 @@ export class Outlet {
     if (this.#readBytesInTurn >= TURN_READ_BYTES) this.pauseForOthers();
   }
 
-  /** Pauses this client until all others were served. */
-  pauseForOthers(): void {
+  /** Pauses this client until all others were served, and `until` has resolved. */
+  pauseForOthers(until?: Promise<unknown>): void {
     if (this.#isPaused) return;
     this.#isPaused = true;
     this.#socket.pause();
-    this.#turns.add(() => {
+    const resume = (): void => {
       this.#isPaused = false;
       this.#readBytesInTurn = 0;
       this.#fragmentBytesInTurn = 0;
       // A long answer continues before further requests, whose answers would pile up behind it.
       if (this.#unsentFragments !== undefined) this.send();
       this.#resume();
-    });
+    };
+    if (until === undefined) this.#turns.add(resume);
+    else void until.then(() => this.#turns.add(resume));
   }
 
   /** Sends the answers so far if they fill a message. */

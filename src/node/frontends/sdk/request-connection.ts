@@ -8,6 +8,8 @@ import type { DurabilityWaiter } from '../../cluster/durability.js';
 export interface SteppedOperation {
   /** A generator that does the work, and yields where it may be paused. */
   readonly steps: Steps<unknown>;
+  /** The I/O for which a step has yielded LATER, if any. The connection then sleeps instead of polling. */
+  readonly waitsFor?: (() => Promise<unknown> | undefined) | undefined;
   /** Receives the result of the steps. */
   readonly done: (result: unknown) => void;
   readonly failed: (error: MerganserError) => void;

@@ -38,6 +38,9 @@ import { type Target, Targets } from '../../service/target.js';
 import { ClientWrites } from './writes.js';
 import type { Service } from '../../service/service.js';
 import { RefusedLogin } from '../../service/login.js';
+import { type UnloadedDocuments, unloadedDocumentsOf } from '../../../objects/unloaded-documents.js';
+import { loadFor } from '../../service/read-through.js';
+import { Turn } from '../../../objects/turn.js';
 
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that requests need. */
 export interface RequestGateway {
@@ -48,6 +51,8 @@ export interface RequestGateway {
 
 /** After a read that takes longer than this, the connection checks whether the client's time slice is used up. */
 const LONG_READ_MS = 1;
+/** Approximate memory of a read that waits for a backing store. */
+const LOADING_READ_BYTES = 2000;
 /** The key of operations that concern the whole store. */
 const NO_KEY = '';
 /** The request id for the wait in `#answerProbe`. It cannot collide with a client's ids, which start at 1. */
@@ -67,6 +72,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #writes: ClientWrites | undefined;
   /** This client's pending requests to wait until certain writes have been replicated to this node. */
   readonly #waits: ReplicationWaits;
+  readonly #unloaded: UnloadedDocuments | undefined;
+  #loadingReads = 0;
   #wantsSessionTokens = false;
   #lastSessionToken = '';
   /**
@@ -86,6 +93,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const { service } = gateway;
     this.#gateway = gateway;
     this.#service = service;
+    this.#unloaded = unloadedDocumentsOf(service.store);
     this.#connection = connection;
     this.#isAtCopy = service.store.replica.scope !== undefined;
     this.#waits = new ReplicationWaits(service.waits, service.store);
@@ -100,7 +108,13 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
 
   /** Memory of keys, subscriptions, waits and snapshots, in bytes. */
   get bytes(): number {
-    return this.#targets.bytes + this.#subscriptions.bytes + this.#waits.bytes + (this.session?.snapshots.bytes ?? 0);
+    return (
+      this.#targets.bytes +
+      this.#subscriptions.bytes +
+      this.#waits.bytes +
+      this.#loadingReads * LOADING_READ_BYTES +
+      (this.session?.snapshots.bytes ?? 0)
+    );
   }
 
   /** Called by the decoder after each item of a message. Returns false if the client must pause before the next. */
@@ -290,6 +304,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     let isLong = false;
     try {
       checkOperation(this.#permissions, target.key, operation);
+      const loading = this.#unloaded && loadFor(this.#unloaded, target.key, operation);
+      if (loading !== undefined) return void this.#readAfter(loading, id, target, { ...operation });
       const value = this.#executeRead(target, operation);
       // A read is long if it returns a generator with the remaining work, many items, or many bytes.
       isLong =
@@ -306,6 +322,25 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     if (ms > LONG_READ_MS) this.#connection.checkTimeNext();
     // `#readInSteps` reports a long read to the slow log when it ends.
     if (!isLong) slowLog.note(operation.code, target.key, ms, address);
+  }
+
+  /** Answers a read once its document is loaded. Other requests continue, so that many loads run side by side. */
+  async #readAfter(loading: Promise<unknown>, id: number, target: Target, operation: Operation): Promise<void> {
+    const { answers } = this.#connection;
+    const writes = this.#writes;
+    this.#loadingReads++;
+    try {
+      await loading;
+      const read = (): Attempt<Pieces> => encodingOf(this.#executeRead(target, operation), new ValueEncoder());
+      const pieces = await new Turn().run(this.#service.connectionMemory.readPace.run(read(), read));
+      // A later session on this connection may have other permissions.
+      if (writes === this.#writes) answers.encodedReadDone(id, pieces);
+    } catch (error) {
+      const { code, message } = this.#service.internalErrors.report(error);
+      if (writes === this.#writes) answers.readFailed(id, code, message);
+    }
+    this.#loadingReads--;
+    this.#connection.push();
   }
 
   #executeRead(target: Target, operation: Operation): unknown {
@@ -354,6 +389,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       // when the watched key changes.
       if (!isCollectionRead(operation.code)) this.#permissions.check('read', target.key);
       this.#subscriptions.open(id, target, operation);
+      if (this.#unloaded !== undefined) void loadFor(this.#unloaded, target.key, operation);
     } catch (error) {
       const { code, message } = this.#service.internalErrors.report(error);
       this.#connection.answers.subscriptionRefused(id, code, message);

@@ -25,7 +25,7 @@
  */
 import { describeValue } from '../../../base/argument.js';
 import { MerganserError } from '../../../base/error.js';
-import { isSteps, type Steps } from '../../../base/steps.js';
+import { isSteps, type Steps, LATER } from '../../../base/steps.js';
 import type { Counter } from '../../../store/handles/counter.js';
 import { WRITES_AWAITING_DISK } from '../../../protocol/answer.js';
 import { isShare, Op } from '../../../protocol/methods.js';
@@ -39,6 +39,8 @@ import type { RequestConnection } from './request-connection.js';
 import { type ClientSession, describeCode } from '../../service/session.js';
 import type { Target } from '../../service/target.js';
 import type { Service } from '../../service/service.js';
+import { type UnloadedDocuments, unloadedDocumentsOf } from '../../../objects/unloaded-documents.js';
+import { loadFor } from '../../service/read-through.js';
 
 /** Writes above this size are timed for the slow log, and the connection may pause after them. */
 const LARGE_BYTES = 32 * 1024;
@@ -51,6 +53,9 @@ export class ClientWrites {
   readonly #service: Service;
   readonly #connection: RequestConnection;
   readonly #permissions: Permissions;
+  readonly #unloaded: UnloadedDocuments | undefined;
+  /** The documents for which the present write waits. */
+  #loading: Promise<unknown> | undefined;
   /** Undefined until the first refused write. */
   #refusedPolicies: RefusedPolicies | undefined;
   /** The number of the next write. */
@@ -68,6 +73,7 @@ export class ClientWrites {
     this.session = session;
     this.#permissions = permissions;
     this.#service = service;
+    this.#unloaded = unloadedDocumentsOf(service.store);
     this.#connection = connection;
   }
 
@@ -176,6 +182,23 @@ export class ClientWrites {
   }
 
   #perform(target: Target, operation: Operation): unknown {
+    const loading = this.#unloaded && loadFor(this.#unloaded, target.key, operation);
+    // Pass a copy, because the decoder reuses the operation object.
+    return loading === undefined
+      ? this.#performNow(target, operation)
+      : this.#performAfter(loading, target, { ...operation });
+  }
+
+  *#performAfter(loading: Promise<unknown>, target: Target, operation: Operation): Steps<unknown> {
+    const errors: unknown[] = [];
+    this.#loading = loading.catch((error: unknown) => errors.push(error)).finally(() => (this.#loading = undefined));
+    while ((this.#loading as unknown) !== undefined) yield LATER;
+    if (errors.length > 0) throw errors[0];
+    const result = this.#performNow(target, operation);
+    return isSteps(result) ? yield* result as Steps<unknown> : result;
+  }
+
+  #performNow(target: Target, operation: Operation): unknown {
     const { store } = this.#service;
     if (operation.code === Op.store.take) return this.#takeDocument(operation);
     if (!isShare(operation.code)) return performWrite(store, target, operation);
@@ -216,6 +239,7 @@ export class ClientWrites {
     const began = performance.now();
     this.#connection.runInSteps({
       steps: longWrites.track(session, steps),
+      waitsFor: () => this.#loading,
       write: {
         // A write that has already changed data must finish even if its client leaves or the node stops. The exception
         // is a session that has *moved*: the client has failed over, and another node has continued the session.

@@ -33,7 +33,7 @@ export async function* writeRegionBackup({ host, count }: Partitions, parts: Par
       await file.close();
     }
   }
-  yield output.json({ time: ends[0]?.time, keys: ends.reduce((sum, { keys }) => sum + keys, 0) });
+  yield output.json({ ...ends[0], keys: ends.reduce((sum, { keys }) => sum + keys, 0) });
 }
 
 /** Errors: BAD_BACKUP, PARTITION_UNAVAILABLE, and those of the restore at a copy. */

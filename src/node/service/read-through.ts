@@ -1,0 +1,47 @@
+/** Finds the documents that an operation needs from a backing store (objects/unloaded-documents.ts). */
+import { finish } from '../../base/steps.js';
+import type { UnloadedDocuments } from '../../objects/unloaded-documents.js';
+import { Op, typeOf } from '../../protocol/methods.js';
+import type { Operation } from '../../protocol/operands.js';
+import { readTransaction } from '../../protocol/transaction.js';
+
+/**
+ * Begins the loads for an operation whose permissions were checked. Undefined if it can run now.
+ * @param loaded the keys for which this request has waited already; receives the new ones
+ */
+export function loadFor(
+  documents: UnloadedDocuments,
+  key: string,
+  operation: Pick<Operation, 'code' | 'value'>,
+  loaded?: Set<string>,
+): Promise<unknown> | undefined {
+  const { code, value } = operation;
+  const load = (name: unknown): Promise<void> | undefined => {
+    if (typeof name !== 'string' || loaded?.has(name) === true) return undefined;
+    const loading = documents.load(name);
+    if (loading !== undefined) loaded?.add(name);
+    return loading;
+  };
+  switch (code) {
+    case Op.store.setDocument:
+    case Op.register.set:
+      return documents.loading(key)?.catch(() => undefined);
+    case Op.store.updateDocument:
+    case Op.store.delete:
+    case Op.store.expire:
+      return load(key);
+    case Op.store.version:
+    case Op.store.ttl:
+      return load(value);
+    case Op.store.transaction: {
+      const { conditions, writes } = finish(readTransaction((value as Uint8Array | undefined) ?? new Uint8Array()));
+      const loads = [
+        ...conditions.map(([name]) => load(name)),
+        ...writes.map((write) => loadFor(documents, write.target.key, write.operation, loaded)),
+      ].filter((one) => one !== undefined);
+      return loads.length === 0 ? undefined : Promise.all(loads);
+    }
+    default:
+      return typeOf(code) === 'map' || typeOf(code) === 'register' ? load(key) : undefined;
+  }
+}
