@@ -2,7 +2,7 @@
  * Tests a cluster of real processes under faults: links are cut, throttled and broken in the middle of a message, and processes
  * are killed and paused, while clients write to every data type. At the end, each acknowledged write must count exactly once.
  *
- * usage: chaos [--seconds S] [--seed K] [--regions N] [--nodes N] [--data DIR] [--json] [--logs DIR]
+ * usage: chaos [--seconds S] [--seed K] [--regions N] [--nodes N] [--queues] [--data DIR] [--json] [--logs DIR]
  * exit status 1 on a violation
  */
 import { createWriteStream, mkdirSync, mkdtempSync, rmSync, type WriteStream } from 'node:fs';
@@ -12,9 +12,10 @@ import { styleText } from 'node:util';
 import { partitionChaos, type PartitionChaosOutcome } from './chaos/partition-run.js';
 import { chaos, type ChaosOutcome } from './chaos/run.js';
 import { optionsOf } from './options.js';
+import { primaryChaos, type PrimaryChaosOutcome } from './chaos/primary-run.js';
 
 const USAGE =
-  'usage: npm run --silent chaos -- [--seconds S] [--seed K] [--regions N] [--nodes N] [--data DIR] [--json] [--logs DIR]';
+  'usage: npm run --silent chaos -- [--seconds S] [--seed K] [--regions N] [--nodes N] [--queues] [--data DIR] [--json] [--logs DIR]';
 
 interface Options {
   readonly seconds: number;
@@ -23,6 +24,7 @@ interface Options {
   /** Per region. More than one selects the run with partitions. */
   readonly nodes: number;
   readonly data: string | undefined;
+  readonly queues: boolean;
   readonly json: boolean;
   readonly logs: string | undefined;
 }
@@ -34,6 +36,7 @@ function readOptions(): Options {
     regions: { type: 'string' },
     nodes: { type: 'string', default: '1' },
     data: { type: 'string' },
+    queues: { type: 'boolean', default: false },
     json: { type: 'boolean', default: false },
     logs: { type: 'string' },
   });
@@ -44,6 +47,7 @@ function readOptions(): Options {
     seed: wholeNumber('--seed', values.seed, 0, 1_000_000),
     regions: wholeNumber('--regions', values.regions ?? (nodes > 1 ? '2' : '5'), nodes > 1 ? 1 : 2, 9),
     data: values.data,
+    queues: values.queues,
     json: values.json,
     logs: values.logs,
   };
@@ -98,10 +102,17 @@ function regionRows(outcome: ChaosOutcome): Row[] {
   ];
 }
 
-function table(outcome: ChaosOutcome | PartitionChaosOutcome): string {
+type Outcome = ChaosOutcome | PartitionChaosOutcome | PrimaryChaosOutcome;
+
+function rowsOf(outcome: Outcome): Row[] {
+  if ('events' in outcome) return [['events', outcome.events.join(', ')]];
+  return 'acknowledged' in outcome ? partitionRows(outcome) : regionRows(outcome);
+}
+
+function table(outcome: Outcome): string {
   const rows: Row[] = [
     ['seed', String(outcome.seed)],
-    ...('acknowledged' in outcome ? partitionRows(outcome) : regionRows(outcome)),
+    ...rowsOf(outcome),
     [
       'violations',
       outcome.violations.length === 0
@@ -118,7 +129,7 @@ function temporaryFolder(): string {
   return folder;
 }
 
-async function main({ json, logs, ...run }: Options): Promise<void> {
+async function main({ json, logs, queues, ...run }: Options): Promise<void> {
   const start = performance.now();
   const files = logs === undefined ? undefined : new Logs(logs);
   const settings = {
@@ -127,8 +138,9 @@ async function main({ json, logs, ...run }: Options): Promise<void> {
       process.stderr.write(`${((performance.now() - start) / 1000).toFixed(2).padStart(7)} s  ${what}\n`),
     ...(files !== undefined && { onOutput: (region: string, text: string) => files.write(region, text) }),
   };
-  const outcome = await (run.nodes > 1
-    ? partitionChaos({ ...settings, data: run.data ?? temporaryFolder() })
+  const withDisks = queues ? primaryChaos : partitionChaos;
+  const outcome = await (queues || run.nodes > 1
+    ? withDisks({ ...settings, data: run.data ?? temporaryFolder() })
     : chaos(settings));
   process.stdout.write(json ? `${JSON.stringify(outcome, null, 2)}\n` : `${table(outcome)}\n`);
   for (const violation of outcome.violations) process.stderr.write(`${styleText('red', 'VIOLATION')} ${violation}\n`);

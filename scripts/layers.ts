@@ -42,6 +42,7 @@ const NODE_FOLDERS: readonly string[] = [
   'memory',
   'storage',
   'cluster',
+  'primary',
   'service',
   'http',
   'frontends',

@@ -120,6 +120,7 @@ async function worlds(partitions?: number): Promise<void> {
 async function chaos(seed: number): Promise<void> {
   const options = ['--seed', String(seed), '--seconds', String(CHAOS_SECONDS)];
   if (seed % 3 === 0) options.push('--nodes', '3');
+  else if (seed % 5 === 0) options.push('--queues');
   await run(`npm run --silent chaos -- ${options.join(' ')}`, ['--import', 'tsx', 'scripts/chaos.ts', ...options]);
 }
 

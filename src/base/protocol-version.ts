@@ -20,3 +20,5 @@ export const LARGE_ITEMS: number = 2;
 export const EXTENDED_WRITES: number = 2;
 /** Expiry cells among the fields of a map. */
 export const FIELD_EXPIRY: number = 2;
+/** Nodes choose primaries, and relay Redis clients over their links (node/primary). */
+export const REDIS_RELAY_PROTOCOL: number = 2;

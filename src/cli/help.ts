@@ -3,7 +3,8 @@ import type { Command } from 'commander';
 
 /** The headings of the server's options, in the order of the help. */
 const GROUPS: Readonly<Record<string, string>> = {
-  'Name and addresses:': 'region node cluster listen join advertise redis-port s3-port',
+  'Name and addresses:': 'region node former-node cluster listen join advertise redis-port s3-port',
+  'Queues and locks:': 'global-redis-port primary-region no-redis-primary',
   'Memory and disk:': 'data fsync accept-damage max-memory spill ttl cache',
   'Security:': 'secret-file tls-cert tls-key tls-ca no-tls insecure allow-origin allow-host',
   'Partitions:': 'partitions copies threads weight machine repair-after move-rate',

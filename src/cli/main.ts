@@ -33,6 +33,7 @@ import type { VerifyFlags } from './verify.js';
 import type { RightsFlags } from './rights.js';
 import { addTransferCommands } from './transfer-commands.js';
 import { oneOf } from './settings/option-values.js';
+import type { FailoverFlags } from './failover.js';
 
 /** Exit status if a node cannot be reached. */
 const UNREACHABLE_STATUS = 2;
@@ -258,6 +259,14 @@ program
   .description('move the clients and data of a node to others, so that it can be restarted without haste')
   .option(...atOption('the node'))
   .action(async (flags: UpgradeFlags) => (await import('./upgrade.js')).drain(flags));
+
+program
+  .command('failover')
+  .description('make another region the primary one, which serves the global port for Redis clients')
+  .requiredOption('--to <region>', 'the new primary region')
+  .option(...atOption('any node'))
+  .option(...YES)
+  .action(async (flags: FailoverFlags) => (await import('./failover.js')).failover(flags));
 
 program
   .command('leave')

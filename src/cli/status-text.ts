@@ -32,6 +32,7 @@ export function describeNode(node: DetailedStatus): string {
     `  memory: ${describeMemoryParts(node.memory)}`,
     `  data ${describeStorage(node.storage)}`,
     ...describeValuesOnDisk(node.memory),
+    ...describePrimaries(node),
     ...describeCaches(node.memory),
     ...describeObjects(node),
     ...describePendingUploads(node),
@@ -45,6 +46,15 @@ export function describeNode(node: DetailedStatus): string {
   const problems = node.problems.map((problem) => `  ${styleText('yellow', '!')} ${problem}\n`).join('');
   const region = node.partitions === undefined ? '' : describeRegion(node.partitions, node.region);
   return `${head.join('\n')}\n${region}${describePeers(node)}${problems}`;
+}
+
+function describePrimaries({ redis }: NodeStatus): string[] {
+  const { primary, primaryRegion, globalPrimary } = redis ?? {};
+  const node = globalPrimary === undefined ? '' : ` (${globalPrimary})`;
+  return [
+    ...(primary === undefined ? [] : [`  primary for Redis clients: ${primary}`]),
+    ...(primaryRegion === undefined ? [] : [`  primary region: ${primaryRegion}${node}`]),
+  ];
 }
 
 function describeEditors({ editors, documents }: NodeStatus['clients']): string {

@@ -15,7 +15,18 @@ export class Head {
     this.element = h('header', {}, logo, h('div', {}, brand, this.#region, this.#facts));
   }
 
-  show({ node, region, cluster, incarnation, uptimeSeconds, keys, expiringKeys, memory, partitions }: Status): void {
+  show({
+    node,
+    region,
+    cluster,
+    incarnation,
+    uptimeSeconds,
+    keys,
+    expiringKeys,
+    memory,
+    partitions,
+    redis,
+  }: Status): void {
     setText(this.#region, region);
     document.title = `${region} · Merganser`;
     colour(document.documentElement, region);
@@ -28,6 +39,8 @@ export class Head {
       `${bytes(memory.usedBytes)} of ${bytes(memory.limitBytes)} memory`,
       ...largestMemoryUses(memory),
       ...cacheFacts(memory),
+      ...(redis?.primary === undefined ? [] : [`Redis primary ${redis.primary}`]),
+      ...(redis?.primaryRegion === undefined ? [] : [`primary region ${redis.primaryRegion}`]),
     ];
     // Read by the browser tests, to notice that the node has restarted.
     setAttributes(this.#facts, { 'data-incarnation': incarnation });

@@ -25,6 +25,7 @@ export interface Status {
   readonly cluster: string;
   readonly incarnation: number;
   readonly uptimeSeconds: number;
+  readonly redis?: { readonly primary?: string; readonly primaryRegion?: string };
   readonly ready: boolean;
   /** The reason why the node does not serve yet, while it is not ready. */
   readonly joining?: string;

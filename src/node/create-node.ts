@@ -3,7 +3,7 @@
  *
  * The name is the first of these that exists:
  *
- *   1. the option `node`
+ *   1. the option `node`, unless the data folder has the name `formerNode`
  *   2. the name saved in the data folder, even if the host, the region or the port has changed since
  *   3. with a listener, a name derived from the region, the host and the port
  *   4. the region with a random suffix
@@ -93,7 +93,8 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
     // Unlike `address`, this has the port that the system has selected.
     const listening = listener?.address;
     const saved = folder && (await MemberFile.read(folder));
-    const name = options.node ?? saved?.node ?? generateName(options.region, listening);
+    const former = saved?.node === options.formerNode ? saved?.node : undefined;
+    const name = former ?? options.node ?? saved?.node ?? generateName(options.region, listening);
     const hasStableName = options.node !== undefined || folder !== undefined || hasFixedPort(options);
     const resources = {
       name,

@@ -14,7 +14,7 @@ import { PerLink } from './per-link.js';
 import type { EvictOutput, Output, PeerEvent } from './events.js';
 import { noTraffic, type Traffic } from './traffic.js';
 import { type Compression, type Packer, pack, unpack } from './wire/compressed-message.js';
-import { type Goodbye, writeGoodbye } from './wire/message.js';
+import { type Goodbye, RELAY, writeGoodbye } from './wire/message.js';
 
 /**
  * The extra fields of a GOODBYE that refuses a process as outdated or evicted: the incarnation numbers that the process
@@ -147,6 +147,8 @@ export class Links {
     // `member` is undefined until the handshake has admitted the peer, so the handshake is never compressed.
     const { member } = link;
     if (this.#compression === undefined || member === undefined || member.region === this.#region) return message;
+    // Relayed connections mix access tokens with the data of other clients, so compression could reveal them (CRIME).
+    if (message[0] === RELAY) return message;
     let packer = this.#packers.get(link);
     if (packer === undefined) {
       packer = this.#compression.packer();

@@ -199,7 +199,7 @@ export class Replicator {
     return items;
   }
 
-  /** Sends a CHANNELS message. Does nothing if the link has ended. */
+  /** Sends a CHANNELS or RELAY message. Does nothing if the link has ended. */
   sendChannels(id: number, message: Uint8Array): void {
     const link = this.#links.get(id);
     if (link !== undefined) this.#links.send(link, message);
@@ -411,6 +411,7 @@ export class Replicator {
       if (peerVector !== undefined) this.#startReplication(link, peerVector, now);
       return;
     }
+    if (kind === wire.RELAY) return;
     if (kind === wire.CHANNELS && this.#options.hasChannels) {
       this.#channelItems = readItems(r);
       return;

@@ -25,6 +25,7 @@ describe('a setting', () => {
     expect(readSettings({}, {})).toEqual({
       node: {
         region: 'local',
+        redisPrimary: true,
         moveRate: 50_000_000,
         repairAfterMs: 60_000,
         cluster: 'merganser',
@@ -188,7 +189,7 @@ describe('merganser.toml', () => {
   it.each([
     [['# the region', 'regoin = "eu"'], ':2 (regoin): there is no such setting; did you mean region?'],
     [['# written on Windows\r', 'regoin = "eu"\r', ''], ':2 (regoin): there is no such setting'],
-    [['x = 1'], ':1 (x): there is no such setting; the settings are region, node, cluster'],
+    [['x = 1'], ':1 (x): there is no such setting; the settings are region, node, former-node'],
     [['join = [', '"a:1"', ']', '', 'flush = "fast"'], ':5 (flush): "fast" is not a number of milliseconds'],
     [['region = "eu"', 'node = eu-1 # a comment'], ':2 (node): invalid value; write node = "eu-1"'],
     [['join = [ws://a:1, "b:2"]'], ':1 (join): invalid value; write join = ["ws://a:1", "b:2"]'],

@@ -103,6 +103,13 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     read: ([name]) => ({ node: checkName(name) }),
   },
   {
+    name: 'former-node',
+    value: '<name>',
+    help: 'a name to keep instead of --node, if the data folder has it',
+    withoutValue: 'none',
+    read: ([name]) => ({ formerNode: checkName(name) }),
+  },
+  {
     name: 'cluster',
     value: '<name>',
     help: 'the cluster that the node joins; nodes of different clusters refuse each other',
@@ -123,6 +130,28 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     details: 'The usual one is 6379; see [redis.md](../build/redis.md)',
     withoutValue: 'none',
     read: ([port]) => ({ redisPort: portIn(port) }),
+  },
+  {
+    name: 'global-redis-port',
+    value: '<port>',
+    help: 'a port whose Redis clients share one primary in all regions',
+    details: 'See [queues.md](../build/queues.md)',
+    withoutValue: 'none',
+    read: ([port]) => ({ globalRedisPort: portIn(port) }),
+  },
+  {
+    name: 'primary-region',
+    value: '<name>',
+    help: 'the region of that primary, until the first merganser failover',
+    details: 'Give all nodes the same',
+    withoutValue: 'none',
+    read: ([name]) => ({ primaryRegion: checkName(name) }),
+  },
+  {
+    name: 'no-redis-primary',
+    help: 'execute Redis commands here instead of at the primary of the region',
+    defaultText: 'false',
+    read: ([text]) => ({ redisPrimary: !isOn(text) }),
   },
   {
     name: 's3-port',

@@ -65,13 +65,18 @@ function threadsOnDisk(data: string | undefined): number[] {
 }
 
 /** @param last the highest number of a thread */
-function checkPorts({ listen, redisPort = 0, s3Port = 0, advertise, node }: ListeningOptions, last: number): void {
+function checkPorts(
+  { listen, redisPort = 0, globalRedisPort = 0, s3Port = 0, advertise, node }: ListeningOptions,
+  last: number,
+): void {
   if (advertise?.length === 0) refuse('the threads dial each other, so replace --advertise none with an address');
   if (listen.port === 0 && node === undefined) refuse('the threads need lasting names; add --node, or choose a port');
-  const ports = [listen.port, redisPort, s3Port].filter((port) => port !== 0).sort((a, b) => a - b);
+  const ports = [listen.port, redisPort, globalRedisPort, s3Port].filter((port) => port !== 0).sort((a, b) => a - b);
   const crowded = ports.find((port, at) => port + last >= (ports[at + 1] ?? MAX_PORT + 1));
   if (crowded !== undefined)
-    refuse(`the threads need the ports ${crowded} to ${crowded + last}; move --listen, --redis-port or --s3-port`);
+    refuse(
+      `the threads need the ports ${crowded} to ${crowded + last}; move --listen, --redis-port, --global-redis-port or --s3-port`,
+    );
 }
 
 function refuse(cause: string): never {
@@ -102,7 +107,7 @@ export function optionsOfFirst(server: ListeningOptions, count: number): Listeni
 
 /** The options of a further thread, from the options, the name and the URL of thread 0. Errors: BAD_CONFIG. */
 export function optionsOfThread(first: ListeningOptions, name: string, url: string, index: number): ListeningOptions {
-  const { listen, redisPort, s3Port, advertise, data, machine = name } = first;
+  const { listen, redisPort, globalRedisPort, s3Port, advertise, data, machine = name } = first;
   const shifted = (port: number): number => (port === 0 ? 0 : port + index);
   const shiftedUrl = (address: string): string => {
     const own = new URL(peerAddress(address));
@@ -116,6 +121,7 @@ export function optionsOfThread(first: ListeningOptions, name: string, url: stri
     listen: { ...listen, port: shifted(listen.port) },
     join: [...new Set([advertise?.[0] ?? url, ...(first.join ?? [])].map(peerAddress))],
     ...(redisPort !== undefined && { redisPort: shifted(redisPort) }),
+    ...(globalRedisPort !== undefined && { globalRedisPort: shifted(globalRedisPort) }),
     ...(s3Port !== undefined && { s3Port: shifted(s3Port) }),
     ...(advertise !== undefined && { advertise: advertise.map(shiftedUrl) }),
     ...(data !== undefined && { data: join(data, THREADS_FOLDER, `${index}`) }),

@@ -42,6 +42,7 @@ import type { Transport } from '../cluster/peers/transport.js';
 import type { NodeIdentity, Service, ServiceOptions } from '../service/service.js';
 import type { Rooms } from '../frontends/yjs/rooms.js';
 import type { DurabilityQueue } from '../cluster/durability.js';
+import type { Primaries } from '../primary/primaries.js';
 
 /** How long the other sides may take to close their connections. */
 const CLOSE_TIMEOUT_MS = 500;
@@ -177,14 +178,14 @@ export class Endpoints implements Transport {
   }
 
   /** Like `openStore`, and creates all other handlers for a listener. */
-  async open(source: EndpointsSource): Promise<ListenerHandlers> {
+  async open(source: EndpointsSource, primaries: Primaries): Promise<ListenerHandlers> {
     const { RedisClients } = await import('../frontends/redis/redis-clients.js');
     const { openApi } = await import('../frontends/rest/openapi.js');
     const { objects, log, connectionMemory, options } = this.#host;
     const transport = await this.#loadTransport();
     const ofStore = await this.openStore(source);
     const service = this.service as Service;
-    const redis = new RedisClients(service, connectionMemory, options.maxMemory);
+    const redis = new RedisClients(service, connectionMemory, options.maxMemory, primaries);
     this.redis = redis;
     service.frontends.add(redis);
     return {

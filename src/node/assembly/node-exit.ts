@@ -683,6 +683,7 @@ export class NodeExit {
     if (isMove && !this.#refusesClients) return this.#moveClients();
     this.#refusesClients = true;
     if (this.#parts.partitions !== undefined) await this.#parts.partitions.redirectClients();
+    else if (this.#parts.primaries.isInUse) await this.#parts.primaries.handOver();
     endpoints.stopExecuting();
     await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
     this.#flushChanges();

@@ -66,12 +66,23 @@ export interface NodeOptions {
    * name without a listener.
    */
   readonly node?: string;
+  /** A name that the node keeps instead of `node`, if its data folder has it. */
+  readonly formerNode?: string;
   /** Nodes of different clusters refuse each other. */
   readonly cluster?: string;
   /** Address for HTTP, clients and peers: `HOST:PORT`, or a port; port 0 selects a free one. No listener by default. */
   readonly listen?: string | number | ListenAddress;
   /** A further port, on the host of `listen`, for Redis clients only. They can also use the port of `listen`. */
   readonly redisPort?: number;
+  /**
+   * Whether one node of the region, its primary, executes the commands of all Redis clients. True by default if `listen`
+   * has a fixed port.
+   */
+  readonly redisPrimary?: boolean;
+  /** A further port, whose Redis clients use the primary of `primaryRegion`. */
+  readonly globalRedisPort?: number;
+  /** The region that serves `globalRedisPort` until the first failover. The same at all nodes. */
+  readonly primaryRegion?: string;
   /** A further port, on the host of `listen`, for S3 clients only. They can also use the port of `listen`. */
   readonly s3Port?: number;
   /**
@@ -234,7 +245,11 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   node: TEXT,
   cluster: TEXT,
   listen: ADDRESS,
+  formerNode: TEXT,
   redisPort: PORT,
+  redisPrimary: SWITCH,
+  globalRedisPort: PORT,
+  primaryRegion: TEXT,
   s3Port: PORT,
   join: TEXTS,
   data: TEXT,
@@ -286,6 +301,7 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
 type Defaulted =
   | 'region'
   | 'cluster'
+  | 'redisPrimary'
   | 'fsync'
   | 'spill'
   | 'acceptDamage'
@@ -308,6 +324,7 @@ type Defaulted =
 const DEFAULTS: Required<Pick<NodeOptions, Defaulted>> = {
   region: DEFAULT_REGION,
   cluster: DEFAULT_CLUSTER,
+  redisPrimary: false,
   fsync: DEFAULT_FSYNC,
   spill: DEFAULT_SPILL,
   acceptDamage: false,
@@ -332,7 +349,7 @@ const DEFAULTS: Required<Pick<NodeOptions, Defaulted>> = {
  * A node with a fixed port is expected to restart at the same address, like a server. These waits keep its data in a
  * rolling restart.
  */
-const FIXED_PORT_DEFAULTS = { returnMs: DEFAULT_RETURN_MS, stopMs: DEFAULT_STOP_MS };
+const FIXED_PORT_DEFAULTS = { returnMs: DEFAULT_RETURN_MS, stopMs: DEFAULT_STOP_MS, redisPrimary: true };
 
 /** Lets the system select a free port. */
 const ANY_PORT = 0;
@@ -359,9 +376,15 @@ export function resolveOptions(options: NodeOptions): ResolvedOptions {
   checkName(resolved.cluster);
   for (const prefix of [...Object.keys(ttl), ...cache]) checkPrefix(prefix);
   if (maxBandwidth !== undefined) checkBandwidth(maxBandwidth);
-  for (const port of ['redisPort', 's3Port'] as const)
+  for (const port of ['redisPort', 'globalRedisPort', 's3Port'] as const)
     if (defined[port] !== undefined && defined.listen === undefined)
       throw new MerganserError('BAD_CONFIG', `${port} needs \`listen\`, whose host it uses`);
+  if (defined.primaryRegion !== undefined) checkName(defined.primaryRegion);
+  else if (defined.globalRedisPort !== undefined)
+    throw new MerganserError(
+      'BAD_CONFIG',
+      '--global-redis-port needs --primary-region, with the same name at all nodes',
+    );
   checkPartitioning(resolved);
   return resolved;
 }

@@ -66,6 +66,7 @@ import { StoredData } from '../storage/stored-data.js';
 import { realTimers } from '../runtime/timers.js';
 import { describeTransfer } from '../cluster/transfer-progress.js';
 import { Waits } from '../cluster/waits.js';
+import { Primaries } from '../primary/primaries.js';
 
 /** The name and the resources that `createNode` has chosen and opened for the node. */
 export interface NodeResources {
@@ -106,6 +107,8 @@ export class NodeParts {
   readonly readiness: Readiness;
   /** Promises that wait for replication. */
   readonly waits: Waits;
+  /** Decides at which node the commands of Redis clients run. */
+  readonly primaries: Primaries;
   /** Computes the digest of all data, on request. */
   readonly digests: Digests;
   readonly backups: Backups;
@@ -184,6 +187,7 @@ export class NodeParts {
     // The parts behind the methods of the node, and behind its start and stop.
     const { driver, replicator, isSibling } = this;
     this.waits = new Waits(engine, driver);
+    this.primaries = new Primaries(this, options);
     this.digests = new Digests(engine);
     this.admin = new ClusterAdmin(engine, replicator.membership, driver, log, dropAfterMs);
     this.departure = new Departure({
@@ -388,6 +392,7 @@ export class NodeParts {
     // A node that became ready without data may still receive the data of an older member, a *late supplier*.
     if (this.readiness.isReady) this.readiness.noteLateSuppliers(now);
     else this.readiness.update();
+    this.primaries.step();
     this.role.finishStep?.(now);
   }
 }

@@ -74,7 +74,18 @@ export class NodeRole implements Role {
       relayEviction: (order) => this.shared.internalErrors.reportRejection(parts.endpoints.relayEviction(order)),
       fetchEvictions: (link) => this.shared.internalErrors.reportRejection(parts.endpoints.fetchEvictions(link)),
       onChannels: (link, items) => parts.partitions?.received(link, items),
-      onWritable: () => parts.partitions?.writableChanged(),
+      onRelay: (link, message) => {
+        try {
+          parts.primaries.neighbours.receive(link, message);
+        } catch (error) {
+          const { code, message: cause } = this.shared.internalErrors.report(error);
+          parts.endpoints.close(link, code, cause);
+        }
+      },
+      onWritable: () => {
+        parts.partitions?.writableChanged();
+        parts.primaries.neighbours.writableChanged();
+      },
     };
   }
 

@@ -151,7 +151,7 @@ export class MerganserNode {
     await this.#readFolder();
     if (evicted !== undefined) replicator.membership.savedMembers.load(evicted.#lastMembers);
     if (listener !== undefined) {
-      const handlers = await endpoints.open(this.#httpSource());
+      const handlers = await endpoints.open(this.#httpSource(), this.#parts.primaries);
       endpoints.serve(listener, partitions?.route(handlers) ?? handlers);
     } else if (host !== undefined) await endpoints.openStore(this.#httpSource());
     // The driver is the main loop. Each of its steps sends changes to peers and to disk, and notifies listeners.
@@ -436,6 +436,7 @@ export class MerganserNode {
       connectionMemory: connectionMemory.status,
       connectionMemoryParts: connectionMemory.parts,
       clients: endpoints.clients,
+      redis: this.#parts.primaries.status,
       objects: this.#parts.objects.status,
       peers: [...this.#parts.peers(), ...this.#parts.unmetPeers()],
       members: admin.members(),
@@ -557,6 +558,7 @@ export class MerganserNode {
         driver.changeMembership(({ evictions }, now) => evictions.carryOut(order, now, order.by)),
       evictionOrders: () => this.#parts.replicator.membership.evictions.orders,
       leave: (force) => this.#leaveOnRequest(force),
+      failOver: (to, force) => this.#parts.primaries.failOver(to, force),
       drain: () => this.#exit.drain(HAND_OVER_MS),
       waits: {
         waitForToken: (token, options) => waits.waitForToken(token, options),

@@ -18,6 +18,7 @@ import type { SharedParts } from './shared-parts.js';
 import type { DialledPeer } from '../cluster/status.js';
 import type { StoredData, StoredDataOptions } from '../storage/stored-data.js';
 import type { Waits } from '../cluster/waits.js';
+import type { Primaries } from '../primary/primaries.js';
 
 /** What roles use of `NodeParts`. */
 export interface RoleParts {
@@ -29,6 +30,7 @@ export interface RoleParts {
   readonly objects: Objects;
   readonly endpoints: Endpoints;
   readonly waits: Waits;
+  readonly primaries: Primaries;
   readonly readiness: Readiness;
   readonly partitions: PartitionsPort | undefined;
   readonly isAlone: boolean;

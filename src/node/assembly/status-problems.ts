@@ -255,6 +255,7 @@ export function partProblems(parts: NodeParts): string[] {
     ...joinerProblems(parts.replicator.membership),
     ...parts.reachabilityProblems(),
     ...engine.problems(),
+    ...parts.primaries.problems(),
     ...(parts.partitions?.problems() ?? []),
     ...internalErrors.problems(),
     ...access.credentials.problems(),

@@ -17,6 +17,7 @@ type Copied =
   | 'uptimeSeconds'
   | 'maxBandwidth'
   | 'storage'
+  | 'redis'
   | 'objects'
   | 'peers'
   | 'seeds'

@@ -38,6 +38,7 @@ import type { Journal } from '../storage/journal.js';
 import type { MemberFile } from '../storage/member-file.js';
 import { foregroundNow, runAsBackground, shareOfLargeFrames } from '../runtime/work-clock.js';
 import { thisThread } from '../runtime/this-thread.js';
+import { RELAY } from '../../sync/wire/message.js';
 
 export type ReplicatorEvent = Extract<Output, { readonly kind: 'event' }>;
 
@@ -63,6 +64,8 @@ export interface DriverOptions {
   readonly finishStep: () => void;
   /** Receives the messages for the node's partitions. */
   readonly onChannels?: (link: number, items: readonly ChannelItem[]) => void;
+  /** Receives the messages for the node's Redis clients. */
+  readonly onRelay?: (link: number, message: Uint8Array) => void;
   /** Called when a link has begun or ceased to accept data. */
   readonly onWritable?: () => void;
   /** Schedules the steps and the large work, if the store is the copy of a partition. */
@@ -250,6 +253,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     const items = this.#options.replicator.receive(link, bytes, this.now());
     this.#carryOutOutputs();
     if (items !== undefined) return this.#options.onChannels?.(link, items);
+    if (bytes[0] === RELAY) return this.#options.onRelay?.(link, bytes);
     if (mayWait) return;
     this.wake();
     if (this.#pauseForLinksMs === 0) this.notifySoon();
@@ -362,7 +366,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     return result;
   }
 
-  /** Sends a message of the node's partitions. */
+  /** Sends a message of the node's partitions or Redis clients. */
   sendChannels(link: number, message: Uint8Array): void {
     this.#options.replicator.sendChannels(link, message);
     this.#carryOutOutputs();

@@ -115,6 +115,18 @@ export interface DialledPeer extends PeerStatus {
 /** The value of `NodeStatus.stopping` once a node has handed over its clients and data, and can be restarted. */
 export const DRAINED = 'drained: it serves no clients, and another node has all data';
 
+/** Where the commands of Redis clients run. */
+export interface RedisStatus {
+  /** The primary of this region; undefined if it has none now, or if the node uses none. */
+  readonly primary: string | undefined;
+  /** The region that serves the global port, and its primary. */
+  readonly primaryRegion: string | undefined;
+  readonly globalPrimary: string | undefined;
+  readonly reachesPrimaryRegion: boolean;
+  /** The previous primary region, until it has handed over its last writes. */
+  readonly failoverFrom: string | undefined;
+}
+
 export interface NodeStatus {
   /** The version of Merganser that the process runs. */
   readonly release: string;
@@ -175,6 +187,8 @@ export interface NodeStatus {
     /** Number of commands in the slow log since the start. */
     readonly slowCommands: number;
   };
+  /** Missing in the status of earlier releases. */
+  readonly redis?: RedisStatus;
   readonly objects: ObjectsStatus;
   /** Only with the option `partitions`. The other fields then describe all copies at this node together. */
   readonly partitions?: PartitionsStatus;

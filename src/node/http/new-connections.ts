@@ -3,7 +3,7 @@
  *
  *   22        TLS
  *   `*`       a Redis client
- *   a letter  HTTP, or a Redis client that sends lines of text. Such clients need a port of their own (`redisPort`)
+ *   a letter  HTTP, or a Redis client that sends lines of text. Such clients need a port of their own (`redisPorts`)
  */
 import type { Socket } from 'node:net';
 import { MEMBER_PROTOCOLS } from '../cluster/peers/peer-socket.js';
@@ -21,8 +21,8 @@ const MEMBER_OFFER = MEMBER_PROTOCOLS.map((name) => String.fromCharCode(name.len
 const REDIS_ARRAY = 0x2a;
 
 export class NewConnections {
-  /** The port for Redis clients only, if there is one. The listener sets this field and `memberDialled`. */
-  redisPort: number | undefined;
+  /** The ports for Redis clients only. The listener sets this field and `memberDialled`. */
+  redisPorts: readonly (number | undefined)[] = [];
   /**
    * Called with the IP address of a dialling node whose ClientHello contains MEMBER_OFFER. This node thus learns that a
    * cluster counts it as a member, even if the TLS handshake then fails. The claim is not authenticated.
@@ -37,7 +37,7 @@ export class NewConnections {
   }
 
   isAtRedisPort({ localPort }: Socket): boolean {
-    return localPort !== undefined && localPort === this.redisPort;
+    return localPort !== undefined && this.redisPorts.includes(localPort);
   }
 
   /** Peeks at the first byte and passes it to `decide`. The socket is left paused, with all its data still unread. */

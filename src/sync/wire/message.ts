@@ -50,6 +50,8 @@ export const PROOF = 17;
 export const CHANNELS = 18;
 /** A question about third nodes, and the answer (inquiry-message.ts). Since version 2. */
 export const INQUIRY = 19;
+/** Primaries and relayed Redis clients (node/primary/relay-message.ts). Since version 2. The driver passes it on. */
+export const RELAY = 20;
 
 /** The partition number in every frame. It is always 0, because each partition has a channel of its own. */
 export const PARTITION = 0;

@@ -51,6 +51,8 @@ export interface AdminSource extends InvitationSource {
   leave(force: boolean): Promise<number>;
   /** Resolves once the node has handed over its data and clients. Errors: TIMEOUT, SHUTTING_DOWN. */
   drain(): Promise<void>;
+  /** Moves the global port for Redis clients to a region. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
+  failOver(to: string, force: boolean): Promise<object>;
   /** Errors: BAD_ARGUMENT if the cluster has no partitions. */
   partitionAdmin(): PartitionOrders;
   slowCommands(): SlowCommands;
@@ -139,6 +141,10 @@ export function adminApp(source: AdminSource): Hono {
     );
   });
   app.post('/drain', withFields({}), () => answerAfter(source.drain().then(() => ({ state: 'drained' }))));
+  app.post('/failover', withFields({ to: 'string', force: 'boolean?' }), async (c) => {
+    const { to, force } = await readJsonBody(c);
+    return answerAfter(source.failOver(to as string, force === true));
+  });
   app.get('/slowlog', withFields({}), (c) => c.json(source.slowCommands()));
   app.get('/failed-uploads', withFields({}), (c) => c.json(source.objects.failedUploads()));
   app.post('/discard', withFields({ bucket: 'string', key: 'string' }), async (c) => {

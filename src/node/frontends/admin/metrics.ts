@@ -82,6 +82,14 @@ const GAUGES: Readonly<Record<string, Family>> = {
   merganser_ready: singleValue('Whether the node serves clients.', ({ ready }) => ready),
   merganser_healthy: singleValue('Whether the node reports no problem.', ({ healthy }) => healthy),
   merganser_problems: singleValue('Number of problems in the status.', ({ problems }) => problems.length),
+  merganser_redis_primary: singleValue(
+    'Whether the node is the primary of its region.',
+    ({ node, redis }) => redis?.primary === node,
+  ),
+  merganser_redis_primary_region: singleValue(
+    'Whether its region serves the global port.',
+    ({ region, redis }) => redis?.primaryRegion === region,
+  ),
   merganser_keys: {
     help: 'Number of keys.',
     labels: ['type'],

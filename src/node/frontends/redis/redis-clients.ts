@@ -14,6 +14,9 @@ import { Server } from './server/server.js';
 import type { Service } from '../../service/service.js';
 import type { Frontend } from '../../service/frontend.js';
 import { Connections } from '../../service/connections.js';
+import type { Primaries } from '../../primary/primaries.js';
+import { GuestSocket } from './relay/guest-socket.js';
+import type { Session } from './relay/session.js';
 
 /** How long a refused client may take to close its half of the connection. */
 const REFUSED_MS = 10_000;
@@ -37,11 +40,28 @@ export class RedisClients implements Frontend {
    * @param memory the budget for the number and the memory of all connections
    * @param maxMemory the node's memory limit, from which the budgets for scripts and notifications are derived
    */
-  constructor(service: Service, memory: ConnectionMemory, maxMemory: number) {
-    this.#server = new Server(service, memory, maxMemory);
+  constructor(service: Service, memory: ConnectionMemory, maxMemory: number, primaries: Primaries) {
+    this.#server = new Server(service, memory, maxMemory, primaries);
     // Let the writer count its error replies in the server's statistics.
     this.#replies.errorCounts = this.#server.errorCounts;
     this.#memory = memory;
+    const { sources } = this.#server.scripts;
+    primaries.clients = {
+      get isServing() {
+        return service.isServing;
+      },
+      accept: (tunnel) => {
+        const guest = new GuestSocket(tunnel, (session) => this.accept(guest as unknown as Socket, session));
+      },
+      scripts: () => sources.newest(),
+      addScript: (source) => sources.adopt(source),
+      // The roles can change while a connection works.
+      placesChanged: () =>
+        service.turns.add(() => {
+          this.#server.sentinel.announceSwitch(this.#server.clients.values());
+          for (const { placement } of this.#connections) placement?.review();
+        }),
+    };
   }
 
   /** Makes this a node of a Redis Cluster. Must be called before the first connection. */
@@ -49,8 +69,8 @@ export class RedisClients implements Frontend {
     this.#newRoute = create(this.#server);
   }
 
-  /** Serves a connection, from which nothing was read yet. */
-  accept(socket: Socket): void {
+  /** Serves a connection, from which nothing was read yet. @param session of a client that another node relays */
+  accept(socket: Socket, session?: Session): void {
     const server = this.#server;
     const { refusal } = this.#memory;
     // A lost connection is normal, so it is not reported as an error of the node.
@@ -74,7 +94,7 @@ export class RedisClients implements Frontend {
     };
     server.connectionCount++;
     server.lastClientId++;
-    const connection = new RedisConnection(shared, socket, server.lastClientId);
+    const connection = new RedisConnection(shared, socket, server.lastClientId, session);
     const { client } = connection;
     // Register with the memory budget for connections, which calls `release` if it must free this client's memory.
     const consumer: Consumer = {
@@ -92,9 +112,11 @@ export class RedisClients implements Frontend {
       this.#connections.delete(connection);
       server.clients.delete(client.id);
     });
+    if (session !== undefined) connection.placement?.adopt(session);
   }
 
   disconnect(): void {
+    this.#server.hasSentClientsAway = this.#server.primaries.isLeaving;
     for (const connection of this.#connections) connection.end();
   }
 

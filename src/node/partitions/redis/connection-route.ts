@@ -8,7 +8,6 @@
  * Cost: a checksum of each key. A command with one key allocates nothing.
  */
 import { hashSlotOfBytes, partitionOfHashSlot, partitionOfKey } from '../../../base/hash-slot.js';
-import type { KeyWatch } from '../../../store/key-watches.js';
 import { type Command, type Context, hasOneKey, type Route } from '../../frontends/redis/execution/command.js';
 import { TRANSACTIONS } from '../../frontends/redis/commands/transactions.js';
 import type { Keyspace } from '../../frontends/redis/keys/keyspace.js';
@@ -17,6 +16,7 @@ import type { Request } from '../../frontends/redis/resp/request.js';
 import { keyPositionsIn } from '../../frontends/redis/execution/request-keys.js';
 import type { Keyspaces, KeyspaceUser } from './keyspaces.js';
 import { countForWait } from '../../cluster/durability.js';
+import { MOVED_WATCH } from '../../frontends/redis/relay/session.js';
 
 /** Stands for the hash slot of a request without keys. */
 const NO_HASH_SLOT = -1;
@@ -24,8 +24,6 @@ const MAX_QUOTED_CHARACTERS = 128;
 const USE_HASH_TAG = 'give them the same hash tag, as in {user:7}:name and {user:7}:calls';
 /** Clients need these to follow a redirection. EXEC executes nothing at a node that stops. */
 const SERVED_WHILE_STOPPING: ReadonlySet<string> = new Set(['cluster', 'readonly', 'multi', 'exec', 'discard']);
-/** Replaces the watch of a key whose partition has another master now. */
-const MOVED_WATCH: KeyWatch = { hasChanged: () => true, end: () => undefined };
 
 export class ConnectionRoute implements Route, KeyspaceUser {
   readonly #keyspaces: Keyspaces;
@@ -100,7 +98,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
 
   useHashSlot(hashSlot: number): Keyspace {
     const keyspace = this.#keyspaces.of(partitionOfHashSlot(hashSlot, this.#keyspaces.count));
-    if (keyspace?.service.isServing !== true) throw this.#keyspaces.redirection(hashSlot);
+    if (keyspace?.service.isServing !== true) throw this.#keyspaces.redirection(hashSlot, this.#isGlobal);
     return keyspace;
   }
 
@@ -127,7 +125,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     }
     client.dropSharesAt(keyspace.service);
     if (this.#context.keyspace === keyspace)
-      client.connection.interrupt(this.#keyspaces.redirection(this.#hashSlot).message);
+      client.connection.interrupt(this.#keyspaces.redirection(this.#hashSlot, this.#isGlobal).message);
   }
 
   leave(partition: number, keyspace: Keyspace): void {
@@ -144,12 +142,22 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     client.onUsedCopyEnd?.();
   }
 
+  get #isGlobal(): boolean {
+    return this.#context.client.port === 'global';
+  }
+
+  #isMaster(keyspace: Keyspace | undefined): boolean {
+    return keyspace?.isMaster === true && (!this.#isGlobal || this.#context.server.primaries.isInPrimaryRegion);
+  }
+
   #select(hashSlot: number): boolean {
     const context = this.#context;
     let keyspace: Keyspace | undefined = context.server.keyspace;
     if (hashSlot !== NO_HASH_SLOT) {
       const partition = partitionOfHashSlot(hashSlot, this.#keyspaces.count);
       keyspace = this.#keyspaces.of(partition);
+      if (this.#isGlobal && !this.#isMaster(keyspace) && keyspace?.isPaused !== true)
+        throw this.#keyspaces.redirection(hashSlot, true);
       if (keyspace?.isMaster !== true) keyspace = this.#keyspaces.insteadOfMaster(hashSlot, context.client.id);
       if (keyspace === undefined || keyspace.isPaused || !keyspace.service.isServing) return false;
       keyspace.wasUsed = true;
@@ -174,7 +182,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       this.#queued = { hashSlot, quoted };
     }
     const keyspace = this.#keyspaces.of(partitionOfHashSlot(hashSlot, this.#keyspaces.count));
-    return keyspace?.isMaster !== true && this.#hasLostWatch ? NO_HASH_SLOT : hashSlot;
+    return !this.#isMaster(keyspace) && this.#hasLostWatch ? NO_HASH_SLOT : hashSlot;
   }
 
   #selectForExec(): boolean {

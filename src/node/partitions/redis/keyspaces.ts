@@ -13,9 +13,10 @@ import { Keyspace } from '../../frontends/redis/keys/keyspace.js';
 import { RedisError } from '../../frontends/redis/resp/redis-error.js';
 import type { Server } from '../../frontends/redis/server/server.js';
 import { MasterChanges } from './master-changes.js';
-import { addressOf, mastersOf } from './masters.js';
+import { mastersOf } from './masters.js';
 import type { ClusterView, Master } from '../../frontends/redis/server/cluster-ports.js';
 import type { Frontend } from '../../service/frontend.js';
+import { globalRedirection } from './global-masters.js';
 
 export interface KeyspaceUser {
   readonly client: Context['client'];
@@ -62,8 +63,8 @@ export class Keyspaces implements ClusterView {
     return this.#open[partition] ?? this.#add(partition);
   }
 
-  masters(): Master[] {
-    return mastersOf(this.#partitions);
+  masters(isGlobal: boolean): Master[] {
+    return mastersOf(this.#partitions, isGlobal);
   }
 
   served(): Keyspace[] {
@@ -109,12 +110,13 @@ export class Keyspaces implements ClusterView {
   }
 
   /** The reply for a hash slot that this node does not serve. */
-  redirection(hashSlot: number): RedisError {
+  redirection(hashSlot: number, isGlobal = false): RedisError {
+    if (isGlobal) return globalRedirection(this.#partitions, hashSlot);
     const partition = partitionOfHashSlot(hashSlot, this.count);
     const claimant = this.#open[partition] === undefined ? undefined : this.#changes.claimantOf(partition);
     const others = claimant === undefined ? this.#partitions.remote(partition) : [claimant];
     for (const { node } of others) {
-      const address = addressOf(this.#partitions, node);
+      const address = this.#partitions.host.primaries.addressOf(node, 'main');
       if (address !== undefined) return new RedisError(`MOVED ${hashSlot} ${address.host}:${address.port}`);
     }
     if (others[0] === undefined) return this.#unavailable(partition);

@@ -32,6 +32,11 @@ interface Clients {
   redirect(partition: number, keyspace: Keyspace): number;
 }
 
+export function claimsOf({ host, count }: Partitions, node: string): string {
+  const claims = host.engine.reservedPresence(CLAIMS).get(node);
+  return typeof claims === 'string' ? claims : '0'.repeat(count);
+}
+
 export class MasterChanges {
   readonly #partitions: Partitions;
   readonly #clients: Clients;
@@ -134,18 +139,13 @@ export class MasterChanges {
   publish(): void {
     const { host, map, self } = this.#partitions;
     const claims = map.partitions.map((partition) => Number(this.#claims.has(partition))).join('');
-    if (host.engine.isFenced || claims === this.#claimsOf(self)) return;
+    if (host.engine.isFenced || claims === claimsOf(this.#partitions, self)) return;
     host.engine.withoutMemoryCheck(() => host.engine.reservedPresence(CLAIMS).join(self, claims));
-  }
-
-  #claimsOf(node: string): string {
-    const claims = this.#partitions.host.engine.reservedPresence(CLAIMS).get(node);
-    return typeof claims === 'string' ? claims : '0'.repeat(this.#partitions.count);
   }
 
   /** Another running node of the region that claims the partition. */
   claimantOf(partition: number): MapNode | undefined {
-    return this.#neighbours(partition).find(({ node }) => this.#claimsOf(node)[partition] === '1');
+    return this.#neighbours(partition).find(({ node }) => claimsOf(this.#partitions, node)[partition] === '1');
   }
 
   /** The other running nodes of the region that have a copy, in any state. */

@@ -10,15 +10,16 @@ import { createHash } from 'node:crypto';
 import { hashSlotsOf } from '../../../base/hash-slot.js';
 import type { Partitions } from '../partitions.js';
 import type { Master } from '../../frontends/redis/server/cluster-ports.js';
+import { globalMasterOf } from './global-masters.js';
 
-export function mastersOf(partitions: Partitions): Master[] {
+export function mastersOf(partitions: Partitions, isGlobal: boolean): Master[] {
   const { map, self, count } = partitions;
-  const running = map.ownRegion.filter(({ isUp }) => isUp).map(({ node }) => node);
+  const running = isGlobal ? [] : map.ownRegion.filter(({ isUp }) => isUp).map(({ node }) => node);
   const rangesOf = new Map([...running, self].map((node): [string, [number, number][]] => [node, []]));
   let unserved = 0;
   for (const partition of map.partitions) {
-    const [master] = map.servers(partition);
-    const node = master?.node ?? self;
+    const master = isGlobal ? globalMasterOf(partitions, partition) : map.servers(partition)[0]?.node;
+    const node = master ?? self;
     const ranges = rangesOf.get(node) ?? [];
     rangesOf.set(node, ranges);
     const [first, last] = hashSlotsOf(partition, count);
@@ -29,20 +30,9 @@ export function mastersOf(partitions: Partitions): Master[] {
   }
   return Array.from(rangesOf, ([node, ranges]) => ({
     id: createHash('sha1').update(node).digest('hex'),
-    address: addressOf(partitions, node),
+    address: partitions.host.primaries.addressOf(node, isGlobal ? 'global' : 'main'),
     isSelf: node === self,
     ranges,
     unserved: node === self ? unserved : 0,
   }));
-}
-
-/** The first address that a node advertises. Its port serves Redis clients too. */
-export function addressOf({ host, self }: Partitions, node: string): Master['address'] {
-  const { own, table } = host.replicator.membership;
-  const url = (node === self ? own : table.get(node))?.addresses.find((one) => URL.canParse(one));
-  if (url === undefined) return undefined;
-  const { protocol, hostname, port } = new URL(url);
-  const hasTls = protocol === 'wss:' || protocol === 'https:';
-  // Redis writes an IPv6 address without brackets.
-  return { host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port || (hasTls ? 443 : 80)), hasTls };
 }

@@ -8,13 +8,11 @@ import type { Request } from '../resp/request.js';
 import { forEachKey } from './databases.js';
 
 const NOTE = 'only [with partitions](#with-partitions)';
-/** Every copy serves reads and writes, and a partition moves as a whole. So the modes of a connection change nothing. */
+/** A partition moves as a whole, so ASKING changes nothing. */
 const MODE: Command = { ...clusterCommand(1, ({ reply }) => reply.ok()), mergeNote: NOTE };
 
 export const CLUSTER: Commands = {
   cluster: withSubcommands(() => SUBCOMMANDS, NOTE),
-  readonly: MODE,
-  readwrite: MODE,
   asking: MODE,
 };
 
@@ -54,7 +52,7 @@ function mastersFor({ server, client }: Context): (Master & NonNullable<Master['
   const { localAddress } = client.connection;
   const colon = localAddress.lastIndexOf(':');
   const reached = { host: localAddress.slice(0, colon), port: Number(localAddress.slice(colon + 1)), hasTls: false };
-  return (server.cluster?.masters() ?? []).flatMap((master) => {
+  return (server.cluster?.masters(client.port === 'global') ?? []).flatMap((master) => {
     const address = master.address ?? (master.isSelf ? reached : undefined);
     return address === undefined ? [] : [{ ...master, ...address }];
   });

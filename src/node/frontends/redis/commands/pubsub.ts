@@ -13,6 +13,7 @@ import { Glob } from '../keys/glob.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
+import { SWITCH_CHANNEL } from '../server/sentinel.js';
 
 /** The note in docs/build/redis.md on how publishing differs from Redis. */
 const EVERYWHERE = 'subscribers in all regions receive the message at most once; the reply counts those of this node';
@@ -46,6 +47,7 @@ function publish(kind: 'channel' | 'shard'): Command {
     run({ server, client, reply }, request) {
       const channel = request.name(1);
       client.permissions.check('write', channel);
+      if (channel === SWITCH_CHANNEL) throw new RedisError(`ERR only nodes publish to ${channel}; use another channel`);
       reply.integer(finish(server.channels.publish(kind, channel, request.bytesAt(2))));
       // Backpressure: if the outbox of published messages is full, the client's next request waits for room.
       client.hasFilledOutbox = server.channels.outbox.isFull();
@@ -69,7 +71,7 @@ function subscribe(kind: SubscriptionKind, commandName: string): Command {
       for (const name of names) {
         // A pattern needs the permission for all names with its literal prefix: `news.` for `news.*`.
         if (kind === 'pattern') client.permissions.checkAll('read', new Glob(name).prefix);
-        else client.permissions.check('read', name);
+        else if (name !== SWITCH_CHANNEL) client.permissions.check('read', name);
       }
       for (const name of names) {
         server.channels.subscribe(client, kind, name);

@@ -47,16 +47,6 @@ export const SERVER: Commands = {
       reply.bulks([`${seconds}`, `${microseconds}`]);
     },
   },
-  role: {
-    arity: 1,
-    run({ reply }) {
-      // Every node appears as a master with the replication offset 0 and no replicas.
-      reply.array(3);
-      reply.bulk('master');
-      reply.integer(0);
-      reply.array(0);
-    },
-  },
   config: withSubcommands(() => CONFIG),
   command: COMMAND,
   object: withSubcommands(() => OBJECT),
@@ -92,6 +82,10 @@ function waitForRegions({ server, route, client, reply }: Context, request: Requ
   const wanted = request.integer(1);
   const timeoutMs = request.integer(2, 'ERR timeout is not an integer or out of range');
   if (timeoutMs < 0) throw new RedisError('ERR timeout is negative');
+  // By causal order, a node with this write also has those that this node has received from the previous primary.
+  const { store } = server.keyspace;
+  if (client.hasWritesElsewhere) store.withoutMemoryCheck(() => store.reservedRegister('redis/wait').set(store.dot));
+  client.hasWritesElsewhere = false;
   const used = (): Service[] => [server.keyspace, ...(route?.used() ?? [])].map(({ service }) => service);
   const lastWrites = new WeakMap(used().map((service) => [service, service.store.dot]));
   let ofMoved = Number.POSITIVE_INFINITY;

@@ -228,7 +228,8 @@ function xread(context: Context, request: Request): void | Blocked {
   const read = (): Found[] => readStreams(context, keys, starts, limit);
   if (timeoutMs === undefined) return replyFound(context, read());
   // With BLOCK, the read is retried when one of the keys changes, until it finds entries or times out.
-  return blockOnKeys(context, 'stream', keys, timeoutMs, () => replyIfFound(context, read()));
+  const repeatAs = (): Buffer[] => [...request.all().slice(0, -ids.length), ...starts.map((id) => Buffer.from(id))];
+  return { ...blockOnKeys(context, 'stream', keys, timeoutMs, () => replyIfFound(context, read())), repeatAs };
 }
 
 /**

@@ -12,6 +12,7 @@ import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { StreamReaders } from '../streams/stream-readers.js';
 import type { Service } from '../../../service/service.js';
+import type { PortKind } from '../../../primary/primaries.js';
 
 /** A client subscribes to a channel, to a pattern, or to a sharded channel. Each kind has its own names. */
 export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
@@ -88,6 +89,16 @@ export class Client {
   permissions: Permissions = NO_PERMISSIONS;
   /** Identifies the access token (access/access-control.ts). */
   credential = '';
+  /** The access token itself, which the primary checks again. */
+  token: string | undefined;
+  port: PortKind = 'main';
+  /** Whether another node relays the connection. */
+  isGuest = false;
+  /** Set by READONLY. */
+  readsLocally = false;
+  hasUsedPrimary = false;
+  /** Whether the client may have written at a previous primary since its last WAIT. */
+  hasWritesElsewhere = false;
   /** Whether the node has accepted its credentials. */
   isAuthenticated = false;
   /** Names of channels and patterns. */
@@ -238,6 +249,7 @@ export class Client {
     this.select(0);
     this.respVersion = 2;
     this.name = '';
+    this.readsLocally = false;
     this.replyMode = 'on';
   }
 }

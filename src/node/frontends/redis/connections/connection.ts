@@ -15,6 +15,7 @@
  *             or its request is not ready, or waits for room for a long reply or a published message
  *   full      the client does not read its replies. The node then stops reading from the client as well
  *   blocked   a command waits for other clients
+ *   held      its next command belongs to another node, or it is relayed there (relay/placement.ts)
  *   ending    this node is closing the connection
  *
  * `#workIfReady` continues when a wait is over.
@@ -37,10 +38,13 @@ import { attempt, commandOf, execute, executeNested, NOT_READY } from '../execut
 import { BATCH_BYTES, Output, type Outputs } from './output.js';
 import { RedisError, textOfError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
-import { RequestReader } from '../resp/request-reader.js';
+import { encodeRequest, RequestReader } from '../resp/request-reader.js';
 import type { Server } from '../server/server.js';
 import { waitBytes } from './waiting-clients.js';
 import { RefusedLogin } from '../../../service/login.js';
+import { type Movable, Placement } from '../relay/placement.js';
+import type { Session } from '../relay/session.js';
+import type { Request } from '../resp/request.js';
 
 /** The memory budget is checked whenever the unsent messages of a connection have grown by this many bytes. */
 const CHECKED_BYTES = 1 << 20;
@@ -89,6 +93,8 @@ export interface ConnectionHost {
 
 /** Exists while a command such as BLPOP waits for other clients. */
 interface BlockedState {
+  readonly repeatAs: Blocked['repeatAs'];
+  readonly isSilent: boolean;
   /** Removes the command's timer and watchers, without a reply. */
   readonly unblock: () => void;
   /** Ends the command early: with this error, or else with the reply for a timeout. */
@@ -97,10 +103,12 @@ interface BlockedState {
   readonly bytes: number;
 }
 
-export class RedisConnection implements ClientConnection {
+export class RedisConnection implements ClientConnection, Movable {
   readonly address: string;
   readonly localAddress: string;
   readonly client: Client;
+  /** Undefined if all commands run at this node. */
+  readonly placement: Placement | undefined;
   isEnding = false;
   readonly #host: ConnectionHost;
   readonly #socket: Socket;
@@ -119,6 +127,8 @@ export class RedisConnection implements ClientConnection {
   #isPaused = false;
   /** Whether `#reader.request` is parsed but had to wait. It must be executed before the next request is parsed. */
   #isPostponed = false;
+  /** Whether the postponed request is a blocked command that waits for the next primary. */
+  #wasBlocked = false;
   /** Backpressure: set when too many replies are unsent, and cleared when the socket has drained. */
   #isOutputFull = false;
   /** Whether the client has ended its half of the connection. The requests that it has sent are still executed. */
@@ -135,7 +145,7 @@ export class RedisConnection implements ClientConnection {
   /** Cancels the timer of `#destroyAfter`. */
   #cancelDestroyTimer: (() => void) | undefined;
 
-  constructor(host: ConnectionHost, socket: Socket, id: number) {
+  constructor(host: ConnectionHost, socket: Socket, id: number, session?: Session) {
     const { server, replies: reply } = host;
     this.#host = host;
     this.#turnShare = new TurnShare(server.service.turns);
@@ -158,8 +168,11 @@ export class RedisConnection implements ClientConnection {
     this.#context.route = host.newRoute?.(this.#context);
     if (server.service.access.isOpen) this.authenticate(NO_TOKEN);
     else this.#destroyAfter(AUTHENTICATION_MS);
-    socket.setNoDelay(true);
-    socket.setKeepAlive(true, PROBE_AFTER_MS);
+    this.client.isGuest = session !== undefined;
+    this.client.port = session?.port ?? server.primaries.kindOf(socket.localPort);
+    if (server.primaries.isRegional || this.client.isGuest || this.client.port === 'global')
+      this.placement = new Placement(this.#context, this, socket);
+    if (!this.client.isGuest) socket.setNoDelay(true).setKeepAlive(true, PROBE_AFTER_MS);
     this.#direct = new DirectSocket(socket, (bytes) => this.#receive(bytes));
     socket.on('drain', () => {
       this.#isOutputFull = false;
@@ -176,6 +189,48 @@ export class RedisConnection implements ClientConnection {
     return this.#socket.writable;
   }
 
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  get nextRequest(): Request | undefined {
+    return this.#isPostponed || this.#blocked !== undefined ? this.#reader.request : undefined;
+  }
+
+  unblockToRepeat(): void {
+    if (this.#blocked === undefined) return;
+    const { unblock, repeatAs, isSilent } = this.#blocked;
+    unblock();
+    if (isSilent && this.client.replyMode === 'on') this.client.replyMode = 'skip';
+    const input = this.#takeInput(repeatAs?.() ?? this.#reader.request.all());
+    this.#reader.add(input);
+    this.#isPostponed = this.#wasBlocked = this.#reader.next();
+  }
+
+  vacate(): Buffer {
+    this.#output.flush();
+    this.#dropCredentials();
+    this.client.endTransaction();
+    this.client.streamReaders.end();
+    this.#replyTurn?.return();
+    this.#replyTurn = undefined;
+    return this.#takeInput(this.nextRequest?.all());
+  }
+
+  proceed(input?: Buffer): void {
+    this.#wasBlocked = false;
+    if (input !== undefined) this.#reader.add(input);
+    this.#workIfReady();
+  }
+
+  /** Empties the reader, and returns its unread bytes after the request `first`. */
+  #takeInput(first: readonly Buffer[] | undefined): Buffer {
+    const unread = this.#reader.unread();
+    this.#reader = new RequestReader();
+    this.#isPostponed = this.#wasBlocked = false;
+    return Buffer.concat(first === undefined ? unread : [encodeRequest(first), ...unread]);
+  }
+
   get state(): ConnectionState {
     return {
       idleMs: this.#turnShare.idleMs ?? Date.now() - this.client.connectedAt,
@@ -188,7 +243,13 @@ export class RedisConnection implements ClientConnection {
   /** Memory for requests and replies, in bytes. */
   usedBytes(): number {
     const blockedBytes = this.#blocked?.bytes ?? 0;
-    return this.#reader.heldBytes + this.client.usedBytes() + blockedBytes + this.#unsentBytes;
+    return (
+      this.#reader.heldBytes +
+      this.client.usedBytes() +
+      blockedBytes +
+      (this.placement?.relay?.usedBytes ?? 0) +
+      this.#unsentBytes
+    );
   }
 
   get #unsentBytes(): number {
@@ -207,6 +268,7 @@ export class RedisConnection implements ClientConnection {
     else this.#dropCredentials();
     this.client.permissions = identity.permissions;
     this.client.credential = identity.credential;
+    this.client.token = token;
     if (!this.client.isAuthenticated) this.#markAuthenticated();
     // The callback runs when the token ceases to be valid.
     this.#unfollowToken = identity.follow('Redis client', (error) => {
@@ -238,6 +300,7 @@ export class RedisConnection implements ClientConnection {
     this.client.dropShares();
     this.client.permissions = NO_PERMISSIONS;
     this.client.credential = '';
+    this.client.token = undefined;
   }
 
   #markAuthenticated(): void {
@@ -310,6 +373,7 @@ export class RedisConnection implements ClientConnection {
   end(): void {
     this.isEnding = true;
     this.#blocked?.unblock();
+    this.placement?.relay?.destroy();
     if (!this.#isWorking) this.#endSocket();
   }
 
@@ -341,6 +405,7 @@ export class RedisConnection implements ClientConnection {
 
   #receive(bytes: Buffer): void {
     if (this.isEnding) return;
+    if (this.placement?.relay !== undefined) return this.placement.relay.send(bytes);
     this.#reader.add(bytes);
     if (!this.client.isAuthenticated && this.#reader.usedBytes > MAX_UNAUTHENTICATED_BYTES) return this.destroy();
     if (this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#host.noteGrowth();
@@ -364,7 +429,13 @@ export class RedisConnection implements ClientConnection {
 
   /** Whether no request can be executed now. */
   get #mustWait(): boolean {
-    return this.#isPaused || this.#isOutputFull || this.isEnding || this.#blocked !== undefined;
+    return (
+      this.#isPaused ||
+      this.#isOutputFull ||
+      this.isEnding ||
+      this.#blocked !== undefined ||
+      this.placement?.isHeld === true
+    );
   }
 
   /**
@@ -372,8 +443,8 @@ export class RedisConnection implements ClientConnection {
    * client has left, so it must not pop an element.
    */
   get #isFinished(): boolean {
-    const isBlocked = this.#blocked !== undefined;
-    const mayHaveRequestsLeft = this.#isPaused || this.#isOutputFull;
+    const isBlocked = this.#blocked !== undefined || this.#wasBlocked;
+    const mayHaveRequestsLeft = this.#isPaused || this.#isOutputFull || this.placement?.isHeld === true;
     return this.#hasInputEnded && (isBlocked || !mayHaveRequestsLeft);
   }
 
@@ -396,6 +467,7 @@ export class RedisConnection implements ClientConnection {
   /** Executes requests until no complete request is left, or the client has to wait. */
   #work(): void {
     const { replies, server } = this.#host;
+    server.primaries.checkSuspension();
     // Commands read these fields of objects that all connections share, so they are set anew for each batch.
     server.refusal = server.service.refusal;
     server.hasReadClock = false;
@@ -441,6 +513,10 @@ export class RedisConnection implements ClientConnection {
     }
     this.#isPostponed = client.hasFilledOutbox && this.#pauseIfOutboxFull();
     if (this.#isPostponed) return false;
+    if (this.placement?.admit(this.#reader.request) === false) {
+      this.#isPostponed = this.placement.isHeld;
+      return !this.#isPostponed;
+    }
     // CLIENT REPLY sets the mode: 'on', 'off', or 'skip', which suppresses only the next reply.
     const modeBefore = client.replyMode;
     if (this.#replyTurn?.next().done === false) return this.#repeatLater(modeBefore);
@@ -519,6 +595,10 @@ export class RedisConnection implements ClientConnection {
     const tryReply = (giveUp?: () => void): boolean => {
       // An earlier event has already ended this wait, or the client could no longer receive an element.
       if (this.#blocked?.unblock !== unblock || this.#socket.destroyed) return false;
+      if (giveUp === undefined && this.placement?.allows(this.#reader.request) === false) {
+        this.placement.hold();
+        return false;
+      }
       // A copy that is being handed over must not pop. The client is redirected, unless the move is abandoned.
       if (giveUp === undefined && this.#isBeingRedirected) {
         cancelRetry?.();
@@ -560,7 +640,7 @@ export class RedisConnection implements ClientConnection {
       const giveUp = error === undefined ? replyTimeout : (): void => replies.error(error);
       turns.add(() => tryReplyAndResume(giveUp));
     };
-    this.#blocked = { unblock, interrupt, bytes: waitBytes(command.wait) };
+    this.#blocked = { unblock, interrupt, isSilent, repeatAs: command.repeatAs, bytes: waitBytes(command.wait) };
     if (this.#blocked.bytes > LARGE_WAIT_BYTES) this.#host.noteGrowth();
   }
 
@@ -637,6 +717,7 @@ export class RedisConnection implements ClientConnection {
     this.#cancelDestroyTimer?.();
     this.#unfollowToken?.();
     this.#blocked?.unblock();
+    this.placement?.relay?.destroy();
     this.#host.server.channels.remove(this.client);
     this.#host.server.monitors.remove(this.client);
     this.client.streamReaders.end();

@@ -33,6 +33,7 @@ import { STRINGS } from '../commands/strings.js';
 import { TRANSACTIONS } from '../commands/transactions.js';
 import type { Request } from '../resp/request.js';
 import { operationCode } from '../../../service/operation-codes.js';
+import { SENTINEL } from '../commands/sentinel.js';
 
 /** The families, in the order of the documentation. */
 export const FAMILIES: Readonly<Record<string, Commands>> = {
@@ -52,7 +53,7 @@ export const FAMILIES: Readonly<Record<string, Commands>> = {
   scripts: { ...SCRIPTS, ...FUNCTIONS },
   messages: PUBSUB,
   connection: { ...CONNECTION, ...CLIENTS },
-  server: { ...SERVER, ...MEMORY, ...CLUSTER },
+  server: { ...SERVER, ...MEMORY, ...CLUSTER, ...SENTINEL },
 };
 
 export interface NamedCommand {

@@ -198,6 +198,8 @@ export interface Blocked {
   attempt(): boolean;
   /** Writes the reply for a timeout. Transactions and scripts cannot wait, so they call this at once. */
   replyTimeout(this: void): void;
+  /** The arguments with which the next primary continues the wait, if they differ from the request's. */
+  repeatAs?(this: void): Buffer[];
   /**
    * Calls `changed` whenever `attempt` may succeed for a reason other than a changed key, such as an acknowledgement
    * for WAIT. Returns a function that stops watching.

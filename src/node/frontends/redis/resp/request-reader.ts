@@ -91,6 +91,11 @@ export class RequestReader {
     return this.#pieceBytes > 0 && this.usedBytes >= this.#neededBytes;
   }
 
+  /** The bytes that `usedBytes` counts. */
+  unread(): Buffer[] {
+    return [this.#bytes.subarray(this.#start), ...this.#pieces];
+  }
+
   /** Adds received bytes. The reader keeps them. */
   add(bytes: Buffer): void {
     const isAllRead = this.#start === this.#bytes.length && this.#pieceBytes === 0;
@@ -292,6 +297,12 @@ export class RequestReader {
     this.#at = end + 1;
     return true;
   }
+}
+
+export function encodeRequest(words: readonly Buffer[]): Buffer {
+  const lineEnd = Buffer.from('\r\n');
+  const parts = words.flatMap((word) => [Buffer.from(`$${word.length}\r\n`), word, lineEnd]);
+  return Buffer.concat([Buffer.from(`*${words.length}\r\n`), ...parts]);
 }
 
 function isLineEnd(bytes: Uint8Array, at: number): boolean {

@@ -60,6 +60,11 @@ export class Request {
     return this.bytes.subarray(this.start(i), this.end(i));
   }
 
+  /** All arguments, not copied. */
+  all(): Buffer[] {
+    return Array.from({ length: this.count }, (_, i) => this.bytesAt(i));
+  }
+
   /** An argument decoded as UTF-8. Invalid bytes are lost, so use `name` or `key` for identifiers. */
   text(i: number): string {
     this.#checkPresent(i);

@@ -46,7 +46,7 @@ export class Scripts {
   #loadingError: Error | undefined;
   /** The pool of idle interpreters, by credential, the most recently used one last. */
   readonly #interpreters = new Map<string, Interpreter>();
-  readonly #sources: SourceCache;
+  readonly sources: SourceCache;
   /** The running command and its time limit. Both are set only during `withinLimit`. */
   #currentCommand: ScriptRun | undefined;
   #timeLimit: TimeLimit | undefined;
@@ -54,7 +54,7 @@ export class Scripts {
   constructor(log: NodeLog, maxBytes: number) {
     this.#log = log;
     this.#maxBytes = maxBytes;
-    this.#sources = new SourceCache(CACHE_SHARE * maxBytes);
+    this.sources = new SourceCache(CACHE_SHARE * maxBytes);
   }
 
   /**
@@ -116,18 +116,18 @@ export class Scripts {
 
   /** Number of scripts that are kept. */
   get size(): number {
-    return this.#sources.size;
+    return this.sources.size;
   }
 
   /** The source of a script. Errors: NOSCRIPT. */
   textOf(hash: string): Buffer {
-    const source = this.#sources.get(hash);
+    const source = this.sources.get(hash);
     if (source === undefined) throw new RedisError('NOSCRIPT No matching script. Please use EVAL.');
     return source;
   }
 
   has(hash: string): boolean {
-    return this.#sources.get(hash) !== undefined;
+    return this.sources.get(hash) !== undefined;
   }
 
   /** Compiles and caches a script, evicting old ones if needed. Returns its SHA-1. Errors: ERR if it is invalid. */
@@ -140,12 +140,12 @@ export class Scripts {
       if (!(error instanceof ScriptTimeout)) throw error;
       throw new RedisError(`ERR compiling the script was interrupted after ${MAX_MS} ms; send a shorter one`);
     }
-    this.#sources.add(hash, source);
+    this.sources.add(hash, source);
     return hash;
   }
 
   clear(): void {
-    this.#sources.clear();
+    this.sources.clear();
   }
 
   /** Executes a cached script, and writes its result as the reply. Errors: NOSCRIPT, and those of the script. */
@@ -174,7 +174,7 @@ export class Scripts {
   #execute<T>(credential: string, script: ScriptCall, readResult: ResultReader<T>): T {
     const { hash } = script;
     const source = this.textOf(hash);
-    this.#sources.noteUsed(hash, source);
+    this.sources.noteUsed(hash, source);
     try {
       return this.#withInterpreter(credential, (interpreter) => interpreter.run(script, source, readResult));
     } catch (error) {

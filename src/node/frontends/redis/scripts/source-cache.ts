@@ -1,6 +1,11 @@
 /** The sources of scripts by their SHA-1. Evicts the least recently used ones, but never the newest. */
+import { createHash } from 'node:crypto';
 import { unpooled } from '../../../runtime/unpooled.js';
 import { SCRIPT_BYTES } from './interpreter.js';
+
+/** Limits for passing scripts to the next primary. Clients send the others again. */
+const MAX_PASSED_BYTES = 8 << 20;
+const MAX_PASSED_SCRIPT_BYTES = 1 << 20;
 
 export class SourceCache {
   readonly #maxBytes: number;
@@ -30,6 +35,21 @@ export class SourceCache {
       this.#bytes -= length + SCRIPT_BYTES;
       this.#sources.delete(oldest);
     }
+  }
+
+  /** The most recently used scripts, for the next primary. */
+  newest(): Buffer[] {
+    let bytes = 0;
+    return [...this.#sources.values()]
+      .reverse()
+      .filter(({ length }) => length <= MAX_PASSED_SCRIPT_BYTES && (bytes += length + SCRIPT_BYTES) <= MAX_PASSED_BYTES)
+      .reverse();
+  }
+
+  /** Adds a script that the previous primary has checked. */
+  adopt(source: Uint8Array): void {
+    const hash = createHash('sha1').update(source).digest('hex');
+    if (!this.#sources.has(hash)) this.add(hash, Buffer.from(source));
   }
 
   noteUsed(hash: string, source: Buffer): void {

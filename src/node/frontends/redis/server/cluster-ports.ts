@@ -14,8 +14,8 @@ export interface Master {
 }
 
 export interface ClusterView {
-  /** The running nodes of the region, and those of other regions that stand in for one. */
-  masters(): readonly Master[];
+  /** The running nodes of the region, and those of other regions that stand in for one; or those of the primary region. */
+  masters(isGlobal: boolean): readonly Master[];
   /** The keyspaces of all copies that this node serves. */
   served(): Keyspace[];
   /** The keyspaces of the partitions whose master is this node, by partition. */

@@ -34,6 +34,10 @@ export class Monitors {
     this.#clients.add(client);
   }
 
+  has(client: Client): boolean {
+    return this.#clients.has(client);
+  }
+
   remove(client: Client): void {
     this.#clients.delete(client);
   }

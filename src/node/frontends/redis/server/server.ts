@@ -14,12 +14,18 @@ import { Functions } from '../scripts/functions.js';
 import { Scripts } from '../scripts/scripts.js';
 import { Settings } from './settings.js';
 import type { Service } from '../../../service/service.js';
+import type { Primaries } from '../../../primary/primaries.js';
+import { Sentinel } from './sentinel.js';
 
 export class Server {
   /** Gives access to the rest of the node: the store, access control, scheduling and logs. */
   readonly service: Service;
   /** The memory budget for the buffers of connections. */
   readonly connectionMemory: ConnectionMemory;
+  readonly primaries: Primaries;
+  readonly sentinel: Sentinel;
+  /** Whether a stop or drain has ended the connections. Later ones are refused, not held. */
+  hasSentClientsAway = false;
   /** Pub/sub. */
   readonly channels: Channels;
   /** Lua scripts (EVAL). */
@@ -53,7 +59,9 @@ export class Server {
   commandRate: CommandRate = new CommandRate(performance.now());
   readonly errorCounts: ErrorCounts = new ErrorCounts();
 
-  constructor(service: Service, connectionMemory: ConnectionMemory, maxMemory: number) {
+  constructor(service: Service, connectionMemory: ConnectionMemory, maxMemory: number, primaries: Primaries) {
+    this.primaries = primaries;
+    this.sentinel = new Sentinel(primaries);
     this.service = service;
     this.connectionMemory = connectionMemory;
     this.channels = new Channels(

@@ -1,0 +1,25 @@
+/** `merganser failover`: moves the global port for Redis clients to another region. */
+import { MerganserError } from '../base/error.js';
+import { confirm } from './confirm.js';
+import { DEFAULT_ADDRESS, post, readStatus } from './request.js';
+
+export interface FailoverFlags {
+  readonly to: string;
+  readonly at?: string;
+  readonly yes?: boolean;
+}
+
+/** Longer than the node waits for the old region. */
+const FAILOVER_MS = 30_000;
+
+export async function failover({ to, at = DEFAULT_ADDRESS, yes }: FailoverFlags): Promise<void> {
+  const { node, redis } = await readStatus(at);
+  if (redis?.primaryRegion === undefined)
+    throw new MerganserError('BAD_ARGUMENT', `${node} has no primary region: start the nodes with --primary-region`);
+  const from = redis.failoverFrom ?? redis.primaryRegion;
+  const force = redis.failoverFrom !== undefined || !redis.reachesPrimaryRegion;
+  const consequence = `${node} cannot get the last writes of ${from}, so jobs can run again. If ${from} still runs, both regions grant locks until they are linked.`;
+  if (force && !(await confirm({ yes, consequence, question: `Make ${to} the primary region?` }))) return;
+  await post(at, '/v1/admin/failover', { to, force }, FAILOVER_MS);
+  process.stdout.write(`${to} is the primary region\n`);
+}

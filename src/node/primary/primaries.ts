@@ -1,0 +1,317 @@
+/**
+ * Decides where the commands of Redis clients run: at the primary of this region (election.ts), or for the global port
+ * at that of the primary region (primary-region.ts). With partitions, their masters take the place of primaries.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { MerganserError } from '../../base/error.js';
+import type { RedisStatus } from '../cluster/status.js';
+import type { Waits } from '../cluster/waits.js';
+import type { NodeLog } from '../runtime/log.js';
+import { CATCH_UP_MS, Election, type ElectionHost } from './election.js';
+import { RELINK_MS } from './neighbour.js';
+import { type NeighbourEvents, Neighbours } from './neighbours.js';
+import { PrimaryRegion } from './primary-region.js';
+import { type Claim, NO_STANDING, type Standing } from './relay-message.js';
+
+/** The shortest time between routine updates. It also damps the search for paths to a node that has failed. */
+const UPDATE_MS = 50;
+/** After a longer gap between updates, the neighbours may have given this process up. */
+const SUSPENDED_MS = 3000;
+/** How long commands wait for a region that cannot be reached, and for a change of roles. */
+const UNREACHABLE_MS = 2 * RELINK_MS;
+const CHANGE_MS = CATCH_UP_MS + 2 * RELINK_MS;
+/** How long a node that stops waits for its relayed connections. */
+const RECALL_MS = 3000;
+
+/** Where commands run: at this node, nowhere yet, at the end of a path, or nowhere for a reason. */
+export type Place = 'here' | 'wait' | { readonly path: readonly string[] } | { readonly refusal: string };
+
+export type PortKind = 'main' | 'redis' | 'global';
+
+/** The front end for Redis clients. */
+export interface PrimaryClients extends Omit<NeighbourEvents, 'standingChanged'> {
+  /** Whether the node serves clients. */
+  readonly isServing: boolean;
+  /** The cached scripts. Clients assume that these last as long as their connection. */
+  scripts(): Uint8Array[];
+  placesChanged(): void;
+}
+
+export interface PrimaryOptions {
+  readonly region: string;
+  readonly partitions: number;
+  readonly redisPrimary: boolean;
+  readonly primaryRegion?: string;
+  readonly redisPort?: number;
+  readonly globalRedisPort?: number;
+  readonly log: NodeLog;
+}
+
+interface Host extends ElectionHost {
+  readonly waits: Waits;
+}
+
+export class Primaries {
+  readonly host: Host;
+  readonly options: PrimaryOptions;
+  readonly neighbours: Neighbours;
+  readonly election: Election;
+  readonly region: PrimaryRegion;
+  /** Undefined without a listener. */
+  clients: PrimaryClients | undefined;
+  /** With partitions: returns a function that tells whether a region has the present writes of this node's copies. */
+  trackCopies: ((region: string) => () => boolean) | undefined;
+  /** The places for the usual ports and for the global one. */
+  regional: Place = 'wait';
+  global: Place = 'wait';
+  isLeaving = false;
+  #standing = NO_STANDING;
+  #updatedAt = performance.now();
+  #wasServing = false;
+  /** What the front end was last told. */
+  #roles = '';
+  readonly #availableAt = { regional: 0, global: 0 };
+  #release: { readonly id: string; readonly isDue: () => boolean } | undefined;
+  #handover: Promise<void> | undefined;
+
+  constructor(host: Host, options: PrimaryOptions) {
+    this.host = host;
+    this.options = options;
+    this.neighbours = new Neighbours(host.replicator, host.driver, {
+      standingChanged: () => this.#update(),
+      accept: (tunnel) => this.clients?.accept(tunnel),
+      addScript: (source) => this.clients?.addScript(source),
+    });
+    this.election = new Election(host, this.neighbours);
+    this.region = new PrimaryRegion(host.engine, options.primaryRegion);
+  }
+
+  /** Whether the clients of the usual ports use a primary. */
+  get isRegional(): boolean {
+    return this.options.redisPrimary && this.options.partitions === 1;
+  }
+
+  /** Whether the node may be a primary, relay to one, or lie on the way to one. */
+  get isInUse(): boolean {
+    return this.clients !== undefined && (this.isRegional || this.election.claims.size > 0);
+  }
+
+  get isInPrimaryRegion(): boolean {
+    return this.region.name === this.options.region;
+  }
+
+  kindOf(port: number | undefined): PortKind {
+    if (port === undefined) return 'main';
+    if (port === this.options.globalRedisPort) return 'global';
+    return port === this.options.redisPort ? 'redis' : 'main';
+  }
+
+  /** Where clients of a kind of port find a node: at the first host that it advertises. */
+  addressOf(node: string, kind: PortKind): { host: string; port: number; hasTls: boolean } | undefined {
+    const { own, table } = this.host.replicator.membership;
+    const url = (node === own.node ? own : table.get(node))?.addresses.find((one) => URL.canParse(one));
+    if (url === undefined) return undefined;
+    const { protocol, hostname, port: given } = new URL(url);
+    const hasTls = protocol === 'wss:' || protocol === 'https:';
+    const main = Number(given || (hasTls ? 443 : 80));
+    const { redisPort, globalRedisPort } =
+      node === own.node ? this.#standing : (this.neighbours.get(node)?.standing ?? NO_STANDING);
+    const port = { main, redis: redisPort || main, global: globalRedisPort }[kind];
+    // Redis writes an IPv6 address without brackets.
+    return port === 0 ? undefined : { host: hostname.replaceAll(/[[\]]/g, ''), port, hasTls };
+  }
+
+  get status(): RedisStatus {
+    const { name, pending } = this.region;
+    const { claims } = this.election;
+    return {
+      primary: this.isRegional ? claims.get(this.options.region)?.node : undefined,
+      primaryRegion: name,
+      globalPrimary: claims.get(name ?? '')?.node,
+      reachesPrimaryRegion: this.#holdersIn(name ?? '').length > 0,
+      failoverFrom: pending?.from,
+    };
+  }
+
+  problems(): string[] {
+    const places = this.region.name === undefined ? [this.regional] : [this.regional, this.global];
+    return places.flatMap((place) => (typeof place === 'object' && 'refusal' in place ? place.refusal : []));
+  }
+
+  /** Called at the end of each step of the driver. */
+  step(): void {
+    if (this.clients === undefined) return;
+    const isDue = performance.now() - this.#updatedAt >= UPDATE_MS;
+    if (isDue || this.election.state === 'taking' || this.clients.isServing !== this.#wasServing) this.#update(isDue);
+  }
+
+  /** Call it before executing commands, because after a suspension they can come before the next step. */
+  checkSuspension(): void {
+    if (this.election.state === 'serving' && performance.now() - this.#updatedAt > SUSPENDED_MS) this.#update();
+  }
+
+  /** Stops all commands, passes the role on, and waits until no connection is relayed from, to or through this node. */
+  handOver(): Promise<void> {
+    return (this.#handover ??= this.#handOver());
+  }
+
+  /**
+   * Moves the global port to a region. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
+   * @param force whether to proceed although the last writes of the old region may be missing
+   */
+  async failOver(to: string, force: boolean): Promise<RedisStatus> {
+    this.#update();
+    const { name, pending } = this.region;
+    const from = pending?.from ?? name ?? refuse('there is no primary region: start the nodes with --primary-region');
+    if (this.#holdersIn(to).length === 0) refuse(`no node of a region ${to} can be reached: see merganser members`);
+    const awaited = this.#holdersIn(from);
+    if (!force && (awaited.length === 0 || pending !== undefined))
+      refuse(`${from} cannot hand over its last writes now: repeat the command, and confirm it`);
+    this.region.order(from, to, from === to ? [] : awaited);
+    this.#update();
+    const isDone = (): boolean => this.region.name === to && typeof this.#findGlobal() !== 'string';
+    await this.host.waits.waitUntil(isDone, CHANGE_MS);
+    if (isDone()) return this.status;
+    throw new MerganserError('TIMEOUT', `the failover to ${to} is ordered, but has not ended: see merganser status`);
+  }
+
+  async #handOver(): Promise<void> {
+    const { election, neighbours } = this;
+    const { driver, engine, replicator, waits } = this.host;
+    const successors = (): string[] =>
+      election.candidates().flatMap(({ node, link }) => (link === undefined ? [] : node));
+    const wasPrimary = election.state === 'serving';
+    this.isLeaving = true;
+    if (wasPrimary) election.state = 'passing';
+    this.#update();
+    neighbours.recallForwarded();
+    if (wasPrimary) {
+      for (const node of successors()) this.#sendScripts([node]);
+      const written = engine.replica.vv.clone();
+      const { members } = replicator.membership;
+      driver.wake();
+      await waits.waitUntil(
+        () => successors().every((node) => members.get(node)?.acknowledged.covers(written)),
+        CATCH_UP_MS,
+      );
+      election.state = 'following';
+      this.#update();
+    }
+    // A neighbour may open a tunnel until it has the new standing. Its answer to the barrier comes after that.
+    if (
+      neighbours.all().some(({ tunnels }) => tunnels.size > 0) ||
+      this.region.name !== undefined ||
+      successors().length > 0
+    )
+      await waits.fresh({ timeoutMs: RECALL_MS / 3 });
+    await waits.waitUntil(() => neighbours.all().every(({ tunnels }) => tunnels.size === 0), RECALL_MS);
+  }
+
+  #update(isRoutine = false): void {
+    const { clients, election, options, region } = this;
+    if (clients === undefined) return;
+    const now = performance.now();
+    const wasSuspended = now - this.#updatedAt > SUSPENDED_MS;
+    if (wasSuspended) election.reconfirm();
+    if (isRoutine || wasSuspended) this.#updatedAt = now;
+    if (wasSuspended || !this.#wasServing) this.#availableAt.regional = this.#availableAt.global = now;
+    this.#wasServing = clients.isServing;
+    this.neighbours.update();
+    region.read();
+    this.#releaseIfOrdered();
+    const takesPart = options.partitions === 1 && (options.redisPrimary || region.name !== undefined);
+    const isCandidate = takesPart && clients.isServing && !this.isLeaving;
+    const before = election.claims.get(options.region);
+    do {
+      election.update(isCandidate, region.pending === undefined ? (region.name ?? '') : '', now);
+      this.#announce(isCandidate, isRoutine);
+    } while (election.tryToServe(now));
+    const after = election.claims.get(options.region);
+    if (after !== undefined && after.node !== before?.node) {
+      if (before?.path.length === 0) this.#sendScripts(after.path);
+      if (after.term > 1) options.log.info({ primary: after.node }, 'the region has a new primary for Redis clients');
+    }
+    this.regional = this.#placeFor('regional', this.isRegional ? this.#find(options.region) : [], now);
+    this.global = this.#placeFor('global', this.#findGlobal(), now);
+    const roles = JSON.stringify([this.regional, this.global, region.name, election.state, this.isLeaving]);
+    if (roles !== this.#roles) clients.placesChanged();
+    this.#roles = roles;
+  }
+
+  /** A change of this node's own role is sent at once, and news of others with the next routine update. */
+  #announce(isCandidate: boolean, isRoutine: boolean): void {
+    const { redisPort = 0, globalRedisPort = 0 } = this.options;
+    const claims = [...this.election.claims.values()].filter((claim) => !this.isLeaving || isOwn(claim));
+    const standing: Standing = { isCandidate, redisPort, globalRedisPort, claims };
+    const isUrgent =
+      this.isLeaving ||
+      isCandidate !== this.#standing.isCandidate ||
+      !isDeepStrictEqual(claims.find(isOwn), this.#standing.claims.find(isOwn));
+    if ((isRoutine || isUrgent) && !isDeepStrictEqual(standing, this.#standing)) this.#standing = standing;
+    for (const neighbour of this.neighbours.all()) neighbour.tell(this.#standing);
+  }
+
+  #placeFor(port: 'regional' | 'global', found: readonly string[] | string, now: number): Place {
+    if (this.isLeaving) return 'wait';
+    if (typeof found !== 'string') {
+      this.#availableAt[port] = now;
+      return found.length === 0 ? 'here' : { path: found };
+    }
+    const isReachable = port === 'regional' || this.#holdersIn(this.region.name ?? '').length > 0;
+    return now - this.#availableAt[port] < (isReachable ? CHANGE_MS : UNREACHABLE_MS) ? 'wait' : { refusal: found };
+  }
+
+  /** The path to the serving primary of a region, or the reason why there is none. */
+  #find(region: string): readonly string[] | string {
+    const claim = this.election.claims.get(region);
+    return claim?.isServing === true
+      ? claim.path
+      : `the region ${region} has no primary yet: see merganser status there`;
+  }
+
+  #findGlobal(): readonly string[] | string {
+    const { name = this.options.region, pending } = this.region;
+    if (pending !== undefined)
+      return `the failover to ${name} waits for ${pending.awaited.join(', ')}: if that has failed, repeat merganser failover`;
+    if (this.#holdersIn(name).length === 0)
+      return `the primary region ${name} cannot be reached from ${this.options.region}: repair the link, or run merganser failover --to REGION`;
+    for (const { node, region, primaryRegion } of this.election.claims.values())
+      if (primaryRegion !== name && primaryRegion !== '' && (region === name || region === primaryRegion))
+        return `the primary region is ${name} here, but ${primaryRegion} at ${node}: settle it with merganser failover --to REGION`;
+    return this.options.partitions > 1 ? [] : this.#find(name);
+  }
+
+  /** Who holds the role in a region, as far as they can be reached: the region, or with partitions its nodes. */
+  #holdersIn(region: string): string[] {
+    if (this.options.partitions === 1) return this.election.claims.has(region) ? [region] : [];
+    const linked = this.neighbours.all().filter(({ link }) => link !== undefined);
+    return [this.host.replicator.membership.own, ...linked].flatMap((one) => (one.region === region ? one.node : []));
+  }
+
+  #releaseIfOrdered(): void {
+    const { pending } = this.region;
+    const { engine } = this.host;
+    const who = this.trackCopies === undefined ? this.options.region : engine.replica.node;
+    if (pending?.awaited.includes(who) !== true || engine.isFenced || !this.#wasServing) return;
+    if (this.#release?.id !== pending.id) {
+      const isDue = this.trackCopies?.(pending.to) ?? ((): boolean => this.election.state === 'serving');
+      this.#release = { id: pending.id, isDue };
+    }
+    if (!this.#release.isDue()) return;
+    const next = this.election.claims.get(pending.to);
+    if (next !== undefined) this.#sendScripts(next.path);
+    this.region.release(who);
+  }
+
+  #sendScripts(path: readonly string[]): void {
+    for (const source of this.clients?.scripts() ?? []) this.neighbours.sendScript(path, source);
+  }
+}
+
+function isOwn({ path }: Claim): boolean {
+  return path.length === 0;
+}
+
+function refuse(message: string): never {
+  throw new MerganserError('BAD_ARGUMENT', message);
+}

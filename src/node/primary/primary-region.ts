@@ -1,0 +1,53 @@
+/**
+ * The region that serves the global port: that of the last failover, or else that of the settings.
+ *
+ * A failover is an *order* in the store. The old region stops serving when it sees the order, and then writes a
+ * *release*. The new region serves once it has the release, and so, by causal order, all earlier writes.
+ */
+import { randomUUID } from 'node:crypto';
+import type { Engine } from '../../store/engine.js';
+
+const ORDER = 'redis/failover';
+const RELEASE = 'redis/released/';
+
+interface Order {
+  readonly id: string;
+  readonly from: string;
+  readonly to: string;
+  /** Who must release: the old region, or with partitions each of its nodes. Nobody, if it cannot be reached. */
+  readonly awaited: readonly string[];
+}
+
+export class PrimaryRegion {
+  name: string | undefined;
+  /** The failover that has not ended, with those who have not released yet. */
+  pending: Order | undefined;
+  readonly #store: Engine;
+
+  constructor(store: Engine, configured: string | undefined) {
+    this.#store = store;
+    this.name = configured;
+  }
+
+  read(): void {
+    if (this.#store.isFenced) return;
+    const order = this.#store.reservedRegister<Order>(ORDER).get();
+    if (order === undefined) return;
+    const awaited = order.awaited.filter((who) => this.#store.reservedRegister(RELEASE + who).get() !== order.id);
+    this.name = order.to;
+    this.pending = awaited.length > 0 ? { ...order, awaited } : undefined;
+  }
+
+  order(from: string, to: string, awaited: readonly string[]): void {
+    this.#write(ORDER, { id: randomUUID(), from, to, awaited });
+  }
+
+  release(who: string): void {
+    this.#write(RELEASE + who, this.pending?.id);
+  }
+
+  #write(name: string, value: unknown): void {
+    this.#store.withoutMemoryCheck(() => this.#store.reservedRegister(name).set(value));
+    this.read();
+  }
+}
