@@ -23,6 +23,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/node/http/data/documentation.test', // curl
     'test/node/http/metrics.test', // promtool
     'test/node/objects.test', // minio, boto3
+    'test/node/redis/beside-redis.test', // redis-server 8
     'test/node/redis/cluster-clients.test', // redis-cli, redis-py
     'test/node/redis/other-queues.test', // Celery, Sidekiq
     'test/objects/backed.test', // minio

@@ -25,7 +25,7 @@ export const ERRORS = {
   CONFIG_CONFLICT:
     'The key has other settings (cap, keep, scale or bounds), or the collection has another ttl or too many indexes. Use the same settings in every region. After a deletion, a key can get new settings; a counter only some seconds after all members have the deletion.',
   KEY_IN_IMPORT:
-    'This node is writing the key in parts, for an import or a copy, so the command changed nothing. Repeat it when the key is complete.',
+    'This node is writing the key in parts, for an import, so the command changed nothing. Repeat it when the key is complete.',
   MISSING_INDEX:
     'The query would read too many documents that it does not return, because no index fits; or `findUnique` has no unique index. Declare the index that the message names. Queries other than `findUnique` can also be allowed with `scan: true`. A new index can be used once it is complete, after some seconds at most; embedded, `buildIndexes()` completes it at once.',
   UNIQUE_VIOLATION:

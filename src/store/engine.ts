@@ -21,6 +21,7 @@ import { finish, isSteps, LATER, type Steps } from '../base/steps.js';
 import { utf8 } from '../base/text.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { register as registerType } from '../crdt/register.js';
+import { readWholeKey, writeWholeKey } from './export/whole-key.js';
 import type { VersionGate } from './version-gate.js';
 import { Access } from './access.js';
 import { ByteKeys } from './byte-keys.js';
@@ -58,10 +59,7 @@ import type { Rights } from './escrow/rights.js';
 import { ExpiryCleanup } from './expiry/expiry-cleanup.js';
 import { KeyImport } from './export/key-import.js';
 import type { PlainKey } from './export/key-format.js';
-import { KeyReplacement } from './export/key-replacement.js';
-import { addToCopy, canAddToCopy, isNewerThanCopy, type Move, updateCopy } from './moved-key.js';
 import { KeyWatches } from './key-watches.js';
-import { PausedDeletions } from './paused-deletions.js';
 import { PresenceCleanup } from './presence-cleanup.js';
 import { Replica, type ReplicaOptions } from './replica.js';
 import { ScaleCleanup } from './scale-cleanup.js';
@@ -99,7 +97,6 @@ export class Engine extends Store {
   /** Removes the stored scale (number of decimal places) of each deleted counter. */
   readonly #scaleCleanup: ScaleCleanup;
   readonly #expiryCleanup: ExpiryCleanup;
-  readonly #deletions = new PausedDeletions();
 
   constructor(options: ReplicaOptions) {
     const access = new Access(new Replica(options));
@@ -349,9 +346,14 @@ export class Engine extends Store {
     return new KeyImport(this, this.#access, replaces, isTrial);
   }
 
-  /** Replaces all of these keys or none. The objects of each key must have passed a trial of `importKeys`. */
-  replaceKeys(objectsByKey: readonly (readonly PlainKey[])[]): Steps<void> {
-    return new KeyReplacement(this, this.#access).replace(...objectsByKey);
+  /** The content of a key as plain data; empty if the key does not exist. */
+  readWholeKey(key: string): PlainKey[] {
+    return readWholeKey(this, this.#access, key);
+  }
+
+  /** Replaces a key with such content, or changes nothing. */
+  writeWholeKey(key: string, content: readonly PlainKey[]): void {
+    writeWholeKey(this, this.#access, key, content);
   }
 
   /** The names of up to `limit` keys with a prefix, after the name `after`. Waits until large frames are merged. */
@@ -365,65 +367,15 @@ export class Engine extends Store {
   /**
    * Deletes a key in steps. Elements that are added during the deletion may survive it. If any do, an expiry that was
    * set during the deletion survives too.
-   *
-   * A *move*, such as RENAME, copies a key from a snapshot, and then deletes the source with this method. Writes to the
-   * source since the snapshot must not be lost, so they are applied to the copy. If that is impossible:
-   *
-   * - a container (such as a set or map) keeps the affected elements and its expiry under the old name;
-   * - any other key is not deleted at all.
    */
-  *deleteInSteps(key: string, move?: Move): Steps<void> {
+  *deleteInSteps(key: string): Steps<void> {
     const access = this.#access;
     const type = this.type(key);
     const handle: unknown = type === undefined ? undefined : this.open(type, key);
-    if (handle instanceof ContainerHandle) {
-      yield* this.#deletions.run(key, this.#deleteContainer(key, handle, move));
-      return;
-    }
-    if (move !== undefined && this.#hasChangedSince(move)) {
-      const isCopyUpToDate = yield* addToCopy(access, move);
-      if (!isCopyUpToDate) return;
-    }
-    this.delete(key);
-  }
-
-  *#deleteContainer(key: string, handle: ContainerHandle, move: Move | undefined): Steps<void> {
-    const access = this.#access;
+    if (!(handle instanceof ContainerHandle)) return void this.delete(key);
     const versionBefore = expiryVersion(access, key);
-    // In a move, keep an element if it has changed since the copy and `updateCopy` cannot apply that change to the
-    // copy.
-    const mustKeep = move && ((cell: number) => isNewerThanCopy(access, cell, move) && !updateCopy(access, cell, move));
-    yield* handle.clearExceptInSteps(mustKeep);
-    // The expiry stays only if elements have survived, and either this is a move or the expiry was set meanwhile.
-    const mayKeepExpiry = move !== undefined || expiryVersion(access, key) !== versionBefore;
-    if (!mayKeepExpiry || this.type(key) === undefined) removeExpiry(access, key);
-  }
-
-  /** Finishes each paused `deleteInSteps` of these keys, before a command copies them. Throws if a deletion fails. */
-  completeDeletions(keys: readonly string[]): Steps<void> {
-    return this.#deletions.complete(keys);
-  }
-
-  /**
-   * Whether the source of a move has changed since it was copied, and only a new copy can transfer the change. This
-   * concerns single values such as counters. For containers, logs and windows, `deleteInSteps` transfers the changes.
-   */
-  mustBeCopiedAgain(move: Move): boolean {
-    const type = this.type(move.from);
-    if (type === undefined || type !== move.snapshot.typeOf(move.from) || canAddToCopy(type)) return false;
-    return !(this.open(type, move.from) instanceof ContainerHandle) && this.#hasChangedSince(move);
-  }
-
-  /** Whether a source without elements has writes that its copy lacks. */
-  #hasChangedSince(move: Move): boolean {
-    return this.replica.cells.cellsOfKey(move.from).some((cell) => isNewerThanCopy(this.#access, cell, move));
-  }
-
-  /** The number of elements of a key; 0 if it is no container. */
-  elementCount(key: string): number {
-    const type = this.type(key);
-    const handle: unknown = type === undefined || type === 'register' ? undefined : this.open(type, key);
-    return handle instanceof ContainerHandle ? handle.size() : 0;
+    yield* handle.clearInSteps();
+    if (expiryVersion(access, key) === versionBefore || this.type(key) === undefined) removeExpiry(access, key);
   }
 
   /** Merges the registers of a HyperLogLog into a key of the type `unique`, for the Redis command PFMERGE. */
@@ -434,11 +386,12 @@ export class Engine extends Store {
   // Expiry and caches. An expired key is first hidden, and removed later. Unless `mayHideKeys`, no key is hidden.
 
   /**
-   * Returns steps that remove an expired key; undefined if no expired key has this name. The removal wins even if
+   * Removes a key if it has expired. The removal wins even if
    * another region has extended the expiry, so call this only if the key is certain to be replaced or deleted next.
    */
-  removeExpiredInSteps(key: string): Steps<void> | undefined {
-    return this.replica.expiryIndex.mayHideKeys ? this.#expiryCleanup.removeInSteps(key) : undefined;
+  removeIfExpired(key: string): void {
+    const removal = this.replica.expiryIndex.mayHideKeys ? this.#expiryCleanup.removeInSteps(key) : undefined;
+    if (removal !== undefined) finish(removal);
   }
 
   /**

@@ -13,6 +13,9 @@ export class Recorder {
   readonly slowLog: SlowLog;
   writes = 0;
   writeBytes = 0;
+  /** The keys that reads of Redis clients have found, and have not found. */
+  hits = 0;
+  misses = 0;
   /** The histogram of message durations, in seconds. Set when metrics are first requested. */
   durations: { observe(seconds: number): void } | undefined;
   /** By operation code. Grows, because front ends load on demand. */

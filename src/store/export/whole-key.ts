@@ -3,15 +3,13 @@ import { toBase64url } from '../../base/base64url.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { finish, listAll } from '../../base/steps.js';
 import type { Access } from '../access.js';
-import type { Engine } from '../engine.js';
 import { expiryTime } from '../expiry/key-expiry.js';
 import type { PlainKey } from './key-format.js';
-import { markComplete } from './partial-key.js';
+import { markComplete, type StoreWithSteps } from './partial-key.js';
 import { checkSetting, newCheckOfParts, plainWrites, readPlainKey, withPresentSetting } from './plain-key.js';
 
 /** The content of a key, in parts if it is large; none if the key does not exist. */
-export function readWholeKey(store: Engine, key: string): PlainKey[] {
-  const access = presentOf(store);
+export function readWholeKey(store: StoreWithSteps, access: Access, key: string): PlainKey[] {
   const { replica } = access;
   for (const cell of replica.cells.cellsOfKey(key)) replica.resolveTree(cell);
   if (store.type(key) !== 'doc') return listAll(readPlainKey(access, key));
@@ -21,8 +19,7 @@ export function readWholeKey(store: Engine, key: string): PlainKey[] {
 }
 
 /** Replaces a key of any type, or changes nothing. Errors: BAD_ARGUMENT, CONFIG_CONFLICT, and those of writes. */
-export function writeWholeKey(store: Engine, key: string, content: readonly PlainKey[]): void {
-  const access = presentOf(store);
+export function writeWholeKey(store: StoreWithSteps, access: Access, key: string, content: readonly PlainKey[]): void {
   const parts = content.map((part) => withPresentSetting(access, { ...part, key }));
   const [first] = parts;
   if (first !== undefined) {
@@ -37,10 +34,4 @@ export function writeWholeKey(store: Engine, key: string, content: readonly Plai
     for (const part of parts) for (const write of plainWrites(store, access, part)) write();
     if (first !== undefined) markComplete(store, access, first);
   });
-}
-
-function presentOf(store: Engine): Access {
-  const view = store.snapshotView();
-  view.close();
-  return view.present;
 }

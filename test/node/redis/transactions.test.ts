@@ -96,7 +96,7 @@ it('WATCH of an expired key notices its creation, but not its removal', async ()
   await callAll(client!, 'HSET k a 1; PEXPIRE k 1');
   await expire();
   await client!.call('WATCH', 'k');
-  Array.from(engine.removeExpiredInSteps('k')!);
+  engine.removeIfExpired('k');
   expect(await isAborted(client!)).toBe(false);
   await callAll(client!, 'SET k 1 PX 1');
   await expire();

@@ -10,7 +10,6 @@
 import { databaseOf, DATABASES, markOf } from '../../../../base/databases.js';
 import { dataTypeOf } from '../../../../store/data-type.js';
 import type { Engine } from '../../../../store/engine.js';
-import { writeWholeKey } from '../../../../store/export/whole-key.js';
 import { type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { moveKey, sourceOf } from '../keys/copy-key.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -92,8 +91,8 @@ function swapDatabases({ store }: Context, [first, second]: readonly [string, st
   store.transaction(() => {
     for (const name of names) {
       const [ofFirst, ofSecond] = [sourceOf(store, first + name), sourceOf(store, second + name)];
-      writeWholeKey(store, second + name, ofFirst);
-      writeWholeKey(store, first + name, ofSecond);
+      store.writeWholeKey(second + name, ofFirst);
+      store.writeWholeKey(first + name, ofSecond);
     }
   });
 }

@@ -3,7 +3,6 @@
  *
  * DUMP serialises a key into a *payload* in the binary format of Redis, and RESTORE creates a key from a payload.
  */
-import { writeWholeKey } from '../../../../store/export/whole-key.js';
 import { atLeast, type Commands, ONE_KEY } from '../execution/command.js';
 import { refuseKeyInImport } from '../keys/copy-key.js';
 import { plainPartsOf } from '../dump/content-import.js';
@@ -50,7 +49,7 @@ export const DUMP: Commands = {
         // The new expiry is in the past, so only delete the old key. If the old key has expired too, leave it alone as
         // DEL does, because another region may have extended it.
         if (store.type(key) !== undefined) strings.delete(key);
-      } else writeWholeKey(store, key, expiringParts);
+      } else store.writeWholeKey(key, expiringParts);
       reply.ok();
     },
   },

@@ -6,7 +6,6 @@
 import { JointEstimate } from '../../../../crdt/unique.js';
 import { bytesIn } from '../../../../store/export/json-value.js';
 import type { PlainKey } from '../../../../store/export/key-format.js';
-import { readWholeKey } from '../../../../store/export/whole-key.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { checkNames } from '../execution/request-keys.js';
 import { wrongType } from '../resp/redis-error.js';
@@ -77,6 +76,6 @@ function forEachSketch(context: Context, request: Request, visit: (sketch: Plain
     const key = request.key(i);
     const type = context.store.type(key);
     if (type !== undefined && type !== 'unique') throw wrongType();
-    for (const sketch of readWholeKey(context.store, key)) visit(sketch);
+    for (const sketch of context.store.readWholeKey(key)) visit(sketch);
   }
 }

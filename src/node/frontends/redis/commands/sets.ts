@@ -79,6 +79,7 @@ export const SETS: Commands = {
       const from = store.set(request.key(1));
       const to = store.set(request.key(2));
       const element = request.name(3);
+      if (from.size() === 0) return reply.integer(0);
       const isThere = from.has(element);
       // Called only for its type check: a target that is not a set must fail before anything changes.
       to.has(element);

@@ -22,6 +22,7 @@ import {
 } from '../keys/expiry-options.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
+import { bytesOf, type Text } from '../strings/stored-text.js';
 import { editableCopy } from '../strings/string-edits.js';
 import { addFloat, BOTH_COUNT } from '../strings/increments.js';
 import { isString } from '../strings/strings.js';
@@ -90,6 +91,13 @@ export const STRINGS: Commands = {
       reply.bulk(value);
       if (value !== undefined) strings.delete(key);
     },
+  },
+  delex: {
+    arity: atLeast(2),
+    keys: ONE_KEY,
+    effects: ['read', 'delete'],
+    mergeNote: 'both may succeed; a concurrent write survives',
+    run: delex,
   },
   getex: {
     arity: atLeast(2),
@@ -245,19 +253,26 @@ function addQuickly(n: number) {
 
 /** The position of the first option in SET KEY VALUE …. */
 const FIRST_SET_OPTION = 3;
+const COMPARISONS = ['ifeq', 'ifne'];
 const SET_FLAGS = ['nx', 'xx', 'get', 'keepttl'];
 
 /** Reads the options of SET. `flags` has those without an argument, in lower case. Errors: ERR. */
 function parseSetOptions(
   request: Request,
   store: Context['store'],
-): { readonly flags: ReadonlySet<string>; readonly expiry: Expiry | undefined } {
+): {
+  readonly flags: ReadonlySet<string>;
+  readonly expiry: Expiry | undefined;
+  readonly comparisonAt: number | undefined;
+} {
+  let comparisonAt: number | undefined;
   const flags = new Set<string>();
   let expiry: Expiry | undefined;
   for (let i = FIRST_SET_OPTION; i < request.count; i++) {
     const word = request.word(i);
     const unit = UNITS.get(word);
-    if (unit === undefined) {
+    if (COMPARISONS.includes(word) && comparisonAt === undefined && i + 1 < request.count) comparisonAt = i++;
+    else if (unit === undefined) {
       if (!SET_FLAGS.includes(word) || flags.has(word)) throw syntaxError();
       flags.add(word);
     } else {
@@ -267,22 +282,23 @@ function parseSetOptions(
   }
   if (flags.has('nx') && flags.has('xx')) throw syntaxError();
   if (flags.has('keepttl') && expiry !== undefined) throw syntaxError();
-  return { flags, expiry };
+  if (comparisonAt !== undefined && (flags.has('nx') || flags.has('xx'))) throw syntaxError();
+  return { flags, expiry, comparisonAt };
 }
 
-/** SET KEY VALUE [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
+/** SET KEY VALUE [NX | XX | IFEQ value | IFNE value] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
 function set({ store, strings, reply, client: { permissions } }: Context, request: Request): void {
   const key = request.key(1);
-  const { flags, expiry } = parseSetOptions(request, store);
+  const { flags, expiry, comparisonAt } = parseSetOptions(request, store);
   const returnsOldValue = flags.has('get');
-  if (returnsOldValue) permissions.check('read', key);
+  if (returnsOldValue || comparisonAt !== undefined) permissions.check('read', key);
   // An expiry will delete the key, so setting one needs the permission to delete.
   if (expiry !== undefined) permissions.check('delete', key);
   // Reply before writing, so that the old value is not lost if the reply exceeds the size limit.
   if (returnsOldValue) reply.bulk(strings.get(key));
   const isThere = store.type(key) !== undefined;
   const isRefused = isThere ? flags.has('nx') : flags.has('xx');
-  if (isRefused) {
+  if (isRefused || (comparisonAt !== undefined && !meetsComparison(strings.get(key), request, comparisonAt))) {
     if (!returnsOldValue) reply.null();
     return;
   }
@@ -375,4 +391,26 @@ function setRange({ strings, reply }: Context, request: Request): void {
   changed.set(part, offset);
   strings.setKeepingExpiry(key, changed);
   reply.integer(changed.length);
+}
+
+/** Whether a value meets the condition IFEQ or IFNE at position `i`. */
+function meetsComparison(value: Text | undefined, request: Request, i: number): boolean {
+  const isEqual = value !== undefined && bytesOf(value).equals(request.bytesAt(i + 1));
+  return isEqual === (request.word(i) === 'ifeq');
+}
+
+/** DELEX KEY [IFEQ value | IFNE value] */
+function delex({ store, strings, reply }: Context, request: Request): void {
+  const key = request.key(1);
+  const hasCondition = request.count > 2;
+  if (hasCondition && request.count !== 4) throw new RedisError("ERR wrong number of arguments for 'delex' command");
+  const type = store.type(key);
+  if (type === undefined) return reply.integer(0);
+  if (hasCondition && !isString(type))
+    throw new RedisError('ERR Key should be of string type if conditions are specified');
+  if (hasCondition && !COMPARISONS.includes(request.word(2)))
+    throw new RedisError('ERR Invalid condition. Use IFEQ or IFNE');
+  const isMet = !hasCondition || meetsComparison(strings.get(key), request, 2);
+  if (isMet) strings.delete(key);
+  reply.oneOrZero(isMet);
 }

@@ -7,7 +7,6 @@
 import { finish, listAll } from '../../../../base/steps.js';
 import { decodeRegisters } from '../../../../crdt/unique.js';
 import { bytesIn } from '../../../../store/export/json-value.js';
-import { readWholeKey } from '../../../../store/export/whole-key.js';
 import type { PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';
 import type { Stream } from '../../../../store/handles/stream.js';
 import type { Context } from '../execution/command.js';
@@ -43,7 +42,7 @@ export function readContent(context: Context, key: string): Content | undefined 
   if (type === 'stream') return readStream(store.stream(key));
   // A HyperLogLog, which Redis stores as a string. Export the key, and re-encode the HyperLogLog's registers.
   if (type === 'unique') {
-    const [exported] = readWholeKey(store, key);
+    const [exported] = store.readWholeKey(key);
     return exported && { type: 'string', value: stringOf(decodeRegisters(bytesIn(exported.value))) };
   }
   if (type !== 'sorted') throw new RedisError(`ERR Redis has no form for a ${type}`);

@@ -32,7 +32,7 @@ const ABOVE_MAX_MEMORY = "OOM command not allowed when used memory > 'maxmemory'
 /** The commands that change keys only by removing something. */
 export const REMOVALS: ReadonlySet<string> = new Set(
   [
-    'del unlink getdel flushdb flushall hdel srem spop xdel xtrim xack',
+    'del delex unlink getdel flushdb flushall hdel srem spop xdel xtrim xack',
     'lpop rpop lmpop blpop brpop blmpop lrem ltrim',
     'zrem zremrangebyrank zremrangebyscore zremrangebylex zpopmin zpopmax zmpop bzpopmin bzpopmax bzmpop',
   ].flatMap((names) => names.split(' ')),

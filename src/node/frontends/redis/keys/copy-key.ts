@@ -7,14 +7,13 @@ import { MerganserError } from '../../../../base/error.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { PlainKey } from '../../../../store/export/key-format.js';
 import { isImportable } from '../../../../store/export/plain-key.js';
-import { readWholeKey, writeWholeKey } from '../../../../store/export/whole-key.js';
 import type { Context } from '../execution/command.js';
 import { RedisError } from '../resp/redis-error.js';
 
 /** Replaces `to` with a copy of `from`, or changes nothing. */
 export function copyKey({ store }: Context, from: string, to: string): void {
   refuseKeyInImport(store, to);
-  writeWholeKey(store, to, sourceOf(store, from));
+  store.writeWholeKey(to, sourceOf(store, from));
 }
 
 export function moveKey(context: Context, from: string, to: string): void {
@@ -28,7 +27,7 @@ export function sourceOf(store: Engine, key: string): PlainKey[] {
   const type = store.type(key);
   if (type !== undefined && !isImportable(type))
     throw new RedisError(`ERR a key of the type ${type} cannot be copied or moved`);
-  return readWholeKey(store, key);
+  return store.readWholeKey(key);
 }
 
 /** A command fails rather than waits for an import, because the upload can be arbitrarily slow. */

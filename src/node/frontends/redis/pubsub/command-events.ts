@@ -24,6 +24,7 @@ const EVENTS: Readonly<Record<string, readonly string[]>> = {
   setnx: ['set'],
   getset: ['set'],
   getdel: [DEL],
+  delex: [DEL],
   decr: ['incrby'],
   incr: ['incrby'],
   decrby: ['incrby'],

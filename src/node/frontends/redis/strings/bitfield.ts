@@ -43,22 +43,16 @@ export function bitfield({ isReadOnly }: { readonly isReadOnly: boolean }): Comm
   };
 }
 
-/** Returns the result of each operation, and a changed copy of the string if any operation has written. */
+/** Returns the result of each operation, and a changed copy of the string unless all of them only read. */
 function applyAll(
   operations: readonly FieldOperation[],
   before: Buffer,
 ): { readonly results: (bigint | undefined)[]; readonly changed: Buffer | undefined } {
   const writes = operations.filter(({ name }) => name !== 'get');
-  const bytes = writes.length === 0 ? before : copyWithRoomFor(before, Math.max(...writes.map(endOf)));
-  // A write that OVERFLOW FAIL prevents must not make the string longer, so only the others count.
-  let writtenEnd = 0;
-  const results = operations.map((operation) => {
-    const result = apply(operation, bytes);
-    if (operation.name !== 'get' && result !== undefined) writtenEnd = Math.max(writtenEnd, endOf(operation));
-    return result;
-  });
-  const length = Math.max(before.length, Math.ceil(writtenEnd / 8));
-  return { results, changed: writtenEnd > 0 ? bytes.subarray(0, length) : undefined };
+  // As in Redis, the string also grows for a write that OVERFLOW FAIL prevents.
+  const end = writes.reduce((most, write) => Math.max(most, endOf(write)), 0);
+  const changed = writes.length === 0 ? undefined : copyWithRoomFor(before, end);
+  return { results: operations.map((operation) => apply(operation, changed ?? before)), changed };
 }
 
 /** Reads the operations of BITFIELD. Errors: ERR. */
@@ -97,7 +91,9 @@ function endOf({ offset, type }: FieldOperation): number {
 function apply({ name, type, offset, operand, overflow }: FieldOperation, bytes: Uint8Array): bigint | undefined {
   const before = integerAt(bytes, offset, type);
   if (name === 'get') return before;
-  const value = fitToType(name === 'incrby' ? before + operand : operand, type, overflow);
+  // Redis reads a negative value for an unsigned type as a very large one.
+  const given = type.isSigned ? operand : BigInt.asUintN(64, operand);
+  const value = fitToType(name === 'incrby' ? before + operand : given, type, overflow);
   if (value === undefined) return undefined;
   writeInteger(bytes, offset, type, value);
   return name === 'set' ? before : value;

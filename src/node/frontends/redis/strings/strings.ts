@@ -10,7 +10,6 @@
  */
 import { LARGE_BYTES } from '../../../../base/encoded-items.js';
 import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
-import { finish } from '../../../../base/steps.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
 import type { Permissions } from '../../../access/permissions.js';
@@ -87,8 +86,7 @@ export class Strings {
    * same name. This deletes both.
    */
   delete(key: string): void {
-    const removal = this.#store.removeExpiredInSteps(key);
-    if (removal !== undefined) finish(removal);
+    this.#store.removeIfExpired(key);
     const type = this.#store.type(key);
     this.#store.delete(key);
     if (type === 'register' && this.#store.type(key) === 'counter') this.#store.delete(key);
