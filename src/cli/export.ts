@@ -122,7 +122,7 @@ export function summaryOf(
 }
 
 /** Passes the content on. Errors: CONNECT_FAILED if the connection breaks before the end. */
-async function* failOnDisconnect(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+export async function* failOnDisconnect(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* content;
   } catch (error) {

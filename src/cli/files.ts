@@ -1,6 +1,6 @@
 /** Examines the files that are named on the command line. */
 import type { Stats } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { open, stat } from 'node:fs/promises';
 import { type Decoding, FileDecoder } from '../base/file-decoder.js';
 
 /** Stands for standard input or output. */
@@ -18,6 +18,18 @@ export async function* inUtf8(content: AsyncIterable<Uint8Array>, decoding?: Dec
   const decoder = new FileDecoder(decoding);
   for await (const chunk of content) yield Buffer.from(decoder.decode(chunk, false));
   yield Buffer.from(decoder.decode(new Uint8Array(), true));
+}
+
+/** Whether these are the first bytes of a dump.rdb. */
+export function beginsRdb(bytes: Buffer): boolean {
+  return /^(?:REDIS\d|VALKEY)\d{3}/.test(bytes.toString('latin1', 0, 9));
+}
+
+/** False also for a stream, and for a file that cannot be read. */
+export async function isRdbFile(name: string): Promise<boolean> {
+  if (name === STDIO || (await statOf(name))?.isFile() !== true) return false;
+  const file = await open(name).catch(() => undefined);
+  return file !== undefined && beginsRdb((await file.read().finally(() => file.close())).buffer as Buffer);
 }
 
 export async function exists(file: string): Promise<boolean> {

@@ -63,6 +63,8 @@ class NodeUrl extends URL {
 interface RequestOptions extends Omit<NodeRequest, 'authorise'> {
   /** True for an event stream. The timeout then ends with the response headers, and the caller must detect stalls. */
   readonly isLive?: boolean;
+  /** For another cluster: replaces the credentials of the environment. Null sends none. */
+  readonly token?: string | null;
 }
 
 interface ParsedResponse {
@@ -88,9 +90,10 @@ export async function readStatus<Status extends NodeStatus = NodeStatus>(
   node: string,
   query = '',
   workMs: number = NO_EXTRA_TIME,
+  options: RequestOptions = {},
 ): Promise<Status> {
   const url = urlAt(node, `/status${query}`);
-  const { response, json } = await sendAndParse(url, {}, workMs);
+  const { response, json } = await sendAndParse(url, options, workMs);
   // Another server may also serve `/status`, so recognise a node by the field `incarnation`.
   if (response.ok && 'incarnation' in json) return json as Status;
   if (json.code === 'NOT_READY') throw notReadyError(url, json.detail);
@@ -265,12 +268,17 @@ function connectionError({ origin }: URL, error: Error): MerganserError {
 }
 
 /** Sends a request with the credentials of the environment. Errors: BAD_CONFIG, and those of the connection. */
-async function send(url: NodeUrl, { isLive, ...request }: RequestOptions, workMs: number): Promise<Response> {
-  const [token, secret] = [tokenInEnvironment(), secretInEnvironment()];
+async function send(
+  url: NodeUrl,
+  { isLive, token = tokenInEnvironment(), ...request }: RequestOptions,
+  workMs: number,
+): Promise<Response> {
+  const secret = secretInEnvironment();
   const { method } = request;
   const { target } = url;
   // Returns the Authorization header. `channel` identifies the TLS session, and is empty without TLS.
   const authorise = (channel: string, body: RequestBody): string | undefined => {
+    if (token === null) return undefined;
     if (token !== undefined) return `Bearer ${token}`;
     // The secret itself is never sent, only a proof that this command knows it. To prevent a replay at another node,
     // the proof is bound to the TLS session (`channel`), or without TLS to the port.

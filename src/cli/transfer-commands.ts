@@ -6,6 +6,7 @@ import type { ExportFlags, ImportFlags } from './export.js';
 import type { RecordFlags } from './records.js';
 import type { RedisFlags } from './redis/copy.js';
 import { oneOf } from './settings/option-values.js';
+import { isRdbFile } from './files.js';
 
 type Flags = ExportFlags & ImportFlags & RecordFlags & RedisFlags;
 
@@ -16,6 +17,8 @@ const KINDS = {
     options: ['dryRun', 'force', 'json', 'collection', 'id', 'format', 'text', 'decimal', 'encoding'],
   },
   redis: { name: 'a Redis server', options: ['once', 'functions'] },
+  rdb: { name: 'a dump of Redis', options: ['dryRun', 'functions'] },
+  cluster: { name: 'another cluster', options: ['once'] },
 };
 type Kind = keyof typeof KINDS;
 
@@ -68,7 +71,13 @@ async function runExport(target: string, flags: Flags): Promise<void> {
 }
 
 async function runImport(source: string, flags: Flags): Promise<void> {
-  const kind = checkOptions(kindOf(source, flags), flags);
+  if (/^(?:http|ws)s?:\/\//.test(source)) {
+    checkOptions('cluster', flags);
+    const token = process.env.MERGANSER_SOURCE_TOKEN?.trim() ?? null;
+    return (await import('./cluster-copy/copy.js')).copyCluster({ address: source, token }, flags);
+  }
+  const kind = checkOptions((await isRdbFile(source)) ? 'rdb' : kindOf(source, flags), flags);
+  if (kind === 'rdb') return (await import('./redis/rdb-import.js')).importRdb(source, flags);
   if (kind === 'redis') return (await import('./redis/copy.js')).copyFromRedis(source, flags);
   if (kind === 'records') return (await import('./records.js')).importRecords(source, flags);
   return (await import('./export.js')).importKeys(source, flags);

@@ -2,7 +2,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { MerganserError } from '../base/error.js';
-import { STDIO } from './files.js';
+import { beginsRdb, STDIO } from './files.js';
 import { bar, type ProgressLine } from './progress-line.js';
 import { requestStream, requestWhole } from './request.js';
 import { bytes } from './table.js';
@@ -71,7 +71,7 @@ export async function* contentOf(file: string, showProgress: (text: string) => v
     const size = stats?.isFile() === true ? stats.size : undefined;
     const chunks = source?.createReadStream({ highWaterMark: 1 << 18, autoClose: false }) ?? process.stdin;
     for await (const chunk of chunks as AsyncIterable<Buffer>) {
-      if (readBytes === 0) refuseCompressed(nameOf(file), chunk);
+      if (readBytes === 0) refuseOtherFormats(nameOf(file), chunk);
       readBytes += chunk.length;
       showProgress(size === undefined ? bytes(readBytes) : `${bar(readBytes / size)} ${bytes(readBytes)}`);
       yield chunk;
@@ -91,8 +91,13 @@ export function nameOf(file: string): string {
   return file === STDIO ? 'standard input' : file;
 }
 
-/** Errors: BAD_ARGUMENT if the file begins like a compressed one. */
-function refuseCompressed(name: string, firstChunk: Buffer): void {
+/** Errors: BAD_ARGUMENT if the file begins like a compressed one, or like a dump of Redis. */
+function refuseOtherFormats(name: string, firstChunk: Buffer): void {
+  if (beginsRdb(firstChunk))
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      `${name} is a dump of Redis; load it from a file, with merganser import FILE`,
+    );
   const digits = firstChunk.toString('hex', 0, 4);
   const start = Object.keys(DECOMPRESSORS).find((first) => digits.startsWith(first));
   if (start === undefined) return;

@@ -1,4 +1,7 @@
-/** `merganser import redis://…` and `merganser export redis://…`. A node takes the place of the Redis server. */
+/**
+ * `merganser import redis://…` and `merganser export redis://…`. A node takes the place of the Redis server, and is
+ * treated as one with `--once` or `--functions`.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -50,7 +53,7 @@ it('an import copies all keys, and follows changes until it is stopped', async (
   await source.call('SELECT', '2');
   await source.call('HSET', 'cart', 'apples', '3');
   const address = `redis://${new URL(urlOf(server)).host}`;
-  const program = spawn(process.execPath, [COMMAND, 'import', address, '--at', urlOf(node)]);
+  const program = spawn(process.execPath, [COMMAND, 'import', address, '--functions', '--at', urlOf(node)]);
   atTheEnd(() => void program.kill());
   let output = '';
   program.stdout.on('data', (text: Buffer) => (output += text.toString()));
@@ -69,7 +72,7 @@ it('an import copies all keys, and follows changes until it is stopped', async (
   // The terminal closes.
   program.kill('SIGHUP');
   const [code] = (await once(program, 'close')) as [number];
-  expect([code, output]).toEqual([0, expect.stringContaining('5 of 5 keys copied, and 2 that changed meanwhile')]);
+  expect([code, output]).toEqual([0, expect.stringContaining('5 of 5 keys copied, and 3 that changed meanwhile')]);
   expect(await target.call('MGET', 'a', 'b')).toEqual([null, '2']);
   expect(await target.call('XPENDING', 'events', 'bills')).toEqual([1, '5-1', '5-1', [['ann', '1']]]);
   await target.call('SELECT', '2');
@@ -83,7 +86,14 @@ it('an import continues after its connection broke, and copies the keys that hav
   atTheEnd(() => link.close());
   const port = await link.portTo(Number(new URL(urlOf(server)).port));
   server.store.register('a').set('1');
-  const program = spawn(process.execPath, [COMMAND, 'import', `redis://127.0.0.1:${port}`, '--at', urlOf(node)]);
+  const program = spawn(process.execPath, [
+    COMMAND,
+    'import',
+    `redis://127.0.0.1:${port}`,
+    '--functions',
+    '--at',
+    urlOf(node),
+  ]);
   atTheEnd(() => void program.kill());
   let [output, errors] = ['', ''];
   program.stdout.on('data', (text: Buffer) => (output += text.toString()));
@@ -116,7 +126,11 @@ it('a source without writes leaves the writes at the target alone', async () => 
   await target.set('session', 'renewed');
   subscriber.emit('pmessageBuffer', '', Buffer.from('__keyspace@0__:session'), Buffer.from('expired'));
   copier.stop();
-  const isComplete = await copier.follow();
+  const isComplete = (await copier.follow()) && (await copier.compare());
+  expect(Object.fromEntries(copier.differing)).toEqual({
+    events: 'the target has another value',
+    session: 'only the target has it',
+  });
   expect([await target.xlen('events'), await target.get('session'), isComplete]).toEqual([2, 'renewed', true]);
 });
 
@@ -184,7 +198,7 @@ it('an import copies functions only when asked, and replaces none', async () => 
     const address = `redis://${new URL(urlOf(server)).host}`;
     return run(['import', address, '--once', '--at', urlOf(node), ...options], { MERGANSER_TOKEN: token });
   };
-  const out = `${WARNING}1 of 1 keys copied, and 0 that changed meanwhile\n`;
+  const out = `${WARNING}1 of 1 keys copied, and 0 that changed meanwhile\nboth sides were compared, and are equal\n`;
   await source.call('SET', 'a', '1');
   await load(1);
   expect(await copy(mover)).toEqual({ code: 0, out, err: '' });

@@ -71,3 +71,24 @@ export async function aServerWith(env: Record<string, string>, ...args: readonly
   await vi.waitFor(() => expect(out).toContain('one more'));
   return { url: /--at (\S+)/.exec(out)?.[1] ?? '', child, log: () => log };
 }
+
+/** Starts an import, and waits until it follows changes. Returns a function that ends it as Ctrl-C does. */
+export async function following(
+  args: readonly string[],
+  env: Record<string, string> = {},
+): Promise<() => Promise<Finished>> {
+  const child = spawn(process.execPath, [COMMAND, 'import', ...args], { env: { ...process.env, ...PATIENT, ...env } });
+  atTheEnd(() => void child.kill('SIGKILL'));
+  let [out, err] = ['', ''];
+  child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (err += text));
+  const ended = new Promise<Finished>((resolve) =>
+    child.on('close', (code) => resolve({ code: code ?? -1, out, err })),
+  );
+  await vi.waitFor(() => expect(child.exitCode !== null || out.includes('following changes')).toBe(true));
+  expect(out + err).toContain('following changes');
+  return () => {
+    child.kill('SIGINT');
+    return ended;
+  };
+}

@@ -6,8 +6,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Redis } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 import { HASH_SLOTS, hashSlotOfBytes } from '../../base/hash-slot.js';
+import { serverName } from './server-connection.js';
 
-const MOVED = /^MOVED \d+ (?<host>.+):(?<port>\d+)$/;
+const MOVED = /^MOVED \d+ (?<host>.*):(?<port>\d+)$/;
 /** A command is sent this often while its key moves. */
 const MAX_ATTEMPTS = 50;
 const RETRY_MS = 100;
@@ -18,9 +19,18 @@ export class ClusterNodes {
   readonly #others = new Map<string, Redis>();
   /** The hash slots that were redirected. */
   readonly #nodeOfHashSlot = new Map<number, Redis>();
+  #database = 0;
 
   constructor(first: Redis) {
     this.#first = first;
+  }
+
+  /** Selects a database at all nodes, also at those that are connected later. Errors: `ReplyError`. */
+  async select(database: number): Promise<void> {
+    await this.#first.select(database);
+    if (database === this.#database) return;
+    this.#database = database;
+    await Promise.all([...this.#others.values()].map((node) => this.at(node, () => node.select(database))));
   }
 
   async isCluster(): Promise<boolean> {
@@ -74,12 +84,16 @@ export class ClusterNodes {
     for (const node of this.#others.values()) node.disconnect();
   }
 
-  #connectionTo(host: string, port: number): Redis {
+  #connectionTo(announced: string | null, port: number): Redis {
+    const { host: firstHost = '', tls } = this.#first.options;
+    // A node behind NAT announces no host, which means the one by which the client came.
+    const host = announced === null || announced === '' || announced === '?' ? firstHost : announced;
+    const ownName = tls?.servername === firstHost ? { tls: { ...tls, ...serverName(host) } } : {};
     const address = `${host}:${port}`;
     let node = this.#others.get(address);
     if (node === undefined) {
       // Unlike the first connection, this one gives up, because its node may have left for good.
-      node = this.#first.duplicate({ host, port, maxRetriesPerRequest: MAX_ATTEMPTS });
+      node = this.#first.duplicate({ host, port, ...ownName, db: this.#database, maxRetriesPerRequest: MAX_ATTEMPTS });
       node.on('error', () => undefined);
       this.#others.set(address, node);
     }

@@ -7,13 +7,16 @@
  * through the source's keyspace notifications. A key is *refused* if either server answers its copy with an error; the
  * other keys are still copied.
  */
+import type { Redis } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 import { maskedAddress } from '../../base/masked-address.js';
 import { bar, ProgressLine } from '../progress-line.js';
 import { DEFAULT_ADDRESS } from '../request.js';
-import { onStopSignals, SAME_SIGNAL_MS } from '../shutdown.js';
-import { isRefusal, KeyCopier, NOTIFY_SETTING } from './key-copier.js';
-import { checkAddress, connectTo, nodeAsServer, reportOutages, type Server } from './server-connection.js';
+import { canFollow, copyCluster } from '../cluster-copy/copy.js';
+import { EQUAL, reportFirstCopy, reportKeys, stopOnSignals, WARNING } from '../copy-report.js';
+import { isRefusal } from './plain-reads.js';
+import { KeyCopier, NOTIFY_SETTING } from './key-copier.js';
+import { connectTo, nodeAsServer, redisServer, reportOutages, type Server } from './server-connection.js';
 
 export interface RedisFlags {
   /** The address of the Merganser node. */
@@ -26,25 +29,36 @@ export interface RedisFlags {
 
 /** Interval at which the progress line is updated. */
 const REFRESH_MS = 250;
-/** The most refused keys that the report lists. */
-const MAX_LISTED_KEYS = 10;
-const WARNING =
-  'Write to the target only after this command has ended: it replaces whole keys there, so writes to them are lost\n';
 const INCOMPLETE =
   'the copy is incomplete: it was interrupted, a connection broke, or clients still write to the source. Repeat it before clients write to the target\n';
 
-/** Errors: those of `checkAddress` and `copy`. */
+/** Errors: those of `redisServer` and `copy`. */
 export async function copyFromRedis(server: string, flags: RedisFlags): Promise<void> {
   hideArguments('import');
-  checkAddress(server);
-  await copy({ address: server, options: {} }, await nodeAsServer(flags.at ?? DEFAULT_ADDRESS), flags);
+  const { at = DEFAULT_ADDRESS, once, functions } = flags;
+  const from = redisServer(server);
+  const source = await connectTo(from);
+  // A node notifies only of the writes of Redis clients, so it is followed like any other cluster where possible.
+  if (
+    once !== true &&
+    functions !== true &&
+    /^server_name:merganser/m.test(await source.info('server').catch(() => ''))
+  ) {
+    const { tls, port, password } = source.options;
+    const cluster = { address: `http${tls ? 's' : ''}://${new URL(server).hostname}:${port}`, token: password || null };
+    if (await canFollow(cluster, at)) {
+      source.disconnect();
+      return copyCluster(cluster, flags);
+    }
+  }
+  await copy(source, from, await nodeAsServer(at), flags);
 }
 
-/** Errors: those of `checkAddress` and `copy`. */
+/** Errors: those of `redisServer` and `copy`. */
 export async function copyToRedis(server: string, flags: RedisFlags): Promise<void> {
   hideArguments('export');
-  checkAddress(server);
-  await copy(await nodeAsServer(flags.at ?? DEFAULT_ADDRESS), { address: server, options: {} }, flags);
+  const [to, from] = [redisServer(server), await nodeAsServer(flags.at ?? DEFAULT_ADDRESS)];
+  await copy(await connectTo(from), from, to, flags);
 }
 
 /** Overwrites the command line that "ps" shows to all users, because the Redis URL can contain a password. */
@@ -53,11 +67,15 @@ function hideArguments(command: string): void {
 }
 
 /**
- * Copies all keys, follows changes until a signal arrives, and prints a summary. Sets the exit code to 1 if the copy is
- * incomplete. Errors: those of `connectTo`; NOT_ALLOWED if a server refuses a command that the whole copy needs.
+ * Copies all keys, follows changes until a signal arrives, and prints a summary. Sets the exit code to 1 unless both sides
+ * are equal. Errors: those of `connectTo`; NOT_ALLOWED if a server refuses a command that the whole copy needs.
  */
-async function copy(from: Server, to: Server, { once = false, functions = false }: RedisFlags): Promise<void> {
-  const source = await connectTo(from);
+async function copy(
+  source: Redis,
+  from: Server,
+  to: Server,
+  { once = false, functions = false }: RedisFlags,
+): Promise<void> {
   const target = await connectTo(to);
   process.stdout.write(WARNING);
   const copier = new KeyCopier(source, target);
@@ -70,12 +88,12 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
   // Resolves with whether the copy is complete. Watching begins first, so that no change during `copyAll` is missed.
   const transfer = async (): Promise<boolean> => {
     const isFollowing = !once && (await tryWatch(copier, maskedAddress(from.address)));
-    if (functions) await copyFunctions(copier);
+    if (functions) await copyFunctions(() => copier.copyFunctions());
     if (!(await copier.copyAll())) return false;
-    if (!isFollowing) return true;
+    if (!isFollowing) return copier.compare();
     line.clear();
-    reportFirstCopy(copier);
-    return copier.follow();
+    reportFirstCopy(copier.progress.copied, copier.refused);
+    return (await copier.follow()) && copier.compare();
   };
   try {
     // `transfer` hangs while a server is unreachable. `abandoned` ends the wait with false after `copier.abandon`.
@@ -100,25 +118,9 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
   }
 }
 
-/**
- * Installs signal handlers, and returns a function that removes them. The first signal stops the copy gracefully, and a
- * second signal abandons it. Signals within `SAME_SIGNAL_MS` count as one, because npm forwards Ctrl-C a second time.
- */
-function stopOnSignals(copier: KeyCopier): () => void {
-  let stoppedAt: number | undefined;
-  const onSignal = (): void => {
-    if (stoppedAt === undefined) copier.stop();
-    else if (performance.now() - stoppedAt > SAME_SIGNAL_MS) copier.abandon();
-    stoppedAt ??= performance.now();
-  };
-  // Ignore write errors. After SIGHUP the terminal is gone, and an unhandled error would end the process.
-  process.stderr.on('error', () => undefined);
-  return onStopSignals(onSignal);
-}
-
-async function copyFunctions(copier: KeyCopier): Promise<void> {
+export async function copyFunctions(transfer: () => Promise<unknown>): Promise<void> {
   try {
-    await copier.copyFunctions();
+    await transfer();
   } catch (error) {
     if (!isRefusal(error)) throw error;
     process.stderr.write(`the functions were not copied: ${error.message}\n`);
@@ -133,7 +135,10 @@ async function tryWatch(copier: KeyCopier, address: string): Promise<boolean> {
     return false;
   }
   try {
-    await copier.watch();
+    if (!(await copier.watch()))
+      process.stderr.write(
+        `${address} refuses CONFIG: unless its ${NOTIFY_SETTING} has KA, changes are copied only at the end\n`,
+      );
     return true;
   } catch (error) {
     if (!isRefusal(error)) throw error;
@@ -142,17 +147,10 @@ async function tryWatch(copier: KeyCopier, address: string): Promise<boolean> {
   }
 }
 
-function progressText({ progress: { total, visited, followed, pending } }: KeyCopier): string {
+function progressText({ progress: { total, visited, followed, pending }, compared }: KeyCopier): string {
+  if (compared > 0) return `comparing ${bar(compared / total)}`;
   if (visited < total) return `${bar(visited / total)}  ${visited} of ${total} keys`;
   return `${followed} changed keys copied, ${pending} pending`;
-}
-
-function reportFirstCopy(copier: KeyCopier): void {
-  const hasRefusedKeys = reportRefused(copier);
-  const advice = hasRefusedKeys
-    ? 'The target lacks the refused keys: remove the cause, and repeat the copy'
-    : 'To switch: stop the clients that write, press Ctrl-C, and only then start them at the new address';
-  process.stdout.write(`${copier.progress.copied} keys copied; following changes. ${advice}\n`);
 }
 
 /** Prints the summary, and sets the exit code. */
@@ -160,15 +158,7 @@ function reportResult(copier: KeyCopier, isComplete: boolean): void {
   const { copied, total, followed } = copier.progress;
   process.stdout.write(`${copied} of ${total} keys copied, and ${followed} that changed meanwhile\n`);
   if (!isComplete) process.stderr.write(INCOMPLETE);
-  const hasRefusedKeys = reportRefused(copier);
-  if (hasRefusedKeys || !isComplete) process.exitCode = 1;
-}
-
-/** Lists the refused keys. Returns whether there are any. */
-function reportRefused({ refused }: KeyCopier): boolean {
-  if (refused.size === 0) return false;
-  const keys = [...refused].slice(0, MAX_LISTED_KEYS).map(([key, error]) => `  ${key}: ${error}\n`);
-  const rest = refused.size > MAX_LISTED_KEYS ? `  and ${refused.size - MAX_LISTED_KEYS} others\n` : '';
-  process.stderr.write(`${refused.size} keys were not copied:\n${keys.join('')}${rest}`);
-  return true;
+  const hasRefusedKeys = reportKeys(copier.refused, 'were not copied');
+  if (reportKeys(copier.differing, 'differ') || hasRefusedKeys || !isComplete) process.exitCode = 1;
+  else process.stdout.write(EQUAL);
 }

@@ -2,35 +2,36 @@
  * Copies all keys of one server with the Redis protocol to another one, and then each key that changes. Either can be a
  * Redis server or a node. A key is copied as a whole (DUMP and RESTORE), so a key that changes often is copied once
  * for many changes. Each copy replaces what clients have written to that key at the target: they must not write there
- * before the end. Comparing DUMPs cannot detect such writes, because equal sets and hashes can have different DUMPs.
+ * before the end.
  *
  * Changes are found through keyspace notifications. Notifications are lost while the connection is broken, so all keys
- * are then copied again. A key stays in the target if it is deleted without a notification: while the connection is
- * broken, or by FLUSHDB or FLUSHALL.
+ * are then copied again. The final comparison finds the changes that have no notification, such as those of FLUSHALL
+ * and of consumer groups.
  */
-import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Redis } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 import { ClusterNodes } from './cluster-nodes.js';
+import { DATABASES } from '../../base/databases.js';
+import { shownKey } from '../copy-report.js';
+import { differenceOf, digestOf } from './key-comparison.js';
+import { readKey, writeKey } from './key-value.js';
+import { BATCH_SIZE, batchesOf, isRefusal } from './plain-reads.js';
 
-/** The number of keys that are copied concurrently. */
-const KEYS_PER_BATCH = 100;
-/** The first byte of a DUMP names its type. These are the three versions of the type stream. */
-const STREAM_TYPE_BYTES: ReadonlySet<number | undefined> = new Set([15, 19, 21]);
+/** Limits the memory. A further key that vanishes without a notification is reported, but not deleted. */
+const MAX_REMEMBERED_KEYS = 8_000_000;
+/** If so many comparisons in a row find changes, clients still write to the source. */
+const MAX_COMPARISONS = 3;
 /** The Redis configuration parameter that enables keyspace notifications. */
 export const NOTIFY_SETTING = 'notify-keyspace-events';
 /** The channel of a notification: the number of the database, followed by the key. */
 const CHANNEL = /^__keyspace@(\d+)__:/;
-/** Events that need no copy: the key expires at the target by itself, and a read of a missing key changes nothing. */
-const IGNORED_EVENTS: ReadonlySet<string> = new Set(['expired', 'keymiss']);
+/** Events that also occur without a writer. They need a copy, because Valkey reports `EXPIRE key 0` like this. */
+const EXPIRY_EVENTS: ReadonlySet<string> = new Set(['expired', 'hexpired']);
 /** How long `close` waits for the source. */
 const CLOSE_MS = 5_000;
 /** Converts binary keys to strings and back without loss (one character per byte), for use in a `Set` or `Map`. */
 const KEY_ENCODING = 'latin1';
-/** Special replies of PTTL. */
-const PTTL_NO_KEY = -2;
-const PTTL_NO_EXPIRY = -1;
 
 export interface Progress {
   /** Number of keys in the source. While `copyAll` runs, this is the number at its start. */
@@ -45,10 +46,7 @@ export interface Progress {
   readonly pending: number;
 }
 
-/** Key → the hash of its DUMP. */
-type Hashes = ReadonlyMap<string, string>;
-
-/** Call `watch`, `copyAll`, `follow` and `close` in this order. For a one-time copy, omit `watch` and `follow`. */
+/** Call `watch`, `copyAll`, `follow`, `compare` and `close` in this order. A one-time copy omits `watch` and `follow`. */
 export class KeyCopier {
   readonly #source: Redis;
   readonly #target: Redis;
@@ -58,8 +56,15 @@ export class KeyCopier {
   readonly #subscriber: Redis;
   /** Database → changed keys. */
   readonly #changed = new Map<number, Set<string>>();
-  /** Database → key of a stream → hash of the DUMP that was copied last. `follow` finds changed streams with it. */
-  readonly #streamHashes = new Map<number, Map<string, string>>();
+  /** The keys that this copier has written, by `#idOf`, with the digests of their values. */
+  readonly #written = new Map<string, number>();
+  /** Whether a client has written to the source since the changes were last copied. */
+  #hasWrites = false;
+  #isWatching = false;
+  /** Whether `#written` lacks keys, because it was full. */
+  #isForgetting = false;
+  /** The keys that `compare` has copied again for their expiry. It tries that once. */
+  readonly #renewed = new Set<string>();
   #selectedDatabase = 0;
   /** Wakes `follow`, which waits for the next change. */
   #wakeFollow: (() => void) | undefined;
@@ -74,6 +79,10 @@ export class KeyCopier {
   #followed = 0;
   /** The keys that a server has refused, with its error. */
   readonly refused: Map<string, string> = new Map();
+  /** The keys that differ after `compare`, with the kind of the difference. */
+  readonly differing: Map<string, string> = new Map();
+  /** The keys that the present comparison has read. */
+  compared = 0;
   /** Resolves `abandoned`, to give up waiting for the servers. The initialiser of `abandoned` assigns this function. */
   abandon: () => void = () => undefined;
   /**
@@ -102,21 +111,32 @@ export class KeyCopier {
     return !(await this.#sources.isCluster());
   }
 
-  /** Begins to note changed keys. Errors: `ReplyError` if the source refuses to send notifications. */
-  async watch(): Promise<void> {
-    const [, setting = ''] = await this.#source.config('GET', NOTIFY_SETTING);
-    // Adds K (keyspace notifications) and A (for all types of commands) to the present flags.
-    await this.#source.config('SET', NOTIFY_SETTING, `KA${setting.replaceAll(/[KA]/g, '')}`);
-    this.#previousSetting = setting;
+  /**
+   * Begins to note changed keys. Returns false if the source does not let it turn on notifications; its operator may
+   * have done so. Errors: `ReplyError` if the source refuses the subscription.
+   */
+  async watch(): Promise<boolean> {
+    try {
+      const [, setting = ''] = await this.#source.config('GET', NOTIFY_SETTING);
+      // Adds K (keyspace notifications) and A (for all types of commands) to the present flags.
+      await this.#source.config('SET', NOTIFY_SETTING, `KA${setting.replaceAll(/[KA]/g, '')}`);
+      this.#previousSetting = setting;
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+    }
     await this.#subscriber.connect();
     await this.#subscriber.psubscribe('__keyspace@*__:*');
     this.#subscriber.on('pmessageBuffer', (_: unknown, channel: Buffer, event: Buffer) => {
-      if (!IGNORED_EVENTS.has(event.toString())) this.#noteChange(channel.toString(KEY_ENCODING));
+      if (event.toString() === 'keymiss') return;
+      this.#hasWrites ||= !EXPIRY_EVENTS.has(event.toString());
+      this.#noteChange(channel.toString(KEY_ENCODING));
     });
     this.#subscriber.on('close', () => {
       this.#hasMissedChanges = true;
       this.#wakeFollow?.();
     });
+    this.#isWatching = true;
+    return this.#previousSetting !== undefined;
   }
 
   #noteChange(channel: string): void {
@@ -144,19 +164,12 @@ export class KeyCopier {
     this.#hasMissedChanges = false;
     this.#visited = 0;
     this.#copied = 0;
-    const { nodes, layout } = await this.#sources.masters();
-    const databases = (await Promise.all(nodes.map((node) => this.#sources.at(node, databasesOf)))).flat();
+    const { databases, layout } = await databasesIn(this.#sources);
     this.#total = databases.reduce((sum, { keyCount }) => sum + keyCount, 0);
-    for (const { node, database } of databases) {
-      await this.#select(database);
-      let cursor = '0';
-      do {
-        const [next, keys] = await this.#sources.at(node, () => node.scanBuffer(cursor, 'COUNT', KEYS_PER_BATCH));
-        if (this.#isStopping) return false;
-        this.#copied += await this.#copyBatch(keys);
-        this.#visited += keys.length;
-        cursor = next.toString();
-      } while (cursor !== '0');
+    for await (const keys of this.#scan(this.#sources, databases)) {
+      if (this.#isStopping) return false;
+      this.#copied += await this.#count(keys, (key) => this.#copyKey(key));
+      this.#visited += keys.length;
     }
     // The first total also counted keys that were deleted or have expired meanwhile.
     this.#total = this.#visited;
@@ -179,14 +192,69 @@ export class KeyCopier {
     if (this.#hasMissedChanges) return false;
     await this.#awaitNotifications();
     await this.#copyChanges();
-    // Redis sends no notification when a consumer group reads or acknowledges entries. So check all streams once more,
-    // and copy each one whose DUMP has changed.
-    for (const [database, hashes] of this.#streamHashes) {
-      await this.#select(database);
-      for (const batch of batchesOf(hashes.keys())) await this.#copyBatch(batch, hashes);
+    return this.#isQuiet();
+  }
+
+  /**
+   * Compares all keys of both sides, and copies those that have changed at the source. Other differences are writes at
+   * the target, which stay, and are listed in `differing`. Returns false if the source keeps changing.
+   */
+  async compare(): Promise<boolean> {
+    for (let round = 0; round < MAX_COMPARISONS; round++) {
+      this.differing.clear();
+      this.compared = 0;
+      let repaired = 0;
+      const { databases, layout } = await databasesIn(this.#sources);
+      for await (const keys of this.#scan(this.#sources, databases)) {
+        repaired += await this.#count(keys, (key) => this.#compareKey(key));
+        this.compared += keys.length;
+      }
+      for await (const keys of this.#scan(this.#targets, await this.#sharedDatabases()))
+        repaired += await this.#count(keys, async (key) => {
+          const isCompared = (await this.#sources.atKey(key, (node) => node.exists(key))) > 0;
+          return !isCompared && this.#compareKey(key);
+        });
+      // After a reconnect, ioredis would repeat the last SELECT, even a refused one.
+      await this.#select(0);
+      this.#followed += repaired;
+      if (repaired === 0 && (await this.#sources.masters()).layout === layout) return this.#isQuiet();
     }
-    await this.#awaitNotifications();
-    return !this.#hasMissedChanges && this.#changed.size === 0;
+    return false;
+  }
+
+  async #isQuiet(): Promise<boolean> {
+    if (this.#isWatching) await this.#awaitNotifications();
+    if (this.#hasMissedChanges || this.#hasWrites) return false;
+    await this.#copyChanges();
+    return true;
+  }
+
+  /** The target's databases that the source has too. They are not taken from INFO, which would need `monitor`. */
+  async #sharedDatabases(): Promise<Database[]> {
+    const { nodes } = await this.#targets.masters();
+    const shared: Database[] = [];
+    try {
+      for (let database = 0; database < DATABASES; database++) {
+        await this.#select(database);
+        shared.push(...nodes.map((node) => ({ node, database, keyCount: 0 })));
+      }
+    } catch (error) {
+      if (!isRefusal(error) || shared.length === 0) throw error;
+    }
+    return shared;
+  }
+
+  /** Yields the keys of one side in batches, while their database is selected on both sides. */
+  async *#scan(side: ClusterNodes, databases: readonly Database[]): AsyncGenerator<Buffer[]> {
+    for (const { node, database } of databases) {
+      await this.#select(database);
+      let cursor = '0';
+      do {
+        const [next, keys] = await side.at(node, () => node.scanBuffer(cursor, 'COUNT', BATCH_SIZE));
+        yield keys;
+        cursor = next.toString();
+      } while (cursor !== '0');
+    }
   }
 
   /** Makes `copyAll` and `follow` end. From now on, a broken connection abandons the copy. */
@@ -223,62 +291,87 @@ export class KeyCopier {
   async #copyChanges(): Promise<void> {
     const changed = [...this.#changed];
     this.#changed.clear();
+    this.#hasWrites = false;
     for (const [database, keys] of changed) {
       await this.#select(database);
-      for (const batch of batchesOf(keys)) this.#followed += await this.#copyBatch(batch);
+      for (const batch of batchesOf(keys))
+        this.#followed += await this.#count(
+          batch.map((name) => Buffer.from(name, KEY_ENCODING)),
+          (key) => this.#copyKey(key),
+        );
     }
   }
 
   async #select(database: number): Promise<void> {
     this.#selectedDatabase = database;
-    await Promise.all([this.#source.select(database), this.#target.select(database)]);
+    await this.#sources.select(database);
+    await this.#targets.select(database);
   }
 
-  /** Copies keys of the selected database concurrently. Returns the number of keys that were not refused. */
-  async #copyBatch(keys: readonly Buffer[], lastHashes?: Hashes): Promise<number> {
-    const results = await Promise.all(keys.map((key) => this.#copyKey(key, lastHashes)));
-    return results.filter(Boolean).length;
+  /** Works on keys of the selected database concurrently, notes refusals, and counts the results that are true. */
+  async #count(keys: readonly Buffer[], work: (key: Buffer) => Promise<boolean>): Promise<number> {
+    const results = keys.map((key) =>
+      work(key).catch((error: unknown) => {
+        if (!isRefusal(error)) throw error;
+        this.refused.set(shownKey(key, this.#selectedDatabase), error.message);
+        return false;
+      }),
+    );
+    return (await Promise.all(results)).filter(Boolean).length;
   }
 
-  /**
-   * Copies a key with its expiry, or deletes it in the target if the source no longer has it. Returns false if a server
-   * refuses.
-   * @param lastHashes only for the final check of streams: a stream is skipped if its hash is still the same
-   */
-  async #copyKey(key: Buffer, lastHashes?: Hashes): Promise<boolean> {
-    const name = key.toString(KEY_ENCODING);
-    const shownName =
-      this.#selectedDatabase === 0 ? key.toString() : `${key.toString()} (database ${this.#selectedDatabase})`;
-    const streams = this.#streamHashes.get(this.#selectedDatabase) ?? new Map<string, string>();
-    this.#streamHashes.set(this.#selectedDatabase, streams);
-    try {
-      // Send PTTL after DUMP, so that it reveals a key that has expired or was deleted in between.
-      const [dump, ttl] = await this.#sources.atKey(key, (node) => Promise.all([node.dumpBuffer(key), node.pttl(key)]));
-      const value = ttl === PTTL_NO_KEY ? null : (dump as Buffer | null);
-      const isStream = STREAM_TYPE_BYTES.has(value?.[0]);
-      const hash = isStream ? createHash('sha256').update(dump).digest('base64') : undefined;
-      // The final check skips unchanged streams. It also skips a missing stream, which has expired or was flushed: the
-      // copier does not propagate these two events for any key.
-      const isFinalCheck = lastHashes !== undefined;
-      if (isFinalCheck && (value === null || lastHashes.get(name) === hash)) return true;
-      // RESTORE takes 0 for "no expiry". PTTL returns 0 in the last millisecond of a key, so round that up to 1.
-      const restoredTtl = ttl === PTTL_NO_EXPIRY ? 0 : Math.max(1, ttl);
-      if (value === null) await this.#targets.atKey(key, (node) => node.del(key));
-      else await this.#targets.atKey(key, (node) => node.restore(key, restoredTtl, value, 'REPLACE'));
-      if (hash === undefined) streams.delete(name);
-      else streams.set(name, hash);
-      this.refused.delete(shownName);
-      return true;
-    } catch (error) {
-      if (!isRefusal(error)) throw error;
-      this.refused.set(shownName, error.message);
-      return false;
+  #idOf(key: Buffer): string {
+    return `${this.#selectedDatabase} ${key.toString(KEY_ENCODING)}`;
+  }
+
+  /** Copies a key with its expiry, or deletes its copy if the source no longer has it. */
+  async #copyKey(key: Buffer): Promise<true> {
+    const value = await this.#sources.atKey(key, (node) => readKey(node, key));
+    const id = this.#idOf(key);
+    this.#isForgetting ||= this.#written.size >= MAX_REMEMBERED_KEYS;
+    if (value !== undefined) {
+      await this.#targets.atKey(key, (node) => writeKey(node, key, value));
+      if (!this.#isForgetting || this.#written.has(id)) this.#written.set(id, digestOf(value.content));
+    } else if (this.#written.delete(id) || this.#isForgetting) await this.#targets.atKey(key, (node) => node.del(key));
+    this.refused.delete(shownKey(key, this.#selectedDatabase));
+    return true;
+  }
+
+  /** Returns whether the key was copied again. */
+  async #compareKey(key: Buffer): Promise<boolean> {
+    const [name, id] = [shownKey(key, this.#selectedDatabase), this.#idOf(key)];
+    if (this.refused.has(name)) return false;
+    const sides = [this.#sources, this.#targets];
+    const [source, target] = await Promise.all(sides.map((side) => side.atKey(key, (node) => readKey(node, key))));
+    const difference = differenceOf(source, target);
+    if (difference === undefined) return false;
+    const digest = source && digestOf(source.content);
+    const hasChanged = digest !== this.#written.get(id);
+    // If only the expiry was changed at the source, the copy has the same value, or has expired.
+    const losesNothing = target === undefined || digest === digestOf(target.content);
+    if (hasChanged || (losesNothing && !this.#renewed.has(id))) {
+      if (!hasChanged) this.#renewed.add(id);
+      return this.#copyKey(key);
     }
+    this.differing.set(name, difference);
+    return false;
   }
 }
 
+interface Database {
+  readonly node: Redis;
+  readonly database: number;
+  readonly keyCount: number;
+}
+
+async function databasesIn(side: ClusterNodes): Promise<{ databases: Database[]; layout: string }> {
+  const { nodes, layout } = await side.masters();
+  const databases = (await Promise.all(nodes.map((node) => side.at(node, databasesOf)))).flat();
+  return { databases: databases.sort((a, b) => a.database - b.database), layout };
+}
+
 /** The databases in which a server has keys. Errors: NOT_ALLOWED. */
-async function databasesOf(node: Redis): Promise<{ node: Redis; database: number; keyCount: number }[]> {
+async function databasesOf(node: Redis): Promise<Database[]> {
   const info = await node.info();
   const databases = [...info.matchAll(/^db(\d+):keys=(\d+)/gm)];
   // INFO lists no databases if the source is empty, but also if it is a node and the token lacks the permission
@@ -288,14 +381,4 @@ async function databasesOf(node: Redis): Promise<{ node: Redis; database: number
   // INFO can omit the keys of a partition that has just arrived, but SCAN lists them.
   if (databases.length === 0 && /^cluster_enabled:1/m.test(info)) return [{ node, database: 0, keyCount: 0 }];
   return databases.map(([, database, keys]) => ({ node, database: Number(database), keyCount: Number(keys) }));
-}
-
-function* batchesOf(names: Iterable<string>): Generator<Buffer[]> {
-  const keys = Array.from(names, (name) => Buffer.from(name, KEY_ENCODING));
-  for (let i = 0; i < keys.length; i += KEYS_PER_BATCH) yield keys.slice(i, i + KEYS_PER_BATCH);
-}
-
-/** Whether a server has answered with an error. */
-export function isRefusal(error: unknown): error is Error {
-  return error instanceof Error && error.name === 'ReplyError';
 }

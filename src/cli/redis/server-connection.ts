@@ -2,6 +2,7 @@
  * Connects a Redis client to one end of a copy (copy.ts): a Redis server or a node.
  */
 import { once as eventOf } from 'node:events';
+import { isIP } from 'node:net';
 import { Redis, type RedisOptions } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
@@ -22,7 +23,7 @@ const OUTAGE_FACTOR = 12;
 /** The options of ioredis, without the one that would change the types of its replies. */
 type Options = Omit<RedisOptions, 'replyMapping'>;
 /**
- * One end of the copy. For a Redis server, `address` is a URL with all connection settings, and `options` is empty. For
+ * One end of the copy. For a Redis server, `address` is a URL with all connection settings, and `options` has TLS. For
  * a node, `options` has the settings, and `address` only appears in messages.
  */
 export interface Server {
@@ -44,7 +45,7 @@ export function checkAddress(server: string): void {
       'BAD_ARGUMENT',
       'the address names a database, but the command copies all of them; nothing was copied. Omit the number',
     );
-  const known = { family: true, username: true, password: true } as const;
+  const known = { family: true, username: true, password: true, servername: true } as const;
   // Before an `@`, an unknown parameter is probably part of a password, so the error must not name it.
   if (search.includes('@') && [...searchParams.keys()].some((name) => !Object.hasOwn(known, name)))
     throw new MerganserError(
@@ -54,10 +55,28 @@ export function checkAddress(server: string): void {
   checkKnown(Object.fromEntries(searchParams), known, 'parameter');
 }
 
+/** One end of the copy for a Redis URL. Errors: BAD_ARGUMENT. */
+export function redisServer(address: string): Server {
+  checkAddress(address);
+  const { protocol, hostname, searchParams } = new URL(address);
+  const tls = serverName(searchParams.get('servername') ?? hostname);
+  return { address, options: protocol === 'rediss:' ? { tls } : {} };
+}
+
+/** Managed services route by the server name of TLS (SNI), which ioredis does not send by itself. */
+export function serverName(host: string): { readonly servername?: string } {
+  return isIP(host) === 0 && !host.startsWith('[') ? { servername: host } : {};
+}
+
 /** One end of the copy for a node, which serves Redis on its HTTP port. Errors: BAD_ARGUMENT, BAD_CONFIG. */
 export async function nodeAsServer(node: string): Promise<Server> {
   const url = urlOf(node);
   const { protocol, hostname } = url;
+  if (url.pathname !== '/')
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      'the Redis protocol cannot pass the path of a proxy; name a node with --at',
+    );
   const token = tokenInEnvironment();
   const options: Options = {
     // Strip the brackets of an IPv6 address.
@@ -65,7 +84,7 @@ export async function nodeAsServer(node: string): Promise<Server> {
     port: portOf(url),
   };
   if (token !== undefined) options.password = token;
-  if (protocol === 'https:') options.tls = await trustedAuthorities(url);
+  if (protocol === 'https:') options.tls = { ...serverName(hostname), ...(await trustedAuthorities(url)) };
   return { address: node, options };
 }
 
@@ -73,7 +92,7 @@ export async function nodeAsServer(node: string): Promise<Server> {
 export async function connectTo({ address, options }: Server): Promise<Redis> {
   // With `maxRetriesPerRequest: null`, commands wait for the reconnect instead of failing.
   const settings = { ...options, lazyConnect: true, maxRetriesPerRequest: null, retryStrategy: () => RETRY_MS };
-  const isRedisServer = address.startsWith('redis');
+  const isRedisServer = /^rediss?:\/\//.test(address);
   const redis = isRedisServer ? new Redis(address, settings) : new Redis(settings);
   let reason = '';
   redis.on('error', (error: Error) => (reason = error.message));

@@ -69,6 +69,7 @@ import type { StorageStatus } from '../storage/storage-status.js';
 import type { Durability } from '../../protocol/request.js';
 import { frozenRights } from '../cluster/frozen-rights.js';
 import { Turn } from '../../objects/turn.js';
+import { exportChanges } from '../storage/export-changes.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
@@ -552,6 +553,7 @@ export class MerganserNode {
       evict: (node, force) => this.#evict(node, force),
       partitionAdmin: () => this.#partitionAdmin(),
       exportKeys: (prefix) => exportLimit.admit(region?.exportKeys(prefix) ?? exportKeys(engine, prefix)),
+      ...(region === undefined && { exportChanges: () => exportLimit.admit(exportChanges(engine)) }),
       importKeys: (lines, options) => region?.importKeys(lines, options) ?? this.#importKeys(lines, options),
       ...(region && { servePart: region.servePart.bind(region) }),
       carryOutEviction: (order) =>

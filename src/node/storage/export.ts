@@ -23,6 +23,9 @@ const KEYS_AT_ONCE = 1000;
 /** An export buffers lines until they have this many characters, and then yields them as one chunk. */
 const CHUNK_CHARACTERS = 1 << 16;
 
+/** The type in the line of a key that no longer exists. An import with `replace` deletes the key. */
+export const DELETED = 'none';
+
 export interface ImportOptions {
   /** Whether keys that exist are replaced. */
   readonly replace: boolean;
@@ -54,7 +57,11 @@ export class ImportMemory {
  * Streams the keys that begin with `prefix` from a snapshot. Omits new keys that this node is still importing. Errors:
  * SNAPSHOT_CLOSED or OUT_OF_MEMORY if the node needs the memory held by the snapshot or by the copy of a key.
  */
-export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator<Uint8Array, void, undefined> {
+export async function* exportKeys(
+  store: Engine,
+  prefix: string,
+  { read = readPlainKey, only }: { readonly read?: typeof readPlainKey; readonly only?: readonly string[] } = {},
+): AsyncGenerator<Uint8Array, void, undefined> {
   const turn = new Turn();
   // Wait until no import is replacing a key, because such a key has neither its old content nor its new content.
   while (store.replica.replacements.size > 0) await turn.next();
@@ -66,10 +73,10 @@ export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator
     let keys: readonly string[] = [];
     do {
       const lastKey = keys.at(-1) ?? '';
-      keys = await turn.run(view.keysInSteps(prefix, lastKey, KEYS_AT_ONCE));
+      keys = only ?? (await turn.run(view.keysInSteps(prefix, lastKey, KEYS_AT_ONCE)));
       for (const key of keys) {
         if (incomplete.has(key)) continue;
-        for (const parts of view.listInSteps(key, readPlainKey)) {
+        for (const parts of view.listInSteps(key, read)) {
           // A step yields LATER if it must wait for other work. Otherwise each part of the key becomes one line.
           if (parts === LATER) await turn.next();
           else for (const part of parts ?? []) text += `${stringify(part)}\n`;
@@ -80,7 +87,7 @@ export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator
           if (turn.isOver) await turn.next();
         }
       }
-    } while (keys.length === KEYS_AT_ONCE);
+    } while (keys !== only && keys.length === KEYS_AT_ONCE);
     yield encoder.encode(text);
   } finally {
     view.close();
@@ -106,7 +113,11 @@ export async function importKeys(
       signal.throwIfAborted();
       // Throws OUT_OF_MEMORY if the heap has no room for the parsed line.
       makeRoomForJson(store.replica, line);
-      if (line.trim() !== '') await turn.run(importer.add(parseLine(line)));
+      const plain = line.trim() === '' ? undefined : parseLine(line);
+      if (plain?.type === DELETED) {
+        importer.finish();
+        if (replace && !dryRun) await turn.run(store.deleteInSteps(plain.key));
+      } else if (plain !== undefined) await turn.run(importer.add(plain));
       memory.heldBackBytes = importer.isBuffering ? memory.heldBackBytes + PARSED_FACTOR * line.length : 0;
       lineNumber++;
       if (turn.isOver) await turn.next();

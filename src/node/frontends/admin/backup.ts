@@ -26,6 +26,8 @@ export interface BackupSource {
   restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions): Promise<BackupSummary>;
   /** The keys that begin with the prefix, as JSON lines. Errors: OVER_BUDGET. */
   exportKeys(prefix: string): AsyncIterable<Uint8Array>;
+  /** Without partitions: all keys, and then their changes. Errors: OVER_BUDGET. */
+  exportChanges?(): AsyncIterable<Uint8Array>;
   /**
    * Resolves when the keys are on disk, if the node has a data folder. Errors: BAD_ARGUMENT, DISK_FAILED, and those of
    * writes.
@@ -76,8 +78,8 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
       }),
     ),
   );
-  app.get('/export', refuseOtherParameters({ prefix: true }), (c) =>
-    answerDownload(c, () => source.exportKeys(c.req.query('prefix') ?? ''), 'application/jsonl'),
+  app.get('/export', refuseOtherParameters({ prefix: true, follow: true }), (c) =>
+    answerDownload(c, () => beginExport(source, c), 'application/jsonl'),
   );
   app.post('/import', refuseOtherParameters({ replace: true, 'dry-run': true }), (c) =>
     answerUpload(c, (body) =>
@@ -94,6 +96,13 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
     }
   });
   return app;
+}
+
+function beginExport(source: BackupSource, c: Context): AsyncIterable<Uint8Array> {
+  const prefix = c.req.query('prefix') ?? '';
+  if (!hasOption(c, 'follow')) return source.exportKeys(prefix);
+  if (prefix === '' && source.exportChanges !== undefined) return source.exportChanges();
+  throw new MerganserError('BAD_ARGUMENT', 'follow works neither with partitions nor with a prefix; omit it');
 }
 
 function parseTask(text = ''): object {

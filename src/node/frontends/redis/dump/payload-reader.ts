@@ -64,9 +64,11 @@ export function scoreOf(text: string): number {
 export class PayloadReader {
   readonly #bytes: Buffer;
   readonly #countMemory: CountMemory;
+  readonly #maxUnpacked: number;
   #at = 0;
 
-  constructor(bytes: Buffer, countMemory: CountMemory) {
+  constructor(bytes: Buffer, countMemory: CountMemory, maxUnpacked: number = MAX_UNPACKED) {
+    this.#maxUnpacked = maxUnpacked;
     this.#bytes = bytes;
     this.#countMemory = countMemory;
   }
@@ -83,6 +85,19 @@ export class PayloadReader {
 
   get isAtEnd(): boolean {
     return this.#at === this.#bytes.length;
+  }
+
+  get position(): number {
+    return this.#at;
+  }
+
+  /** Milliseconds since 1970. */
+  readTime(): number {
+    return Number(this.take(8).readBigInt64LE());
+  }
+
+  skipLengths(count: number): void {
+    for (let i = 0; i < count; i++) this.readUint64();
   }
 
   readByte(): number {
@@ -121,7 +136,7 @@ export class PayloadReader {
     if (form > COMPRESSED) throw new RangeError('unknown form of a text');
     if (form === COMPRESSED) {
       const [packedLength, unpackedLength] = [this.readLength(), this.readLength()];
-      const unpacked = decompressLzf(this.take(packedLength), unpackedLength);
+      const unpacked = decompressLzf(this.take(packedLength), unpackedLength, this.#maxUnpacked);
       this.#countMemory(unpacked.length);
       return unpacked;
     }
@@ -169,10 +184,10 @@ export class PayloadReader {
  *   nnnddddd   n + 2 bytes are repeated from d + 1 bytes back. If n is 7, the next byte is added to it. One more byte
  *              has the low 8 bits of d
  */
-function decompressLzf(packed: Buffer, length: number): Buffer {
+function decompressLzf(packed: Buffer, length: number, maxLength: number): Buffer {
   if (length > MAX_RATIO * packed.length) throw new RangeError('a text is too long');
-  if (length > MAX_UNPACKED)
-    throw new RedisError(`ERR a compressed part of a payload can have at most ${MAX_UNPACKED} bytes`);
+  if (length > maxLength)
+    throw new RedisError(`ERR a compressed part of a payload can have at most ${maxLength} bytes`);
   const result = Buffer.alloc(length);
   let end = 0;
   for (let at = 0; at < packed.length;) {

@@ -4,7 +4,7 @@
  *   form (1 byte), content, version of the format (2 bytes), checksum (8 bytes)
  *
  * Each data type has several forms, such as a set as a list of strings or as an intset. This file reads all forms of
- * Redis 2.6 to 8. It writes only the plain ones, which every version since Redis 4 understands.
+ * Redis 2.6 to 8.8. It writes only the plain ones, which every version since Redis 4 understands.
  *
  * Intsets, ziplists and listpacks are Redis' ways of packing many small items into one string (packed-lists.ts). A
  * quicklist is a list of such strings.
@@ -18,12 +18,13 @@ import { crc64 } from './crc64.js';
 import { intsetItems, listpackItems, ziplistItems } from './packed-lists.js';
 import { type CountMemory, lengthBytes, PayloadReader, scoreOf } from './payload-reader.js';
 import { readStream, STREAM, type StreamContent, writeStream } from './stream-payload.js';
+import { type HashField, packedRedisFields, redisFields, valkeyFields } from './expiring-fields.js';
 
 /** A value as Redis knows it. */
 export type Content =
   | { readonly type: 'string'; readonly value: Buffer }
   | { readonly type: 'list' | 'set'; readonly items: readonly Buffer[] }
-  | { readonly type: 'hash'; readonly fields: readonly (readonly [name: Buffer, value: Buffer])[] }
+  | { readonly type: 'hash'; readonly fields: readonly HashField[] }
   | { readonly type: 'zset'; readonly members: readonly (readonly [name: Buffer, score: number])[] }
   | StreamContent;
 
@@ -49,6 +50,11 @@ const LIST_QUICKLIST = 18;
 const SET_LISTPACK = 20;
 const STREAM_2 = 19;
 const STREAM_3 = 21;
+const EXPIRING_HASH_OF_VALKEY = 22;
+const EXPIRING_HASH = 24;
+const EXPIRING_HASH_LISTPACK = 25;
+const STREAM_4 = 26;
+const STREAM_5 = 27;
 /** The first byte of a library of functions. */
 const LIBRARY = 0xf5;
 /** `payloadOf` joins this many buffers at a time, because each takes more memory than its bytes. */
@@ -56,7 +62,7 @@ const PARTS_PER_BLOCK = 256;
 
 type FormReader = (reader: PayloadReader) => Content;
 
-/** The reader for each form except STRING, which `contentIn` handles. The types of Redis modules are not supported. */
+/** The reader for each form except STRING, which `readForm` handles. The types of Redis modules are not supported. */
 const READERS_BY_FORM: ReadonlyMap<number, FormReader> = new Map<number, FormReader>([
   [LIST, (reader) => collectItems(reader, 'list', reader.readStrings())],
   [SET, (reader) => collectItems(reader, 'set', reader.readStrings())],
@@ -97,17 +103,24 @@ const READERS_BY_FORM: ReadonlyMap<number, FormReader> = new Map<number, FormRea
   [STREAM, (reader) => readStream(reader, 1)],
   [STREAM_2, (reader) => readStream(reader, 2)],
   [STREAM_3, (reader) => readStream(reader, 3)],
+  [STREAM_4, (reader) => readStream(reader, 4)],
+  [STREAM_5, (reader) => readStream(reader, 5)],
+  [EXPIRING_HASH_OF_VALKEY, (reader) => collectHash(reader, valkeyFields(reader))],
+  [EXPIRING_HASH, (reader) => collectHash(reader, redisFields(reader))],
+  [EXPIRING_HASH_LISTPACK, (reader) => collectHash(reader, packedRedisFields(reader))],
 ]);
 
 /** Decodes a payload. Errors: ERR if it is damaged or has an unsupported type; any error of `countMemory`. */
 export function contentIn(payload: Buffer, countMemory: CountMemory): Content {
-  return readCompletely(payload, countMemory, (reader): Content => {
-    const form = reader.readByte();
-    if (form === STRING) return { type: 'string', value: reader.readString() };
-    const read = READERS_BY_FORM.get(form);
-    if (read === undefined) throw new RedisError(`ERR Bad data format: the type ${form} is not supported`);
-    return read(reader);
-  });
+  return readCompletely(payload, countMemory, (reader) => readForm(reader, reader.readByte()));
+}
+
+/** Errors: ERR for an unknown form; `RangeError` for damaged bytes. */
+export function readForm(reader: PayloadReader, form: number): Content {
+  if (form === STRING) return { type: 'string', value: reader.readString() };
+  const read = READERS_BY_FORM.get(form);
+  if (read === undefined) throw new RedisError(`ERR Bad data format: the type ${form} is not supported`);
+  return read(reader);
 }
 
 /**
@@ -131,7 +144,7 @@ function* partsOf(content: Content): Generator<Buffer, void> {
   if (content.type === 'string') yield* [Buffer.of(STRING), ...textParts(content.value)];
   else if (content.type === 'hash') {
     yield* [Buffer.of(HASH), lengthBytes(content.fields.length)];
-    for (const field of content.fields) yield* field.flatMap(textParts);
+    for (const [name, value] of content.fields) yield* [name, value].flatMap(textParts);
   } else if (content.type === 'zset') {
     yield* [Buffer.of(SORTED), lengthBytes(content.members.length)];
     for (const [name, score] of content.members) {
@@ -169,7 +182,7 @@ export function payloadOfLibraries(sources: readonly Buffer[]): Buffer {
 }
 
 /** Joins the parts of a payload, and appends the version and the checksum. */
-function withTrailer(parts: readonly Buffer[]): Buffer {
+export function withTrailer(parts: readonly Buffer[]): Buffer {
   // The version has two bytes, in little-endian order.
   const content = Buffer.concat([...parts, Buffer.of(WRITTEN_VERSION, 0)]);
   return Buffer.concat([content, crc64(content)]);
@@ -207,7 +220,7 @@ function collectItems(reader: PayloadReader, type: 'list' | 'set', items: Iterab
   return { type, items: reader.collect(items) };
 }
 
-function collectHash(reader: PayloadReader, fields: Iterable<readonly [Buffer, Buffer]>): Content {
+function collectHash(reader: PayloadReader, fields: Iterable<HashField>): Content {
   return { type: 'hash', fields: reader.collect(fields) };
 }
 
@@ -220,7 +233,7 @@ function* itemsOfZiplists(ziplists: Iterable<Buffer>): Generator<Buffer, void> {
 }
 
 /** Groups the items two by two: a name and its value. */
-function* pairsIn(items: Iterable<Buffer>): Generator<readonly [Buffer, Buffer], void> {
+export function* pairsIn(items: Iterable<Buffer>): Generator<readonly [Buffer, Buffer], void> {
   let name: Buffer | undefined;
   for (const item of items) {
     if (name === undefined) name = item;

@@ -1,17 +1,19 @@
 /**
- * Reads and writes Redis streams in the format of DUMP and RESTORE. This file reads all three versions of the format.
+ * Reads and writes Redis streams in the format of DUMP and RESTORE. This file reads all five versions of the format.
  * It writes version 1, which every Redis since 5 understands, although that version lacks the number of removed
  * entries.
  *
  * A *node* here is a block of consecutive entries, not a server. A *listpack* is Redis's compact list of strings and
- * integers (*items*). In this layout, `count` is the length of the next list, and (2) and (3) mark fields that those
+ * integers (*items*). In this layout, `count` is the length of the next list, and (2) to (5) mark fields that those
  * versions added:
  *
- *   stream     count, nodes, length, last ID, (2) first ID, (2) largest deleted ID, (2) entries added, count, groups
+ *   stream     count, nodes, length, last ID, (2) first ID, (2) largest deleted ID, (2) entries added, count, groups,
+ *              (4) the state of idempotent producers
  *   node       base ID, listpack
  *   listpack   live entries, removed entries, count, common field names, 0, entries
  *   entry      flags, ID minus base ID, (values | count, names and values), number of the entry's items
- *   group      name, last delivered ID, (2) entries read, count, pending entries, count, consumers
+ *   group      name, last delivered ID, (2) entries read, count, pending entries, count, consumers,
+ *              (5) count, IDs of the pending entries that XNACK has released
  *   pending    ID, delivery time, deliveries
  *   consumer   name, seen time, (3) active time, count, IDs of its pending entries
  *
@@ -36,8 +38,10 @@ const IS_REMOVED = 1;
 const HAS_COMMON_NAMES = 2;
 const NO_FLAGS = 0;
 const RAW_ID_BYTES = 16;
+/** Replaces the 2^63 - 1 with which XNACK marks a failed entry, and leaves room for further deliveries. */
+export const MAX_DELIVERIES: number = 2 ** 52;
 
-type Version = 1 | 2 | 3;
+type Version = 1 | 2 | 3 | 4 | 5;
 type Entry = readonly [id: string, fields: readonly Buffer[]];
 
 export interface StreamContent {
@@ -101,7 +105,18 @@ export function readStream(reader: PayloadReader, version: Version): StreamConte
   }
   const groups: GroupContent[] = [];
   for (let left = reader.readLength(); left > 0; left--) groups.push(readGroup(reader, version, entries));
+  if (version >= 4) skipProducers(reader);
   return { type: 'stream', entries, last, deleted, removed, groups };
+}
+
+/** Two settings, the recent IDs of each producer, and two counts. Nodes have no XADD with IDMP. */
+function skipProducers(reader: PayloadReader): void {
+  reader.skipLengths(2);
+  for (let left = reader.readLength(); left > 0; left--) {
+    reader.readString();
+    reader.collect(reader.readPairs(() => readId(reader)));
+  }
+  reader.skipLengths(2);
 }
 
 /** The entries in the listpack of one node, without those that are marked as removed. */
@@ -147,12 +162,19 @@ function readGroup(reader: PayloadReader, version: Version, entries: readonly En
   const allPending = new Map<string, PendingContent>();
   for (let left = reader.readLength(); left > 0; left--) {
     const id = readRawId(reader);
-    allPending.set(id, { id, deliveredAt: readTime(reader), deliveries: reader.readLength() });
+    allPending.set(id, {
+      id,
+      deliveredAt: reader.readTime(),
+      deliveries: Math.min(reader.readLength(), MAX_DELIVERIES),
+    });
   }
   const consumers: ConsumerContent[] = [];
   for (let left = reader.readLength(); left > 0; left--) {
     consumers.push(readConsumer(reader, version, allPending));
   }
+  // Every pending entry needs an owner here. XPENDING of Redis also shows an empty name for these.
+  const released = version >= 5 ? readPending(reader, allPending) : [];
+  if (released.length > 0) consumers.push({ name: Buffer.alloc(0), seenAt: 0, pending: released });
   return Number.isSafeInteger(read) ? { name, after, read, consumers } : { name, after, consumers };
 }
 
@@ -161,16 +183,21 @@ function readConsumer(
   version: Version,
   allPending: ReadonlyMap<string, PendingContent>,
 ): ConsumerContent {
-  const [name, seenAt] = [reader.readString(), readTime(reader)];
+  const [name, seenAt] = [reader.readString(), reader.readTime()];
   // Before version 3 there is no separate active time. The active time -1 means "never".
-  const activeAt = version >= 3 ? readTime(reader) : seenAt;
+  const activeAt = version >= 3 ? reader.readTime() : seenAt;
+  const pending = readPending(reader, allPending);
+  return activeAt >= 0 ? { name, seenAt, activeAt, pending } : { name, seenAt, pending };
+}
+
+function readPending(reader: PayloadReader, allPending: ReadonlyMap<string, PendingContent>): PendingContent[] {
   const pending: PendingContent[] = [];
   for (let owned = reader.readLength(); owned > 0; owned--) {
     const entry = allPending.get(readRawId(reader));
     if (entry === undefined) throw new RangeError('a consumer has an entry that is not pending');
     pending.push(entry);
   }
-  return activeAt >= 0 ? { name, seenAt, activeAt, pending } : { name, seenAt, pending };
+  return pending;
 }
 
 /** Number of entries up to an ID, by binary search. */
@@ -191,10 +218,6 @@ function readId(reader: PayloadReader): string {
 function readRawId(reader: PayloadReader): string {
   const bytes = reader.take(RAW_ID_BYTES);
   return `${bytes.readBigUInt64BE(0)}-${bytes.readBigUInt64BE(8)}`;
-}
-
-function readTime(reader: PayloadReader): number {
-  return Number(reader.take(8).readBigInt64LE());
 }
 
 /** Serializes a stream in version 1, as a sequence of small buffers. */

@@ -1,0 +1,130 @@
+/**
+ * `merganser import http://…`: copies another cluster, follows its writes (node/storage/export-changes.ts) until the
+ * operator ends the command, and then compares both sides.
+ */
+import { MerganserError } from '../../base/error.js';
+import type { NodeStatus } from '../../node/cluster/status.js';
+import type { ChangeLine } from '../../node/storage/export-changes.js';
+import { linesIn } from '../../node/storage/lines.js';
+import { EQUAL, reportFirstCopy, reportKeys, stopOnSignals, WARNING } from '../copy-report.js';
+import { failOnDisconnect, readExport } from '../export.js';
+import { ProgressLine } from '../progress-line.js';
+import type { RedisFlags } from '../redis/copy.js';
+import { DEFAULT_ADDRESS, readStatus, request, requestWhole } from '../request.js';
+import { compareExports } from './comparison.js';
+import { CopyTarget } from './copy-target.js';
+
+export interface SourceCluster {
+  readonly address: string;
+  /** Null for none. The credentials of the target are never sent to the source. */
+  readonly token: string | null;
+}
+
+const CHANGES = '/v1/export?follow';
+/** Allows for clocks that run at different rates. */
+const DRIFT = 1.0001;
+
+/** False for a source with partitions or of an earlier release, and if either side lacks the permission `admin`. */
+export async function canFollow({ address, token }: SourceCluster, target: string): Promise<boolean> {
+  try {
+    await requestWhole(target, '/v1/export', { method: 'HEAD' });
+    await (await request(address, CHANGES, { token })).body?.cancel();
+    return true;
+  } catch (error) {
+    if (error instanceof MerganserError) return false;
+    throw error;
+  }
+}
+
+/** Sets the exit code to 1 unless both sides are equal. Errors: those of requests. */
+export async function copyCluster(
+  source: SourceCluster,
+  { at = DEFAULT_ADDRESS, once = false }: RedisFlags,
+): Promise<void> {
+  const status = await readStatus(at);
+  await checkSource(source, status);
+  const target = new CopyTarget(at, status.partitions !== undefined);
+  const follows = await canFollow(source, at);
+  process.stdout.write(WARNING);
+  if (!follows)
+    process.stderr.write(
+      'the source has partitions or an earlier release: its keys are copied once, without later changes, policies and bounded counters\n',
+    );
+  const line = new ProgressLine(process.stderr);
+  line.follow(() => (target.isComplete ? undefined : `${target.copied} keys copied`));
+  let stoppedAt = once ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
+  const abandon = (): never => {
+    process.stderr.write('interrupted: the two sides were not compared\n');
+    process.exit(1);
+  };
+  let isFollowing = false;
+  const stop = (): void =>
+    isFollowing ? void awaitPeers(source).then(() => (stoppedAt = performance.now())) : abandon();
+  const removeHandlers = stopOnSignals({ stop, abandon });
+  try {
+    const requestedAt = performance.now();
+    for await (const text of linesIn(await read(source, follows ? CHANGES : '/v1/export'))) {
+      const change = JSON.parse(text) as ChangeLine;
+      await target.add(change, text);
+      if (!('completeUntil' in change)) continue;
+      // The source began to count after the request, so this is a lower bound of the round's start.
+      if (requestedAt + change.completeUntil / DRIFT >= stoppedAt) break;
+      if (isFollowing) continue;
+      isFollowing = true;
+      line.clear();
+      target.warn();
+      reportFirstCopy(target.copied, target.refused);
+    }
+    await target.finish();
+    line.clear();
+    target.warn();
+    process.stdout.write(`${target.copied} keys and changes copied; comparing both sides, which Ctrl-C skips\n`);
+    await compare(source, at, target);
+  } finally {
+    line.clear();
+    removeHandlers();
+  }
+}
+
+async function compare(source: SourceCluster, at: string, { refused, keyCount }: CopyTarget): Promise<void> {
+  const hasRefusedKeys = reportKeys(refused, 'were not copied');
+  const differing = await compareExports(
+    () => read(source, '/v1/export'),
+    () => readExport(at, ''),
+    keyCount,
+  );
+  for (const key of refused.keys()) differing.delete(key);
+  if (reportKeys(differing, 'differ') || hasRefusedKeys) process.exitCode = 1;
+  else process.stdout.write(EQUAL);
+}
+
+async function read({ address, token }: SourceCluster, path: string): Promise<AsyncIterable<Uint8Array>> {
+  return failOnDisconnect((await request(address, path, { token })).body as ReadableStream<Uint8Array>);
+}
+
+/** Waits until the node has the writes that the other nodes of the source have accepted. */
+async function awaitPeers({ address, token }: SourceCluster): Promise<void> {
+  const cause = await requestWhole(address, '/v1/keys?limit=1', {
+    token,
+    headers: { 'cache-control': 'no-cache' },
+  }).then(
+    ({ headers }) => headers.get('merganser-unreachable'),
+    (error: Error) => error.message,
+  );
+  if (cause === null) return;
+  process.stderr.write(`the last writes at unreachable nodes of the source may be missing: ${cause}\n`);
+  process.exitCode = 1;
+}
+
+/** A copy into its own source would replace keys with outdated values, for ever. Errors: BAD_ARGUMENT. */
+async function checkSource({ address, token }: SourceCluster, target: NodeStatus): Promise<void> {
+  const { node, incarnation } = await readStatus(address, '', 0, { token }).catch((error: unknown) => {
+    if (!(error instanceof MerganserError) || error.code !== 'NOT_AUTHENTICATED') throw error;
+    throw new MerganserError(
+      error.code,
+      'the source needs a token with the permission admin in MERGANSER_SOURCE_TOKEN',
+    );
+  });
+  if ([target, ...target.peers].some((one) => one.node === node && one.incarnation === incarnation))
+    throw new MerganserError('BAD_ARGUMENT', 'the source and the target are one cluster; name the target with --at');
+}

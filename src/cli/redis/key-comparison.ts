@@ -1,0 +1,58 @@
+/** Compares a key of two servers by its content, because equal values can have different DUMPs. */
+import { createHash } from 'node:crypto';
+import { registersIn, stringOf } from '../../node/frontends/redis/dump/hyperloglog-string.js';
+import type { Content } from '../../node/frontends/redis/dump/payload.js';
+import type { KeyValue } from './key-value.js';
+
+/** Expiries are copied as durations, so that they are independent of clocks, but late by the time of a round trip. */
+const TOLERANCE_MS = 2000;
+
+/** Describes how the target differs from the source; undefined if it does not. */
+export function differenceOf(source: KeyValue | undefined, target: KeyValue | undefined): string | undefined {
+  // What is about to expire can already be gone on one side.
+  const soon = Date.now() + TOLERANCE_MS;
+  if (!outlasts(source, soon) && !outlasts(target, soon)) return undefined;
+  if (source === undefined) return 'only the target has it';
+  if (target === undefined) return 'the target lacks it';
+  if (digestOf(source.content, soon) !== digestOf(target.content, soon)) return 'the target has another value';
+  const tolerance = TOLERANCE_MS + source.slackMs + target.slackMs;
+  if (source.expireAt === target.expireAt || Math.abs(source.expireAt - target.expireAt) <= tolerance) return undefined;
+  return 'the target has another expiry';
+}
+
+export function outlasts(value: KeyValue | undefined, time: number): boolean {
+  if (value === undefined || value.expireAt <= time) return false;
+  return value.content.type !== 'hash' || value.content.fields.some(([, , at]) => at === undefined || at > time);
+}
+
+/** @param time fields that expire until then do not count */
+export function digestOf(content: Content, time = 0): number {
+  const hash = createHash('sha256').update(content.type);
+  for (const item of itemsOf(content, time))
+    if (Buffer.isBuffer(item)) hash.update(`${item.length}:`).update(item);
+    else hash.update(`${item};`);
+  return hash.digest().readUIntBE(0, 6);
+}
+
+function* itemsOf(content: Content, time: number): Generator<Buffer | string | number | undefined> {
+  if (content.type === 'string') {
+    const registers = registersIn(content.value);
+    yield registers === undefined ? content.value : stringOf(registers);
+  } else if (content.type === 'hash') {
+    for (const field of content.fields.toSorted(([a], [b]) => a.compare(b)))
+      if (field[2] === undefined || field[2] > time) yield* field;
+  } else if (content.type === 'zset') yield* content.members.toSorted(([a], [b]) => a.compare(b)).flat();
+  else if (content.type === 'stream') {
+    for (const [id, fields] of content.entries) yield* [id, ...fields];
+    yield content.last;
+    for (const { name, after, consumers } of byName(content.groups)) {
+      yield* [name, after];
+      for (const consumer of byName(consumers))
+        yield* [consumer.name, ...consumer.pending.map(({ id, deliveries }) => `${id} ${deliveries}`).sort()];
+    }
+  } else yield* content.type === 'set' ? content.items.toSorted((a, b) => a.compare(b)) : content.items;
+}
+
+function byName<T extends { readonly name: Buffer }>(items: readonly T[]): T[] {
+  return items.toSorted((a, b) => a.name.compare(b.name));
+}

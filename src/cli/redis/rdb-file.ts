@@ -1,0 +1,148 @@
+/**
+ * Reads a dump.rdb of Redis or Valkey: a header, records that each begin with an opcode or the form of a value, and a
+ * checksum. Cost: the memory for the largest key. Sources: rdb.h and rdb.c in Redis and Valkey.
+ */
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { MerganserError } from '../../base/error.js';
+import { crc64 } from '../../node/frontends/redis/dump/crc64.js';
+import { PayloadReader } from '../../node/frontends/redis/dump/payload-reader.js';
+import { readForm, withTrailer } from '../../node/frontends/redis/dump/payload.js';
+import { RedisError } from '../../node/frontends/redis/resp/redis-error.js';
+import type { KeyValue } from './key-value.js';
+
+export interface RdbKey {
+  readonly database: number;
+  readonly key: Buffer;
+  /** Undefined for a type that nodes lack. */
+  readonly value: KeyValue | undefined;
+}
+
+const HEADER_BYTES = 9;
+const [MODULE, ARRAY] = [7, 28];
+const [SLOT_INFO, LIBRARY, MODULE_AUX, IDLE, FREQUENCY, AUX, SIZES] = [244, 245, 247, 248, 249, 250, 251];
+const [EXPIRY_MS, EXPIRY_SECONDS, DATABASE, END] = [252, 253, 254, 255];
+const [MIN_WINDOW_BYTES, MAX_WINDOW_BYTES] = [1 << 20, 1 << 30];
+
+export class RdbFile {
+  readonly #name: string;
+  /** The bytes of the file from `#position` on. */
+  #window: Buffer = Buffer.alloc(0);
+  #position = 0;
+  #size = 1;
+  #checksum: Buffer = Buffer.alloc(8);
+  #database = 0;
+  #expireAt = Number.POSITIVE_INFINITY;
+  #hasEnded = false;
+  /** The sources of the functions that were read so far. */
+  readonly libraries: Buffer[] = [];
+
+  constructor(name: string) {
+    this.#name = name;
+  }
+
+  /** From 0 to 1. */
+  get progress(): number {
+    return this.#position / this.#size;
+  }
+
+  /** Can be called once. Errors: BAD_ARGUMENT. */
+  *keys(): Generator<RdbKey> {
+    const file = openSync(this.#name, 'r');
+    try {
+      this.#size = fstatSync(file).size;
+      this.#next(file, (reader) => reader.take(HEADER_BYTES));
+      while (!this.#hasEnded) {
+        const key = this.#next(file, (reader) => this.#readRecord(reader));
+        if (key !== undefined) yield key;
+      }
+      const computed = this.#checksum;
+      const stored = this.#next(file, (reader) => reader.take(computed.length));
+      // With "rdbchecksum no", the checksum is zero.
+      if (stored.some(Boolean) && !stored.equals(computed))
+        throw this.#error('the checksum is wrong; copy the file again');
+      if (this.#position < this.#size) throw this.#error('more follows the dump, as in an append-only file; use SAVE');
+    } finally {
+      closeSync(file);
+    }
+  }
+
+  /** Records do not state their length, so `read` is repeated with more bytes until they suffice. */
+  #next<T>(file: number, read: (reader: PayloadReader) => T): T {
+    for (;;) {
+      const reader = new PayloadReader(this.#window, () => undefined, MAX_WINDOW_BYTES);
+      try {
+        const result = read(reader);
+        this.#checksum = crc64(this.#window.subarray(0, reader.position), this.#checksum);
+        this.#window = this.#window.subarray(reader.position);
+        this.#position += reader.position;
+        return result;
+      } catch (error) {
+        if (error instanceof RedisError)
+          throw this.#error(`${error.message}; load the file into its server, and import from redis://HOST:PORT`);
+        if (!(error instanceof RangeError)) throw error;
+      }
+      const larger = Buffer.allocUnsafe(Math.min(MAX_WINDOW_BYTES, MIN_WINDOW_BYTES + 4 * this.#window.length));
+      const length = readSync(file, larger, 0, larger.length, this.#position);
+      if (length <= this.#window.length) throw this.#error('the file is incomplete or damaged, or a key exceeds 1 GB');
+      this.#window = larger.subarray(0, length);
+    }
+  }
+
+  #readRecord(reader: PayloadReader): RdbKey | undefined {
+    const code = reader.readByte();
+    if (code === END) this.#hasEnded = true;
+    else if (code === DATABASE) this.#database = reader.readLength();
+    else if (code === EXPIRY_MS) this.#expireAt = reader.readTime();
+    else if (code === EXPIRY_SECONDS) this.#expireAt = 1000 * reader.take(4).readUInt32LE();
+    else if (code === LIBRARY) this.libraries.push(reader.readString());
+    else if (code === MODULE_AUX) skipModule(reader);
+    else if (code === FREQUENCY) reader.readByte();
+    else if (code === IDLE) reader.skipLengths(1);
+    else if (code === SIZES) reader.skipLengths(2);
+    else if (code === SLOT_INFO) reader.skipLengths(3);
+    else if (code === AUX) for (let i = 0; i < 2; i++) reader.readString();
+    else return this.#readKey(reader, code);
+    return undefined;
+  }
+
+  #readKey(reader: PayloadReader, form: number): RdbKey {
+    const key = reader.readString();
+    const start = reader.position;
+    let value: KeyValue | undefined;
+    if (form === MODULE) skipModule(reader);
+    else if (form === ARRAY) skipArray(reader);
+    else {
+      value = { content: readForm(reader, form), expireAt: this.#expireAt, slackMs: 0 };
+      if (value.content.type === 'stream')
+        value = { ...value, payload: withTrailer([Buffer.of(form), this.#window.subarray(start, reader.position)]) };
+    }
+    this.#expireAt = Number.POSITIVE_INFINITY;
+    return { database: this.#database, key, value };
+  }
+
+  #error(cause: string): MerganserError {
+    return new MerganserError('BAD_ARGUMENT', `the Redis dump ${this.#name}, byte ${this.#position}: ${cause}`);
+  }
+}
+
+/** The ID of the module, and tagged values up to the tag 0. */
+function skipModule(reader: PayloadReader): void {
+  const [FLOAT, DOUBLE, STRING] = [3, 4, 5];
+  reader.skipLengths(1);
+  for (let tag = reader.readLength(); tag !== 0; tag = reader.readLength())
+    if (tag === STRING) reader.readString();
+    else if (tag === FLOAT || tag === DOUBLE) reader.take(tag === FLOAT ? 4 : 8);
+    else reader.skipLengths(1);
+}
+
+/** A count, an optional cursor, and for each element its index and a tagged value. */
+function skipArray(reader: PayloadReader): void {
+  const [INTEGER, DOUBLE] = [1, 2];
+  const count = reader.readLength();
+  reader.skipLengths(reader.readLength());
+  for (let i = 0; i < count; i++) {
+    reader.skipLengths(1);
+    if ([INTEGER, DOUBLE].includes(reader.readLength())) reader.take(8);
+    else reader.readString();
+  }
+}

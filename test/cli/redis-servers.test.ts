@@ -1,0 +1,168 @@
+/** `merganser import` from real servers, Redis 8.8 and Valkey 9, and from their dumps. */
+import { execFileSync, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream';
+import { createServer as createTlsServer } from 'node:tls';
+import { Redis } from 'ioredis';
+import { describe, expect, it, vi } from 'vitest';
+import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { following, run } from './run.js';
+
+const EQUAL = { code: 0, out: expect.stringContaining('are equal') as string, err: '' };
+
+async function freePort(): Promise<number> {
+  const probe = createServer().listen(0, '127.0.0.1');
+  await once(probe, 'listening');
+  const { port } = probe.address() as AddressInfo;
+  await once(probe.close(), 'close');
+  return port;
+}
+
+function clientOf(port: number): Redis {
+  const client = new Redis(port, '127.0.0.1').on('error', () => undefined);
+  atTheEnd(() => client.disconnect());
+  return client;
+}
+
+async function aSource(
+  program: string,
+  ...args: string[]
+): Promise<{ source: Redis; port: number; url: string; dump: string }> {
+  const [port, folder] = [await freePort(), await mkdtemp(join(tmpdir(), 'redis-'))];
+  atTheEnd(() => rm(folder, { recursive: true, maxRetries: 5 }));
+  const child = spawn(program, ['--bind', '127.0.0.1', '--port', `${port}`, '--dir', folder, ...args], {
+    stdio: 'ignore',
+  });
+  atTheEnd(() => void child.kill('SIGKILL'));
+  return { source: clientOf(port), port, url: `redis://127.0.0.1:${port}`, dump: join(folder, 'dump.rdb') };
+}
+
+async function aTarget(): Promise<{ target: Redis; at: string[] }> {
+  const url = urlOf(await aNode());
+  return { target: clientOf(Number(new URL(url).port)), at: ['--at', url] };
+}
+
+function send(server: Redis, lines: readonly string[]): Promise<unknown[]> {
+  return Promise.all(lines.map((line) => server.call(...(line.split(' ') as [string]))));
+}
+
+const MANY = Array.from({ length: 2400 }, (_, i) => i).join(' ');
+const WRITES = [
+  'SET text a EX 1000',
+  `RPUSH list ${MANY}`,
+  `SADD set ${MANY}`,
+  `ZADD sorted inf top 0.1 low ${MANY}`,
+  'PFADD seen a b',
+  'HSET small a 1 b 2',
+  `HSET large ${MANY}`,
+  'GEOADD places 13.4 52.5 berlin',
+  ...Array.from({ length: 1100 }, (_, i) => `XADD events 1-${i} z 1 7 2`),
+  'XGROUP CREATE events g 0',
+  'XREADGROUP GROUP g ann COUNT 4 STREAMS events >',
+  'XDEL events 1-3',
+  'XGROUP CREATE events late $',
+  'XGROUP CREATE empty g $ MKSTREAM',
+  ...['a', 'b', 'c'].map((key) => `SET ${key} ${randomBytes(300_000).toString('hex')}`),
+];
+const ONLY_REDIS = ['XADD events IDMP p 1 * n 1', 'XNACK events g FATAL IDS 1 1-1'];
+const READS = [
+  'GET text',
+  'LRANGE list 0 -1',
+  'SCARD set',
+  'ZRANGE sorted 0 -1',
+  'PFCOUNT seen',
+  'HLEN large',
+  'STRLEN c',
+  'XRANGE events - +',
+  'XAUTOCLAIM events g bob 0 0 JUSTID',
+  'XREADGROUP GROUP g ann COUNT 1 STREAMS events >',
+];
+
+describe.each(['redis-server', 'valkey-server'])('from %s', (program) => {
+  describe.each(['DUMP', 'ordinary commands', 'dump.rdb'])('by %s', (way) => {
+    async function answersAfter(writes: readonly string[], reads: readonly string[]): Promise<unknown[][]> {
+      const { source, url, dump } = await aSource(program, ...(way === 'DUMP' ? [] : ['--rename-command', 'DUMP', '']));
+      const { target, at } = await aTarget();
+      await send(source, [...writes, 'SELECT 3', 'SET third 3', 'SELECT 0', 'SAVE']);
+      expect(await run(['import', ...(way === 'dump.rdb' ? [dump] : [url, '--once']), ...at])).toEqual(EQUAL);
+      return Promise.all([target, source].map((server) => send(server, [...reads, 'SELECT 3', 'KEYS *'])));
+    }
+
+    it('all types arrive', async () => {
+      const [copy, original] = await answersAfter(
+        [...WRITES, ...(program === 'redis-server' ? ONLY_REDIS : [])],
+        READS,
+      );
+      expect(copy).toEqual(original);
+    });
+  });
+
+  it('changes are followed without CONFIG, and those without a notification are found at the end', async () => {
+    const { source, url } = await aSource(program, '--notify-keyspace-events', 'KA', '--rename-command', 'CONFIG', '');
+    const { target, at } = await aTarget();
+    await source.mset('session', 1, 'flushed', 1);
+    const stop = await following([url, ...at]);
+    await source.expire('session', 0);
+    await vi.waitFor(async () => expect(await target.keys('*')).toEqual(['flushed']));
+    await send(source, ['FLUSHALL', 'SET late 1']);
+    expect([(await stop()).code, await target.keys('*')]).toEqual([0, ['late']]);
+  });
+});
+
+it('a cluster that announces no hosts keeps its databases', async () => {
+  const settings = `--cluster-enabled yes --cluster-port ${await freePort()} --cluster-databases 4`.split(' ');
+  const { source, url } = await aSource(
+    'valkey-server',
+    ...settings,
+    '--cluster-preferred-endpoint-type',
+    'unknown-endpoint',
+  );
+  const { target, at } = await aTarget();
+  await send(source, ['CLUSTER ADDSLOTSRANGE 0 16383']);
+  await vi.waitFor(() => send(source, ['SELECT 0', 'SET zero 0', 'SELECT 1', 'SET one 1']));
+  expect(await run(['import', url, '--once', ...at])).toEqual(EQUAL);
+  expect(await send(target, ['KEYS *', 'SELECT 1', 'KEYS *'])).toEqual([['zero'], 'OK', ['one']]);
+});
+
+it('a damaged dump changes nothing, and an intact one names the keys that it leaves out', async () => {
+  const { source, dump } = await aSource('redis-server');
+  const { target, at } = await aTarget();
+  await send(source, [
+    'MSET a apple b 2',
+    'ARSET array 0 x 1 1.5 a-longer-text',
+    'VADD vectors VALUES 2 1 2 v',
+    'SAVE',
+  ]);
+  const bytes = await readFile(dump, 'latin1');
+  for (const damaged of [bytes.slice(0, -12), bytes.replace('apple', 'ample')]) {
+    await writeFile(`${dump}2`, damaged, 'latin1');
+    expect((await run(['import', `${dump}2`, ...at])).err).toMatch(/incomplete|checksum/);
+  }
+  expect(await send(target, ['DBSIZE', 'SET b mine'])).toEqual([0, 'OK']);
+  const { code, err } = await run(['import', dump, ...at]);
+  expect(err).toContain('3 keys were not copied');
+  expect([code, await target.mget('a', 'b')]).toEqual([1, ['apple', 'mine']]);
+});
+
+it('TLS names the server', async () => {
+  const { source, port, dump } = await aSource('redis-server');
+  await source.set('a', 1);
+  const [key, cert] = [`${dump}.key`, `${dump}.pem`];
+  const request = 'req -x509 -newkey ed25519 -nodes -subj /CN=localhost'.split(' ');
+  execFileSync('openssl', [...request, '-keyout', key, '-out', cert], { stdio: 'ignore' });
+  const proxy = createTlsServer({ key: await readFile(key), cert: await readFile(cert) }, (socket) => {
+    if (Reflect.get(socket, 'servername') === 'localhost')
+      pipeline(socket, connect(port, '127.0.0.1'), socket, () => undefined);
+    else socket.destroy();
+  }).listen(0, '127.0.0.1');
+  atTheEnd(() => void proxy.close());
+  await once(proxy, 'listening');
+  const { port: tlsPort } = proxy.address() as AddressInfo;
+  for (const url of [`rediss://localhost:${tlsPort}`, `rediss://127.0.0.1:${tlsPort}?servername=localhost`])
+    expect(await run(['import', url, '--once', ...(await aTarget()).at], { NODE_EXTRA_CA_CERTS: cert })).toEqual(EQUAL);
+});
