@@ -57,7 +57,7 @@ export interface WireContext {
    * Writes that the context of the merge will cover. The merge never copies their content, so `read` need not store it.
    * A full frame would otherwise double the memory of its receiver.
    */
-  readonly known?: VersionVector;
+  readonly known?: VersionVector | undefined;
 }
 
 /** The parts of a state that are still to be encoded (`Crdt.divide`). */

@@ -123,6 +123,8 @@ describe('nodes of the previous release and of the present build', () => {
     const addresses = [first, await freePort(new Set([first]))].map((port) => ({ port, url: `127.0.0.1:${port}` }));
     const nodes = addresses.map(({ port, url }, at) => {
       const flags = ['--partitions', '4', '--copies', '1', '--weight', '1', '--advertise', url];
+      // Each partition has one copy, so a busy machine must not cut the handover short.
+      flags.push('--stop-timeout', '60000');
       const join = [addresses[1 - at]!.url];
       const options = { region: 'eu', node: `n${at}`, port, cluster: 'shared', join, flags, program: PREVIOUS };
       return new RegionProcess(options, (reason) => {
@@ -144,7 +146,7 @@ describe('nodes of the previous release and of the present build', () => {
       return [count, 1];
     });
     for (const node of nodes) {
-      await pace.atFullSpeed(() => node.stop());
+      await pace.atFullSpeed(() => node.stop(120_000));
       node.program = PROGRAM;
       await node.start();
     }

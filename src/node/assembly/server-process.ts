@@ -115,8 +115,8 @@ export class ServerProcess {
   }
 
   /** Stops the node gracefully, or kills it if that takes too long. Resolves when the process has ended. */
-  async stop(): Promise<void> {
-    const killTimer = setTimeout(() => this.signal('SIGKILL'), STOP_TIMEOUT_MS);
+  async stop(timeoutMs: number = STOP_TIMEOUT_MS): Promise<void> {
+    const killTimer = setTimeout(() => this.signal('SIGKILL'), timeoutMs);
     await this.end('SIGTERM');
     clearTimeout(killTimer);
   }

@@ -79,6 +79,7 @@ export class BulkReceive {
   #createdCount = 0;
   #enlargeAtCount = 1;
   readonly #replica: Replica;
+  readonly #keepsKnownValues: boolean;
   /** Holds the received cells. None is merged before COMMIT, so `unmerged` is the number of distinct cells so far. */
   readonly #staging: StagingArea;
   /** The version vector of the sender when it encoded the last chunk. */
@@ -86,7 +87,8 @@ export class BulkReceive {
   /** The maximum of the references that arrived over earlier links. On each link, the references start from empty. */
   readonly #earlierReferences = new VersionVector();
 
-  constructor(replica: Replica, begin: Begin) {
+  constructor(replica: Replica, begin: Begin, keepsKnownValues = false) {
+    this.#keepsKnownValues = keepsKnownValues;
     this.#replica = replica;
     this.#staging = replica.merger.openStagingArea();
     this.id = begin.id;
@@ -168,7 +170,13 @@ export class BulkReceive {
     const { cells } = this.#replica;
     // `room` is the number of cells that can still be created, so its decrease counts the new cells.
     const roomBefore = cells.room;
-    const staged = stageCells(this.#replica, { actors, cells: this.cellNumbers }, r, top, slots);
+    const staged = stageCells(
+      this.#replica,
+      { actors, cells: this.cellNumbers, keepsKnownValues: this.#keepsKnownValues },
+      r,
+      top,
+      slots,
+    );
     if (staged === undefined) return false;
     // The message itself counts as one, so that a flood of empty chunks reaches the limit too.
     this.#receivedCount += 1 + staged.cells.length;

@@ -36,7 +36,12 @@ export class JournalReader {
    * The decoding state: the numbers that stand for actors and cells in this journal, and the version vector of the last
    * frame, against which the next frame is delta-encoded.
    */
-  readonly #decoder: { readonly actors: ActorNumbers; cells: CellNumbers; top: VersionVector };
+  readonly #decoder: {
+    readonly actors: ActorNumbers;
+    cells: CellNumbers;
+    top: VersionVector;
+    readonly keepsKnownValues: boolean;
+  };
   /** Collects the chunks of the large frame that is being read, from BEGIN to COMMIT. */
   #transfer: BulkReceive | undefined;
   /** The sequence number of the next frame. */
@@ -47,7 +52,13 @@ export class JournalReader {
     this.#replica = replica;
     this.#isBackup = isBackup;
     this.#staging = new Slots(replica.actors);
-    this.#decoder = { actors: new ActorNumbers(replica), cells: new CellNumbers(), top: new VersionVector() };
+    this.#decoder = {
+      actors: new ActorNumbers(replica),
+      cells: new CellNumbers(),
+      top: new VersionVector(),
+      // Counting the deleted keys of a backup needs their values.
+      keepsKnownValues: isBackup,
+    };
   }
 
   /** Number of frames applied so far. */
@@ -81,7 +92,7 @@ export class JournalReader {
   /** Begins a large frame. Drops an unfinished previous one, which the writer has abandoned. */
   #readBegin(r: Reader): void {
     this.close();
-    this.#transfer = new BulkReceive(this.#replica, readBegin(r, this.#decoder.actors));
+    this.#transfer = new BulkReceive(this.#replica, readBegin(r, this.#decoder.actors), this.#isBackup);
     this.#transfer.observer = this.#deletedKeys;
   }
 

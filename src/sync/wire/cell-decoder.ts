@@ -39,6 +39,8 @@ import type { CellNumbers } from './cell-numbers.js';
 export interface PeerNumbers {
   readonly actors: ActorNumbers;
   readonly cells: CellNumbers;
+  /** Whether to decode even the values of writes that the replica has seen, which a merge does not need. */
+  readonly keepsKnownValues?: boolean;
 }
 
 /** The decoded cells of one message. */
@@ -107,6 +109,7 @@ class CellDecoder {
   readonly #actors: ActorNumbers;
   readonly #cellNumbers: CellNumbers;
   readonly #r: Reader;
+  readonly #known: VersionVector | undefined;
   readonly #definitions = new CellDefinitions();
   /** The containers among the definitions, by the sender's numbers. */
   readonly #containers = new Map<number, DefinedContainer>();
@@ -114,7 +117,8 @@ class CellDecoder {
   readonly #cellsWithState: number[] = [];
   readonly #heads: number[] = [];
 
-  constructor(replica: Replica, { actors, cells }: PeerNumbers, r: Reader) {
+  constructor(replica: Replica, { actors, cells, keepsKnownValues }: PeerNumbers, r: Reader) {
+    this.#known = keepsKnownValues === true ? undefined : replica.vv;
     this.#replica = replica;
     this.#actors = actors;
     this.#cellNumbers = cells;
@@ -132,7 +136,7 @@ class CellDecoder {
 
   #readCells(top: VersionVector, staging: Slots): boolean {
     const r = this.#r;
-    const context = { top, known: this.#replica.vv, actor: (remote: number): number => this.#actors.toLocal(remote) };
+    const context = { top, known: this.#known, actor: (remote: number): number => this.#actors.toLocal(remote) };
     let previous = 0;
     let leftAtMemoryCheck = r.left;
     while (!r.done) {

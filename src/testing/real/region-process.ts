@@ -100,9 +100,9 @@ export class RegionProcess<Region extends string = string> {
   }
 
   /** Shuts the process down gracefully, and waits for its exit. */
-  async stop(): Promise<void> {
+  async stop(timeoutMs?: number): Promise<void> {
     this.#isEndExpected = true;
-    await this.#process?.stop();
+    await this.#process?.stop(timeoutMs);
   }
 
   /** Kills the process without waiting, when the test itself ends. */
