@@ -89,10 +89,10 @@ async function environmentOf(release: string): Promise<Record<string, string>> {
   const path = 'jsonpath={.spec.template.spec.containers[0].env}';
   const list = await kubectl('--namespace', 'shop', 'get', 'statefulset', release, '--output', path);
   const node = `${release}-0`;
-  const known: Readonly<Record<string, string>> = { MERGANSER_NODE: node, MERGANSER_SECRET: 's'.repeat(43) };
+  const known: Readonly<Record<string, string>> = { POD_NAME: node, MERGANSER_SECRET: 's'.repeat(43) };
   const entries = (JSON.parse(list) as Environment[]).map(({ name, value = known[name] ?? '' }): [string, string] => [
     name,
-    value.replace('$(MERGANSER_NODE)', node),
+    value.replaceAll('$(POD_NAME)', node),
   ]);
   return Object.fromEntries(entries);
 }
@@ -103,9 +103,10 @@ it('the chart starts nodes that find each other, and pods that meet the restrict
   const { stdout, stderr } = await helm('install', 'db', CHART, '--namespace', 'shop', ...settings, ...join);
   expect([stdout, stderr]).toEqual([expect.stringContaining('2 nodes of the region eu are starting'), '']);
   const { node } = readSettings({}, await environmentOf('db-merganser'));
-  const first = 'ws://db-merganser-0.db-merganser-nodes:7400/peer';
+  const first = 'ws://db-merganser-0.db-merganser-nodes.shop.svc:7400/peer';
   expect(node).toMatchObject({
-    node: 'db-merganser-0',
+    node: 'eu-db-merganser-0',
+    formerNode: 'db-merganser-0',
     region: 'eu',
     graceMs: 20_000,
     stopMs: 50_000,
@@ -176,4 +177,40 @@ it('optional parts are accepted as well, and misspelt values are refused', async
   const { node } = readSettings({}, await environmentOf('options-merganser'));
   expect(node).toMatchObject({ advertise: [], compress: false });
   await expect(helm('install', 'wrong', CHART, '--namespace', 'shop', '--set', 'replica=3')).rejects.toThrow('replica');
+});
+
+it('upgrades keep the names of nodes that are called like their pods', async () => {
+  await helm('install', 'early', CHART, '--namespace', 'shop', '--set', 'settings.node=$(POD_NAME)');
+  await helm('upgrade', 'early', CHART, '--namespace', 'shop', '--set', 'replicas=3');
+  expect(readSettings({}, await environmentOf('early-merganser')).node.node).toBe('early-merganser-0');
+});
+
+it('settings keep their values, and ports, probes and the network policy follow them', async () => {
+  const ports = { listen: 7500, 's3-port': 9000, 'global-redis-port': 6380, 'primary-region': 'us', threads: 2 };
+  const given = { ...ports, 'max-memory': 2e9, 'json-logs': false, 'no-tls': true, 'allow-host': ['db.example'] };
+  await helm('install', 'ports', CHART, '--namespace', 'shop', '--set-json', `settings=${JSON.stringify(given)}`);
+  expect(readSettings({}, await environmentOf('ports-merganser'))).toMatchObject({
+    jsonLogs: false,
+    node: {
+      listen: { host: '0.0.0.0', port: 7500 },
+      advertise: ['ws://ports-merganser-0.ports-merganser-nodes.shop.svc:7500/peer'],
+      maxMemory: 2e9,
+      allowHosts: expect.arrayContaining(['db.example', 'ports-merganser.shop.svc.cluster.local']),
+    },
+  });
+  const read = (kind: string, path: string): Promise<string> =>
+    kubectl('--namespace', 'shop', 'get', kind, 'ports-merganser', '--output', `jsonpath=${path}`);
+  expect(await read('networkpolicy', '{..port}, {..endPort}')).toBe('6380 7500 9000, 6381 7501 9001');
+  expect(await read('service', '{..port}')).toBe('7400 6380 9000');
+  expect(await read('statefulset', '{..scheme} {..preStop.exec.command}')).toBe('HTTP HTTP ["sleep","5"]');
+});
+
+it('mounts the certificates of the user', async () => {
+  await helm('install', 'own', CHART, '--namespace', 'shop', '--set', 'tls.existing=mine,tls.mutual=true');
+  const { node } = readSettings({}, await environmentOf('own-merganser'));
+  expect(node).toMatchObject({ tlsCert: '/tls/tls.crt', tlsKey: '/tls/tls.key', tlsCa: '/tls/ca.crt' });
+  const path = 'jsonpath={..secretName} {..mountPath}';
+  expect(await kubectl('--namespace', 'shop', 'get', 'statefulset', 'own-merganser', '--output', path)).toBe(
+    'mine /data /tls',
+  );
 });

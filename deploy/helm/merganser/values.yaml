@@ -25,10 +25,22 @@ secret:
   # The name of a Secret with the key `secret`.
   existing: ''
 
+# Your own certificate. Without `existing`, the nodes issue theirs.
+tls:
+  # The name of a Secret with the keys `tls.crt` and `tls.key`. The certificate needs the names of the service, and
+  # *.NAME-nodes.NAMESPACE.svc for the pods.
+  existing: ''
+  # Whether other nodes need a certificate from the authority in its key `ca.crt`.
+  mutual: false
+
+# The DNS domain of Kubernetes, for the certificates that the nodes issue.
+clusterDomain: cluster.local
+
 # The name of a Secret with the keys `objects-access-key` and `objects-secret-key`: the credentials for S3.
 objectsSecret: ''
 
 # Any setting of docs/reference/server.md except the secrets, by the name of its flag: `grace: 20s`, `ttl: ['session:=30m']`.
+# Ports, probes and the network policy follow them. $(POD_NAME) stands for the name of the pod.
 settings: {}
 
 persistence:
@@ -52,7 +64,9 @@ podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
 
-# How long a pod may take to hand over its data when it stops.
+# How long a pod serves on before it stops, so that the service sends it no more connections.
+preStopSeconds: 5
+# How long it may then take to hand over its data.
 terminationGracePeriodSeconds: 60
 
 resources:

@@ -1,4 +1,6 @@
 {{- if .Values.networkPolicy.enabled }}
+{{- /* Each thread takes the next port, and `auto` starts at most 16. */}}
+{{- $threads := .Values.settings.threads | default 1 | toString | replace "auto" "16" | int }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -9,7 +11,10 @@ spec:
     matchLabels: {{- include "merganser.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{ port: merganser }]
+    - ports:
+        {{- range include "merganser.ports" . | fromJson }}
+        - { port: {{ . }}{{ if gt $threads 1 }}, endPort: {{ add . $threads -1 }}{{ end }} }
+        {{- end }}
       {{- with .Values.networkPolicy.from }}
       from:
         - podSelector:

@@ -1,4 +1,5 @@
 {{- $name := include "merganser.name" . -}}
+{{- $ports := include "merganser.ports" . | fromJson -}}
 # For clients: leads to pods that are ready.
 apiVersion: v1
 kind: Service
@@ -15,6 +16,9 @@ spec:
     - name: merganser
       port: {{ .Values.service.port }}
       targetPort: merganser
+    {{- range $port, $number := omit $ports "merganser" }}
+    - { name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }} }
+    {{- end }}
 ---
 # For the nodes: gives each pod a name of its own.
 apiVersion: v1
@@ -28,6 +32,6 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "merganser.selector" . | nindent 4 }}
   ports:
-    - name: merganser
-      port: 7400
-      targetPort: merganser
+    {{- range $port, $number := $ports }}
+    - { name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }} }
+    {{- end }}

@@ -1,33 +1,10 @@
 {{- $name := include "merganser.name" . }}
 {{- $nodes := printf "%s-nodes" $name }}
-{{- $seeds := .Values.join }}
-{{- range $i := until (min 2 (int .Values.replicas) | int) }}
-{{- $seeds = append $seeds (printf "%s-%d.%s:7400" $name $i $nodes) }}
-{{- end }}
-{{- $settings := dict
-  "region" .Values.region
-  "join" $seeds
-  "advertise" (printf "$(MERGANSER_NODE).%s:7400" $nodes)
-  "json-logs" true
-}}
-{{- /* Defaults are omitted, so that an image of an earlier release still starts. */}}
-{{- range $setting, $default := dict "partitions" 1 "copies" 2 }}
-{{- $value := get $.Values $setting | default $default | int }}
-{{- if ne $value $default }}{{ $_ := set $settings $setting $value }}{{ end }}
-{{- end }}
-{{- /* A node must not take an emptyDir for a disk that keeps its partitions, or shows that the cluster is new. */}}
-{{- if and (hasKey $settings "partitions") (not .Values.persistence.enabled) }}{{ $_ := set $settings "data" "none" }}{{ end }}
-{{- /* Kubernetes ends the process ten seconds later. */}}
-{{- $_ := set $settings "stop-timeout" (printf "%ds" (sub .Values.terminationGracePeriodSeconds 10)) }}
-{{- /* The names of the service for clients, for the certificates that the nodes issue. */}}
-{{- $space := .Release.Namespace }}
-{{- $_ := set $settings "allow-host" (list $name (printf "%s.%s" $name $space) (printf "%s.%s.svc" $name $space)) }}
-{{- /* Many more users can read a StatefulSet than a Secret. */}}
-{{- range $setting, $place := dict "secret" "secret.existing" "objects-access-key" "objectsSecret" "objects-secret-key" "objectsSecret" }}
-{{- if hasKey $.Values.settings $setting }}
-{{- fail (printf "settings.%s would be readable in the StatefulSet; put it into a Secret, and name that in %s" $setting $place) }}
-{{- end }}
-{{- end }}
+{{- $settings := include "merganser.settings" . | fromJson }}
+{{- $scheme := empty (include "merganser.hasTls" .) | ternary "HTTP" "HTTPS" }}
+{{- $delay := hasKey .Values "preStopSeconds" | ternary .Values.preStopSeconds 5 | int }}
+{{- $certificates := (.Values.tls).existing }}
+{{- $data := $settings.data | default "/data" }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -50,7 +27,7 @@ spec:
       automountServiceAccountToken: false
       # A service named merganser would set variables such as MERGANSER_PORT.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ add .Values.terminationGracePeriodSeconds $delay }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -72,7 +49,7 @@ spec:
           image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
-            - name: MERGANSER_NODE
+            - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: MERGANSER_SECRET
               valueFrom: { secretKeyRef: { name: {{ include "merganser.secret" . }}, key: secret } }
@@ -82,19 +59,26 @@ spec:
             - name: MERGANSER_OBJECTS_SECRET_KEY
               valueFrom: { secretKeyRef: { name: {{ . | quote }}, key: objects-secret-key } }
             {{- end }}
-            {{- range $setting, $value := merge (deepCopy .Values.settings) $settings }}
+            {{- range $setting, $value := $settings }}
             - name: MERGANSER_{{ $setting | upper | replace "-" "_" }}
-              value: {{ kindIs "slice" $value | ternary (join "," $value) (toString $value) | quote }}
+              value: {{ quote $value }}
             {{- end }}
           ports:
-            - { name: merganser, containerPort: 7400 }
-          # The node accepts unencrypted connections only from its own pod. Probes do not check certificates.
+            {{- range $port, $number := include "merganser.ports" . | fromJson }}
+            - { name: {{ $port }}, containerPort: {{ $number }} }
+            {{- end }}
+          {{- if $delay }}
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, {{ quote $delay }}] }
+          {{- end }}
+          # With TLS, the node accepts unencrypted connections only from its own pod. Probes do not check certificates.
           readinessProbe:
-            httpGet: { path: /readyz, port: merganser, scheme: HTTPS }
+            httpGet: { path: /readyz, port: merganser, scheme: {{ $scheme }} }
             periodSeconds: 2
             timeoutSeconds: 5
           livenessProbe:
-            httpGet: { path: /livez, port: merganser, scheme: HTTPS }
+            httpGet: { path: /livez, port: merganser, scheme: {{ $scheme }} }
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
@@ -104,10 +88,18 @@ spec:
             capabilities: { drop: [ALL] }
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            - { name: data, mountPath: /data }
-      {{- if not .Values.persistence.enabled }}
+            - { name: data, mountPath: {{ and (isAbs $data) (not (hasPrefix "/data/" $data)) | ternary $data "/data" }} }
+            {{- if $certificates }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
+      {{- if or $certificates (not .Values.persistence.enabled) }}
       volumes:
+        {{- if not .Values.persistence.enabled }}
         - { name: data, emptyDir: {} }
+        {{- end }}
+        {{- with $certificates }}
+        - { name: tls, secret: { secretName: {{ quote . }}, defaultMode: 0440 } }
+        {{- end }}
       {{- end }}
   {{- if .Values.persistence.enabled }}
   volumeClaimTemplates:
