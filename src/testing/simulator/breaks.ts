@@ -227,6 +227,15 @@ export const BREAKS: Readonly<Record<string, Break>> = {
       replica.keyBirths.periodOf = () => Number.MAX_SAFE_INTEGER;
     },
   },
+  'ignore-third-nodes': {
+    bug: 'a key counts as unknown to an absent member, although a third node has passed it on',
+    bias: { ...OUTAGE, types: ['counter', 'expiry'], faults: ['long absence', 'cut'], writePercent: 4 },
+    introduce: ({ store: { replica } }) => {
+      const { keyBirths } = replica;
+      const begin = keyBirths.beginPeriod.bind(keyBirths);
+      keyBirths.beginPeriod = () => Math.min(begin(), 1);
+    },
+  },
   'drop-sums-of-absent': {
     bug: 'the reset of a sum is dropped although an absent member has contributed to the sum',
     bias: { ...OUTAGE, types: ['counter', 'sorted'] },
