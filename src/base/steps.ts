@@ -7,6 +7,7 @@
  * each turn of the event loop. A caller that need not pause passes it to `finish`.
  */
 import { assert } from './assert.js';
+import { longWork } from './long-work.js';
 
 /** Yielded if the work cannot continue before other work has progressed. */
 export const LATER = 'later';
@@ -33,6 +34,7 @@ export function finish<T>(steps: Steps<T>): T {
     const step = steps.next();
     if (step.done === true) return step.value;
     assert(step.value !== LATER, 'work without pauses cannot wait for other work');
+    longWork.noteProgress();
   }
 }
 
@@ -41,6 +43,7 @@ export function listAll<T>(batches: Batches<T>): T[] {
   const all: T[] = [];
   for (const batch of batches) {
     assert(batch !== LATER, 'work without pauses cannot wait for other work');
+    longWork.noteProgress();
     if (batch !== undefined) for (const item of batch) all.push(item);
   }
   return all;
@@ -50,6 +53,7 @@ export function listAll<T>(batches: Batches<T>): T[] {
 export function* itemsOfBatches<T>(batches: Batches<T>): Generator<T, void> {
   for (const batch of batches) {
     assert(batch !== LATER, 'work without pauses cannot wait for other work');
+    longWork.noteProgress();
     if (batch !== undefined) yield* batch;
   }
 }
@@ -149,14 +153,14 @@ function* merge<T>(items: T[], from: number, width: number, compare: (a: T, b: T
  * Runs each step inside a call of `wrap`. This lets `wrap` change a setting before the step and restore it afterwards,
  * so that the setting does not affect other work during the pauses.
  */
-export function* wrapEachStep(steps: Steps<void>, wrap: <T>(step: () => T) => T): Steps<void> {
+export function* wrapEachStep<Result>(steps: Steps<Result>, wrap: <T>(step: () => T) => T): Steps<Result> {
   try {
     for (;;) {
       const step = wrap(() => steps.next());
-      if (step.done === true) return;
+      if (step.done === true) return step.value;
       yield step.value;
     }
   } finally {
-    steps.return();
+    steps.return(undefined as Result);
   }
 }

@@ -21,7 +21,7 @@ import type { Crdt } from '../crdt/crdt.js';
 import type { Slots } from '../crdt/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
 import type { BeforeImages } from './snapshots/before-images.js';
-import { type Cells, isReservedName, LIVE, NO_CELL, WATCHED } from './cells.js';
+import { type Cells, EXPIRES, isReservedName, LIVE, NO_CELL, WATCHED } from './cells.js';
 import type { ClusterView } from './cluster-view.js';
 import { EvictionOrder } from './eviction-order.js';
 import { hashBytes } from './indexes/key-index.js';
@@ -48,7 +48,11 @@ const SAMPLE_CELLS = 1000;
 /** Estimated memory of an entry besides its key and value: the cell's record, its index entries, and overhead. */
 const ENTRY_BYTES = 90;
 
+/** The keys that may be evicted besides those with a declared prefix. */
+export type EvictionScope = 'none' | 'expiring' | 'all';
+
 export class Caches {
+  scope: EvictionScope = 'none';
   /** Number of values evicted so far. */
   evicted = 0;
   /** Number of reads that found a value, and that found none. */
@@ -105,7 +109,20 @@ export class Caches {
 
   /** Whether a key belongs to a cache. Reserved keys never do. */
   isCacheKey(key: string): boolean {
-    return !isReservedName(key) && this.#prefixes.some((prefix) => key.startsWith(prefix));
+    return !isReservedName(key) && (this.scope !== 'none' || this.#hasPrefix(key));
+  }
+
+  #hasPrefix(key: string): boolean {
+    return this.#prefixes.some((prefix) => key.startsWith(prefix));
+  }
+
+  #isInScope(cell: number): boolean {
+    const { cells } = this.#replica;
+    return (
+      this.scope === 'all' ||
+      (this.scope === 'expiring' && cells.hasFlag(cell, EXPIRES)) ||
+      this.#hasPrefix(cells.name(cell))
+    );
   }
 
   /**
@@ -126,6 +143,8 @@ export class Caches {
 
   /** Must be called before a user writes a key of a cache. */
   noteWrite(cell: number): void {
+    // The key may be older than the scope.
+    if (this.#replica.cells.hasFlag(cell, LIVE) && !this.#order.has(cell)) this.#order.add(cell);
     this.#order.noteUse(cell);
   }
 
@@ -159,7 +178,8 @@ export class Caches {
     // Bring the cell up to date, if a large frame has changes for it that are not merged yet.
     overlay?.resolve(cell);
     const { cache } = this.#replica.type(cell);
-    if (cells.hasFlag(cell, WATCHED) || !isEvictable(cache, slots, cells.head(cell))) return false;
+    if (cells.hasFlag(cell, WATCHED) || !this.#isInScope(cell) || !isEvictable(cache, slots, cells.head(cell)))
+      return false;
     // Open snapshots must keep seeing the value.
     beforeImages.save(cell);
     cache?.evict(slots, cells.head(cell));

@@ -23,6 +23,7 @@
  * old entry.
  */
 import { assert } from '../base/assert.js';
+import { longWork } from '../base/long-work.js';
 import type { EntryPool } from './entry-pool.js';
 
 /** A cell points to its entry with an *entry number*: `Segment.index << OFFSET_BITS | offset in the segment`. */
@@ -122,6 +123,7 @@ export class Changes {
     open.entries[offset] = cell;
     this.#feedEntries.setFeedEntry(cell, entryNumber(open.index, offset));
     if (offset === 0) this.onFirstChange?.();
+    else if (offset % 64 === 0) longWork.noteProgress();
     this.onMove?.(cell);
     this.onChange?.(cell);
   }

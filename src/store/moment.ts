@@ -3,6 +3,7 @@
  * write that depends on it. A command can be refused for the memory that it holds only until its first write, because
  * nothing would undo that.
  */
+import { longWork } from '../base/long-work.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 
 const CHECK_INTERVAL_BYTES = 256 << 10;
@@ -50,6 +51,7 @@ export class Moment {
 
   /** Runs a command, which may run others. */
   run<T>(command: () => T): T {
+    if (this.#depth > 0) longWork.noteProgress();
     const outer = this.#dotBeforeCommand;
     this.#dotBeforeCommand = this.#dot;
     this.#heldBytes = 0;

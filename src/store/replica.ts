@@ -196,6 +196,8 @@ export class Replica {
   readonly sessionShares: Map<string, number> = new Map();
   /** Called with the cell of each user key that becomes visible. Set by key-watches.ts. */
   onKeyCreated: ((cell: number) => void) | undefined;
+  /** Called when a key is deleted, expires or is evicted. It must not use the store. */
+  onKeyVanished: ((cell: number) => void) | undefined;
   /**
    * The remaining steps for each key whose content an import is replacing. No frame is encoded meanwhile, so that other
    * replicas receive either the old content or the new one.
@@ -482,6 +484,7 @@ export class Replica {
     this.caches?.note(cell, isLive);
     this.keyOrder.noteChange(cell);
     if (isLive) this.onKeyCreated?.(cell);
+    else this.onKeyVanished?.(cell);
   }
 
   /** Allows values of registers to move to disk when memory is short. Must be called before the first write. */

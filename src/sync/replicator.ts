@@ -180,6 +180,12 @@ export class Replicator {
     this.#admission.open(link, this.membership.size.isLarge);
   }
 
+  /** A member has begun or ended a long command, during which it sends no heartbeats. */
+  noteBusy(id: number, isBusy: boolean, now: number): void {
+    const link = this.#links.get(id);
+    if (link?.isCurrent === true) this.#heartbeats.noteBusy(link, isBusy, now);
+  }
+
   /**
    * A message arrived. Invalid input closes the link and throws nothing. If the message is for the partitions of this
    * node, returns its content.

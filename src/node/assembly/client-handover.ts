@@ -6,7 +6,6 @@
  * the handover is abandoned, and the clients continue here.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { LONG_WRITES_MS } from '../service/long-writes.js';
 import type { NodeParts } from './node-parts.js';
 import type { Service } from '../service/service.js';
 
@@ -28,18 +27,15 @@ export async function prepareHandover(parts: NodeParts): Promise<boolean> {
   if (!(await confirmWrites(parts)) || service.sessions.keepsSnapshots) return false;
   service.isHandingOver = true;
   service.stopExecuting();
-  await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
-  if (!endpoints.isWriting) {
-    service.sessions.beginMove();
-    for (const frontend of service.frontends) frontend.keepShares?.();
-    const written = engine.replica.vv.clone();
-    if (await confirmWrites(parts)) {
-      const { members } = replicator.membership;
-      await waits.waitUntil(() => !members.membersLacking(written).some(({ linked }) => linked), OTHER_REGIONS_MS);
-      return true;
-    }
-    service.sessions.abandonMove();
+  service.sessions.beginMove();
+  for (const frontend of service.frontends) frontend.keepShares?.();
+  const written = engine.replica.vv.clone();
+  if (await confirmWrites(parts)) {
+    const { members } = replicator.membership;
+    await waits.waitUntil(() => !members.membersLacking(written).some(({ linked }) => linked), OTHER_REGIONS_MS);
+    return true;
   }
+  service.sessions.abandonMove();
   return false;
 }
 

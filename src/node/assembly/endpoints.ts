@@ -7,7 +7,7 @@
  *
  * `serve` starts the endpoints. When the node stops, node-exit.ts shuts them down in this order:
  *
- *   1. `stopExecuting`       no new requests of clients; the node then waits until `isWriting` is false
+ *   1. `stopExecuting`       no new requests of clients
  *   2. `disconnectClients`   after the node has waited for its peers to receive the last writes
  *   3. `refusePeers`         no new links while the node closes its data folder
  *   4. `closeAll`            closes the remaining connections and the listener
@@ -366,11 +366,6 @@ export class Endpoints implements Transport {
   /** Executes no further requests of clients. */
   stopExecuting(): void {
     this.service?.stopExecuting();
-  }
-
-  /** Whether a write of a client has begun, and must be completed before the node stops. */
-  get isWriting(): boolean {
-    return this.service?.isWriting === true;
   }
 
   /** Disconnects all clients, which then connect elsewhere. */

@@ -38,7 +38,6 @@ import {
   isEnding,
   type MemberRow,
 } from '../../sync/membership/member-table.js';
-import { LONG_WRITES_MS } from '../service/long-writes.js';
 import { describeLacking, type MemberStatus } from '../cluster/cluster.js';
 import { countUploads } from '../cluster/departure.js';
 import type { ResolvedOptions } from './node-options.js';
@@ -673,7 +672,7 @@ export class NodeExit {
   }
 
   /**
-   * Completes the writes that are half done, waits until the linked members have all writes, and then disconnects the
+   * Waits until the linked members have all writes, and then disconnects the
    * clients, which connect to other nodes. A client repeats its unanswered writes there, so the other nodes must know
    * which of these writes were executed.
    * @param isMove whether this is the copy of a partition that is dropped. Errors: TIMEOUT; it then serves again
@@ -685,7 +684,6 @@ export class NodeExit {
     if (this.#parts.partitions !== undefined) await this.#parts.partitions.redirectClients();
     else if (this.#parts.primaries.isInUse) await this.#parts.primaries.handOver();
     endpoints.stopExecuting();
-    await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
     this.#flushChanges();
     const vv = engine.replica.vv.clone();
     const { members } = replicator.membership;

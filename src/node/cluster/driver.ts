@@ -259,6 +259,10 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (this.#pauseForLinksMs === 0) this.notifySoon();
   }
 
+  busy(link: number, isBusy: boolean): void {
+    this.#options.replicator.noteBusy(link, isBusy, this.now());
+  }
+
   closed(link: number): void {
     this.#options.replicator.closed(link, this.now());
     this.#carryOutOutputs();

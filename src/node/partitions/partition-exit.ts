@@ -12,7 +12,6 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { isDownFor } from '../../sync/membership/member.js';
-import { LONG_WRITES_MS } from '../service/long-writes.js';
 import { LAST_WRITES_MS, ONLY_COPY_MS } from '../assembly/node-exit.js';
 import { sendWrites } from '../assembly/client-handover.js';
 import type { Copy } from './copy.js';
@@ -149,7 +148,7 @@ export class PartitionExit {
 
   /** Pauses the clients of a copy. Resolves with whether it has successors, and all of them have its writes. */
   async #confirmLastWrites(copy: Copy, timeoutMs: number): Promise<boolean> {
-    const { endpoints, replicator, waits } = copy.parts;
+    const { replicator, waits } = copy.parts;
     // A drop pauses and resumes the clients by itself (client-handover.ts).
     if (this.#partitions.held.get(copy.partition)?.state !== 'dropping') {
       this.#paused.push(copy);
@@ -158,7 +157,6 @@ export class PartitionExit {
     }
     let successors = this.#successorsOf(copy);
     try {
-      await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
       const written = sendWrites(copy.parts);
       const hasWrites = (node: string): boolean =>
         replicator.membership.members.get(node)?.acknowledged.covers(written) === true;
@@ -167,7 +165,7 @@ export class PartitionExit {
         if (present.length > 0) successors = present;
         return present.every(hasWrites);
       }, timeoutMs);
-      return successors.length > 0 && successors.every(hasWrites) && !endpoints.isWriting;
+      return successors.length > 0 && successors.every(hasWrites);
     } catch {
       // The copy was closed. A drop does that only after its own confirmation.
       return this.#partitions.held.get(copy.partition)?.state === 'dropping';

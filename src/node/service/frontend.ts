@@ -3,8 +3,6 @@ import type { MerganserError } from '../../base/error.js';
 
 /** A front end that keeps connections. Those that only answer HTTP requests need just the service's `refusal`. */
 export interface Frontend {
-  /** Whether a write has begun that must be completed before the node stops. */
-  readonly isWriting?: boolean;
   /** Sends what has changed in the last step of the driver. */
   push?(): void;
   /** Called periodically: sends keep-alives, and disconnects the clients that were silent since the last call. */

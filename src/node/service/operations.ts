@@ -25,6 +25,7 @@ import {
   readCollection,
   writeDocument,
 } from './collections.js';
+import { writeAtOnce } from './one-moment.js';
 import { checkType, Target } from './target.js';
 import { isWait } from './replication-waits.js';
 
@@ -37,7 +38,8 @@ interface Write {
 type IfMissing = 'ignore' | 'refuse';
 
 /**
- * Executes a write, possibly in steps. Its result is false if there was nothing to change. Writes to gauges and
+ * Executes a write, or returns its steps, of which only the last changes data.
+ * Its result is false if there was nothing to change. Writes to gauges and
  * presences belong to the client's session, which executes them (session.ts).
  * @param call executes the operation on the handle of its key, the object with the methods of the key's type
  */
@@ -47,36 +49,40 @@ export function performWrite(
   operation: Operation,
   call: typeof perform = perform,
 ): unknown {
+  const { moment } = store.replica;
+  moment.stopClock();
+  try {
+    const result = beginWrite(store, target, operation, call);
+    return result !== undefined && isSteps(result)
+      ? writeAtOnce(store, operation.code, result as Steps<unknown>)
+      : result;
+  } finally {
+    moment.resumeClock();
+  }
+}
+
+function beginWrite(store: Engine, target: Target, operation: Operation, call: typeof perform): unknown {
   const { code, expiry } = operation;
   if (code === Op.store.expire) return target.expire(store, expiry ?? NO_OPTIONS);
   if (code === Op.store.delete) return deleteKey(store, target);
-  if (code === Op.store.updateDocument) return writeDocument(store, target.name, operation);
-  if (code === Op.store.setDocument) return setDocument(store, target, operation);
+  if (isDocumentWrite(code)) return writeDocument(store, target.name, operation);
   if (code === Op.store.declareCollection) return declareCollection(store, operation);
   if (code === Op.store.transaction) return performTransaction(store, operation, 'ignore');
   if (expiry !== undefined) checkMayExpire(code);
   const handle = target.handle(store);
-  // Take the slower path only if the write sets an expiry, or if some expired key may still await removal
-  // (`mayHideKeys`). `addContent` is a separate function, because its closure would cost an allocation in every call of
-  // this one.
-  const concernsExpiry = expiry !== undefined || store.replica.expiryIndex.mayHideKeys;
-  return concernsExpiry && addsContent(code) ? addContent(store, target, operation, call) : call(handle, operation);
-}
-
-function setDocument(store: Engine, target: Target, operation: Operation): unknown {
-  return writeAfterExpiry(store, target, () => writeDocument(store, target.name, operation));
+  // `addContent` is a separate function, because its closure would cost an allocation in every call of this one.
+  return expiry !== undefined && addsContent(code)
+    ? addContent(store, target, operation, call)
+    : call(handle, operation);
 }
 
 /** Executes a write that creates its key if that is missing or has expired, and sets the operation's expiry. */
 function addContent(store: Engine, target: Target, operation: Operation, call: typeof perform): unknown {
-  const { code, expiry } = operation;
+  const { code, expiry = NO_OPTIONS } = operation;
   const handle = target.handle(store);
-  return writeAfterExpiry(store, target, () => {
-    if (expiry === undefined) return call(handle, operation);
-    // A fast path for the most frequent write with an expiry.
-    if (code === Op.register.set) return (handle as Register).set(operation.value, expiry);
-    return store.writeExpiring(target.type, target.key, expiry, () => call(handle, operation));
-  });
+  // A fast path for the most frequent write with an expiry.
+  if (code === Op.register.set) return (handle as Register).set(operation.value, expiry);
+  return store.writeExpiring(target.type, target.key, expiry, () => call(handle, operation));
 }
 
 /** Returns the steps that delete a key, or false if the key does not exist. */
@@ -87,21 +93,6 @@ function deleteKey(store: Engine, target: Target): unknown {
   // Run the deletion of a missing key right here, so that the result can be false instead of steps.
   finish(steps);
   return false;
-}
-
-/**
- * Executes a write that may create its key. A large expired key of the same name must be removed first, which takes
- * several steps. In that case, returns steps that remove the old key and then write.
- */
-export function writeAfterExpiry(store: Engine, target: Target, write: () => unknown): unknown {
-  const removal = store.removeBeforeCreation([target.name]);
-  return removal === undefined ? write() : removeThenWrite(removal, write);
-}
-
-function* removeThenWrite(removal: Steps<void>, write: () => unknown): Steps<unknown> {
-  yield* removal;
-  const result = write();
-  return isSteps(result) ? yield* result as Steps<unknown> : result;
 }
 
 /**
@@ -174,7 +165,7 @@ function performWithinLimits(store: Engine, writes: readonly Write[], ifMissing:
   for (const { target, operation } of writes) {
     if (ifMissing === 'refuse' && operation.code === Op.store.updateDocument && store.type(target.name) === undefined)
       throw new MerganserError('NOT_FOUND', `the document ${describeValue(target.key)} does not exist`);
-    const result = performWrite(store, target, operation);
+    const result = beginWrite(store, target, operation, perform);
     const steps = isSteps(result) ? (result as Steps<unknown>) : [];
     for (const _ of steps) {
       stepsLeft--;
@@ -198,7 +189,7 @@ export function performRead(store: Engine, target: Target, operation: Operation)
   if (concernsSnapshots(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a snapshot has no subscriptions');
   if (isWait(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a wait for replication has no subscriptions');
   if (isCollectionRead(operation.code)) return readCollection(store, operation);
-  return perform(isStoreMethod(operation) ? store : target.handle(store), operation);
+  return store.replica.moment.run(() => perform(isStoreMethod(operation) ? store : target.handle(store), operation));
 }
 
 /** Whether the operation is a method of the store itself, such as `delete`, and not of a data type. */

@@ -15,7 +15,6 @@ import type { Timers } from '../runtime/timers.js';
 import type { TurnQueue } from '../runtime/turn-queue.js';
 import type { Frontend } from './frontend.js';
 import { Login } from './login.js';
-import { LongWrites } from './long-writes.js';
 import type { Recorder } from './recorder.js';
 import type { NodeWaits } from './replication-waits.js';
 import { ClientSessions, type SessionsOptions, type SessionTimes } from './sessions.js';
@@ -58,8 +57,6 @@ export class Service {
   readonly login: Login;
   readonly recorder: Recorder;
   readonly slowLog: SlowLog;
-  /** Tracks half-done multi-step writes, which must complete even if their client leaves. */
-  readonly longWrites: LongWrites;
   readonly topics: Topics;
   readonly durability: DurabilityQueue;
   /** Serves the requests that must wait for replication or for a backing store. */
@@ -94,7 +91,6 @@ export class Service {
     this.slowLog = options.recorder.slowLog;
     this.#isReady = options.isReady;
     this.login = new Login(options.access, () => this.refusal);
-    this.longWrites = new LongWrites(options.store);
     this.topics = new Topics(options, this.turns);
     this.sessions = new ClientSessions({ ...options, wall: Date.now });
     this.#stopCounting = this.#countSharedMemory();
@@ -131,11 +127,6 @@ export class Service {
     if (this.#isStopping) return new MerganserError('SHUTTING_DOWN', 'the node is stopping');
     if (this.#isRefusedByPeers) return new MerganserError('NOT_READY', 'all other nodes refuse this node');
     return new MerganserError('NOT_READY', 'the node is still joining its cluster');
-  }
-
-  /** Whether a write of a client has begun, and must be completed before the node stops. */
-  get isWriting(): boolean {
-    return this.longWrites.isAnyHalfDone || [...this.frontends].some(({ isWriting }) => isWriting === true);
   }
 
   /** Called at the end of each step of the driver, after it has processed acknowledgements and notified watchers. */

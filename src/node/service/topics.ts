@@ -37,6 +37,7 @@ import type { Attempt } from '../memory/read-pace.js';
 import type { Timers } from '../runtime/timers.js';
 import { CleanupQueue } from '../runtime/cleanup-queue.js';
 import { followCollection, isCollectionRead, readCollection } from './collections.js';
+import { readAtOnce } from './one-moment.js';
 import { performRead } from './operations.js';
 import { Target, targetBytes } from './target.js';
 import { type Subscriber, TopicSubscribers } from './topic-subscribers.js';
@@ -245,7 +246,8 @@ export class Topic {
         ? readCollection(store, this.#operation, this.#ensureLiveQuery())
         : performRead(store, this.#target, this.#operation);
       this.#encoder = new ValueEncoder();
-      const encoded = yield* this.#encoder.encode(value);
+      const encoding = { steps: this.#encoder.encode(value), bytes: () => this.valueBytes };
+      const encoded = yield* readAtOnce(store, this.#operation.code, value, encoding).steps;
       this.#currentDay = dayOfRead(this.#operation, wall);
       return encoded;
     } catch (error) {

@@ -13,7 +13,12 @@ import { PerLink } from '../per-link.js';
 import type { Progress } from '../replication/progress.js';
 import { type Heartbeat, type MemoryReport, type Report, writeHeartbeat } from '../wire/heartbeat-message.js';
 
+/** The longest announced pause that does not count as silence. */
+const MAX_BUSY_MS = 30_000;
+
 interface HeartbeatState {
+  /** The end of the peer's last announced pause. */
+  busyUntil: number;
   /** When the last message of any kind arrived. */
   receivedAt: number;
   /** When this node sent its last heartbeat. */
@@ -41,6 +46,7 @@ export class Heartbeats {
   readonly #heartbeatMs: number;
   readonly #wall: () => number;
   readonly #states = new PerLink<HeartbeatState>(() => ({
+    busyUntil: 0,
     receivedAt: 0,
     sentAt: Number.NEGATIVE_INFINITY,
     reportedFull: false,
@@ -62,7 +68,13 @@ export class Heartbeats {
   }
 
   silentMs(link: Link, now: number): number {
-    return now - this.#states.of(link).receivedAt;
+    const { receivedAt, busyUntil } = this.#states.of(link);
+    return now - Math.max(receivedAt, busyUntil);
+  }
+
+  noteBusy(link: Link, isBusy: boolean, now: number): void {
+    const state = this.#states.of(link);
+    state.busyUntil = isBusy ? now + MAX_BUSY_MS : Math.min(state.busyUntil, now);
   }
 
   /** Does not count a stall, in which this process was blocked and read no messages, as silence of the peers. */

@@ -3,7 +3,6 @@ import { connect, Socket } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
 import { Dependants } from '../../../src/node/access/dependants.js';
 import { ClientConnection } from '../../../src/node/frontends/sdk/connection.js';
-import { Gateway } from '../../../src/node/frontends/sdk/gateway.js';
 import { RedisClients } from '../../../src/node/frontends/redis/redis-clients.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { aClientAt, Wire } from '../../client/wire.js';
@@ -20,10 +19,6 @@ const FIELDS = Object.fromEntries(NAMES.map((name) => [name, 'old']));
 
 function sizeAt(node: MerganserNode): number {
   return node.store.map('m').size();
-}
-
-function pauseHalfway(node: MerganserNode): Promise<() => void> {
-  return pauseWhen(() => sizeAt(node) > 0 && sizeAt(node) < SIZE);
 }
 
 /** Breaks the connection of an SDK client, and waits until the node has noticed that. */
@@ -47,53 +42,6 @@ function withSdk(write: (db: Awaited<ReturnType<typeof aClient>>) => Promise<unk
     write(db).catch(() => undefined);
   };
 }
-
-function withHttp(line: string, body?: object): Write {
-  return async (url) => void httpTo(url.replace('ws', 'http'))(line, JSON.stringify(body)).catch(() => undefined);
-}
-
-describe.each<[name: string, write: Write, size: number]>([
-  ['assign of the SDK', withSdk((db) => db.map('m').assign(FIELDS)), SIZE],
-  ['delete of the SDK', withSdk((db) => db.delete('m')), 0],
-  ['assign over HTTP', withHttp('POST /v1/maps/m', { assign: FIELDS }), SIZE],
-  ['DELETE over HTTP', withHttp('DELETE /v1/keys/m'), 0],
-])('a long %s that has changed data is completed', (_, write, size) => {
-  async function begin(node: MerganserNode): Promise<readonly [wire: Wire, resume: () => void]> {
-    if (size < SIZE) node.store.map('m').assign(FIELDS);
-    const wire = await Wire.to(urlOf(node));
-    const paused = pauseHalfway(node);
-    await write(wire.url);
-    return [wire, await paused];
-  }
-
-  it('if its client leaves for good', async () => {
-    const node = await aNode();
-    const [wire, resume] = await begin(node);
-    wire.refusing = true;
-    wire.cut();
-    // The node has noticed the end of the connection when it answers over a later one.
-    await httpTo(urlOf(node))('GET /readyz');
-    resume();
-    await vi.waitFor(() => expect(sizeAt(node)).toBe(size));
-    await vi.waitFor(() => expect(node.status().clients.connections).toBe(0));
-  });
-
-  it('before its node stops', async () => {
-    const [us, eu] = await twoRegions();
-    const [, resume] = await begin(us);
-    vi.spyOn(Service.prototype, 'stopExecuting').mockImplementationOnce(function (this: Service) {
-      this.stopExecuting();
-      resume();
-    });
-    let sizeAtRedirect: number | undefined;
-    vi.spyOn(Service.prototype, 'stop').mockImplementationOnce(function (this: Service) {
-      sizeAtRedirect = sizeAt(eu);
-      this.stop();
-    });
-    await us.close();
-    expect(sizeAtRedirect).toBe(size);
-  });
-});
 
 describe('a Redis client', () => {
   /** Also returns the node's socket. The node reads it as a stream, as with TLS, which can end while it is paused. */
@@ -121,23 +69,6 @@ describe('a Redis client', () => {
 });
 
 describe('a paused write of the SDK', () => {
-  it('is completed before later writes if its client returns to the node', async () => {
-    const node = await aNode();
-    node.store.map('m').assign(FIELDS);
-    const wire = await Wire.to(urlOf(node));
-    const db = await aClient(wire.url);
-    const paused = pauseHalfway(node);
-    const writes = Promise.all([db.delete('m'), db.map('m').set('field0', 'new')]);
-    const resume = await paused;
-    const hello = vi.spyOn(Gateway.prototype, 'openSession');
-    wire.cut();
-    await vi.waitFor(() => expect(hello).toHaveBeenCalled());
-    resume();
-    expect(await writes).toEqual([true, undefined]);
-    expect(node.store.map('m').value()).toEqual({ field0: 'new' });
-    expect(node.status().clients.writes).toBe(2);
-  });
-
   it('is given up if its client leaves before it has changed anything', async () => {
     const node = await aNode();
     const wire = await Wire.to(urlOf(node));
@@ -158,8 +89,8 @@ describe('a paused write of the SDK', () => {
       const [us, eu] = await twoRegions();
       const wire = await Wire.to(urlOf(us));
       const db = await aClientAt(wire.url, urlOf(eu));
-      const paused = pauseHalfway(us);
-      const assigned = db.map('m').assign(FIELDS);
+      const paused = pauseWhen(() => us.status().clients.writes > 0);
+      const assigned = db.transaction((tx) => NAMES.slice(0, 100).forEach((name) => tx.map('m').set(name, 1)));
       const resume = await paused;
       wire.refusing = true;
       if (state === 'has') await cut(wire);
@@ -196,10 +127,11 @@ describe('a paused request over HTTP', () => {
 
   it.each([
     ['POST /v1/transaction', transaction],
-    ['GET /v1/maps/m', undefined],
+    ['GET /v1/keys', undefined],
   ])('is given up if its access token is revoked: %s', async (line, body) => {
     const node = await aClosedNode();
     node.store.map('m').assign(FIELDS);
+    for (const name of NAMES) node.store.increment(name);
     const authorization = `Bearer ${await aToken(node, 'web', ['read,write:*'])}`;
     const paused = pauseWhen(() => true);
     const answer = httpTo(urlOf(node))(line, body, { authorization }).catch((error: unknown) => error);

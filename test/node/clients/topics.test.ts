@@ -156,7 +156,7 @@ describe('a new subscriber of a large value', () => {
     const store = new Engine({ node: 'n', incarnation: 1, clock: () => 0 });
     const topics = new Topics({ store, internalErrors: new InternalErrors(silentLog), timers: new ManualTimers() });
     for (let n = 0; n < 3000; n++)
-      if (type === 'set') store.set('s').add(`${n}`);
+      if (type === 'set') store.set('s').add(`${n}`.padEnd(30));
       else store.collection('c').set(`${n}`, { n });
     const [target, operation] =
       type === 'set'

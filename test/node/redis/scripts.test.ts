@@ -1,6 +1,7 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { Interpreter } from '../../../src/node/frontends/redis/scripts/interpreter.js';
+import { SCRIPT_TIME } from '../../../src/node/frontends/redis/scripts/time-limit.js';
 import { administer, aClosedNode, aToken } from '../access/credentials.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
@@ -212,7 +213,10 @@ it('a script is not interrupted because the system pauses the process', async ()
 });
 
 it('an endless script is interrupted, and other clients continue', async () => {
-  // On a busy machine, a second of the processor would take much longer.
+  const { maxMs } = SCRIPT_TIME;
+  SCRIPT_TIME.maxMs = 200;
+  onTestFinished(() => void (SCRIPT_TIME.maxMs = maxMs));
+  // On a busy machine, that time of the processor would take much longer.
   const usage = vi.spyOn(process, 'cpuUsage').mockImplementation(() => ({ user: 1000 * performance.now(), system: 0 }));
   onTestFinished(() => usage.mockRestore());
   const other = await RawClient.open(url);
@@ -232,7 +236,7 @@ it('an endless script is interrupted, and other clients continue', async () => {
   for (const script of endless) {
     const reply = run(script);
     expect(await other.call('PING')).toBe('PONG');
-    expect(String(await reply)).toMatch('was interrupted after 1000 ms; what it has written remains');
+    expect(String(await reply)).toMatch('was interrupted after 200 ms; what it has written remains');
   }
   expect(await run('return redis.call("GET", "k")')).toBe('v');
   expect(await run('return string.rep("", 2^31 - 1)')).toBe('');

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { DirectSocket } from '../../../src/node/runtime/private-apis/node/direct-socket.js';
 import { Scripts } from '../../../src/node/frontends/redis/scripts/scripts.js';
-import { MAX_MS, TimeLimit } from '../../../src/node/frontends/redis/scripts/time-limit.js';
+import { SCRIPT_TIME, TimeLimit } from '../../../src/node/frontends/redis/scripts/time-limit.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from './raw-client.js';
@@ -78,7 +78,7 @@ it('WATCH notices the writes that Redis notices, also if they cancel each other 
     ['SADD k a; SADD other a', 'SMOVE other k a', false],
     ['ZADD k 1 a', 'ZADD k 1 a; ZREM k b', false],
     ['SET k text', 'INCR k; SETNX k 1; SET k2 1', false],
-    ['SET k 1', `MSET k 2 other ${tooLarge}`, false],
+    ['SET k 1', `MSET k 2 ${tooLarge} other`, false],
     ['SET k 1; DEL k', 'DEL k', false],
   ] as const) {
     await callAll(client!, `FLUSHALL; ${before}; WATCH k`);
@@ -182,9 +182,9 @@ describe('while a script exceeds busy-reply-threshold', () => {
     let ms = 0;
     vi.spyOn(performance, 'now').mockImplementation(() => ms);
     vi.spyOn(process, 'cpuUsage').mockImplementation(() => ({ user: 1000 * ms, system: 0 }));
-    const limit = new TimeLimit({ busyAfterMs: 100, answerOthers: () => (ms += 2 * MAX_MS) });
+    const limit = new TimeLimit({ busyAfterMs: 100, answerOthers: () => (ms += 2 * SCRIPT_TIME.maxMs) });
     const isOverAfter = (more: number): boolean => ((ms += more), limit.isOver());
-    const results = [50, 50, 50, MAX_MS].map(isOverAfter);
+    const results = [50, 50, 50, SCRIPT_TIME.maxMs].map(isOverAfter);
     vi.restoreAllMocks();
     expect(results).toEqual([false, false, false, true]);
   });

@@ -27,6 +27,8 @@ export interface TransportEvents {
    * follows. `send` still accepts messages meanwhile.
    */
   writable(link: number, isWritable: boolean): void;
+  /** The peer has begun or ended a long command, during which it sends nothing. */
+  busy?(link: number, isBusy: boolean): void;
   /** Called last, once per link, regardless of which side closed it. */
   closed(link: number): void;
 }

@@ -21,6 +21,7 @@ import type { DialCredentials } from './dial-attempt.js';
 import type { DialTarget } from './dial-target.js';
 import { Dialler } from './dialler.js';
 import { SURPLUS_CODES, Refusals } from './refusals.js';
+import { BUSY, signalPauses } from './busy-signal.js';
 import { Throttle } from './throttle.js';
 import type { Transport, TransportEvents } from './transport.js';
 
@@ -76,6 +77,9 @@ export class WebSocketTransport implements Transport {
   readonly #pace: MessagePace;
   #lastLink = 0;
   #isRetired = false;
+  readonly #stopSignals = signalPauses((signal) => {
+    for (const { socket } of this.#connections.values()) if (socket.readyState === WebSocket.OPEN) socket.ping(signal);
+  });
 
   constructor(events: TransportEvents, timers: Timers, log: NodeLog, options: TransportOptions = {}) {
     this.#events = events;
@@ -177,6 +181,7 @@ export class WebSocketTransport implements Transport {
 
   /** Sends pending messages, closes every connection, and stops dialling. */
   async stop(timeoutMs: number): Promise<void> {
+    this.#stopSignals();
     this.dialler.stop();
     await Promise.all(Array.from(this.#connections.values(), ({ socket }) => closeGracefully(socket, timeoutMs)));
   }
@@ -220,6 +225,7 @@ export class WebSocketTransport implements Transport {
   #listen(link: number, connection: Connection): void {
     const { socket } = connection;
     this.#pace.listen(socket, (data) => this.#events.received(link, data as Buffer));
+    socket.on('ping', (signal) => this.#events.busy?.(link, signal.toString() === BUSY));
     socket.on('error', (error) => {
       // A network error has no code. A code means an oversized or malformed message, for which "ws" closes the socket.
       const { code, error: message } = socketError(error);

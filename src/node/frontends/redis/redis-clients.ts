@@ -10,6 +10,7 @@ import { type ConnectionHost, RedisConnection } from './connections/connection.j
 import { Outputs } from './connections/output.js';
 import { textOfError } from './resp/redis-error.js';
 import { ReplyWriter } from './resp/reply-writer.js';
+import { applyEvictionScope } from './server/eviction.js';
 import { Server } from './server/server.js';
 import type { Service } from '../../service/service.js';
 import type { Frontend } from '../../service/frontend.js';
@@ -113,6 +114,16 @@ export class RedisClients implements Frontend {
       server.clients.delete(client.id);
     });
     if (session !== undefined) connection.placement?.adopt(session);
+  }
+
+  /** Extends the Redis settings to the partitions that have arrived. */
+  push(): void {
+    const { cluster, settings, tracking } = this.#server;
+    if (tracking.clientCount === 0 && settings.evictionScope === 'none') return;
+    for (const keyspace of cluster?.served() ?? []) {
+      applyEvictionScope(keyspace.store, settings.evictionScope);
+      if (tracking.clientCount > 0) tracking.report(keyspace);
+    }
   }
 
   disconnect(): void {

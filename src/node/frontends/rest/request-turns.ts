@@ -3,34 +3,23 @@
  * the `TurnQueue` that all clients share, and resumes in a later turn of the event loop.
  *
  * A connection executes one request at a time (../../http/request-order.ts), so at most one request waits for the end of a
- * pause. When the connection closes, its request is aborted. The exception is a write that has already changed data
- * ("half done"), which runs to its end.
+ * pause. When the connection closes, its request is aborted.
  */
 import type { Socket } from 'node:net';
 import { LATER, type Steps } from '../../../base/steps.js';
-import type { LongWrites } from '../../service/long-writes.js';
 import type { TurnQueue } from '../../runtime/turn-queue.js';
 import { TurnShare } from '../../runtime/turn-share.js';
 
 /** Executes a request, or begins it and returns the rest as a generator that can pause. It answers errors itself. */
 export type RequestWork = () => Steps<void> | undefined;
 
-/** The scheduler of each connection, and the long writes of the store that its latest request has used. */
-const connections = new WeakMap<Socket, { readonly turns: RequestTurns; longWrites: WeakRef<LongWrites> }>();
+const schedulers = new WeakMap<Socket, RequestTurns>();
 
-/**
- * The scheduler of a connection. All partitions share it, so a connection has one time slice.
- * @param longWrites is weak, because an idle connection must not keep the dropped copy of a partition in memory
- */
-export function turnsOf(socket: Socket, queue: TurnQueue, longWrites: WeakRef<LongWrites>): RequestTurns {
-  let connection = connections.get(socket);
-  if (connection === undefined) {
-    const isHalfDone = (): boolean => connections.get(socket)?.longWrites.deref()?.isHalfDone(socket) === true;
-    connection = { turns: new RequestTurns(socket, queue, { isHalfDone }), longWrites };
-    connections.set(socket, connection);
-  }
-  connection.longWrites = longWrites;
-  return connection.turns;
+/** The scheduler of a connection. All partitions share it, so a connection has one time slice. */
+export function turnsOf(socket: Socket, queue: TurnQueue): RequestTurns {
+  let turns = schedulers.get(socket);
+  if (turns === undefined) schedulers.set(socket, (turns = new RequestTurns(socket, queue)));
+  return turns;
 }
 
 export class RequestTurns {
@@ -48,13 +37,12 @@ export class RequestTurns {
   /** Work that was requested during the pause. */
   #next: RequestWork | undefined;
 
-  constructor(socket: Socket, turns: TurnQueue, longWrites: Pick<LongWrites, 'isHalfDone'>) {
+  constructor(socket: Socket, turns: TurnQueue) {
     this.#socket = socket;
     this.#turns = turns;
     this.#timeSlice = new TurnShare(turns);
     socket.once('close', () => {
       this.#next = undefined;
-      if (longWrites.isHalfDone(socket)) return;
       // The generator cleans up in its `finally` blocks.
       this.#interrupted?.return();
       this.#interrupted = undefined;

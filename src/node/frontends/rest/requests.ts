@@ -96,7 +96,6 @@ const WRITE_BLOB = operationCode('blob', 'write');
 
 export class DataRequests implements Frontend {
   readonly #host: DataHost;
-  readonly #longWrites: WeakRef<Service['longWrites']>;
   /** The requests that `#closeWhenCredentialsEnd` has already registered. */
   readonly #followed = new WeakSet<IncomingMessage>();
   /** Caches the answers for small blobs, by URL. */
@@ -111,7 +110,6 @@ export class DataRequests implements Frontend {
   constructor(host: DataHost) {
     this.#host = host;
     this.#recentReads = new RecentReads(host.readOrder);
-    this.#longWrites = new WeakRef(host.service.longWrites);
     this.#longBodies = new LongBodies(host.connectionMemory);
     this.#values = new ValueAnswers(host.service.store, host.connectionMemory);
     this.#streams = new EventStreams(host.service, host.connectionMemory);
@@ -232,7 +230,7 @@ export class DataRequests implements Frontend {
   }
 
   #turnsOf({ request: { socket } }: Exchange): RequestTurns {
-    return turnsOf(socket, this.#host.service.turns, this.#longWrites);
+    return turnsOf(socket, this.#host.service.turns);
   }
 
   *#answeringErrors(exchange: Exchange, rest: Steps<void>, work: () => Steps<void> | undefined): Steps<void> {

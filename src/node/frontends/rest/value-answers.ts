@@ -18,6 +18,7 @@ import type { Steps } from '../../../base/steps.js';
 import { Op, typeOf } from '../../../protocol/methods.js';
 import { totalLength, type Pieces } from '../../../protocol/pieces.js';
 import type { Engine } from '../../../store/engine.js';
+import { readAtOnce } from '../../service/one-moment.js';
 import { performRead } from '../../service/operations.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { type Attempt, LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
@@ -109,7 +110,11 @@ export class ValueAnswers {
     // The entries of a map arrive as batches of pairs, which only the stepwise encoder turns into a JSON object.
     const isMap = customRead === undefined && operation.code === Op.map.entries;
     const json = isMap ? undefined : shortJson(value);
-    if (json === undefined) return prepareLongJson(response, jsonAttempt(this.#memory, value, isMap), headers);
+    if (json === undefined) {
+      const encoding = jsonAttempt(this.#memory, value, isMap);
+      const attempt = customRead === undefined ? readAtOnce(this.#store, operation.code, value, encoding) : encoding;
+      return prepareLongJson(response, attempt, headers);
+    }
     const body = `${json}\n`;
     send(response, body, JSON_TYPE, headers);
     if (stamp !== undefined) remember(urlRead, { stamp, headers, body });

@@ -22,7 +22,7 @@ import type { IncomingMessage } from 'node:http';
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { MerganserError } from '../../../base/error.js';
 import { checkKnown } from '../../../base/known-options.js';
-import { isSteps, type Steps } from '../../../base/steps.js';
+import { isSteps, type Steps, wrapEachStep } from '../../../base/steps.js';
 import { compareUtf16 } from '../../../base/text-order.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import { isShare, Op } from '../../../protocol/methods.js';
@@ -174,21 +174,22 @@ export class WriteRequest {
 
   /**
    * Applies a command. Between two steps, a long write is aborted with:
-   *   - SHUTTING_DOWN if the node stops, unless the write is *half done*, which means that it has changed data
+   *   - SHUTTING_DOWN if the node stops
    *   - NOT_READY if another node has executed the same request meanwhile (`hasMoved`)
    */
   #writeAbortably(command: Command, session?: ClientSession): Steps<Reply> | Reply {
-    const { longWrites, slowLog } = this.#service;
+    const { slowLog } = this.#service;
     const { socket } = this.#request;
     const { operation, target } = command;
     const reply = slowLog.time(operation.code, target.key, socket.remoteAddress ?? '', () =>
       this.#applyToStore(command, session),
     );
     if (!isSteps(reply)) return reply;
-    return longWrites.track(socket, reply, () => {
-      if (!longWrites.isHalfDone(socket)) this.#checkServing();
+    return wrapEachStep(reply, (step) => {
+      this.#checkServing();
       if (session?.hasMoved(ONLY_WRITE) === true)
         throw new MerganserError('NOT_READY', 'another node has executed this request; repeat it to get the result');
+      return step();
     });
   }
 

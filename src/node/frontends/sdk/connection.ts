@@ -33,7 +33,7 @@
  *
  * Invariant: no request waits unless the outlet is busy, or the client must first answer a ping (`requirePong`).
  *
- * When the connection ends, everything that waits is dropped, except a write that is half done (long-writes.ts).
+ * When the connection ends, everything that waits is dropped.
  *
  * The writes before an interruption become visible earlier than the rest of the message. An unreadable message ends the
  * connection, because nothing after it can be trusted.
@@ -109,8 +109,6 @@ export class ClientConnection implements RequestConnection {
   #isPushScheduled = false;
   /** Set by `fail` or `closed`. No further message is executed, although the socket may still be open. */
   #isClosed = false;
-  /** The callback that was passed to `closed`. `#closeAndDropWork` calls and clears it. */
-  #onEnded: (() => void) | undefined;
   /** Undefined between two messages. */
   #currentMessageArrivedAt: number | undefined;
   /** The time of the last message from the client, or of the last sign of life during long work. */
@@ -237,8 +235,7 @@ export class ClientConnection implements RequestConnection {
       this.#runAndAnswer(() => this.#executeBacklog(message));
       this.#pauseIfTimeIsUp();
     }
-    // A closed connection may have been completing a half-done write. Try again to clean up.
-    if (this.#isClosed) return this.#closeAndDropWork();
+    if (this.#isClosed) return;
     if (this.#outlet.isPaused) this.#queuePongIfDue();
     this.push();
   }
@@ -248,9 +245,7 @@ export class ClientConnection implements RequestConnection {
     // After a suspension, a write waits for the client's pong. The client may have left and repeated the write at
     // another node, and the changes of that node may not have arrived here yet.
     if (write !== undefined && this.#expectedPong !== undefined) return false;
-    // If the connection has closed or the node stops, only a write that has already changed data goes on.
-    const isEnding = this.#isClosed || this.#outlet.isStopping;
-    return !isEnding || write?.mustComplete() === true;
+    return !this.#isClosed && !this.#outlet.isStopping;
   }
 
   /** Executes a message, or the rest of it, until it is done or interrupted. */
@@ -440,7 +435,7 @@ export class ClientConnection implements RequestConnection {
 
   /**
    * Executes no further requests, because the node stops. The client repeats them at another node, including an
-   * interrupted operation. Only a write that is half done continues: the node completes it before it disconnects.
+   * interrupted operation.
    */
   stopExecuting(): void {
     this.#outlet.stopExecuting();
@@ -534,27 +529,18 @@ export class ClientConnection implements RequestConnection {
    * @param onEnded called once the connection executes nothing any more
    */
   closed(onEnded: () => void): void {
-    this.#onEnded = onEnded;
     this.#closeAndDropWork();
+    this.#requests.closed();
+    onEnded();
   }
 
-  /**
-   * Drops all work, and calls `#onEnded` if the socket has closed. If a write must be completed first, only the waiting
-   * messages are dropped, and `#resume` calls this method again later.
-   */
   #closeAndDropWork(): void {
     this.#isClosed = true;
     this.router?.close();
     this.#waitingMessages = [];
     const operation = this.#longOperation;
-    if (operation !== undefined && this.#mayContinue(operation)) return;
     this.#longOperation = undefined;
     // The generator cleans up in its `finally` blocks.
     operation?.steps.return(undefined);
-    const onEnded = this.#onEnded;
-    if (onEnded === undefined) return;
-    this.#onEnded = undefined;
-    this.#requests.closed();
-    onEnded();
   }
 }

@@ -19,8 +19,6 @@ export interface SteppedOperation {
   readonly usedBytes?: () => number;
   /** Absent if the operation changes nothing. */
   readonly write?: {
-    /** Whether the write has already changed data, and must finish even if its client has left or the node stops. */
-    mustComplete(): boolean;
     /**
      * Called after each pause. Throws NOT_READY if the client has moved to another node meanwhile, and that node has
      * executed the retried write.

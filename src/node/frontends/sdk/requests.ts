@@ -28,6 +28,7 @@ import { checkOperation } from '../../access/operations.js';
 import { NO_PERMISSIONS, type Permissions } from '../../access/permissions.js';
 import { type Attempt, knownBytes, LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
 import { isCollectionRead, restorePolicy } from '../../service/collections.js';
+import { readAtOnce } from '../../service/one-moment.js';
 import { concernsSnapshots, performRead } from '../../service/operations.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { isWait, ReplicationWaits } from '../../service/replication-waits.js';
@@ -141,12 +142,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     // Forget the outcomes of the writes for which the client has received an answer.
     session.acknowledge(hello.acked);
     this.#writes = new ClientWrites(session, identity.permissions, this.#service, this.#connection);
-    const welcome = (): void => this.#welcome(session, isCurrent);
-    if (!this.#service.longWrites.isHalfDone(session)) return welcome();
-    // The session's previous connection is still completing a long write. Delay the welcome until that write is done,
-    // because the client would otherwise retry it while it runs.
-    const failed = (error: MerganserError): void => this.#connection.fail(error);
-    this.#connection.runInSteps({ steps: this.#service.longWrites.waitFor(session), done: welcome, failed });
+    this.#welcome(session, isCurrent);
   }
 
   #closeWhenAccessEnds(identity: Identity): void {
@@ -331,7 +327,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#loadingReads++;
     try {
       await loading;
-      const read = (): Attempt<Pieces> => encodingOf(this.#executeRead(target, operation), new ValueEncoder());
+      const read = (): Attempt<Pieces> => {
+        const value = this.#executeRead(target, operation);
+        return readAtOnce(this.#service.store, operation.code, value, encodingOf(value, new ValueEncoder()));
+      };
       const pieces = await new Turn().run(this.#service.connectionMemory.readPace.run(read(), read));
       // A later session on this connection may have other permissions.
       if (writes === this.#writes) answers.encodedReadDone(id, pieces);
@@ -371,9 +370,11 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const { slowLog } = this.#service;
     const { readPace } = this.#service.connectionMemory;
     const encoder = new ValueEncoder();
+    const encode = (result: unknown): Attempt<Pieces> =>
+      readAtOnce(this.#service.store, operation.code, result, encodingOf(result, encoder));
     const began = performance.now();
     this.#connection.runInSteps({
-      steps: readPace.run(encodingOf(value, encoder), () => encodingOf(this.#executeRead(target, operation), encoder)),
+      steps: readPace.run(encode(value), () => encode(this.#executeRead(target, operation))),
       done: (pieces) => answers.encodedReadDone(id, pieces as Pieces),
       failed: (error) => answers.readFailed(id, error.code, error.message),
       ended: () => slowLog.note(operation.code, target.key, performance.now() - began, address),

@@ -33,7 +33,7 @@ import type { Operation } from '../../../protocol/operands.js';
 import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import { takeDocument } from '../../service/collections.js';
-import { performWrite, writeAfterExpiry } from '../../service/operations.js';
+import { performWrite } from '../../service/operations.js';
 import { RefusedPolicies } from './refused-policies.js';
 import type { RequestConnection } from './request-connection.js';
 import { type ClientSession, describeCode } from '../../service/session.js';
@@ -135,7 +135,6 @@ export class ClientWrites {
       // refused that declaration (`noteRefusal` below), it must refuse these writes too.
       this.#refusedPolicies?.check(target.key, operation);
       const result = mustCountOnce ? this.#incrementOnce(target, operation) : this.#perform(target, operation);
-      // A long write returns a generator, which runs over several turns.
       if (isSteps(result)) return this.#continueInSteps(number, result as Steps<unknown>, operation.code, target.key);
       this.#completeWrite(number, result, operation.code, target.key);
     } catch (error) {
@@ -203,8 +202,8 @@ export class ClientWrites {
     if (operation.code === Op.store.take) return this.#takeDocument(operation);
     if (!isShare(operation.code)) return performWrite(store, target, operation);
     // A write to a gauge or presence changes the session's *share*, the part of the value that is removed when the
-    // session ends. `writeAfterExpiry` first removes a large expired key of the same name, if there is one.
-    return writeAfterExpiry(store, target, () => this.session.writeShare(target, operation));
+    // session ends.
+    return this.session.writeShare(target, operation);
   }
 
   /** Increments a counter for a session with `exactlyOnce`: the number of the write keeps it from counting twice. */
@@ -234,21 +233,16 @@ export class ClientWrites {
   /** Executes a long write. Later writes wait until it is done. */
   #continueInSteps(number: number, steps: Steps<unknown>, code: number, key: string): void {
     const { session } = this;
-    const { longWrites, slowLog } = this.#service;
+    const { slowLog } = this.#service;
     const { address } = this.#connection;
     const began = performance.now();
     this.#connection.runInSteps({
-      steps: longWrites.track(session, steps),
-      waitsFor: () => this.#loading,
-      write: {
-        // A write that has already changed data must finish even if its client leaves or the node stops. The exception
-        // is a session that has *moved*: the client has failed over, and another node has continued the session.
-        mustComplete: () => longWrites.isHalfDone(session) && !session.hasMoved(number),
-        checkNotMoved: () => session.checkNotMoved(number),
-      },
+      steps,
+      write: { checkNotMoved: () => session.checkNotMoved(number) },
       done: (result) => this.#completeWrite(number, result, code, key),
       failed: (error) => this.#refuse(number, error),
       ended: () => {
+        if (performance.now() - began > 1) this.#connection.checkTimeNext();
         // If the write has paused, `finishTurn` has already saved the session with a `done` that excludes it. Request
         // another save, or other nodes would execute the write again after a failover.
         this.#hasUnsavedResults = true;

@@ -9,6 +9,7 @@ import type { Client } from '../connections/client.js';
 import { atLeast, type Commands, type Context, withSubcommands } from '../execution/command.js';
 import { NOT_INTEGER, RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
+import { TRACKING } from './tracking.js';
 
 /**
  * The types of clients in CLIENT LIST and CLIENT KILL. The last three concern Redis' replication and match no client.
@@ -21,6 +22,7 @@ const MAX_NAME_CHARACTERS = 1024;
 type Filter = (client: Client) => boolean;
 
 const SUBCOMMANDS: Commands = {
+  ...TRACKING,
   id: { arity: 2, run: ({ client, reply }) => reply.integer(client.id) },
   getname: { arity: 2, run: ({ client, reply }) => reply.bulk(client.name === '' ? undefined : client.name) },
   setname: {

@@ -56,7 +56,8 @@ export const CONNECTION: Commands = {
     allowsAnonymous: true,
     isNeverQueued: true,
     isForSubscribers: true,
-    run({ client, reply }) {
+    run({ server, client, reply }) {
+      server.tracking.stop(client);
       client.reset();
       reply.respVersion = client.respVersion;
       reply.status('RESET');

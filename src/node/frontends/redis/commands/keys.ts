@@ -222,7 +222,11 @@ function remove({ store, strings, reply }: Context, request: Request): void {
   let count = 0;
   for (let i = 1; i < request.count; i++) {
     const key = request.key(i);
-    if (store.type(key) === undefined) continue;
+    if (store.type(key) === undefined) {
+      // A value that was evicted here can still exist in other regions.
+      if (store.replica.caches !== undefined) store.delete(key);
+      continue;
+    }
     count++;
     strings.delete(key);
   }
@@ -249,6 +253,7 @@ function flush(context: Context, request: Request, databases: readonly number[])
       forEachKey(store, database, markOf(database), (key) => {
         if (hasOwnContent(store, key)) strings.delete(key);
       });
+  context.server.tracking.invalidateAll();
   context.reply.ok();
 }
 

@@ -14,6 +14,7 @@ import {
   KEY_OF_SUBCOMMAND,
   withSubcommands,
 } from '../execution/command.js';
+import { applyEvictionScope } from '../server/eviction.js';
 import { infoText } from '../server/info.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -22,6 +23,7 @@ import { REDIS_VERSION } from '../server/redis-version.js';
 import { COMMAND } from './command-info.js';
 import type { Service } from '../../../service/service.js';
 import { countForWait, levelOfWait } from '../../../cluster/durability.js';
+import { SAVING } from './saving.js';
 
 export const SERVER: Commands = {
   info: {
@@ -53,6 +55,7 @@ export const SERVER: Commands = {
   slowlog: withSubcommands(() => SLOWLOG),
   latency: withSubcommands(() => LATENCY),
   module: withSubcommands(() => MODULE),
+  ...SAVING,
   save: refused('a node with `--data` saves all the time, and `merganser backup` writes a backup'),
   shutdown: refused('the signal SIGTERM stops a node'),
 };
@@ -87,6 +90,7 @@ function waitForRegions({ server, route, client, reply }: Context, request: Requ
   if (client.hasWritesElsewhere) store.withoutMemoryCheck(() => store.reservedRegister('redis/wait').set(store.dot));
   client.hasWritesElsewhere = false;
   const used = (): Service[] => [server.keyspace, ...(route?.used() ?? [])].map(({ service }) => service);
+  // The map is weak, because a copy may be dropped during the wait.
   const lastWrites = new WeakMap(used().map((service) => [service, service.store.dot]));
   let ofMoved = Number.POSITIVE_INFINITY;
   const count = (): number => {
@@ -149,6 +153,7 @@ const CONFIG: Commands = {
         wanted.set(request.word(i), request.text(i + 1));
       }
       server.settings.change(wanted);
+      for (const { store } of server.keyspaces) applyEvictionScope(store, server.settings.evictionScope);
       reply.ok();
     },
   },

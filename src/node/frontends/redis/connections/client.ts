@@ -121,6 +121,9 @@ export class Client {
   /** Set during WAIT. Called when a partition that the client has used leaves this node. */
   onUsedCopyEnd: (() => void) | undefined;
 
+  /** Set by CLIENT CACHING, for the next command, transaction or script. */
+  hasCachingException = false;
+
   // The transaction.
 
   /** The requests since MULTI; undefined outside of a transaction. */

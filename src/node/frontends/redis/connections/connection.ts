@@ -211,6 +211,7 @@ export class RedisConnection implements ClientConnection, Movable {
     this.#output.flush();
     this.#dropCredentials();
     this.client.endTransaction();
+    this.#host.server.tracking.stop(this.client);
     this.client.streamReaders.end();
     this.#replyTurn?.return();
     this.#replyTurn = undefined;
@@ -404,6 +405,7 @@ export class RedisConnection implements ClientConnection, Movable {
   }
 
   #receive(bytes: Buffer): void {
+    this.#host.server.statistics.inputBytes += bytes.length;
     if (this.isEnding) return;
     if (this.placement?.relay !== undefined) return this.placement.relay.send(bytes);
     this.#reader.add(bytes);
@@ -533,6 +535,7 @@ export class RedisConnection implements ClientConnection, Movable {
       return this.#repeatLater(modeBefore);
     }
     server.commandCount++;
+    client.hasCachingException &&= client.queue !== undefined || client.lastCommand.startsWith('client|');
     if (outcome !== undefined) this.#block(outcome, isSilent);
     if (this.#loginPenaltyMs > 0) this.#delayReplies();
     this.#sendOwnMessages();
@@ -702,6 +705,7 @@ export class RedisConnection implements ClientConnection, Movable {
    */
   #write(bytes: Buffer): boolean {
     if (bytes.length === 0 || !this.isReachable) return true;
+    this.#host.server.statistics.outputBytes += bytes.length;
     const isSent = this.#direct.write(bytes);
     if (isSent) return true;
     if (!this.#isOutputFull && this.#host.server.connectionMemory.readPace.isFull(this.#socket.writableLength)) {

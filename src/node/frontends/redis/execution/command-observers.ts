@@ -71,13 +71,28 @@ export function withObservedChanges(
 /** Adds a command that has just ended to the slow log, if it was slow. */
 export function noteDuration(
   { client, server }: Context,
-  { code, command }: NamedCommand,
+  { name, code, command }: NamedCommand,
   request: Request,
   ms: number,
 ): void {
   const { slowLog } = server.service;
+  server.statistics.of(name).ms += ms;
   if (ms < slowLog.thresholdMs) return;
   const keyPosition = command.keys?.first ?? 0;
   const hasKey = keyPosition > 0 && keyPosition < request.count;
   slowLog.note(code, hasKey ? request.key(keyPosition) : '', ms, client.connection.address);
+}
+
+/** Counts the keys of a read as hits or misses, and remembers them for a client that caches them. */
+export function noteReads(
+  { server, store, client }: Context,
+  { command, isWrite }: NamedCommand,
+  request: Request,
+): void {
+  if (isWrite || command.keys === undefined || command.effects === undefined || command.isNeverQueued === true) return;
+  for (const i of keyPositionsIn(request, command.keys)) {
+    const key = request.key(i);
+    server.statistics.countLookup(store.type(key) !== undefined);
+    server.tracking.noteRead(client, key);
+  }
 }

@@ -8,7 +8,14 @@
  */
 import { assert } from '../../../../base/assert.js';
 import { auditCommand } from '../server/audit.js';
-import { countCommand, noteDuration, observeChanges, showMonitors, withObservedChanges } from './command-observers.js';
+import {
+  countCommand,
+  noteDuration,
+  noteReads,
+  observeChanges,
+  showMonitors,
+  withObservedChanges,
+} from './command-observers.js';
 import { acceptsCount, type Blocked, type Context } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
 import { addItems, checkMaxMemory } from './full-memory.js';
@@ -20,6 +27,8 @@ import { checkPermissions } from './request-keys.js';
 const MAX_QUOTED_CHARACTERS = 128;
 /** The error for an unknown command quotes at most this many arguments. */
 const MAX_QUOTED_ARGUMENTS = 20;
+/** The reply for a missing string is shorter than that for any value. */
+const MAX_NULL_BYTES = 5;
 
 /** The outcome of a request that has had no effect, and must be repeated in a later turn. */
 export const NOT_READY = 'not ready';
@@ -33,8 +42,9 @@ export function execute(
   request: Request,
   isRepeated = false,
 ): Blocked | typeof NOT_READY | undefined {
-  const { client, reply } = context;
+  const { client, reply, server } = context;
   const replyStart = reply.size;
+  let isAccepted = false;
   let named: NamedCommand | undefined;
   // The database that the client has chosen with SELECT is a prefix of its keys in the store.
   request.keyPrefix = client.keyPrefix;
@@ -47,23 +57,31 @@ export function execute(
     if (context.route !== undefined && !context.route.enter(command, request)) return NOT_READY;
     const isQueued = client.queue !== undefined && command.isNeverQueued !== true;
     if (!isQueued && command.isReady?.(context) === false) return NOT_READY;
+    const isPlain = allowsFastPath(context);
+    if (!isPlain || command.runQuickly === undefined) {
+      checkPermissions(client.permissions, command, request);
+      checkMaxMemory(context, request);
+    }
+    isAccepted = !isQueued;
     if (!isRepeated) {
       countCommand(context, named, request);
       showMonitors(context, command, request);
     }
-    if (command.runQuickly !== undefined && allowsFastPath(context) && command.runQuickly(context, request)) {
+    if (isPlain && command.runQuickly?.(context, request) === true) {
+      if (!named.isWrite) server.statistics.countLookup(reply.size - replyStart > MAX_NULL_BYTES);
       request.wasQuick = true;
       return undefined;
     }
-    checkPermissions(client.permissions, command, request);
-    checkMaxMemory(context, request);
     if (!isQueued) return runObserved(context, named, request);
     if (command.mustRunAlone === true) throw new RedisError('ERR Command not allowed inside a transaction');
     client.enqueue(request);
     reply.status('QUEUED');
   } catch (error) {
     reply.truncate(replyStart);
-    if (named !== undefined) auditCommand(context, named, error);
+    if (named !== undefined) {
+      auditCommand(context, named, error);
+      server.statistics.of(named.name)[isAccepted ? 'failed' : 'rejected']++;
+    }
     // As in Redis, a request that fails to be queued makes EXEC refuse the whole transaction.
     if (client.queue !== undefined && named?.command.isNeverQueued !== true) client.markTransactionFailed();
     replyError(context, error);
@@ -85,7 +103,9 @@ export function executeNested(context: Context, request: Request): void {
 /** Runs a command that has passed all checks. At its end, reports its changes, its duration and its audit entry. */
 function runObserved(context: Context, named: NamedCommand, request: Request): Blocked | undefined {
   const { command } = named;
-  const { store } = context;
+  const { client, keyspace, server, store } = context;
+  const isTracked = server.tracking.clientCount > 0 && command.effects !== undefined;
+  if (isTracked) server.tracking.report(keyspace);
   const began = performance.now();
   try {
     return store.replica.moment.run(() => {
@@ -94,6 +114,7 @@ function runObserved(context: Context, named: NamedCommand, request: Request): B
         command.addsItems === true
           ? addItems(store, request.count, request.usedBytes, () => command.run(context, request))
           : command.run(context, request);
+      noteReads(context, named, request);
       if (blocked === undefined) {
         auditCommand(context, named);
         noteChanges?.();
@@ -104,6 +125,7 @@ function runObserved(context: Context, named: NamedCommand, request: Request): B
       return attempt(context, waiting) ? undefined : waiting;
     });
   } finally {
+    if (isTracked) server.tracking.report(keyspace, client);
     noteDuration(context, named, request, performance.now() - began);
   }
 }
@@ -115,6 +137,7 @@ function allowsFastPath({ client, server }: Context): boolean {
     client.permissions.mayUseAllKeys &&
     server.settings.maxMemory === 0 &&
     !server.keyEvents.isEnabled &&
+    server.tracking.clientCount === 0 &&
     !server.service.slowLog.timesSmallWrites
   );
 }

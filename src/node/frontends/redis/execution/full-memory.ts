@@ -20,6 +20,7 @@
 import { MerganserError } from '../../../../base/error.js';
 import { checkCapacity } from '../../../../store/capacity.js';
 import type { Engine } from '../../../../store/engine.js';
+import { evictDownTo } from '../server/eviction.js';
 import { type Context, subcommandOf } from './command.js';
 import { sumOver } from '../keys/keyspace.js';
 import { RedisError, textOfError } from '../resp/redis-error.js';
@@ -106,6 +107,11 @@ export function checkMaxMemory(context: Context, request?: Request): void {
   if (!isAboveMaxMemory(context)) return;
   const { client, server } = context;
   if (client.isInExec || client.ignoresMaxMemory || server.scripts.hasWritten) return;
+  // No key may vanish within a script.
+  if (server.settings.evictionScope !== 'none' && !client.isInScript) {
+    evictDownTo(server.keyspaces, server.settings.maxMemory);
+    if (!isAboveMaxMemory(context)) return;
+  }
   if (request === undefined || addsData(context, request)) throw new RedisError(ABOVE_MAX_MEMORY);
 }
 

@@ -21,6 +21,8 @@ export class Keyspace {
   lastRedirectedClient = 0;
   /** Whether a Redis client has used this copy of a partition. */
   wasUsed = false;
+  /** Whether BGSAVE waits for the disk. */
+  isSaving = false;
   /** Ends a member that a client with this identity has announced at a previous master. */
   supersedeMember: ((key: string, member: string, client: string) => void) | undefined;
 

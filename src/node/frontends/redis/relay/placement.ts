@@ -127,8 +127,8 @@ export class Placement {
 
   #move(path: readonly string[]): void {
     const { client, server } = this.#context;
-    // A client relies on its shares for as long as its connection lasts, so the connection must end with them.
-    if (client.hasSharesAt(server.service)) return client.connection.end();
+    // A client relies on its shares and its cache for as long as its connection lasts, so it must end with them.
+    if (this.#hasLocalState) return client.connection.end();
     const session = encodeSession(this.#context);
     if (this.#guest !== undefined) return this.#guest.sendHome(session, this.#connection.vacate());
     const tunnel = this.#primaries.neighbours.open(path);
@@ -148,6 +148,11 @@ export class Placement {
   /** With partitions, clients of the global port are not relayed to the primary region, but get MOVED. */
   get #isRedirected(): boolean {
     return this.#context.route !== undefined && !this.#primaries.isInPrimaryRegion;
+  }
+
+  get #hasLocalState(): boolean {
+    const { client, server } = this.#context;
+    return client.hasSharesAt(server.service) || server.tracking.optionsOf(client) !== undefined;
   }
 
   get #placeOfPort(): Place {
@@ -193,8 +198,7 @@ export class Placement {
     if (!client.readsLocally || request === undefined) return false;
     const isBound = client.queue !== undefined || client.watched.size > 0 || client.isSubscribed;
     const named = findCommand(request);
-    if (named === undefined || isBound || client.hasSharesAt(server.service) || server.monitors.has(client))
-      return false;
+    if (named === undefined || isBound || this.#hasLocalState || server.monitors.has(client)) return false;
     const { name, command } = findSubcommand(named, request) ?? named;
     const isRead = command.effects?.includes('read') === true && !changesData(command) && !NO_READS.test(name);
     return isRead || ALSO_READS.test(name);

@@ -21,7 +21,7 @@ import { type CompiledLua, compileLua } from './lua-module.js';
 import { plainAt, type Plain } from './plain-values.js';
 import { writeResult } from './replies.js';
 import { SourceCache } from './source-cache.js';
-import { type BusyReplies, MAX_MS, TimeLimit } from './time-limit.js';
+import { type BusyReplies, SCRIPT_TIME, TimeLimit } from './time-limit.js';
 
 /** The least recently used interpreters beyond this number are closed. */
 const MAX_INTERPRETERS = 64;
@@ -105,7 +105,8 @@ export class Scripts {
   kill({ credential, permissions }: Client): void {
     if (this.#timeLimit === undefined) throw new RedisError('NOTBUSY No scripts in execution right now.');
     if (credential !== this.#currentCommand?.credential) permissions.checkAdmin();
-    if (this.hasWritten) throw new RedisError(`UNKILLABLE the script has changed data; it ends within ${MAX_MS} ms`);
+    if (this.hasWritten)
+      throw new RedisError(`UNKILLABLE the script has changed data; it ends within ${SCRIPT_TIME.maxMs} ms`);
     this.#timeLimit.isKilled = true;
   }
 
@@ -138,7 +139,9 @@ export class Scripts {
       this.#withInterpreter(credential, (interpreter) => interpreter.compile(hash, source));
     } catch (error) {
       if (!(error instanceof ScriptTimeout)) throw error;
-      throw new RedisError(`ERR compiling the script was interrupted after ${MAX_MS} ms; send a shorter one`);
+      throw new RedisError(
+        `ERR compiling the script was interrupted after ${SCRIPT_TIME.maxMs} ms; send a shorter one`,
+      );
     }
     this.sources.add(hash, source);
     return hash;
@@ -181,7 +184,7 @@ export class Scripts {
       const isStackOverflow = error instanceof RangeError;
       if (!isStackOverflow && !(error instanceof ScriptTimeout)) throw error;
       if (this.#timeLimit?.isKilled === true) throw new RedisError(`ERR Script killed by user. script: ${hash}`);
-      const cause = isStackOverflow ? 'because it needs too much stack' : `after ${MAX_MS} ms`;
+      const cause = isStackOverflow ? 'because it needs too much stack' : `after ${SCRIPT_TIME.maxMs} ms`;
       throw new RedisError(`ERR script ${hash} was interrupted ${cause}; what it has written remains`);
     }
   }

@@ -4,9 +4,10 @@
  *
  * Cost: one clock reading per check. Only a long script also makes a system call for the CPU time.
  */
+import { longWork } from '../../../../base/long-work.js';
 
 /** The limit for one command. It includes compiling the script, and converting its arguments and result. */
-export const MAX_MS = 1000;
+export const SCRIPT_TIME: { maxMs: number } = { maxMs: 20_000 };
 /** To spare short scripts the system call, this first part of the elapsed time simply counts as CPU time. */
 const UNMEASURED_MS = 10;
 /** Other clients are answered every `ANSWER_MS`, or less often if that would take over a tenth of the time. */
@@ -38,6 +39,7 @@ export class TimeLimit {
 
   /** Whether the script must stop. The interpreter calls this regularly, so it also answers other clients when due. */
   isOver(): boolean {
+    longWork.noteProgress();
     const now = performance.now();
     if (now >= this.#answerAt) {
       this.#busy?.answerOthers();
@@ -50,7 +52,7 @@ export class TimeLimit {
     if (now <= this.#checkAt) return false;
     const { user, system } = process.cpuUsage();
     const cpuMs = (user + system) / 1000;
-    this.#cpuDeadlineMs ??= cpuMs + MAX_MS - UNMEASURED_MS;
+    this.#cpuDeadlineMs ??= cpuMs + SCRIPT_TIME.maxMs - UNMEASURED_MS;
     const leftMs = this.#cpuDeadlineMs - cpuMs;
     // The script cannot use up its remaining CPU time in less elapsed time, so no reading is needed before then.
     this.#checkAt = now + leftMs;

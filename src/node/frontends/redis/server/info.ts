@@ -22,36 +22,47 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     uptime_in_seconds: Math.floor((Date.now() - startedAt) / 1000),
     uptime_in_days: Math.floor((Date.now() - startedAt) / 86_400_000),
   }),
-  Clients: ({ clients, keyspaces }) => ({
+  Clients: ({ clients, keyspaces, tracking }) => ({
     connected_clients: clients.size,
+    tracking_clients: tracking.clientCount,
     blocked_clients: sumOver(keyspaces, ({ waiting }) => waiting.count),
     total_blocking_keys: sumOver(keyspaces, ({ waiting }) => waiting.keyCount),
     // The keys that would unblock a client by being deleted.
     total_blocking_keys_on_nokey: sumOver(keyspaces, ({ waiting }) => waiting.neededKeyCount),
   }),
   Memory: ({ keyspaces, scripts, settings }) => ({
-    used_memory: sumOver(keyspaces, ({ store }) => store.bytes),
-    used_memory_rss: process.memoryUsage.rss(),
+    ...sizeFields(
+      'used_memory',
+      sumOver(keyspaces, ({ store }) => store.usedBytes),
+    ),
+    ...sizeFields('used_memory_rss', process.memoryUsage.rss()),
     number_of_cached_scripts: scripts.size,
-    maxmemory: settings.maxMemory,
-    maxmemory_policy: 'noeviction',
+    ...sizeFields('maxmemory', settings.maxMemory),
+    maxmemory_policy: settings.evictionPolicy,
   }),
-  Persistence: ({ cluster, refusal, keyspace, keyspaces }) => ({
+  Persistence: ({ cluster, refusal, keyspace, keyspaces, savedAt }) => ({
     // `refusal` is set while the node serves no clients, for any reason.
     // Clients wait while this is 1, so a cluster node that stops could not redirect them.
     loading: refusal === undefined || (cluster !== undefined && refusal.code === 'SHUTTING_DOWN') ? 0 : 1,
     rdb_changes_since_last_save: 0,
-    rdb_last_save_time: 0,
+    rdb_bgsave_in_progress: keyspaces.some(({ isSaving }) => isSaving) ? 1 : 0,
+    rdb_last_save_time: Math.floor(savedAt / 1000),
     aof_enabled: keyspace.service.durability.copies.isOnDisk === undefined ? 0 : 1,
     aof_last_write_status: [keyspace, ...keyspaces].some(({ service }) => service.durability.copies.hasDiskFailed)
       ? 'err'
       : 'ok',
   }),
-  Stats: ({ connectionCount, commandCount, commandRate, errorCounts, keyspaces }) => ({
+  Stats: ({ connectionCount, commandCount, commandRate, errorCounts, keyspaces, statistics, tracking }) => ({
     total_connections_received: connectionCount,
     total_commands_processed: commandCount,
     instantaneous_ops_per_sec: commandRate.perSecond(commandCount, performance.now()),
     expired_keys: sumOver(keyspaces, ({ store }) => store.replica.expiryIndex.expired),
+    evicted_keys: sumOver(keyspaces, ({ store }) => store.replica.caches?.evicted ?? 0),
+    keyspace_hits: statistics.hits,
+    keyspace_misses: statistics.misses,
+    total_net_input_bytes: statistics.inputBytes,
+    total_net_output_bytes: statistics.outputBytes,
+    tracking_total_keys: tracking.keyCount,
     total_error_replies: errorCounts.total,
   }),
   Replication: () => ({ role: 'master', connected_slaves: 0 }),
@@ -60,6 +71,7 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     const seconds = (microseconds: number): string => (microseconds / 1e6).toFixed(6);
     return { used_cpu_sys: seconds(system), used_cpu_user: seconds(user) };
   },
+  Commandstats: ({ statistics }) => statistics.describeCommands(),
   Errorstats: ({ errorCounts }) =>
     Object.fromEntries([...errorCounts.byCode].map(([code, count]) => [`errorstat_${code}`, `count=${count}`])),
   Cluster: ({ cluster }) => ({ cluster_enabled: cluster === undefined ? 0 : 1 }),
@@ -89,20 +101,30 @@ const PUBLIC_FIELDS: ReadonlySet<string> = new Set([
 ]);
 
 interface InfoOptions {
-  /** Names of sections in lower case; an empty list stands for all sections. */
+  /** Names of sections in lower case; an empty list stands for the default sections. */
   readonly wanted: readonly string[];
   /** Whether the client has the permission `monitor`. */
   readonly mayMonitor: boolean;
 }
 
 export function infoText(server: Server, redisVersion: string, { wanted, mayMonitor }: InfoOptions): string {
-  const wantsAll = wanted.length === 0 || wanted.some((name) => ['all', 'default', 'everything'].includes(name));
+  const wantsAll = wanted.includes('all') || wanted.includes('everything');
+  const wantsDefault = wanted.length === 0 || wanted.includes('default');
   return Object.entries(SECTIONS)
-    .filter(([name]) => wantsAll || wanted.includes(name.toLowerCase()))
+    .filter(([name]) => wantsAll || (wantsDefault && name !== 'Commandstats') || wanted.includes(name.toLowerCase()))
     .map(([name, read]) => {
       const fields = Object.entries(read(server, redisVersion)).filter(([key]) => mayMonitor || PUBLIC_FIELDS.has(key));
       const lines = fields.map(([key, value]) => `${key}:${value}\r\n`);
       return `# ${name}\r\n${lines.join('')}`;
     })
     .join('\r\n');
+}
+
+/** A size in bytes, and in a form such as `1.50M`. */
+function sizeFields(name: string, bytes: number): Section {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return {
+    [name]: bytes,
+    [`${name}_human`]: `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 2)}${'BKMGT'[power]}`,
+  };
 }

@@ -2,6 +2,7 @@
 import type { MerganserError } from '../../../../base/error.js';
 import { notificationBudget, scriptBudget } from '../../../memory/budgets.js';
 import type { ConnectionMemory } from '../../../memory/connection-memory.js';
+import { heapLimit } from '../../../memory/heap-limit.js';
 import { Channels } from '../pubsub/channels.js';
 import type { Client } from '../connections/client.js';
 import type { ClusterView } from './cluster-ports.js';
@@ -16,6 +17,8 @@ import { Settings } from './settings.js';
 import type { Service } from '../../../service/service.js';
 import type { Primaries } from '../../../primary/primaries.js';
 import { Sentinel } from './sentinel.js';
+import { Statistics } from './statistics.js';
+import { Tracking } from './tracking.js';
 
 export class Server {
   /** Gives access to the rest of the node: the store, access control, scheduling and logs. */
@@ -53,6 +56,10 @@ export class Server {
   readonly monitors: Monitors = new Monitors();
   /** The ID of the newest client. IDs are never used again, as CLIENT KILL and CLIENT UNBLOCK name clients by them. */
   lastClientId = 0;
+  readonly tracking: Tracking;
+  /** The last time at which all earlier writes were known to be on disk, for LASTSAVE. */
+  savedAt: number = this.startedAt;
+  statistics: Statistics;
   /** Totals for INFO, since the start or CONFIG RESETSTAT. */
   connectionCount = 0;
   commandCount = 0;
@@ -63,6 +70,8 @@ export class Server {
     this.primaries = primaries;
     this.sentinel = new Sentinel(primaries);
     this.service = service;
+    this.statistics = new Statistics(service.recorder);
+    this.tracking = new Tracking(this.clients, Math.min(maxMemory, heapLimit()) / 32);
     this.connectionMemory = connectionMemory;
     this.channels = new Channels(
       service.store,
@@ -88,6 +97,7 @@ export class Server {
   }
 
   resetStatistics(): void {
+    this.statistics = new Statistics(this.service.recorder);
     this.connectionCount = 0;
     this.commandCount = 0;
     this.errorCounts.clear();

@@ -1,13 +1,14 @@
 /**
  * The settings that CONFIG GET shows and CONFIG SET accepts. Many programs for Redis set some when they start, so a
- * node also accepts settings that mean nothing here. There are four kinds; all other names are refused:
+ * node also accepts settings that mean nothing here. There are these kinds; all other names are refused:
  *
  * - `NOTIFICATIONS` applies to all nodes.
- * - `#numbers` apply to this node until it stops.
+ * - `#numbers` and `POLICY` apply to this node until it stops.
  * - `WITHOUT_EFFECT` concern Redis' memory layout and background work. They are stored, but change nothing.
  * - `FIXED` describe how every node behaves. Only the present value is accepted.
  */
 import { DATABASES } from '../../../../base/databases.js';
+import type { EvictionScope } from '../../../../store/caches.js';
 import { MAX_COMMANDS, type SlowLog } from '../../../service/slow-log.js';
 import { Glob } from '../keys/glob.js';
 import type { KeyEvents } from '../pubsub/key-events.js';
@@ -34,6 +35,7 @@ const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
   'list-max-listpack-size': '-2',
   'list-max-ziplist-size': '-2',
   loglevel: 'notice',
+  'maxmemory-samples': '5',
   'set-max-intset-entries': '512',
   'set-max-listpack-entries': '128',
   'set-max-listpack-value': '64',
@@ -48,12 +50,14 @@ const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
 const FIXED: Readonly<Record<string, string>> = {
   appendonly: 'no',
   databases: `${DATABASES}`,
-  'maxmemory-policy': 'noeviction',
   'proto-max-bulk-len': '16777216',
   save: '',
   'slowlog-max-len': `${MAX_COMMANDS}`,
   timeout: '0',
 };
+
+const POLICY = 'maxmemory-policy';
+const POLICIES = /^(?:noeviction|volatile-ttl|(?:allkeys|volatile)-(?:lru|lfu|lrm|random))$/i;
 
 /** Selects the messages about changed keys. */
 const NOTIFICATIONS = 'notify-keyspace-events';
@@ -75,7 +79,7 @@ export class Settings {
   maxMemory = 0;
   /** Other clients receive BUSY after a script has run for this long; 0: never. */
   busyAfterMs = 5000;
-  readonly #values = new Map(Object.entries({ ...FIXED, ...WITHOUT_EFFECT }));
+  readonly #values = new Map(Object.entries({ ...FIXED, ...WITHOUT_EFFECT, [POLICY]: 'noeviction' }));
   readonly #numbers: ReadonlyMap<string, NumberSetting>;
   readonly #keyEvents: KeyEvents;
 
@@ -106,6 +110,15 @@ export class Settings {
     this.#numbers = new Map(Object.entries(numbers));
   }
 
+  get evictionPolicy(): string {
+    return (this.#values.get(POLICY) as string).toLowerCase();
+  }
+
+  get evictionScope(): EvictionScope {
+    if (this.evictionPolicy === 'noeviction') return 'none';
+    return this.evictionPolicy.startsWith('allkeys') ? 'all' : 'expiring';
+  }
+
   /** The settings whose names match a pattern. */
   matching(pattern: string): (readonly [name: string, value: string])[] {
     const glob = new Glob(pattern);
@@ -130,6 +143,8 @@ export class Settings {
   /** Errors: ERR. */
   #check(name: string, value: string): void {
     if (name === NOTIFICATIONS) return;
+    if (name === POLICY && !POLICIES.test(value))
+      throw refusal(name, 'argument must be a policy such as noeviction, allkeys-lru or volatile-lru');
     const number = this.#numbers.get(name);
     if (number !== undefined) {
       if (number.parse(value) === undefined) throw refusal(name, `argument must be ${number.form}`);
