@@ -15,6 +15,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/cli/data/data.test', // script
     'test/cli/init.test', // other users, systemd-analyze
     'test/cli/own-node.test', // other users
+    'test/cli/redis-servers.test', // redis-server, valkey-server, openssl
     'test/cli/shutdown.test', // script
     'test/examples/redis-clients.test', // Redis clients in other languages
     'test/node/access/tls.test', // openssl
@@ -43,6 +44,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/chaos/first-region.test',
     'test/cli/access.test',
     'test/cli/commands.test',
+    'test/cli/cluster-copy.test',
     'test/cli/demo.test',
     'test/cli/invite.test',
     'test/cli/partitions.test',

@@ -59,6 +59,22 @@ test('options settle what a file leaves open', async () => {
   expect(docs).toEqual([{ No: '1', a: 1234, b: '10', c: 'ë€' }]);
 });
 
+test('a stray text among numbers, and a row of sums, get a note', async () => {
+  const notes: string[] = [];
+  const docs = await docsIn('id,a,b\n1,5,−1\n2,n/a,1\nTotal,5,0', { onNote: (note) => notes.push(note) });
+  expect(docs[0]).toEqual({ id: '1', a: '5', b: -1 });
+  expect(notes.join('\n')).toMatch(/^line 3: "n\/a" is no number.*\nline 4: this looks like a sum/);
+});
+
+test('an ambiguous number after the sample stays text', async () => {
+  const rows = Array.from({ length: 600 }, (_, i) => `${i};1;${'x'.repeat(1000)}\n`);
+  const docs = await docsIn(`id;n;text\n${rows.join('')}a;1,5;\nb;1,234;`, {}, 9999);
+  expect(docs.slice(-2)).toEqual([
+    { id: 'a', n: 1.5 },
+    { id: 'b', n: '1,234' },
+  ]);
+});
+
 test('long integers and unusual names are kept', async () => {
   const expected = '[{"id":"a","__proto__":"12345678901234567891"}]';
   for (const content of ['id,__proto__\na,12345678901234567891', '{"id":"a","__proto__":12345678901234567891}'])

@@ -6,8 +6,8 @@ import { describeValue } from '../../base/argument.js';
 import { lineError } from '../../base/file-decoder.js';
 
 type Mark = 'point' | 'comma';
-/** A column of numbers has the type of its decimal mark. */
-export type ColumnType = Mark | 'boolean' | 'text';
+/** A column of numbers has the type of its decimal mark, or `either` if the sample does not show it. */
+export type ColumnType = Mark | 'either' | 'boolean' | 'text';
 /** The filled cells of a column. */
 type Sample = readonly { readonly line: number; readonly text: string }[];
 
@@ -23,6 +23,11 @@ const EXACT_DIGITS = 15;
 /** Undefined if the text is not of this type. */
 export function valueAs(type: ColumnType, text: string): number | boolean | undefined {
   if (type === 'boolean') return BOOLEANS.get(text.toLowerCase());
+  if (text.startsWith('−')) return valueAs(type, `-${text.slice(1)}`);
+  if (type === 'either') {
+    const [a, b] = [valueAs('point', text), valueAs('comma', text)];
+    return a === undefined || b === undefined || a === b ? (a ?? b) : undefined;
+  }
   if (type === 'text' || !NUMBERS[type].test(text)) return undefined;
   const plain = (type === 'comma' ? text.replaceAll('.', '').replace(',', '.') : text).replaceAll(/[^\d.e+-]/gi, '');
   const number = Number(plain);
@@ -44,8 +49,14 @@ export function columnTypes(columns: readonly Sample[], delimiter: string, decim
       const remedy = 'pass --decimal point or --decimal comma, or keep the column as it is with --text COLUMN';
       throw lineError(doubt.line, `${describeValue(doubt.text)} can be read in two ways; ${remedy}`);
     }
-    return fits(mark ?? 'point', cells) ? (mark ?? 'point') : 'text';
+    return fits(mark ?? 'point', cells) ? (mark ?? (delimiter === ';' ? 'either' : 'point')) : 'text';
   });
+}
+
+/** The first cell, such as `n/a`, that keeps a column of mostly numbers text. */
+export function strayCell(cells: Sample): Sample[number] | undefined {
+  const others = cells.filter(({ text }) => !/^[+−-]?[\d.,]+$/.test(text));
+  return others.length < cells.length / 2 ? others[0] : undefined;
 }
 
 function fits(type: ColumnType, cells: Sample): boolean {

@@ -1,7 +1,7 @@
 /** Reads records from CSV or TSV. The name of the id column identifies the header, and with it the delimiter. */
 import { describeValue } from '../../base/argument.js';
 import { lineError } from '../../base/file-decoder.js';
-import { type ColumnType, columnTypes, valueAs } from './column-types.js';
+import { type ColumnType, columnTypes, strayCell, valueAs } from './column-types.js';
 import { cellText, type Row, rowsIn } from './csv.js';
 import {
   DEFAULT_ID,
@@ -73,7 +73,15 @@ export class TableRecords implements RecordFormat {
         .map(({ line, cells }) => ({ line, text: cells[i]?.trim() ?? '' }))
         .filter(({ text }) => text !== ''),
     );
-    return columnTypes(columns, delimiter, this.#options.decimal).map((type, i) => (isText[i] ? 'text' : type));
+    return columnTypes(columns, delimiter, this.#options.decimal).map((type, i) => {
+      const stray = type === 'text' ? strayCell(columns[i] ?? []) : undefined;
+      if (stray !== undefined)
+        this.#note(
+          stray.line,
+          `${describeValue(stray.text)} is no number, so the column ${describeValue(names[i])} is text`,
+        );
+      return isText[i] ? 'text' : type;
+    });
   }
 
   #recordOf({ line, cells }: Row, types: readonly ColumnType[]): FileRecord {
@@ -88,6 +96,8 @@ export class TableRecords implements RecordFormat {
     const id = cellText(cells[idColumn]?.trim() ?? '');
     if (id === '')
       throw lineError(line, `the column "${names[idColumn]}" is empty; fill it, or name another with --id`);
+    if (/^(?:(?:grand |sub)?total|sum):?$/i.test(id))
+      this.#note(line, 'this looks like a sum, but is read as a record');
     const fields: [string, unknown][] = [];
     for (const [i, cell] of cells.entries()) {
       const [name = '', type = 'text', trimmed] = [names[i], types[i], cell.trim()];
