@@ -43,6 +43,7 @@ export class FileSystem {
     open: (path: string, flags: string) => this.#handleOf(flags === 'ax' ? this.#create(path) : this.#get(path)),
     readdir: (path: string) => [...this.#get(path).entries.keys()],
     stat: (path: string) => ({ dev: 0, ino: this.#get(path).ino }),
+    statfs: () => ({ bsize: 4096, blocks: 1e9, bfree: 1e9, bavail: 1e9 }),
     rename: (from: string, to: string) => {
       this.#get(dirname(to)).entries.set(basename(to), this.#get(from));
       this.#get(dirname(from)).entries.delete(basename(from));
