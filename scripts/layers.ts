@@ -21,7 +21,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   client: ['base', 'crdt', 'store', 'protocol'],
   react: ['client'],
   cli: ['base', 'crdt', 'store', 'protocol', 'sync', 'objects', 'node', 'client'],
-  // The page shows the status of the node and of the demo.
+  // The page shows the status of the node and of the demo, and has the commands of the prompt.
   console: [
     'base',
     'crdt',
@@ -29,7 +29,11 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
     'protocol',
     'sync',
     'client',
+    'cli/data/data-request.ts',
+    'cli/data/words.ts',
     'cli/demo/demo-state.ts',
+    'node/access/permissions.ts',
+    'node/service/activity.ts',
     'node/cluster/history-report.ts',
     'node/service/slow-commands.ts',
   ],

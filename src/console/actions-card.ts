@@ -5,7 +5,7 @@
 import { confirm } from './confirm.js';
 import { card, h, setText } from './dom.js';
 import { bytes, count, duration, reasonOf } from './format.js';
-import { request } from './request.js';
+import { download, request } from './request.js';
 import type { Member, Status } from './status.js';
 
 /** The part of a comparison with another node that the page shows. */
@@ -80,12 +80,8 @@ export class ActionsCard {
       'The file contains all keys and values, not encrypted: keep it where only operators can read it. It lacks the bytes of objects. The node continues to serve.';
     if (!(await confirm({ title: 'Save a backup', consequence, action: 'Save' }))) return undefined;
     setText(this.#result, 'Reading all data …');
-    const content = await (await request('./v1/backup')).blob();
-    const link = h('a', { href: URL.createObjectURL(content), download: `${this.#status?.cluster}.backup` });
-    link.click();
-    // The download needs the URL for a while after the click.
-    setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
-    return `Saved ${bytes(content.size)}. Restore it with: merganser restore FILE`;
+    const size = await download('./v1/backup', `${this.#status?.cluster}.backup`);
+    return `Saved ${bytes(size)}. Restore it with: merganser restore FILE`;
   }
 
   async #drain(): Promise<string | undefined> {

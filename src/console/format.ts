@@ -42,6 +42,11 @@ export function weekdayAndTime(at: number): string {
   return new Date(at).toLocaleString('en-GB', options);
 }
 
+/** Formats a local time: `2026-12-30 14:05:09`. */
+export function dateAndTime(at: number): string {
+  return new Date(at).toLocaleString('sv-SE');
+}
+
 /** The message of an error, for the user. */
 export function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -180,7 +180,7 @@ export class RegionsCard {
 
   #handleShortcut(event: KeyboardEvent): void {
     const isTyping = event.target instanceof HTMLInputElement || document.querySelector('dialog') !== null;
-    if (event.ctrlKey || event.metaKey || event.altKey || event.repeat || isTyping) return;
+    if (event.ctrlKey || event.metaKey || event.altKey || event.repeat || isTyping || !this.element.isConnected) return;
     if (event.key === 'p') void this.#demo.play();
     if (event.key === 'b') void this.#demo.burst();
     if (event.key === 'k') void this.#demo.kill(this.#ownRegion);

@@ -73,6 +73,7 @@ describe('the pages of the demo', () => {
   });
 
   it('show both links with their latency', async () => {
+    await pageOf('us').getByRole('link', { name: 'Cluster' }).click();
     const peers = pageOf('us').locator('[data-list=peers]');
     for (const [node, shortest] of [
       ['eu-1', 80],
@@ -92,6 +93,7 @@ describe('the pages of the demo', () => {
           expect.arrayContaining([expect.stringMatching(/^now/), expect.stringMatching(/^[\d.]+ k?B[\d.]+ k?B\/s$/)]),
         );
     }
+    await pageOf('us').goBack();
   });
 
   it('cause no errors in the browser', () => {

@@ -51,20 +51,18 @@ describe('the page of a node with data of its own', () => {
     };
     await Promise.all(Object.values(shown).map(([write]) => write));
     const page = await chromium.context.newPage();
-    await page.goto(node.urls[0] as string);
+    await page.goto(`${node.urls[0]}/#/data`);
     const value = (key: string): Promise<string | null> => page.locator(`[data-key=${key}] td`).nth(2).textContent();
     for (const [type, [, expected]] of Object.entries(shown)) {
       await expect.poll(() => value(type), { message: type }).toMatch(expected);
       expect(await page.locator(`[data-key=${type}] td`).nth(1).textContent()).toBe(type);
     }
-    for (const type of ['gauge', 'presence', 'flag']) {
-      await page.locator(`[data-key=${type}] button`).click();
-      const dialog = page.getByRole('dialog', { name: type });
-      await dialog.waitFor();
-      expect(await dialog.getByText('Delete key').count()).toBe(type === 'flag' ? 1 : 0);
-      await dialog.getByText('Close').click();
+    for (const type of Object.keys(shown)) {
+      await page.locator(`[data-key=${type}] a`).click();
+      await page.locator('[data-view=key] .tag', { hasText: type }).waitFor();
+      expect(await page.getByText('Delete key').count()).toBe(['gauge', 'presence'].includes(type) ? 0 : 1);
+      await page.goBack();
     }
-    await expect.poll(() => page.locator('dialog').count()).toBe(0);
     await db.counter('counter').increment();
     await expect.poll(() => value('counter')).toBe('1,235');
     await page.locator('input').fill('t');
@@ -89,7 +87,7 @@ describe('the page of a node with data of its own', () => {
       1,
     );
     const page = await chromium.context.newPage();
-    await page.goto(url);
+    await page.goto(`${url}/#/cluster`);
     await page.locator('[data-peer=south-1] .live').waitFor();
     expect(await page.locator('[data-list=others]').textContent()).toBe('');
     await fetch(`${other.urls[0]}/v1/admin/leave`, {
@@ -106,11 +104,12 @@ describe('the page of a node with data of its own', () => {
     const west = ['--region', 'west', '--node', 'west-1'];
     const other = await running(['start', '--listen', '127.0.0.1:0', ...west, '--join', join], 1);
     const page = await chromium.context.newPage();
-    await page.goto(node.urls[0] as string);
+    await page.goto(`${node.urls[0]}/#/cluster`);
     await page.locator('[data-peer=west-1] .live').waitFor();
     await expect
       .poll(() => page.locator('[role=status] p').textContent())
       .toMatch(/^The cluster is healthy: both nodes/);
+    await page.getByRole('link', { name: 'Overview' }).click();
     // All regions are on one page, with a chart each for lag, memory and traffic.
     await page.locator('[data-list=history] tbody tr').first().waitFor();
     await expect.poll(() => page.locator('[data-chart] canvas').count()).toBe(3);
@@ -119,7 +118,7 @@ describe('the page of a node with data of its own', () => {
     await page.waitForURL('**/docs/operate/runbook.html#a-region-is-down');
     expect(await page.locator(':target').textContent()).toBe('A region is down');
     await page.locator('nav a').first().click();
-    await page.locator('[data-peer=west-1]').waitFor();
+    await page.locator('[data-node=west-1]').waitFor();
   });
 });
 

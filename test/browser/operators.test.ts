@@ -29,7 +29,7 @@ beforeAll(async () => {
   await db.counter('revenue', { scale: 2 }).increment(12.34);
   page = await chromium.context.newPage();
   await page.setViewportSize({ width: 390, height: 844 });
-  await page.goto(first.urls[0] as string);
+  await page.goto(`${first.urls[0]}/#/data`);
 }, 60_000);
 
 afterAll(async () => {
@@ -60,14 +60,14 @@ describe('the console of an operator, on a phone', () => {
 
   it('changes and deletes a key', async () => {
     await page.locator('input[type=search]').fill('set');
-    await page.locator('[data-key=settings] button').click();
-    const dialog = page.locator('dialog');
-    await expect.poll(() => dialog.locator('pre').textContent()).toBe('{\n  "dark": true\n}');
-    await dialog.locator('input').fill('{"dark":false}');
-    await dialog.getByText('Replace').click();
-    await expect.poll(() => dialog.locator('pre').textContent()).toBe('{\n  "dark": false\n}');
+    await page.locator('[data-key=settings] a').click();
+    await expect.poll(() => page.locator('pre').textContent()).toBe('{\n  "dark": true\n}');
+    await page.getByText('Edit').click();
+    await page.locator('textarea').fill('{"dark":false}');
+    await page.getByText('Save').click();
+    await expect.poll(() => page.locator('pre').textContent()).toBe('{\n  "dark": false\n}');
     expect(await db.register('settings').get()).toEqual({ dark: false });
-    await dialog.getByText('Delete key').click();
+    await page.getByText('Delete key').click();
     await page.getByRole('dialog', { name: 'Delete settings' }).getByText('Delete', { exact: true }).click();
     await expect.poll(() => db.keys('settings')).toEqual([]);
     await expect.poll(() => page.locator('dialog').count()).toBe(0);
@@ -75,25 +75,32 @@ describe('the console of an operator, on a phone', () => {
 
   it('counts money with the decimal places of the counter', async () => {
     await page.locator('input[type=search]').fill('revenue');
-    await page.locator('[data-key=revenue] button').click();
-    const dialog = page.getByRole('dialog');
-    await expect.poll(() => dialog.locator('pre').textContent()).toBe('12.34');
-    await dialog.locator('input').fill('1.5');
-    await dialog.getByText('Add', { exact: true }).click();
-    await expect.poll(() => dialog.locator('pre').textContent()).toBe('13.84');
-    await dialog.getByText('Close').click();
+    await page.locator('[data-key=revenue] a').click();
+    await expect.poll(() => page.locator('output').textContent()).toBe('12.34');
+    await page.getByText('Add', { exact: true }).click();
+    await page.getByLabel('Amount').fill('1.5');
+    await page.getByText('Save').click();
+    await expect.poll(() => page.locator('output').textContent()).toBe('13.84');
   });
 
-  it('lists slow commands', async () => {
-    await expect.poll(() => page.locator('[data-list=slow]').textContent()).toContain('counter.value');
+  it('lists slow commands, without its own reads', async () => {
+    await page.getByRole('link', { name: 'Overview' }).click();
+    await db.flag('open').enabled();
+    await expect.poll(() => page.locator('[data-list=slow]').textContent()).toContain('flag.enabled');
+    expect(await (await fetch(`${nodes[0]?.urls[0]}/v1/admin/slowlog`)).text()).not.toMatch(/"(?:value|keys|ttl)"/);
   });
 
   it('shows the objects of the node once there are any', async () => {
     await fetch(`${nodes[0]?.urls[0]}/v1/blobs`, { method: 'POST', body: 'hello' });
+    await page.getByRole('link', { name: 'Objects' }).click();
+    const saved = page.waitForEvent('download');
+    await page.getByText('Download').click();
+    expect(readFileSync(await (await saved).path(), 'utf8')).toBe('hello');
     await expect.poll(() => page.getByText('5 B in memory, 0 B on disk').isVisible()).toBe(true);
   });
 
   it('compares all data', async () => {
+    await page.getByRole('link', { name: 'Cluster' }).click();
     await page.locator('[data-action=verify]').click();
     await expect.poll(result).toMatch(/eu-1 holds the same data/);
   });

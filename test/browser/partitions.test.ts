@@ -14,7 +14,7 @@ it('shows the partitions of a region, and pauses and resumes their moves', async
   onTestFinished(() => chromium.stop());
   const url = await start('a');
   const page = await chromium.context.newPage();
-  await page.goto(url);
+  await page.goto(`${url}/#/cluster`);
   const summary = () => page.locator('[data-partitions=summary]').textContent();
   await expect.poll(summary).toMatch(/: balanced\.$/);
   await page.getByRole('button', { name: 'Pause moves' }).click();
@@ -37,11 +37,13 @@ it('lists the keys of all partitions, and follows them when they move', async ()
   const incrementAll = () => Promise.all(keys.map((key) => db.counter(key).increment()));
   await incrementAll();
   const page = await chromium.context.newPage();
-  await page.goto(url);
+  await page.goto(`${url}/#/data`);
   const values = () => page.locator('[data-key] td:nth-child(3)').allTextContents();
   await expect.poll(values).toEqual(keys.map(() => '1'));
   await start('b', '--join', url.replace('http', 'ws'));
+  await page.getByRole('link', { name: 'Cluster' }).click();
   await expect.poll(() => page.locator('.partition-grid [title$=": b serving"]').count()).toBe(4);
+  await page.goBack();
   await incrementAll();
   await expect.poll(values).toEqual(keys.map(() => '2'));
 });

@@ -16,6 +16,7 @@ beforeAll(async () => {
     nodes.push(await running(['start', '--listen', '127.0.0.1:0', '--region', region, '--join', join], 1));
   const db = await connect(join);
   await Promise.all([
+    db.collection('orders').set('1', { [LONG]: LONG, b: LONG }),
     db.quantiles('latency').add(12),
     db.register(LONG).set('x'.repeat(500)),
     db.register('<img src=x onerror=alert(1)>').set('<script>alert(1)</script>'),
@@ -32,11 +33,20 @@ describe('the page of a node', () => {
   it.each([320, 390, 512, 768, 1024, 1920])('fits a screen of %i pixels, even with long names', async (width) => {
     const page = await chromium.context.newPage();
     await page.setViewportSize({ width, height: 800 });
-    await page.goto(nodes[0]?.urls[0] as string);
-    await page.locator('[data-peer] .live').nth(1).waitFor();
-    await page.locator('[data-key=latency]').waitFor();
-    await page.locator('[data-list=history] tbody tr').nth(2).waitFor();
-    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
+    const contents = {
+      overview: '[data-list=history] tbody tr >> nth=2',
+      cluster: '[data-peer] .live >> nth=1',
+      collections: '[data-id]',
+      objects: 'pre',
+      prompt: 'samp',
+      [`data?key=${LONG}`]: 'pre.value',
+      data: '[data-key=latency]',
+    };
+    for (const [address, content] of Object.entries(contents)) {
+      await page.goto(`${nodes[0]?.urls[0]}/#/${address}`);
+      await page.locator(content).waitFor();
+      expect([address, await page.evaluate('document.documentElement.scrollWidth')]).toEqual([address, width]);
+    }
     // The name of a type stays on one line.
     const type = page.locator('[data-key=latency] small');
     // The page may replace the element at any moment.

@@ -1,37 +1,38 @@
 import { expect, it } from 'vitest';
 import type { Database } from '../../src/client/index.js';
-import { editsOf } from '../../src/console/edits.js';
+import { EDITS } from '../../src/console/data/edits.js';
+import { prefixesIn } from '../../src/console/data/prefixes.js';
+import { draftOf, valueOf } from '../../src/console/ui/draft.js';
 
-/** A register with so many milliseconds left, which records the values and the options of its writes. */
-function aRegister(ttl?: number): {
-  stored: unknown[];
-  options: unknown[];
-  replace: (text: string) => Promise<unknown>;
-} {
-  const stored: unknown[] = [];
+it.each([
+  [600_000, { ttl: 600_000 }],
+  [Infinity, {}],
+])('the console keeps the expiry of a register: %d', async (ttl, expected) => {
   const options: unknown[] = [];
-  const set = async (value: unknown, given: unknown): Promise<unknown> => [stored.push(value), options.push(given)];
+  const set = async (_: unknown, given: unknown): Promise<unknown> => options.push(given);
   const db = { ttl: async () => ttl, register: () => ({ set }) } as unknown as Database;
-  return { stored, options, replace: async (text) => editsOf('register')[0]?.apply(db, 'key', text) };
-}
-
-it.each([600_000, Number.POSITIVE_INFINITY])('the console keeps the expiry of a register: %d', async (ttl) => {
-  const { options, replace } = aRegister(ttl);
-  await replace('new');
-  expect(options).toEqual([{ ttl }]);
+  await EDITS['register']?.[0]?.apply(db, 'key', 'new');
+  expect(options).toEqual([expected]);
 });
 
-it('the console refuses an empty value and damaged JSON, but takes both as texts in quotes', async () => {
-  const { stored, replace } = aRegister();
-  for (const text of ['', '{"a":1', ' [1,']) await expect(replace(text)).rejects.toThrow('quotes');
-  for (const text of ['""', '"[warn] late"']) await replace(text);
-  expect(stored).toEqual(['', '[warn] late']);
+it('a value keeps its kind in the editor', () => {
+  const values = ['12', 12, '', 'true', '{"a":1', 'a\r\nb', null, undefined, { a: Uint8Array.of(1) }, { $bytes: 'x' }];
+  expect(values.map((value) => valueOf(draftOf(value)))).toEqual(values);
 });
 
-it('the console refuses an integer that would be rounded', async () => {
-  const { stored, replace } = aRegister();
+it('the console refuses empty and damaged JSON, and an integer that would be rounded', () => {
+  for (const text of ['', '{"a":1', ' [1,', '12,5'])
+    expect(() => valueOf({ kind: 'JSON', text })).toThrow('valid JSON');
   for (const text of ['9007199254740993', '{"n":9007199254740993}'])
-    await expect(replace(text)).rejects.toMatchObject({ code: 'BAD_VALUE' });
-  for (const text of ['9007199254740992', 'order 9007199254740993']) await replace(text);
-  expect(stored).toEqual([9_007_199_254_740_992, 'order 9007199254740993']);
+    expect(() => valueOf({ kind: 'JSON', text })).toThrow(expect.objectContaining({ code: 'BAD_VALUE' }));
+  expect(valueOf({ kind: 'JSON', text: '9007199254740992' })).toBe(9_007_199_254_740_992);
+});
+
+it('the tree skips the keys within a prefix', async () => {
+  const all = [...Array.from({ length: 5000 }, (_, i) => `a:${i}`), 'b', 'c/d/e'].sort();
+  const db = {
+    keys: async (_ = '', { after = '', limit = 0 } = {}) => all.filter((key) => key > after).slice(0, limit),
+  };
+  const { found, isComplete } = await prefixesIn(db, '', /[:/]/, 2);
+  expect([...found.keys(), isComplete]).toEqual(['a:', 'c/', true]);
 });

@@ -27,12 +27,15 @@ export class Permissions {
   readonly mayUseAllKeys: boolean;
   /** Names the holder of these permissions, for errors and the audit log. */
   readonly owner: string;
+  /** The rules as they were given. */
+  readonly granted: readonly string[];
 
   /**
    * @param rules `admin`, `monitor`, or effects and keys like `read,write:cart/*`. Errors: BAD_ARGUMENT.
    */
   constructor(owner: string, rules: readonly string[]) {
     this.owner = owner;
+    this.granted = rules;
     this.isAdmin = rules.includes(ADMIN);
     this.mayMonitor = this.isAdmin || rules.includes(MONITOR);
     this.#rules = rules.filter(concernsKeys).map(parseRule);
@@ -58,9 +61,20 @@ export class Permissions {
     return this.isAdmin || this.#rules.some(isGranted);
   }
 
+  /** The prefixes whose keys may be listed. */
+  get readablePrefixes(): string[] {
+    return this.isAdmin
+      ? ['']
+      : this.#rules.filter((rule) => rule.isPrefix && rule.effects.has('read')).map(({ text }) => text);
+  }
+
+  allowsAny(effects: readonly Effect[]): boolean {
+    return this.isAdmin || this.#rules.some((rule) => effects.some((effect) => rule.effects.has(effect)));
+  }
+
   /** Refuses a client that has none of these permissions for any key. Errors: NOT_ALLOWED. */
   checkAny(effects: readonly Effect[]): void {
-    if (this.isAdmin || this.#rules.some((rule) => effects.some((effect) => rule.effects.has(effect)))) return;
+    if (this.allowsAny(effects)) return;
     throw new MerganserError('NOT_ALLOWED', `${this.owner} may not ${effects.join(' or ')} any key`);
   }
 

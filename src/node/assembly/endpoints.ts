@@ -67,7 +67,9 @@ export interface EndpointsHost extends SharedParts {
 
 /** The operations of the node that clients and HTTP requests use. Passed to `open`, as only a listener needs them. */
 export interface EndpointsSource
-  extends Omit<HttpSource, 'metrics' | 'slowCommands' | 'openApi'>, Pick<DataHost, 'waitForCopies' | 'fresh'> {
+  extends
+    Omit<HttpSource, 'metrics' | 'slowCommands' | 'openApi' | 'activity' | 'objectStore' | 'unavailable'>,
+    Pick<DataHost, 'waitForCopies' | 'fresh'> {
   readonly waits: NodeWaits;
   readonly durability: DurabilityQueue;
 }
@@ -193,6 +195,12 @@ export class Endpoints implements Transport {
       ...ofStore,
       // HTTP requests, and the memory accounting of connections and TLS handshakes.
       slowCommands: () => service.slowLog.status,
+      activity: () => ({
+        ...service.recorder.activity(),
+        clients: (this.gateway?.clients ?? 0) + (this.#rooms?.editors ?? 0) + redis.size,
+        hasDisk: options.data !== undefined,
+      }),
+      objectStore: objects,
       metrics: metricsLoader(service, source),
       openApi,
       login: service.login,

@@ -13,14 +13,27 @@ import type { AccessControl } from '../access/access-control.js';
 
 const HEALTH_CHECKS: ReadonlySet<string> = new Set(['/livez', '/readyz', '/healthz']);
 /** The paths for which the permission `monitor` is enough. */
-const MONITORED: ReadonlySet<string> = new Set([...HEALTH_CHECKS, '/status', '/history', '/metrics']);
+const MONITORED: ReadonlySet<string> = new Set([
+  ...HEALTH_CHECKS,
+  '/status',
+  '/history',
+  '/metrics',
+  '/console/activity',
+]);
+/** These routes check the permissions themselves (console-routes.ts). */
+const FOR_ALL_TOKENS: ReadonlySet<string> = new Set([
+  '/console/permissions',
+  '/console/buckets',
+  '/console/objects',
+  '/console/object',
+]);
 
 /** The reason why the sender of a request may not use an endpoint for operators; undefined if it may. */
 export function operatorRefusal(access: AccessControl, request: IncomingMessage): MerganserError | undefined {
   try {
     const permissions = access.identifyRequest(request);
     if (isReadOf(request, MONITORED)) permissions.checkMonitor();
-    else permissions.checkAdmin();
+    else if (!isReadOf(request, FOR_ALL_TOKENS)) permissions.checkAdmin();
     return undefined;
   } catch (error) {
     return error as MerganserError;

@@ -2,6 +2,9 @@
  * Records the operations of all front ends, for the metrics and the slow log. All copies of partitions share the
  * recorder of their node, so nothing has to be added up, and no counter falls when a partition moves away.
  */
+import { Op } from '../../protocol/methods.js';
+import type { Engine } from '../../store/engine.js';
+import type { Activity } from './activity.js';
 import { type OperationName, operationName } from './operation-codes.js';
 import { SlowLog } from './slow-log.js';
 
@@ -20,6 +23,8 @@ export class Recorder {
   durations: { observe(seconds: number): void } | undefined;
   /** By operation code. Grows, because front ends load on demand. */
   readonly #calls: number[] = [];
+  /** Hits and misses of the SDK and HTTP. They cost a second look-up, so they begin with the first `activity`. */
+  #lookups: { hits: number; misses: number } | undefined;
 
   constructor(slowMs: number) {
     this.slowLog = new SlowLog(slowMs);
@@ -35,6 +40,24 @@ export class Recorder {
     this.count(code);
     this.writes++;
     this.writeBytes += bytes;
+  }
+
+  /** Counts the read of a register, a map or a document as a hit or a miss. */
+  countLookup(code: number, store: Engine, key: string): void {
+    if (this.#lookups === undefined) return;
+    if (code === Op.register.get || code === Op.map.get || code === Op.map.entries)
+      this.#lookups[store.type(key) === undefined ? 'misses' : 'hits']++;
+  }
+
+  activity(): Omit<Activity, 'clients' | 'hasDisk'> {
+    const { hits, misses } = (this.#lookups ??= { hits: 0, misses: 0 });
+    return {
+      at: performance.now(),
+      operations: this.#calls.reduce((sum, count) => sum + count, 0),
+      hits: this.hits + hits,
+      misses: this.misses + misses,
+      latency: this.slowLog.sampleLatency(),
+    };
   }
 
   /** The operations that were called at least once. */

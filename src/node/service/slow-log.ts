@@ -6,6 +6,7 @@
  * time from the beginning of the command to its end. It includes pauses in which other clients were served, but not the
  * wait before the command began.
  */
+import type { Latency } from './activity.js';
 import type { SlowCommand, SlowCommands } from './slow-commands.js';
 import { operationName } from './operation-codes.js';
 import { isSteps, type Steps } from '../../base/steps.js';
@@ -14,6 +15,9 @@ import { isSteps, type Steps } from '../../base/steps.js';
 export const MAX_COMMANDS = 128;
 /** A small write is assumed to take less time than this. */
 const SMALL_WRITE_MS = 1;
+/** Commands that are timed after each call of `sampleLatency`, and how many of their durations are kept. */
+const NEW_SAMPLES = 100;
+const MAX_SAMPLES = 500;
 
 export class SlowLog {
   /** Commands that take at least this long are logged. Can change while the node runs. */
@@ -21,14 +25,25 @@ export class SlowLog {
   /** In the order in which they ended. */
   readonly #commands: SlowCommand[] = [];
   #count = 0;
+  readonly #samples: number[] = [];
+  #wantedSamples = 0;
 
   constructor(thresholdMs: number) {
     this.thresholdMs = thresholdMs;
   }
 
-  /** Whether the threshold is so low that even small writes must be timed. */
+  /** Whether even small writes must be timed: for a sample, or because the threshold is so low. */
   get timesSmallWrites(): boolean {
-    return this.thresholdMs < SMALL_WRITE_MS;
+    return this.thresholdMs < SMALL_WRITE_MS || this.#wantedSamples > 0;
+  }
+
+  /** Returns the latency in the samples so far, and begins another. So nothing is timed while nobody asks. */
+  sampleLatency(): Latency | undefined {
+    this.#wantedSamples = NEW_SAMPLES;
+    this.#samples.splice(0, this.#samples.length - MAX_SAMPLES);
+    const sorted = this.#samples.toSorted((a, b) => a - b);
+    const at = (share: number): number => sorted[Math.floor(share * sorted.length)] as number;
+    return sorted.length === 0 ? undefined : { medianMs: at(0.5), p99Ms: at(0.99) };
   }
 
   /**
@@ -37,6 +52,10 @@ export class SlowLog {
    * @param from the address of the client
    */
   note(code: number, key: string, durationMs: number, from: string): void {
+    if (this.#wantedSamples > 0) {
+      this.#wantedSamples--;
+      this.#samples.push(durationMs);
+    }
     if (durationMs < this.thresholdMs) return;
     this.#count++;
     const at = Math.round(Date.now() - durationMs);

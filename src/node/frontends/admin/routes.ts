@@ -19,13 +19,14 @@ import { auditRequests } from '../../http/audit.js';
 import { backupApp, type BackupSource } from './backup.js';
 import type { HistoryReport } from '../../cluster/history-report.js';
 import { consoleApp } from './console.js';
+import { consoleRoutes, type ConsoleSource } from './console-routes.js';
 import type { Metrics } from './metrics.js';
 import { acceptanceApp } from './invitation-routes.js';
 import { hasOption, refuseOtherParameters } from './parameters.js';
 import { problem } from '../../http/problem.js';
 import { RELEASE } from '../../runtime/package-folder.js';
 
-export interface HttpSource extends AdminSource, BackupSource {
+export interface HttpSource extends AdminSource, BackupSource, ConsoleSource {
   /** The name of this node. */
   readonly node: string;
   readonly log: NodeLog;
@@ -86,6 +87,7 @@ export function httpApp(source: HttpSource): Hono {
     const metrics = await source.metrics();
     return c.body(await metrics.text(), 200, { 'content-type': metrics.contentType });
   });
+  app.route('/console', consoleRoutes(source));
   app.route('/v1/admin', adminApp(source));
   app.route('/v1/join', acceptanceApp(source));
   app.route('/v1', backupApp(source, sameOrigin));

@@ -131,6 +131,10 @@ export class RedisClients implements Frontend {
     for (const connection of this.#connections) connection.end();
   }
 
+  get size(): number {
+    return this.#connections.size;
+  }
+
   close(timeoutMs: number): Promise<void> {
     return this.#connections.whenEmpty(timeoutMs, (connection) => connection.destroy());
   }

@@ -34,6 +34,7 @@ import { fromJson } from '../../../store/export/json-value.js';
 import { Target } from '../../service/target.js';
 import { type Address, type Parameters, refuseParameters, takeSwitch } from '../../http/address.js';
 import { withoutInfiniteLimit } from '../../../base/query-options.js';
+import { operandIn, scalarsIn } from '../../../protocol/condition-text.js';
 import { toSentQuery } from '../../../protocol/query-codec.js';
 import { type Command, expiryIn, parameterOf, READ_PARAMETERS, WRITE_PARAMETERS } from './command.js';
 import { type PageOptions, readPlace } from './pages.js';
@@ -57,13 +58,6 @@ const COMPARISON = /^(.+):(gt|gte|lt|lte|ne|in|startsWith)$/s;
  * another database: `at:neq`, `at[gte]`, or `at>=5`, which is parsed as the name `at>`.
  */
 const PLAIN_FIELD = /^(?:[\p{L}\p{M}\p{N}_.@-]|\[\])*$/u;
-/** A number as in JSON. */
-const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
-const CONSTANTS: ReadonlyMap<string, Scalar> = new Map([
-  ['true', true],
-  ['false', false],
-  ['null', null],
-]);
 
 /** Whether an operation of `Op.store` (the operations that belong to no data type) supports `?watch`. */
 export function hasLiveResult(code: number): boolean {
@@ -250,7 +244,7 @@ function conditionsIn(parameters: Parameters): Record<string, Condition<Scalar>>
           `${describeValue(field)} has a value and a comparison; omit one of them`,
         );
       const otherComparisons = where.get(field) as object | undefined;
-      where.set(field, { ...otherComparisons, [comparison]: comparisonOperand(text, comparison) });
+      where.set(field, { ...otherComparisons, [comparison]: operandIn(text, comparison) });
     }
   }
   return Object.fromEntries(where);
@@ -267,42 +261,9 @@ function checkPlainField(name: string): string {
   );
 }
 
-/** Splits a list at the commas outside quotes: `a,"b,c"` has two items. */
-function splitList(list: string): string[] {
-  return Array.from(`${list},`.matchAll(/("[^"]*"|[^,]*),/g), ([, text]) => text as string);
-}
-
 function equalTo(text: string): Condition<Scalar> {
   const values = scalarsIn(text);
   return values.length === 1 ? (values[0] as Scalar) : { in: values };
-}
-
-/** The values that a text stands for: `5` for the number and the text, `"5"` only for the text. */
-function scalarsIn(text: string): Scalar[] {
-  const quoted = quotedText(text);
-  if (quoted !== undefined) return [quoted];
-  const constant = CONSTANTS.get(text);
-  if (constant !== undefined) return [constant, text];
-  return isExactNumber(text) ? [Number(text), text] : [text];
-}
-
-/** The operand of a comparison. A range has a single type, so `5` is only the number, except for `startsWith`. */
-function comparisonOperand(text: string, comparison: string): Scalar | Scalar[] {
-  if (comparison === 'in') return splitList(text).flatMap(scalarsIn);
-  if (comparison === 'ne') return scalarsIn(text);
-  const quoted = quotedText(text);
-  const isNumber = isExactNumber(text) || /^-?Infinity$/.test(text);
-  return quoted ?? (comparison !== 'startsWith' && isNumber ? Number(text) : text);
-}
-
-function quotedText(text: string): string | undefined {
-  return text.length > 1 && text.startsWith('"') && text.endsWith('"') ? text.slice(1, -1) : undefined;
-}
-
-/** Whether a text is a number that JavaScript does not round to another integer. */
-function isExactNumber(text: string): boolean {
-  const number = NUMBER.test(text) ? Number(text) : Number.NaN;
-  return Number.isFinite(number) && (!Number.isInteger(number) || Number.isSafeInteger(number));
 }
 
 /** The paging options of `?keys`. Errors: BAD_ARGUMENT for any other parameter. */

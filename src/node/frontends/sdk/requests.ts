@@ -32,6 +32,7 @@ import { readAtOnce } from '../../service/one-moment.js';
 import { concernsSnapshots, performRead } from '../../service/operations.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { isWait, ReplicationWaits } from '../../service/replication-waits.js';
+import { CONSOLE_SESSION } from '../../service/activity.js';
 import type { ClientSession, SessionConnection } from '../../service/session.js';
 import type { FoundSession } from '../../service/sessions.js';
 import { Subscriptions } from './subscriptions.js';
@@ -75,6 +76,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   readonly #waits: ReplicationWaits;
   readonly #unloaded: UnloadedDocuments | undefined;
   #loadingReads = 0;
+  #recordsReads = true;
   #wantsSessionTokens = false;
   #lastSessionToken = '';
   /**
@@ -136,6 +138,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#connection.onCredentials?.();
     const { session, isCurrent } = this.#gateway.openSession(hello, this, identity);
     this.#permissions = identity.permissions;
+    this.#recordsReads = hello.page?.startsWith(CONSOLE_SESSION) !== true;
     this.#wantsSessionTokens = hello.wantsTokens === true;
     this.#lastSessionToken = '';
     this.#closeWhenAccessEnds(identity);
@@ -288,7 +291,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const { internalErrors, slowLog } = this.#service;
     const { address, answers } = this.#connection;
     const target = this.#targets.of(operation);
-    this.#service.recorder.count(operation.code);
+    if (this.#recordsReads) this.#service.recorder.count(operation.code);
     if (isWait(operation)) {
       // Decoding a long session token takes milliseconds, so check the time slice afterwards.
       this.#connection.checkTimeNext();
@@ -300,6 +303,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     let isLong = false;
     try {
       checkOperation(this.#permissions, target.key, operation);
+      if (this.#recordsReads) this.#service.recorder.countLookup(operation.code, this.#service.store, target.key);
       const loading = this.#unloaded && loadFor(this.#unloaded, target.key, operation);
       if (loading !== undefined) return void this.#readAfter(loading, id, target, { ...operation });
       const value = this.#executeRead(target, operation);
@@ -317,7 +321,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const ms = performance.now() - began;
     if (ms > LONG_READ_MS) this.#connection.checkTimeNext();
     // `#readInSteps` reports a long read to the slow log when it ends.
-    if (!isLong) slowLog.note(operation.code, target.key, ms, address);
+    if (!isLong && this.#recordsReads) slowLog.note(operation.code, target.key, ms, address);
   }
 
   /** Answers a read once its document is loaded. Other requests continue, so that many loads run side by side. */
@@ -377,7 +381,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       steps: readPace.run(encode(value), () => encode(this.#executeRead(target, operation))),
       done: (pieces) => answers.encodedReadDone(id, pieces as Pieces),
       failed: (error) => answers.readFailed(id, error.code, error.message),
-      ended: () => slowLog.note(operation.code, target.key, performance.now() - began, address),
+      ended: () => this.#recordsReads && slowLog.note(operation.code, target.key, performance.now() - began, address),
       usedBytes: () => encoder.size,
     });
   }

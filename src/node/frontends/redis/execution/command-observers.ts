@@ -77,7 +77,7 @@ export function noteDuration(
 ): void {
   const { slowLog } = server.service;
   server.statistics.of(name).ms += ms;
-  if (ms < slowLog.thresholdMs) return;
+  if (ms < slowLog.thresholdMs && !slowLog.timesSmallWrites) return;
   const keyPosition = command.keys?.first ?? 0;
   const hasKey = keyPosition > 0 && keyPosition < request.count;
   slowLog.note(code, hasKey ? request.key(keyPosition) : '', ms, client.connection.address);

@@ -4,9 +4,9 @@
  * The page does not know the type of a key. It reads the key as one type after another, because a node refuses reads of
  * the wrong type.
  */
-import type { Database, Member } from '../client/index.js';
-import { type BuiltIn, SCHEMA, TYPE_NAMES } from '../crdt/schema.js';
-import { asJson, brief, count as formatNumber } from './format.js';
+import type { Database, Member } from '../../client/index.js';
+import { type BuiltIn, SCHEMA, TYPE_NAMES } from '../../crdt/schema.js';
+import { brief, count as formatNumber } from '../format.js';
 
 /** The largest number of elements that is read. Of larger sets and maps, only the size is shown. */
 const MAX_ELEMENTS = 1_000;
@@ -57,19 +57,6 @@ const LINE_READERS: Readonly<Record<string, Read<string>>> = {
   doc: async (db, key) => brief(await db.doc(key).json()),
 };
 
-/** Functions that read the whole value, for the types whose one-line form can be truncated. */
-const WHOLE_READERS: Readonly<Record<string, Read<unknown>>> = {
-  register: (db, key) => db.register(key).get(),
-  set: (db, key) => unlessLarge(db.set(key).size(), () => db.set(key).values()),
-  map: (db, key) => unlessLarge(db.map(key).size(), () => db.map(key).value()),
-  sorted: (db, key) => db.sorted(key).top(MAX_ELEMENTS),
-  list: async (db, key) => (await db.list(key).range(0, MAX_ELEMENTS)).map(({ value }) => value),
-  stream: (db, key) => db.stream(key).last(MAX_ELEMENTS),
-  log: async (db, key) => (await db.log(key).last(MAX_ELEMENTS)).map(({ value }) => value),
-  top: (db, key) => db.top(key).largest(MAX_ELEMENTS),
-  doc: (db, key) => db.doc(key).json(),
-};
-
 export class KeyValues {
   readonly #db: Database;
   /** The type of each key, as `readLine` has last found it. */
@@ -77,11 +64,6 @@ export class KeyValues {
 
   constructor(db: Database) {
     this.#db = db;
-  }
-
-  /** The type of a key that was read before. */
-  typeOf(key: string): string | undefined {
-    return this.#types.get(key);
   }
 
   /** Returns the type of a key and its value on one line, or placeholders if every read fails. */
@@ -99,13 +81,6 @@ export class KeyValues {
       }
     }
     return ['', '—'];
-  }
-
-  /** Returns the whole value as indented JSON, or the one-line form for types that are not in `WHOLE_READERS`. */
-  async readWhole(key: string): Promise<string> {
-    const read = WHOLE_READERS[this.#types.get(key) ?? ''];
-    if (read === undefined) return (await this.readLine(key))[1];
-    return asJson(await read(this.#db, key), 2);
   }
 }
 

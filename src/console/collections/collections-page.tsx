@@ -1,0 +1,95 @@
+/** The page "Collections": their names, beside the table of one. */
+import { type ReactNode, useState } from 'react';
+import type { Database } from '../../client/index.js';
+import { prefixesIn, rootsOf } from '../data/prefixes.js';
+import { type Form, useForm } from '../ui/form.js';
+import { useClient, useLive } from '../ui/hooks.js';
+import { go, hrefOf, type Params } from '../ui/route.js';
+import { Problem } from '../ui/widgets.js';
+import { Documents } from './documents.js';
+import { ImportDialog } from './import-dialog.js';
+
+const BY_NAME: Form = {
+  title: 'Open or begin a collection',
+  action: 'Open',
+  inputs: [{ label: 'Name', kind: 'line' }],
+  submit: async ([name]) => go('collections', { name: name as string }),
+};
+
+export function CollectionsPage({ params }: { readonly params: Params }): ReactNode {
+  const { db, permissions } = useClient();
+  const [isImporting, setImporting] = useState(false);
+  const [imported, setImported] = useState<{ name: string; summary: string }>();
+  const [budget, setBudget] = useState(50);
+  const [dialog, open] = useForm();
+  const { value: list, error } = useLive(() => collectionsIn(db, rootsOf(permissions), budget), [budget], 3000);
+  const { name: chosen = list?.names[0] } = params;
+  const done = (name: string, summary: string): void => {
+    setImported({ name, summary });
+    go('collections', { name });
+  };
+  return (
+    <div className="browser">
+      {imported && imported.name === chosen && <p className="notice good wide">{imported.summary}</p>}
+      <aside className="card">
+        <h2>Collections</h2>
+        <ul className="tree">
+          {list?.names.map((name) => (
+            <li key={name}>
+              <a href={hrefOf('collections', { name })} aria-current={name === chosen}>
+                {name}
+              </a>
+            </li>
+          ))}
+          {list?.isComplete === false && (
+            <li>
+              <button className="link" onClick={() => setBudget(4 * budget)}>
+                Look for more
+              </button>
+            </li>
+          )}
+        </ul>
+        <Problem error={error} />
+        <div className="buttons">
+          {permissions.allowsAny(['write']) && (
+            <button className="primary" onClick={() => setImporting(true)}>
+              Import a file
+            </button>
+          )}
+          <button onClick={() => open(BY_NAME)}>Open by name</button>
+        </div>
+      </aside>
+      {chosen !== undefined && (
+        <Documents key={JSON.stringify([chosen, params])} name={chosen} params={{ ...params, name: chosen }} />
+      )}
+      {chosen === undefined && list && (
+        <section className="card note">
+          No collections yet. Import a CSV or JSON file: each record becomes a document.
+        </section>
+      )}
+      {isImporting && <ImportDialog done={done} close={() => setImporting(false)} />}
+      {dialog}
+    </div>
+  );
+}
+
+/** Collections need no declaration, so each prefix `NAME:` whose first key is a map counts as one. */
+async function collectionsIn(
+  db: Database,
+  roots: readonly string[],
+  budget: number,
+): Promise<{ names: string[]; isComplete: boolean }> {
+  const levels = await Promise.all(
+    roots.filter((root) => !root.includes(':')).map((root) => prefixesIn(db, root, /:/, budget)),
+  );
+  const candidates = levels.flatMap(({ found }) => [...found]);
+  const sizes = await Promise.allSettled(candidates.map(async ([, key]) => db.map(key).size()));
+  const prefixes = [
+    ...roots,
+    ...candidates.filter((_, i) => sizes[i]?.status === 'fulfilled').map(([prefix]) => prefix),
+  ];
+  return {
+    names: prefixes.filter((prefix) => /^[^:]+:$/.test(prefix)).map((prefix) => prefix.slice(0, -1)),
+    isComplete: levels.every(({ isComplete }) => isComplete),
+  };
+}

@@ -1,0 +1,188 @@
+/** The page "Data": a tree of prefixes, beside the keys of one prefix or a single key. */
+import { type ReactNode, useEffect, useState } from 'react';
+import { brief, duration } from '../format.js';
+import { FormDialog } from '../ui/form.js';
+import { useClient, useLive } from '../ui/hooks.js';
+import { go, hrefOf, type Params } from '../ui/route.js';
+import { Pager, Problem } from '../ui/widgets.js';
+import { PAGE_ROWS } from './contents.js';
+import { type Edit, EDITS } from './edits.js';
+import { KeyValues } from './key-values.js';
+import { KeyView } from './key-view.js';
+import { prefixesIn, rootsOf } from './prefixes.js';
+
+export function DataPage({ params }: { readonly params: Params }): ReactNode {
+  const roots = rootsOf(useClient().permissions);
+  const { prefix = roots[0] ?? '', key } = params;
+  return (
+    <div className="browser">
+      <aside className="card" data-secondary={key !== undefined}>
+        <h2>Prefixes</h2>
+        <ul className="tree">
+          {roots.map((root) => (
+            <Branch key={root} prefix={root} parent="" chosen={prefix} />
+          ))}
+        </ul>
+      </aside>
+      {key === undefined ? (
+        <Keys prefix={prefix} />
+      ) : (
+        <KeyView key={key} name={key} back={hrefOf('data', { prefix })} />
+      )}
+    </div>
+  );
+}
+
+/** The branches on the way to the chosen prefix are open. */
+function Branch({ prefix, parent, chosen }: Readonly<Record<'prefix' | 'parent' | 'chosen', string>>): ReactNode {
+  const isOpen = chosen.startsWith(prefix);
+  return (
+    <li>
+      <a href={hrefOf('data', { prefix })} aria-current={prefix === chosen} aria-expanded={isOpen}>
+        {prefix.slice(parent.length) || 'All keys'}
+      </a>
+      {isOpen && <Branches parent={prefix} chosen={chosen} />}
+    </li>
+  );
+}
+
+function Branches({ parent, chosen }: Readonly<Record<'parent' | 'chosen', string>>): ReactNode {
+  const { db } = useClient();
+  const [budget, setBudget] = useState(30);
+  const { value } = useLive(() => prefixesIn(db, parent, /[:/]/, budget), [parent, budget], 5000);
+  return (
+    <ul>
+      {[...(value?.found.keys() ?? [])].map((prefix) => (
+        <Branch key={prefix} prefix={prefix} parent={parent} chosen={chosen} />
+      ))}
+      {value?.isComplete === false && (
+        <li>
+          <button className="link" onClick={() => setBudget(4 * budget)}>
+            Look for more
+          </button>
+        </li>
+      )}
+    </ul>
+  );
+}
+
+function Keys({ prefix }: { readonly prefix: string }): ReactNode {
+  const { permissions } = useClient();
+  const [isCreating, setCreating] = useState(false);
+  // The address changes asynchronously, which would move the caret.
+  const [typed, setTyped] = useState(prefix);
+  useEffect(() => setTyped(prefix), [prefix]);
+  const search = (text: string): void => {
+    setTyped(text);
+    location.replace(hrefOf('data', { prefix: text }));
+  };
+  return (
+    <section className="card">
+      <div className="toolbar">
+        <input
+          type="search"
+          placeholder="Keys that begin with …"
+          aria-label="Keys that begin with"
+          spellCheck={false}
+          autoCapitalize="off"
+          value={typed}
+          onChange={({ target }) => search(target.value)}
+        />
+        {permissions.allowsAny(['write']) && (
+          <button className="primary" onClick={() => setCreating(true)}>
+            New key
+          </button>
+        )}
+      </div>
+      <KeyList key={prefix} prefix={prefix} />
+      {isCreating && <NewKey prefix={prefix} close={() => setCreating(false)} />}
+    </section>
+  );
+}
+
+function KeyList({ prefix }: { readonly prefix: string }): ReactNode {
+  const { db } = useClient();
+  const [values] = useState(() => new KeyValues(db));
+  const [cursors, turn] = useState<readonly string[]>([]);
+  const { value: page, error } = useLive(async () => {
+    const keys = await db.keys(prefix, { limit: PAGE_ROWS + 1, after: cursors.at(-1) ?? '' });
+    const rows = keys.slice(0, PAGE_ROWS).map(async (key) => {
+      const [[type, line], ttl = Infinity] = await Promise.all([values.readLine(key), db.ttl(key)]);
+      return { key, type, line, ttl };
+    });
+    return { rows: await Promise.all(rows), next: keys.length > PAGE_ROWS ? keys[PAGE_ROWS - 1] : undefined };
+  }, [prefix, cursors]);
+  return (
+    <>
+      <Problem error={error} />
+      <table className="keys" data-list="keys" hidden={!page?.rows.length}>
+        <thead>
+          <tr>
+            <th>key</th>
+            <th>type</th>
+            <th>value</th>
+          </tr>
+        </thead>
+        <tbody>
+          {page?.rows.map(({ key, type, line, ttl }) => (
+            <tr key={key} data-key={key}>
+              <td>
+                <a href={hrefOf('data', { prefix, key })}>{brief(key)}</a>
+              </td>
+              <td>
+                <small className="tag">
+                  {ttl === Infinity ? type : `${type}, ${duration(Math.ceil(ttl / 1000))} left`}
+                </small>
+              </td>
+              <td>{line}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {page?.rows.length === 0 && (
+        <p className="note">
+          {prefix === '' ? (
+            <>
+              No keys yet. Create one, or <a href={hrefOf('collections')}>import a file</a>.
+            </>
+          ) : (
+            'No key begins with this text.'
+          )}
+        </p>
+      )}
+      <Pager cursors={cursors} next={page?.next} turn={turn} />
+    </>
+  );
+}
+
+function NewKey({ prefix, close }: { readonly prefix: string; readonly close: () => void }): ReactNode {
+  const { db } = useClient();
+  const [type, setType] = useState('register');
+  const edit = EDITS[type]?.[0] as Edit;
+  const create = async ([name, ...values]: readonly unknown[]): Promise<void> => {
+    const key = name as string;
+    if ((await db.ttl(key)) !== undefined) throw new Error('this key exists; open it to change it');
+    await edit.apply(db, key, ...values);
+    go('data', { prefix, key });
+  };
+  // A bounded counter is created with its bounds, by the application.
+  const types = Object.keys(EDITS).filter((name) => name !== 'bounded');
+  return (
+    <FormDialog
+      title="New key"
+      action="Create"
+      inputs={[{ label: 'Key', kind: 'line', initial: prefix }, ...edit.inputs]}
+      submit={create}
+      close={close}
+    >
+      <label className="field">
+        <span>Type</span>
+        <select value={type} onChange={({ target }) => setType(target.value)}>
+          {types.map((name) => (
+            <option key={name}>{name}</option>
+          ))}
+        </select>
+      </label>
+    </FormDialog>
+  );
+}

@@ -1,0 +1,71 @@
+/**
+ * What the console cannot get from the SDK. These routes are no public API. Apart from `/activity`, every valid token
+ * reaches them (endpoint-access.ts), so each checks the same permission as its counterpart in S3.
+ */
+import type { HttpBindings } from '@hono/node-server';
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
+import { Hono } from 'hono';
+import { MerganserError } from '../../../base/error.js';
+import type { ObjectStore } from '../../../objects/object-store.js';
+import type { AccessControl } from '../../access/access-control.js';
+import { permissionKey } from '../../access/permission-key.js';
+import type { Permissions } from '../../access/permissions.js';
+import { safeHeaders, sendObject } from '../../http/objects/object-answer.js';
+import { problem, statusOf } from '../../http/problem.js';
+import type { Activity } from '../../service/activity.js';
+
+export interface ConsoleSource {
+  readonly access: AccessControl;
+  readonly objectStore: ObjectStore;
+  activity(): Activity;
+  /** The reason why no client can be served now. */
+  unavailable(): MerganserError | undefined;
+  reportError(error: unknown): MerganserError;
+}
+
+const PAGE_OBJECTS = 50;
+
+export function consoleRoutes(source: ConsoleSource): Hono<{ Bindings: HttpBindings }> {
+  const app = new Hono<{ Bindings: HttpBindings }>();
+  const permissionsOf = ({ incoming }: HttpBindings): Permissions => source.access.identifyRequest(incoming);
+  const store = (): ObjectStore => {
+    const refusal = source.unavailable();
+    if (refusal !== undefined) throw refusal;
+    return source.objectStore;
+  };
+  app.get('/permissions', (c) => c.json(permissionsOf(c.env).granted));
+  app.get('/activity', (c) => c.json(source.activity()));
+  app.get('/buckets', async (c) => {
+    const permissions = permissionsOf(c.env);
+    const names = (await store().buckets.list()).map(({ name }) => name);
+    return c.json(names.filter((name) => permissions.allows('read', permissionKey(name, ''))));
+  });
+  app.get('/objects', async (c) => {
+    const { bucket = '', prefix = '', after = '' } = c.req.query();
+    permissionsOf(c.env).checkAll('read', permissionKey(bucket, prefix));
+    const page = await store().list(bucket, { prefix, after, delimiter: '/', limit: PAGE_OBJECTS }, c.req.raw.signal);
+    return c.json({ ...page, objects: page.objects.map(({ key, size, modified }) => ({ key, size, modified })) });
+  });
+  app.get('/object', async (c) => {
+    const { bucket = '', key = '' } = c.req.query();
+    permissionsOf(c.env).check('read', permissionKey(bucket, key));
+    const reader = await store().open(bucket, key, 'send');
+    if (reader === undefined) throw new MerganserError('NOT_FOUND', `there is no object ${key}`);
+    // Not the stored type, so that a browser never runs an object as a page of the console's origin.
+    await sendObject(
+      c.env.outgoing,
+      reader,
+      safeHeaders({ 'content-type': 'application/octet-stream', 'cache-control': 'no-store' }),
+    );
+    return RESPONSE_ALREADY_SENT;
+  });
+  app.onError((error, { env: { outgoing } }) => {
+    if (outgoing.headersSent) {
+      outgoing.destroy();
+      return RESPONSE_ALREADY_SENT;
+    }
+    const { code, message } = source.reportError(error);
+    return problem(code, statusOf(code), message);
+  });
+  return app;
+}
