@@ -69,7 +69,7 @@ describe('the console of an operator, on a phone', () => {
     expect(await db.register('settings').get()).toEqual({ dark: false });
     await page.getByText('Delete key').click();
     await page.getByRole('dialog', { name: 'Delete settings' }).getByText('Delete', { exact: true }).click();
-    await expect.poll(() => db.keys('settings')).toEqual([]);
+    await expect.poll(() => db.version('settings')).toBe('0');
     await expect.poll(() => page.locator('dialog').count()).toBe(0);
   });
 
