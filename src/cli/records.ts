@@ -1,4 +1,5 @@
 /** `merganser import` and `merganser export` with `--collection`: documents as the records of CSV or JSON files. */
+import { setFlagsFromString } from 'node:v8';
 import { describeValue } from '../base/argument.js';
 import { checkCollectionName, documentPrefix } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
@@ -27,6 +28,8 @@ const CHUNK_CHARACTERS = 1 << 16;
 /** Errors: BAD_ARGUMENT, which names the line; those of `contentOf` and of requests. */
 export async function importRecords(file: string, flags: ImportFlags & RecordFlags): Promise<void> {
   const { at = DEFAULT_ADDRESS, collection, dryRun = false, json = false } = flags;
+  // Otherwise V8 lets the garbage of a long file grow to several times the live data.
+  setFlagsFromString('--heap-growing-percent=30');
   const path = `/v1/collections/${encodeURIComponent(checkCollectionName(collection))}?policy`;
   const { ttl, unique } = await get<StoredPolicy>(at, path);
   const progress = new ProgressLine(process.stderr);
