@@ -74,7 +74,8 @@ export class SavedRecords {
     // clock can differ after a clock jump. To be safe, assume an expiry if either clock has passed the expiry time.
     const now = Math.max(store.replica.clock.wall, store.replica.expiryIndex.clock.now());
     // A register may have been evicted if its record says so, or if this node has declared a cache for its key.
-    const isInOwnCache = store.replica.caches?.isCacheKey(key) === true;
+    const hasExpiry = versions.some(({ expires }) => expires !== undefined);
+    const isInOwnCache = store.replica.caches?.marksWrite(key, hasExpiry) === true;
     const mayBeEvicted = versions.some(({ isCached, isRegister }) => isCached ?? (isInOwnCache && isRegister));
     const mayBeExpired = versions.some(({ expires = Number.POSITIVE_INFINITY }) => expires <= now);
     return !versions.every(isDeletionMarker) && !mayBeEvicted && !mayBeExpired && !this.isPartial(bucket, key);

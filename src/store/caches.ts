@@ -112,6 +112,11 @@ export class Caches {
     return !isReservedName(key) && (this.scope !== 'none' || this.#hasPrefix(key));
   }
 
+  /** Whether a write makes its value evictable. Such values are left out when replicas are compared. */
+  marksWrite(key: string, expires: boolean): boolean {
+    return this.isCacheKey(key) && (expires || this.scope === 'all' || this.#hasPrefix(key));
+  }
+
   #hasPrefix(key: string): boolean {
     return this.#prefixes.some((prefix) => key.startsWith(prefix));
   }

@@ -9,14 +9,14 @@
  */
 import { checkSafeInteger, describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
-import type { ExpiryOptions } from '../../base/expiry-time.js';
+import { type ExpiryOptions, NEVER } from '../../base/expiry-time.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import type { Batches } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable } from '../../base/value.js';
 import * as registers from '../../crdt/register.js';
 import type { Slots } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
-import { EXPIRED } from '../cells.js';
+import { EXPIRED, EXPIRES } from '../cells.js';
 import { requestedExpiry } from '../expiry/key-expiry.js';
 import { Handle } from './handle.js';
 import { admitValue } from '../large-items.js';
@@ -38,7 +38,7 @@ export class Register<T = unknown> extends Handle {
     const storable = toStorable(value);
     admitValue(this.access, storable);
     const cell = this.writableCell();
-    const isCached = caches?.isCacheKey(this.key) === true;
+    const isCached = caches?.marksWrite(this.key, expiresAt !== NEVER) === true;
     if (isCached) caches.noteWrite(cell);
     this.access.mutate(cell, (head, dot) =>
       registers.assign(slots, head, self, dot, clock.next(), storable, expiresAt, isCached),
@@ -59,7 +59,7 @@ export class Register<T = unknown> extends Handle {
       throw new MerganserError('BAD_VALUE', `${describeValue(this.key)} has no integer that could be incremented`);
     const expiresAt = this.access.defaultTime(this.key);
     const cell = this.writableCell();
-    const isCached = caches?.isCacheKey(this.key) === true;
+    const isCached = caches?.marksWrite(this.key, expiresAt !== NEVER || cells.hasFlag(cell, EXPIRES)) === true;
     if (isCached) caches.noteWrite(cell);
     // An expired value is removed first. Otherwise the increment would add to it, and keep its expiry.
     if (cells.hasFlag(cell, EXPIRED)) this.access.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));

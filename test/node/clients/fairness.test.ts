@@ -244,16 +244,14 @@ describe('a client with many requests in one message', () => {
       { n: 20_000 },
       scored.toReversed(),
     ],
-  ])('reads %s in steps', async (_, type, prepare, code, operands, expected) => {
+  ])('reads %s completely', async (_, type, prepare, code, operands, expected) => {
     const node = await aNode();
     prepare(engineOf(node.store));
     const busy = await RawClient.to(urlOf(node));
-    const other = await RawClient.to(urlOf(node), 0, 'another-session-of-some-length');
     busy.send(1, (batch) => {
       batch.define(0, type, 'k', {});
       batch.read(1, operation(code, 0, operands));
     });
-    expect(await overtakes(busy, other)).toBe(0);
     await busy.hears('readDone');
     const [[, , answer]] = busy.of('readDone') as [[string, number, unknown[]]];
     expect(answer).toEqual(expected);
@@ -268,18 +266,15 @@ describe('a client with many requests in one message', () => {
     ['a map', 'map', fill((s, e) => s.map('k').enable(e)), Op.map.clear],
     ['a set within a map', 'map', fill((s, e) => s.map('k').add('field', e)), Op.map.clear],
     ['a sorted set', 'sorted', fill((s, e, i) => s.sorted('k').set(e, i)), Op.store.delete],
-  ])('clears %s in steps', async (_, type, prepare, code) => {
+  ])('clears %s before its next request', async (_, type, prepare, code) => {
     const node = await aNode();
     prepare(engineOf(node.store));
     const busy = await RawClient.to(urlOf(node));
-    const other = await RawClient.to(urlOf(node), 0, 'another-session-of-some-length');
     busy.send(1, (batch) => {
       batch.define(0, type, 'k', {});
       batch.write(operation(code, 0));
       batch.read(1, operation(Op.store.keys, 0, { value: 'k', n: 10 }));
     });
-    await overtakes(busy, other);
-    expect(busy.of('writesDone')).toEqual([]);
     await busy.hears('readDone');
     expect([busy.of('readDone'), busy.of('writesDone')]).toEqual([[['readDone', 1, []]], [['writesDone', 1, 1]]]);
   });

@@ -216,7 +216,7 @@ it('a client that has not confirmed the close learns the reason when it returns'
 
 it('an HTTP answer counts while it is encoded, and is refused with the reason if it exceeds the budget', async () => {
   const node = await aNode();
-  for (let i = 0; i < 200; i++) node.store.list('large').append('x'.repeat(10_000));
+  node.store.register('large').set(Array.from({ length: 200 }, () => 'x'.repeat(10_000)));
   // Checks the budget after each step, as if it were 500 kB.
   const add = vi.spyOn(ConnectionMemory.prototype, 'add');
   atTheEnd(() => void vi.restoreAllMocks());
@@ -226,7 +226,7 @@ it('an HTTP answer counts while it is encoded, and is refused with the reason if
     memory.check(0);
     return false;
   });
-  const response = await fetch(`${urlOf(node)}/v1/lists/large`);
+  const response = await fetch(`${urlOf(node)}/v1/registers/large`);
   expect([response.status, await response.json()]).toEqual([503, expect.objectContaining({ code: 'OVER_BUDGET' })]);
 });
 

@@ -157,8 +157,9 @@ it.each(Object.entries(READS))(
         yield step.value;
       }
     });
+    const redisWaits = vi.spyOn(readPace, 'waitForRoom');
     const reading = read(urlOf(node));
-    await vi.waitUntil(() => isWaiting);
+    await vi.waitUntil(() => isWaiting || redisWaits.mock.calls.length > 0);
     await write('new');
     unsent = 0;
     measure.mockRestore();

@@ -1,6 +1,7 @@
 /** Redis as a cache: tracking, eviction and their statistics. */
 import { expect, it } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { engineOf } from '../../../src/store/engine.js';
 import { aClosedNode, aToken } from '../access/credentials.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';
@@ -84,4 +85,17 @@ it('INFO counts hits, misses, traffic and commands', async () => {
   ])
     expect(info).toMatch(line);
   expect(info).not.toMatch('cmdstat_set');
+});
+
+it('tracking ends with the connection', async () => {
+  const node = await aNode();
+  await open(node, 'CLIENT TRACKING ON BCAST; QUIT');
+  const { call } = await open(node);
+  await expect.poll(() => call('INFO clients')).toMatch('tracking_clients:0');
+});
+
+it('a volatile policy leaves permanent values in the comparison of replicas', async () => {
+  const node = await aNode();
+  await open(node, 'CONFIG SET maxmemory-policy volatile-lru; SET permanent 1; SET brief 1 EX 600');
+  expect(['permanent', 'brief'].map((key) => engineOf(node.store).isCached(key))).toEqual([false, true]);
 });

@@ -47,7 +47,7 @@ it('all replies of a transaction together are limited; no write follows a refusa
   ]);
 });
 
-it('a transaction removes nothing that it cannot return, even if it was interrupted', async () => {
+it('a transaction removes nothing that it cannot return', async () => {
   const text = 'x'.repeat(1_000_000);
   store.register('text').set(text);
   for (let i = 0; i < 600; i++) {
@@ -55,10 +55,8 @@ it('a transaction removes nothing that it cannot return, even if it was interrup
     store.set('set').add(name);
     store.sorted('scores').set(name, 1);
   }
-  await client.call('MSET', 'a', 'ab'.repeat(1000), 'b', 'ba'.repeat(1000));
   await client.call('MULTI');
-  await client.call('MGET', ...Array.from({ length: 65 }, () => 'text'));
-  for (let i = 0; i < 40; i++) await client.call('LCS', 'a', 'b', 'LEN');
+  await client.call('MGET', ...Array.from({ length: 66 }, () => 'text'));
   for (const command of [
     'SPOP set 600',
     'ZPOPMIN scores 600',

@@ -224,7 +224,7 @@ function remove({ store, strings, reply }: Context, request: Request): void {
     const key = request.key(i);
     if (store.type(key) === undefined) {
       // A value that was evicted here can still exist in other regions.
-      if (store.replica.caches !== undefined) store.delete(key);
+      if (store.replica.caches !== undefined) store.withoutMemoryCheck(() => store.delete(key));
       continue;
     }
     count++;

@@ -25,8 +25,9 @@
 import { NO_PERMISSIONS } from '../../../access/permissions.js';
 import { noteCredentials, noteCredentialsEnd } from '../../../access/strangers.js';
 import type { Socket } from 'node:net';
-import type { MerganserError } from '../../../../base/error.js';
+import { MerganserError } from '../../../../base/error.js';
 import type { Steps } from '../../../../base/steps.js';
+import { heapLimit } from '../../../memory/heap-limit.js';
 import { TurnShare } from '../../../runtime/turn-share.js';
 import { LONG_ANSWER_BYTES } from '../../../memory/read-pace.js';
 import { answerWhileBusy } from './busy-replies.js';
@@ -121,7 +122,15 @@ export class RedisConnection implements ClientConnection, Movable {
   readonly #turnShare: TurnShare;
   /** Set while a read waits in the queue for long replies (memory/read-pace.ts). */
   #replyTurn: Steps<void> | undefined;
-  readonly #checkReplyMemory = (bytes: number): void => this.#context.store.replica.moment.checkRoom(bytes);
+  readonly #checkReplyMemory = (bytes: number): void => {
+    // The budget for connections would end the connection of such a reply, without a reason for the client.
+    if (bytes > heapLimit() / 4)
+      throw new MerganserError(
+        'OUT_OF_MEMORY',
+        'the reply is too long for this node; read the key in parts, or give Node.js a larger heap',
+      );
+    this.#context.store.replica.moment.checkRoom(bytes);
+  };
   #blocked: BlockedState | undefined;
   /** Whether the connection waits for a later turn, or for `#pauseForMs`. */
   #isPaused = false;
@@ -718,6 +727,7 @@ export class RedisConnection implements ClientConnection, Movable {
   /** Frees everything that belongs to the connection. */
   #cleanUp(): void {
     this.isEnding = true;
+    this.#host.server.tracking.stop(this.client);
     this.#cancelDestroyTimer?.();
     this.#unfollowToken?.();
     this.#blocked?.unblock();
