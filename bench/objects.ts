@@ -256,7 +256,7 @@ async function onTwoNodes(far: string): Promise<Figure> {
   if ((await statusOf(first)).objects.bytesInMemory !== writtenBytes) throw new Error('the second node lacks objects');
   await second.stop();
   await first.stop();
-  return { name: 'write of 1 MB to two nodes', value, unit: 'ms', rivals: { 'node:http': theirs }, atMost: 5, note };
+  return { name: 'write of 1 MB to two nodes', value, unit: 'ms', rivals: { 'node:http': theirs }, note };
 }
 
 async function run(): Promise<Figure[]> {

@@ -152,6 +152,8 @@ export class BackedCollections {
   readonly #unloaded: UnloadedDocuments;
   /** The changed documents that wait for further changes, with the time at which they are queued. */
   readonly #delayed = new Map<string, number>();
+  /** The bucket of each partial document that this node has queued. */
+  readonly #partial = new Map<string, string>();
   /** The running calls of `#writeToBucket` for existing documents. */
   readonly #runningSaves = new Set<Promise<void>>();
   /** Whether a policy may have changed since the last `#updateBuckets`. */
@@ -502,6 +504,7 @@ export class BackedCollections {
   async #examineAndFinishRestore(): Promise<void> {
     // Only an examination that begins after a restore queues all restored documents.
     const restores = [...this.#restores];
+    this.#prolongPartial();
     await this.#examineChanges();
     this.#queueDelayed(restores.length > 0 ? Infinity : Date.now());
     for (const restored of restores) {
@@ -509,6 +512,18 @@ export class BackedCollections {
       if (!restored.completionChecks.every((isSaved) => isSaved())) continue;
       restored.documents.close();
       this.#restores.delete(restored);
+    }
+  }
+
+  /** A partial document cannot become an object while the backing store is down, so it must not expire meanwhile. */
+  #prolongPartial(): void {
+    const { store, records } = this.#storage;
+    if (store.isFenced) return;
+    const soon = records.steadyTime() + EXPIRY_MARGIN_MS;
+    for (const [key, bucket] of this.#partial) {
+      if (!this.#savedRecords.isPartial(bucket, key) || store.type(key) === undefined) this.#partial.delete(key);
+      else if ((store.expiryTime(key) ?? Infinity) < soon)
+        records.tryWrite(() => void store.changeExpiry(key, { expireAt: soon + EXPIRY_MARGIN_MS }));
     }
   }
 
@@ -524,6 +539,7 @@ export class BackedCollections {
   /** Queues an existing document, after the delay of its bucket unless it could vanish meanwhile. */
   #queueSave(bucket: string, key: string): void {
     const { store, backed } = this.#storage;
+    if (this.#savedRecords.isPartial(bucket, key)) this.#partial.set(key, bucket);
     const delayMs = backed.get(bucket)?.delayMs ?? 0;
     if (delayMs === 0 || store.isCached(key)) return this.#queueOf(bucket).add(key, Date.now());
     const due = this.#delayed.get(key) ?? Date.now() + delayMs;

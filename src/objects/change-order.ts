@@ -60,8 +60,10 @@ export class ChangeOrder {
 
   /** Lets the changes that began before `time` run beside this one. */
   acknowledge(key: string, timestamp: number, time: number): void {
-    if (this.#waiting.byKey.get(key)?.timestamp !== timestamp) return;
-    this.#waiting.set({ key, timestamp, time: Math.max(time, timestamp) });
+    const oldest = this.#waiting.byKey.get(key);
+    // A change that was never acknowledged stands in for the next one of its key.
+    if (oldest === undefined || (oldest.timestamp !== timestamp && oldest.time !== Infinity)) return;
+    this.#waiting.set({ ...oldest, time: Math.max(time, timestamp) });
     this.#resume();
   }
 

@@ -8,6 +8,10 @@ import {
   GetObjectCommand,
   PutObjectCommand,
   UploadPartCommand,
+  CopyObjectCommand,
+  GetObjectTaggingCommand,
+  PutObjectTaggingCommand,
+  UploadPartCopyCommand,
 } from '@aws-sdk/client-s3';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
@@ -35,6 +39,8 @@ import {
 } from './an-object-store.js';
 import { type S3Server, startS3InNewFolder } from './minio.js';
 import { holdNext, type Proxy, startProxy } from './proxy.js';
+import { aNode } from '../node/nodes.js';
+import { anS3Client } from '../node/s3/clients.js';
 
 let server: S3Server;
 let proxy: Proxy;
@@ -714,4 +720,50 @@ describe('a document in a backing store', () => {
     await vi.waitFor(() => expect(calls.get('a')).toBeUndefined());
     expect(await objects.collections.fresh('calls', 'a')).toEqual({ n: 1 });
   });
+});
+
+it('a node with a small cache passes options, large bodies, copies, ranges and no-cache on to S3', async () => {
+  const s3 = anS3Client(
+    await aNode({ objects: [`s3://${bucket}?endpoint=${proxy.endpoint}`], objectsMemory: 5 << 20 }),
+  );
+  const at = (Key: string) => ({ Bucket: bucket, Key });
+  const [Body, CopySource] = [bytesOf(9 << 20), `${bucket}/a`];
+  await s3.send(new PutObjectCommand({ ...at('a'), Body, Tagging: 'k=a%20b', StorageClass: 'REDUCED_REDUNDANCY' }));
+  expect(await server.client.send(new GetObjectCommand({ ...at('a'), Range: 'bytes=0-0' }))).toMatchObject({
+    ETag: `"${md5(Body)}"`,
+    StorageClass: 'REDUCED_REDUNDANCY',
+  });
+  await s3.send(new CopyObjectCommand({ ...at('b'), CopySource }));
+  const { UploadId } = await s3.send(new CreateMultipartUploadCommand(at('c')));
+  const { CopyPartResult } = await s3.send(
+    new UploadPartCopyCommand({ ...at('c'), UploadId, PartNumber: 1, CopySource }),
+  );
+  await s3.send(
+    new CompleteMultipartUploadCommand({
+      ...at('c'),
+      UploadId,
+      MultipartUpload: { Parts: [{ PartNumber: 1, ETag: CopyPartResult!.ETag }] },
+    }),
+  );
+  expect(proxy.requests.filter((line) => line.startsWith('GET'))).toEqual([]);
+  expect((await stored('c'))?.equals(Body)).toBe(true);
+  const TagSet = [{ Key: 'k', Value: 'a b' }];
+  await s3.send(new PutObjectTaggingCommand({ ...at('c'), Tagging: { TagSet } }));
+  for (const key of ['b', 'c']) expect(await s3.send(new GetObjectTaggingCommand(at(key)))).toMatchObject({ TagSet });
+
+  const ranges: unknown[] = [];
+  proxy.head = (_, { headers }) => ranges.push(headers.range);
+  await (await s3.send(new GetObjectCommand({ ...at('b'), Range: 'bytes=1-9' }))).Body!.transformToString();
+  expect(ranges).toEqual([`bytes=0-${SLICE_BYTES - 1}`]);
+  await storeElsewhere('b', Buffer.from('new'));
+  s3.middlewareStack.add(
+    (next) => (args) => {
+      Object.assign((args.request as { headers: object }).headers, { 'cache-control': 'no-cache' });
+      return next(args);
+    },
+    { step: 'build' },
+  );
+  expect(
+    await (await s3.send(new GetObjectCommand({ ...at('b'), Range: 'bytes=1-9' }))).Body!.transformToString(),
+  ).toBe('ew');
 });

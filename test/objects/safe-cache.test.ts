@@ -294,6 +294,21 @@ describe('a document that is not cached', () => {
     expect(map.get('days')).toEqual(['1', '2', '3']);
   });
 
+  it('keeps an embedded write beyond its expiry while the store fails', async () => {
+    const [node, store] = await withUsers('a');
+    const failing = vi.spyOn(store, 'read').mockRejectedValue(new Error('down'));
+    node.store.map('users:a').increment('visits', 1, { ttl: 3_600_000 });
+    const engine = engineOf(node.store);
+    const [expiry, clock] = [engine.expiryTime('users:a')!, vi.spyOn(engine.replica.expiryIndex.clock, 'now')];
+    for (const offset of [-2000, -1000, 1000]) {
+      clock.mockReturnValue(expiry + offset);
+      await (node.objects as Objects).tick();
+    }
+    failing.mockRestore();
+    await uploaded(node);
+    expect(store.json('a')).toEqual({ ...ANN, visits: 6 });
+  });
+
   it('is replaced by an import, whose counters do not count twice', async () => {
     const [[node, store], source] = [await withUsers('a'), await aNode()];
     source.store.map('users:a').increment('visits', 5);

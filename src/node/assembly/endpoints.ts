@@ -13,7 +13,7 @@
  *   4. `closeAll`            closes the remaining connections and the listener
  */
 import type { Socket } from 'node:net';
-import type { ObjectStore } from '../../objects/object-store.js';
+import type { Objects } from '../../objects/objects.js';
 import type { Engine } from '../../store/engine.js';
 import { limitStranger } from '../access/stranger-limit.js';
 import { noteCredentials, noteCredentialsEnd } from '../access/strangers.js';
@@ -56,7 +56,7 @@ interface PeerAtLink {
 /** The parts of the node that the endpoints use. */
 export interface EndpointsHost extends SharedParts {
   readonly store: Engine;
-  readonly objects: ObjectStore;
+  readonly objects: Objects;
   /** Runs replication, and receives the events of all links. */
   readonly driver: Driver;
   readonly log: NodeLog;
@@ -281,7 +281,7 @@ export class Endpoints implements Transport {
   }
 
   /** Returns the handler for S3 clients, which loads the S3 modules only if they are needed. */
-  #s3Handler(store: ObjectStore, service: Service): ListenerHandlers['s3'] {
+  #s3Handler(store: Objects, service: Service): ListenerHandlers['s3'] {
     const { internalErrors, options } = this.#host;
     let loading: Promise<S3Requests> | undefined;
     const load = (): Promise<S3Requests> =>

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { createHash, createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import { get as httpGet, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
@@ -261,3 +261,23 @@ describe('a signed request', () => {
 async function codeOf(url: string, init?: RequestInit): Promise<string | undefined> {
   return /<Code>(\w+)</.exec(await (await fetch(url, init)).text())?.[1];
 }
+
+it('a link of version 2 works in any page, but only as it was signed', async () => {
+  const { node, credentials } = await aClosedBucket();
+  const send = async (method: string, more = '', Expires = '9999999999'): Promise<number> => {
+    const Signature = createHmac('sha1', credentials.secretAccessKey)
+      .update(`${method}\n\n\n${Expires}\n/${Bucket}/linked`)
+      .digest('base64');
+    const query = new URLSearchParams({ AWSAccessKeyId: credentials.accessKeyId, Expires, Signature }).toString();
+    const answer = await fetch(`${urlOf(node)}/${Bucket}/linked?${query}${more}`, {
+      method,
+      headers: { origin: 'https://app.example.com' },
+    });
+    expect(answer.headers.get('access-control-allow-origin')).toBe('https://app.example.com');
+    return answer.status;
+  };
+  expect([await send('PUT'), await send('GET'), await send('DELETE')]).toEqual([200, 200, 204]);
+  expect(
+    await Promise.all([send('GET', '', '1'), send('GET', '&tagging'), send('PUT', `&x-amz-copy-source=${Bucket}/a`)]),
+  ).toEqual([403, 403, 403]);
+});

@@ -28,7 +28,6 @@ import { isSigned } from './is-signed.js';
 import { operationCode } from '../../service/operation-codes.js';
 import { recordTransfer } from '../../http/record-transfer.js';
 import { accessKeyOfV2, isSignedWithV2 } from './signature-v2.js';
-import type { ObjectStore } from '../../../objects/object-store.js';
 
 /** Facts that the HTTP listener derives from the host name and the origin of a request. */
 export interface S3RequestContext {
@@ -55,9 +54,9 @@ export class S3Requests {
   readonly #copying: WorkQueue;
 
   /** @param transferBytes the memory budget for uploads and downloads. A copy is both, so the copy queue gets half */
-  constructor(store: ObjectStore, service: Service, transferBytes: number) {
+  constructor(store: Objects, service: Service, transferBytes: number) {
     this.#copying = new WorkQueue(transferBytes / 2, COPY_LEASE_MS);
-    this.#store = store as Objects;
+    this.#store = store;
     this.#service = service;
   }
 
