@@ -51,6 +51,10 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: 'commands of 50 Redis clients, compared with Redis',
     load: async () => (await import('./redis-clients.js')).redisClients,
   },
+  primary: {
+    summary: 'what the primary of a region costs Redis clients',
+    load: async () => (await import('./primary.js')).primary,
+  },
   http: {
     summary: 'GET requests, compared with a bare server of node:http',
     load: async () => (await import('./http.js')).http,

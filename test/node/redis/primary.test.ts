@@ -161,6 +161,15 @@ describe('a region', () => {
     expect(await db.info()).toContain('run_id:us-2');
   });
 
+  it('sets the limit for eviction at the node that the client has reached', async () => {
+    const [first, second] = await aPair();
+    const [direct, relayed] = [await clientAt(first), await clientAt(second)];
+    await relayed.call('ping');
+    await relayed.call('config', 'set', 'maxmemory', '1g');
+    expect(await direct.call('config', 'get', 'maxmemory')).toEqual(['maxmemory', '0']);
+    expect(await relayed.call('config', 'get', 'maxmemory')).toEqual(['maxmemory', '1000000000']);
+  });
+
   it('keeps the former name of a node only if its folder has it', async () => {
     const data = await aFolder();
     await (await aNode({ data, node: 'pod-0' })).close();
@@ -193,6 +202,17 @@ describe('the global port', () => {
     expect(await client.call('incr', 'n')).toBe(2);
     const returned = await globalAt(await aGlobalServer('us-1', eu));
     expect(await serverOf(returned)).toBe('eu-1');
+  });
+
+  it('ends both idle connections of a client-side cache at a failover', async () => {
+    const us = await aGlobalServer('us-1');
+    const eu = await aGlobalServer('eu-1', us);
+    expect(await serverOf(await globalAt(eu))).toBe('us-1');
+    const [tracker, receiver] = [await globalAt(us), await globalAt(us)];
+    await tracker.call('client', 'tracking', 'on', 'redirect', `${(await receiver.call('client', 'id')) as number}`);
+    await receiver.call('subscribe', '__redis__:invalidate');
+    await failOver(eu, { to: 'eu' });
+    for (const client of [tracker, receiver]) await expect(client.reply()).rejects.toThrow('closed');
   });
 
   it('sends cluster clients to the masters of the primary region', async () => {

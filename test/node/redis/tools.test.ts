@@ -36,6 +36,7 @@ it('MONITOR shows the commands of all clients, and those of scripts, without cre
 
 it('Redis Insight recognises a single server, and finds the figures of its overview', async () => {
   const client = await RawClient.open(urlOf(await aNode()));
+  await client.call('CLIENT', 'SETNAME', 'redisinsight-common-0');
   expect(String(await client.call('CLUSTER', 'INFO'))).toContain('ERR This instance has cluster support disabled');
   expect(String(await client.call('SENTINEL', 'MASTERS'))).toContain('unknown command');
   expect(await client.call('MODULE', 'LIST')).toEqual([]);

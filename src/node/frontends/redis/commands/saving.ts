@@ -4,6 +4,7 @@ import { atLeast, type Blocked, type Commands, type Context } from '../execution
 import type { Keyspace } from '../keys/keyspace.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
+import { coverMovedWrites } from '../relay/session.js';
 
 const NO_DISK = 'the node keeps its data in memory only: start it with --data DIR';
 
@@ -54,6 +55,7 @@ function waitForDisk({ server, route, client, reply }: Context, request: Request
     throw new RedisError(`ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled: ${NO_DISK}`);
   if (replicas > 0 && timeoutMs === 0 && !client.isInExec && !client.isInScript)
     throw new RedisError('ERR other nodes do not confirm their disks: use WAITAOF 1 0, and WAIT');
+  coverMovedWrites(client, server);
   const lastWrites = [server.keyspace, ...(route?.used() ?? [])].map(
     (keyspace) => [keyspace, keyspace.store.dot] as const,
   );

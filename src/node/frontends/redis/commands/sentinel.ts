@@ -23,6 +23,9 @@ const SUBCOMMANDS: Commands = {
   ),
   master: query(3, describeMaster),
   masters: query(2, (context, name) => {
+    // Redis Insight would take the node for a mere Sentinel, and not open it as a database.
+    if (context.client.name.startsWith('redisinsight'))
+      throw new RedisError("ERR unknown command 'sentinel' for Redis Insight: add the node as a single server");
     context.reply.array(1);
     describeMaster(context, name);
   }),

@@ -24,6 +24,7 @@ import { COMMAND } from './command-info.js';
 import type { Service } from '../../../service/service.js';
 import { countForWait, levelOfWait } from '../../../cluster/durability.js';
 import { SAVING } from './saving.js';
+import { coverMovedWrites } from '../relay/session.js';
 
 export const SERVER: Commands = {
   info: {
@@ -85,10 +86,7 @@ function waitForRegions({ server, route, client, reply }: Context, request: Requ
   const wanted = request.integer(1);
   const timeoutMs = request.integer(2, 'ERR timeout is not an integer or out of range');
   if (timeoutMs < 0) throw new RedisError('ERR timeout is negative');
-  // By causal order, a node with this write also has those that this node has received from the previous primary.
-  const { store } = server.keyspace;
-  if (client.hasWritesElsewhere) store.withoutMemoryCheck(() => store.reservedRegister('redis/wait').set(store.dot));
-  client.hasWritesElsewhere = false;
+  coverMovedWrites(client, server);
   const used = (): Service[] => [server.keyspace, ...(route?.used() ?? [])].map(({ service }) => service);
   // The map is weak, because a copy may be dropped during the wait.
   const lastWrites = new WeakMap(used().map((service) => [service, service.store.dot]));

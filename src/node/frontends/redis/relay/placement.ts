@@ -152,7 +152,7 @@ export class Placement {
 
   get #hasLocalState(): boolean {
     const { client, server } = this.#context;
-    return client.hasSharesAt(server.service) || server.tracking.optionsOf(client) !== undefined;
+    return client.hasSharesAt(server.service) || server.tracking.involves(client);
   }
 
   get #placeOfPort(): Place {
@@ -165,7 +165,7 @@ export class Placement {
     const place = this.#placeOfPort;
     if (this.#guest !== undefined) {
       const { state } = this.#primaries.election;
-      if (this.#guest.isRecalled || this.#isLocalRead(request)) return 'home';
+      if (this.#guest.isRecalled || this.#runsAtHome(request)) return 'home';
       if (state === 'taking') return 'wait';
       if (state !== 'serving' || place !== 'here') return 'home';
     }
@@ -182,7 +182,10 @@ export class Placement {
   #needsPrimary(request: Request | undefined, place: Exclude<Place, 'here'>): boolean {
     const { client, server } = this.#context;
     const watchesSwitches = client.subscriptions.channel.has(SWITCH_CHANNEL);
-    if (request === undefined) return (client.isSubscribed && !watchesSwitches) || server.monitors.has(client);
+    if (request === undefined)
+      return (
+        (client.isSubscribed && !watchesSwitches) || server.monitors.has(client) || server.tracking.involves(client)
+      );
     const word = request.word(0);
     if (ANYWHERE.test(word === 'client' ? `client|${request.word(1)}` : word)) return false;
     if (word === 'role' || word === 'sentinel') return place === 'wait' || 'refusal' in place;
@@ -190,17 +193,23 @@ export class Placement {
     if (word === 'info' && place !== 'wait' && 'refusal' in place) return false;
     if (word === 'subscribe' && request.hasWord(SWITCH_CHANNEL, 1)) return false;
     if (watchesSwitches && findCommand(request)?.command.isForSubscribers === true) return false;
-    return !this.#isLocalRead(request);
+    return !this.#runsAtHome(request);
   }
 
-  #isLocalRead(request: Request | undefined): boolean {
+  #runsAtHome(request: Request | undefined): boolean {
     const { client, server } = this.#context;
-    if (!client.readsLocally || request === undefined) return false;
+    if (request === undefined || !(client.readsLocally || isMemorySetting(request))) return false;
     const isBound = client.queue !== undefined || client.watched.size > 0 || client.isSubscribed;
     const named = findCommand(request);
     if (named === undefined || isBound || this.#hasLocalState || server.monitors.has(client)) return false;
     const { name, command } = findSubcommand(named, request) ?? named;
     const isRead = command.effects?.includes('read') === true && !changesData(command) && !NO_READS.test(name);
-    return isRead || ALSO_READS.test(name);
+    return isRead || isMemorySetting(request) || ALSO_READS.test(name);
   }
+}
+
+/** Each node evicts by itself, so these settings must reach the node that the client has chosen. */
+function isMemorySetting(request: Request): boolean {
+  if (findCommand(request)?.name !== 'config') return false;
+  return request.hasWord('maxmemory', 2) || request.hasWord('maxmemory-policy', 2);
 }

@@ -70,6 +70,12 @@ export function restoreSession({ client, server }: Context, session: Session): v
   while (reader.next()) client.enqueue(reader.request);
 }
 
+/** Waits follow this node's last write. By causal order, a new one also covers the client's at previous primaries. */
+export function coverMovedWrites(client: Client, { keyspace: { store } }: Context['server']): void {
+  if (client.hasWritesElsewhere) store.withoutMemoryCheck(() => store.reservedRegister('redis/wait').set(store.dot));
+  client.hasWritesElsewhere = false;
+}
+
 function copiedFrom(source: Pick<Client, (typeof COPIED)[number]>): typeof source {
   return Object.fromEntries(COPIED.map((field) => [field, source[field]])) as typeof source;
 }

@@ -51,6 +51,11 @@ export class Tracking {
     return this.#trackers.get(id);
   }
 
+  /** Whether the client tracks keys, or receives the invalidations of another. */
+  involves({ id, subscriptions }: Client): boolean {
+    return this.#trackers.has(id) || subscriptions.channel.has(CHANNEL);
+  }
+
   start({ id }: Client, options: TrackingOptions): void {
     this.#trackers.set(id, options);
     if (options.mode === 'bcast') this.#broadcasts.set(id, options);
