@@ -65,6 +65,15 @@ it('a copy names the keys that are refused or differ, and uses a token of its ow
   expect([code, target.store.keys()]).toEqual([1, ['a', 'b', 'own']]);
 });
 
+it('a source with partitions is copied once, with its policies', async () => {
+  const [[source], target] = [await aRegion(['a']), await aNode()];
+  await fetch(`${urlOf(source)}/v1/collections/calls?policy`, { method: 'PUT', body: '{"ttl":"1h"}' });
+  await fetch(`${urlOf(source)}/v1/collections/calls/c1`, { method: 'PUT', body: '{"n":1}' });
+  const { code } = await run(['import', urlOf(source), '--at', urlOf(target)]);
+  const calls = target.store.collection('calls');
+  expect([code, calls.get('c1'), calls.policy().ttl]).toEqual([0, { n: 1 }, 3_600_000]);
+});
+
 it('a copy into its own source is refused', async () => {
   const node = await aNode();
   const peer = await aNode({ region: 'other', join: [urlOf(node)] });

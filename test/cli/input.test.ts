@@ -60,6 +60,11 @@ it('settings take usual units, any letter case and UTF-16', async () => {
   });
 });
 
+it('a comment in another encoding is ignored', async () => {
+  const config = await aFile(Buffer.from('region = "ch" # Zürich', 'latin1'));
+  expect(readSettings({ config }, {}).node.region).toBe('ch');
+});
+
 it('unknown variables and bare seconds get a warning, and the variables of Kubernetes none', () => {
   const env = {
     MERGANSER_DATA_DIR: 'kept',

@@ -69,6 +69,8 @@ test('a stray text among numbers, and a row of sums, get a note', async () => {
 test('an ambiguous number after the sample stays text', async () => {
   const rows = Array.from({ length: 600 }, (_, i) => `${i};1;${'x'.repeat(1000)}\n`);
   const docs = await docsIn(`id;n;text\n${rows.join('')}a;1,5;\nb;1,234;`, {}, 9999);
+  const tabs = `id;n;text\n${rows.join('')}b;1,234;`.replaceAll(';', '\t');
+  expect((await docsIn(tabs, {}, 9999)).at(-1)).toEqual({ id: 'b', n: '1,234' });
   expect(docs.slice(-2)).toEqual([
     { id: 'a', n: 1.5 },
     { id: 'b', n: '1,234' },

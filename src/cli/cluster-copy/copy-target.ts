@@ -9,6 +9,8 @@ import { encodeName } from '../data/data-request.js';
 import { importPath } from '../export.js';
 import { post, requestWhole, UNREACHABLE } from '../request.js';
 import { uploadText } from '../upload.js';
+import { readDocumentKey } from '../../base/collection-name.js';
+import { MAX_NAME_BYTES } from '../../base/limits.js';
 
 /** Their content ends with the connections of its writers, who set it again at the target. */
 export const SESSION_TYPES: ReadonlySet<string> = new Set(['gauge', 'presence']);
@@ -30,6 +32,8 @@ export class CopyTarget {
   readonly #unreachable = new Map<string, string>();
   #firstCopied: number | undefined;
   readonly refused: Map<string, string> = new Map();
+  /** The collections of the copied documents. */
+  readonly collections: Set<string> = new Set();
   copied = 0;
   isComplete = false;
 
@@ -77,6 +81,9 @@ export class CopyTarget {
   async #addKey(change: ChangedKey, text: string): Promise<void> {
     const { key, type, more } = change;
     if (SESSION_TYPES.has(type)) return;
+    const collection = type === 'map' ? readDocumentKey(key)?.[0] : undefined;
+    if (collection !== undefined && Buffer.byteLength(collection) <= MAX_NAME_BYTES && !/\p{Cs}/u.test(collection))
+      this.collections.add(collection);
     const name = nameOfKey(key);
     this.refused.delete(name);
     this.#postponed.delete(name);

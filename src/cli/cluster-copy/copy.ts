@@ -9,10 +9,10 @@ import { linesIn } from '../../node/storage/lines.js';
 import { EQUAL, reportFirstCopy, reportKeys, stopOnSignals, WARNING } from '../copy-report.js';
 import { failOnDisconnect, readExport } from '../export.js';
 import { ProgressLine } from '../progress-line.js';
-import type { RedisFlags } from '../redis/copy.js';
 import { DEFAULT_ADDRESS, readStatus, request, requestWhole } from '../request.js';
 import { compareExports } from './comparison.js';
 import { CopyTarget } from './copy-target.js';
+import type { StoredPolicy } from '../../store/collections/policy.js';
 
 export interface SourceCluster {
   readonly address: string;
@@ -24,14 +24,14 @@ const CHANGES = '/v1/export?follow';
 /** Allows for clocks that run at different rates. */
 const DRIFT = 1.0001;
 
-/** False for a source with partitions or of an earlier release, and if either side lacks the permission `admin`. */
+/** False for a source with partitions or of an earlier release. Errors: those of requests. */
 export async function canFollow({ address, token }: SourceCluster, target: string): Promise<boolean> {
   try {
     await requestWhole(target, '/v1/export', { method: 'HEAD' });
     await (await request(address, CHANGES, { token })).body?.cancel();
     return true;
   } catch (error) {
-    if (error instanceof MerganserError) return false;
+    if (error instanceof MerganserError && error.code === 'BAD_ARGUMENT') return false;
     throw error;
   }
 }
@@ -39,7 +39,7 @@ export async function canFollow({ address, token }: SourceCluster, target: strin
 /** Sets the exit code to 1 unless both sides are equal. Errors: those of requests. */
 export async function copyCluster(
   source: SourceCluster,
-  { at = DEFAULT_ADDRESS, once = false }: RedisFlags,
+  { at = DEFAULT_ADDRESS, once = false }: { readonly at?: string; readonly once?: boolean },
 ): Promise<void> {
   const status = await readStatus(at);
   await checkSource(source, status);
@@ -48,7 +48,7 @@ export async function copyCluster(
   process.stdout.write(WARNING);
   if (!follows)
     process.stderr.write(
-      'the source has partitions or an earlier release: its keys are copied once, without later changes, policies and bounded counters\n',
+      'the source has partitions or an earlier release: its keys are copied once, without later changes, bounded counters and the policies of empty collections\n',
     );
   const line = new ProgressLine(process.stderr);
   line.follow(() => (target.isComplete ? undefined : `${target.copied} keys copied`));
@@ -75,6 +75,7 @@ export async function copyCluster(
       target.warn();
       reportFirstCopy(target.copied, target.refused);
     }
+    if (!follows) await copyPolicies(source, target);
     await target.finish();
     line.clear();
     target.warn();
@@ -86,7 +87,17 @@ export async function copyCluster(
   }
 }
 
+/** A plain export has no policies, so they are requested for each collection that has documents. */
+async function copyPolicies({ address, token }: SourceCluster, target: CopyTarget): Promise<void> {
+  for (const collection of target.collections) {
+    const answer = await requestWhole(address, `/v1/collections/${encodeURIComponent(collection)}?policy`, { token });
+    const policy = (await answer.json()) as StoredPolicy;
+    if (policy.indexes.length > 0 || Object.keys(policy).length > 1) await target.add({ collection, policy }, '');
+  }
+}
+
 async function compare(source: SourceCluster, at: string, { refused, keyCount }: CopyTarget): Promise<void> {
+  process.stdout.write('not copied or compared: objects, access tokens, functions, gauges and presences\n');
   const hasRefusedKeys = reportKeys(refused, 'were not copied');
   const differing = await compareExports(
     () => read(source, '/v1/export'),

@@ -46,7 +46,8 @@ export async function copyFromRedis(server: string, flags: RedisFlags): Promise<
   ) {
     const { tls, port, password } = source.options;
     const cluster = { address: `http${tls ? 's' : ''}://${new URL(server).hostname}:${port}`, token: password || null };
-    if (await canFollow(cluster, at)) {
+    // Without the permission `admin` on both sides, the Redis protocol remains.
+    if (await canFollow(cluster, at).catch(() => false)) {
       source.disconnect();
       return copyCluster(cluster, flags);
     }

@@ -9,7 +9,7 @@ import { MerganserError } from '../../base/error.js';
 import { nearestTo } from '../../base/known-options.js';
 import { withHomeFolder } from './home-folder.js';
 import { NO_DATA_FOLDER, SERVER_OPTIONS, type ServerOption } from './server-options.js';
-import { decodeFile } from '../../base/file-decoder.js';
+import { FileDecoder } from '../../base/file-decoder.js';
 
 /** The file that is read without `--config`, if it is in the working directory. */
 export const DEFAULT_FILE = 'merganser.toml';
@@ -82,7 +82,8 @@ export function readOwnedFile(name: string): { readonly text: string; readonly s
   try {
     const file = openSync(name, 'r');
     try {
-      return { text: decodeFile(readFileSync(file)), stats: fstatSync(file) };
+      // A comment in another encoding must not keep a node from starting.
+      return { text: new FileDecoder({ isLenient: true }).decode(readFileSync(file), true), stats: fstatSync(file) };
     } finally {
       closeSync(file);
     }

@@ -6,8 +6,8 @@ import { describeValue } from '../../base/argument.js';
 import { lineError } from '../../base/file-decoder.js';
 
 type Mark = 'point' | 'comma';
-/** A column of numbers has the type of its decimal mark, or `either` if the sample does not show it. */
-export type ColumnType = Mark | 'either' | 'boolean' | 'text';
+/** A column of numbers has the type of its decimal mark. Without evidence, it is `either` or `likely point`. */
+export type ColumnType = Mark | 'either' | 'likely point' | 'boolean' | 'text';
 /** The filled cells of a column. */
 type Sample = readonly { readonly line: number; readonly text: string }[];
 
@@ -24,6 +24,8 @@ const EXACT_DIGITS = 15;
 export function valueAs(type: ColumnType, text: string): number | boolean | undefined {
   if (type === 'boolean') return BOOLEANS.get(text.toLowerCase());
   if (text.startsWith('−')) return valueAs(type, `-${text.slice(1)}`);
+  if (type === 'likely point')
+    return text.includes(',') && NUMBERS.comma.test(text) ? undefined : valueAs('point', text);
   if (type === 'either') {
     const [a, b] = [valueAs('point', text), valueAs('comma', text)];
     return a === undefined || b === undefined || a === b ? (a ?? b) : undefined;
@@ -49,7 +51,7 @@ export function columnTypes(columns: readonly Sample[], delimiter: string, decim
       const remedy = 'pass --decimal point or --decimal comma, or keep the column as it is with --text COLUMN';
       throw lineError(doubt.line, `${describeValue(doubt.text)} can be read in two ways; ${remedy}`);
     }
-    return fits(mark ?? 'point', cells) ? (mark ?? (delimiter === ';' ? 'either' : 'point')) : 'text';
+    return fits(mark ?? 'point', cells) ? (mark ?? (delimiter === ';' ? 'either' : 'likely point')) : 'text';
   });
 }
 

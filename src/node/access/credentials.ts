@@ -16,7 +16,7 @@ import { isLoopback } from '../runtime/reachability.js';
 import { Certificates } from './certificates.js';
 import { ClusterSecret, secretsOfFile, splitSecrets } from './secret.js';
 import type { CredentialsStatus } from './credentials-status.js';
-import { decodeFile } from '../../base/file-decoder.js';
+import { FileDecoder } from '../../base/file-decoder.js';
 
 /** Interval for checking whether the files have changed. */
 const CHECK_MS = 5_000;
@@ -170,7 +170,7 @@ export class Credentials {
 /** Reads the secrets of a file. Errors: BAD_CONFIG. */
 async function secretsIn(file: string): Promise<string[]> {
   const content = await readFile(file)
-    .then(decodeFile)
+    .then((bytes) => new FileDecoder({ isLenient: true }).decode(bytes, true))
     .catch((error: unknown) => {
       throw new MerganserError('BAD_CONFIG', `cannot read the secret: ${(error as Error).message}`);
     });
