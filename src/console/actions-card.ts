@@ -77,7 +77,7 @@ export class ActionsCard {
 
   async #backup(): Promise<string | undefined> {
     const consequence =
-      'The file contains all keys and values, not encrypted: keep it where only operators can read it. It lacks the bytes of objects. The node continues to serve.';
+      'The file contains all keys and values, not encrypted: keep it where only operators can read it. It also contains the objects that no backing store has. The node continues to serve.';
     if (!(await confirm({ title: 'Save a backup', consequence, action: 'Save' }))) return undefined;
     setText(this.#result, 'Reading all data …');
     const size = await download('./v1/backup', `${this.#status?.cluster}.backup`);

@@ -54,7 +54,7 @@ async function start(root: Element): Promise<void> {
   const view = createRoot(content);
   const show = (): void => {
     const { page: wanted, params } = currentRoute();
-    const { name, Content } = pages.find((page) => page.name === wanted) ?? (pages[0] as Page);
+    const { name, Content } = (pages.find((page) => page.name === wanted) ?? pages[0]) as Page;
     for (const link of links) setAttributes(link, { 'aria-current': link.hash === hrefOf(name) && 'page' });
     cards?.showPage(name);
     view.render(<ClientContext value={{ db, permissions }}>{Content && <Content params={params} />}</ClientContext>);

@@ -13,7 +13,9 @@ export function PromptPage(): ReactNode {
   const [back, setBack] = useState(0);
   const { run, isBusy } = useAction();
   const log = useRef<HTMLDivElement>(null);
-  useEffect(() => void log.current?.scrollTo(0, log.current.scrollHeight), [transcript.at(-1)]);
+  useEffect(() => {
+    log.current?.scrollTo(0, log.current.scrollHeight);
+  }, [transcript.at(-1)]);
   const enter = async (): Promise<void> => {
     setLine('');
     setBack(0);

@@ -83,6 +83,21 @@ describe('the console of an operator, on a phone', () => {
     await expect.poll(() => page.locator('output').textContent()).toBe('13.84');
   });
 
+  it('changes neither a value that was not touched, nor a key that was deleted meanwhile', async () => {
+    await db.register('lock').set('old');
+    await page.goto(`${nodes[0]?.urls[0]}/#/data?key=lock`);
+    await page.getByRole('button', { name: 'Edit' }).click();
+    await db.register('lock').set('new');
+    await page.getByText('Save').click();
+    await page.getByRole('button', { name: 'Edit' }).click();
+    expect(await db.register('lock').get()).toBe('new');
+    await db.delete('lock');
+    await page.locator('textarea').fill('mine');
+    await page.getByText('Save').click();
+    await page.getByText('deleted meanwhile').waitFor();
+    await page.getByText('Cancel').click();
+  });
+
   it('lists slow commands, without its own reads', async () => {
     await page.getByRole('link', { name: 'Overview' }).click();
     await db.flag('open').enabled();

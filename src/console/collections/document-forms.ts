@@ -31,7 +31,7 @@ export function creationForm(collection: Collection, columns: Columns): Form {
   const inputs = inputsFor(columns, {});
   const submit = async ([given, ...values]: readonly unknown[]): Promise<unknown> => {
     const doc = changesIn(inputs, values);
-    const id = (given as string) || `${(doc['id'] as string | undefined) ?? ''}`;
+    const id = (given as string) || `${(doc['id'] as string | number | undefined) ?? ''}`;
     if (id === '') return collection.add(doc);
     if ((await collection.get(id)) !== undefined) throw new Error('a document has this id; choose another');
     return collection.set(id, doc);

@@ -89,7 +89,13 @@ function KeyActions({
   const change = (edit: Edit): void => {
     if (edit.inputs.length === 0) return run(() => edit.apply(db, name));
     const inputs = edit.inputs.map((input) => ({ ...input, initial: value }));
-    open({ title: `${edit.label}: ${name}`, inputs, submit: (given) => edit.apply(db, name, ...given) });
+    const submit = async (given: readonly unknown[]): Promise<void> => {
+      // An untouched value must not replace a newer one.
+      if (given[0] === value) return;
+      if ((await db.ttl(name)) === undefined) throw new Error('the key has expired or was deleted meanwhile');
+      await edit.apply(db, name, ...given);
+    };
+    open({ title: `${edit.label}: ${name}`, inputs, submit });
   };
   const expire = async (text: string): Promise<void> => {
     if (text === '') return db.persist(name);

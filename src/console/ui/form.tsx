@@ -72,7 +72,8 @@ export function useForm(): readonly [ReactNode, (form: Form) => void] {
 }
 
 function firstDraft({ kind, initial }: Input): Draft {
-  if (kind === 'line' || kind === 'number') return { kind: 'text', text: `${(initial as string | undefined) ?? ''}` };
+  if (kind === 'line' || kind === 'number')
+    return { kind: 'text', text: `${(initial as string | number | undefined) ?? ''}` };
   return draftOf(kind === 'value' && initial === undefined ? '' : initial);
 }
 
