@@ -1,7 +1,13 @@
 /** All methods of the store and its handles, with the values that each argument accepts. */
 import * as Y from 'yjs';
 import { utf8 } from '../../src/base/text.js';
-import { MAX_AHEAD_MS, MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_TOP_ITEM_BYTES } from '../../src/base/limits.js';
+import {
+  MAX_AHEAD_MS,
+  MAX_ELEMENT_BYTES,
+  MAX_KEY_BYTES,
+  MAX_TOP_ITEM_BYTES,
+  MAX_VALUE_BYTES,
+} from '../../src/base/limits.js';
 import type { BuiltIn } from '../../src/crdt/crdt.js';
 import { SCHEMA, TYPE_NAMES } from '../../src/crdt/schema.js';
 import type { Methods } from '../../src/protocol/methods.js';
@@ -108,7 +114,7 @@ const among = (good: unknown, ...taken: readonly unknown[]): Kind => ({
 const isValue = (value: unknown, depth = 0): boolean => {
   if (value === REVOKED) return false;
   if (value === null || typeof value === 'boolean' || value instanceof Uint8Array) return true;
-  if (typeof value === 'string') return bytesOf(value) < 2 ** 20;
+  if (typeof value === 'string') return bytesOf(value) < MAX_VALUE_BYTES;
   if (typeof value === 'number') return Number.isFinite(value);
   if (depth > 64) return false;
   if (Array.isArray(value)) return Array.from(value).every((item) => isValue(item, depth + 1));
@@ -386,6 +392,11 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       increment: [field('sum'), optional(SAFE), EXPIRY],
       enable: [field('flag'), EXPIRY],
       disable: [ELEMENT],
+      expire: [ELEMENT, TTL],
+      expireAt: [ELEMENT, number(NOW + 1000, (n) => n >= 946_684_800_000)],
+      persist: [ELEMENT],
+      ttl: [ELEMENT],
+      expiryTime: [ELEMENT],
       add: [field('set'), ELEMENT, EXPIRY],
       remove: [ELEMENT, ELEMENT],
       get: [ELEMENT],

@@ -4,7 +4,7 @@
  * must leave nothing behind after that.
  */
 import { describe, expect, it } from 'vitest';
-import { EXPIRED } from '../../src/store/cells.js';
+import { EXPIRED, INTERNAL } from '../../src/store/cells.js';
 import type { Engine } from '../../src/store/engine.js';
 import type { Random } from '../../src/testing/random.js';
 import type { LabNode } from '../../test/sync/lab.js';
@@ -89,7 +89,8 @@ class World {
     this.#regions.lab.run(2 * TTL + QUIET_MS);
     for (const node of this.#regions.nodes) {
       let cells = 0;
-      node.store.replica.cells.forEach(() => cells++);
+      // The mark of the version gate stays.
+      node.store.replica.cells.forEach((cell) => (cells += node.store.replica.cells.hasFlag(cell, INTERNAL) ? 0 : 1));
       must(cells === 0, `${cells} cells are left`);
       must(node.store.digest() === this.#regions.nodes[0]?.store.digest(), 'the regions differ');
     }
@@ -113,7 +114,9 @@ class World {
     must(!(isShown && isOver), `${name} is shown after its end`);
     if (!isShown && !isOver) return;
     const until = this.#regions.lab.now + TTL;
-    if (isShown && this.#random.chance(50)) store.expire(name, TTL);
+    // The extension of a register ends with its value, which another region may have replaced.
+    const isReplaced = name === 'register' && store.register<string>(name).values().join() !== truth?.marks.at(-1);
+    if (isShown && this.#random.chance(50) && !isReplaced) store.expire(name, TTL);
     else {
       const mark = `${this.#marks++}`;
       kind.write(store, name, mark);

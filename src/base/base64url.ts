@@ -5,7 +5,8 @@
 import { fromUtf8 } from './text.js';
 
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
-const DIGITS = new Map(Array.from(ALPHABET, (character, digit) => [character, digit]));
+/** By character code; −1 for other characters. */
+const DIGITS = Int8Array.from({ length: 128 }, (_, code) => ALPHABET.indexOf(String.fromCharCode(code)));
 
 export function toBase64url(bytes: Uint8Array): string {
   // Collect the digits in a byte array. A string built with `+=` would take 32 bytes per digit until V8 flattens it.
@@ -14,8 +15,8 @@ export function toBase64url(bytes: Uint8Array): string {
   /** The bits that do not fill a digit yet, and their number. */
   let pending = 0;
   let pendingBits = 0;
-  for (const byte of bytes) {
-    pending = (pending << 8) | byte;
+  for (let i = 0; i < bytes.length; i++) {
+    pending = (pending << 8) | (bytes[i] as number);
     for (pendingBits += 8; pendingBits >= 6; pendingBits -= 6)
       digits[at++] = ALPHABET.charCodeAt((pending >>> (pendingBits - 6)) & 63);
     pending &= 0x3f;
@@ -31,9 +32,9 @@ export function fromBase64url(text: string): Uint8Array | undefined {
   /** The bits that do not fill a byte yet, and their number. */
   let pending = 0;
   let pendingBits = 0;
-  for (const character of text) {
-    const digit = DIGITS.get(character);
-    if (digit === undefined) return undefined;
+  for (let i = 0; i < text.length; i++) {
+    const digit = DIGITS[text.charCodeAt(i)] ?? -1;
+    if (digit < 0) return undefined;
     pending = (pending << 6) | digit;
     pendingBits += 6;
     if (pendingBits < 8) continue;

@@ -122,7 +122,7 @@ export function value(slots: Slots, head: number): number {
 }
 
 /** The sum in BigInt, because a floating-point sum beyond the safe integers would depend on the order of the slots. */
-function exactSum(slots: Slots, head: number): bigint {
+export function exactSum(slots: Slots, head: number): bigint {
   let sum = 0n;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const number = BigInt(slots.value(slot));

@@ -6,6 +6,8 @@
  * If regions concurrently create a field as different types, readers see the register, or else the type with the lowest
  * tag; the fields of the other types are kept, and the conflict is reported.
  *
+ * A field that expires has a second cell of the same name, with the type `expiry`.
+ *
  * Example: `us` sets the field `age` as a register, while `eu` increments it as a counter. Readers see the register.
  *
  * Source: ORMap of causal CRDTs (Almeida, Shoker, Baquero, JPDC 2018), with a cell per (name, type) in place of one dot
@@ -19,13 +21,14 @@ import { flag } from './flag.js';
 import { register } from './register.js';
 import { set } from './set.js';
 import { NO_SLOT } from './slots.js';
+import { expiry } from './expiry.js';
 
 // The map's own cell has no state, so all functions are trivial. The types of the fields do the work.
 export const map: Crdt = {
   tag: 8,
   name: 'map',
   hasChildren: true,
-  childTypes: [counter, register, set, flag],
+  childTypes: [counter, register, set, flag, expiry],
   causal: true,
   isLive: () => false,
   isGhost: () => true,

@@ -116,7 +116,7 @@ export function replaceOwn(
   return head;
 }
 
-function removeEntry(slots: Slots, slot: number, storage: EntryStorage): void {
+export function removeEntry(slots: Slots, slot: number, storage: EntryStorage): void {
   const value = slots.value(slot);
   if (value === REMOVED) return;
   storage.release(slots, value);

@@ -1,11 +1,12 @@
 /**
  * The encoding of a register's writes, in messages and in memory:
  *
- *   write           [CACHED] [EXPIRES, ttl] [ADDED or COPIED, sum] time, value
+ *   write           [EXTENDED, extension] [CACHED] [EXPIRES, ttl] [ADDED or COPIED, sum] time, value
  *   evicted write   EVICTED, time
  *
  * Brackets mark optional parts. Each begins with a code:
  *
+ *   EXTENDED  see register-extension.ts. Protocol 1 refuses this code as an invalid time
  *   CACHED    the value belongs to a cache, so replicas may evict it. An evicted write keeps only its time
  *   EXPIRES   `ttl` counts whole milliseconds from the time of the write
  *   ADDED     the actor has written a number, and has since incremented it by `sum` in total
@@ -20,6 +21,7 @@ import type { Reader, Writer } from '../base/bytes.js';
 import { NEVER } from '../base/expiry-time.js';
 import { FIRST_TIMESTAMP, toMilliseconds } from '../base/hlc.js';
 import { type LazyValue, writeValue } from '../base/value.js';
+import { type Extension, readExtension, writeExtension } from './register-extension.js';
 
 /** Prefix codes of an encoded write. All are below FIRST_TIMESTAMP, so a reader can tell a code from the time. */
 const EXPIRES = 0;
@@ -27,6 +29,7 @@ const CACHED = 1;
 export const EVICTED = 2;
 const ADDED = 3;
 const COPIED = 4;
+export const EXTENDED = 5;
 
 /** The part of an encoded write that precedes its value. */
 export interface WriteHeader {
@@ -40,9 +43,18 @@ export interface WriteHeader {
   readonly added: number;
   /** Whether another actor wrote the value, and this one incremented it. */
   readonly isCopy: boolean;
+  readonly extension?: Extension | undefined;
 }
 
-export function encodeWrite(w: Writer, { time, until, isCached, added, isCopy }: WriteHeader, value: LazyValue): void {
+export function encodeWrite(
+  w: Writer,
+  { time, until, isCached, added, isCopy, extension }: WriteHeader,
+  value: LazyValue,
+): void {
+  if (extension !== undefined) {
+    w.uint(EXTENDED);
+    writeExtension(w, extension);
+  }
   if (isCached) w.uint(CACHED);
   if (until !== NEVER) {
     w.uint(EXPIRES);
@@ -58,7 +70,8 @@ export function encodeWrite(w: Writer, { time, until, isCached, added, isCopy }:
 
 /** Reads a write up to its value. @param first the first number of the write, if the caller has already read it */
 export function readHeader(r: Reader, first: number = r.uint()): WriteHeader {
-  let next = first;
+  const extension = first === EXTENDED ? readExtension(r) : undefined;
+  let next = extension === undefined ? first : r.uint();
   const isCached = next === CACHED;
   if (isCached) next = r.uint();
   const ttl = next === EXPIRES ? r.int() : undefined;
@@ -69,16 +82,16 @@ export function readHeader(r: Reader, first: number = r.uint()): WriteHeader {
   // which register-state.ts refuses as an invalid time.
   const time = added !== 0 || isCopy ? r.uint() : next;
   const until = ttl === undefined ? NEVER : millisecondOf(time) + ttl;
-  return { time, until, isCached, added, isCopy };
+  return { time, until, isCached, added, isCopy, extension };
 }
 
-function millisecondOf(time: number): number {
+export function millisecondOf(time: number): number {
   return Math.floor(toMilliseconds(time));
 }
 
-/** Whether the encoded write at `start` has an expiry. */
+/** Whether the encoded write at `start` may have an expiry. */
 export function hasExpiryAt(bytes: Uint8Array, start: number): boolean {
-  return bytes[bytes[start] === CACHED ? start + 1 : start] === EXPIRES;
+  return bytes[start] === EXTENDED || bytes[bytes[start] === CACHED ? start + 1 : start] === EXPIRES;
 }
 
 /** The result of `plainValueAt` for a write with increments, where the stored bytes are not the visible value. */
@@ -92,7 +105,7 @@ export function plainValueAt(bytes: Uint8Array, start: number): number {
   let at = start;
   if (bytes[at] === CACHED) at++;
   if (bytes[at] === EXPIRES) at = endOfNumber(bytes, at + 1);
-  // A small number is the code ADDED or COPIED. Any other is the time, which the value follows.
+  // A small number is the code ADDED, COPIED or EXTENDED. Any other is the time, which the value follows.
   return (bytes[at] as number) < FIRST_TIMESTAMP ? NOT_PLAIN : endOfNumber(bytes, at);
 }
 

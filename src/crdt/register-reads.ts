@@ -26,7 +26,7 @@ import { type LazyValue, readCheckedValue, type Storable, type Value, writeValue
 import { MAX_BLOCK_BYTES } from './arena-segments.js';
 import { REMOVED } from './observed-remove.js';
 import { NOT_PLAIN, plainValueAt, readHeader } from './register-codec.js';
-import { isInteger, mayHaveSums, plus, sumOfIncrements, valueWithSums } from './register-sums.js';
+import { isInteger, mayHaveSums, valueWithSums, countsFor, isIncremented, withSums } from './register-sums.js';
 import { hasValue, headerOf, isLater, readerOf, recentWrite, shownSlot, showsValue } from './register-writes.js';
 import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
 
@@ -56,8 +56,7 @@ export function isIncrementable(slots: Slots, head: number): boolean {
 
 /**
  * Like `value`, but does not add the value to the cache, and returns a long value still encoded.
- * @param maxDecoded values of more bytes stay encoded. Must exceed the encoded length of any integer, because an
- *   integer that stayed encoded would lack its increments
+ * @param maxDecoded values of more bytes stay encoded, unless they have increments
  */
 export function valueOnce(slots: Slots, head: number, maxDecoded: number = MAX_DECODED_BYTES): LazyValue | undefined {
   const isPrimitive = readPrimitive(slots, head, primitive);
@@ -68,10 +67,11 @@ export function valueOnce(slots: Slots, head: number, maxDecoded: number = MAX_D
   // A cached value needs no decoding, so its size matters only if the caller has lowered the limit.
   if (isCached && maxDecoded >= MAX_DECODED_BYTES) return valueWithSums(slots, head, slot);
   const r = readerOf(slots, slot);
-  const { time } = readHeader(r);
-  if (r.left > Math.min(maxDecoded, MAX_DECODED_BYTES)) return encodedValueFrom(r);
+  const header = readHeader(r);
+  const mayBeNumber = r.left <= MAX_DECODED_BYTES && r.left > maxDecoded && isIncremented(slots, head, header);
+  if (r.left > Math.min(maxDecoded, MAX_DECODED_BYTES) && !mayBeNumber) return encodedValueFrom(r);
   const written = readCheckedValue(r);
-  return mayHaveSums(written) ? plus(written, sumOfIncrements(slots, head, time)) : written;
+  return mayHaveSums(written) ? withSums(slots, head, header, written) : written;
 }
 
 /** The size of the write that wins, in memory or on disk; 0 if there is none. */
@@ -128,7 +128,7 @@ export function shows(slots: Slots, head: number, expected: Storable): boolean {
   if (slot === NO_SLOT) return false;
   const isEncoded = EncodedValue.is(expected);
   // After increments, the stored bytes differ from the visible value, so decoded values must be compared.
-  const hasSum = sumOfIncrements(slots, head, headerOf(slots, slot).time) !== 0;
+  const hasSum = isIncremented(slots, head, headerOf(slots, slot));
   if (hasSum) return valueWithSums(slots, head, slot) === (isEncoded ? expected.decode() : expected);
   const recent = recentWrite(slots, slots.value(slot));
   if (recent !== undefined && !isEncoded) return recent.value === expected;
@@ -194,8 +194,12 @@ function concurrentWrites(slots: Slots, head: number): number[] {
   if (!showsValue(slots, head)) return writes;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (hasValue(slots, slot)) writes.push(slot);
   writes.sort((a, b) => (isLater(slots, a, b) ? -1 : 1));
-  // A copy has the same time as its original, so sorting has made them neighbours.
-  const isCopyOf = (slot: number, other: number): boolean =>
-    headerOf(slots, slot).isCopy && headerOf(slots, other).time === headerOf(slots, slot).time;
-  return writes.filter((slot, i) => i === 0 || !isCopyOf(slot, writes[i - 1] as number));
+  const isPartOf = (slot: number, other: number): boolean => {
+    const header = headerOf(slots, slot);
+    return (
+      (header.isCopy || header.extension?.initial !== undefined) &&
+      countsFor(slots, head, header, headerOf(slots, other))
+    );
+  };
+  return writes.filter((slot, i) => !writes.slice(0, i).some((other) => isPartOf(slot, other)));
 }

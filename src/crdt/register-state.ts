@@ -16,11 +16,12 @@ import { FIRST_TIMESTAMP } from '../base/hlc.js';
 import { skipValue } from '../base/value.js';
 import type { Crdt } from './crdt.js';
 import { evictedAt, isEvicted, timeOfEvicted } from './evicted.js';
-import { BYTES, mergeDots, REMOVED } from './observed-remove.js';
+import { BYTES, mergeDots, REMOVED, forgetDots, removeEntry } from './observed-remove.js';
 import { stateWithContent, writeCanonicalEntries } from './observed-remove-codec.js';
 import { EVICTED, readHeader } from './register-codec.js';
-import { hasAnyValue, hasValue, headerOf, isAnyEvicted, showsValue } from './register-writes.js';
+import { hasAnyValue, headerOf, isAnyEvicted, showsValue, hasEntry } from './register-writes.js';
 import { NO_SLOT, type Slots } from './slots.js';
+import { hasLastingTouch, touchedInVain } from './register-expiry.js';
 
 /** The part of the `Crdt` interface that registers share with the elements of lists and streams. */
 export const REGISTER_STATE: Omit<Crdt, 'tag' | 'name' | 'hasChildren' | 'expiry' | 'cache'> = {
@@ -28,13 +29,21 @@ export const REGISTER_STATE: Omit<Crdt, 'tag' | 'name' | 'hasChildren' | 'expiry
   ...stateWithContent({ storage: BYTES, write: writeContent, read: readContent }),
   content: 'bytes per slot',
   isLive: showsValue,
-  isGhost: (slots, head) => !hasAnyValue(slots, head),
+  isGhost: (slots, head) => !hasAnyValue(slots, head) && !hasLastingTouch(slots, head),
   merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
+    removeEntries(slots, head, touchedInVain(slots, head, otherSlots, otherHead, otherContext));
+    const removedHere = touchedInVain(otherSlots, otherHead, slots, head, localContext);
     const newHead = mergeDots(slots, head, localContext, otherSlots, otherHead, otherContext, BYTES);
+    removeEntries(slots, newHead, removedHere);
     evictHiddenValues(slots, newHead);
     return newHead;
   },
-  canonical: (slots, head, w) => writeCanonical(slots, head, w, (slot) => hasValue(slots, slot)),
+  forget(slots, head, otherContext) {
+    removeEntries(slots, head, touchedInVain(slots, head, slots, NO_SLOT, otherContext));
+    forgetDots(slots, head, otherContext, BYTES);
+    return head;
+  },
+  canonical: (slots, head, w) => writeCanonical(slots, head, w, (slot) => hasEntry(slots, slot)),
 };
 
 /** The functions with which the store evicts registers that serve as cache entries. */
@@ -43,8 +52,12 @@ export const REGISTER_CACHE: NonNullable<Crdt['cache']> = {
   evict,
   // Leave out cache entries, because replicas evict them independently, and their digests must still match.
   canonical: (slots, head, w) =>
-    writeCanonical(slots, head, w, (slot) => hasValue(slots, slot) && !headerOf(slots, slot).isCached),
+    writeCanonical(slots, head, w, (slot) => hasEntry(slots, slot) && !headerOf(slots, slot).isCached),
 };
+
+function removeEntries(slots: Slots, head: number, actors: readonly number[] | undefined): void {
+  if (actors !== undefined) for (const actor of actors) removeEntry(slots, slots.find(head, actor), BYTES);
+}
 
 /** Whether the register has a value, and all its concurrent writes were made as cache entries. */
 function isEvictable(slots: Slots, head: number): boolean {
@@ -57,7 +70,7 @@ function isEvictable(slots: Slots, head: number): boolean {
 /** Frees all values. Each slot keeps the time of its write, so the same write still wins. */
 function evict(slots: Slots, head: number): void {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    if (!hasValue(slots, slot)) continue;
+    if (!hasEntry(slots, slot)) continue;
     const { time } = headerOf(slots, slot);
     slots.release(slots.value(slot));
     slots.setValue(slot, evictedAt(time));
@@ -89,9 +102,13 @@ function readContent(slots: Slots, r: Reader, isKnown: boolean): number {
   // A write begins either with its time, or with a small code such as EVICTED.
   const first = r.uint();
   if (first === EVICTED) return evictedAt(checkTime(r.uint()));
-  const time = checkTime(readHeader(r, first).time);
+  const { time, extension } = readHeader(r, first);
+  checkTime(time);
   skipValue(r);
-  return isKnown ? evictedAt(time) : slots.storeBytes(r.source, start, r.position - start);
+  // The merge needs the value dot even of a known touch.
+  const hasTouch = extension?.touch !== undefined;
+  slots.mayHaveTouches ||= hasTouch;
+  return isKnown && !hasTouch ? evictedAt(time) : slots.storeBytes(r.source, start, r.position - start);
 }
 
 function checkTime(time: number): number {

@@ -18,9 +18,10 @@ import { readCheckedValue, type Storable, type Value } from '../base/value.js';
 import { hasStoredValue, isEvicted, timeOfEvicted } from './evicted.js';
 import { REMOVED } from './observed-remove.js';
 import type { Recent } from './recent-values.js';
-import { encodeWrite, hasExpiryAt, readHeader, type WriteHeader } from './register-codec.js';
+import { encodeWrite, hasExpiryAt, readHeader, type WriteHeader, EXTENDED } from './register-codec.js';
 import { NO_OWNER } from './relocation.js';
 import { FIRST_BLOCK, NO_SLOT, type Slots } from './slots.js';
+import { type Extension, NO_VALUE, type Touch } from './register-extension.js';
 
 /** Memory of a recent write besides its value, in bytes. */
 const WRITE_BYTES = 80;
@@ -49,6 +50,7 @@ class RecentWrite implements Recent, WriteHeader {
   readonly added: number;
   /** Whether this actor has copied the write of another actor, in order to increment it. */
   readonly isCopy: boolean;
+  readonly extension: Extension | undefined;
   readonly value: Value;
 
   constructor(owner: number, header: WriteHeader, value: Value, valueBytes: number, reference: number) {
@@ -58,6 +60,7 @@ class RecentWrite implements Recent, WriteHeader {
     this.isCached = header.isCached;
     this.added = header.added;
     this.isCopy = header.isCopy;
+    this.extension = header.extension;
     this.value = value;
     this.size = valueBytes + WRITE_BYTES;
     this.reference = reference;
@@ -75,6 +78,7 @@ class RecentWrite implements Recent, WriteHeader {
 export function storeWrite(slots: Slots, header: WriteHeader, value: Storable): number {
   // The store skips its index of expiring keys until this flag is set.
   if (header.until !== NEVER) slots.mayExpire = true;
+  if (header.extension?.touch !== undefined) slots.mayHaveTouches = slots.mayExpire = true;
   // `slots.owner` is the cell that is being changed. It is NO_OWNER for a state that was decoded from a peer's message
   // and belongs to no cell yet. The writes of such a state are not cached.
   const { owner } = slots;
@@ -95,7 +99,32 @@ export function storeWrite(slots: Slots, header: WriteHeader, value: Storable): 
 
 /** Whether the slot has a value that was not evicted. */
 export function hasValue(slots: Slots, slot: number): boolean {
+  return hasEntry(slots, slot) && !isBare(slots, slot);
+}
+
+/** Whether the slot has a value or a bare touch. */
+export function hasEntry(slots: Slots, slot: number): boolean {
   return hasStoredValue(slots.value(slot));
+}
+
+function isBare(slots: Slots, slot: number): boolean {
+  return touchOf(slots, slot)?.valueDot === NO_VALUE;
+}
+
+/** The touch in any slot. Decodes the header only if there may be one. */
+export function touchOf(slots: Slots, slot: number): Touch | undefined {
+  if (!slots.mayHaveTouches || !hasEntry(slots, slot)) return undefined;
+  const { arena } = slots;
+  const stored = slots.value(slot);
+  if (stored >= FIRST_BLOCK && arena.bufferOf(stored)[arena.startOf(stored)] !== EXTENDED) return undefined;
+  return headerOf(slots, slot).extension?.touch;
+}
+
+/** The slots with a value or a bare touch. */
+export function entriesOf(slots: Slots, head: number): number[] {
+  const entries: number[] = [];
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (hasEntry(slots, slot)) entries.push(slot);
+  return entries;
 }
 
 /** The recent write to which the number in a slot refers; undefined if it refers to anything else. */
@@ -151,7 +180,8 @@ export function readerOf(slots: Slots, slot: number): Reader {
 export function winnerOf(slots: Slots, head: number): number {
   let best = NO_SLOT;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    if (slots.value(slot) !== REMOVED && (best === NO_SLOT || isLater(slots, slot, best))) best = slot;
+    if (slots.value(slot) !== REMOVED && !isBare(slots, slot) && (best === NO_SLOT || isLater(slots, slot, best)))
+      best = slot;
   }
   return best;
 }

@@ -15,6 +15,7 @@
  *
  *   register-reads.ts    reading the value
  *   register-sums.ts     increments of a number, which add up if they are concurrent
+ *   register-expiry.ts   changes of the expiry
  *   register-state.ts    merging, and eviction from caches
  *   register-writes.ts   where a write is kept, and which one wins
  *
@@ -28,20 +29,20 @@
  * Source: LWW over a multi-value register with causal dots.
  * Cost: 20 bytes per actor, and 4 bytes plus the encoded write (byte-arena.ts).
  */
-import { EncodedValue } from '../base/encoded-value.js';
 import { NEVER } from '../base/expiry-time.js';
 import type { Storable } from '../base/value.js';
 import type { Crdt } from './crdt.js';
 import { BYTES, overwrite, REMOVED } from './observed-remove.js';
-import { readHeader } from './register-codec.js';
 import { value } from './register-reads.js';
 import { REGISTER_CACHE, REGISTER_STATE } from './register-state.js';
 import { isIncremented } from './register-sums.js';
-import { hasValue, headerOf, readerOf, storeWrite, untilOf, winnerOf } from './register-writes.js';
+import { headerOf, storeWrite, winnerOf } from './register-writes.js';
 import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
+import { expiryTime, lastToExpire, storableOf } from './register-expiry.js';
 
 export * from './register-reads.js';
-export { increment } from './register-sums.js';
+export { touch } from './register-expiry.js';
+export { increment, initialize } from './register-sums.js';
 export { writtenValue } from './register-writes.js';
 
 /**
@@ -86,7 +87,7 @@ export function assignEncoded(
 }
 
 /**
- * Changes the expiry by writing the current value again. The register must have a value. The new write keeps the
+ * The form of `touch` for protocol 1: writes the current value again, which must exist. The new write keeps the
  * original time, so that a concurrent write of another value wins.
  *
  * An incremented value is the exception: its total becomes a new write at the hybrid timestamp `now`. Concurrent
@@ -94,13 +95,11 @@ export function assignEncoded(
  */
 export function expireAt(slots: Slots, head: number, actor: number, dot: number, until: number, now: number): number {
   const winner = winnerOf(slots, head);
-  const { time, isCached } = headerOf(slots, winner);
-  if (isIncremented(slots, head, time))
+  const header = headerOf(slots, winner);
+  const { time, isCached } = header;
+  if (isIncremented(slots, head, header))
     return assign(slots, head, actor, dot, now, value(slots, head) as Storable, until, isCached);
-  const r = readerOf(slots, winner);
-  // Skips the header, so that the encoded value remains.
-  readHeader(r);
-  return assign(slots, head, actor, dot, time, new EncodedValue(r.rest().slice()), until, isCached);
+  return assign(slots, head, actor, dot, time, storableOf(slots, winner), until, isCached);
 }
 
 /** Removes all writes that this replica has seen. */
@@ -113,27 +112,11 @@ export function isCleared(slots: Slots, head: number): boolean {
   return winnerOf(slots, head) === NO_SLOT;
 }
 
-/** The slot of the write that expires last or never; NO_SLOT if there is no value. */
-function lastToExpire(slots: Slots, head: number): number {
-  let last = NO_SLOT;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    if (!hasValue(slots, slot)) continue;
-    if (last === NO_SLOT || untilOf(slots, slot) > untilOf(slots, last)) last = slot;
-  }
-  return last;
-}
-
 export const register: Crdt = {
   ...REGISTER_STATE,
   tag: 3,
   name: 'register',
   hasChildren: false,
-  expiry: {
-    time(slots, head) {
-      const slot = lastToExpire(slots, head);
-      return slot === NO_SLOT ? NEVER : untilOf(slots, slot);
-    },
-    slot: lastToExpire,
-  },
+  expiry: { time: expiryTime, slot: lastToExpire },
   cache: REGISTER_CACHE,
 };

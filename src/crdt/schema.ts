@@ -123,6 +123,9 @@ const TYPES = {
       delete: { code: 86, takes: 'element', noExpiry: true },
       clear: { code: 87, effect: 'delete' },
       assign: { code: 88, takes: 'fields', operandNames: ['fields'] },
+      expire: { code: 108, takes: 'named number', operandNames: ['an element or field', 'ms'], noExpiry: true },
+      expireAt: { code: 109, takes: 'named number', operandNames: ['an element or field', 'time'], noExpiry: true },
+      persist: { code: 110, takes: 'element', noExpiry: true },
     },
     reads: {
       get: { code: 89, takes: 'element' },
@@ -131,6 +134,8 @@ const TYPES = {
       fields: { code: 92 },
       entries: { code: 93 },
       size: { code: 95 },
+      ttl: { code: 111, takes: 'element' },
+      expiryTime: { code: 123, takes: 'element' },
     },
     live: { subscribe: 'entries', subscribeField: 'get' },
   },

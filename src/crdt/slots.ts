@@ -124,6 +124,8 @@ export class Slots {
   hasLargeSums = false;
   /** Whether any state may have an expiry, so that the store must update its index of expiring keys. */
   mayExpire = false;
+  /** Whether any register may have a touch (register-expiry.ts). */
+  mayHaveTouches = false;
 
   /** Encoded values to which slots refer. */
   readonly arena: ByteArena;
@@ -300,6 +302,7 @@ export class Slots {
 
   /** Copies the bytes to which a slot of `from` refers into this arena. Returns the value for the new slot. */
   copyBytes(from: Slots, value: number): number {
+    this.mayHaveTouches ||= from.mayHaveTouches;
     return this.arena.copy(from.arena, from.reference(value), this.owner);
   }
 

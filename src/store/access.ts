@@ -44,11 +44,11 @@ import { expireAt, expiry } from '../crdt/expiry.js';
 import { log } from '../crdt/log.js';
 import { map } from '../crdt/map.js';
 import { presence } from '../crdt/presence.js';
-import { register } from '../crdt/register.js';
+import { register, clear as clearRegister } from '../crdt/register.js';
 import { typeOfTag } from '../crdt/registry.js';
 import { NO_SLOT } from '../crdt/slots.js';
 import { checkCapacity } from './capacity.js';
-import { NEEDS_CHECK, CONTESTED, EXPIRES, homeOf, isReservedName, LIVE, NO_CELL, NO_PARENT } from './cells.js';
+import { NEEDS_CHECK, CONTESTED, EXPIRES, homeOf, isReservedName, LIVE, NO_CELL, NO_PARENT, EXPIRED } from './cells.js';
 import { PARENT_BYTES } from './name-buffer.js';
 import type { DefaultExpiry } from './expiry/default-expiry.js';
 import { usesExpiryCell } from './expiry/expiry-index.js';
@@ -62,6 +62,8 @@ import { VersionGate } from './version-gate.js';
 import { Watch } from './watch.js';
 import { WriteGuard } from './write-guard.js';
 import { admitNames } from './large-items.js';
+import { removeRemains } from './expiry/field-removal.js';
+import { isInitial } from '../crdt/register-sums.js';
 
 /** Seed of the hash that numbers Yjs clients. */
 const YJS_CLIENT_SEED = 0x79646f63;
@@ -398,9 +400,17 @@ export class Access {
   #writableCellOfSharedName(tag: number, name: string, length: number, parent: number): number {
     const named = this.#cellsWithCheckedType(tag, name, length, parent);
     const cell = cellOfType(this.replica, named, tag);
-    if (hasExpired(this.replica, named, cell)) this.removeExpired(name);
+    if (hasExpired(this.replica, named, cell)) {
+      if (parent === NO_PARENT) this.removeExpired(name);
+      else removeRemains(this, named.all[0] as number);
+    }
+    const { cells, slots, self } = this.replica;
+    // The later removal of an expired number would take a new counter for a part of it (numbers.ts).
+    const previous =
+      tag === COUNTER && named.live.length === 0 ? cellOfType(this.replica, named, register.tag) : NO_CELL;
+    if (cells.hasFlag(previous, EXPIRED) && isInitial(slots, cells.head(previous)))
+      this.mutate(previous, (head, dot) => clearRegister(slots, head, self, dot));
     if (cell !== NO_CELL) return cell;
-    const { cells } = this.replica;
     // The calls above may have overwritten the name buffer of `cells`, so the name is encoded again.
     return this.replica.findOrCreate(tag, cells.encode(name, parent), parent);
   }

@@ -56,7 +56,7 @@ export class ByteKeys {
     if (tag !== COUNTER || sessionSums.size > 0) return undefined;
     into.kind = ANY_INTEGER;
     into.number = counters.value(slots, cells.head(cell));
-    return true;
+    return Math.abs(into.number) < Number.MAX_SAFE_INTEGER ? true : undefined;
   }
 
   /**

@@ -109,15 +109,15 @@ export class Caches {
 
   /** Whether a key belongs to a cache. Reserved keys never do. */
   isCacheKey(key: string): boolean {
-    return !isReservedName(key) && (this.scope !== 'none' || this.#hasPrefix(key));
+    return !isReservedName(key) && (this.scope !== 'none' || this.hasPrefix(key));
   }
 
   /** Whether a write makes its value evictable. Such values are left out when replicas are compared. */
   marksWrite(key: string, expires: boolean): boolean {
-    return this.isCacheKey(key) && (expires || this.scope === 'all' || this.#hasPrefix(key));
+    return this.isCacheKey(key) && (expires || this.scope === 'all' || this.hasPrefix(key));
   }
 
-  #hasPrefix(key: string): boolean {
+  hasPrefix(key: string): boolean {
     return this.#prefixes.some((prefix) => key.startsWith(prefix));
   }
 
@@ -126,7 +126,7 @@ export class Caches {
     return (
       this.scope === 'all' ||
       (this.scope === 'expiring' && cells.hasFlag(cell, EXPIRES)) ||
-      this.#hasPrefix(cells.name(cell))
+      this.hasPrefix(cells.name(cell))
     );
   }
 

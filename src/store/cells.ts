@@ -295,9 +295,10 @@ export class Cells {
     return this.cellsNamed(this.encode(key, NO_PARENT), NO_PARENT);
   }
 
-  /** All cells, of any type, with the same name as `keyCell`, including `keyCell` itself. Encodes the name. */
-  cellsWithNameOf(keyCell: number): number[] {
-    return this.cellsNamed(this.encodeBytes(this.keyBytes(keyCell), NO_PARENT), NO_PARENT);
+  /** All cells, of any type, with the same name and parent as `cell`, including itself. Encodes the name. */
+  cellsWithNameOf(cell: number): number[] {
+    const parent = this.parent(cell);
+    return this.cellsNamed(this.encodeBytes(this.keyBytes(cell), parent), parent);
   }
 
   /** Like `find`, but first tries the cell `guess`, which can be any number. A right guess saves reading the index. */

@@ -66,6 +66,7 @@ import { ScaleCleanup } from './scale-cleanup.js';
 import { namedVector } from './tokens/session-token.js';
 import { TokenCoverage } from './tokens/token-coverage.js';
 import { Store } from './store.js';
+import { Numbers } from './numbers.js';
 
 /** The size of a cell's record. */
 const CELL_BYTES = 64;
@@ -89,6 +90,7 @@ export class Engine extends Store {
   readonly rights: Rights;
   /** Fast paths for Redis commands, which pass keys as bytes. */
   readonly byteKeys: ByteKeys;
+  readonly numbers: Numbers;
   /** Detects writes to keys, for the Redis command WATCH. */
   readonly keyWatches: KeyWatches;
   readonly #access: Access;
@@ -105,6 +107,7 @@ export class Engine extends Store {
     this.replica = access.replica;
     this.rights = access.rights;
     this.byteKeys = new ByteKeys(access);
+    this.numbers = new Numbers(this.#access, (key) => void this.delete(key));
     this.keyWatches = new KeyWatches(access);
     this.publicStore = new Store(access);
     this.docCopies = new DocCopies(this.publicStore);

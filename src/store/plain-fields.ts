@@ -288,6 +288,7 @@ export class PlainFields {
       words[at + HOME_WORD + NEXT] = NO_SLOT;
       (cells.records.values[cell >>> RECORDS_BITS] as Float64Array)[(at >>> 1) + HOME_VALUE] = reference;
       CELLS[i] = cell;
+      this.#replica.keyBirths.note(cell);
       this.#commit(cell);
     }
   }

@@ -371,8 +371,8 @@ export class Replica {
     // Start a running total if the cell is a map of `exactlyOnce` increments (see `sessionSums`).
     if (isInternal && tag === map.tag && isSumsName(this.cells.name(cell)))
       this.sessionSums.set(cell, new SessionTotal());
-    if (isKey) this.keyBirths.note(cell);
-    else this.containers.add(parent, cell);
+    this.keyBirths.note(cell);
+    if (!isKey) this.containers.add(parent, cell);
     // A large frame that is not merged yet may contain a state for the new cell.
     this.overlay?.resolve(cell);
     return cell;
@@ -434,7 +434,7 @@ export class Replica {
    * cell.
    */
   #updateExpiry(cell: number, type: Crdt, head: number): void {
-    if (type.expiry === undefined || this.cells.hasFlag(cell, CHILD | INTERNAL)) return;
+    if (type.expiry === undefined || this.cells.hasFlag(cell, type === expiry ? INTERNAL : CHILD | INTERNAL)) return;
     const time = head === NO_SLOT ? NEVER : type.expiry.time(this.slots, head);
     const hadExpiry = this.cells.hasFlag(cell, EXPIRES);
     if (time !== NEVER || hadExpiry || type === expiry) this.expiryIndex.update(cell, time);

@@ -63,8 +63,9 @@ describe('keys that cannot be removed yet', () => {
     expect(db.hasExpiryBacklog).toBe(true);
   });
 
-  it('are no backlog although some registers, which wait only for linked members, are removed', () => {
+  it('are no backlog although some cache entries, which wait only for linked members, are removed', () => {
     const { db, pass } = timed();
+    db.cachePrefixes = ['r'];
     const horizon = vi.spyOn(db.replica.cluster, 'horizon');
     const ofLinked = db.replica.cluster.horizon('linked');
     onTestFinished(() => horizon.mockRestore());

@@ -220,8 +220,9 @@ describe('a member that only a third one reaches', () => {
 });
 
 describe('a lone survivor', () => {
-  it('removes the strings of the absent member at their time, even if its own clock is set', () => {
+  it('removes the cache entries of the absent member at their time, even if its own clock is set', () => {
     const { lab, a, b } = mesh(2, { maxGhosts: 0 });
+    for (const { store } of [a, b]) store.cachePrefixes = [''];
     b.store.register('brief').set('x', { ttl: 5000 });
     for (const { store } of [a, b]) store.register(store.replica.node).set('x', { ttl: HOUR });
     lab.wait(500);

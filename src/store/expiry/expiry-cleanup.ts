@@ -4,6 +4,7 @@
  * have changed the key meanwhile.
  *
  * The *expiry cell* of a key holds its expiry time. A register is its own expiry cell; other keys have a separate one.
+ * The fields of maps expire like keys (field-index.ts).
  *
  * A key is removed once the *horizon* has passed its expiry time: that time has passed on the clocks of all members,
  * and all their earlier writes have arrived here. Until then another member may have extended the expiry, and a single
@@ -13,10 +14,9 @@
  * map, but does not remove it before it has everything that `eu` wrote until then. So it learns of the extension, and
  * the map stays.
  *
- * Registers wait only for the members that are connected. Their expiry is part of the value, so an extension is a
- * concurrent write, and survives the removal. Other types keep the expiry in a separate cell. A concurrent extension
- * would keep that cell, but not the removed content, so these types wait for all members that may know the key. A
- * member that is down does not know the keys that were created after it had left (key-births.ts).
+ * An extension would not bring the removed content back, so a key waits for all members that may know it. A member that
+ * is down does not know the keys that were created after it had left (key-births.ts). The entries of a cache may be
+ * lost, and wait only for the members that are connected.
  *
  * The key is removed by the node that set the expiry or, if that node is down, by the member that takes over its work
  * (its heir). If neither removes it, any other node does after ten seconds. Duplicate removals are harmless.
@@ -48,6 +48,9 @@ import { usesExpiryCell } from './expiry-index.js';
 import { ContainerHandle } from '../handles/container.js';
 import { removeExpiry } from './key-expiry.js';
 import type { Replica } from '../replica.js';
+import { removeRemains } from './field-removal.js';
+import { hiddenCounter } from '../numbers.js';
+import { reset } from '../../crdt/counter.js';
 
 /**
  * The budget of one call of `removeDueKeys`, in examined keys or removed cells. The removal of a large key has a
@@ -208,6 +211,8 @@ export class ExpiryCleanup {
   #hideKeyIfDue(expiryCell: number): boolean {
     const { cells } = this.#replica;
     if (!cells.exists(expiryCell) || this.#replica.type(expiryCell).expiry === undefined) return false;
+    // The number of a scheduled cell may now belong to a field.
+    if (cells.isChild(expiryCell) && this.#isRegister(expiryCell)) return false;
     // `reindex` compares the time with the clock, and sets EXPIRED or schedules the cell again.
     this.#replica.reindex(expiryCell);
     return cells.hasFlag(expiryCell, EXPIRED);
@@ -221,6 +226,7 @@ export class ExpiryCleanup {
     const { cells, slots } = this.#replica;
     if (!cells.exists(expiryCell) || this.#isRegister(expiryCell) || this.#access.isFenced) return;
     if (!isPermanent(slots, cells.head(expiryCell))) return;
+    if (cells.isChild(expiryCell)) return removeRemains(this.#access, expiryCell);
     const key = cells.name(expiryCell);
     if (this.#access.typeOf(key) === undefined) removeExpiry(this.#access, key);
   }
@@ -243,8 +249,11 @@ export class ExpiryCleanup {
     const retryMs = Math.min(Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE), this.#maxRetryMs);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);
     this.#lastProgressAt = now;
+    if (cells.isChild(expiryCell)) return removeRemains(this.#access, expiryCell);
     if (this.#isRegister(expiryCell)) {
       const { self } = this.#replica;
+      const counter = hiddenCounter(this.#replica, expiryCell);
+      if (counter !== undefined) this.#access.mutate(counter, (head, dot) => reset(slots, head, self, dot));
       return this.#access.mutate(expiryCell, (head, dot) => registers.clear(slots, head, self, dot));
     }
     const key = cells.name(expiryCell);
@@ -254,8 +263,10 @@ export class ExpiryCleanup {
 
   /** Whether the key has expired for the members that are present, and no other member can lose a write with it. */
   #needsNoAbsentMember(expiryCell: number, time: number, horizons: Horizons): boolean {
-    if (this.#isRegister(expiryCell)) return this.#isBehind(horizons('linked'), expiryCell, time);
-    const { cells, keyBirths } = this.#replica;
+    const { cells, keyBirths, slots } = this.#replica;
+    const isCached = this.#replica.type(expiryCell).cache?.isEvictable(slots, cells.head(expiryCell)) === true;
+    if (isCached && this.#replica.caches?.hasPrefix(cells.name(expiryCell)) === true)
+      return this.#isBehind(horizons('linked'), expiryCell, time);
     const present = horizons('present');
     const firstPeriod = present?.firstPeriod ?? Number.POSITIVE_INFINITY;
     // The deletion of a bounded counter would also remove one that an absent member has created under this name.

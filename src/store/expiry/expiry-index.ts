@@ -38,11 +38,13 @@ import { expiry, isPermanent } from '../../crdt/expiry.js';
 import { map } from '../../crdt/map.js';
 import { NO_SLOT, type Slots } from '../../crdt/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { type Cells, EXPIRED, EXPIRES, NO_CELL, NO_PARENT, WATCHED } from '../cells.js';
+import { type Cells, EXPIRED, EXPIRES, NO_CELL, NO_PARENT, WATCHED, CONTESTED, LIVE } from '../cells.js';
 import type { Changes } from '../changes.js';
 import type { ClusterView } from '../cluster-view.js';
 import { Deadlines } from './deadlines.js';
 import { SteadyClock } from './steady-clock.js';
+import { ORPHANED } from '../../crdt/register-expiry.js';
+import { FieldIndex } from './field-index.js';
 
 /** The parts of the replica that the index uses. */
 interface ReplicaParts {
@@ -82,11 +84,12 @@ export interface UnadoptedTime {
 export class ExpiryIndex {
   /** The steady clock. Its `offset` is the new time minus the old time while a jump is not adopted, and otherwise 0. */
   readonly clock: SteadyClock;
+  readonly fields: FieldIndex;
   /** Number of visible keys that expire. */
   count = 0;
   /** Number of keys that have expired here since the start, including those that were removed. */
   expired = 0;
-  /** Number of expired keys that are not removed yet. */
+  /** Number of expired keys and fields that are not removed yet. */
   unremoved = 0;
   /** Called with the name of each key that has just expired. It must not use the store. */
   onExpired: ((key: string) => void) | undefined;
@@ -103,12 +106,13 @@ export class ExpiryIndex {
   /** @param wall milliseconds since 1970 */
   constructor(replica: ReplicaParts, wall: () => number) {
     this.#replica = replica;
+    this.fields = new FieldIndex(replica);
     this.clock = new SteadyClock(wall);
     this.#deadlines = new Deadlines(this.clock.createdAt);
   }
 
   get bytes(): number {
-    return this.#deadlines.bytes;
+    return this.#deadlines.bytes + this.fields.bytes;
   }
 
   /** Whether a key may have expired without being removed yet. Registers that are already hidden do not count. */
@@ -129,19 +133,23 @@ export class ExpiryIndex {
         const now = this.clock.now();
         this.#deadlines.schedule(expiryCell, now + PERMANENT_CHECK_MS, now);
       }
-      return this.#setFlagsOfKey(expiryCell, NO_EXPIRY);
+      if (cells.isChild(expiryCell)) this.unremoved += this.fields.update(expiryCell, undefined, 0);
+      else this.#setFlagsOfKey(expiryCell, NO_EXPIRY);
+      return;
     }
     const now = this.clock.now();
     const ttl = time - this.timeToCompareWith(expiryCell, now);
     // `#deadlines` runs on the steady clock. `now + ttl` equals `time`, unless the expiry follows the new time.
     this.#deadlines.schedule(expiryCell, now + ttl, now);
-    this.#setFlagsOfKey(expiryCell, ttl > 0 ? EXPIRES : EXPIRES | EXPIRED);
+    if (this.#replica.cells.isChild(expiryCell)) this.unremoved += this.fields.update(expiryCell, now + ttl, now);
+    else this.#setFlagsOfKey(expiryCell, ttl > 0 ? EXPIRES : EXPIRES | EXPIRED);
   }
 
   /** Sets EXPIRES on a key's cell, and copies EXPIRED from its expiry cell. Called when either cell is created. */
   link(cell: number, expiryCell: number): void {
     const { cells } = this.#replica;
-    if (usesExpiryCell(this.#replica.type(cell)))
+    if (cells.isChild(cell)) cells.setFlag(cell, CONTESTED | (cells.flags(expiryCell) & EXPIRED), true);
+    else if (usesExpiryCell(this.#replica.type(cell)))
       this.#setFlagsOfCell(cell, EXPIRES | (cells.flags(expiryCell) & EXPIRED));
   }
 
@@ -154,10 +162,11 @@ export class ExpiryIndex {
     if (cells.hasFlag(cell, EXPIRED)) return true;
     // The usual case: no key at all is due yet.
     if (this.clock.now() < this.#deadlines.earliest) return false;
+    if (this.fields.hideDue(cell, this.clock.now()) && !cells.hasFlag(cell, LIVE)) return true;
     const expiryCell = this.expiryCellOf(cell);
     const time = expiryCell === NO_CELL ? NEVER : this.timeOf(expiryCell);
     // The flag was stale: the key has no expiry any more.
-    if (time === NEVER) cells.setFlag(cell, EXPIRES, false);
+    if (time === NEVER) cells.setFlag(cell, EXPIRES, this.fields.hasPending(cell));
     if (time > this.timeToCompareWith(expiryCell)) return false;
     // `reindex` calls `update`, which sets EXPIRED.
     this.#replica.reindex(expiryCell);
@@ -293,8 +302,8 @@ export class ExpiryIndex {
     if (previousFlags === EXPIRES) this.count--;
     if (flags === EXPIRES) this.count++;
     if ((previousFlags & EXPIRED) !== 0) this.unremoved--;
-    if ((flags & EXPIRED) !== 0) {
-      this.unremoved++;
+    if ((flags & EXPIRED) !== 0) this.unremoved++;
+    if ((flags & EXPIRED) !== 0 && this.timeOf(expiryCell) !== ORPHANED) {
       this.expired++;
       this.onExpired?.(cells.name(expiryCell));
     }
@@ -313,7 +322,7 @@ export class ExpiryIndex {
   #setFlagsOfCell(cell: number, flags: number): void {
     const { cells, changes } = this.#replica;
     const previousFlags = cells.flags(cell);
-    cells.setFlag(cell, EXPIRES, (flags & EXPIRES) !== 0);
+    cells.setFlag(cell, EXPIRES, (flags & EXPIRES) !== 0 || this.fields.hasPending(cell));
     cells.setFlag(cell, EXPIRED, (flags & EXPIRED) !== 0);
     // Hiding a key is not a write, so add the cell to the changes feed here. Two readers of the feed need that:
     // watchers, and the indexes of collections, for which any map may be a document.

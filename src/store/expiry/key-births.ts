@@ -1,5 +1,5 @@
 /**
- * Records when the cells of keys were created here, as the number of a *period*. A new period begins when a member
+ * Records when the cells of keys and fields were created here, as the number of a *period*. A new period begins when a member
  * stops receiving writes, so that member knows no key of this or a later period (sync/replication/exposures.ts).
  *
  * The dots of a key cannot tell its age, because each write replaces the previous dot of its actor.
@@ -30,7 +30,7 @@ export class KeyBirths {
     this.#segments.clear();
   }
 
-  /** Must be called with each new cell of a key. */
+  /** Must be called with each new cell. */
   note(cell: number): void {
     if (this.#period === 0) return;
     let segment = this.#segments.get(cell >>> SEGMENT_BITS);

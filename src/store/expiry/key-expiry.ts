@@ -17,6 +17,7 @@ import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { LIVE, NO_CELL } from '../cells.js';
 import { usesExpiryCell } from './expiry-index.js';
+import { EXTENDED_WRITES } from '../../base/protocol-version.js';
 
 const OPTIONS: Readonly<Record<keyof ExpiryOptions, true>> = { ttl: true, expireAt: true };
 
@@ -58,8 +59,9 @@ export function setExpiry(access: Access, key: string, tag: number, time: number
   const { slots, self, clock } = access.replica;
   if (tag === registers.register.tag) {
     const cell = access.readableCell(tag, key);
-    if (cell !== NO_CELL)
-      access.mutate(cell, (head, dot) => registers.expireAt(slots, head, self, dot, time, clock.next()));
+    if (cell === NO_CELL) return;
+    const change = access.gate.tryUse(EXTENDED_WRITES) ? registers.touch : registers.expireAt;
+    access.mutate(cell, (head, dot) => change(slots, head, self, dot, time, clock.next()));
     return;
   }
   const type = typeOfTag(tag);

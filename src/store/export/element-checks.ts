@@ -57,6 +57,7 @@ export function compatibleFields(ownSumOf: (field: string) => number): ElementCh
     // Example: `['visits', { counter: 5 }]`.
     const [name, contentByType] = element as readonly [string, Readonly<Record<string, unknown>>];
     for (const [type, content] of Object.entries(contentByType)) {
+      if (type === 'expireAt') continue;
       const earlier = types.get(name) ?? type;
       if (earlier !== type)
         throw new MerganserError('TYPE_CONFLICT', `the field ${describeValue(name)} is a ${earlier}, not a ${type}`);

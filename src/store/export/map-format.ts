@@ -18,8 +18,9 @@ import { sortedElements } from './formats.js';
 import { fromJson, toLazyJson } from './json-value.js';
 import { type KeyFormat, listOf } from './key-format.js';
 import { sortedNames } from './sorted-names.js';
+import { checkExpiryTime } from '../../base/expiry-time.js';
 
-/** A field of a map, with its type: `["name", { "register": "Ann" }]`. */
+/** A field of a map, with its type, and `expireAt` if it expires: `["name", { "register": "Ann" }]`. */
 type Field = readonly [name: string, typed: Readonly<Record<string, unknown>>];
 
 /** An object with a typed value for each field: `{ "name": { "register": "Ann" }, "calls": { "counter": 3 } }`. */
@@ -33,9 +34,14 @@ export const mapFormat: KeyFormat<MapHandle> = {
       isReplacement ? compatibleFields((field) => ownSumOf(access, key, field)) : undefined,
   },
   read: (map, access) => ({ value: sortedFields(map, access) }),
-  write(map, { value }) {
-    for (const [name, typed] of value as readonly Field[])
+  write(map, { value }, access) {
+    for (const [name, { expireAt, ...typed }] of value as readonly Field[]) {
+      const time = expireAt === undefined ? undefined : checkExpiryTime(expireAt as number);
+      if (time !== undefined && time <= access.replica.expiryIndex.nowForWrite()) continue;
+      const expires = time !== undefined && !map.has(name);
       for (const [type, content] of Object.entries(typed)) writeField(map, name, type, content);
+      if (expires) map.expireAt(name, time);
+    }
   },
 };
 
@@ -60,33 +66,39 @@ function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
     else
       for (const name of names) {
         const type = map.type(name) as string;
+        const expireAt = access.replica.expiryIndex.fields.wasUsed ? map.expiryTime(name) : undefined;
+        const expiry = expireAt === undefined ? {} : { expireAt };
         if (type === 'set')
-          yield* setFieldInParts(name, sortedElements(access, access.elementCell(sets.set.tag, mapCell, name)));
+          yield* setFieldInParts(name, expiry, sortedElements(access, access.elementCell(sets.set.tag, mapCell, name)));
         else {
           const value = map.getInSteps(name);
           access.replica.moment.hold(listedBytesOf([name, value]));
-          yield [[name, { [type]: toLazyJson(value) }]];
+          yield [[name, { [type]: toLazyJson(value), ...expiry }]];
         }
       }
   }
 }
 
 /** Yields a set field in parts of at most MAX_TRANSACTION_WRITES elements, each under the same name. */
-function* setFieldInParts(name: string, elements: Batches<string>): Batches<Field> {
+function* setFieldInParts(name: string, expiry: object, elements: Batches<string>): Batches<Field> {
   const set: string[] = [];
   for (const batch of elements) {
     if (typeof batch === 'object') set.push(...batch);
     // Yield a part if one is full. Otherwise only pause.
-    if (set.length > MAX_TRANSACTION_WRITES) yield [[name, { set: set.splice(0, MAX_TRANSACTION_WRITES) }]];
+    if (set.length > MAX_TRANSACTION_WRITES) yield [[name, { set: set.splice(0, MAX_TRANSACTION_WRITES), ...expiry }]];
     else yield undefined;
   }
-  yield [[name, { set }]];
+  yield [[name, { set, ...expiry }]];
 }
 
 /** Errors: BAD_ARGUMENT. */
 function fieldsIn(value: unknown): readonly Field[] {
   const fields = isPlainObject(value) ? Object.entries(value) : undefined;
-  if (fields?.every(([, field]) => isPlainObject(field) && Object.keys(field).length === 1) === true)
+  if (
+    fields?.every(
+      ([, field]) => isPlainObject(field) && Object.keys(field).length === ('expireAt' in field ? 2 : 1),
+    ) === true
+  )
     return fields as unknown as Field[];
   throw wrongArgument(
     'the value must have an object with one type for each field, as {"name":{"register":"Ann"}}',
@@ -98,10 +110,10 @@ function fieldsIn(value: unknown): readonly Field[] {
 function splitLargeSets(fields: readonly Field[]): readonly Field[] {
   return fields.flatMap((field) => {
     if (writesForField(field) <= MAX_TRANSACTION_WRITES) return [field];
-    const [name, { set }] = field;
+    const [name, { set, ...expiry }] = field;
     const parts: Field[] = [];
     for (let i = 0; i < (set as unknown[]).length; i += MAX_TRANSACTION_WRITES)
-      parts.push([name, { set: (set as unknown[]).slice(i, i + MAX_TRANSACTION_WRITES) }]);
+      parts.push([name, { set: (set as unknown[]).slice(i, i + MAX_TRANSACTION_WRITES), ...expiry }]);
     return parts;
   });
 }

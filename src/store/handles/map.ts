@@ -44,10 +44,14 @@ import { typeOfTag } from '../../crdt/registry.js';
 import * as sets from '../../crdt/set.js';
 import { type Access, checkCount } from '../access.js';
 import { CONTESTED, NO_CELL } from '../cells.js';
-import type { ExpiryOptions } from '../../base/expiry-time.js';
+import { type ExpiryOptions, checkExpiryTime, NEVER, timeAfter } from '../../base/expiry-time.js';
 import { expireIfLive, expiryTime } from '../expiry/key-expiry.js';
 import { ContainerHandle } from './container.js';
 import { admitValue } from '../large-items.js';
+import { withHiddenCounter } from '../numbers.js';
+import { removeContent, removeRemains } from '../expiry/field-removal.js';
+import { expireAt, expiry } from '../../crdt/expiry.js';
+import { FIELD_EXPIRY } from '../../base/protocol-version.js';
 
 const REGISTER = registers.register.tag;
 const COUNTER = counters.counter.tag;
@@ -85,8 +89,8 @@ export class MapHandle extends ContainerHandle {
   }
 
   /**
-   * Sets a register field. Errors: BAD_ARGUMENT, BAD_VALUE, VALUE_TOO_LARGE, KEY_TOO_LONG, TYPE_CONFLICT; then nothing
-   * has changed.
+   * Sets a register field, and removes the field's expiry. Errors: BAD_ARGUMENT, BAD_VALUE, VALUE_TOO_LARGE,
+   * KEY_TOO_LONG, TYPE_CONFLICT; then nothing has changed.
    */
   set(field: string, value: unknown, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.set(field, value));
@@ -194,6 +198,57 @@ export class MapHandle extends ContainerHandle {
     const setCell = cells.find((cell) => this.#tagOf(cell) === SET);
     for (const cell of cells) if (cell !== setCell) this.removeElement(cell);
     if (setCell !== undefined) yield* this.removeElementsInSteps(setCell);
+  }
+
+  /** Lets a field expire after `ms` milliseconds, if it exists. Errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */
+  expire(field: string, ms: number, options?: NoOptions): void {
+    refuseOptions(options);
+    this.#setExpiry(field, timeAfter(ms, this.access.replica.expiryIndex.nowForWrite()));
+  }
+
+  /** Like `expire`, with milliseconds since 1970. */
+  expireAt(field: string, time: number, options?: NoOptions): void {
+    refuseOptions(options);
+    this.access.replica.expiryIndex.nowForWrite();
+    this.#setExpiry(field, checkExpiryTime(time));
+  }
+
+  /** Removes the expiry of a field. */
+  persist(field: string, options?: NoOptions): void {
+    refuseOptions(options);
+    this.#setExpiry(field, NEVER);
+  }
+
+  /** When a field expires, in milliseconds since 1970; undefined if it does not expire, or does not exist. */
+  expiryTime(field: string, options?: NoOptions): number | undefined {
+    refuseOptions(options);
+    const { cells, expiryIndex } = this.access.replica;
+    const [cell = NO_CELL] = this.#liveCells(field);
+    if (!cells.hasFlag(cell, CONTESTED)) return undefined;
+    const time = expiryIndex.timeOf(this.access.elementCell(expiry.tag, cells.parent(cell), field));
+    return time === NEVER ? undefined : time;
+  }
+
+  /** Milliseconds until a field expires; Infinity if it does not, undefined if it does not exist. */
+  ttl(field: string, options?: NoOptions): number | undefined {
+    const time = this.expiryTime(field, options);
+    if (time === undefined) return this.has(field) ? Number.POSITIVE_INFINITY : undefined;
+    const cell = this.access.elementCell(expiry.tag, this.lastCell, field);
+    return Math.max(1, time - this.access.replica.expiryIndex.timeToCompareWith(cell));
+  }
+
+  #setExpiry(field: string, time: number, shown: number | undefined = this.#liveCells(field)[0]): void {
+    const { access } = this;
+    const { cells, slots, self } = access.replica;
+    if (shown === undefined) return;
+    const mapCell = cells.parent(shown);
+    let cell = access.elementCell(expiry.tag, mapCell, field);
+    if (time === NEVER && access.replica.expiryIndex.timeOf(cell) === NEVER) return;
+    access.gate.use(FIELD_EXPIRY, 'the expiry of a field');
+    // An expiry may use the last of the memory, because the field would otherwise stay forever.
+    if (cell === NO_CELL)
+      cell = access.guard.withReplicationMemoryLimit(() => access.writableElementCell(expiry.tag, mapCell, field));
+    access.mutate(cell, (head, dot) => expireAt(slots, head, self, dot, time));
   }
 
   /** Field names, sorted. */
@@ -357,6 +412,7 @@ export class MapHandle extends ContainerHandle {
     const { slots, self, clock } = this.access.replica;
     const cell = this.#writableFieldCell(REGISTER, field);
     this.access.mutate(cell, (head, dot) => registers.assign(slots, head, self, dot, clock.next(), value));
+    if (this.access.replica.cells.hasFlag(cell, CONTESTED)) this.#setExpiry(field, NEVER, cell);
   }
 
   /** A counter cannot be assigned, so this resets it and then adds `n`. */
@@ -419,7 +475,9 @@ export class MapHandle extends ContainerHandle {
     const { cells, slots } = this.access.replica;
     const tag = this.#tagOf(cell);
     if (tag === SET) return this.#sortedElementsOfField(field);
-    return tag === REGISTER ? (registers.lazyValue(slots, cells.head(cell)) as LazyValue) : this.#valueOf(cell);
+    return tag === REGISTER
+      ? withHiddenCounter(this.access.replica, cell, registers.lazyValue(slots, cells.head(cell)) as LazyValue)
+      : this.#valueOf(cell);
   }
 
   /** Finds the field by its name, because the caller may pause before the first step, and cell numbers are reused. */
@@ -450,35 +508,21 @@ export class MapHandle extends ContainerHandle {
       case SET:
         return Object.freeze(finish(this.#sortedElements(cell)));
       default:
-        return copyForCaller(registers.value(slots, head)) as FieldValue;
+        return copyForCaller(withHiddenCounter(this.access.replica, cell, registers.value(slots, head))) as FieldValue;
     }
   }
 
   /** Removes a field, or an element of a set field. */
   protected override removeElement(cell: number): void {
-    const { containers, slots, self } = this.access.replica;
     if (!this.isLive(cell)) return;
-    // A set field has no state of its own. It disappears with its last element.
-    if (this.access.replica.isContainer(cell)) {
-      for (const element of containers.candidates(cell)) this.removeElement(element);
-      return;
-    }
-    const remove = REMOVALS[this.#tagOf(cell)] ?? registers.clear;
-    this.access.mutate(cell, (head, dot) => remove(slots, head, self, dot));
+    removeContent(this.access, cell);
+    if (this.access.replica.cells.hasFlag(cell, CONTESTED)) removeRemains(this.access, cell);
   }
 
   #tagOf(cell: number): number {
     return this.access.replica.cells.tag(cell);
   }
 }
-
-/** By the tag of a cell: the operation that removes its content. */
-const REMOVALS: Readonly<Record<number, typeof counters.reset>> = {
-  [COUNTER]: counters.reset,
-  [SET]: sets.remove,
-  [FLAG]: flags.disable,
-  [REGISTER]: registers.clear,
-};
 
 /** Errors: BAD_ARGUMENT. */
 function entriesOf(fields: Readonly<Record<string, unknown>> | EncodedValue): Iterable<[string, unknown]> {

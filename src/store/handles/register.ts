@@ -20,6 +20,7 @@ import { EXPIRED, EXPIRES } from '../cells.js';
 import { requestedExpiry } from '../expiry/key-expiry.js';
 import { Handle } from './handle.js';
 import { admitValue } from '../large-items.js';
+import { withHiddenCounter } from '../numbers.js';
 
 export class Register<T = unknown> extends Handle {
   constructor(access: Access, key: string) {
@@ -103,11 +104,11 @@ export class Register<T = unknown> extends Handle {
   }
 
   /** Reads the value. For a cache, the read counts as a use. */
-  #read<V>(valueOf: (slots: Slots, head: number) => V | undefined): V | undefined {
+  #read<V>(valueOf: (slots: Slots, head: number) => V | undefined): V | number | string | undefined {
     const { caches, slots } = this.access.replica;
     const value = valueOf(slots, this.head);
     // `lastCell` is the cell that `this.head` has just looked up.
     if (caches?.isCacheKey(this.key) === true) caches.noteRead(this.lastCell, value !== undefined);
-    return value;
+    return withHiddenCounter(this.access.replica, this.lastCell, value);
   }
 }

@@ -75,7 +75,11 @@ export class CellCopier {
     const replica = this.#present;
     // Without before-images, no cell has changed. But a presence also hides members when their node goes down.
     const isAsCreated = this.#images.bytes === 0 && replica.type(container).dependsOnLiveness !== true;
-    return isAsCreated ? replica.containers.candidates(container) : replica.containers.children(container);
+    // The expiry cells of fields are never live.
+    const mayHaveExpiries = replica.expiryIndex.fields.wasUsed && replica.type(container).childTypes !== undefined;
+    return isAsCreated && !mayHaveExpiries
+      ? replica.containers.candidates(container)
+      : replica.containers.children(container);
   }
 
   /** Copies a cell without children, with the state that it had when the view was created. */

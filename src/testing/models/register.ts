@@ -5,7 +5,9 @@
  *
  * An increment applies to the winning write that its author saw. The author keeps a *copy* of that write, with the sum
  * of its own increments. A write and its copies have the same `time`. Example: `us` writes 10, and then `eu` adds 2 and
- * `ap` adds 3. The register has the write and two copies, and shows 15.
+ * `ap` adds 3. The register has the write and two copies, and shows 15. Concurrent *initial* writes count as one.
+ *
+ * A *touch* changes only the expiry, so the model of the value ignores it.
  */
 import { NEVER } from '../../base/expiry-time.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
@@ -16,6 +18,9 @@ import { type Dotted, observedRemoveReference } from '../reference-type.js';
 import { lastOwnDot, type OnStore, type RecordedOp, type Scene, type Subject } from '../subject.js';
 import { LONGEST_MS } from './expiry.js';
 import { type ActorOrder, type Event, seenBy, unobserved } from './event.js';
+import { addDecimal } from '../../crdt/register-sums.js';
+import { FIXED_ONE } from '../../base/fixed-point.js';
+import { entriesOf, headerOf } from '../../crdt/register-writes.js';
 
 export type RegisterOp =
   | {
@@ -26,7 +31,10 @@ export type RegisterOp =
       readonly until?: number;
       /** Whether a node may evict the value. The model ignores that. */
       readonly isCached?: boolean;
+      /** The model has no initial writes that expire. */
+      readonly isInitial?: boolean;
     }
+  | { readonly kind: 'touch'; readonly time: number; readonly until: number }
   | { readonly kind: 'delete' }
   | { readonly kind: 'increment'; readonly n: number };
 
@@ -35,7 +43,9 @@ interface Entry {
   readonly actor: number;
   readonly time: number;
   readonly value: Value;
-  readonly until: number;
+  readonly isInitial?: boolean | undefined;
+  /** The actor whose entry an increment has continued or copied. */
+  readonly source?: number | undefined;
   readonly isCopy: boolean;
   /** The sum of this actor's increments. */
   readonly sum: number;
@@ -55,15 +65,16 @@ export function registerModel(events: readonly Event<RegisterOp>[], order: Actor
  * Returns the surviving entries, at most one per actor. An event survives if no write or delete has seen it, and if it
  * is the last event of its actor.
  */
-function survivingEntries(events: readonly Event<RegisterOp>[], order: ActorOrder): Entry[] {
+function survivingEntries(all: readonly Event<RegisterOp>[], order: ActorOrder): Entry[] {
+  const events = all.filter(({ op }) => op.kind !== 'touch');
   const writesAndDeletes = events.filter(({ op }) => op.kind !== 'increment');
   const isLastOfActor = ({ actor, dot }: Event<RegisterOp>): boolean =>
     !events.some((other) => other.actor === actor && other.dot > dot);
   const surviving = unobserved(events, writesAndDeletes).filter(isLastOfActor);
   return surviving.flatMap((event) => {
     const { actor, op } = event;
-    if (op.kind === 'delete') return [];
-    if (op.kind === 'set') return [{ actor, until: NEVER, ...op, isCopy: false, sum: 0 }];
+    if (op.kind === 'delete' || op.kind === 'touch') return [];
+    if (op.kind === 'set') return [{ actor, ...op, isCopy: false, sum: 0 }];
     // An increment: reconstruct the entries that its author saw, and apply it to them.
     const entry =
       ENTRY_OF_INCREMENT.get(event) ??
@@ -74,13 +85,19 @@ function survivingEntries(events: readonly Event<RegisterOp>[], order: ActorOrde
 }
 
 /** The imaginary write of 0 to which increments of an empty register are added. */
-const ZERO_WRITE = { time: FIRST_TIMESTAMP, value: 0, until: NEVER };
+const ZERO_WRITE = { time: FIRST_TIMESTAMP, value: 0, actor: undefined };
 
 /** Adds `n` to the actor's entry for the winning write in `before`. If the actor has none, it copies that write. */
 function entryAfterIncrement(before: readonly Entry[], actor: number, n: number, order: ActorOrder): Entry {
   const winner = winnerFirst(before, order)[0] ?? ZERO_WRITE;
-  const own = before.find((entry) => entry.actor === actor && entry.time === winner.time);
-  return own === undefined ? { ...winner, actor, isCopy: true, sum: n } : { ...own, sum: own.sum + n };
+  const own = before.find((entry) => entry.actor === actor && countsFor(entry, winner));
+  return own === undefined
+    ? { ...winner, actor, isCopy: true, sum: n, source: winner.actor }
+    : { ...own, source: actor, sum: own.sum + n };
+}
+
+function countsFor(entry: Entry, write: Pick<Entry, 'time' | 'isInitial'>): boolean {
+  return entry.time === write.time || (entry.time < write.time && entry.isInitial === true && write.isInitial === true);
 }
 
 /** Sorts the winner first: the latest time, then a write before its copies, then the largest actor. */
@@ -93,19 +110,96 @@ function winnerFirst(entries: readonly Entry[], order: ActorOrder): Entry[] {
  * their write and are skipped. If the write itself was deleted, its first copy takes its place.
  */
 function shownValues(entries: readonly Entry[], order: ActorOrder): Value[] {
-  const sumOf = (time: number): number =>
-    entries.reduce((sum, entry) => sum + (entry.time === time ? entry.sum : 0), 0);
+  const sumOf = (write: Entry): number =>
+    entries.reduce((sum, entry) => sum + (countsFor(entry, write) ? entry.sum : 0), 0);
   const sorted = winnerFirst(entries, order);
-  const isCopyOfPrevious = ({ isCopy, time }: Entry, i: number): boolean => isCopy && sorted[i - 1]?.time === time;
+  const isPartOfPrevious = (entry: Entry, i: number): boolean =>
+    (entry.isCopy || entry.isInitial === true) && sorted.slice(0, i).some((other) => countsFor(entry, other));
   return sorted
-    .filter((entry, i) => !isCopyOfPrevious(entry, i))
-    .map(({ value, time }) => (typeof value === 'number' ? value + sumOf(time) : value));
+    .filter((entry, i) => !isPartOfPrevious(entry, i))
+    .map((entry) => (typeof entry.value === 'number' ? entry.value + sumOf(entry) : entry.value));
 }
 
-/** When the register expires: at the latest expiry among its concurrent writes. A write without expiry has NEVER. */
+/** The expiry that an actor's last event has left. */
+interface Lease {
+  /** The lease ends with a write or deletion that has seen this event. */
+  readonly anchor: Event<RegisterOp>;
+  /** The time of the actor's value, if it has one. */
+  readonly time: number | undefined;
+  readonly until: number;
+  readonly touch?: { readonly stamp: number; readonly replaces: readonly number[] };
+}
+
+const LEASES = new WeakMap<Event<RegisterOp>, Lease>();
+
+/** The entry that an increment has left. The model of the value runs first, and knows the order of the actors. */
+function entryOf(event: Event<RegisterOp>, events: readonly Event<RegisterOp>[]): Entry {
+  if (!ENTRY_OF_INCREMENT.has(event)) survivingEntries([...seenBy(event, events), event], () => 0);
+  return ENTRY_OF_INCREMENT.get(event) as Entry;
+}
+
+function survivingLeases(events: readonly Event<RegisterOp>[]): Lease[] {
+  const removals = events.filter((event) =>
+    event.op.kind === 'increment' ? entryOf(event, events).source === undefined : event.op.kind !== 'touch',
+  );
+  return events.flatMap((event) => {
+    if (event.op.kind === 'delete' || events.some(({ actor, dot }) => actor === event.actor && dot > event.dot))
+      return [];
+    const lease = LEASES.get(event) ?? leaseAfter(event, events);
+    LEASES.set(event, lease);
+    return unobserved([lease.anchor], removals).map(() => lease);
+  });
+}
+
+function leaseAfter(anchor: Event<RegisterOp>, events: readonly Event<RegisterOp>[]): Lease {
+  const { actor, op } = anchor;
+  if (op.kind === 'set') return { anchor, time: op.time, until: op.until ?? NEVER };
+  const before = survivingLeases(seenBy(anchor, events));
+  const own = before.find((lease) => lease.anchor.actor === actor);
+  if (op.kind === 'touch') {
+    const replaces = before.flatMap((lease) => [lease.time ?? 0, lease === own ? 0 : (lease.touch?.stamp ?? 0)]);
+    const touch = { stamp: Math.max(op.time, Math.max(...replaces) + 1), replaces };
+    return { anchor: own?.time === undefined ? anchor : own.anchor, time: own?.time, until: op.until, touch };
+  }
+  const { time, source } = entryOf(anchor, events);
+  if (source !== undefined && (source === actor || own?.touch?.replaces.includes(time) === true))
+    return { ...(own as Lease), anchor, time };
+  return { anchor, time, until: before.find((lease) => lease.anchor.actor === source)?.until ?? NEVER };
+}
+
+/** When the register expires: at the latest of the expiries that no touch has replaced. */
 function expiryTimeOf(events: readonly Event<RegisterOp>[]): number {
-  const anyOrder: ActorOrder = () => 0;
-  return Math.max(0, ...survivingEntries(events, anyOrder).map(({ until }) => until));
+  const leases = survivingLeases(events);
+  const attached = leases.filter(
+    ({ time, touch }) =>
+      time !== undefined || leases.some((other) => touch?.replaces.includes(other.time ?? -1) === true),
+  );
+  const replaced = new Set(attached.flatMap(({ touch }) => touch?.replaces ?? []));
+  return Math.max(
+    0,
+    ...attached.filter(({ time, touch }) => !replaced.has(touch?.stamp ?? time ?? 0)).map(({ until }) => until),
+  );
+}
+
+/** Touches, initializes or adds a fraction, if the state allows it. */
+function performExtended({ store, random, allows }: Scene, key: string): RegisterOp | undefined {
+  const { cells, clock, expiryIndex, slots } = store.replica;
+  const shown = store.register(key).get();
+  if (shown === undefined) {
+    if (!allows('assign') || random.chance(50)) return undefined;
+    store.numbers.initialize(key, 0);
+    return { kind: 'set', time: clock.last, value: 0, isInitial: true };
+  }
+  if (typeof shown === 'number' && allows('increment') && random.chance(40)) {
+    store.numbers.add(key, undefined, (BigInt(shown * 2) * FIXED_ONE) / 2n, FIXED_ONE / 2n);
+    return { kind: 'increment', n: 0.5 };
+  }
+  const entries = entriesOf(slots, cells.head(cells.findKey(type.register.tag, key)));
+  if (!allows('expire') || entries.some((slot) => headerOf(slots, slot).extension?.initial !== undefined))
+    return undefined;
+  const until = random.chance(20) ? NEVER : expiryIndex.clock.now() + random.between(1, LONGEST_MS);
+  store.expireAt(key, until);
+  return { kind: 'touch', time: clock.last, until };
 }
 
 /** Deletes, increments or sets the register, at random. Returns the operations for the model. */
@@ -116,7 +210,9 @@ function performRandom(scene: Scene, key: string): RecordedOp<RegisterOp>[] {
     register.delete();
     return [{ op: { kind: 'delete' } }];
   }
-  const canIncrement = ['number', 'undefined'].includes(typeof register.get());
+  const op = scene.isUpgraded === true && random.chance(60) ? performExtended(scene, key) : undefined;
+  if (op !== undefined) return [{ op }];
+  const canIncrement = Number.isInteger(register.get() ?? 0);
   if (canIncrement && random.chance(60) && allows('increment')) return incrementAtRandom(scene, key);
   return allows('assign') ? [{ op: setAtRandom(scene, key) }] : [];
 }
@@ -148,20 +244,22 @@ function setAtRandom({ store, random, allows, unique }: Scene, key: string): Reg
  * An entry of the reference implementation, a simple state-based CRDT with which the simulator also compares the real
  * register. It ignores expiry, and takes the actor from the `Dotted` wrapper of the entry.
  */
-type ReferenceEntry = Omit<Entry, 'actor' | 'until'>;
+type ReferenceEntry = Omit<Entry, 'actor'>;
 
 function asEntries(dots: readonly Dotted<ReferenceEntry>[]): Entry[] {
-  return dots.map(({ process, value }) => ({ ...value, actor: process, until: NEVER }));
+  return dots.map(({ process, value }) => ({ ...value, actor: process }));
 }
 
 const reference = observedRemoveReference<RegisterOp, ReferenceEntry>(
   // Returns the entries after an operation. `id` names the operation's author (`process`) and sequence number.
   (dots, op, id, order) => {
     if (op.kind === 'delete') return [];
-    if (op.kind === 'set') return [{ ...id, value: { time: op.time, value: op.value, isCopy: false, sum: 0 } }];
-    const { time, value, isCopy, sum } = entryAfterIncrement(asEntries(dots), id.process, op.n, order);
+    if (op.kind === 'touch') return dots;
+    if (op.kind === 'set')
+      return [{ ...id, value: { isInitial: op.isInitial, time: op.time, value: op.value, isCopy: false, sum: 0 } }];
+    const { time, value, isCopy, isInitial, sum } = entryAfterIncrement(asEntries(dots), id.process, op.n, order);
     const ofOthers = dots.filter(({ process }) => process !== id.process);
-    return [...ofOthers, { ...id, value: { time, value, isCopy, sum } }];
+    return [...ofOthers, { ...id, value: { time, value, isCopy, isInitial, sum } }];
   },
   // Returns the values that readers see.
   (dots, order) => shownValues(asEntries(dots), order),
@@ -171,7 +269,8 @@ const reference = observedRemoveReference<RegisterOp, ReferenceEntry>(
 const onStore: OnStore<RegisterOp> = {
   perform(store, key, op) {
     if (op.kind === 'set') store.register(key).set(op.value);
-    else if (op.kind === 'increment') store.register<number>(key).increment(op.n);
+    else if (op.kind === 'increment') store.register<number>(key).increment(Math.ceil(op.n));
+    else if (op.kind === 'touch') store.expireAt(key, op.until);
     else store.register(key).delete();
   },
   value: (store, key) => store.register(key).values(),
@@ -193,16 +292,27 @@ export const registerSubject: Subject<RegisterOp> = {
   crdt: type.register,
   draw(random) {
     if (random.chance(25)) return { kind: 'delete' };
-    if (random.chance(40)) return { kind: 'increment', n: random.between(-2, 3) };
+    if (random.chance(40)) return { kind: 'increment', n: random.chance(20) ? 0.5 : random.between(-2, 3) };
+    const time = FIRST_TIMESTAMP + random.below(5);
+    if (random.chance(35)) return { kind: 'touch', time, until: NEVER - 1000 * random.below(3) };
+    if (random.chance(25)) return { kind: 'set', time, value: 0, isInitial: true };
     return {
       kind: 'set',
-      time: FIRST_TIMESTAMP + random.below(5),
+      time,
       value: random.pick(['a', 'b', 7, null, 'é', 9]),
       ...(random.chance(30) && { until: random.between(1, 3) }),
       isCached: random.chance(30),
     };
   },
   perform(slots, head, self, dot, op) {
+    if (op.kind === 'touch')
+      return type.isCleared(slots, head) ? undefined : type.touch(slots, head, self, dot, op.until, op.time);
+    if (op.kind === 'increment' && op.n === 0.5)
+      return typeof type.value(slots, head) === 'number'
+        ? addDecimal(slots, head, self, dot, FIXED_ONE / 2n)
+        : undefined;
+    if (op.kind === 'set' && op.isInitial === true)
+      return type.initialize(slots, head, self, dot, { time: op.time, until: NEVER, isCached: false }, 0);
     if (op.kind === 'increment')
       return type.isIncrementable(slots, head) ? type.increment(slots, head, self, dot, op.n) : undefined;
     if (op.kind === 'set')

@@ -406,7 +406,8 @@ export class Simulation implements World {
   /** Performs the random client writes of one turn of the event loop. */
   #write(process: Process): void {
     const turn = new Turn(process, this.plan, this.random, this.now);
-    turn.run(this.history);
+    // The seeds of known bugs were found without the writes behind the version gate.
+    turn.run(this.history, this.#options.previous === undefined && this.#options.breakage === undefined);
     if (turn.wasRolledBack) countFault(this.statistics, 'rollback');
     this.#finishTurn(process, turn);
   }

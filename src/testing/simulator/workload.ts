@@ -21,6 +21,7 @@ import { onStoreOf, subjectOf } from '../subjects.js';
 import type { History, Operation } from './history.js';
 import type { Key, Plan } from './plan.js';
 import { EPOCH_MS, type Process } from './process.js';
+import { PROTOCOL } from '../../base/protocol-version.js';
 
 /**
  * Nodes divide the quotas (*rights*) of new bounded counters by writing to a hidden register. The history needs an
@@ -46,6 +47,7 @@ export class Turn {
   /** The failure message of the first check that failed in this turn. */
   problem: string | undefined;
   wasRolledBack = false;
+  #isUpgraded = false;
   readonly #process: Process;
   readonly #plan: Plan;
   readonly #random: Random;
@@ -61,8 +63,9 @@ export class Turn {
     this.#seen = process.seen() ?? [];
   }
 
-  /** Performs a transaction or a few single operations, and records them. */
-  run(history: History): void {
+  /** Performs a transaction or a few single operations, and records them. @param mayUpgrade whether no node runs an older release */
+  run(history: History, mayUpgrade = false): void {
+    if (mayUpgrade) this.#passGate();
     const random = this.#random;
     if (random.chance(25) && this.#allows('transaction')) {
       const rollsBack = this.#plan.faults.has('rollback') && random.chance(40);
@@ -70,6 +73,13 @@ export class Turn {
       else this.#process.store.transaction(() => this.#performOperations(random.between(2, 5)));
     } else this.#performOperations(random.chance(70) ? 1 : random.between(2, 4));
     this.#commit(history);
+  }
+
+  #passGate(): void {
+    const { store } = this.#process;
+    const before = store.dot;
+    this.#isUpgraded = store.gate.tryUse(PROTOCOL);
+    if (store.dot > before) this.#recordOperation(RIGHTS_PLACEHOLDER, { op: { kind: 'delete' } }, store.dot);
   }
 
   /** Runs and records the store's background work. Each dot belongs to one change of a key. */
@@ -109,7 +119,7 @@ export class Turn {
   /** Performs a transaction that throws, and checks that it leaves no trace. */
   #rollBackTransaction(): void {
     const { store } = this.#process;
-    const [digestBefore, dotBefore] = [store.digest(), store.dot];
+    const [digestBefore, dotBefore, recorded] = [store.digest(), store.dot, this.operations.length];
     try {
       store.transaction(() => {
         this.#performOperations(this.#random.between(2, 5));
@@ -120,7 +130,7 @@ export class Turn {
     }
     this.lines.push('rolled back');
     this.wasRolledBack = true;
-    this.operations.length = 0;
+    this.operations.length = recorded;
     if (store.digest() !== digestBefore || store.dot !== dotBefore)
       this.problem ??= 'rollback: a transaction that threw changed the store';
   }
@@ -212,6 +222,7 @@ export class Turn {
       store,
       random: this.#random,
       inspector: release,
+      isUpgraded: this.#isUpgraded,
       now: EPOCH_MS + this.#now,
       elements: this.#plan.elements,
       allows: (kind) => this.#allows(kind),

@@ -21,7 +21,7 @@ import { randomItems } from '../containers/random-items.js';
 import type { Request } from '../resp/request.js';
 import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
 import { checkValues, storedValueOf, type Text, textOf } from '../strings/stored-text.js';
-import { addFloat, addTo, BOTH_COUNT } from '../strings/increments.js';
+import { addFloat, addTo, BOTH_COUNT, type StoredNumber, textOfCount } from '../strings/increments.js';
 import { checkType } from '../keys/types.js';
 
 /** The default `mergeNote`: the text in docs/build/redis.md on the outcome if two regions write concurrently. */
@@ -50,24 +50,19 @@ export const HASHES: Commands = {
   hincrby: readAndWrite(
     4,
     (map, request, { store, reply }) => {
-      const field = request.name(2);
-      // `addTo` normally calls `increment`. Beyond ±2^53, where that would be inexact, it calls `replace` with the sum.
-      const change = {
-        increment: (n: number) => map.increment(field, n),
-        replace: (text: Buffer) => setField(store, map, field, text),
-      };
-      reply.integer(addTo(request.bigint(3), textOfField(map, field), change, 'ERR hash value is not an integer'));
+      const n = request.bigint(3);
+      reply.integer(addTo(numberIn(store, map, request.name(2)), n, 'ERR hash value is not an integer'));
     },
     BOTH_COUNT,
   ),
-  hincrbyfloat: readAndWrite(4, (map, request, { store, reply }) => {
-    const field = request.name(2);
-    const n = request.float(3);
-    if (!Number.isFinite(n)) throw new RedisError('ERR value is NaN or Infinity');
-    const sum = addFloat(textOfField(map, field), n, 'ERR hash value is not a float');
-    setField(store, map, field, Buffer.from(sum));
-    reply.shortBulk(sum);
-  }),
+  hincrbyfloat: readAndWrite(
+    4,
+    (map, request, { store, reply }) => {
+      if (!Number.isFinite(request.float(3))) throw new RedisError('ERR value is NaN or Infinity');
+      reply.shortBulk(addFloat(numberIn(store, map, request.name(2)), request, 3, 'ERR hash value is not a float'));
+    },
+    BOTH_COUNT,
+  ),
   hdel: {
     arity: atLeast(3),
     keys: ONE_KEY,
@@ -86,35 +81,35 @@ export const HASHES: Commands = {
       reply.integer(count);
     },
   },
-  hget: read(3, (map, request, { reply }) => reply.bulk(textOf(map.getInSteps(request.name(2))))),
-  hmget: read(atLeast(3), (map, request, { reply }) => {
+  hget: read(3, (map, request, { store, reply }) => reply.bulk(textOfField(store, map, request.name(2)))),
+  hmget: read(atLeast(3), (map, request, { store, reply }) => {
     reply.array(request.count - 2);
-    for (const field of request.names(2)) reply.bulk(textOf(map.getInSteps(field)));
+    for (const field of request.names(2)) reply.bulk(textOfField(store, map, field));
   }),
   hexists: read(3, (map, request, { reply }) => reply.oneOrZero(map.has(request.name(2)))),
-  hstrlen: read(3, (map, request, { reply }) =>
-    reply.integer(Buffer.byteLength(textOfField(map, request.name(2)) ?? '')),
+  hstrlen: read(3, (map, request, { store, reply }) =>
+    reply.integer(Buffer.byteLength(textOfField(store, map, request.name(2)) ?? '')),
   ),
   hlen: read(2, (map, _, { reply }) => reply.integer(map.size())),
   hkeys: read(2, (map, _, { reply }) => {
     reply.bulks(listAll(map.fieldsInSteps()).map(bytesOfName));
   }),
-  hvals: read(2, (map, _, { reply }) => {
+  hvals: read(2, (map, _, { store, reply }) => {
     const fields = listAll(map.entriesInSteps());
     reply.array(fields.length);
-    for (const [, value] of fields) reply.bulk(textOf(value));
+    for (const [name, value] of fields) reply.bulk(textOfField(store, map, name, value));
   }),
-  hgetall: read(2, (map, _, { reply }) => {
+  hgetall: read(2, (map, _, { store, reply }) => {
     const fields = listAll(map.entriesInSteps());
     reply.map(fields.length);
     for (const [name, value] of fields) {
       reply.bulk(bytesOfName(name));
-      reply.bulk(textOf(value));
+      reply.bulk(textOfField(store, map, name, value));
     }
   }),
   // HRANDFIELD key [count [WITHVALUES]]
-  hrandfield: read(atLeast(2), (map, request, { reply }) =>
-    randomItems(request, reply, map, { option: 'withvalues', of: (field) => textOfField(map, field) ?? '' }),
+  hrandfield: read(atLeast(2), (map, request, { store, reply }) =>
+    randomItems(request, reply, map, { option: 'withvalues', of: (field) => textOfField(store, map, field) ?? '' }),
   ),
   // HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]
   hscan: {
@@ -127,7 +122,7 @@ export const HASHES: Commands = {
       checkType(map);
       const options = scanOptions(request, 2, 'novalues');
       const page = scanElements(store, mapType.tag, key, options);
-      const readValue = options.omitsValues ? undefined : (field: string): unknown => map.getInSteps(field);
+      const readValue = options.omitsValues ? undefined : (field: string): unknown => textOfField(store, map, field);
       replyPage(reply, page, readValue);
     },
   },
@@ -136,7 +131,7 @@ export const HASHES: Commands = {
 type Run = (map: MapHandle, request: Request, context: Context) => void;
 
 /** A command that reads the hash in argument 1. */
-function read(arity: number, run: Run): Command {
+export function read(arity: number, run: Run): Command {
   return {
     arity,
     keys: ONE_KEY,
@@ -145,19 +140,33 @@ function read(arity: number, run: Run): Command {
   };
 }
 
-function write(arity: number, run: Run, mergeNote: string = LAST_WINS): Command {
+export function write(arity: number, run: Run, mergeNote: string = LAST_WINS): Command {
   return { ...read(arity, run), effects: ['write'], mergeNote };
 }
 
 /** A write whose reply reveals a value, so the client also needs the permission to read. */
-function readAndWrite(arity: number, run: Run, mergeNote?: string): Command {
+export function readAndWrite(arity: number, run: Run, mergeNote?: string): Command {
   return { ...write(arity, run, mergeNote), effects: ['read', 'write'] };
 }
 
-function textOfField(map: MapHandle, field: string): Text | undefined {
-  // Despite its name, `getInSteps` returns a register's value at once. It leaves a long value encoded, and `textOf`
-  // converts that form faster.
-  return textOf(map.type(field) === 'register' ? map.getInSteps(field) : map.get(field));
+export function textOfField(
+  store: Engine,
+  map: MapHandle,
+  field: string,
+  value: unknown = map.getInSteps(field),
+): Text | undefined {
+  return typeof value === 'number' ? textOfCount(value, store, map.key, field) : textOf(value);
+}
+
+function numberIn(store: Engine, map: MapHandle, field: string): StoredNumber {
+  return {
+    store,
+    key: map.key,
+    field,
+    text: textOfField(store, map, field),
+    increment: (n) => map.increment(field, n),
+    replace: (text) => setField(store, map, field, text),
+  };
 }
 
 /** Sets the pairs FIELD VALUE … after the key. Returns the number of new fields. */
@@ -181,7 +190,13 @@ function checkFields(request: Request): void {
 }
 
 /** Replaces a field of any type. */
-function setField(store: Engine, map: MapHandle, field: string, value: Uint8Array, type = map.type(field)): void {
+export function setField(
+  store: Engine,
+  map: MapHandle,
+  field: string,
+  value: Uint8Array,
+  type: string | undefined = map.type(field),
+): void {
   if (type === undefined || type === 'register') return map.set(field, storedValueOf(value));
   // A field of another type must be deleted first. The transaction undoes the deletion if the new value is refused.
   return store.transaction(() => {

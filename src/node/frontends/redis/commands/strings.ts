@@ -24,7 +24,7 @@ import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { bytesOf, type Text } from '../strings/stored-text.js';
 import { editableCopy } from '../strings/string-edits.js';
-import { addFloat, BOTH_COUNT } from '../strings/increments.js';
+import { addFloat, BOTH_COUNT, addTo } from '../strings/increments.js';
 import { isString } from '../strings/strings.js';
 
 /** Receives the value that `getQuickly` reads. All requests reuse it, so that GET allocates nothing. */
@@ -57,7 +57,7 @@ export const STRINGS: Commands = {
     run({ store, strings, reply }, request) {
       const key = request.key(1);
       const isAbsent = store.type(key) === undefined;
-      if (isAbsent) strings.set(key, request.bytesAt(2));
+      if (isAbsent) strings.create(key, request.bytesAt(2));
       reply.oneOrZero(isAbsent);
     },
   },
@@ -178,13 +178,8 @@ export const STRINGS: Commands = {
     arity: 3,
     keys: ONE_KEY,
     effects: ['read', 'write'],
-    mergeNote: LAST_WINS,
-    run({ strings, reply }, request) {
-      const key = request.key(1);
-      const sum = addFloat(strings.get(key), request.float(2));
-      strings.setKeepingExpiry(key, Buffer.from(sum));
-      reply.shortBulk(sum);
-    },
+    mergeNote: BOTH_COUNT,
+    run: ({ strings, reply }, request) => reply.shortBulk(addFloat(strings.number(request.key(1)), request, 2)),
   },
   append: {
     arity: 3,
@@ -307,6 +302,7 @@ function set({ store, strings, reply, client: { permissions } }: Context, reques
   const text = request.bytesAt(2);
   const newExpiry = flags.has('keepttl') ? strings.expiryOf(key) : expiry;
   if (newExpiry === PAST) strings.delete(key);
+  else if (flags.has('nx')) strings.create(key, text, newExpiry);
   else strings.set(key, text, newExpiry);
   if (!returnsOldValue) reply.ok();
 }
@@ -363,8 +359,10 @@ function checkReplacements({ strings, client }: Context, request: Request): void
 
 /** INCR and its variants. @param amount reads the number to add */
 function add(amount: (request: Request) => bigint) {
-  return ({ strings, reply }: Context, request: Request): void =>
-    reply.integer(strings.add(request.key(1), amount(request)));
+  return ({ strings, reply }: Context, request: Request): void => {
+    const n = amount(request);
+    reply.integer(addTo(strings.number(request.key(1)), n));
+  };
 }
 
 /** The part of a string from `start` to `end`, both included; negative positions count from its end. */

@@ -34,12 +34,13 @@ import { TRANSACTIONS } from '../commands/transactions.js';
 import type { Request } from '../resp/request.js';
 import { operationCode } from '../../../service/operation-codes.js';
 import { SENTINEL } from '../commands/sentinel.js';
+import { HASH_EXPIRY } from '../commands/hash-expiry.js';
 
 /** The families, in the order of the documentation. */
 export const FAMILIES: Readonly<Record<string, Commands>> = {
   strings: { ...STRINGS, ...COMMON_TEXT },
   bitmaps: BITMAPS,
-  hashes: HASHES,
+  hashes: { ...HASHES, ...HASH_EXPIRY },
   lists: LISTS,
   sets: SETS,
   'sorted sets': { ...SORTED_SETS, ...SORTED_SET_ALGEBRA },

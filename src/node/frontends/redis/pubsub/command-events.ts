@@ -32,6 +32,10 @@ const EVENTS: Readonly<Record<string, readonly string[]>> = {
   bitfield: ['setbit'],
   hmset: ['hset'],
   hsetnx: ['hset'],
+  hgetdel: ['hdel'],
+  hpexpire: ['hexpire'],
+  hexpireat: ['hexpire'],
+  hpexpireat: ['hexpire'],
   lpushx: ['lpush'],
   rpushx: ['rpush'],
   smove: ['srem', 'sadd'],
@@ -113,6 +117,10 @@ function eventsByArguments(command: string, request: Request): readonly KeyEvent
       return onFirstKey('set', 'expire');
     case 'getex':
       return onFirstKey(request.word(2) === 'persist' ? 'persist' : 'expire');
+    case 'hgetex':
+      return onFirstKey(request.word(2) === 'persist' ? 'hpersist' : 'hexpire');
+    case 'hsetex':
+      return [2, 3].some((i) => UNITS.has(request.word(i))) ? onFirstKey('hset', 'hexpire') : onFirstKey('hset');
     case 'zadd': {
       // The options end at the first score.
       let i = 2;

@@ -334,7 +334,18 @@ export class ReplyWriter {
 
 /** A floating-point number as Redis writes it. */
 export function textOfFloat(n: number): string {
+  if (Number.isFinite(n) && Math.abs(n) > Number.MAX_SAFE_INTEGER) return textOfLargeInteger(n);
   if (Number.isFinite(n)) return Object.is(n, -0) ? '-0' : `${n}`;
   if (Number.isNaN(n)) return 'nan';
   return n > 0 ? 'inf' : '-inf';
+}
+
+/** As in Redis: exact up to 2^62, then the shortest digits, with an exponent if more than seven zeros would follow. */
+function textOfLargeInteger(n: number): string {
+  if (n < 0) return `-${textOfLargeInteger(-n)}`;
+  if (n <= 2 ** 62) return `${BigInt(n)}`;
+  const [mantissa = '', exponent] = n.toExponential().split('e');
+  const digits = mantissa.replace('.', '');
+  const zeros = Number(exponent) + 1 - digits.length;
+  return zeros > 7 ? n.toExponential() : digits + '0'.repeat(zeros);
 }

@@ -208,7 +208,7 @@ export function integerIn(text: string): bigint | undefined {
 
 /** Parses a decimal number, `inf` or `-inf`. Undefined for other texts. */
 export function floatIn(text: string): number | undefined {
-  if (FLOAT.test(text)) return Number(text);
+  if (FLOAT.test(text)) return Number.isFinite(Number(text)) ? Number(text) : undefined;
   if (!INFINITY.test(text)) return undefined;
   return text.startsWith('-') ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
 }

@@ -1,65 +1,74 @@
 /** The arithmetic of INCR and INCRBYFLOAT, for strings and for the fields of hashes. */
 import { NOT_FLOAT, NOT_INTEGER, RedisError } from '../resp/redis-error.js';
-import { floatIn, integerIn, MAX_INT64, MIN_INT64 } from '../resp/request.js';
+import { floatIn, integerIn, MAX_INT64, MIN_INT64, type Request } from '../resp/request.js';
 import { bytesOf, type Text } from './stored-text.js';
+import { FIXED_ONE, formatFixed, parseFixed } from '../../../../base/fixed-point.js';
+import { MerganserError } from '../../../../base/error.js';
+import { type Engine } from '../../../../store/engine.js';
 
 const LARGEST_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
-
-/** The decimals in a sum of INCRBYFLOAT, as in Redis. */
-const DECIMALS = 17;
 
 /** Text for docs/build/redis.md (`mergeNote`): the outcome if two regions increment the same number concurrently. */
 export const BOTH_COUNT = 'both count; a write that replaces the number wins over increments';
 
-/** The two ways to change a stored number, which is a key or a field of a hash. */
-interface NumberChange {
+/** A key or a field of a hash, whose value is used as a number. */
+export interface StoredNumber {
+  readonly store: Engine;
+  readonly key: string;
+  readonly field?: string;
+  /** Undefined if there is none yet. */
+  readonly text: Text | undefined;
   increment(n: number): void;
-  /** Overwrites the number with the text of the sum. Used beyond ±2^53, where increments would not be exact. */
+  /** Overwrites the number with the text of the sum, if no increment can express the change. */
   replace(sum: Buffer): void;
 }
 
-/**
- * Adds to a number that is kept as a counter or as a text, and returns the sum. Errors: ERR.
- * @param value undefined if there is none yet
- */
-export function addTo(n: bigint, value: Text | undefined, change: NumberChange, error: string = NOT_INTEGER): bigint {
-  const sum = integerOf(value ?? '0', error) + n;
+/** The text of a counter, which the store reads as the nearest safe integer. */
+export function textOfCount(count: number, store: Engine, key: string, field?: string): string {
+  return `${Math.abs(count) < Number.MAX_SAFE_INTEGER ? count : (store.numbers.exactCount(key, field) ?? count)}`;
+}
+
+/** Returns the sum. Errors: ERR. */
+export function addTo(number: StoredNumber, n: bigint, error: string = NOT_INTEGER): bigint {
+  const before = integerOf(number.text ?? '0', error);
+  const sum = before + n;
   if (sum > MAX_INT64 || sum < MIN_INT64) throw new RedisError('ERR increment or decrement would overflow');
-  if (isSafe(n) && isSafe(sum)) change.increment(Number(n));
-  else change.replace(Buffer.from(`${sum}`));
+  if (!isSafe(n) || !isSafe(sum) || !tryIncrement(number, Number(n)))
+    addFixed(number, before * FIXED_ONE, n * FIXED_ONE);
   return sum;
 }
 
+/** This node's part of a number can leave the safe integers although the total does not. */
+function tryIncrement(number: StoredNumber, n: number): boolean {
+  try {
+    number.increment(n);
+    return true;
+  } catch (error) {
+    if (error instanceof MerganserError && error.code === 'COUNTER_OVERFLOW') return false;
+    throw error;
+  }
+}
+
 /**
- * Adds to a number that is stored as a text, and returns the text of the sum. Errors: ERR.
- *
- * Redis adds with more precision than a double has: 12.3 − 13.1 gives `-0.8`, not `-0.7999999999999989`. To match that,
- * both operands are scaled to integers, added exactly, and scaled back.
+ * Adds argument `i`, and returns the text of the sum. Like Redis, it is more precise than a double: 12.3 − 13.1 gives
+ * `-0.8`, not `-0.7999999999999989`. Errors: ERR.
  */
-export function addFloat(value: Text | undefined, n: number, error: string = NOT_FLOAT): string {
-  const before = value === undefined ? 0 : floatIn(bytesOf(value).toString());
-  if (before === undefined) throw new RedisError(error);
-  const sum = Number.isFinite(before + n) ? Number(`${fixedPointOf(before) + fixedPointOf(n)}e-${DECIMALS}`) : NaN;
-  if (!Number.isFinite(sum)) throw new RedisError('ERR increment would produce NaN or Infinity');
-  return formatDecimal(sum);
+export function addFloat(number: StoredNumber, request: Request, i: number, error: string = NOT_FLOAT): string {
+  const text = bytesOf(number.text ?? '0').toString();
+  const [float, addend] = [floatIn(text), request.float(i)];
+  if (float === undefined) throw new RedisError(error);
+  if (!Number.isFinite(float + addend)) throw new RedisError('ERR increment would produce NaN or Infinity');
+  const before = parseFixed(text);
+  const n = parseFixed(request.text(i)) ?? (parseFixed(`${addend}`) as bigint);
+  const sum = formatFixed((before ?? (parseFixed(`${float}`) as bigint)) + n);
+  if (before === undefined || number.text instanceof Uint8Array) number.replace(Buffer.from(sum));
+  else addFixed(number, before, n);
+  return sum;
 }
 
-/** Formats a number with up to DECIMALS decimals, without an exponent or trailing zeros. */
-function formatDecimal(n: number): string {
-  const digits = `${fixedPointOf(Math.abs(n))}`.padStart(DECIMALS + 1, '0');
-  const text = `${digits.slice(0, -DECIMALS)}.${digits.slice(-DECIMALS)}`.replace(/\.?0*$/, '');
-  return n < 0 ? `-${text}` : text;
-}
-
-/** The shortest decimal form of a number, times 10^DECIMALS and rounded. */
-function fixedPointOf(n: number): bigint {
-  if (n < 0) return -fixedPointOf(-n);
-  // Example: 12.3 is '1.23e+1'. Its digits 123 are shifted left by 17 + 1 − 2 = 16 places.
-  const [mantissa = '', exponent] = n.toExponential().split('e');
-  const digits = mantissa.replace('.', '');
-  const shift = DECIMALS + Number(exponent) - (digits.length - 1);
-  const factor = 10n ** BigInt(Math.abs(shift));
-  return shift >= 0 ? BigInt(digits) * factor : (BigInt(digits) + factor / 2n) / factor;
+function addFixed(number: StoredNumber, before: bigint, n: bigint): void {
+  if (!number.store.numbers.add(number.key, number.field, before, n))
+    number.replace(Buffer.from(formatFixed(before + n)));
 }
 
 function isSafe(n: bigint): boolean {

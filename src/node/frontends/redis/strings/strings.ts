@@ -13,10 +13,13 @@ import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
 import type { Permissions } from '../../../access/permissions.js';
-import { addTo } from './increments.js';
+import { type StoredNumber, textOfCount } from './increments.js';
 import { wrongType } from '../resp/redis-error.js';
 import { bytesOf, storedValueOf, type Text, textOf } from './stored-text.js';
 import { contentOf, encodedEdit } from './string-edits.js';
+import { isInteger } from '../../../../crdt/register-sums.js';
+
+const MAX_INTEGER_CHARACTERS = 20;
 
 /** Whether a key of this type of the store is a string for Redis. */
 export function isString(type: string | undefined): boolean {
@@ -35,7 +38,7 @@ export class Strings {
     const type = this.#store.type(key);
     if (type === undefined) return undefined;
     if (type === 'register') return textOf(this.#store.register(key).getInSteps());
-    if (type === 'counter') return `${this.#store.counter(key).value()}`;
+    if (type === 'counter') return textOfCount(this.#store.counter(key).value(), this.#store, key);
     throw wrongType();
   }
 
@@ -108,15 +111,24 @@ export class Strings {
     return expireAt === undefined ? undefined : { expireAt };
   }
 
-  /** Adds to a number, and returns the result. An absent one starts at 0. Errors: WRONGTYPE, ERR. */
-  add(key: string, n: bigint): bigint {
+  /** Sets a key because it is absent. If regions do that at once with an integer, the increments of all of them count. */
+  create(key: string, value: Uint8Array, expiry?: ExpiryOptions): void {
+    const text = value.length <= MAX_INTEGER_CHARACTERS ? bytesOf(value).toString() : '';
+    if (!isInteger(text) || !this.#store.numbers.initialize(key, text, expiry)) this.set(key, value, expiry);
+  }
+
+  /** Errors: WRONGTYPE. */
+  number(key: string): StoredNumber {
     const store = this.#store;
-    return addTo(n, this.get(key), {
+    return {
+      store,
+      key,
+      text: this.get(key),
       increment(amount) {
         if (store.type(key) === 'register') store.register(key).increment(amount);
         else store.counter(key).increment(amount);
       },
       replace: (sum) => this.setKeepingExpiry(key, sum),
-    });
+    };
   }
 }
