@@ -1,4 +1,4 @@
-/** Measures what the primary of a region costs Redis clients, by turns with a region whose nodes all execute commands. */
+/** Measures what the primary of a region costs Redis clients, side by side with a region whose nodes all execute commands. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { DelayedLink } from '../src/node/runtime/delayed-link.js';
@@ -8,7 +8,7 @@ import { cpuMs } from './cpu.js';
 import { type Benchmark, type Figure, median } from './figure.js';
 
 /** The first round is not counted. */
-const ROUNDS = 8;
+const ROUNDS = 16;
 const ONE_WAY_MS = 20;
 
 async function start(seed: string | undefined, flags: string[] = []): Promise<RegionProcess> {
@@ -27,7 +27,7 @@ async function start(seed: string | undefined, flags: string[] = []): Promise<Re
   return node;
 }
 
-/** Commands per second of the node's CPU time, and the median latency. */
+/** Commands per second of the node's CPU time, and the lowest latency, which other processes affect least. */
 async function measure(
   { port, pid }: RegionProcess,
   clients: number,
@@ -38,7 +38,7 @@ async function measure(
   const words = `-p ${port} -c ${clients} -P ${depth} -n ${count} -r 10000 -t incr --csv`.split(' ');
   const { stdout } = await promisify(execFile)('redis-benchmark', words);
   const columns = /^"INCR.*/m.exec(stdout)?.[0].split('","');
-  return { rate: (1000 * count) / (cpuMs(pid as number) - before), ms: Number(columns?.[4]) };
+  return { rate: (1000 * count) / (cpuMs(pid as number) - before), ms: Number(columns?.[3]) };
 }
 
 async function run(): Promise<Figure[]> {
@@ -52,8 +52,10 @@ async function run(): Promise<Figure[]> {
     [16, 80_000],
   ] as const) {
     const ratios: number[] = [];
-    for (let round = 0; round < ROUNDS; round++)
-      ratios.push((await measure(primary, 50, depth, count)).rate / (await measure(plain, 50, depth, count)).rate);
+    for (let round = 0; round < ROUNDS; round++) {
+      const [own, rival] = await Promise.all([measure(primary, 50, depth, count), measure(plain, 50, depth, count)]);
+      ratios.push(own.rate / rival.rate);
+    }
     figures.push({
       name: `INCR at the primary, ${depth} pending`,
       value: median(ratios.slice(1)),
