@@ -56,6 +56,7 @@ import {
   valueInSteps,
   writeFrom,
   completeFrom,
+  mayBePartial,
 } from './document-objects.js';
 import { OldDocuments } from './old-documents.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
@@ -282,7 +283,7 @@ export class BackedCollections {
   async #complete(bucket: string, backed: BackedBucket, key: string): Promise<void> {
     const { store, records, hasMembers, caughtUp } = this.#storage;
     this.#unloaded.markCreated();
-    const isPartial = (): boolean => this.#savedRecords.isPartial(bucket, key) && store.type(key) === 'map';
+    const isPartial = (): boolean => this.#savedRecords.isPartial(bucket, key) && mayBePartial(store, key);
     while (isPartial()) {
       const found = await backed.readLatest(objectKeyOf(key), MAX_DOCUMENT_BYTES);
       // The object may be this very document, which another node has completed and saved.

@@ -14,6 +14,8 @@ interface NodeServices {
 }
 
 export interface SliceSource {
+  /** Whether there were no such bytes when the backup began. */
+  readonly isEmpty: boolean;
   /** Call it once the backup has its records. Returns false if bytes are missing. */
   read(): AsyncGenerator<readonly [name: string, bytes: Uint8Array], boolean, undefined>;
   close(): void;
@@ -50,7 +52,7 @@ export class BackupSlices {
       close();
       throw error;
     }
-    return { read: () => this.#read(blobs), close };
+    return { isEmpty: blobs.size === 0, read: () => this.#read(blobs), close };
   }
 
   async *#read(blobs: Map<string, Blob>): ReturnType<SliceSource['read']> {

@@ -18,6 +18,11 @@ import { fromJson, isAmbiguous, OBJECT, toJson } from '../store/export/json-valu
 import { makeRoomForJson } from '../store/export/parsed-size.js';
 import type { StoredObject } from './backing/whole-object.js';
 import type { StoredHeaders } from './object-store.js';
+import { FIRST_TIMESTAMP } from '../base/hlc.js';
+import { register } from '../crdt/register.js';
+import { isInteger, plus } from '../crdt/register-sums.js';
+import { headerOf, shownSlot } from '../crdt/register-writes.js';
+import { NO_SLOT } from '../crdt/slots.js';
 
 /** The size limit for the JSON of a document. Loading parses that JSON without a pause. */
 export const MAX_DOCUMENT_BYTES: number = 16 << 20;
@@ -165,11 +170,29 @@ function isTexts(value: unknown): value is string[] {
   return Array.isArray(value) && value.every((item) => typeof item === 'string');
 }
 
-/** A document loses its expiry with its last field. */
+/** A document loses its expiry with its last field, and a register with its value. */
 function keepingExpiry(store: Engine, key: string, replaceField: () => void): void {
   const expireAt = store.expiryTime(key);
   replaceField();
   if (expireAt !== undefined && store.expiryTime(key) !== expireAt) store.changeExpiry(key, { expireAt });
+}
+
+/** Whether a key is a map, or a register that has only been incremented. Any other register was written as a whole. */
+export function mayBePartial(store: Engine, key: string): boolean {
+  const type = store.type(key);
+  if (type !== 'register') return type === 'map';
+  const { cells, slots } = store.replica;
+  return cells.cellsOfKey(key).some((cell) => {
+    const slot = cells.tag(cell) === register.tag ? shownSlot(slots, cells.head(cell)) : NO_SLOT;
+    return slot !== NO_SLOT && headerOf(slots, slot).time === FIRST_TIMESTAMP;
+  });
+}
+
+function addStoredNumber(store: Engine, key: string, stored: unknown): void {
+  if ((typeof stored !== 'number' && typeof stored !== 'string') || !isInteger(stored))
+    throw new MerganserError('BAD_VALUE', `the object ${objectKeyOf(key)} is no integer; correct or delete it`);
+  const sum = store.register(key);
+  keepingExpiry(store, key, () => sum.set(plus(stored, sum.get() as number)));
 }
 
 /**
@@ -178,6 +201,7 @@ function keepingExpiry(store: Engine, key: string, replaceField: () => void): vo
  */
 export function completeFrom(store: Engine, key: string, { bytes, headers }: StoredObject): void {
   const fields = fromJson(parse(store, key, bytes));
+  if (store.type(key) === 'register') return addStoredNumber(store, key, fields);
   if (!isPlainObject(fields))
     throw new MerganserError('BAD_VALUE', `the object ${objectKeyOf(key)} is no document; correct or delete it`);
   const map = store.map(key);

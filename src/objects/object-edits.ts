@@ -1,7 +1,7 @@
 /** Copies and tags objects. If the backing store can do that itself, no bytes pass through the node. */
 import type { BackedBucket } from './backed-bucket.js';
 import type { BackedSource, BackedWrite } from './backing/backing-store.js';
-import { toBackingError } from './backing/failure.js';
+import { toBackingError, StoreRefusal } from './backing/failure.js';
 import { CHUNK_BYTES } from './join-slices.js';
 import { isNamedBlob } from './named-blobs.js';
 import type { ObjectInfo, ObjectReader, Part, StoredHeaders } from './object-store.js';
@@ -95,7 +95,14 @@ export class ObjectEdits {
     const tags = this.#node.backed.get(bucket)?.backing.tags;
     if (tags === undefined || this.#node.records.object(bucket, key).get() !== undefined)
       return headers[TAGS_HEADER] ?? '';
-    return tags.get(key, signal).catch((error: unknown) => Promise.reject(toBackingError(error)));
+    return tags.get(key, signal).catch((error: unknown) => {
+      // Copies need the tags. They must work without the permission for tags, and for known tags during an outage.
+      const failure = toBackingError(error);
+      const areKnown = this.#node.backed.get(bucket)?.cache.recordOf(key)?.blobs[0]?.node !== undefined;
+      if (failure instanceof StoreRefusal ? failure.storeCode === 'AccessDenied' : areKnown)
+        return headers[TAGS_HEADER] ?? '';
+      throw failure;
+    });
   }
 
   /** Errors: BACKING_STORE_FAILED, VERSION_CHANGED. */

@@ -52,12 +52,17 @@ export class SavedRecords {
     return versions.length > 0 && versions.every(({ isPartial }) => isPartial);
   }
 
-  /** Marks an existing map as unsaved. */
+  /** Marks an existing document as unsaved. */
   writeUnsaved(bucket: string, key: string, isPartial: boolean): void {
     this.write(
       bucket,
       key,
-      { md5: NO_MD5, isRegister: false, isCached: false, isPartial },
+      {
+        md5: NO_MD5,
+        isRegister: this.#storage.store.type(key) === 'register',
+        isCached: this.#storage.store.isCached(key),
+        isPartial,
+      },
       this.#storage.store.expiryTime(key),
     );
   }

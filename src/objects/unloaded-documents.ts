@@ -11,6 +11,7 @@ import { hasLaterWrite } from './old-documents.js';
 import type { Records } from './records.js';
 import { isDeletionMarker, type SavedRecords } from './saved-records.js';
 import { within } from './within.js';
+import { mayBePartial } from './document-objects.js';
 
 /** Bounds the time for which a silent backing store holds up a connection. */
 const LOAD_TIMEOUT_MS = 5_000;
@@ -105,7 +106,7 @@ export class UnloadedDocuments {
     before.set(replica.self, this.#dotBefore);
     for (const key of keys) {
       const bucket = this.#bucketOf(key);
-      if (bucket === '' || store.type(key) !== 'map' || this.#isKnown(bucket, key)) continue;
+      if (bucket === '' || !mayBePartial(store, key) || this.#isKnown(bucket, key)) continue;
       const isOwn = replica.cells.cellsOfKey(key).some((cell) => hasLaterWrite(replica, cell, before));
       const isAbsent = performance.now() - (this.#absentAt.get(key) ?? -Infinity) < ABSENT_MS;
       this.#absentAt.delete(key);
@@ -121,7 +122,6 @@ export class UnloadedDocuments {
 
   #noteCreation(cell: number): void {
     const { replica } = this.#storage.store;
-    if (!replica.isContainer(cell)) return;
     const key = replica.cells.name(cell);
     const [collection] = readDocumentKey(key) ?? [];
     if (collection === undefined || this.#buckets.get(collection) === '' || replica.keysInImport.has(key)) return;

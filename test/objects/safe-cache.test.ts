@@ -1,4 +1,5 @@
 /** Losing a node may lose its newest writes, and nothing else. */
+import { CopyObjectCommand } from '@aws-sdk/client-s3';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -20,6 +21,7 @@ import type { Objects } from '../../src/objects/objects.js';
 import { engineOf } from '../../src/store/engine.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';
 import { bytesOf, inChunks, md5, plain, read, testFolder } from './an-object-store.js';
+import { anS3Client } from '../node/s3/clients.js';
 
 class Store implements BackingStore {
   readonly objects = new Map<string, { info: BackedInfo; bytes: Buffer }>();
@@ -309,15 +311,27 @@ describe('a document that is not cached', () => {
     expect(store.json('a')).toEqual({ ...ANN, visits: 6 });
   });
 
-  it('is replaced by an import, whose counters do not count twice', async () => {
+  it('keeps the number of a register under an embedded increment', async () => {
+    const [node, store] = await withUsers('');
+    for (const id of 'ab') store.set(`users/${id}.json`, '500');
+    node.store.register('users:a').increment();
+    node.store.register('users:b').set(1);
+    await node.backing('users').save();
+    expect([store.json('a'), store.json('b')]).toEqual([501, 1]);
+  });
+
+  it.each([
+    ['', ANN],
+    ['?replace', { visits: 5 }],
+  ])('exists for an import%s, whose counters do not count twice', async (query, expected) => {
     const [[node, store], source] = [await withUsers('a'), await aNode()];
     source.store.map('users:a').increment('visits', 5);
-    await fetch(`${urlOf(node)}/v1/import`, {
+    await fetch(`${urlOf(node)}/v1/import${query}`, {
       method: 'POST',
       body: await (await fetch(`${urlOf(source)}/v1/export`)).text(),
     });
     await node.backing('users').save('a');
-    expect(store.json('a')).toEqual({ visits: 5 });
+    expect(store.json('a')).toEqual(expected);
   });
 
   it('is saved with one request for all writes within the delay', async () => {
@@ -364,6 +378,17 @@ it.each([1, 2])('a backup with %i partitions has the bytes that no backing store
   const bytes = bytesOf(5 << 20);
   await first.objects.buckets.create('box');
   await put(first, 'a', bytes);
-  expect(await second.restore(first.backup())).not.toHaveProperty('lacksObjectBytes');
+  const { merganserBackup, lacksObjectBytes } = await second.restore(first.backup());
+  expect([merganserBackup, lacksObjectBytes]).toEqual([3, undefined]);
   expect((await read(second.objects as Objects, 'a'))?.equals(bytes)).toBe(true);
+});
+
+it('a copy keeps the tags that the node knows while the store does not tell them', async () => {
+  const down = (): Promise<never> => Promise.reject(new Error('down'));
+  const node = await inFrontOf(Object.assign(new Store(), { tags: { get: down, set: down } }));
+  const headers = { 'x-amz-tagging': 'k=v' };
+  await put(node, 'a', '1', { headers });
+  await uploaded(node);
+  await anS3Client(node).send(new CopyObjectCommand({ Bucket: 'box', Key: 'b', CopySource: 'box/a' }));
+  expect((await node.objects.open('box', 'b'))?.info.headers).toEqual(headers);
 });

@@ -13,7 +13,7 @@ import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { ClusterSecret } from '../access/secret.js';
 import type { BackupEnd, BackupHeader, BackupSummary } from './backup-summary.js';
 import { SignedRecords } from './backup-signature.js';
-import { FORMAT, PARTITIONED_FORMAT } from './backup.js';
+import { FORMAT, PARTITIONED_FORMAT, SLICES_FORMAT } from './backup.js';
 import { type Readable, RecordReader } from './records.js';
 import { StreamedFile } from './streamed-file.js';
 import { Turn } from '../../objects/turn.js';
@@ -157,11 +157,12 @@ function explainError(error: unknown): unknown {
 /** Parses the first record. Errors: BAD_BACKUP if the file is not a backup, or has a newer format. */
 function parseHeader(record: Uint8Array | undefined): BackupHeader {
   const { merganserBackup, cluster, node, lacksObjectBytes, partitions } = parseUnverified(record);
-  const isPartitioned = merganserBackup === PARTITIONED_FORMAT && Number.isInteger(partitions);
+  const isPartitioned =
+    (merganserBackup === PARTITIONED_FORMAT || merganserBackup === SLICES_FORMAT) && Number.isInteger(partitions);
   if (typeof merganserBackup !== 'number')
     throw new MerganserError('BAD_BACKUP', 'the file does not begin as a backup of Merganser does');
-  if (merganserBackup > FORMAT && !isPartitioned) {
-    const message = `the backup has format ${merganserBackup}, and this release reads formats up to ${FORMAT}`;
+  if (merganserBackup > FORMAT && !isPartitioned && merganserBackup !== SLICES_FORMAT) {
+    const message = `the backup has format ${merganserBackup}, which this release cannot read`;
     throw new MerganserError('BAD_BACKUP', `${message}: use a newer release`);
   }
   // Copy only the known fields, because the header is logged: an extra field `audit` could forge an audit log entry.

@@ -33,6 +33,8 @@ import type { SliceSource } from '../../objects/backup-slices.js';
 export const FORMAT = 1;
 /** The format of a backup with several partitions (partitions/whole-region/region-backup.ts). */
 export const PARTITIONED_FORMAT = 2;
+/** The format of a backup with bytes of objects, with or without partitions. */
+export const SLICES_FORMAT = 3;
 /** A longer frame is split into several messages, because a restore must buffer each message within its budget. */
 const FRAME_BYTES = 1 << 20;
 /** The number of bytes between two progress records. */
@@ -54,7 +56,7 @@ export async function* writeBackup(
   let end: Partial<BackupEnd> = {};
   try {
     yield records.json({
-      merganserBackup: FORMAT,
+      merganserBackup: slices?.isEmpty === false ? SLICES_FORMAT : FORMAT,
       cluster,
       node: replica.node,
     } satisfies BackupHeader);

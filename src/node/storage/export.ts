@@ -17,6 +17,7 @@ import { readPlainKey } from '../../store/export/plain-key.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 import { linesIn } from './lines.js';
 import { Turn } from '../../objects/turn.js';
+import { unloadedDocumentsOf } from '../../objects/unloaded-documents.js';
 
 /** An export lists the keys in pages of this size. */
 const KEYS_AT_ONCE = 1000;
@@ -114,6 +115,9 @@ export async function importKeys(
       // Throws OUT_OF_MEMORY if the heap has no room for the parsed line.
       makeRoomForJson(store.replica, line);
       const plain = line.trim() === '' ? undefined : parseLine(line);
+      // A document that only the backing store has exists too.
+      const loading = plain === undefined || replace ? undefined : unloadedDocumentsOf(store)?.load(plain.key);
+      if (loading !== undefined) await loading;
       if (plain?.type === DELETED) {
         importer.finish();
         if (replace && !dryRun) await turn.run(store.deleteInSteps(plain.key));

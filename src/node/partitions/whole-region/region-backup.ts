@@ -25,7 +25,12 @@ export async function* writeRegionBackup({ host, count }: Partitions, parts: Par
     try {
       const input = new BackupDecoder(file, secret);
       const header = await input.header();
-      if (part === 0) yield output.json({ ...header, merganserBackup: PARTITIONED_FORMAT, partitions: count });
+      if (part === 0)
+        yield output.json({
+          ...header,
+          merganserBackup: Math.max(header.merganserBackup, PARTITIONED_FORMAT),
+          partitions: count,
+        });
       const end = yield* copyMessages(input, output);
       ends.push(end);
       yield output.json({ progress: part / count, ...end });
