@@ -13,6 +13,7 @@ function writeAllTypes({ store }: MerganserNode, n: number): void {
   store.register('register').set({ n, bytes: Uint8Array.of(n) }, { ttl: '1h' });
   for (let i = 0; i < 700; i++) store.set('set').add(`${n} ${i}`);
   store.map('map').increment('n', n);
+  store.map('map').expireAt('n', 4e12 + n);
   store.sorted('sorted').set(`${n}`, n);
   store.list('list').append(n);
   store.stream('stream').add({ n });

@@ -14,6 +14,7 @@ import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { following, run } from './run.js';
 
 const EQUAL = { code: 0, out: expect.stringContaining('are equal') as string, err: '' };
+const LATER = 4_000_000_000_000;
 
 async function freePort(): Promise<number> {
   const probe = createServer().listen(0, '127.0.0.1');
@@ -100,6 +101,21 @@ describe.each(['redis-server', 'valkey-server'])('from %s', (program) => {
       );
       expect(copy).toEqual(original);
     });
+
+    it('fields keep their expiries', async () => {
+      const keys = ['small', 'large'];
+      const expiries = keys.flatMap((key) => [0, 2].map((n) => `HPEXPIREAT ${key} ${LATER + n} FIELDS 1 ${n}`));
+      const reads = keys.map((key) => `HPEXPIRETIME ${key} FIELDS 3 0 2 4`);
+      const [copy, original] = await answersAfter(['HSET small 0 a 2 b 4 c', `HSET large ${MANY}`, ...expiries], reads);
+      expect(copy).toEqual(original);
+    });
+  });
+
+  it('RESTORE keeps the expiries of fields', async () => {
+    const [{ source }, { target }] = [await aSource(program), await aTarget()];
+    await send(source, ['HSET h a 1 b 2', `HPEXPIREAT h ${LATER} FIELDS 1 a`]);
+    await target.restore('h', 0, await source.dumpBuffer('h'));
+    expect(await send(target, ['HPEXPIRETIME h FIELDS 2 a b'])).toEqual([[LATER, -1]]);
   });
 
   it('changes are followed without CONFIG, and those without a notification are found at the end', async () => {

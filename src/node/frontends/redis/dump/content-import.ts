@@ -19,7 +19,6 @@ import type { Content } from './payload.js';
 import type { CountMemory } from './payload-reader.js';
 import type { StreamContent } from './stream-payload.js';
 import { exportedScore } from '../../../../store/export/formats.js';
-import { RedisError } from '../resp/redis-error.js';
 
 /** Type in Redis → type in the store. */
 const STORED_TYPES = { list: 'list', set: 'set', stream: 'stream', hash: 'map', zset: 'sorted' } as const;
@@ -65,8 +64,11 @@ function* streamElements(
 function* elementsOf(content: Exclude<Content, { type: 'string' }>, counted: Counted): Generator<unknown, void> {
   if (content.type === 'stream') yield* streamElements(content, counted);
   else if (content.type === 'hash')
-    for (const [name, value] of content.fields)
-      yield [storedName(counted(name)), { register: toJson(storedValueOf(counted(value))) }];
+    for (const [name, value, expireAt] of content.fields)
+      yield [
+        storedName(counted(name)),
+        { register: toJson(storedValueOf(counted(value))), ...(expireAt !== undefined && { expireAt }) },
+      ];
   else if (content.type === 'zset')
     for (const [name, score] of content.members) yield [storedName(counted(name)), exportedScore(score)];
   else
@@ -86,8 +88,6 @@ export function plainPartsOf(key: string, content: Content, countMemory: CountMe
     if (registers !== undefined) return [{ key, type: 'unique', value: toBase64url(encodeRegisters(registers)) }];
     return [{ key, type: 'register', value: toJson(storedValueOf(content.value)) }];
   }
-  if (content.type === 'hash' && content.fields.some(([, , expireAt]) => expireAt !== undefined))
-    throw new RedisError('ERR RESTORE does not keep the expiries of fields; use merganser import');
   const type = STORED_TYPES[content.type];
   const parts: PlainKey[] = [];
   let elements: unknown[] = [];
