@@ -97,7 +97,7 @@ export class Numbers {
 
   #initialize(cell: number, key: string, until: number, value: number | string, counted: readonly Counted[]): number {
     const { caches, cells, clock, self, slots } = this.#access.replica;
-    const isCached = !cells.isChild(cell) && caches?.isCacheKey(key) === true;
+    const isCached = !cells.isChild(cell) && caches?.marksWrite(key, until !== NEVER) === true;
     if (isCached) caches.noteWrite(cell);
     this.#access.mutate(cell, (head, dot) =>
       initialize(slots, head, self, dot, { time: clock.next(), until, isCached }, value, counted),

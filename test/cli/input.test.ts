@@ -37,7 +37,7 @@ it('records go into a collection and out again', async () => {
   expect((await command('export', '--format', 'CSV')).out).toBe(
     `\uFEFFid,age,note,tags\r\n01,7,'=1+1,\r\n2,,,"[""a""]"\r\n`,
   );
-  expect((await command('import', await aFile(`id\n\n${'x'.repeat(70_000)}`))).err).toContain('KEY_TOO_LONG line 3:');
+  expect((await command('import', await aFile(`id\n\n${'x'.repeat(270_000)}`))).err).toContain('KEY_TOO_LONG line 3:');
 });
 
 it.each([

@@ -8,6 +8,7 @@ import { createNode, type MerganserNode } from '../../src/node/index.js';
 import { nextTurn } from '../next-turn.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
+import { MAX_VALUE_BYTES } from '../../src/base/limits.js';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
@@ -291,7 +292,7 @@ describe('the stack of an error', () => {
       theCaller(() => db.collection('c').count({}, { consistent: true } as never)),
       theCaller(() => db.collection('c').get('a', { consistent: true } as never)),
       theCaller(async () => us!.store.counter('c').increment(Number.MAX_SAFE_INTEGER, { ttl: 60_000 })),
-      theCaller(async () => us!.store.list('l').append('x'.repeat(2 << 20), { ttl: 60_000 })),
+      theCaller(async () => us!.store.list('l').append('x'.repeat(MAX_VALUE_BYTES), { ttl: 60_000 })),
       theCaller(async () => us!.store.collection('c').find({ at: { in: [new Date()] } })),
       theCaller(() => us!.waitFor(stranger.store.token(), { timeoutMs: 1 })),
       theCaller(() => connect(`${urlOf(us!)}/status`)),

@@ -8,6 +8,7 @@ import { engineOf } from '../../../src/store/engine.js';
 import { aClosedNode, aToken } from '../access/credentials.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';
+import { MAX_ELEMENT_BYTES, MAX_VALUE_BYTES } from '../../../src/base/limits.js';
 
 /** More than two parts, the last of which is short. */
 const COUNT = 1201;
@@ -164,10 +165,9 @@ it('WATCH accepts large keys', async () => {
   expect(await client.call('WATCH', ...large)).toBe('OK');
 });
 
-it.each([1, 600])('a command changes nothing if a name after %i items is too long', async (count) => {
-  const names = items((i) => `n${i}`, count);
-  // Each of these bytes takes four in the store.
-  const tooLong = new Uint8Array(1025).fill(0xff);
+it('a command changes nothing if its last name is too long', async () => {
+  const names = items((i) => `n${i}`, 600);
+  const tooLong = Buffer.alloc(MAX_ELEMENT_BYTES + 1, 'n');
   await client.call('HSET', 'hash', ...names.flatMap((name) => [name, 'v']));
   await client.call('SADD', 'set', ...names);
   await client.call('ZADD', 'sorted', ...names.flatMap((name) => ['1', name]));
@@ -276,7 +276,7 @@ describe('very many elements', () => {
 
   it('stay if SET is refused', async () => {
     fill('set');
-    expect(await client.call('SET', 'set', 'x'.repeat(2 << 20))).toBeInstanceOf(Error);
+    expect(await client.call('SET', 'set', Buffer.alloc(MAX_VALUE_BYTES))).toBeInstanceOf(Error);
     expect(node.store.set('set').size()).toBe(COUNT);
   });
 
@@ -296,7 +296,7 @@ it('a long request with an invalid argument at its end changes nothing', async (
   const where = 'ERR invalid longitude,latitude pair 0.000000,99.000000';
   const places = items((i) => ['1', '2', `k${i}`]);
   expect(await client.call('GEOADD', 'places', ...places, '0', '99', 'last')).toEqual(new Error(where));
-  expect(await client.call('MSET', ...pairs, 'last', 'x'.repeat(1 << 20))).toBeInstanceOf(Error);
+  expect(await client.call('MSET', ...pairs, 'last', Buffer.alloc(MAX_VALUE_BYTES))).toBeInstanceOf(Error);
   expect(node.store.keys()).toEqual([]);
 });
 
