@@ -123,6 +123,8 @@ export class ScriptedPeers {
       const fragment = readFragment(r);
       if (fragment.index === 0) this.receive(link, fragment.bytes);
     } else if (kind === wire.TABLE) this.#send(link, writeTable(readTable(r)));
+    // A mirrored question makes the node answer, and the mirrored answer then answers its own question.
+    else if (kind === wire.INQUIRY && !this.#node.replicator.membership.size.isLarge) this.#send(link, bytes);
     else if (kind === wire.GOODBYE) throw new Error(wire.readGoodbye(r).message);
     else if (![wire.PROOF, wire.BEGIN, wire.CHUNK].includes(kind))
       throw new Error(`the script has no answer to a message of kind ${kind}`);

@@ -48,9 +48,11 @@ export function horizonOf(
     if (scope === 'present' && member.down) continue;
     if (scope === 'linked' && !(isLinked(member) && replica.vv.covers(member.brought))) continue;
     const reading = completeThrough(replica, member);
-    // Peers of protocol version 1 relay no readings.
+    // No readings are relayed in a large cluster, or by peers of protocol version 1.
     const isAssumed =
-      reading === undefined && isIndirectlyConnected(member) && replica.cluster.membersBelow(INQUIRIES).length > 0;
+      reading === undefined &&
+      isIndirectlyConnected(member) &&
+      (membership.size.isLarge || replica.cluster.membersBelow(INQUIRIES).length > 0);
     // What a distant member has passed on to an absent one becomes known only from hop to hop.
     if (isAssumed || (scope === 'present' && !isLinked(member))) monotonic = Math.min(monotonic, now - RELAY_DELAY_MS);
     if (isAssumed) continue;

@@ -6,7 +6,9 @@
  * Example: the link between `us` and `ap` is broken. `eu` answers that `ap` has us:9, and that the writes of `ap` have
  * arrived up to 12:00. Once `us` has all that `eu` had then, it removes the keys that expired before 12:00.
  *
- * Cost: nothing in a full mesh; otherwise up to NODES_PER_HEARTBEAT reports per link and heartbeat.
+ * Cost: nothing in a full mesh; otherwise up to NODES_PER_HEARTBEAT reports per link and heartbeat. A report
+ * grows with the cluster, so the cluster store of a large cluster asks nothing. Its partitions, which have the data of
+ * users and few members, still do.
  */
 import type { Reader } from '../../base/bytes.js';
 import { INQUIRIES } from '../../base/protocol-version.js';
@@ -117,6 +119,7 @@ export class Inquiries {
   }
 
   #nodesToAskAbout(): string[] {
+    if (this.#membership.size.isLarge) return [];
     const { ghostFloor, ghosts, slots } = this.#replica;
     const nodes = this.exposures.outOfContact();
     // After its own ghosts are gone, a node may still have to relay progress to peers that are further away.
