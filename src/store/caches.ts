@@ -157,7 +157,7 @@ export class Caches {
    * Evicts values until this much memory was released, beginning with those that are least likely to be used again.
    * Returns false if nothing more can be evicted: the caches are empty, or each value in them was tried in vain.
    */
-  evict(bytes = 1): boolean {
+  evict(bytes = 1, evictedKeys?: string[]): boolean {
     const { cells, cluster, slots, vv } = this.#replica;
     this.#acknowledged = cluster.acknowledged(vv);
     for (let remaining = bytes; remaining > 0;) {
@@ -166,6 +166,7 @@ export class Caches {
       // Values that cannot be evicted count as well, so that the loop ends.
       remaining -= ENTRY_BYTES + slots.valueBytes(cells.head(cell));
       const isEvicted = this.#tryEvict(cell);
+      if (isEvicted) evictedKeys?.push(cells.name(cell));
       if (isEvicted) this.evicted++;
       // Put the key back for a later retry. Check first, because `#tryEvict` may have merged a frame that deleted the
       // key, or that deleted and recreated it, which has queued it again.

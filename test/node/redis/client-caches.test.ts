@@ -99,3 +99,13 @@ it('a volatile policy leaves permanent values in the comparison of replicas', as
   await open(node, 'CONFIG SET maxmemory-policy volatile-lru; SET permanent 1; SET brief 1 EX 600');
   expect(['permanent', 'brief'].map((key) => engineOf(node.store).isCached(key))).toEqual([false, true]);
 });
+
+it('a lower maxmemory evicts at once, and notifies subscribers', async () => {
+  const node = await aNode();
+  const { next } = await open(node, 'SUBSCRIBE __keyevent@0__:evicted');
+  await open(
+    node,
+    'CONFIG SET maxmemory-policy allkeys-lru notify-keyspace-events Ee; SET a 1; CONFIG SET maxmemory 1',
+  );
+  expect(await next()).toEqual(['message', '__keyevent@0__:evicted', 'a']);
+});

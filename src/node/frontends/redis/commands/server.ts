@@ -14,7 +14,7 @@ import {
   KEY_OF_SUBCOMMAND,
   withSubcommands,
 } from '../execution/command.js';
-import { applyEvictionScope } from '../server/eviction.js';
+import { applyEvictionScope, evictDownTo } from '../server/eviction.js';
 import { infoText } from '../server/info.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -153,6 +153,8 @@ const CONFIG: Commands = {
       server.settings.change(wanted);
       for (const { store } of server.keyspaces) applyEvictionScope(store, server.settings.evictionScope);
       reply.ok();
+      const { evictionScope, maxMemory } = server.settings;
+      if (evictionScope !== 'none' && maxMemory > 0) evictDownTo(server.keyspaces, maxMemory);
     },
   },
   resetstat: {

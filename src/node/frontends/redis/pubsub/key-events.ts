@@ -173,6 +173,10 @@ export class KeyEvents {
     if (!exists && !wasMovedAway) this.#send(GENERIC, DEL, key);
   }
 
+  noteEvicted(key: string): void {
+    this.#send('e', 'evicted', key, 'this node');
+  }
+
   #queueExpired(key: string): void {
     this.#expired.push(key);
     // The store is in the middle of an operation, so the messages follow later. One microtask sends all of them.

@@ -10,8 +10,11 @@ export function applyEvictionScope({ replica }: Engine, scope: EvictionScope): v
 
 /** Evicts values until the stores use at most `maxBytes`, or none is left to evict. */
 export function evictDownTo(keyspaces: readonly Keyspace[], maxBytes: number): void {
-  const largestFirst = keyspaces.flatMap(({ store }) => store.replica.caches ?? []).sort((a, b) => b.size - a.size);
+  const sizeOf = ({ store }: Keyspace): number => store.replica.caches?.size ?? 0;
   const excess = (): number => sumOver(keyspaces, ({ store }) => store.usedBytes) - maxBytes;
-  for (const caches of largestFirst)
-    for (let hasMore = true; hasMore && excess() > 0;) hasMore = caches.evict(excess());
+  for (const { store, keyEvents } of keyspaces.toSorted((a, b) => sizeOf(b) - sizeOf(a))) {
+    const keys: string[] | undefined = keyEvents.isEnabled ? [] : undefined;
+    for (let hasMore = true; hasMore && excess() > 0;) hasMore = store.replica.caches?.evict(excess(), keys) === true;
+    for (const key of keys ?? []) keyEvents.noteEvicted(key);
+  }
 }
