@@ -196,7 +196,7 @@ export function isIncremented(slots: Slots, head: number, write: WriteHeader): b
  * stays a text, and may have 64 bits. Any other text stays as it is: the increments then belong to a different write
  * that happens to have the same time.
  */
-function plus(written: number | string, sum: ExactSum): number | string {
+export function plus(written: number | string, sum: ExactSum): number | string {
   if (sum === 0) return written;
   if (typeof written === 'number')
     return Number.isSafeInteger(written) ? clamp(addExactly(written, sum)) : written + Number(sum);
