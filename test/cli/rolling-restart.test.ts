@@ -37,7 +37,7 @@ class Server {
       import { ServerNode } from './server-node.js';
       import { readSettings } from './settings/settings.js';
       import { onShutdown } from './shutdown.js';
-      import { silentLog } from '../node/log.js';
+      import { silentLog } from '../node/runtime/log.js';
       const settings = readSettings(${JSON.stringify(this.#flags)}, {});
       const server = new ServerNode({ ...settings, node: { ...settings.node, returnMs: 60_000 } }, silentLog);
       onShutdown(() => server.stop(), silentLog, () => undefined);
