@@ -29,7 +29,12 @@ export function beginsRdb(bytes: Buffer): boolean {
 export async function isRdbFile(name: string): Promise<boolean> {
   if (name === STDIO || (await statOf(name))?.isFile() !== true) return false;
   const file = await open(name).catch(() => undefined);
-  return file !== undefined && beginsRdb((await file.read().finally(() => file.close())).buffer as Buffer);
+  if (file === undefined) return false;
+  try {
+    return beginsRdb((await file.read()).buffer);
+  } finally {
+    await file.close();
+  }
 }
 
 export async function exists(file: string): Promise<boolean> {

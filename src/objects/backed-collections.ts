@@ -524,7 +524,7 @@ export class BackedCollections {
     for (const [key, bucket] of this.#partial) {
       if (!this.#savedRecords.isPartial(bucket, key) || store.type(key) === undefined) this.#partial.delete(key);
       else if ((store.expiryTime(key) ?? Infinity) < soon)
-        records.tryWrite(() => void store.changeExpiry(key, { expireAt: soon + EXPIRY_MARGIN_MS }));
+        records.tryWrite(() => store.changeExpiry(key, { expireAt: soon + EXPIRY_MARGIN_MS }));
     }
   }
 

@@ -32,6 +32,8 @@ const CELLS_PER_DRAW = 256;
 /** A batch ends early once its items reach the size of one maximal value. */
 const MAX_BATCH_BYTES = SMALL_VALUE_BYTES;
 
+type CellTest = (cell: number) => boolean;
+
 export abstract class ContainerHandle extends Handle {
   /** The number of elements. `options` exists only so that passing any option throws. */
   size(options?: NoOptions): number {
@@ -48,6 +50,11 @@ export abstract class ContainerHandle extends Handle {
   /** `clear` in steps. Elements that are added meanwhile may stay. */
   *clearInSteps(): Steps<void> {
     yield* this.removeElementsInSteps(this.mergedContainer());
+  }
+
+  /** Like `clearInSteps`, but keeps the cells for which `isKept` returns true. */
+  *clearExceptInSteps(isKept: CellTest | undefined): Steps<void> {
+    yield* this.removeElementsInSteps(this.mergedContainer(), isKept);
   }
 
   /**
@@ -116,17 +123,17 @@ export abstract class ContainerHandle extends Handle {
   }
 
   /** Removes everything visible below a cell. */
-  protected *removeElementsInSteps(parent: number): Steps<void> {
+  protected *removeElementsInSteps(parent: number, isKept?: CellTest): Steps<void> {
     const dropped = this.access.replica.watchDrops();
     try {
-      yield* this.#removeBelow(parent, dropped.cells);
+      yield* this.#removeBelow(parent, dropped.cells, isKept);
     } finally {
       dropped.end();
     }
   }
 
   /** @param dropped the cells that were dropped between steps; their numbers may belong to other names by now */
-  *#removeBelow(parent: number, dropped: ReadonlySet<number>): Steps<void> {
+  *#removeBelow(parent: number, dropped: ReadonlySet<number>, isKept: CellTest | undefined): Steps<void> {
     const { replica } = this.access;
     const cells = replica.containers.candidates(parent);
     // Rotate the order so that a live cell is removed last, and the key exists until the final step. Otherwise a client
@@ -137,8 +144,8 @@ export abstract class ContainerHandle extends Handle {
       if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
       if (dropped.has(cell)) continue;
       replica.resolveTree(cell);
-      if (replica.isContainer(cell)) yield* this.#removeBelow(cell, dropped);
-      else this.removeElement(cell);
+      if (replica.isContainer(cell)) yield* this.#removeBelow(cell, dropped, isKept);
+      else if (isKept?.(cell) !== true) this.removeElement(cell);
     }
   }
 

@@ -20,7 +20,7 @@ const CASES: readonly (readonly [before: string, one: string, other: string, rea
   ['INCRBY k 10', 'INCR k; INCRBYFLOAT k 0.5', 'INCRBY k 2; INCRBYFLOAT k 0.25', 'GET k', '13.75'],
   ['INCRBY k 10', `INCRBY k ${BIG}`, 'INCR k', 'GET k', `${BIG + 11n}`],
   [`SET k ${BIG}`, 'INCR k', `INCRBY k ${BIG}`, 'GET k', `${2n * BIG + 1n}`],
-  ['DEL k', `INCRBY k ${9e15}`, `INCRBY k ${9e15 + 1}`, 'GET k', '18000000000000001'],
+  ['DEL k', 'INCRBY k 9000000000000000', `INCRBY k ${9e15 + 1}`, 'GET k', '18000000000000001'],
   ['DEL k', 'HINCRBYFLOAT k f 0.25', 'HINCRBYFLOAT k f 0.25', 'HGET k f', '0.5'],
   ['HINCRBY k f 1', 'HINCRBYFLOAT k f 0.5', 'HINCRBY k f 1', 'HGETALL k', ['f', '2.5']],
   ['HSET k f v', 'HEXPIRE k 100 FIELDS 1 f', 'HDEL k f', 'EXISTS k', 0],

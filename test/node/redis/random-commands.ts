@@ -1,5 +1,5 @@
 /** Seeded sequences of Redis commands whose replies depend neither on chance nor on the clock. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** In a form, a small letter stands for one of these, `a|b` for a choice, `?` for an option, and `+` joins words. */
 const CHOICES: Readonly<Record<string, readonly string[]>> = {

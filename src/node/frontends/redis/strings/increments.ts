@@ -59,11 +59,15 @@ export function addFloat(number: StoredNumber, request: Request, i: number, erro
   if (float === undefined) throw new RedisError(error);
   if (!Number.isFinite(float + addend)) throw new RedisError('ERR increment would produce NaN or Infinity');
   const before = parseFixed(text);
-  const n = parseFixed(request.text(i)) ?? (parseFixed(`${addend}`) as bigint);
-  const sum = formatFixed((before ?? (parseFixed(`${float}`) as bigint)) + n);
+  const n = parseFixed(request.text(i)) ?? fixedOf(addend);
+  const sum = formatFixed((before ?? fixedOf(float)) + n);
   if (before === undefined || number.text instanceof Uint8Array) number.replace(Buffer.from(sum));
   else addFixed(number, before, n);
   return sum;
+}
+
+function fixedOf(finite: number): bigint {
+  return parseFixed(`${finite}`) as bigint;
 }
 
 function addFixed(number: StoredNumber, before: bigint, n: bigint): void {
