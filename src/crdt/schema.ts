@@ -123,8 +123,8 @@ const TYPES = {
       delete: { code: 86, takes: 'element', noExpiry: true },
       clear: { code: 87, effect: 'delete' },
       assign: { code: 88, takes: 'fields', operandNames: ['fields'] },
-      expire: { code: 108, takes: 'named number', operandNames: ['an element or field', 'ms'], noExpiry: true },
-      expireAt: { code: 109, takes: 'named number', operandNames: ['an element or field', 'time'], noExpiry: true },
+      expire: { code: 108, takes: 'named ttl', operandNames: ['an element or field', 'ms'], noExpiry: true },
+      expireAt: { code: 109, takes: 'named time', operandNames: ['an element or field', 'time'], noExpiry: true },
       persist: { code: 110, takes: 'element', noExpiry: true },
     },
     reads: {

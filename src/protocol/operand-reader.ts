@@ -202,6 +202,8 @@ const READERS: Readonly<Record<ShapeName, ShapeReader>> = {
   'named element': withName(TEXT, 'value'),
   'named integer': withName(INTEGER, 'n'),
   'named number': withName(SCORE, 'n'),
+  'named ttl': withName(SCORE, 'n'),
+  'named time': withName(SCORE, 'n'),
 };
 
 /** How a node executes the operations with a code. */

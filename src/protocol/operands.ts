@@ -24,9 +24,9 @@ import { isBytes } from '../base/byte-array.js';
 import { AN_ELEMENT, checkElement, checkWellFormed } from '../base/element.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
-import type { ExpiryOptions } from '../base/expiry-time.js';
 import { MAX_OPERAND_BYTES, MAX_TRANSACTION_BYTES } from '../base/limits.js';
 import { type Storable, toOperand, writeValue } from '../base/value.js';
+import { checkExpireAt, checkTtl, type ExpiryOptions } from '../base/expiry-time.js';
 
 /**
  * One call of a method. All methods use this flat record, so that a node can read any number of operations into one
@@ -212,7 +212,9 @@ export type ShapeName =
   | 'named value'
   | 'named element'
   | 'named integer'
-  | 'named number';
+  | 'named number'
+  | 'named ttl'
+  | 'named time';
 
 /**
  * Each shape by its name, which `Method.takes` refers to. A shape is named after its most common use, but any method
@@ -243,6 +245,8 @@ export const SHAPES: Readonly<Record<ShapeName, readonly Operand[]>> = {
   'named element': [NAME, ELEMENT],
   'named integer': [NAME, INTEGER],
   'named number': [NAME, { ...NUMBER, check: checkBound }],
+  'named ttl': [NAME, { ...NUMBER, check: (ttl) => checkTtl(ttl as number) }],
+  'named time': [NAME, { ...NUMBER, check: (time) => checkExpireAt(time as number) }],
 };
 
 /** Returns a copy. Errors: BAD_ARGUMENT, MESSAGE_TOO_LARGE. */

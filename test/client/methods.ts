@@ -155,6 +155,8 @@ const OPERANDS: Readonly<Record<ShapeName, Method>> = {
   'named element': [ELEMENT, ELEMENT],
   'named integer': [ELEMENT, SAFE],
   'named number': [ELEMENT, FINITE],
+  'named ttl': [ELEMENT, FINITE],
+  'named time': [ELEMENT, FINITE],
 };
 
 /** The methods of a type without an entry below, as its schema describes them. */

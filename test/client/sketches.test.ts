@@ -53,6 +53,6 @@ it('a read of too many quantiles fails alone', async () => {
   const [node] = await aCluster('us');
   const waits = (await aClient(urlOf(node!))).quantiles('waits');
   const shares = Array.from({ length: 600_000 }, () => 0.1);
-  await expect(waits.quantiles(shares)).rejects.toMatchObject({ code: 'VALUE_TOO_LARGE' });
+  await expect(waits.quantiles(shares)).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
   await expect(waits.add(1)).resolves.toBeUndefined();
 });

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { readWholeKey, writeWholeKey } from '../../src/store/export/whole-key.js';
 import { Engine } from '../../src/store/engine.js';
 import { pair } from '../sync/lab.js';
 
@@ -39,7 +38,7 @@ it('an expiry outlasts increments, copies and rollbacks, but not a new value', (
       throw new Error('undone');
     }),
   ).toThrow('undone');
-  writeWholeKey(store, 'copy', readWholeKey(store, 'c:m'));
+  store.writeWholeKey('copy', store.readWholeKey('c:m'));
   const snapshot = store.snapshot();
   time.now += 10;
   for (const key of ['c:m', 'copy']) {

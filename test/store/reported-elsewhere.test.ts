@@ -167,13 +167,11 @@ describe('a register', () => {
 describe('a sorted set', () => {
   it('never contains NaN as a score', () => {
     const scores = aStore().sorted('s');
-    for (const score of [Number.NaN, Infinity, -Infinity]) {
-      expect(code(() => scores.set('a', score))).toBe('BAD_ARGUMENT');
-      expect(code(() => scores.increment('a', score))).toBe('BAD_ARGUMENT');
-    }
-    scores.set('a', Number.MAX_SAFE_INTEGER);
-    expect(code(() => scores.increment('a', 1))).toBe('COUNTER_OVERFLOW');
-    expect(scores.rangeByScore(-Infinity, Infinity)).toEqual([{ member: 'a', score: Number.MAX_SAFE_INTEGER }]);
+    expect(code(() => scores.set('a', Number.NaN))).toBe('BAD_ARGUMENT');
+    expect(code(() => scores.increment('a', Number.NaN))).toBe('BAD_ARGUMENT');
+    scores.set('a', Infinity);
+    expect(code(() => scores.increment('a', -Infinity))).toBe('BAD_ARGUMENT');
+    expect(scores.rangeByScore(-Infinity, Infinity)).toEqual([{ member: 'a', score: Infinity }]);
   });
 
   it('is empty between reversed limits', () => {

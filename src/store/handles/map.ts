@@ -203,14 +203,14 @@ export class MapHandle extends ContainerHandle {
   /** Lets a field expire after `ms` milliseconds, if it exists. Errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */
   expire(field: string, ms: number, options?: NoOptions): void {
     refuseOptions(options);
-    this.#setExpiry(field, timeAfter(ms, this.access.replica.expiryIndex.nowForWrite()));
+    this.#setExpiry(checkElement(field), timeAfter(ms, this.access.replica.expiryIndex.nowForWrite()));
   }
 
   /** Like `expire`, with milliseconds since 1970. */
   expireAt(field: string, time: number, options?: NoOptions): void {
     refuseOptions(options);
     this.access.replica.expiryIndex.nowForWrite();
-    this.#setExpiry(field, checkExpiryTime(time));
+    this.#setExpiry(checkElement(field), checkExpiryTime(time));
   }
 
   /** Removes the expiry of a field. */

@@ -39,6 +39,8 @@ it('/readyz explains itself without the status of all copies', async () => {
 
 it('paused work of clients gets as much time as it has waited', async () => {
   const { turns } = partitionsOf(await aHolder('a')).host;
+  // Work that the start has queued would count its wait by the real clock.
+  await new Promise<void>((resolve) => turns.add(resolve));
   const loop = new TimedLoop(50);
   const turnsOfSlices: number[] = [];
   await new Promise<void>((resolve) => {

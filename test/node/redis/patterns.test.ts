@@ -44,7 +44,8 @@ it('others are served while a message of another region is compared with many sl
     const received = subscriber.reply();
     let served = 0;
     while ((await Promise.race([received, other.call('PING')])) === 'PONG') served++;
-    if (node === us) expect(served).toBeGreaterThan(5);
+    // A local PUBLISH is atomic, so only a message from another node leaves time for others.
+    expect(node === eu || served > 5).toBe(true);
     expect([await received, await subscriber.reply()]).toEqual(
       ['first', 'second'].map((text) => ['pmessage', 'a*', channel, text]),
     );

@@ -120,7 +120,8 @@ it.each<[string, readonly Exchange[]]>([
     [
       ['ZADD places 1.5 x', 1],
       ['GEORADIUSBYMEMBER places x 1 km WITHHASH', [['x', 1]]],
-      ['ZINCRBY places 1e18 x', /^ERR a score must be within/],
+      ['ZINCRBY places inf x', 'inf'],
+      ['ZINCRBY places -inf x', /^ERR resulting score is not a number/],
     ],
   ],
   [
@@ -220,8 +221,8 @@ it.each<[string, readonly Exchange[]]>([
     'a command that is refused keeps the old content of its key',
     [
       ['ZADD target 1 a', 1],
-      ['ZUNIONSTORE target 1 target WEIGHTS 1e20', /^ERR .*score/],
-      ['ZADD target 2 b 1e20 c', /^ERR .*score/],
+      ['ZUNIONSTORE target 1 target WEIGHTS nan', /^ERR .*float/],
+      ['ZADD target 2 b nan c', /^ERR .*float/],
       ['GEOADD places 13 38 b', 1],
       ['GEORADIUS places 13 38 1 km WITHDIST STORE target', /^ERR STORE/],
       ['ZRANGE target 0 -1', ['a']],

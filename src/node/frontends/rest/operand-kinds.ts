@@ -36,6 +36,8 @@ export const KINDS: Readonly<Record<ShapeName, readonly Kind[]>> = {
   'named element': ['text', 'text'],
   'named integer': ['text', 'number'],
   'named number': ['text', 'number'],
+  'named ttl': ['text', 'number'],
+  'named time': ['text', 'number'],
 };
 
 /**
