@@ -225,6 +225,8 @@ const OPERANDS: Readonly<Record<ShapeName, readonly unknown[]>> = {
   'named element': ['element', 'element'],
   'named integer': ['element', 1],
   'named number': ['element', 1],
+  'named ttl': ['element', 1000],
+  'named time': ['element', NOW + 1000],
 };
 
 /** A type without an entry below, as its schema and its model describe it. */

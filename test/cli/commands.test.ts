@@ -113,7 +113,10 @@ describe('merganser start', () => {
   it.each([
     [['start', '--regoin', 'eu'], "unknown option '--regoin'; did you mean --region?"],
     [['start', '--regoin=eu'], "unknown option '--regoin=eu'; did you mean --region?"],
-    [['start', '--port', '7401'], "unknown option '--port'; the options are --region, --node, --cluster, --listen,"],
+    [
+      ['start', '--port', '7401'],
+      "unknown option '--port'; the options are --region, --node, --former-node, --cluster, --listen,",
+    ],
     [['stats'], "unknown command 'stats'; did you mean status?"],
     [['evict'], "missing required argument 'node'"],
   ])('refuses misspelt arguments with a code and the nearest name: %j', async (args, message) => {

@@ -83,6 +83,8 @@ const OPERANDS: { readonly [Name in ShapeName]: Partial<Operation> } = {
   'named element': { name: 'set', value: 'element 1' },
   'named integer': { name: 'element 1', n: 1 },
   'named number': { name: 'element 1', n: 1 },
+  'named ttl': { name: 'element 1', n: 1e9 },
+  'named time': { name: 'element 1', n: 4e12 },
 };
 
 /** Operands of methods for which those of the shape do not reach the whole key. */
