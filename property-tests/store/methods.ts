@@ -68,6 +68,8 @@ const INTERNAL = [
   'removeRange',
   'nextEntries',
   'writeTrace',
+  'readable',
+  'writable',
 ];
 
 function isInternal(name: string): boolean {
@@ -155,6 +157,8 @@ const LIMIT = number(1, (n) => n >= 0 && (n === Number.POSITIVE_INFINITY || Numb
 const TTL = number(1000, (n) => n > 0);
 /** The options of writes that can set an expiry. */
 const EXPIRY = options({ ttl: optional(TTL) });
+/** `list.forEach(set.add, set)` passes an index in the place of the options. */
+const EXPIRY_OR_INDEX: Kind = { ...EXPIRY, takes: (value) => typeof value === 'number' || EXPIRY.takes(value) };
 const ZONE = among('Europe/Berlin');
 /** The identifier of an entry of a stream. */
 const ENTRY = among('1-0');
@@ -258,6 +262,10 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     methods: {
       ...Object.fromEntries(TYPE_NAMES.map((type) => [type, [KEY]])),
       increment: [KEY, optional(SAFE), EXPIRY],
+      covers: [{ good: '', takes: () => undefined }],
+      lacking: [{ good: '', takes: () => undefined }],
+      digest: [],
+      vv: [],
       expire: [KEY, TTL],
       expireAt: [KEY, number(NOW + 1000, (n) => n >= 946_684_800_000)],
       persist: [KEY],
@@ -334,7 +342,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     type: 'set',
     open: (store, key) => store.set(key),
     fill: (store, key) => store.set(key).add('element'),
-    methods: { add: [ELEMENT, EXPIRY], delete: [ELEMENT], has: [ELEMENT], values: [], size: [], clear: [] },
+    methods: { add: [ELEMENT, EXPIRY_OR_INDEX], delete: [ELEMENT], has: [ELEMENT], values: [], size: [], clear: [] },
   },
   log: {
     type: 'log',
@@ -562,7 +570,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     type: 'unique',
     open: (store, key) => store.unique(key),
     fill: (store, key) => store.unique(key).add(String(store.dot)),
-    methods: { add: [ELEMENT, EXPIRY], count: [], clear: [] },
+    methods: { add: [ELEMENT, EXPIRY_OR_INDEX], count: [], clear: [] },
   },
   quantiles: {
     type: 'quantiles',

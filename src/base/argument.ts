@@ -157,17 +157,22 @@ export function checkOptions<O extends object>(value: O): O {
   throw wrongArgument('options must be a plain object', value);
 }
 
+/** Unlike `Array.isArray`, does not throw for a revoked proxy. */
+export function isArray(value: unknown): value is readonly unknown[] {
+  try {
+    return Array.isArray(value);
+  } catch {
+    return false;
+  }
+}
+
 /** Errors: BAD_ARGUMENT. @param wanted the beginning of the error message, such as "keys must be an array" */
 export function checkArray<T>(
   wanted: string,
   value: readonly T[],
   maxLength: number = Number.POSITIVE_INFINITY,
 ): readonly T[] {
-  try {
-    if (Array.isArray(value) && value.length <= maxLength) return value;
-  } catch {
-    // `Array.isArray` throws for a revoked proxy, which is refused below like any other wrong value.
-  }
+  if (isArray(value) && value.length <= maxLength) return value;
   throw wrongArgument(wanted, value);
 }
 

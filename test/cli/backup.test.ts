@@ -171,6 +171,8 @@ it('restore refuses a damaged or missing file without contacting the node', asyn
   expect([cut.code, cut.err]).toEqual([1, expect.stringMatching(/BAD_BACKUP .* after \d+ bytes/)]);
   await writeFile(file, 'REDIS0009');
   await appendFile(file, 'more');
+  expect((await run(['restore', file])).err).toContain('is a dump of Redis');
+  await writeFile(file, 'something else');
   expect((await run(['restore', file])).err).toContain('BAD_BACKUP the file does not begin as a backup');
   expect((await run(['restore', join(folder, 'none')])).err).toContain('NOT_FOUND there is no file');
 });

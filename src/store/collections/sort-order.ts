@@ -1,5 +1,5 @@
 /** The order of a query: one field or several, each ascending or descending. Nodes and clients sort by this code. */
-import { wrongArgument } from '../../base/argument.js';
+import { isArray, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { compareUtf8 } from '../../base/text-order.js';
 import type { Value } from '../../base/value.js';
@@ -35,7 +35,7 @@ const FOREIGN_ORDER = /[\s:](?:asc|desc)$|,|^-?[+ ]/i;
 export function checkOrder(order: unknown): Order {
   const names: unknown = typeof order === 'string' ? order.split(',') : order;
   const isName = (name: unknown): name is string => typeof name === 'string' && !FOREIGN_ORDER.test(name);
-  if (!Array.isArray(names) || names.length === 0 || names.length > MAX_FIELDS || !names.every(isName))
+  if (!isArray(names) || names.length === 0 || names.length > MAX_FIELDS || !names.every(isName))
     throw wrongArgument(
       `order is one field, such as 'at', or '-at' for descending order, or up to ${MAX_FIELDS}, such as 'state,-at'`,
       order,
