@@ -17,6 +17,7 @@
 import { isBytes } from '../../../../base/byte-array.js';
 import type { ErrorCounts } from '../server/error-counts.js';
 import { LongReplyError } from './redis-error.js';
+import { charCodeAt } from '../../../../base/text.js';
 
 /** Size of the buffers. */
 const BLOCK_BYTES = 256 << 10;
@@ -31,6 +32,7 @@ const MAX_REPLY_BYTES = 65 << 20;
 const NUMBER_BYTES = 40;
 /** Bytes up to this length are copied one by one, which is faster than a call of `set`. */
 const SHORT_BYTES = 64;
+const MAX_INT32 = 0x7fffffff;
 const [CR, LF, ZERO, MINUS, LETTER_O, LETTER_K] = [0x0d, 0x0a, 0x30, 0x2d, 0x4f, 0x4b];
 /** The first byte of each type of reply: + - : $ * */
 const [STATUS, ERROR, INTEGER, BULK, ARRAY] = [0x2b, 0x2d, 0x3a, 0x24, 0x2a];
@@ -142,6 +144,13 @@ export class ReplyWriter {
     if (value === undefined) return this.null();
     if (isBytes(value)) return this.#bulkBytes(value);
     const { length } = value;
+    if (length <= SHORT_BYTES) {
+      this.#reserveWithinLimit(length + NUMBER_BYTES);
+      const { size } = this;
+      this.#numberLine(BULK, length);
+      if (this.#tryShortAscii(value)) return this.#endLine();
+      this.truncate(size);
+    }
     const bytes = Buffer.byteLength(value);
     this.#reserveWithinLimit(bytes + NUMBER_BYTES);
     this.#numberLine(BULK, bytes);
@@ -155,7 +164,7 @@ export class ReplyWriter {
   shortBulk(text: string): void {
     this.#numberLine(BULK, text.length);
     this.#reserve(text.length + NUMBER_BYTES);
-    this.#end += this.#block.write(text, this.#end, 'latin1');
+    if (!this.#tryShortAscii(text)) this.#end += this.#block.write(text, this.#end, 'latin1');
     this.#endLine();
   }
 
@@ -164,12 +173,17 @@ export class ReplyWriter {
     const length = end - start;
     if (length > SHORT_BYTES) return this.#bulkBytes(bytes.subarray(start, end));
     this.#reserveWithinLimit(length + NUMBER_BYTES);
-    this.#numberLine(BULK, length);
     const block = this.#block;
-    const to = this.#end;
-    for (let i = 0; i < length; i++) block[to + i] = bytes[start + i] as number;
-    this.#end = to + length;
-    this.#endLine();
+    let at = this.#end;
+    block[at++] = BULK;
+    if (length >= 10) block[at++] = ZERO + ((length / 10) | 0);
+    block[at++] = ZERO + (length % 10);
+    block[at++] = CR;
+    block[at++] = LF;
+    for (let i = start; i < end; i++) block[at++] = bytes[i] as number;
+    block[at] = CR;
+    block[at + 1] = LF;
+    this.#end = at + 2;
   }
 
   #bulkBytes(value: Uint8Array): void {
@@ -195,7 +209,10 @@ export class ReplyWriter {
   /** A floating-point number. */
   double(n: number): void {
     if (this.respVersion === 3) this.#textLine(DOUBLE, textOfFloat(n));
-    else this.shortBulk(textOfFloat(n));
+    else if (n > 0 && Number.isSafeInteger(n)) {
+      this.#numberLine(BULK, digitCount(n));
+      this.#endWithDigits(n);
+    } else this.shortBulk(textOfFloat(n));
   }
 
   /** Begins an array. The items must follow. */
@@ -237,36 +254,47 @@ export class ReplyWriter {
   /** Writes a line with the first byte `kind` and an integer, without creating a string. */
   #numberLine(kind: number, n: number): void {
     this.#reserve(NUMBER_BYTES);
+    this.#block[this.#end++] = kind;
+    if (n < 0) this.#block[this.#end++] = MINUS;
+    this.#endWithDigits(Math.abs(n));
+  }
+
+  #endWithDigits(n: number): void {
     const block = this.#block;
-    let at = this.#end;
-    block[at++] = kind;
-    if (n >= 0 && n < 10) {
-      block[at] = ZERO + n;
-      this.#end = at + 1;
-      return this.#endLine();
-    }
+    const first = this.#end;
+    let at = (this.#end += digitCount(n));
     let rest = n;
-    if (n < 0) {
-      block[at++] = MINUS;
-      rest = -n;
-    }
-    let digits = 1;
-    for (let limit = 10; rest >= limit; limit *= 10) digits++;
-    for (let i = at + digits - 1; i >= at; i--) {
+    while (rest > MAX_INT32) {
       const next = Math.floor(rest / 10);
       // Subtract first, because `ZERO + rest` can exceed 2^53 and be rounded.
-      block[i] = ZERO + (rest - next * 10);
+      block[--at] = ZERO + (rest - next * 10);
       rest = next;
     }
-    this.#end = at + digits;
+    // Integer division is several times faster.
+    for (let small = rest | 0; at > first; small = (small / 10) | 0) block[--at] = ZERO + (small % 10);
     this.#endLine();
   }
 
   #textLine(kind: number, text: string): void {
     this.#reserve(3 * text.length + NUMBER_BYTES);
     this.#block[this.#end++] = kind;
-    this.#end += this.#block.write(text, this.#end);
+    if (!this.#tryShortAscii(text)) this.#end += this.#block.write(text, this.#end);
     this.#endLine();
+  }
+
+  /** Copies a short ASCII text into reserved room, which is faster than the native encoder. False for other texts. */
+  #tryShortAscii(text: string): boolean {
+    const { length } = text;
+    if (length > SHORT_BYTES) return false;
+    const block = this.#block;
+    const at = this.#end;
+    for (let i = 0; i < length; i++) {
+      const code = charCodeAt.call(text, i);
+      if (code > 0x7f) return false;
+      block[at + i] = code;
+    }
+    this.#end = at + length;
+    return true;
   }
 
   #endLine(): void {
@@ -330,6 +358,12 @@ export class ReplyWriter {
     this.#start = 0;
     this.#end = size;
   }
+}
+
+function digitCount(n: number): number {
+  let digits = 1;
+  for (let limit = 10; n >= limit; limit *= 10) digits++;
+  return digits;
 }
 
 /** A floating-point number as Redis writes it. */

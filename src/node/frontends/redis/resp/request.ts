@@ -9,14 +9,17 @@
  * The reader of a connection reuses one `Request`, so it is valid only until the next request is read; `copy` returns
  * one that stays valid.
  */
-import { decodeShort } from '../../../../base/text.js';
+import { decodeShort, charCodeAt } from '../../../../base/text.js';
 import { isPlainName, nameOf } from '../keys/names.js';
 import { NOT_FLOAT, NOT_INTEGER, RedisError, syntaxError } from './redis-error.js';
+import { copySpan, type Span, spanOf } from '../../../../base/span.js';
+import { databaseOf, DATABASES, markOf } from '../../../../base/databases.js';
 
 /** An integer with at most this many digits is exact as a `number`. */
 const SAFE_DIGITS = 15;
 /** The longest text of an integer with 64 bits: a minus sign and 19 digits. */
 const MAX_INT64_CHARACTERS = 20;
+const [MINUS, ZERO, UPPER_A, UPPER_Z, LOWER_CASE_BIT] = [0x2d, 0x30, 0x41, 0x5a, 0x20];
 const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/;
 const FLOAT = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITY = /^[+-]?inf(?:inity)?$/i;
@@ -27,6 +30,8 @@ export const MAX_INT64: bigint = 2n ** 63n - 1n;
 /** Memory for a request without arguments, and for each argument besides its content. */
 const REQUEST_BYTES = 600;
 const ARGUMENT_BYTES = 16;
+
+const MARKS: readonly Span[] = Array.from({ length: DATABASES }, (_, database) => spanOf(markOf(database)));
 
 export class Request {
   /** The received bytes. The connection's reader sets this field and the next four for each request. */
@@ -60,6 +65,28 @@ export class Request {
     return this.bytes.subarray(this.start(i), this.end(i));
   }
 
+  span(i: number): Span {
+    this.#checkPresent(i);
+    return { bytes: this.bytes, start: this.start(i), end: this.end(i) };
+  }
+
+  /** `name(i)` in UTF-8. */
+  nameSpan(i: number): Span {
+    const span = this.span(i);
+    return isPlainName(span.bytes, span.start, span.end) ? span : spanOf(Buffer.from(this.name(i)));
+  }
+
+  /** `key(i)` in UTF-8. */
+  keySpan(i: number): Span {
+    const name = this.nameSpan(i);
+    if (this.keyPrefix === '') return name;
+    const mark = MARKS[databaseOf(this.keyPrefix)] as Span;
+    const bytes = Buffer.allocUnsafe(mark.end + name.end - name.start);
+    copySpan(mark, bytes, 0);
+    copySpan(name, bytes, mark.end);
+    return spanOf(bytes);
+  }
+
   /** All arguments, not copied. */
   all(): Buffer[] {
     return Array.from({ length: this.count }, (_, i) => this.bytesAt(i));
@@ -78,10 +105,22 @@ export class Request {
     return i < this.count ? this.text(i).toLowerCase() : '';
   }
 
+  /** Whether `word(i)` is this ASCII word. Creates no string. */
+  is(i: number, word: string): boolean {
+    if (i >= this.count) return false;
+    const start = this.start(i);
+    if (this.end(i) - start !== word.length) return false;
+    for (let at = 0; at < word.length; at++) {
+      const byte = this.bytes[start + at] as number;
+      const lower = byte >= UPPER_A && byte <= UPPER_Z ? byte | LOWER_CASE_BIT : byte;
+      if (lower !== charCodeAt.call(word, at)) return false;
+    }
+    return true;
+  }
+
   /** Whether this word is among the arguments from `first` on. */
   hasWord(word: string, first: number): boolean {
-    for (let i = first; i < this.count; i++)
-      if (this.end(i) - this.start(i) === word.length && this.word(i) === word) return true;
+    for (let i = first; i < this.count; i++) if (this.is(i, word)) return true;
     return false;
   }
 
@@ -114,7 +153,9 @@ export class Request {
 
   /** The arguments in [from, to) as keys. */
   keys(from: number, to: number = this.count): string[] {
-    return Array.from({ length: to - from }, (_, i) => this.key(from + i));
+    const keys: string[] = [];
+    for (let i = from; i < to; i++) keys.push(this.key(i));
+    return keys;
   }
 
   /**
@@ -133,7 +174,7 @@ export class Request {
 
   /** An integer that JavaScript represents exactly. Errors: the reply `error` for any other argument. */
   integer(i: number, error: string = NOT_INTEGER): number {
-    const n = Number(this.bigint(i, error));
+    const n = this.#shortInteger(i, false) ?? Number(this.bigint(i, error));
     if (!Number.isSafeInteger(n)) throw new RedisError(error);
     return n;
   }
@@ -143,7 +184,10 @@ export class Request {
    * mean "all", and clamping keeps that meaning. Errors: as `bigint`.
    */
   clamped(i: number, error: string = NOT_INTEGER): number {
-    return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number(this.bigint(i, error)), Number.MAX_SAFE_INTEGER));
+    return (
+      this.#shortInteger(i, false) ??
+      Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number(this.bigint(i, error)), Number.MAX_SAFE_INTEGER))
+    );
   }
 
   /** A signed integer with 64 bits. Errors: the reply `error` for any other argument. */
@@ -155,7 +199,7 @@ export class Request {
 
   /** A number, which can be infinite. Errors: the reply `error` for any other argument. */
   float(i: number, error: string = NOT_FLOAT): number {
-    const n = floatIn(this.text(i));
+    const n = this.#shortInteger(i, true) ?? floatIn(this.text(i));
     if (n === undefined) throw new RedisError(error);
     return n;
   }
@@ -182,6 +226,21 @@ export class Request {
     copy.keyPrefix = this.keyPrefix;
     copy.#appendPositions(this, 0, this.count);
     return copy;
+  }
+
+  /** Undefined unless the argument is an integer of up to SAFE_DIGITS digits. */
+  #shortInteger(i: number, allowsLeadingZero: boolean): number | undefined {
+    const { bytes, start, end } = this.span(i);
+    const first = start < end && bytes[start] === MINUS ? start + 1 : start;
+    if (first === end || end - first > SAFE_DIGITS) return undefined;
+    if (bytes[first] === ZERO && end - start > 1 && !allowsLeadingZero) return undefined;
+    let n = 0;
+    for (let at = first; at < end; at++) {
+      const digit = (bytes[at] as number) - ZERO;
+      if (digit < 0 || digit > 9) return undefined;
+      n = n * 10 + digit;
+    }
+    return first === start ? n : -n;
   }
 
   #checkPresent(i: number): void {
