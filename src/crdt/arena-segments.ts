@@ -194,9 +194,13 @@ function nextCapacity({ size, live }: SizeClass): number {
   return Math.min(Math.max(live >>> 1, first), Math.floor(SEGMENT_WORDS / size));
 }
 
+function exceedsFirstSegment(capacity: number, size: number): boolean {
+  return capacity > 1 && capacity * size > FIRST_WORDS;
+}
+
 /** Whether a class has too many free blocks, or is empty and has more memory than a first segment. */
 export function isWorthCompacting({ live, capacity, size, maxFreeBlocks }: SizeClass): boolean {
-  const isUnused = live === 0 && capacity * size > FIRST_WORDS;
+  const isUnused = live === 0 && exceedsFirstSegment(capacity, size);
   return isUnused || capacity - live > maxFreeBlocks;
 }
 
@@ -213,7 +217,7 @@ function savesMemory({ live, capacity }: Segment, free: number): boolean {
 function toleratedFreeBlocks(sizeClass: SizeClass): number {
   const { capacity, live, size } = sizeClass;
   // An unused class may keep only as much memory as a first segment takes.
-  if (live === 0) return capacity * size > FIRST_WORDS ? 0 : capacity;
+  if (live === 0) return exceedsFirstSegment(capacity, size) ? 0 : capacity;
   return (capacity >>> 2) + nextCapacity(sizeClass);
 }
 

@@ -97,7 +97,7 @@ it.each([
     world.check(random);
   }
   for (const { name } of world.sorted()) world.file(name, undefined);
-  expect([world.orders.treeOf(PARENT), world.orders.bytes]).toEqual([undefined, 0]);
+  expect([world.orders.treeOf(PARENT), world.orders.bytes]).toEqual([undefined, 256 << 10]);
 });
 
 it.each([

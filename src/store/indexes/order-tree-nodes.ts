@@ -83,10 +83,10 @@ export class OrderTreeNodes {
 
   /** Releases an empty node. */
   free(node: number): void {
-    // With the last node, all memory is released.
-    if (--this.#nodeCount === 0) {
-      this.#int32Segments.length = 0;
-      this.#float64Segments.length = 0;
+    // The first segment outlives the last node, because a queue that keeps running empty would allocate it for each job.
+    if (--this.#nodeCount === 0 && this.#int32Segments.length > 1) {
+      this.#int32Segments.length = 1;
+      this.#float64Segments.length = 1;
       this.#nextUnit = 1;
       this.#freeLists.clear();
       return;
