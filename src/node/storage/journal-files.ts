@@ -16,7 +16,7 @@
  * them only when it has read everything. So a checkpoint is also due when these ghosts would take too much memory.
  *
  * Only a checkpoint frees space, and it needs room beside the files that it replaces. So on a small volume it begins
- * earlier, and takes precedence over appends.
+ * earlier, and takes precedence over appends. If it does not fit, it is postponed, and appends use the room.
  *
  * Invariant: the folder always has every file that the next start of the node needs. Files are removed only after a
  * later checkpoint and its name are durable.
@@ -37,6 +37,8 @@ const GHOST_BYTES = 100;
 const MEASURE_SHARE = 1 / 32;
 /** The next checkpoint is expected to be at most this many times as large as the last one. */
 const CHECKPOINT_GROWTH = 1.5;
+/** Appends leave this share of the files' size free. On a full volume, not even deleting keys would allow a checkpoint. */
+const RESERVE_SHARE = 1 / 7;
 
 export interface JournalFilesOptions {
   readonly disk: Disk;
@@ -66,6 +68,10 @@ export class JournalFiles {
   #removal: Promise<void> | undefined;
   /** The free space, and the size of the files when it was measured. */
   #measured: { readonly room: number; readonly bytes: number } | undefined;
+  /** The value of `#droppedGhostBytes` when the checkpoint in progress began. */
+  #ghostBytesBeforeCheckpoint = 0;
+  /** The free space into which the last checkpoint did not fit; 0 if it did. */
+  #insufficientRoom = 0;
 
   constructor(replica: Replica, options: JournalFilesOptions) {
     this.#replica = replica;
@@ -129,11 +135,15 @@ export class JournalFiles {
    *   the free space if that is less;
    * - the free space is less than two checkpoints, and the changes are worth compacting;
    * - the folder has too many files.
+   *
+   * A postponed checkpoint is tried again once the free space has grown or halved, since the data may have shrunk.
    */
   needsCheckpoint(leastBytes: number): boolean {
     if (this.#droppedGhostBytes > this.#options.ghostBytes) return true;
     const changedBytes = this.bytes - this.#checkpointBytes;
     const [room, last] = [this.#room, this.#checkpointBytes];
+    const tried = this.#insufficientRoom;
+    if (tried > 0) return room > CHECKPOINT_GROWTH * tried || room < Math.max(tried / 2, RESERVE_SHARE * this.bytes);
     const allowedBytes = room < 2 * last ? Math.min(room, last) / 4 : Math.max(last, Math.min(leastBytes, room / 8));
     return changedBytes > allowedBytes || this.#older.length >= MAX_FILES;
   }
@@ -161,7 +171,31 @@ export class JournalFiles {
   /** Creates the checkpoint file. The caller fills it, and then calls `adopt`. Errors: those of the disk. */
   async beginCheckpoint(): Promise<void> {
     this.#checkpoint = await this.#create();
+    this.#ghostBytesBeforeCheckpoint = this.#droppedGhostBytes;
     this.#droppedGhostBytes = 0;
+    this.#insufficientRoom = 0;
+  }
+
+  /**
+   * Removes a checkpoint that has run out of room. Returns whether the current file can continue without it. Errors:
+   * those of the disk.
+   */
+  async postpone(checkpoint: OpenJournal): Promise<boolean> {
+    const { disk, ghostBytes, log } = this.#options;
+    if (this.#current === undefined || this.#ghostBytesBeforeCheckpoint > ghostBytes) return false;
+    await ignoreErrors(checkpoint.close());
+    await disk.remove(checkpointName(checkpoint.number));
+    this.#checkpoint = undefined;
+    this.#droppedGhostBytes += this.#ghostBytesBeforeCheckpoint;
+    await this.measureRoom(/* isForced */ true);
+    // An unknown free space gives no sign of when to try again.
+    if (this.#room < RESERVE_SHARE * this.bytes || !Number.isFinite(this.#room)) return false;
+    this.#insufficientRoom = this.#room;
+    log.warn(
+      { freeBytes: this.#room },
+      'no room for a checkpoint; delete keys or enlarge the volume before it is full',
+    );
+    return true;
   }
 
   /**

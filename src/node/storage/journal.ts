@@ -377,11 +377,16 @@ export class Journal implements DiskPort {
 
   /** Writes the next part of the checkpoint. Once complete, the checkpoint becomes the current file. */
   async #writeCheckpoint(checkpoint: OpenJournal, budgetMs: number): Promise<void> {
-    await this.#append(checkpoint, budgetMs);
-    if (checkpoint.isComplete) {
-      await this.#files.adopt(checkpoint);
-      this.#noteSynced(checkpoint.written);
-    } else if (checkpoint.unsyncedBytes >= CHECKPOINT_SYNC_BYTES) await checkpoint.sync();
+    try {
+      await this.#append(checkpoint, budgetMs);
+      if (!checkpoint.isComplete && checkpoint.unsyncedBytes >= CHECKPOINT_SYNC_BYTES) await checkpoint.sync();
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOSPC' && (await this.#files.postpone(checkpoint))) return;
+      throw error;
+    }
+    if (!checkpoint.isComplete) return;
+    await this.#files.adopt(checkpoint);
+    this.#noteSynced(checkpoint.written);
   }
 
   /** Syncs the file if the policy or a client requires it. */

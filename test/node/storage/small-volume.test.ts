@@ -43,6 +43,32 @@ describe('a journal on a small volume', () => {
     }
   });
 
+  it('goes on appending while the data is too large for a checkpoint', async () => {
+    const disk = aVolume(1.2);
+    const machine = await Machine.start(disk);
+    for (let i = 0; i < KEYS; i++) {
+      machine.store.register(`page ${i}`).set(''.padEnd(VALUE_BYTES));
+      await machine.turn();
+      expect(machine.journal.status.problem, `page ${i}`).toBeUndefined();
+    }
+    expect(await machine.journal.save()).toBe(true);
+    expect((await Machine.start(disk.restarted())).store.digest()).toBe(machine.store.digest());
+  });
+
+  it('goes on appending when other files leave less room than the last checkpoint took', async () => {
+    const disk = aVolume(100);
+    const machine = await Machine.start(disk, { checkpointBytes: 0 });
+    for (let i = 0; i < KEYS; i++) machine.store.register(`page ${i}`).set(''.padEnd(VALUE_BYTES));
+    await machine.settle();
+    const smaller = Object.assign(disk.restarted(), { capacity: aVolume(1.8).capacity });
+    const { store, journal } = await Machine.start(smaller);
+    for (let i = 0; i < KEYS / 2; i++) {
+      store.register(`page ${i}`).set('new'.padEnd(VALUE_BYTES));
+      expect(await journal.save(), `page ${i}`).toBe(true);
+    }
+    expect((await Machine.start(smaller.restarted())).store.digest()).toBe(store.digest());
+  });
+
   it('names the remedy if the data is too large, and saves again once keys are deleted', async () => {
     const machine = await Machine.start(aVolume(1));
     for (let i = 0; i < KEYS; i++) {
