@@ -21,7 +21,7 @@ import type { Reader, Writer } from '../base/bytes.js';
 import { NEVER } from '../base/expiry-time.js';
 import { FIRST_TIMESTAMP, toMilliseconds } from '../base/hlc.js';
 import { type LazyValue, writeValue } from '../base/value.js';
-import { type Extension, readExtension, writeExtension } from './register-extension.js';
+import { type Extension, NO_VALUE, readExtension, TOUCH, writeExtension } from './register-extension.js';
 
 /** Prefix codes of an encoded write. All are below FIRST_TIMESTAMP, so a reader can tell a code from the time. */
 const EXPIRES = 0;
@@ -46,11 +46,12 @@ export interface WriteHeader {
   readonly extension?: Extension | undefined;
 }
 
-export function encodeWrite(
-  w: Writer,
-  { time, until, isCached, added, isCopy, extension }: WriteHeader,
-  value: LazyValue,
-): void {
+export function encodeWrite(w: Writer, header: WriteHeader, value: LazyValue): void {
+  encodeHeader(w, header);
+  writeValue(w, value);
+}
+
+export function encodeHeader(w: Writer, { time, until, isCached, added, isCopy, extension }: WriteHeader): void {
   if (extension !== undefined) {
     w.uint(EXTENDED);
     writeExtension(w, extension);
@@ -65,7 +66,6 @@ export function encodeWrite(
     w.int(added);
   }
   w.uint(time);
-  writeValue(w, value);
 }
 
 /** Reads a write up to its value. @param first the first number of the write, if the caller has already read it */
@@ -102,11 +102,22 @@ export const NOT_PLAIN = 0;
  * @param start the position of the write
  */
 export function plainValueAt(bytes: Uint8Array, start: number): number {
-  let at = start;
+  let at = bytes[start] === EXTENDED ? afterTouch(bytes, start) : start;
   if (bytes[at] === CACHED) at++;
   if (bytes[at] === EXPIRES) at = endOfNumber(bytes, at + 1);
   // A small number is the code ADDED, COPIED or EXTENDED. Any other is the time, which the value follows.
   return (bytes[at] as number) < FIRST_TIMESTAMP ? NOT_PLAIN : endOfNumber(bytes, at);
+}
+
+/** Skips an extension that only changes the expiry of a value. Returns `start` for any other. */
+function afterTouch(bytes: Uint8Array, start: number): number {
+  if (bytes[start + 1] !== TOUCH) return start;
+  const valueDotAt = endOfNumber(bytes, start + 2);
+  let at = endOfNumber(bytes, valueDotAt);
+  let stamps = bytes[at++] as number;
+  if (bytes[valueDotAt] === NO_VALUE || stamps > 127) return start;
+  for (; stamps > 0; stamps--) at = endOfNumber(bytes, at);
+  return at;
 }
 
 /** The position after the varint at `start`. Only the last byte of a varint is below 128. */

@@ -32,7 +32,8 @@ export interface Extension {
   readonly touch?: Touch | undefined;
 }
 
-const [INITIAL, DECIMAL, TOUCH] = [1, 2, 4];
+const [INITIAL, DECIMAL] = [1, 2];
+export const TOUCH = 4;
 
 /** Undefined if no part is present, so that the write keeps the form of protocol 1. */
 export function unlessEmpty(extension: Extension): Extension | undefined {

@@ -18,7 +18,7 @@
  *     regions each add 1, the bytes still hold 10, but the register shows 12. `valueWithSums` decodes and adds.
  */
 import { compareBytes } from '../base/byte-array.js';
-import { Reader, Writer } from '../base/bytes.js';
+import { ANY_BYTES, ANY_STRING, Reader, Writer } from '../base/bytes.js';
 import { LARGE_BYTES } from '../base/encoded-items.js';
 import { EncodedPrimitive } from '../base/encoded-primitive.js';
 import { EncodedValue } from '../base/encoded-value.js';
@@ -29,6 +29,7 @@ import { NOT_PLAIN, plainValueAt, readHeader } from './register-codec.js';
 import { isInteger, mayHaveSums, valueWithSums, countsFor, isIncremented, withSums } from './register-sums.js';
 import { hasValue, headerOf, isLater, readerOf, recentWrite, shownSlot, showsValue } from './register-writes.js';
 import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
+import type { Span } from '../base/span.js';
 
 /** `valueOnce` leaves longer arrays, objects and bytes encoded. Decoding this much can take half a millisecond. */
 const MAX_DECODED_BYTES = 4096;
@@ -89,6 +90,24 @@ export function readPrimitive(slots: Slots, head: number, into: EncodedPrimitive
   // `plainValueAt` skips the header. It returns NOT_PLAIN if the write has increments.
   const valueStart = plainValueAt(bytes, arena.startOf(reference));
   return valueStart !== NOT_PLAIN && into.read(bytes, valueStart);
+}
+
+/**
+ * The stored content of a text or of bytes, valid until the store is used again. Undefined unless the register has a
+ * single, unincremented write of such a value.
+ */
+export function storedString(slots: Slots, head: number): Span | undefined {
+  const { arena } = slots;
+  const reference = onlyWrite(slots, head);
+  if (reference === NO_BLOCK) return undefined;
+  const bytes = reference > 0 ? arena.bufferOf(reference) : arena.view(reference);
+  const start = arena.startOf(reference);
+  let at = plainValueAt(bytes, start);
+  if (at === NOT_PLAIN || (bytes[at] !== ANY_STRING && bytes[at] !== ANY_BYTES)) return undefined;
+  // Skip the length, because the value ends with the write.
+  do at++;
+  while ((bytes[at] as number) > 127);
+  return { bytes, start: at + 1, end: start + arena.lengthOf(reference) };
 }
 
 /** Like `value`, but a value of about LARGE_BYTES or more stays encoded, unless it is a cached primitive. */
@@ -168,11 +187,16 @@ export function showsEncoded(slots: Slots, head: number, expected: Uint8Array, s
  * (byte-arena.ts).
  */
 function onlyWriteInBlock(slots: Slots, head: number): number {
+  return Math.max(NO_BLOCK, onlyWrite(slots, head));
+}
+
+/** Like `onlyWriteInBlock`, wherever the bytes are. */
+function onlyWrite(slots: Slots, head: number): number {
   const sole = slots.soleBlock(head);
   return sole === NO_BLOCK ? searchOnlyWrite(slots, head) : sole;
 }
 
-/** The slow path of `onlyWriteInBlock`, which also handles several slots and cached writes. */
+/** The slow path of `onlyWrite`, which also handles several slots and cached writes. */
 function searchOnlyWrite(slots: Slots, head: number): number {
   let only = NO_SLOT;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
@@ -180,9 +204,7 @@ function searchOnlyWrite(slots: Slots, head: number): number {
     if (only !== NO_SLOT || !hasValue(slots, slot)) return NO_BLOCK;
     only = slot;
   }
-  if (only === NO_SLOT) return NO_BLOCK;
-  const reference = slots.reference(slots.value(only));
-  return reference > 0 ? reference : NO_BLOCK;
+  return only === NO_SLOT ? NO_BLOCK : slots.reference(slots.value(only));
 }
 
 /**

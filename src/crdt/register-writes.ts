@@ -18,7 +18,15 @@ import { readCheckedValue, type Storable, type Value } from '../base/value.js';
 import { hasStoredValue, isEvicted, timeOfEvicted } from './evicted.js';
 import { REMOVED } from './observed-remove.js';
 import type { Recent } from './recent-values.js';
-import { encodeWrite, hasExpiryAt, readHeader, type WriteHeader, EXTENDED } from './register-codec.js';
+import {
+  encodeWrite,
+  hasExpiryAt,
+  readHeader,
+  type WriteHeader,
+  EXTENDED,
+  NOT_PLAIN,
+  plainValueAt,
+} from './register-codec.js';
 import { NO_OWNER } from './relocation.js';
 import { FIRST_BLOCK, NO_SLOT, type Slots } from './slots.js';
 import { type Extension, NO_VALUE, type Touch } from './register-extension.js';
@@ -108,6 +116,10 @@ export function hasEntry(slots: Slots, slot: number): boolean {
 }
 
 function isBare(slots: Slots, slot: number): boolean {
+  if (!slots.mayHaveTouches) return false;
+  const { arena } = slots;
+  const stored = slots.value(slot);
+  if (stored >= FIRST_BLOCK && plainValueAt(arena.bufferOf(stored), arena.startOf(stored)) !== NOT_PLAIN) return false;
   return touchOf(slots, slot)?.valueDot === NO_VALUE;
 }
 
@@ -136,7 +148,11 @@ export function recentWrite(slots: Slots, stored: number): RecentWrite | undefin
 export function headerOf(slots: Slots, slot: number): WriteHeader {
   const stored = slots.value(slot);
   if (isEvicted(stored)) return { time: timeOfEvicted(stored), until: NEVER, isCached: true, added: 0, isCopy: false };
-  return recentWrite(slots, stored) ?? readHeader(readerOf(slots, slot));
+  if (stored < FIRST_BLOCK) return recentWrite(slots, stored) ?? readHeader(readerOf(slots, slot));
+  // A view of the block would cost more than the decoding.
+  const r = new Reader(slots.arena.bufferOf(stored));
+  r.position = slots.arena.startOf(stored);
+  return readHeader(r);
 }
 
 /**

@@ -67,8 +67,8 @@ export function assign(
 }
 
 /**
- * Like `assign`, for a write that is already encoded. `bytes` holds its time and its value from `start` to `end`. The
- * write must have no expiry.
+ * Like `assign`, for a write that is already encoded. `bytes` holds it from `start` to `end`. If it expires, the caller
+ * must set `slots.mayExpire`.
  */
 export function assignEncoded(
   slots: Slots,

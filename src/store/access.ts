@@ -57,7 +57,7 @@ import { PlainFields } from './plain-fields.js';
 import { RegisterFields } from './register-fields.js';
 import type { Replica } from './replica.js';
 import { Rights } from './escrow/rights.js';
-import { cellOfType, examineName, hasExpired, type NamedCells } from './same-name.js';
+import { cellOfType, examineName, hasExpired, type NamedCells, shownKey } from './same-name.js';
 import { VersionGate } from './version-gate.js';
 import { Watch } from './watch.js';
 import { WriteGuard } from './write-guard.js';
@@ -206,9 +206,9 @@ export class Access {
   /** The type of a key; undefined if the key does not exist. */
   typeOf(key: string): TypeName | undefined {
     const { cells } = this.replica;
-    const [shown] = examineName(this.replica, cells.encode(key, NO_PARENT), NO_PARENT).live;
-    if (shown === undefined) this.replica.scope?.check(key);
-    return shown === undefined ? undefined : typeOfTag(cells.tag(shown))?.name;
+    const shown = shownKey(this.replica, cells.encode(key, NO_PARENT));
+    if (shown === NO_CELL) this.replica.scope?.check(key);
+    return shown === NO_CELL ? undefined : typeOfTag(cells.tag(shown))?.name;
   }
 
   // Cells of elements and fields.

@@ -1,142 +1,170 @@
 /**
- * A fast path for Redis commands, which reads and changes texts and numbers by the raw bytes of their keys. The general
- * path decodes the key into a string, and creates a *handle*: an object with the methods of the key's type.
+ * Finds keys by their bytes, and reads and writes texts and bytes without decoding them, for Redis commands. Values that
+ * must be computed, such as JSON or a number with concurrent increments, are left to the handles.
  *
- * Each method serves only the usual case. Otherwise it changes nothing and returns undefined (`setText`: false), and
- * the caller falls back to a handle. Typical reasons are a long value, an expired key, or a *contested* name, under
- * which regions have created keys of several types. `#isFastPathOpen` has the conditions that all methods share.
- *
- * The key is the part of `bytes` from `start` to `end`. It must be valid UTF-8, and not reserved.
+ * A key must be valid UTF-8, not be reserved, and belong to the partition of the store.
  */
-import { ANY_INTEGER, ANY_STRING, Writer } from '../base/bytes.js';
-import type { EncodedPrimitive } from '../base/encoded-primitive.js';
+import { copySpan, decodeSpan, type Span } from '../base/span.js';
+import { ANY_BYTES, ANY_STRING, Writer } from '../base/bytes.js';
+import { type ExpiryOptions, expiryTimeOf, NEVER } from '../base/expiry-time.js';
+import { checkKey } from '../base/key.js';
 import { MAX_KEY_BYTES } from '../base/limits.js';
-import { isUtf8 } from '../base/text.js';
+import { checkSize } from '../base/value.js';
 import * as counters from '../crdt/counter.js';
+import { expiry } from '../crdt/expiry.js';
 import * as registers from '../crdt/register.js';
+import { encodeHeader } from '../crdt/register-codec.js';
 import type { Access } from './access.js';
-import { NEEDS_CHECK, CONTESTED, LIVE, NO_CELL, NO_PARENT } from './cells.js';
+import { CONTESTED, EXPIRES, LIVE, NEEDS_CHECK, NO_CELL, NO_PARENT } from './cells.js';
+import { timeLeftIn } from './expiry/key-expiry.js';
+import { admitValueOfSize } from './large-items.js';
 import { overwriteLiveRegister } from './register-overwrite.js';
+import { examineName, shownKey } from './same-name.js';
 
 const REGISTER = registers.register.tag;
 const COUNTER = counters.counter.tag;
-/** Longer texts gain little, because most of the time is spent on copying them. */
-const MAX_TEXT_BYTES = 1024;
+
+/** Reused to encode each write. */
+const write = new Writer();
 
 export class ByteKeys {
   readonly #access: Access;
-  /** Scratch buffer of `setText` for the encoded write: its timestamp, then its value. */
-  readonly #write = new Writer();
+  /** The type of the last key that was found. The next one often has the same. */
+  #likelyTag = REGISTER;
 
   constructor(access: Access) {
     this.#access = access;
   }
 
-  /**
-   * Reads the value of a register or counter into `into`. Returns true if the value was read, false if the key does not
-   * exist, and undefined if the caller must use a handle. Throws if the store refuses reads.
-   */
-  read(bytes: Uint8Array, start: number, end: number, into: EncodedPrimitive): boolean | undefined {
-    const access = this.#access;
-    const { cells, sessionSums, slots } = access.replica;
-    if (!this.#isFastPathOpen(start, end)) return undefined;
-    access.guard.checkReadable();
-    // A lookup takes two calls: `encodePart` puts the name into a scratch buffer, and `find` searches for that name.
-    const nameLength = cells.encodePart(bytes, start, end, NO_PARENT);
-    const register = cells.find(REGISTER, nameLength, NO_PARENT);
-    // If there is no register, `find` has set `rival` to the key of another type with this name, or to NO_CELL.
-    const cell = register === NO_CELL ? cells.rival : register;
+  /** The cell that readers see, of any type, or NO_CELL. Throws if the store refuses reads. */
+  find(key: Span): number {
+    const { guard, replica } = this.#access;
+    guard.checkReadable();
+    const cell = shownKey(replica, this.#encode(key), this.#likelyTag);
+    if (cell !== NO_CELL) this.#likelyTag = replica.cells.tag(cell);
+    return cell;
+  }
+
+  has(key: Span): boolean {
+    return this.find(key) !== NO_CELL;
+  }
+
+  /** Whether the key exists as anything but a register. Regions may have created it with several types. */
+  hasOtherType(key: Span): boolean {
+    const { replica } = this.#access;
+    const cell = this.find(key);
     if (cell === NO_CELL) return false;
-    // `isUsable` is false if the key has expired or is contested. LIVE means that readers see a value in the cell.
-    if (!access.isUsable(cell) || !cells.hasFlag(cell, LIVE)) return undefined;
-    const tag = cells.tag(cell);
-    if (tag === REGISTER) return registers.readPrimitive(slots, cells.head(cell), into) ? true : undefined;
-    // The increments of exactly-once sessions are stored outside the counter's cell (handles/session-sums.ts). If the
-    // store has any, leave the read to a handle, which adds them.
-    if (tag !== COUNTER || sessionSums.size > 0) return undefined;
-    into.kind = ANY_INTEGER;
-    into.number = counters.value(slots, cells.head(cell));
-    return Math.abs(into.number) < Number.MAX_SAFE_INTEGER ? true : undefined;
+    if (replica.cells.tag(cell) !== REGISTER) return true;
+    return replica.cells.hasFlag(cell, CONTESTED) && examineName(replica, this.#encode(key), NO_PARENT).live.length > 1;
+  }
+
+  /** The text or bytes in a cell that `find` has returned, until the store is used again; undefined for other values. */
+  stringIn(cell: number): Span | undefined {
+    const { caches, cells, slots } = this.#access.replica;
+    const value = cells.tag(cell) === REGISTER ? registers.storedString(slots, cells.head(cell)) : undefined;
+    if (value !== undefined && caches?.isCacheKey(cells.name(cell)) === true) caches.noteRead(cell, true);
+    return value;
+  }
+
+  /** The value of a counter; undefined for other types, beyond the safe integers, and if sessions may add to it. */
+  countIn(cell: number): number | undefined {
+    const { cells, sessionSums, slots } = this.#access.replica;
+    if (cells.tag(cell) !== COUNTER || sessionSums.size > 0) return undefined;
+    const count = counters.value(slots, cells.head(cell));
+    return Math.abs(count) < Number.MAX_SAFE_INTEGER ? count : undefined;
+  }
+
+  /** Like `Store.ttl`. */
+  ttl(key: Span): number | undefined {
+    const { replica } = this.#access;
+    const { cells } = replica;
+    const cell = this.find(key);
+    if (cell === NO_CELL) return undefined;
+    if (!cells.hasFlag(cell, EXPIRES)) return Number.POSITIVE_INFINITY;
+    const expiryCell = cells.tag(cell) === REGISTER ? cell : cells.find(expiry.tag, this.#encode(key), NO_PARENT);
+    return timeLeftIn(replica.expiryIndex, expiryCell);
   }
 
   /**
-   * Sets a register to a text, which is the part of `bytes` from `textStart` to `textEnd`. The value does not
-   * expire. Returns whether the register was set. Throws if the store refuses writes or has no memory.
-   * @param followsWrite true directly after another write. The timestamp then reuses that write's reading of the wall
-   *   clock, which is faster
+   * Like `Register.set`. Returns false, and changes nothing, if the key `hasOtherType`.
+   * @param isText whether the value is valid UTF-8
    */
-  setText(
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-    textStart: number,
-    textEnd: number,
-    followsWrite = false,
-  ): boolean {
+  set(key: Span, value: Span, isText: boolean, options?: ExpiryOptions): boolean {
     const access = this.#access;
     const { guard, replica } = access;
-    const { cells, self, slots } = replica;
-    // If a default TTL is configured, the key may need an expiry, which this path cannot write.
-    if (!this.#isFastPathOpen(start, end) || access.defaultExpiry !== undefined) return false;
-    if (textEnd - textStart > MAX_TEXT_BYTES || !isUtf8(bytes, textStart, textEnd)) return false;
-    guard.checkWritable();
-    guard.checkMemory();
-    const nameLength = cells.encodePart(bytes, start, end, NO_PARENT);
-    const found = cells.find(REGISTER, nameLength, NO_PARENT);
-    // Decline if a key of another type has this name, or if the register has expired or is contested.
-    const needsHandle = found === NO_CELL ? cells.rival !== NO_CELL : !access.isUsable(found);
-    if (needsHandle) return false;
-    const cell = found === NO_CELL ? replica.findOrCreate(REGISTER, nameLength, NO_PARENT) : found;
-    this.#encodeText(followsWrite ? replica.clock.nextAtOnce() : replica.clock.next(), bytes, textStart, textEnd);
-    const { buffer, length: writeEnd } = this.#write;
-    // NEEDS_CHECK is set if the key has an expiry or is contested.
-    const isPlainOverwrite = cells.hasFlag(cell, LIVE) && !cells.hasFlag(cell, NEEDS_CHECK);
-    if (isPlainOverwrite) {
-      // No index changes, so skip `mutate`, the general write path. `compact` reclaims the memory of old values.
+    const { caches, cells, slots } = replica;
+    const requested = options === undefined ? undefined : expiryTimeOf(options, replica.expiryIndex.nowForWrite());
+    const size = encodedSize(value.end - value.start);
+    checkSize(size);
+    admitValueOfSize(access, size);
+    const cell = this.#writableRegister(key);
+    if (cell === NO_CELL) return false;
+    const name = caches === undefined && access.defaultExpiry === undefined ? '' : cells.name(cell);
+    const until = requested ?? access.defaultTime(name);
+    const isCached = caches?.marksWrite(name, until !== NEVER) === true;
+    if (isCached) caches.noteWrite(cell);
+    write.restart();
+    encodeHeader(write, { time: replica.clock.next(), until, isCached, added: 0, isCopy: false });
+    encodeString(value, isText);
+    if (until !== NEVER) slots.mayExpire = true;
+    if (until === NEVER && (cells.flags(cell) & (LIVE | NEEDS_CHECK)) === LIVE) {
+      // No index changes.
       slots.compact();
-      overwriteLiveRegister(replica, guard, cell, buffer, 0, writeEnd);
-    } else access.mutate(cell, (head, dot) => registers.assignEncoded(slots, head, self, dot, buffer, 0, writeEnd));
+      overwriteLiveRegister(replica, guard, cell, write.buffer, 0, write.length);
+    } else access.mutate(cell, this.#assignWrite);
+    // Releases the buffer of a large value.
+    write.restart();
     return true;
   }
 
-  /** Encodes the write of a text into `#write`. */
-  #encodeText(time: number, bytes: Uint8Array, start: number, end: number): void {
-    const write = this.#write;
-    const size = end - start;
-    write.restart();
-    write.uint(time);
-    write.byte(ANY_STRING);
-    write.uint(size);
-    const at = write.extend(size);
-    const { buffer } = write;
-    for (let i = 0; i < size; i++) buffer[at + i] = bytes[start + i] as number;
-  }
+  readonly #assignWrite = (head: number, dot: number): number => {
+    const { slots, self } = this.#access.replica;
+    return registers.assignEncoded(slots, head, self, dot, write.buffer, 0, write.length);
+  };
 
-  /**
-   * Adds `n` to an existing counter. Returns the new value, or undefined if the caller must use a handle. Throws if the
-   * store refuses reads.
-   */
-  increment(bytes: Uint8Array, start: number, end: number, n: number): number | undefined {
+  /** NO_CELL if the key has another type. */
+  #writableRegister(key: Span): number {
     const access = this.#access;
-    const { cells, sessionSums, slots } = access.replica;
-    if (!this.#isFastPathOpen(start, end) || sessionSums.size > 0) return undefined;
-    access.guard.checkReadable();
-    const cell = cells.find(COUNTER, cells.encodePart(bytes, start, end, NO_PARENT), NO_PARENT);
-    if (cell === NO_CELL || !access.isUsable(cell)) return undefined;
-    const sum = counters.value(slots, cells.head(cell)) + n;
-    if (!Number.isSafeInteger(sum)) return undefined;
-    // By default, `incrementFast` also declines a key with an expiry. Allow it, because `isUsable` found it unexpired.
-    const declinedFlags = CONTESTED;
-    const wasIncremented = access.incrementFast(cell, n, declinedFlags);
-    return wasIncremented ? sum : undefined;
+    const { guard, replica } = access;
+    guard.checkWritable();
+    guard.checkMemory();
+    const length = this.#encode(key);
+    const cell = replica.cells.find(REGISTER, length, NO_PARENT);
+    if (cell !== NO_CELL && access.isUsable(cell)) return cell;
+    if (cell === NO_CELL && replica.cells.rival === NO_CELL) return replica.findOrCreate(REGISTER, length, NO_PARENT);
+    return this.hasOtherType(key) ? NO_CELL : access.writableCell(REGISTER, decodeSpan(key));
   }
 
-  /**
-   * False if cells may be out of date because a large frame of a peer is still being merged (`overlay`), if some keys
-   * are configured as evictable cache entries (`caches`), or if the key is too long.
-   */
-  #isFastPathOpen(start: number, end: number): boolean {
-    const { caches, overlay } = this.#access.replica;
-    return overlay === undefined && caches === undefined && end - start <= MAX_KEY_BYTES;
+  /** Adds to a counter that this node has incremented before. Returns the sum, or undefined if nothing has changed. */
+  increment(key: Span, n: number): number | undefined {
+    this.#likelyTag = COUNTER;
+    const cell = this.find(key);
+    const count = this.countIn(cell);
+    if (count === undefined || !Number.isSafeInteger(count + n)) return undefined;
+    return this.#access.incrementInPlace(cell, n) ? count + n : undefined;
   }
+
+  /** Errors: KEY_TOO_LONG. */
+  #encode(key: Span): number {
+    const { bytes, start, end } = key;
+    if (end - start > MAX_KEY_BYTES) checkKey(decodeSpan(key));
+    return this.#access.replica.cells.encodePart(bytes, start, end, NO_PARENT);
+  }
+}
+
+/** The size of a string with its kind and its length. */
+function encodedSize(length: number): number {
+  let size = length + 2;
+  for (let rest = length >>> 7; rest > 0; rest >>>= 7) size++;
+  return size;
+}
+
+function encodeString(value: Span, isText: boolean): void {
+  const { bytes, start, end } = value;
+  const length = end - start;
+  write.byte(isText ? ANY_STRING : ANY_BYTES);
+  write.uint(length);
+  const at = write.extend(length);
+  if (length === bytes.length) write.buffer.set(bytes, at);
+  else copySpan(value, write.buffer, at);
 }

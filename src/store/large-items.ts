@@ -25,7 +25,12 @@ export function isLargeValue(value: Storable): value is EncodedValue {
 
 /** Errors: UNSUPPORTED_VERSION, OUT_OF_MEMORY. */
 export function admitValue(access: Access, value: Storable): void {
-  if (isLargeValue(value)) admit(access, value.encoded.length, 'a value over 1 MiB');
+  if (EncodedValue.is(value)) admitValueOfSize(access, value.encoded.length);
+}
+
+/** Like `admitValue`, before the value is encoded. */
+export function admitValueOfSize(access: Access, bytes: number): void {
+  if (bytes > SMALL_VALUE_BYTES) admit(access, bytes, 'a value over 1 MiB');
 }
 
 /** Checks the names of a cell and its parents, before its first write. Errors: as `admitValue`. */

@@ -42,7 +42,7 @@ export class Moment {
     if (this.#depth++ > 0) return;
     this.#time = 0;
     this.usesLastRoom = false;
-    this.#dotBeforeAll = this.#dot;
+    this.#dotBeforeAll = this.#dot();
   }
 
   resumeClock(): void {
@@ -51,22 +51,38 @@ export class Moment {
 
   /** Runs a command, which may run others. */
   run<T>(command: () => T): T {
-    if (this.#depth > 0) longWork.noteProgress();
-    const outer = this.#dotBeforeCommand;
-    this.#dotBeforeCommand = this.#dot;
-    this.#heldBytes = 0;
-    this.stopClock();
+    const outer = this.begin();
     try {
       return command();
     } finally {
-      this.resumeClock();
-      this.#dotBeforeCommand = outer;
+      this.end(outer);
     }
+  }
+
+  /**
+   * Begins a command. Returns the argument for `end`.
+   * @param time a recent reading of the clock, or 0
+   */
+  begin(time = 0): number {
+    const outer = this.#dotBeforeCommand;
+    this.#dotBeforeCommand = this.#dot();
+    this.#heldBytes = 0;
+    this.stopClock();
+    if (this.#depth === 1) this.#time = time;
+    else longWork.noteProgress();
+    return outer;
+  }
+
+  /** Returns the time of the command; 0 if it has needed none. */
+  end(outer: number): number {
+    this.resumeClock();
+    this.#dotBeforeCommand = outer;
+    return this.#time;
   }
 
   /** Whether the running command, transaction or script has changed anything. */
   get hasWritten(): boolean {
-    return this.#depth > 0 && this.#dot !== this.#dotBeforeAll;
+    return this.#depth > 0 && this.#dot() !== this.#dotBeforeAll;
   }
 
   /** Counts memory that the running command keeps, such as listed elements. Errors: OUT_OF_MEMORY. */
@@ -78,7 +94,7 @@ export class Moment {
 
   /** Errors: OUT_OF_MEMORY if the running command cannot allocate this much more. */
   checkRoom(neededBytes: number): void {
-    if (this.#dotBeforeCommand !== this.#dot) return;
+    if (this.#dotBeforeCommand !== this.#dot()) return;
     const bytes = this.#heldBytes + neededBytes;
     if (this.hasWritten || this.usesLastRoom) this.#replica.checkLastRoomForCommand(bytes, neededBytes);
     else this.#replica.checkRoomForCommand(bytes, neededBytes);
@@ -89,7 +105,7 @@ export class Moment {
     this.#dotBeforeCommand = NO_COMMAND;
   }
 
-  get #dot(): number {
+  #dot(): number {
     return this.#replica.vv.get(this.#replica.self);
   }
 }

@@ -7,7 +7,7 @@
  */
 import { expiry } from '../crdt/expiry.js';
 import { register } from '../crdt/register.js';
-import { EXPIRED, EXPIRES, LIVE, NO_CELL } from './cells.js';
+import { CONTESTED, EXPIRED, EXPIRES, LIVE, NO_CELL, NO_PARENT } from './cells.js';
 import type { Replica } from './replica.js';
 
 /** The cells with one name. */
@@ -33,10 +33,33 @@ export function examineName(replica: Replica, length: number, parent: number): N
     replica.resolveTree(cell);
     if (cells.hasFlag(cell, EXPIRES)) expiryIndex.expireIfDue(cell);
   }
+  const live = all.filter((cell) => cells.hasFlag(cell, LIVE));
   // A register comes first, because setting it replaces the whole key. The other types follow by their tags.
   const rank = (cell: number): number => (cells.tag(cell) === register.tag ? 0 : cells.tag(cell));
-  const live = all.filter((cell) => cells.hasFlag(cell, LIVE)).sort((a, b) => rank(a) - rank(b));
+  if (live.length > 1) live.sort((a, b) => rank(a) - rank(b));
   return { all, live };
+}
+
+/**
+ * The cell that readers see under the encoded key, or NO_CELL. Like `examineName`, but usually allocates nothing.
+ * @param likelyTag a right guess of the type shortens the search
+ */
+export function shownKey(replica: Replica, length: number, likelyTag: number = register.tag): number {
+  const { cells } = replica;
+  let cell = cells.find(likelyTag, length, NO_PARENT);
+  if (cell === NO_CELL) {
+    cell = cells.rival;
+    if (cell === NO_CELL) return NO_CELL;
+    if (cells.tag(cell) === expiry.tag) cell = otherThan(cell, cells.cellsNamed(length, NO_PARENT));
+  }
+  const flags = cells.flags(cell);
+  if ((flags & (CONTESTED | LIVE)) !== LIVE || replica.overlay !== undefined)
+    return examineName(replica, length, NO_PARENT).live[0] ?? NO_CELL;
+  return (flags & EXPIRES) !== 0 && replica.expiryIndex.expireIfDue(cell) ? NO_CELL : cell;
+}
+
+function otherThan(cell: number, all: readonly number[]): number {
+  return (all[0] === cell ? all[1] : all[0]) ?? NO_CELL;
 }
 
 export function cellOfType({ cells }: Replica, { all }: NamedCells, tag: number): number {

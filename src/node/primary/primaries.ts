@@ -146,8 +146,8 @@ export class Primaries {
   }
 
   /** Call it before executing commands, because after a suspension they can come before the next step. */
-  checkSuspension(): void {
-    if (this.election.state === 'serving' && performance.now() - this.#updatedAt > SUSPENDED_MS) this.#update();
+  checkSuspension(now: number = performance.now()): void {
+    if (this.election.state === 'serving' && now - this.#updatedAt > SUSPENDED_MS) this.#update();
   }
 
   /** Stops all commands, passes the role on, and waits until no connection is relayed from, to or through this node. */

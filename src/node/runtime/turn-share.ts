@@ -59,8 +59,8 @@ export class TurnShare {
   }
 
   /** Starts measuring some work for this client. */
-  beginWork(): void {
-    this.#workBegan = performance.now();
+  beginWork(now: number = performance.now()): void {
+    this.#workBegan = now;
   }
 
   /** Adds the work since `beginWork` to the used time. */
@@ -104,10 +104,9 @@ export class TurnShare {
   }
 
   /** If the share is used up, begins a new one and returns true. The caller must then pause the client. */
-  renewIfUsedUp(): boolean {
+  renewIfUsedUp(now: number = performance.now()): boolean {
     this.#operationsUntilCheck = UNCHECKED_OPERATIONS;
     this.#groupsMs = 0;
-    const now = performance.now();
     const hasTimeLeft = this.#usedMs + now - this.#workBegan < TURN_MS;
     if (hasTimeLeft) return false;
     this.#turns.countTime(now - this.#workBegan);

@@ -22,6 +22,7 @@ import { CellStack } from './cell-stack.js';
 const UNIT_MS = 64;
 /** The width of a bucket, relative to its distance. */
 const PRECISION = 1 / 8;
+const MAX_WIDTH = 2 ** 30;
 /** `#unitOfCell` is split into segments. A cell number's high bits select the segment, and MASK the entry in it. */
 const SEGMENT_BITS = 12;
 const MASK = (1 << SEGMENT_BITS) - 1;
@@ -63,7 +64,7 @@ export class Deadlines {
   schedule(cell: number, time: number, now: number): void {
     // The width of the bucket is a power of two, at most PRECISION of the distance.
     const distance = (time - now) / UNIT_MS;
-    const width = 2 ** Math.floor(Math.log2(Math.max(1, distance * PRECISION)));
+    const width = 1 << (31 - Math.clz32(Math.min(MAX_WIDTH, Math.max(1, distance * PRECISION))));
     // Round the time down to a multiple of the width, so that nearby times share a bucket.
     const roundedUnit = Math.floor((time - this.#originMs) / UNIT_MS / width) * width;
     // Add 1, so that the bucket is due when the rounded unit has ended. A time in the past also goes to the next unit,

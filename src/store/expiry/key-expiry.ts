@@ -16,7 +16,7 @@ import { typeOfTag } from '../../crdt/registry.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { LIVE, NO_CELL } from '../cells.js';
-import { usesExpiryCell } from './expiry-index.js';
+import { type ExpiryIndex, usesExpiryCell } from './expiry-index.js';
 import { EXTENDED_WRITES } from '../../base/protocol-version.js';
 
 const OPTIONS: Readonly<Record<keyof ExpiryOptions, true>> = { ttl: true, expireAt: true };
@@ -125,10 +125,13 @@ export function isIncomplete(access: Access, key: string): boolean {
 export function timeLeft(access: Access, key: string): number | undefined {
   const type = access.typeOf(key);
   if (type === undefined) return undefined;
-  const { expiryIndex: index } = access.replica;
-  const cell = cellHoldingExpiry(access, type, key);
+  return timeLeftIn(access.replica.expiryIndex, cellHoldingExpiry(access, type, key));
+}
+
+/** `timeLeft` of a visible key. @param cell its expiry cell, or NO_CELL */
+export function timeLeftIn(index: ExpiryIndex, cell: number): number {
   const time = cell === NO_CELL ? NEVER : index.timeOf(cell);
-  // The key was visible just above, so report at least 1 ms even if its time has passed since.
+  // The key was just visible, so report at least 1 ms even if its time has passed since.
   return time === NEVER ? Number.POSITIVE_INFINITY : Math.max(1, time - index.timeToCompareWith(cell));
 }
 

@@ -9,7 +9,6 @@
  */
 import { hashSlotOfBytes, partitionOfHashSlot, partitionOfKey } from '../../../base/hash-slot.js';
 import { type Command, type Context, hasOneKey, type Route } from '../../frontends/redis/execution/command.js';
-import { TRANSACTIONS } from '../../frontends/redis/commands/transactions.js';
 import type { Keyspace } from '../../frontends/redis/keys/keyspace.js';
 import { RedisError } from '../../frontends/redis/resp/redis-error.js';
 import type { Request } from '../../frontends/redis/resp/request.js';
@@ -56,7 +55,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     }
     if (client.queue === undefined) return this.#select(hashSlotOf(command, request));
     if (client.queue.length === 0) this.#queued = undefined;
-    if (command === TRANSACTIONS.exec) return this.#selectForExec();
+    if (command === this.#context.commands.get('exec')) return this.#selectForExec();
     return this.#select(command.isNeverQueued === true ? NO_HASH_SLOT : this.#hashSlotOfQueued(command, request));
   }
 
@@ -98,7 +97,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
 
   useHashSlot(hashSlot: number): Keyspace {
     const keyspace = this.#keyspaces.of(partitionOfHashSlot(hashSlot, this.#keyspaces.count));
-    if (keyspace?.service.isServing !== true) throw this.#keyspaces.redirection(hashSlot, this.#isGlobal);
+    if (keyspace?.service.isServing !== true) throw this.#keyspaces.redirection(hashSlot, this.#isGlobal());
     return keyspace;
   }
 
@@ -125,7 +124,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     }
     client.dropSharesAt(keyspace.service);
     if (this.#context.keyspace === keyspace)
-      client.connection.interrupt(this.#keyspaces.redirection(this.#hashSlot, this.#isGlobal).message);
+      client.connection.interrupt(this.#keyspaces.redirection(this.#hashSlot, this.#isGlobal()).message);
   }
 
   leave(partition: number, keyspace: Keyspace): void {
@@ -142,12 +141,12 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     client.onUsedCopyEnd?.();
   }
 
-  get #isGlobal(): boolean {
+  #isGlobal(): boolean {
     return this.#context.client.port === 'global';
   }
 
   #isMaster(keyspace: Keyspace | undefined): boolean {
-    return keyspace?.isMaster === true && (!this.#isGlobal || this.#context.server.primaries.isInPrimaryRegion);
+    return keyspace?.isMaster === true && (!this.#isGlobal() || this.#context.server.primaries.isInPrimaryRegion);
   }
 
   #select(hashSlot: number): boolean {
@@ -156,7 +155,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     if (hashSlot !== NO_HASH_SLOT) {
       const partition = partitionOfHashSlot(hashSlot, this.#keyspaces.count);
       keyspace = this.#keyspaces.of(partition);
-      if (this.#isGlobal && !this.#isMaster(keyspace) && keyspace?.isPaused !== true)
+      if (this.#isGlobal() && !this.#isMaster(keyspace) && keyspace?.isPaused !== true)
         throw this.#keyspaces.redirection(hashSlot, true);
       if (keyspace?.isMaster !== true) keyspace = this.#keyspaces.insteadOfMaster(hashSlot, context.client.id);
       if (keyspace === undefined || keyspace.isPaused || !keyspace.service.isServing) return false;
@@ -168,8 +167,6 @@ export class ConnectionRoute implements Route, KeyspaceUser {
     context.keyspace = keyspace;
     context.store = keyspace.store;
     context.strings = keyspace.strings;
-    // Each store has its own clock.
-    context.server.hasReadClock = false;
     return true;
   }
 
@@ -182,12 +179,12 @@ export class ConnectionRoute implements Route, KeyspaceUser {
       this.#queued = { hashSlot, quoted };
     }
     const keyspace = this.#keyspaces.of(partitionOfHashSlot(hashSlot, this.#keyspaces.count));
-    return !this.#isMaster(keyspace) && this.#hasLostWatch ? NO_HASH_SLOT : hashSlot;
+    return !this.#isMaster(keyspace) && this.#hasLostWatch() ? NO_HASH_SLOT : hashSlot;
   }
 
   #selectForExec(): boolean {
     try {
-      return this.#select(this.#queued === undefined || this.#hasLostWatch ? NO_HASH_SLOT : this.#queued.hashSlot);
+      return this.#select(this.#queued === undefined || this.#hasLostWatch() ? NO_HASH_SLOT : this.#queued.hashSlot);
     } catch (error) {
       this.#context.client.endTransaction();
       throw error;
@@ -198,7 +195,7 @@ export class ConnectionRoute implements Route, KeyspaceUser {
    * Whether a watched key has moved, so that EXEC will execute nothing. Such a transaction gets no MOVED, because
    * clients would repeat it at the other node without its WATCH.
    */
-  get #hasLostWatch(): boolean {
+  #hasLostWatch(): boolean {
     return [...this.#context.client.watched.values()].includes(MOVED_WATCH);
   }
 }

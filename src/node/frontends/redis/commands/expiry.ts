@@ -6,6 +6,7 @@ import { atLeast, type Commands, type Context, ONE_KEY } from '../execution/comm
 import {
   AT_MILLISECOND,
   AT_SECOND,
+  type Expiry,
   expiryIn,
   MILLISECONDS,
   PAST,
@@ -61,8 +62,22 @@ export const EXPIRY: Commands = {
     mergeNote: LATEST_WINS,
     run: ({ store, reply }, request) => reply.oneOrZero(store.persist(request.key(1))),
   },
-  ttl: { arity: 2, keys: ONE_KEY, effects: ['read'], run: timeLeft((ms) => Math.round(ms / 1000)) },
-  pttl: { arity: 2, keys: ONE_KEY, effects: ['read'], run: timeLeft((ms) => Math.ceil(ms)) },
+  ttl: {
+    arity: 2,
+    keys: ONE_KEY,
+    effects: ['read'],
+    isQuick: true,
+    countsLookups: true,
+    run: timeLeft((ms) => Math.round(ms / 1000)),
+  },
+  pttl: {
+    arity: 2,
+    keys: ONE_KEY,
+    effects: ['read'],
+    isQuick: true,
+    countsLookups: true,
+    run: timeLeft((ms) => Math.ceil(ms)),
+  },
   expiretime: { arity: 2, keys: ONE_KEY, effects: ['read'], run: expiryTime((ms) => Math.round(ms / 1000)) },
   pexpiretime: { arity: 2, keys: ONE_KEY, effects: ['read'], run: expiryTime((ms) => ms) },
 };
@@ -70,24 +85,28 @@ export const EXPIRY: Commands = {
 /** EXPIRE KEY TIME [NX | XX | GT | LT] */
 function expire(unit: TimeUnit) {
   return ({ store, strings, reply }: Context, request: Request): void => {
-    const key = request.key(1);
     // Either a relative `{ ttl }`, an absolute `{ expireAt }`, or PAST if the time has already passed.
     const expiry = expiryIn(request, 2, unit, store);
-    const conditions = conditionsIn(request);
-    if (store.type(key) === undefined) return reply.oneOrZero(false);
-    const currentExpiry = store.expiryTime(key) ?? NEVER;
-    const now = store.replica.expiryIndex.nowForWrite();
-    const newExpiry = expiry === PAST ? 0 : (expiry.expireAt ?? now + (expiry.ttl as number));
-    const isRefused =
-      (conditions.has('nx') && currentExpiry !== NEVER) ||
-      (conditions.has('xx') && currentExpiry === NEVER) ||
-      (conditions.has('gt') && newExpiry <= currentExpiry) ||
-      (conditions.has('lt') && newExpiry >= currentExpiry);
-    if (isRefused) return reply.oneOrZero(false);
+    const conditions = request.count > 3 ? conditionsIn(request) : undefined;
+    if (!store.byteKeys.has(request.keySpan(1))) return reply.oneOrZero(false);
+    const key = request.key(1);
+    if (conditions !== undefined && violates(conditions, store, key, expiry)) return reply.oneOrZero(false);
     if (expiry === PAST) strings.delete(key);
     else store.changeExpiry(key, expiry);
     return reply.oneOrZero(true);
   };
+}
+
+function violates(conditions: ReadonlySet<string>, store: Context['store'], key: string, expiry: Expiry): boolean {
+  const currentExpiry = store.expiryTime(key) ?? NEVER;
+  const now = store.replica.expiryIndex.nowForWrite();
+  const newExpiry = expiry === PAST ? 0 : (expiry.expireAt ?? now + (expiry.ttl as number));
+  return (
+    (conditions.has('nx') && currentExpiry !== NEVER) ||
+    (conditions.has('xx') && currentExpiry === NEVER) ||
+    (conditions.has('gt') && newExpiry <= currentExpiry) ||
+    (conditions.has('lt') && newExpiry >= currentExpiry)
+  );
 }
 
 /**
@@ -110,8 +129,9 @@ function conditionsIn(request: Request): ReadonlySet<string> {
 
 /** TTL and PTTL. @param inUnit converts milliseconds to the unit of the reply */
 function timeLeft(inUnit: (ms: number) => number) {
-  return ({ store, reply }: Context, request: Request): void => {
-    const left = store.ttl(request.key(1));
+  return ({ server, store, reply }: Context, request: Request): void => {
+    const left = store.byteKeys.ttl(request.keySpan(1));
+    server.statistics.countLookup(left !== undefined);
     if (left === undefined) return reply.integer(NO_KEY);
     return reply.integer(left === Number.POSITIVE_INFINITY ? NO_EXPIRY : inUnit(left));
   };

@@ -53,8 +53,22 @@ export const KEYS: Commands = {
     mergeNote: REMOVAL_NOTE,
     run: remove,
   },
-  exists: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: countExisting },
-  touch: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: countExisting },
+  exists: {
+    arity: atLeast(2),
+    keys: ALL_KEYS,
+    effects: ['read'],
+    isQuick: true,
+    countsLookups: true,
+    run: countExisting,
+  },
+  touch: {
+    arity: atLeast(2),
+    keys: ALL_KEYS,
+    effects: ['read'],
+    isQuick: true,
+    countsLookups: true,
+    run: countExisting,
+  },
   type: {
     arity: 2,
     keys: ONE_KEY,
@@ -221,21 +235,24 @@ function remove({ store, strings, reply }: Context, request: Request): void {
   if (request.count > 2) checkKeys(request);
   let count = 0;
   for (let i = 1; i < request.count; i++) {
-    const key = request.key(i);
-    if (store.type(key) === undefined) {
+    if (!store.byteKeys.has(request.keySpan(i))) {
       // A value that was evicted here can still exist in other regions.
-      if (store.replica.caches !== undefined) store.withoutMemoryCheck(() => store.delete(key));
+      if (store.replica.caches !== undefined) store.withoutMemoryCheck(() => store.delete(request.key(i)));
       continue;
     }
     count++;
-    strings.delete(key);
+    strings.delete(request.key(i));
   }
   reply.integer(count);
 }
 
-function countExisting({ store, reply }: Context, request: Request): void {
+function countExisting({ server, store, reply }: Context, request: Request): void {
   let count = 0;
-  for (let i = 1; i < request.count; i++) if (store.type(request.key(i)) !== undefined) count++;
+  for (let i = 1; i < request.count; i++) {
+    const isThere = store.byteKeys.has(request.keySpan(i));
+    server.statistics.countLookup(isThere);
+    if (isThere) count++;
+  }
   reply.integer(count);
 }
 

@@ -4,11 +4,8 @@
  * Each entry is a `Command` (../execution/command.ts). Argument 0 is the name of the command. The less obvious fields are:
  *
  *   effects        the permissions that the client needs for each key. Setting an expiry counts as 'delete'
- *   runQuickly     a fast path that works on the raw bytes of the request. If it returns false, `run` is called
  *   mergeNote      text for docs/build/redis.md: the outcome if two regions ("both") run the command concurrently
  */
-import { ANY_INTEGER, ANY_STRING } from '../../../../base/bytes.js';
-import { EncodedPrimitive } from '../../../../base/encoded-primitive.js';
 import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import {
@@ -27,8 +24,6 @@ import { editableCopy } from '../strings/string-edits.js';
 import { addFloat, BOTH_COUNT, addTo } from '../strings/increments.js';
 import { isString } from '../strings/strings.js';
 
-/** Receives the value that `getQuickly` reads. All requests reuse it, so that GET allocates nothing. */
-const readValue = new EncodedPrimitive();
 const LAST_WINS = 'the last write wins';
 /** Keys with a value: KEY VALUE KEY VALUE … */
 const PAIRS = { first: 1, last: -1, step: 2 } as const;
@@ -38,15 +33,16 @@ export const STRINGS: Commands = {
     arity: 2,
     keys: ONE_KEY,
     effects: ['read'],
-    runQuickly: getQuickly,
-    run: ({ strings, reply }, request) => reply.bulk(strings.get(request.key(1))),
+    isQuick: true,
+    countsLookups: true,
+    run: ({ server, strings, reply }, request) => server.statistics.countLookup(strings.reply(reply, request, 1)),
   },
   set: {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: LAST_WINS,
-    runQuickly: setQuickly,
+    isQuick: true,
     run: set,
   },
   setnx: {
@@ -54,19 +50,27 @@ export const STRINGS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: 'both may succeed; the last write wins',
+    isQuick: true,
     run({ store, strings, reply }, request) {
-      const key = request.key(1);
-      const isAbsent = store.type(key) === undefined;
-      if (isAbsent) strings.create(key, request.bytesAt(2));
+      const isAbsent = !store.byteKeys.has(request.keySpan(1));
+      if (isAbsent) strings.create(request);
       reply.oneOrZero(isAbsent);
     },
   },
-  setex: { arity: 4, keys: ONE_KEY, effects: ['write', 'delete'], mergeNote: LAST_WINS, run: setExpiring(SECONDS) },
+  setex: {
+    arity: 4,
+    keys: ONE_KEY,
+    effects: ['write', 'delete'],
+    mergeNote: LAST_WINS,
+    isQuick: true,
+    run: setExpiring(SECONDS),
+  },
   psetex: {
     arity: 4,
     keys: ONE_KEY,
     effects: ['write', 'delete'],
     mergeNote: LAST_WINS,
+    isQuick: true,
     run: setExpiring(MILLISECONDS),
   },
   getset: {
@@ -75,9 +79,8 @@ export const STRINGS: Commands = {
     effects: ['read', 'write'],
     mergeNote: LAST_WINS,
     run({ strings, reply }, request) {
-      const key = request.key(1);
-      reply.bulk(strings.get(key));
-      strings.set(key, request.bytesAt(2));
+      strings.reply(reply, request, 1);
+      strings.setFrom(request, 2);
     },
   },
   getdel: {
@@ -86,10 +89,7 @@ export const STRINGS: Commands = {
     effects: ['read', 'delete'],
     mergeNote: 'both may return the value',
     run({ strings, reply }, request) {
-      const key = request.key(1);
-      const value = strings.get(key);
-      reply.bulk(value);
-      if (value !== undefined) strings.delete(key);
+      if (strings.reply(reply, request, 1)) strings.delete(request.key(1));
     },
   },
   delex: {
@@ -110,9 +110,11 @@ export const STRINGS: Commands = {
     arity: atLeast(2),
     keys: ALL_KEYS,
     effects: ['read'],
-    run({ store, strings, reply }, request) {
+    countsLookups: true,
+    run({ server, strings, reply }, request) {
       reply.array(request.count - 1);
-      for (const key of request.keys(1)) reply.bulk(isString(store.type(key)) ? strings.get(key) : undefined);
+      for (let i = 1; i < request.count; i++)
+        server.statistics.countLookup(strings.reply(reply, request, i, /* skipsOtherTypes */ true));
     },
   },
   mset: {
@@ -124,8 +126,7 @@ export const STRINGS: Commands = {
     run(context, request) {
       checkPairs(request);
       checkReplacements(context, request);
-      const [keys, texts] = pairsIn(request);
-      context.strings.setAll(keys, texts);
+      context.strings.setPairs(request);
       context.reply.ok();
     },
   },
@@ -137,10 +138,9 @@ export const STRINGS: Commands = {
     mergeNote: 'both may succeed; the last write wins',
     run(context, request) {
       checkPairs(request);
-      const [keys, texts] = pairsIn(request);
-      const exists = (key: string): boolean => context.store.type(key) !== undefined;
-      const isAnyThere = keys.some(exists);
-      if (!isAnyThere) context.strings.setAll(keys, texts);
+      let isAnyThere = false;
+      for (let i = 1; i < request.count; i += 2) isAnyThere ||= context.store.byteKeys.has(request.keySpan(i));
+      if (!isAnyThere) context.strings.setPairs(request);
       context.reply.oneOrZero(!isAnyThere);
     },
   },
@@ -149,30 +149,32 @@ export const STRINGS: Commands = {
     keys: ONE_KEY,
     effects: ['read', 'write'],
     mergeNote: BOTH_COUNT,
-    runQuickly: addQuickly(1),
-    run: add(() => 1n),
+    isQuick: true,
+    run: add(1),
   },
   decr: {
     arity: 2,
     keys: ONE_KEY,
     effects: ['read', 'write'],
     mergeNote: BOTH_COUNT,
-    runQuickly: addQuickly(-1),
-    run: add(() => -1n),
+    isQuick: true,
+    run: add(-1),
   },
   incrby: {
     arity: 3,
     keys: ONE_KEY,
     effects: ['read', 'write'],
     mergeNote: BOTH_COUNT,
-    run: add((request) => request.bigint(2)),
+    isQuick: true,
+    run: add(1),
   },
   decrby: {
     arity: 3,
     keys: ONE_KEY,
     effects: ['read', 'write'],
     mergeNote: BOTH_COUNT,
-    run: add((request) => -request.bigint(2)),
+    isQuick: true,
+    run: add(-1),
   },
   incrbyfloat: {
     arity: 3,
@@ -206,104 +208,74 @@ export const STRINGS: Commands = {
   setrange: { arity: 4, keys: ONE_KEY, effects: ['write'], mergeNote: LAST_WINS, run: setRange },
 };
 
-/**
- * The fast path of GET: copies the stored bytes into the reply. All fast paths use `store.byteKeys`, which finds a key
- * by its bytes. That works only for a *plain* key, which needs neither a database prefix nor escaping.
- */
-function getQuickly({ store, reply }: Context, request: Request): boolean {
-  if (!request.isPlainKey(1)) return false;
-  const isThere = store.byteKeys.read(request.bytes, request.start(1), request.end(1), readValue);
-  // Undefined means that the fast path cannot read this key. Returning false falls back to `run`.
-  if (isThere === undefined) return false;
-  if (!isThere) reply.null();
-  else if (readValue.kind === ANY_STRING) reply.bulkPart(readValue.bytes, readValue.start, readValue.end);
-  else if (readValue.kind === ANY_INTEGER) reply.bulk(`${readValue.number}`);
-  else return false;
-  return true;
-}
-
-/** The fast path of SET KEY VALUE, without options. */
-function setQuickly({ store, reply, server }: Context, request: Request): boolean {
-  if (request.count !== 3 || !request.isPlainKey(1)) return false;
-  const { bytes } = request;
-  // Each write needs a timestamp. Only the first SET of a batch of requests reads the clock; the others reuse its time.
-  const { hasReadClock } = server;
-  if (!store.byteKeys.setText(bytes, request.start(1), request.end(1), request.start(2), request.end(2), hasReadClock))
-    return false;
-  server.hasReadClock = true;
-  reply.ok();
-  return true;
-}
-
-/** The fast path of INCR and DECR. */
-function addQuickly(n: number) {
-  return ({ store, reply }: Context, request: Request): boolean => {
-    if (!request.isPlainKey(1)) return false;
-    const sum = store.byteKeys.increment(request.bytes, request.start(1), request.end(1), n);
-    if (sum === undefined) return false;
-    reply.integer(sum);
-    return true;
-  };
-}
-
 /** The position of the first option in SET KEY VALUE …. */
 const FIRST_SET_OPTION = 3;
 const COMPARISONS = ['ifeq', 'ifne'];
-const SET_FLAGS = ['nx', 'xx', 'get', 'keepttl'];
+const [NX, XX, GET, KEEP_TTL] = [1, 2, 4, 8];
+const SET_FLAGS: ReadonlyMap<string, number> = new Map([
+  ['nx', NX],
+  ['xx', XX],
+  ['get', GET],
+  ['keepttl', KEEP_TTL],
+]);
 
-/** Reads the options of SET. `flags` has those without an argument, in lower case. Errors: ERR. */
-function parseSetOptions(
-  request: Request,
-  store: Context['store'],
-): {
-  readonly flags: ReadonlySet<string>;
+interface SetOptions {
+  /** The options without an argument, as bits. */
+  readonly flags: number;
   readonly expiry: Expiry | undefined;
   readonly comparisonAt: number | undefined;
-} {
+}
+
+/** Errors: ERR. */
+function parseSetOptions(request: Request, store: Context['store']): SetOptions {
   let comparisonAt: number | undefined;
-  const flags = new Set<string>();
+  let flags = 0;
   let expiry: Expiry | undefined;
   for (let i = FIRST_SET_OPTION; i < request.count; i++) {
     const word = request.word(i);
     const unit = UNITS.get(word);
-    if (COMPARISONS.includes(word) && comparisonAt === undefined && i + 1 < request.count) comparisonAt = i++;
-    else if (unit === undefined) {
-      if (!SET_FLAGS.includes(word) || flags.has(word)) throw syntaxError();
-      flags.add(word);
-    } else {
+    if (unit !== undefined) {
       if (expiry !== undefined || i + 1 >= request.count) throw syntaxError();
       expiry = positiveExpiryIn(request, ++i, unit, store);
+    } else if (COMPARISONS.includes(word) && comparisonAt === undefined && i + 1 < request.count) comparisonAt = i++;
+    else {
+      const flag = SET_FLAGS.get(word);
+      if (flag === undefined || (flags & flag) !== 0) throw syntaxError();
+      flags |= flag;
     }
   }
-  if (flags.has('nx') && flags.has('xx')) throw syntaxError();
-  if (flags.has('keepttl') && expiry !== undefined) throw syntaxError();
-  if (comparisonAt !== undefined && (flags.has('nx') || flags.has('xx'))) throw syntaxError();
+  const existence = flags & (NX | XX);
+  if (existence === (NX | XX) || (existence !== 0 && comparisonAt !== undefined)) throw syntaxError();
+  if ((flags & KEEP_TTL) !== 0 && expiry !== undefined) throw syntaxError();
   return { flags, expiry, comparisonAt };
 }
 
 /** SET KEY VALUE [NX | XX | IFEQ value | IFNE value] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
 function set({ store, strings, reply, client: { permissions } }: Context, request: Request): void {
-  const key = request.key(1);
   const { flags, expiry, comparisonAt } = parseSetOptions(request, store);
-  const returnsOldValue = flags.has('get');
-  if (returnsOldValue || comparisonAt !== undefined) permissions.check('read', key);
-  // An expiry will delete the key, so setting one needs the permission to delete.
-  if (expiry !== undefined) permissions.check('delete', key);
+  const returnsOldValue = (flags & GET) !== 0;
+  if (!permissions.isAdmin) {
+    if (returnsOldValue || comparisonAt !== undefined) permissions.check('read', request.key(1));
+    // An expiry will delete the key, so setting one needs the permission to delete.
+    if (expiry !== undefined) permissions.check('delete', request.key(1));
+  }
   // Reply before writing, so that the old value is not lost if the reply exceeds the size limit.
-  if (returnsOldValue) reply.bulk(strings.get(key));
-  const isThere = store.type(key) !== undefined;
-  const isRefused = isThere ? flags.has('nx') : flags.has('xx');
-  if (isRefused || (comparisonAt !== undefined && !meetsComparison(strings.get(key), request, comparisonAt))) {
+  if (returnsOldValue) strings.reply(reply, request, 1);
+  const isRefused =
+    comparisonAt === undefined
+      ? (flags & (NX | XX)) !== 0 && store.byteKeys.has(request.keySpan(1)) === ((flags & NX) !== 0)
+      : !meetsComparison(strings.get(request.key(1)), request, comparisonAt);
+  if (isRefused) {
     if (!returnsOldValue) reply.null();
     return;
   }
   // Overwriting a key of another type deletes that key, which also needs the permission to delete.
-  strings.checkReplacement(permissions, key);
-  const text = request.bytesAt(2);
-  const newExpiry = flags.has('keepttl') ? strings.expiryOf(key) : expiry;
-  if (newExpiry === PAST) strings.delete(key);
-  else if (flags.has('nx')) strings.create(key, text, newExpiry);
-  else strings.set(key, text, newExpiry);
+  if (!permissions.isAdmin && store.byteKeys.hasOtherType(request.keySpan(1)))
+    strings.checkReplacement(permissions, request.key(1));
+  const newExpiry = (flags & KEEP_TTL) === 0 ? expiry : strings.expiryOf(request.key(1));
+  if (newExpiry === PAST) strings.delete(request.key(1));
+  else if ((flags & NX) === 0) strings.setFrom(request, 2, newExpiry);
+  else strings.create(request, newExpiry);
   if (!returnsOldValue) reply.ok();
 }
 
@@ -311,7 +283,7 @@ function set({ store, strings, reply, client: { permissions } }: Context, reques
 function setExpiring(unit: TimeUnit) {
   return ({ store, strings, reply }: Context, request: Request): void => {
     const expiry = positiveExpiryIn(request, 2, unit, store) as { readonly ttl: number };
-    strings.set(request.key(1), request.bytesAt(3), expiry);
+    strings.setFrom(request, 3, expiry);
     reply.ok();
   };
 }
@@ -327,10 +299,8 @@ function getex({ store, strings, reply, client }: Context, request: Request): vo
   if (request.count !== argumentCount) throw syntaxError();
   const expiry = unit === undefined ? undefined : positiveExpiryIn(request, 3, unit, store);
   if (expiry !== undefined) client.permissions.check('delete', key);
-  const value = strings.get(key);
   // Reply before writing, so that the key stays unchanged if the reply exceeds the size limit.
-  reply.bulk(value);
-  if (value === undefined) return;
+  if (!strings.reply(reply, request, 1)) return;
   if (word === 'persist') store.persist(key);
   else if (expiry === PAST) strings.delete(key);
   else if (expiry !== undefined) store.changeExpiry(key, expiry);
@@ -341,27 +311,20 @@ function checkPairs(request: Request): void {
   if (request.count % 2 === 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
 }
 
-/** Reads KEY VALUE KEY VALUE …. */
-function pairsIn(request: Request): readonly [keys: string[], texts: Uint8Array[]] {
-  const keys: string[] = [];
-  const texts: Uint8Array[] = [];
-  for (let i = 1; i < request.count; i += 2) {
-    keys.push(request.key(i));
-    texts.push(request.bytesAt(i + 1));
-  }
-  return [keys, texts];
-}
-
 /** Checks the permission to delete for each key that is not a string, because MSET would delete that key. */
 function checkReplacements({ strings, client }: Context, request: Request): void {
+  if (client.permissions.isAdmin) return;
   for (let i = 1; i < request.count; i += 2) strings.checkReplacement(client.permissions, request.key(i));
 }
 
-/** INCR and its variants. @param amount reads the number to add */
-function add(amount: (request: Request) => bigint) {
-  return ({ strings, reply }: Context, request: Request): void => {
-    const n = amount(request);
-    reply.integer(addTo(strings.number(request.key(1)), n));
+/** INCR and its variants: KEY [AMOUNT] */
+function add(sign: 1 | -1) {
+  return ({ store, strings, reply }: Context, request: Request): void => {
+    const hasAmount = request.count > 2;
+    const n = hasAmount ? request.clamped(2) : 1;
+    const isExact = Math.abs(n) < Number.MAX_SAFE_INTEGER;
+    const sum = isExact ? store.byteKeys.increment(request.keySpan(1), sign * n) : undefined;
+    reply.integer(sum ?? addTo(strings.number(request.key(1)), BigInt(sign) * (hasAmount ? request.bigint(2) : 1n)));
   };
 }
 

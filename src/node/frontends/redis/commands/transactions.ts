@@ -80,7 +80,7 @@ function exec(context: Context): void {
     if (server.refusal !== undefined) throw server.refusal;
     context.store.replica.moment.usesLastRoom = queue.some((request) => mayWrite(context, request));
     checkMemoryFor(context, queue);
-    if ([...watched.values()].some((watch) => watch.hasChanged())) return reply.nullArray();
+    for (const watch of watched.values()) if (watch.hasChanged()) return reply.nullArray();
   } finally {
     client.endTransaction();
   }

@@ -241,6 +241,7 @@ export class Client {
   }
 
   unwatch(): void {
+    if (this.watched.size === 0) return;
     for (const watch of this.watched.values()) watch.end();
     this.watched.clear();
   }

@@ -189,7 +189,7 @@ export class RedisConnection implements ClientConnection, Movable {
     });
     socket.on('end', () => {
       this.#hasInputEnded = true;
-      if (this.#isFinished) this.end();
+      if (this.#isFinished()) this.end();
     });
     socket.on('close', () => server.service.internalErrors.run(() => this.#cleanUp()));
   }
@@ -246,7 +246,7 @@ export class RedisConnection implements ClientConnection, Movable {
       idleMs: this.#turnShare.idleMs ?? Date.now() - this.client.connectedAt,
       isBlocked: this.#blocked !== undefined,
       inputBytes: this.#reader.usedBytes,
-      outputBytes: this.#unsentBytes,
+      outputBytes: this.#unsentBytes(),
     };
   }
 
@@ -258,11 +258,11 @@ export class RedisConnection implements ClientConnection, Movable {
       this.client.usedBytes() +
       blockedBytes +
       (this.placement?.relay?.usedBytes ?? 0) +
-      this.#unsentBytes
+      this.#unsentBytes()
     );
   }
 
-  get #unsentBytes(): number {
+  #unsentBytes(): number {
     return this.#socket.writableLength + this.#output.collectedBytes + this.#ownMessageBytes;
   }
 
@@ -328,14 +328,14 @@ export class RedisConnection implements ClientConnection, Movable {
     messages.respVersion = this.client.respVersion;
     write(messages);
     const message = messages.take();
-    const before = this.#unsentBytes;
+    const before = this.#unsentBytes();
     // The client's own command has caused the message, and its reply comes first.
     if (this.#isWorking) {
       this.#ownMessages.push(Buffer.from(message));
       this.#ownMessageBytes += message.length;
     } else this.#output.sendSoon(message);
     // One PUBLISH can push thousands of messages, one for each pattern, so the budget is checked as they add up.
-    if (Math.floor(this.#unsentBytes / CHECKED_BYTES) > Math.floor(before / CHECKED_BYTES)) this.#host.noteGrowth();
+    if (Math.floor(this.#unsentBytes() / CHECKED_BYTES) > Math.floor(before / CHECKED_BYTES)) this.#host.noteGrowth();
   }
 
   /** Queues the replies so far for sending, followed by the messages that were held back in `#ownMessages`. */
@@ -352,7 +352,7 @@ export class RedisConnection implements ClientConnection, Movable {
    */
   answerWhileBusy(): void {
     const { isAuthenticated, replyMode } = this.client;
-    const isIdle = !this.#isWorking && !this.#mustWait && !this.#isPostponed;
+    const isIdle = !this.#isWorking && !this.#mustWait() && !this.#isPostponed;
     if (!isIdle || !isAuthenticated || replyMode !== 'on' || this.#reader.usedBytes > LARGE_INPUT_BYTES) return;
     const bytes = this.#direct.readNow();
     if (bytes === undefined) return;
@@ -421,7 +421,7 @@ export class RedisConnection implements ClientConnection, Movable {
     if (!this.client.isAuthenticated && this.#reader.usedBytes > MAX_UNAUTHENTICATED_BYTES) return this.destroy();
     if (this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#host.noteGrowth();
     if (this.#socket.destroyed) return;
-    if (!this.#mustWait) this.#workUnlessTurnIsFull();
+    if (!this.#mustWait()) this.#workUnlessTurnIsFull();
     else if (this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#socket.pause();
   }
 
@@ -439,7 +439,7 @@ export class RedisConnection implements ClientConnection, Movable {
   }
 
   /** Whether no request can be executed now. */
-  get #mustWait(): boolean {
+  #mustWait(): boolean {
     return (
       this.#isPaused ||
       this.#isOutputFull ||
@@ -453,7 +453,7 @@ export class RedisConnection implements ClientConnection, Movable {
    * Whether the client has ended its input, and nothing is left to execute. A blocked command counts as finished: its
    * client has left, so it must not pop an element.
    */
-  get #isFinished(): boolean {
+  #isFinished(): boolean {
     const isBlocked = this.#blocked !== undefined || this.#wasBlocked;
     const mayHaveRequestsLeft = this.#isPaused || this.#isOutputFull || this.placement?.isHeld === true;
     return this.#hasInputEnded && (isBlocked || !mayHaveRequestsLeft);
@@ -466,34 +466,35 @@ export class RedisConnection implements ClientConnection, Movable {
 
   /** Executes requests again after one reason to wait has ended, unless another reason remains. */
   #workIfReady(): void {
-    if (!this.#mustWait) this.#work();
-    if (!this.#mustWait || this.#readsWhileBlocked) this.#socket.resume();
+    if (!this.#mustWait()) this.#work();
+    if (!this.#mustWait() || this.#readsWhileBlocked()) this.#socket.resume();
   }
 
   /** Whether a blocked connection reads its socket. Only then does it notice that its client has left. */
-  get #readsWhileBlocked(): boolean {
+  #readsWhileBlocked(): boolean {
     return this.#blocked !== undefined && this.#reader.usedBytes <= LARGE_INPUT_BYTES;
   }
 
   /** Executes requests until no complete request is left, or the client has to wait. */
   #work(): void {
     const { replies, server } = this.#host;
-    server.primaries.checkSuspension();
+    const { clock } = server;
+    const began = clock.restart();
+    server.primaries.checkSuspension(began);
     // Commands read these fields of objects that all connections share, so they are set anew for each batch.
     server.refusal = server.service.refusal;
-    server.hasReadClock = false;
     replies.respVersion = this.client.respVersion;
     replies.checkMemory = this.#checkReplyMemory;
     this.#isWorking = true;
-    this.#turnShare.beginWork();
+    this.#turnShare.beginWork(began);
     this.#turnShare.beginBatch();
     try {
-      while (!this.#mustWait && this.#executeNext()) {
+      while (!this.#mustWait() && this.#executeNext()) {
         const isBatchFull = replies.size >= BATCH_BYTES;
         if (isBatchFull) this.#sendReplies();
-        // A pipeline is not atomic, so it can pause after any command that may have taken long.
-        const mayBeLong = isBatchFull || !this.#reader.request.wasQuick;
-        if (mayBeLong || this.#turnShare.countQuickOperation()) this.#pauseIfSliceUsed();
+        if (isBatchFull || this.#turnShare.countQuickOperation()) clock.read();
+        // A pipeline is not atomic, so it can pause after any command.
+        if (clock.isCurrent && this.#turnShare.renewIfUsedUp(clock.last)) this.#yieldToOthers();
       }
     } catch (error) {
       // Errors of commands have become replies. This is a protocol error or a bug, so the connection ends.
@@ -510,7 +511,7 @@ export class RedisConnection implements ClientConnection, Movable {
     this.#sendReplies();
     if (this.#socket.destroyed) this.#cleanUp();
     else if (this.isEnding) this.#endSocket();
-    else if (this.#isFinished) this.end();
+    else if (this.#isFinished()) this.end();
   }
 
   /** Executes the next request. Returns false if none is complete, or if it must wait. Errors: a `RedisError`. */
@@ -586,6 +587,7 @@ export class RedisConnection implements ClientConnection, Movable {
     // Empty the shared writer, because the woken clients write their replies into it.
     this.#output.sendSoon(replies.take());
     waiting.serve();
+    this.#host.server.clock.read();
     // The other clients have set the shared writer to their own RESP version.
     replies.respVersion = this.client.respVersion;
   }
@@ -612,7 +614,7 @@ export class RedisConnection implements ClientConnection, Movable {
         return false;
       }
       // A copy that is being handed over must not pop. The client is redirected, unless the move is abandoned.
-      if (giveUp === undefined && this.#isBeingRedirected) {
+      if (giveUp === undefined && this.#isBeingRedirected()) {
         cancelRetry?.();
         cancelRetry = access.timers.after(HANDOVER_MS, () => tryReplyAndResume());
         return false;
@@ -656,15 +658,11 @@ export class RedisConnection implements ClientConnection, Movable {
     if (this.#blocked.bytes > LARGE_WAIT_BYTES) this.#host.noteGrowth();
   }
 
-  get #isBeingRedirected(): boolean {
+  #isBeingRedirected(): boolean {
     const { keyspace, server } = this.#context;
     return (
       keyspace !== server.keyspace && (!keyspace.service.isServing || this.client.id <= keyspace.lastRedirectedClient)
     );
-  }
-
-  #pauseIfSliceUsed(): void {
-    if (this.#turnShare.renewIfUsedUp()) this.#yieldToOthers();
   }
 
   /** Pauses this connection until all other clients have been served. */

@@ -2,10 +2,12 @@
  * Reports the commands that execution.ts runs to their observers: monitors, blocked clients, subscribers of keyspace
  * notifications, and the slow log.
  */
-import { type Blocked, changesData, type Command, type Context } from './command.js';
+import { type Blocked, type Command, type Context, hasOneKey, type KeyPositions } from './command.js';
 import type { NamedCommand } from './command-table.js';
 import type { Request } from '../resp/request.js';
 import { keyPositionsIn } from './request-keys.js';
+
+const FIRST_ARGUMENT: readonly number[] = [1];
 
 /** Counts a command for the metrics. A queued one is counted when EXEC runs it. */
 export function countCommand(
@@ -35,12 +37,12 @@ export function showMonitors({ server, client }: Context, command: Command, requ
  */
 export function observeChanges(
   { keyspace }: Context,
-  { name, command }: NamedCommand,
+  { name, command, isWrite }: NamedCommand,
   request: Request,
 ): (() => void) | undefined {
   const { keyEvents, waiting } = keyspace;
-  if (!keyEvents.isEnabled && waiting.count === 0) return undefined;
-  if (command.keys === undefined || !changesData(command)) return undefined;
+  if (!keyEvents.isEnabled && (waiting.count === 0 || command.isQuick === true)) return undefined;
+  if (command.keys === undefined || !isWrite) return undefined;
   const positions = keyPositionsIn(request, command.keys);
   const keys = positions.map((i) => request.key(i));
   const noteEvents = keyEvents.isEnabled ? keyEvents.observe(name, request, positions) : undefined;
@@ -71,12 +73,11 @@ export function withObservedChanges(
 /** Adds a command that has just ended to the slow log, if it was slow. */
 export function noteDuration(
   { client, server }: Context,
-  { name, code, command }: NamedCommand,
+  { code, command }: NamedCommand,
   request: Request,
   ms: number,
 ): void {
   const { slowLog } = server.service;
-  server.statistics.of(name).ms += ms;
   if (ms < slowLog.thresholdMs && !slowLog.timesSmallWrites) return;
   const keyPosition = command.keys?.first ?? 0;
   const hasKey = keyPosition > 0 && keyPosition < request.count;
@@ -84,15 +85,12 @@ export function noteDuration(
 }
 
 /** Counts the keys of a read as hits or misses, and remembers them for a client that caches them. */
-export function noteReads(
-  { server, store, client }: Context,
-  { command, isWrite }: NamedCommand,
-  request: Request,
-): void {
-  if (isWrite || command.keys === undefined || command.effects === undefined || command.isNeverQueued === true) return;
-  for (const i of keyPositionsIn(request, command.keys)) {
-    const key = request.key(i);
-    server.statistics.countLookup(store.type(key) !== undefined);
-    server.tracking.noteRead(client, key);
+export function noteReads({ server, store, client }: Context, command: Command, request: Request): void {
+  const { statistics, tracking } = server;
+  const isCounted = command.countsLookups === true;
+  if (isCounted && tracking.clientCount === 0) return;
+  for (const i of hasOneKey(command) ? FIRST_ARGUMENT : keyPositionsIn(request, command.keys as KeyPositions)) {
+    if (!isCounted) statistics.countLookup(store.byteKeys.has(request.keySpan(i)));
+    if (tracking.clientCount > 0) tracking.noteRead(client, request.key(i));
   }
 }

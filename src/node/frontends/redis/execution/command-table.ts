@@ -64,10 +64,40 @@ export interface NamedCommand {
   /** Identifies the command in the metrics and the slow log. */
   readonly code: number;
   readonly isWrite: boolean;
+  /** Whether the command only reads the keys among its arguments. */
+  readonly readsKeys: boolean;
+  readonly mayDelete: boolean;
 }
 
 function named(name: string, command: Command): NamedCommand {
-  return { name, command, code: operationCode('redis', name), isWrite: changesData(command) };
+  const { effects, keys, isNeverQueued } = command;
+  const isWrite = changesData(command);
+  const readsKeys = !isWrite && keys !== undefined && effects !== undefined && isNeverQueued !== true;
+  const mayDelete = effects?.includes('delete') === true;
+  return { name, command, code: operationCode('redis', name), isWrite, readsKeys, mayDelete };
+}
+
+/** Gives all commands the same hidden class. Otherwise each read of a field is megamorphic under a mixed load. */
+function withAllFields(command: Command): Command {
+  return {
+    arity: command.arity,
+    keys: command.keys,
+    effects: command.effects,
+    coversAllKeys: command.coversAllKeys,
+    addsItems: command.addsItems,
+    isQuick: command.isQuick,
+    countsLookups: command.countsLookups,
+    allowsAnonymous: command.allowsAnonymous,
+    isAlwaysServed: command.isAlwaysServed,
+    isAdministrative: command.isAdministrative,
+    isNeverQueued: command.isNeverQueued,
+    mustRunAlone: command.mustRunAlone,
+    isForSubscribers: command.isForSubscribers,
+    subcommands: command.subcommands,
+    mergeNote: command.mergeNote,
+    isReady: command.isReady,
+    run: command.run,
+  } satisfies Record<keyof Command, unknown> as Command;
 }
 
 /** Longer names belong to no command. */
@@ -78,14 +108,18 @@ const CAPITAL_A = 0x41;
 const CAPITAL_Z = 0x5a;
 
 /** All commands by name. */
-export const COMMANDS: ReadonlyMap<string, Command> = new Map(Object.values(FAMILIES).flatMap(Object.entries<Command>));
+export const COMMANDS: ReadonlyMap<string, Command> = new Map(
+  Object.values(FAMILIES)
+    .flatMap(Object.entries<Command>)
+    .map(([name, command]) => [name, withAllFields(command)]),
+);
 
 /** The commands by the hash of their name. No two of them have the same hash: a test checks it. */
 const BY_HASH = new Map<number, NamedCommand>();
 for (const [name, command] of COMMANDS) BY_HASH.set(hashOf(Buffer.from(name), 0, name.length), named(name, command));
 
 /** The result of the last lookup. Clients often repeat a command, which then needs no hash. */
-let lastFound: NamedCommand = named('get', STRINGS.get as Command);
+let lastFound: NamedCommand = named('get', COMMANDS.get('get') as Command);
 
 /** The command that a request names; undefined if there is none. Creates no string. */
 export function findCommand(request: Request): NamedCommand | undefined {
@@ -104,7 +138,7 @@ export function findCommand(request: Request): NamedCommand | undefined {
 export function findSubcommand({ name, command }: NamedCommand, request: Request): NamedCommand | undefined {
   const word = request.word(1);
   const found = subcommandOf(command, word);
-  return found && named(`${name}|${word}`, found);
+  return found && named(`${name}|${word}`, withAllFields(found));
 }
 
 /** A hash of the bytes in [start, end) that ignores the case of letters. */

@@ -139,6 +139,10 @@ export interface Command {
   readonly coversAllKeys?: true;
   /** Whether the command writes each item among its arguments, as SADD does. It then runs within `addItems`. */
   readonly addsItems?: true;
+  /** Whether the command usually takes under a microsecond, and wakes no blocked client. Few of its calls are timed. */
+  readonly isQuick?: true;
+  /** Whether the command counts its hits and misses, which saves looking up its keys again. */
+  readonly countsLookups?: true;
   /** Whether a client can use the command before it has authenticated. */
   readonly allowsAnonymous?: true;
   /** Whether the node replies although it is joining its cluster or stopping. */
@@ -161,15 +165,10 @@ export interface Command {
   /** Whether the command can begin. Until then, its connection repeats the request in each turn. */
   isReady?(this: void, context: Context): boolean;
   /**
-   * The fast path: executes the most frequent form of the command without creating strings. Returns false if it has
-   * changed nothing and written no reply; then `run` is called. Errors: as `run`.
-   */
-  runQuickly?(this: void, context: Context, request: Request): boolean;
-  /**
    * Writes one reply, or throws a `RedisError` or `MerganserError`. Returns `Blocked` instead if the command may wait
    * for other clients.
    */
-  run(context: Context, request: Request): Blocked | undefined | void;
+  run(this: void, context: Context, request: Request): Blocked | undefined | void;
 }
 
 /** The arity of a command with `count` or more arguments. It is negative, as in the reply to COMMAND. */

@@ -16,19 +16,25 @@ import {
   showMonitors,
   withObservedChanges,
 } from './command-observers.js';
-import { acceptsCount, type Blocked, type Context } from './command.js';
+import { acceptsCount, type Blocked, type Command, type Context } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
 import { addItems, checkMaxMemory } from './full-memory.js';
 import { isLackOfRoom, RedisError, textOfError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { checkPermissions } from './request-keys.js';
+import type { Client } from '../connections/client.js';
 
 /** An error reply quotes at most this many characters of the request. */
 const MAX_QUOTED_CHARACTERS = 128;
 /** The error for an unknown command quotes at most this many arguments. */
 const MAX_QUOTED_ARGUMENTS = 20;
-/** The reply for a missing string is shorter than that for any value. */
-const MAX_NULL_BYTES = 5;
+/** One in this many calls of a quick command is timed. */
+const SAMPLED_CALLS = 61;
+/** A quick command is always timed if it has handled more bytes, or changed more cells. */
+const QUICK_BYTES = 16 << 10;
+const QUICK_WRITES = 8;
+/** A slower sample does not stand for the other calls. */
+const MAX_QUICK_MS = 0.005;
 
 /** The outcome of a request that has had no effect, and must be repeated in a later turn. */
 export const NOT_READY = 'not ready';
@@ -48,7 +54,6 @@ export function execute(
   let named: NamedCommand | undefined;
   // The database that the client has chosen with SELECT is a prefix of its keys in the store.
   request.keyPrefix = client.keyPrefix;
-  request.wasQuick = false;
   try {
     named = commandOf(request);
     checkClientState(context, named, request);
@@ -57,41 +62,37 @@ export function execute(
     if (context.route !== undefined && !context.route.enter(command, request)) return NOT_READY;
     const isQueued = client.queue !== undefined && command.isNeverQueued !== true;
     if (!isQueued && command.isReady?.(context) === false) return NOT_READY;
-    const isPlain = allowsFastPath(context);
-    if (!isPlain || command.runQuickly === undefined) {
-      checkPermissions(client.permissions, command, request);
-      checkMaxMemory(context, request);
-    }
+    if (!isAlwaysAllowed(client, named)) checkPermissions(client.permissions, command, request);
+    checkMaxMemory(context, request);
     isAccepted = !isQueued;
     if (!isRepeated) {
       countCommand(context, named, request);
       showMonitors(context, command, request);
     }
-    if (isPlain && command.runQuickly?.(context, request) === true) {
-      if (!named.isWrite) server.statistics.countLookup(reply.size - replyStart > MAX_NULL_BYTES);
-      request.wasQuick = true;
-      return undefined;
-    }
-    if (!isQueued) return runObserved(context, named, request);
+    if (!isQueued) return runTimed(context, named, request);
     if (command.mustRunAlone === true) throw new RedisError('ERR Command not allowed inside a transaction');
     client.enqueue(request);
+    server.clock.isCurrent = false;
     reply.status('QUEUED');
   } catch (error) {
     reply.truncate(replyStart);
     if (named !== undefined) {
       auditCommand(context, named, error);
-      server.statistics.of(named.name)[isAccepted ? 'failed' : 'rejected']++;
+      server.statistics.of(named)[isAccepted ? 'failed' : 'rejected']++;
     }
     // As in Redis, a request that fails to be queued makes EXEC refuse the whole transaction.
     if (client.queue !== undefined && named?.command.isNeverQueued !== true) client.markTransactionFailed();
     replyError(context, error);
+    server.clock.read();
   }
   return undefined;
 }
 
 /** Executes a command of a transaction or script. These cannot wait, so a command that would block times out. */
 export function executeNested(context: Context, request: Request): void {
-  const { store } = context;
+  const { store, server } = context;
+  // The time since the last command belongs to the script.
+  if (context.client.isInScript) server.clock.isCurrent = false;
   // After a write, a refusal would leave the work half done, so it may use the headroom (full-memory.ts).
   const outcome = store.replica.moment.hasWritten
     ? store.withReplicationMemoryLimit(() => execute(context, request))
@@ -100,46 +101,68 @@ export function executeNested(context: Context, request: Request): void {
   outcome?.replyTimeout();
 }
 
-/** Runs a command that has passed all checks. At its end, reports its changes, its duration and its audit entry. */
-function runObserved(context: Context, named: NamedCommand, request: Request): Blocked | undefined {
-  const { command } = named;
-  const { client, keyspace, server, store } = context;
-  const isTracked = server.tracking.clientCount > 0 && command.effects !== undefined;
-  if (isTracked) server.tracking.report(keyspace);
-  const began = performance.now();
+/** Whether the client's permissions allow the command with any keys. */
+function isAlwaysAllowed({ permissions, database }: Client, { command, mayDelete }: NamedCommand): boolean {
+  return (
+    permissions.isAdmin ||
+    (permissions.mayUseAllKeys && database === 0 && !mayDelete && command.isAdministrative !== true)
+  );
+}
+
+/** Runs a command that has passed all checks, under a stopped clock, and measures its duration. */
+function runTimed(context: Context, named: NamedCommand, request: Request): Blocked | undefined {
+  const { client, keyspace, server, store, reply } = context;
+  const { clock, tracking } = server;
+  const { replica } = store;
+  const isTracked = tracking.clientCount > 0 && named.command.effects !== undefined;
+  if (isTracked) tracking.report(keyspace);
+  const outcomes = server.statistics.of(named);
+  const isTimed =
+    named.command.isQuick !== true ||
+    outcomes.untimed >= SAMPLED_CALLS - 1 ||
+    server.service.slowLog.timesSmallWrites ||
+    request.usedBytes > QUICK_BYTES ||
+    replica.overlay !== undefined ||
+    replica.diskBytes > 0;
+  const began = isTimed && !clock.isCurrent ? clock.read() : clock.last;
+  const replyStart = reply.size;
+  const { dot } = store;
+  const outer = replica.moment.begin(clock.wallTime);
+  clock.isCurrent = false;
   try {
-    return store.replica.moment.run(() => {
-      const noteChanges = observeChanges(context, named, request);
-      const blocked =
-        command.addsItems === true
-          ? addItems(store, request.count, request.usedBytes, () => command.run(context, request))
-          : command.run(context, request);
-      noteReads(context, named, request);
-      if (blocked === undefined) {
-        auditCommand(context, named);
-        noteChanges?.();
-        return undefined;
-      }
-      // The connection reuses the request object.
-      const waiting = withObservedChanges(blocked, context, named, request.copy());
-      return attempt(context, waiting) ? undefined : waiting;
-    });
+    return runObserved(context, named, request);
   } finally {
-    if (isTracked) server.tracking.report(keyspace, client);
-    noteDuration(context, named, request, performance.now() - began);
+    const time = replica.moment.end(outer);
+    // The time of a long script is stale, even if its last command has just read the monotonic clock.
+    clock.wallTime = named.command.isReady === undefined ? time : 0;
+    if (isTracked) tracking.report(keyspace, client);
+    if (isTimed || reply.size - replyStart > QUICK_BYTES || store.dot - dot > QUICK_WRITES) {
+      const ms = clock.read() - began;
+      outcomes.ms += ms + outcomes.untimed * Math.min(ms, MAX_QUICK_MS);
+      outcomes.untimed = 0;
+      noteDuration(context, named, request, ms);
+    } else outcomes.untimed++;
   }
 }
 
-/** Whether `runQuickly` may be used. It skips queueing, permissions, `maxmemory`, notifications and the slow log. */
-function allowsFastPath({ client, server }: Context): boolean {
-  return (
-    client.queue === undefined &&
-    client.permissions.mayUseAllKeys &&
-    server.settings.maxMemory === 0 &&
-    !server.keyEvents.isEnabled &&
-    server.tracking.clientCount === 0 &&
-    !server.service.slowLog.timesSmallWrites
-  );
+/** Runs a command, and reports its reads, its changes and its audit entry. */
+function runObserved(context: Context, named: NamedCommand, request: Request): Blocked | undefined {
+  const { command } = named;
+  const noteChanges = observeChanges(context, named, request);
+  const blocked = command.addsItems === true ? runAdding(context, command, request) : command.run(context, request);
+  if (named.readsKeys) noteReads(context, command, request);
+  if (blocked === undefined) {
+    auditCommand(context, named);
+    noteChanges?.();
+    return undefined;
+  }
+  // The connection reuses the request object.
+  const waiting = withObservedChanges(blocked, context, named, request.copy());
+  return attempt(context, waiting) ? undefined : waiting;
+}
+
+function runAdding(context: Context, command: Command, request: Request): ReturnType<Command['run']> {
+  return addItems(context.store, request.count, request.usedBytes, () => command.run(context, request));
 }
 
 /** Tries to complete a blocked command. Returns whether it has replied, possibly with an error. */

@@ -42,7 +42,7 @@ export function checkKeys(request: Request, step = 1): void {
 export function mayWrite({ commands }: Context, request: Request): boolean {
   const name = request.word(0);
   const parent = commands.get(name);
-  const command = subcommandOf(parent, request.word(1)) ?? parent;
+  const command = parent?.subcommands === undefined ? parent : (subcommandOf(parent, request.word(1)) ?? parent);
   return ['eval', 'evalsha', 'fcall'].includes(name) || (command !== undefined && changesData(command));
 }
 

@@ -47,6 +47,8 @@ export function expiryIn(request: Request, i: number, unit: TimeUnit, store: Eng
 
 /** Converts argument `i` to milliseconds. Errors: ERR if it is no integer, or the expiry would overflow 64 bits. */
 function millisecondsIn(request: Request, i: number, unit: TimeUnit): number {
+  const usual = request.clamped(i) * unit.ms;
+  if (Math.abs(usual) < Number.MAX_SAFE_INTEGER) return usual;
   const time = Number(request.bigint(i, NOT_INTEGER)) * unit.ms;
   const origin = unit.isAbsolute ? 0 : Date.now();
   // A Unix time in milliseconds is exempt from the check. Every 64-bit integer is valid there, but `Number` rounds the

@@ -19,7 +19,7 @@
 import { withoutMark } from '../../../../base/databases.js';
 import { compareUnescaped, EMPTY_NAME, FIRST_ESCAPE, unescaped } from '../../../../base/escaped-bytes.js';
 import { compareUtf16 } from '../../../../base/text-order.js';
-import { decodeShort, fromUtf8, isUtf8, utf8 } from '../../../../base/text.js';
+import { fromUtf8, isUtf8, utf8 } from '../../../../base/text.js';
 
 /** The first UTF-16 unit of all these private characters. A text without this unit contains none of them. */
 const PRIVATE_SURROGATE = '\udbff';
@@ -27,6 +27,8 @@ const SURROGATE = /[\ud800-\udfff]/;
 const PRIVATE_CHARACTER = /[\u{10fe00}-\u{10ff0f}]/u;
 
 const UNDERSCORE = 0x5f;
+/** Scratch arrays by length. For short texts they are twice as fast as the native decoder. */
+const CHARACTER_CODES: readonly number[][] = Array.from({ length: 28 }, (_, length) => Array.from({ length }, () => 0));
 
 /** The name of a key, an element or a field in the store. */
 export function nameOf(bytes: Buffer, start: number, end: number): string {
@@ -34,13 +36,18 @@ export function nameOf(bytes: Buffer, start: number, end: number): string {
   let allBits = 0;
   for (let i = start; i < end; i++) allBits |= bytes[i] as number;
   const isAscii = allBits < 128;
-  // `decodeShort` is a faster decoder for up to 12 bytes, and returns undefined for more.
-  const text = isAscii
-    ? (decodeShort(bytes, start, end) ?? bytes.toString('latin1', start, end))
-    : validText(bytes.subarray(start, end));
+  const text = isAscii ? latin1Of(bytes, start, end) : validText(bytes.subarray(start, end));
   if (text === undefined) return escapedName(bytes.subarray(start, end));
   const isReserved = text.charCodeAt(0) === 0 || text === '__proto__';
   return isReserved ? escapeOf(bytes[start] as number) + text.slice(1) : text;
+}
+
+/** One character for each byte. */
+export function latin1Of(bytes: Buffer, start: number, end: number): string {
+  if (end - start >= CHARACTER_CODES.length) return bytes.toString('latin1', start, end);
+  const codes = CHARACTER_CODES[end - start] as number[];
+  for (let i = 0; i < codes.length; i++) codes[i] = bytes[start + i] as number;
+  return String.fromCharCode.apply(null, codes);
 }
 
 /** A quick test that these bytes need no conversion. It is conservative: false for all non-ASCII names, for example. */

@@ -70,7 +70,7 @@ export class MessageOutbox {
 
   /** Appends a message to the log, unless there are no receivers. Errors: those of a write to the store. */
   send(message: Message): void {
-    if (!this.#hasReceivers) return;
+    if (!this.#hasReceivers()) return;
     const log = this.#log;
     try {
       log.append(message);
@@ -155,7 +155,7 @@ export class MessageOutbox {
   }
 
   /** Whether `#receivers` would return any node. Avoids building that list, because it runs for every message. */
-  get #hasReceivers(): boolean {
+  #hasReceivers(): boolean {
     const { subscribers } = this.#logs;
     const count = subscribers.count();
     return count > 1 || (count === 1 && !subscribers.has(this.#node));

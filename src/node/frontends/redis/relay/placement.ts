@@ -77,7 +77,7 @@ export class Placement {
   /** Whether a blocked command may still take effect here. */
   allows(request: Request): boolean {
     this.#primaries.checkSuspension();
-    return this.#placeOf(request) === 'here' && !this.#isRedirected;
+    return this.#placeOf(request) === 'here' && !this.#isRedirected();
   }
 
   hold(): void {
@@ -91,13 +91,13 @@ export class Placement {
     const connection = this.#connection;
     if (client.connection.isEnding || this.#socket.destroyed) return;
     if (this.relay !== undefined) {
-      const place = this.#placeOfPort;
+      const place = this.#placeOfPort();
       const isElsewhere = typeof place === 'string' || !('path' in place) || place.path.at(-1) !== this.#target;
       if (this.#primaries.isLeaving || (place !== 'wait' && isElsewhere)) this.relay.recall();
       return;
     }
     const place = this.#placeOf(connection.nextRequest);
-    if (this.#isRedirected)
+    if (this.#isRedirected())
       for (const [key, watch] of client.watched) {
         watch.end();
         client.watched.set(key, MOVED_WATCH);
@@ -128,7 +128,7 @@ export class Placement {
   #move(path: readonly string[]): void {
     const { client, server } = this.#context;
     // A client relies on its shares and its cache for as long as its connection lasts, so it must end with them.
-    if (this.#hasLocalState) return client.connection.end();
+    if (this.#hasLocalState()) return client.connection.end();
     const session = encodeSession(this.#context);
     if (this.#guest !== undefined) return this.#guest.sendHome(session, this.#connection.vacate());
     const tunnel = this.#primaries.neighbours.open(path);
@@ -146,23 +146,23 @@ export class Placement {
   }
 
   /** With partitions, clients of the global port are not relayed to the primary region, but get MOVED. */
-  get #isRedirected(): boolean {
+  #isRedirected(): boolean {
     return this.#context.route !== undefined && !this.#primaries.isInPrimaryRegion;
   }
 
-  get #hasLocalState(): boolean {
+  #hasLocalState(): boolean {
     const { client, server } = this.#context;
     return client.hasSharesAt(server.service) || server.tracking.involves(client);
   }
 
-  get #placeOfPort(): Place {
+  #placeOfPort(): Place {
     return this.#context.client.port === 'global' ? this.#primaries.global : this.#primaries.regional;
   }
 
   /** @param request undefined for an idle connection */
   #placeOf(request: Request | undefined): Place | 'home' {
     const { client, server } = this.#context;
-    const place = this.#placeOfPort;
+    const place = this.#placeOfPort();
     if (this.#guest !== undefined) {
       const { state } = this.#primaries.election;
       if (this.#guest.isRecalled || this.#runsAtHome(request)) return 'home';
@@ -201,7 +201,7 @@ export class Placement {
     if (request === undefined || !(client.readsLocally || isMemorySetting(request))) return false;
     const isBound = client.queue !== undefined || client.watched.size > 0 || client.isSubscribed;
     const named = findCommand(request);
-    if (named === undefined || isBound || this.#hasLocalState || server.monitors.has(client)) return false;
+    if (named === undefined || isBound || this.#hasLocalState() || server.monitors.has(client)) return false;
     const { name, command } = findSubcommand(named, request) ?? named;
     const isRead = command.effects?.includes('read') === true && !changesData(command) && !NO_READS.test(name);
     return isRead || isMemorySetting(request) || ALSO_READS.test(name);

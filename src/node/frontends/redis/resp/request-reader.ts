@@ -175,33 +175,38 @@ export class RequestReader {
   }
 
   /**
-   * The fast path: reads a complete array with up to 9 arguments of up to 99 bytes, as most requests are. Returns false
-   * for anything else; then `#readArray` or `#readLine` reads the request and reports its errors.
+   * The fast path: reads a complete array with up to 99 arguments below 100 kB. Returns false for anything else; then `#readArray`
+   * or `#readLine` reads the request and reports its errors.
    */
   #tryReadShort(): boolean {
     const bytes = this.#bytes;
     const { request } = this;
     const { starts, ends } = request;
     const base = this.#at;
-    const lastArgumentStart = bytes.length - MIN_ARGUMENT_BYTES;
-    // The first line has four bytes: `*`, one digit, CR and LF.
-    let at = base + 4;
-    if (at > lastArgumentStart || bytes[base] !== STAR) return false;
-    const count = (bytes[base + 1] as number) - ZERO;
-    if (count < 1 || count > 9 || bytes[base + 2] !== CR || bytes[base + 3] !== LF) return false;
+    const size = bytes.length;
+    if (base + 4 + MIN_ARGUMENT_BYTES > size || bytes[base] !== STAR) return false;
+    let count = (bytes[base + 1] as number) - ZERO;
+    if (count < 1 || count > 9) return false;
+    let at = base + 2;
+    const second = (bytes[at] as number) - ZERO;
+    if (second >= 0 && second <= 9) {
+      count = 10 * count + second;
+      at++;
+    }
+    if (!isLineEnd(bytes, at)) return false;
+    at += 2;
     for (let i = 0; i < count; i++) {
-      // Each argument is `$`, one or two digits, CRLF, the content and CRLF.
-      if (at > lastArgumentStart || bytes[at] !== DOLLAR) return false;
+      // Each argument is `$`, its length, CRLF, the content and CRLF.
+      if (at + MIN_ARGUMENT_BYTES > size || bytes[at] !== DOLLAR) return false;
       let length = (bytes[at + 1] as number) - ZERO;
       if (length < 0 || length > 9) return false;
-      at += 2;
-      if (bytes[at] !== CR) {
-        const digit = (bytes[at++] as number) - ZERO;
-        if (digit < 0 || digit > 9) return false;
+      for (at += 2; bytes[at] !== CR; at++) {
+        const digit = (bytes[at] as number) - ZERO;
+        if (digit < 0 || digit > 9 || length === 0 || length > 9999 || at + 1 === size) return false;
         length = length * 10 + digit;
       }
       const end = at + 2 + length;
-      if (end + 2 > bytes.length || !isLineEnd(bytes, at) || !isLineEnd(bytes, end)) return false;
+      if (end + 2 > size || bytes[at + 1] !== LF || !isLineEnd(bytes, end)) return false;
       starts[i] = at + 2 - base;
       ends[i] = end - base;
       at = end + 2;

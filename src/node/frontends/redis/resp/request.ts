@@ -4,7 +4,7 @@
  * the store needs one.
  *
  * Reading an argument that the request lacks throws a syntax error, so a command need not check that an option is
- * followed by its value. Only `start`, `end` and `isPlainKey` skip this check, because the fast paths call them.
+ * followed by its value. Only `start` and `end` skip this check, because the fast paths call them.
  *
  * The reader of a connection reuses one `Request`, so it is valid only until the next request is read; `copy` returns
  * one that stays valid.
@@ -33,9 +33,14 @@ const ARGUMENT_BYTES = 16;
 
 const MARKS: readonly Span[] = Array.from({ length: DATABASES }, (_, database) => spanOf(markOf(database)));
 
+const NO_BYTES = Buffer.alloc(0);
+/** A direct-mapped cache for `word`. The few words in use then need neither decoding nor hashing. */
+const WORDS: string[] = Array.from({ length: 256 }, () => '');
+const CACHED_WORD = /^[ -~]{1,40}$/;
+
 export class Request {
   /** The received bytes. The connection's reader sets this field and the next four for each request. */
-  bytes: Buffer = Buffer.alloc(0);
+  bytes: Buffer = NO_BYTES;
   /** The position in `bytes` to which `starts` and `ends` are relative. */
   base = 0;
   /** Number of arguments, with the name of the command. */
@@ -45,8 +50,6 @@ export class Request {
   readonly ends: number[] = [];
   /** The prefix that the store gives the keys of the client's database (base/databases.ts); empty for database 0. */
   keyPrefix = '';
-  /** Whether the fast path of the command (`runQuickly`) has executed the request. */
-  wasQuick = false;
 
   /** Approximate memory of a copy, in bytes. */
   get usedBytes(): number {
@@ -102,7 +105,15 @@ export class Request {
 
   /** An argument that names an option or a subcommand, in lower case; empty if the request has no argument `i`. */
   word(i: number): string {
-    return i < this.count ? this.text(i).toLowerCase() : '';
+    if (i >= this.count) return '';
+    const { bytes, start, end } = this.span(i);
+    if (start === end) return '';
+    const hash = 31 * (bytes[start] as number) + 7 * (bytes[(start + end) >> 1] as number) + (bytes[end - 1] as number);
+    const place = (hash + end - start) % WORDS.length;
+    if (this.is(i, WORDS[place] as string)) return WORDS[place] as string;
+    const word = this.text(i).toLowerCase();
+    if (CACHED_WORD.test(word)) WORDS[place] = word;
+    return word;
   }
 
   /** Whether `word(i)` is this ASCII word. Creates no string. */
@@ -134,11 +145,6 @@ export class Request {
   /** A key in the client's database, as the store names it. */
   key(i: number): string {
     return this.keyPrefix === '' ? this.name(i) : this.keyPrefix + this.name(i);
-  }
-
-  /** Whether the argument needs neither a prefix nor escapes, so that its bytes are the key in the store. */
-  isPlainKey(i: number): boolean {
-    return this.keyPrefix === '' && isPlainName(this.bytes, this.start(i), this.end(i));
   }
 
   /** Where an argument begins in `bytes`. */
@@ -222,7 +228,8 @@ export class Request {
   copy(): Request {
     const copy = new Request();
     const end = this.ends[this.count - 1] ?? 0;
-    copy.bytes = Buffer.from(this.bytes.subarray(this.base, this.base + end));
+    copy.bytes = Buffer.allocUnsafe(end);
+    copySpan({ bytes: this.bytes, start: this.base, end: this.base + end }, copy.bytes, 0);
     copy.keyPrefix = this.keyPrefix;
     copy.#appendPositions(this, 0, this.count);
     return copy;

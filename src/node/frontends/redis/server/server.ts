@@ -19,6 +19,7 @@ import type { Primaries } from '../../../primary/primaries.js';
 import { Sentinel } from './sentinel.js';
 import { Statistics } from './statistics.js';
 import { Tracking } from './tracking.js';
+import { CommandClock } from '../execution/command-clock.js';
 
 export class Server {
   /** Gives access to the rest of the node: the store, access control, scheduling and logs. */
@@ -44,10 +45,7 @@ export class Server {
   readonly startedAt: number = Date.now();
   /** The reason why the node serves no clients now. A connection updates this before it executes requests. */
   refusal: MerganserError | undefined;
-  /**
-   * Whether a SET in the current batch of requests has read the wall clock. Later ones in the batch reuse that time.
-   */
-  hasReadClock = false;
+  readonly clock: CommandClock = new CommandClock();
   /** The node's own store. With partitions, it has no keys, and only commands without keys run in it. */
   readonly keyspace: Keyspace;
   /** Undefined without partitions. */

@@ -2,8 +2,10 @@
 import type { Recorder } from '../../../service/recorder.js';
 
 interface Outcomes {
-  /** The time of the calls that did not take the fast path, which reads no clock. */
+  /** For a quick command, this is estimated from a sample. */
   ms: number;
+  /** The calls since the last one that was timed. */
+  untimed: number;
   rejected: number;
   failed: number;
 }
@@ -17,6 +19,7 @@ export class Statistics {
   readonly #earlierHits: number;
   readonly #earlierMisses: number;
   readonly #outcomes = new Map<string, Outcomes>();
+  readonly #byCode: (Outcomes | undefined)[] = [];
 
   constructor(recorder: Recorder) {
     this.#recorder = recorder;
@@ -38,9 +41,14 @@ export class Statistics {
     return this.#recorder.misses - this.#earlierMisses;
   }
 
-  of(command: string): Outcomes {
+  of({ name, code }: { readonly name: string; readonly code: number }): Outcomes {
+    while (this.#byCode.length <= code) this.#byCode.push(undefined);
+    return (this.#byCode[code] ??= this.#named(name));
+  }
+
+  #named(command: string): Outcomes {
     let outcomes = this.#outcomes.get(command);
-    if (outcomes === undefined) this.#outcomes.set(command, (outcomes = { ms: 0, rejected: 0, failed: 0 }));
+    if (outcomes === undefined) this.#outcomes.set(command, (outcomes = { ms: 0, untimed: 0, rejected: 0, failed: 0 }));
     return outcomes;
   }
 
@@ -50,7 +58,7 @@ export class Statistics {
     const lines: Record<string, string> = {};
     for (const name of new Set([...totals.keys(), ...this.#outcomes.keys()])) {
       const calls = (totals.get(name) ?? 0) - (this.#earlierCalls.get(name) ?? 0);
-      const { ms, rejected, failed } = this.of(name);
+      const { ms, rejected, failed } = this.#named(name);
       if (calls + rejected === 0) continue;
       const time = `usec=${Math.round(1000 * ms)},usec_per_call=${((1000 * ms) / Math.max(1, calls)).toFixed(2)}`;
       lines[`cmdstat_${name}`] = `calls=${calls},${time},rejected_calls=${rejected},failed_calls=${failed}`;

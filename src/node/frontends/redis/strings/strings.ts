@@ -9,17 +9,24 @@
  * value, GET returns it as JSON text.
  */
 import { LARGE_BYTES } from '../../../../base/encoded-items.js';
-import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
+import { MAX_VALUE_BYTES, SMALL_KEY_BYTES, SMALL_VALUE_BYTES } from '../../../../base/limits.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
 import type { Permissions } from '../../../access/permissions.js';
 import { type StoredNumber, textOfCount } from './increments.js';
 import { wrongType } from '../resp/redis-error.js';
-import { bytesOf, storedValueOf, type Text, textOf } from './stored-text.js';
+import { bytesOf, type Text, textOf } from './stored-text.js';
 import { contentOf, encodedEdit } from './string-edits.js';
 import { isInteger } from '../../../../crdt/register-sums.js';
+import { isUtf8 } from 'node:buffer';
+import { decodeSpan, type Span, spanOf } from '../../../../base/span.js';
+import { NO_CELL } from '../../../../store/cells.js';
+import type { ReplyWriter } from '../resp/reply-writer.js';
+import type { Request } from '../resp/request.js';
 
 const MAX_INTEGER_CHARACTERS = 20;
+/** Longer values are checked and copied by native code, which needs a view of them. */
+const SHORT_BYTES = 64;
 
 /** Whether a key of this type of the store is a string for Redis. */
 export function isString(type: string | undefined): boolean {
@@ -40,6 +47,20 @@ export class Strings {
     if (type === 'register') return textOf(this.#store.register(key).getInSteps());
     if (type === 'counter') return textOfCount(this.#store.counter(key).value(), this.#store, key);
     throw wrongType();
+  }
+
+  /**
+   * Replies with the value of the key in argument `i`. Returns whether the key exists. Errors: WRONGTYPE.
+   * @param skipsOtherTypes whether to reply with null instead of that error
+   */
+  reply(reply: ReplyWriter, request: Request, i: number, skipsOtherTypes = false): boolean {
+    const { byteKeys, replica } = this.#store;
+    const cell = byteKeys.find(request.keySpan(i));
+    const value = cell === NO_CELL ? undefined : byteKeys.stringIn(cell);
+    if (value !== undefined) reply.bulkPart(value.bytes, value.start, value.end);
+    else if (cell === NO_CELL || (skipsOtherTypes && !isString(replica.type(cell).name))) reply.null();
+    else reply.bulk(byteKeys.countIn(cell)?.toString() ?? this.get(request.key(i)));
+    return cell !== NO_CELL;
   }
 
   /** Like `get`, but a long value stays encoded; `textOf` converts it. */
@@ -63,25 +84,42 @@ export class Strings {
 
   /** Replaces a key of any type. Without an expiry, the new value does not expire. Errors: those of the store. */
   set(key: string, value: Uint8Array, expiry?: ExpiryOptions): void {
-    if (this.#hasOtherType(key)) this.setAll([key], [value], expiry);
-    else this.#store.register(key).set(storedValueOf(value), expiry);
+    this.#set(spanOf(key), spanOf(value), expiry);
   }
 
-  /** Like `set`, for all keys or none. */
-  setAll(keys: readonly string[], values: readonly Uint8Array[], expiry?: ExpiryOptions): void {
+  /** Like `set`, for the key in argument 1 of a request. */
+  setFrom(request: Request, valueAt: number, expiry?: ExpiryOptions): void {
+    this.#set(request.keySpan(1), valueIn(request, valueAt), expiry);
+  }
+
+  #set(key: Span, value: Span, expiry: ExpiryOptions | undefined): void {
+    if (!this.#store.byteKeys.set(key, value, isText(value), expiry)) this.#replaceAtomically(key, value, expiry);
+  }
+
+  #replaceAtomically(key: Span, value: Span, expiry: ExpiryOptions | undefined): void {
+    this.#store.withCheckedMemory(() => this.#store.transaction(() => this.#replace(key, value, expiry)));
+  }
+
+  #replace(key: Span, value: Span, expiry?: ExpiryOptions): void {
+    if (this.#store.byteKeys.set(key, value, isText(value), expiry)) return;
+    const name = decodeSpan(key);
+    this.delete(name);
+    if (!this.#store.byteKeys.set(key, value, isText(value), expiry)) throw wrongType();
+  }
+
+  /** Sets all pairs of KEY VALUE … or none. The caller must have admitted them (`addItems`). */
+  setPairs(request: Request): void {
+    let mayFail = false;
+    for (let i = 1; i < request.count && !mayFail; i += 2) {
+      const key = request.keySpan(i);
+      const isLarge = key.end - key.start > SMALL_KEY_BYTES || request.length(i + 1) > SMALL_VALUE_BYTES / 2;
+      mayFail = isLarge || this.#store.byteKeys.hasOtherType(key);
+    }
     const write = (): void => {
-      for (const [i, key] of keys.entries()) {
-        if (this.#hasOtherType(key)) this.delete(key);
-        this.#store.register(key).set(storedValueOf(values[i] as Uint8Array), expiry);
-      }
+      for (let i = 1; i < request.count; i += 2) this.#replace(request.keySpan(i), valueIn(request, i + 1));
     };
-    this.#store.withCheckedMemory(() => this.#store.transaction(write));
-  }
-
-  /** Whether the key exists as anything but a register. Regions may have created it with several types. */
-  #hasOtherType(key: string): boolean {
-    const type = this.#store.type(key);
-    return type === 'register' ? this.#store.replica.conflicts.has(key) : type !== undefined;
+    if (mayFail) this.#store.transaction(write);
+    else write();
   }
 
   /**
@@ -101,7 +139,8 @@ export class Strings {
    */
   setKeepingExpiry(key: string, value: Uint8Array): void {
     const isLong = value.length >= LARGE_BYTES && value.length <= MAX_VALUE_BYTES;
-    if (isLong && !this.#hasOtherType(key)) this.#store.register(key).set(encodedEdit(value), this.expiryOf(key));
+    if (isLong && !this.#store.byteKeys.hasOtherType(spanOf(key)))
+      this.#store.register(key).set(encodedEdit(value), this.expiryOf(key));
     else this.set(key, value, this.expiryOf(key));
   }
 
@@ -112,9 +151,10 @@ export class Strings {
   }
 
   /** Sets a key because it is absent. If regions do that at once with an integer, the increments of all of them count. */
-  create(key: string, value: Uint8Array, expiry?: ExpiryOptions): void {
-    const text = value.length <= MAX_INTEGER_CHARACTERS ? bytesOf(value).toString() : '';
-    if (!isInteger(text) || !this.#store.numbers.initialize(key, text, expiry)) this.set(key, value, expiry);
+  create(request: Request, expiry?: ExpiryOptions): void {
+    const text = request.length(2) <= MAX_INTEGER_CHARACTERS ? request.text(2) : '';
+    if (!isInteger(text) || !this.#store.numbers.initialize(request.key(1), text, expiry))
+      this.setFrom(request, 2, expiry);
   }
 
   /** Errors: WRONGTYPE. */
@@ -131,4 +171,15 @@ export class Strings {
       replace: (sum) => this.setKeepingExpiry(key, sum),
     };
   }
+}
+
+function valueIn(request: Request, i: number): Span {
+  return request.length(i) > SHORT_BYTES ? spanOf(request.bytesAt(i)) : request.span(i);
+}
+
+function isText({ bytes, start, end }: Span): boolean {
+  if (end - start === bytes.length) return isUtf8(bytes);
+  let bits = 0;
+  for (let i = start; i < end; i++) bits |= bytes[i] as number;
+  return bits < 128 || isUtf8(bytes.subarray(start, end));
 }
