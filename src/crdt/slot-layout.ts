@@ -35,10 +35,14 @@ export const HOME: number = 2 ** 30;
 /** The NEXT of a home slot that is not in use. */
 export const VACANT = -1;
 
-/** The segments with the records of all cells, as two views of the same bytes. */
+/** The segments with the records of all cells, as two views of the same bytes (store/paging/page-table.ts). */
 export interface CellRecords {
   readonly words: Int32Array[];
   readonly values: Float64Array[];
+  /** The position of a cell's record in the segments. Valid until the next safe point, or until a cell is dropped. */
+  addressOf(cell: number): number;
+  /** A safe point: may pack cells that were not used lately, which invalidates their pool slots and references. */
+  packIfDue(): void;
 }
 export const RECORD_WORDS = 16;
 /** A segment has 2^RECORDS_BITS records. */
@@ -56,9 +60,9 @@ export const HOME_WORD = 3;
 /** The offset of the home slot's value in a record, in units of Float64: the words 6 and 7. */
 export const HOME_VALUE = 3;
 
-/** The index of the first word of a cell's record in its segment. */
-export function recordAt(cell: number): number {
-  return FRONT_WORDS + (cell & RECORDS_MASK) * RECORD_WORDS;
+/** The index of the first word of a record in its segment. */
+export function recordAt(address: number): number {
+  return FRONT_WORDS + (address & RECORDS_MASK) * RECORD_WORDS;
 }
 
 // The pool.
@@ -73,20 +77,18 @@ const GROUP_VALUE_WORDS = GROUP_SLOTS * WORDS_PER_VALUE;
 const GROUP_WORDS = GROUP_VALUE_WORDS + GROUP_SLOTS * WORDS_PER_SLOT;
 const GROUP_FLOATS = GROUP_WORDS / WORDS_PER_VALUE;
 
-/** The index of a slot's value among the Float64 of its segment. */
+/** The index of a pool slot's value among the Float64 of its segment. */
 export function valueIndex(slot: number): number {
-  if (slot >= HOME) return (FRONT_WORDS + (slot & RECORDS_MASK) * RECORD_WORDS) / WORDS_PER_VALUE + HOME_VALUE;
   return ((slot & POOL_MASK) >>> GROUP_BITS) * GROUP_FLOATS + (slot & GROUP_MASK);
 }
 
-/** The index of a slot's first word in its segment. */
+/** The index of a pool slot's first word in its segment. */
 export function wordIndex(slot: number): number {
-  if (slot >= HOME) return FRONT_WORDS + (slot & RECORDS_MASK) * RECORD_WORDS + HOME_WORD;
   return ((slot & POOL_MASK) >>> GROUP_BITS) * GROUP_WORDS + GROUP_VALUE_WORDS + (slot & GROUP_MASK) * WORDS_PER_SLOT;
 }
 
 /** The first slot of a cell's state, from the cell's record. */
 export function headIn(records: CellRecords, cell: number): number {
-  const segment = records.words[cell >>> RECORDS_BITS] as Int32Array;
-  return segment[recordAt(cell) + HEAD] as number;
+  const address = records.addressOf(cell);
+  return (records.words[address >>> RECORDS_BITS] as Int32Array)[recordAt(address) + HEAD] as number;
 }

@@ -43,8 +43,11 @@ import {
   DOT,
   headIn,
   HOME,
+  HOME_VALUE,
+  HOME_WORD,
   NEXT,
   POOL_BITS,
+  recordAt,
   RECORDS_BITS,
   SLOT_BYTES,
   VACANT,
@@ -92,6 +95,8 @@ export const FIRST_BLOCK: number = TWO_32;
 const scratchWriter = new Writer();
 /** Scratch space for `prefetchValues`. Its length limits the number of cells per call. */
 const PREFETCHED = new Float64Array(16);
+
+const NO_RECORDS: CellRecords = { words: [], values: [], addressOf: () => 0, packIfDue: () => undefined };
 
 export class Slots {
   readonly actors: ActorTable;
@@ -148,12 +153,14 @@ export class Slots {
   #firstNeverUsed = 1;
   /** Head of the free list of pool slots, which are linked through NEXT. */
   #firstFree = NO_SLOT;
+  /** The second result of `#wordsOf` and `#valuesOf`: the index of the slot in the segment. */
+  #at = 0;
 
   /** @param records the records of the cells; absent for states without cells, such as those of a frame */
   constructor(actors: ActorTable, records?: CellRecords) {
     this.actors = actors;
     this.arena = new ByteArena(/* isTemporary */ records === undefined);
-    this.#records = records ?? { words: [], values: [] };
+    this.#records = records ?? NO_RECORDS;
     this.#addSegment(new ArrayBuffer(FIRST_SEGMENT_BYTES));
   }
 
@@ -190,33 +197,33 @@ export class Slots {
   }
 
   value(slot: number): number {
-    return this.#valuesOf(slot)[valueIndex(slot)] as number;
+    return this.#valuesOf(slot)[this.#at] as number;
   }
 
   setValue(slot: number, value: number): void {
-    this.#valuesOf(slot)[valueIndex(slot)] = value;
+    this.#valuesOf(slot)[this.#at] = value;
   }
 
   dot(slot: number): number {
     const words = this.#wordsOf(slot);
-    const at = wordIndex(slot);
+    const at = this.#at;
     return ((words[at + DOT] as number) >>> 0) + ((words[at + ACTOR] as number) >>> KIND_BITS) * TWO_32;
   }
 
   setDot(slot: number, dot: number): void {
     const words = this.#wordsOf(slot);
-    const at = wordIndex(slot);
+    const at = this.#at;
     words[at + DOT] = dot | 0;
     words[at + ACTOR] = ((dot / TWO_32) << KIND_BITS) | ((words[at + ACTOR] as number) & KIND_MASK);
   }
 
   /** The kind of the slot: the number of its actor, that number plus BASE, or CELL. */
   actor(slot: number): number {
-    return (this.#wordsOf(slot)[wordIndex(slot) + ACTOR] as number) & KIND_MASK;
+    return (this.#wordsOf(slot)[this.#at + ACTOR] as number) & KIND_MASK;
   }
 
   next(slot: number): number {
-    return this.#wordsOf(slot)[wordIndex(slot) + NEXT] as number;
+    return this.#wordsOf(slot)[this.#at + NEXT] as number;
   }
 
   /**
@@ -226,9 +233,11 @@ export class Slots {
    */
   soleBlock(head: number): number {
     if (head < HOME) return NO_BLOCK;
-    const segment = (head - HOME) >>> RECORDS_BITS;
-    if ((this.#records.words[segment] as Int32Array)[wordIndex(head) + NEXT] !== NO_SLOT) return NO_BLOCK;
-    const value = (this.#records.values[segment] as Float64Array)[valueIndex(head)] as number;
+    const address = this.#records.addressOf(head - HOME);
+    const segment = address >>> RECORDS_BITS;
+    const at = recordAt(address);
+    if ((this.#records.words[segment] as Int32Array)[at + HOME_WORD + NEXT] !== NO_SLOT) return NO_BLOCK;
+    const value = (this.#records.values[segment] as Float64Array)[(at >>> 1) + HOME_VALUE] as number;
     return value >= FIRST_BLOCK ? value : NO_BLOCK;
   }
 
@@ -248,10 +257,10 @@ export class Slots {
    */
   rewrite(slot: number, actor: number, dot: number, bytes: Uint8Array, start: number, length: number): boolean {
     const words = this.#wordsOf(slot);
-    const at = wordIndex(slot);
+    const at = this.#at;
     if (((words[at + ACTOR] as number) & KIND_MASK) !== actor) return false;
     const values = this.#valuesOf(slot);
-    const index = valueIndex(slot);
+    const index = this.#at;
     values[index] = this.arena.replace(values[index] as number, bytes, start, length, this.owner);
     words[at + DOT] = dot | 0;
     words[at + ACTOR] = ((dot / TWO_32) << KIND_BITS) | actor;
@@ -360,10 +369,11 @@ export class Slots {
   }
 
   /**
-   * Compacts a part of the arena if released values have left many gaps. Must be called only between changes of
-   * cells, because references change.
+   * Packs idle cells, and compacts a part of the arena if released values have left many gaps. Must be called only
+   * between changes of cells, because references change.
    */
   compact(): void {
+    this.#records.packIfDue();
     if (this.arena.needsCompaction) this.arena.compact(this.#relocate);
   }
 
@@ -438,29 +448,37 @@ export class Slots {
 
   /** The segment with the Int32 fields of a slot. */
   #wordsOf(slot: number): Int32Array {
-    const segment =
-      slot >= HOME ? this.#records.words[(slot - HOME) >>> RECORDS_BITS] : this.#poolWords[slot >>> POOL_BITS];
-    return segment as Int32Array;
+    if (slot < HOME) {
+      this.#at = wordIndex(slot);
+      return this.#poolWords[slot >>> POOL_BITS] as Int32Array;
+    }
+    const address = this.#records.addressOf(slot - HOME);
+    this.#at = recordAt(address) + HOME_WORD;
+    return this.#records.words[address >>> RECORDS_BITS] as Int32Array;
   }
 
   /** The segment with the value of a slot. */
   #valuesOf(slot: number): Float64Array {
-    const segment =
-      slot >= HOME ? this.#records.values[(slot - HOME) >>> RECORDS_BITS] : this.#poolValues[slot >>> POOL_BITS];
-    return segment as Float64Array;
+    if (slot < HOME) {
+      this.#at = valueIndex(slot);
+      return this.#poolValues[slot >>> POOL_BITS] as Float64Array;
+    }
+    const address = this.#records.addressOf(slot - HOME);
+    this.#at = (recordAt(address) >>> 1) + HOME_VALUE;
+    return this.#records.values[address >>> RECORDS_BITS] as Float64Array;
   }
 
   #write(slot: number, actor: number, dot: number, value: number, next: number): void {
     const words = this.#wordsOf(slot);
-    const at = wordIndex(slot);
+    const at = this.#at;
     words[at + DOT] = dot | 0;
     words[at + ACTOR] = ((dot / TWO_32) << KIND_BITS) | actor;
     words[at + NEXT] = next;
-    this.#valuesOf(slot)[valueIndex(slot)] = value;
+    this.#valuesOf(slot)[this.#at] = value;
   }
 
   #setNext(slot: number, next: number): void {
-    this.#wordsOf(slot)[wordIndex(slot) + NEXT] = next;
+    this.#wordsOf(slot)[this.#at + NEXT] = next;
   }
 
   /** Allocates a slot from the pool. */

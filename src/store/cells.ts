@@ -21,8 +21,8 @@
  * All other cells are found through one hash index (indexes/key-index.ts). The hash covers the name but not the type,
  * so a look-up also encounters cells of other types under the same name.
  *
- * Records lie in arrays of equal size, the *segments*. The record of a cell begins at the word `recordAt(cell)` of the
- * segment `cell >>> RECORDS_BITS`.
+ * Records lie in arrays of equal size, the *segments*, at the address that the page table gives (paging/page-table.ts).
+ * Idle elements and fields are packed, and are unpacked when their address is needed.
  *
  * A look-up takes two calls: `encode` writes the name into a buffer, and `find` compares it with the names of cells.
  * The buffer is an implicit argument of `find`, `create` and `cellsNamed`, and `rival` is a second result of `find`.
@@ -47,9 +47,7 @@ import { ByteArena, referenceTo } from '../crdt/byte-arena.js';
 import type { Relocate } from '../crdt/relocation.js';
 import {
   ACTOR,
-  type CellRecords,
   DOT,
-  FRONT_WORDS,
   HEAD,
   HOME,
   HOME_VALUE,
@@ -77,6 +75,7 @@ import {
 } from './indexes/adjacent-children.js';
 import { beginHash, finishHash, FREE_ENTRY, type HashRange, hashWord, KeyIndex } from './indexes/key-index.js';
 import { LONG_NAME, LongNames } from './long-names.js';
+import { PAGE_BITS, PAGE_MASK, PageTable, type RecordMemory } from './paging/page-table.js';
 
 /** No cell has this number: the result of a search that finds none. */
 export const NO_CELL: number = 0;
@@ -106,32 +105,25 @@ export const NEEDS_CHECK: number = CONTESTED | EXPIRES;
 
 /** Fields of a record, in Int32 words. META contains the key length, the tag and the flags. */
 export const META = 0;
-const FEED_ENTRY = 1;
-const KEY = 8;
+export const FEED_ENTRY = 1;
+export const KEY = 8;
 /** The number of KEY words in a record. A word has 4 bytes. */
 const INLINE_WORDS = RECORD_WORDS - KEY;
 /** A longer name keeps only INLINE_WORDS - 1 words in the record. The last word then holds the address of its tail. */
-const TAIL = KEY + INLINE_WORDS - 1;
+export const TAIL: number = KEY + INLINE_WORDS - 1;
 /**
  * Scratch arrays for `Cells.name`, one for each length of a short name. Building a string from an array of character
  * codes is more than twice as fast as the UTF-8 decoder.
  */
 const CHARACTER_CODES: readonly number[][] = Array.from({ length: 48 }, (_, length) => Array.from({ length }, () => 0));
-/** Records are allocated in segments of SEGMENT_CELLS. The first segment begins with FIRST_CELLS, and grows. */
-const SEGMENT_CELLS = 1 << RECORDS_BITS;
-const FIRST_CELLS = 32;
-/** A table that allocates ahead (cell-group.ts) takes a whole segment when it outgrows this capacity. */
-const AHEAD_CELLS = 128;
 /** The bit offsets of the length and the tag in META. */
-const LENGTH_SHIFT = 16;
+export const LENGTH_SHIFT = 16;
 const TAG_SHIFT = 8;
 /** The bits of META that must match for two cells to have the same name. */
 const NAME_BITS = (0xffff << LENGTH_SHIFT) | CHILD;
 const TAG_BITS = 0xff << TAG_SHIFT;
 /** No type has this tag. */
 const NO_TAG = 0;
-
-type RecordMemory = new (bytes: number) => ArrayBufferLike;
 
 export class Cells {
   /** Handles remember the cells of their keys. When this number rises, they must look up the keys again. */
@@ -143,22 +135,18 @@ export class Cells {
   /** The encoded name, which `find`, `create` and `cellsNamed` refer to. */
   readonly #nameBuffer = new NameBuffer();
   /** The cell records. They are public because crdt/slots.ts reads and writes the home slots in them. */
-  readonly records: CellRecords = { words: [], values: [] };
+  readonly records: PageTable;
   /** The segments of the records, as Int32 words, and the same memory as Float64 values. */
-  #segments = this.records.words;
-  #values = this.records.values;
-  /** Number of records in all segments, used or not. */
-  #capacity = 0;
+  readonly #segments: Int32Array[];
+  readonly #values: Float64Array[];
   /** The first cell number that was never used. */
   #end = 1;
   /** The free list: numbers of dropped cells, which `#allocate` reuses. */
-  readonly #free = new FreeCells(this.records, () => this.#newMemory(SEGMENT_CELLS));
+  readonly #free: FreeCells;
   /** Number of children that are in the directory of their parent, and not in the hash index. */
   #adjacentCount = 0;
   /** Number of cells that can still be created. */
   room: number;
-  readonly #bufferClass: RecordMemory;
-  readonly #allocatesAhead: boolean;
   /** The arena for the tails. It names each tail by a *reference*: one number that packs its length and its address. */
   readonly #tails = new ByteArena();
   readonly #longNames = new LongNames();
@@ -169,7 +157,7 @@ export class Cells {
    * returns the new reference, and `| 0` extracts its address.
    */
   readonly #relocateTail: Relocate = (cell, address, move) => {
-    this.#setWord(cell, TAIL, move(referenceTo(address, tailBytes(this.keyLength(cell)))) | 0);
+    this.records.setWord(cell, TAIL, move(referenceTo(address, tailBytes(this.keyLength(cell)))) | 0);
     return true;
   };
   readonly #index: KeyIndex;
@@ -179,9 +167,17 @@ export class Cells {
    */
   prefetchSink = 0;
 
-  /** @param memory the buffer class in which the records are allocated; `#newMemory` explains the default */
+  /**
+   * @param memory the buffer class of the records. The default is shared although no other thread reads it, because
+   *   that triggers no garbage collection. With ordinary buffers, V8 collects the whole heap after every 20 MB or so,
+   *   which takes a tenth of the time of creating cells. But V8 does not count shared memory, so the owner must report
+   *   `recordBytes` to the memory limit
+   */
   constructor(maxCells: number = MAX_CELLS, memory: RecordMemory = SharedArrayBuffer, group?: CellGroup) {
-    this.#allocatesAhead = group?.allocatesAhead === true;
+    this.records = new PageTable(memory, group?.allocatesAhead === true);
+    this.#segments = this.records.words;
+    this.#values = this.records.values;
+    this.#free = new FreeCells(this.records);
     this.#index = new KeyIndex(
       {
         prefetch: (cells, from, to) => this.#prefetchListed(cells, from, to),
@@ -189,9 +185,7 @@ export class Cells {
       },
       /* splitsInPlace */ group !== undefined,
     );
-    this.#bufferClass = memory;
     this.room = maxCells;
-    this.#addSegment(FIRST_CELLS);
     assert(new Uint8Array(Int32Array.of(1).buffer)[0] === 1, 'keys are kept in little-endian words');
   }
 
@@ -250,10 +244,11 @@ export class Cells {
    * @param nameBits the result of `nameBitsOf`
    */
   #findInParent(tag: number, nameBits: number, parent: number): number {
-    const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
+    const address = this.records.addressOf(parent);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
     // `candidates` is a bit set: bit n means that the cell `parent + n` may have the name.
     for (
-      let candidates = adjacentWithHash(segment, recordAt(parent), this.#nameBuffer.hash);
+      let candidates = adjacentWithHash(segment, recordAt(address), this.#nameBuffer.hash);
       candidates !== 0;
       candidates = withoutLowestBit(candidates)
     ) {
@@ -262,7 +257,7 @@ export class Cells {
       if (tagOfName === tag) return cell;
       if (tagOfName !== NO_TAG) this.rival = cell;
     }
-    return mayHaveIndexedChildren(segment, recordAt(parent)) ? this.#findIndexed(tag, nameBits) : NO_CELL;
+    return mayHaveIndexedChildren(segment, recordAt(address)) ? this.#findIndexed(tag, nameBits) : NO_CELL;
   }
 
   /** `find` in the hash index. */
@@ -276,13 +271,18 @@ export class Cells {
       const entry = entries[at] as number;
       if (entry === FREE_ENTRY) return NO_CELL;
       // An entry holds a cell number and a few bits of the hash (the fingerprint), which rule out most other names.
-      if (KeyIndex.matches(entry, fingerprint)) {
+      if (KeyIndex.matches(entry, fingerprint) && this.#mayHaveHash(KeyIndex.cellOf(entry), hash)) {
         const cell = KeyIndex.cellOf(entry);
         const tagOfName = this.#tagIfNamed(cell, nameBits);
         if (tagOfName === tag) return cell;
         if (tagOfName !== NO_TAG) this.rival = cell;
       }
     }
+  }
+
+  /** Spares a fault when a fingerprint matches by chance. */
+  #mayHaveHash(cell: number, hash: number): boolean {
+    return !this.records.isPacked(cell) || this.records.packed.hash(cell) === (hash | 0);
   }
 
   /** The cell of a key with this type, or NO_CELL. Encodes the name, and sets `rival`. */
@@ -317,8 +317,9 @@ export class Cells {
   findChild(guess: number, tag: number, name: ChildName, parent: number): number {
     const { length, words } = name;
     if (guess > 0 && guess < this.#end && length <= INLINE_WORDS * 4) {
-      const segment = this.#segments[guess >>> RECORDS_BITS] as Int32Array;
-      const base = recordAt(guess);
+      const address = this.records.addressOf(guess);
+      const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+      const base = recordAt(address);
       // XOR gives 0 for equal words, so `differences` stays 0 only if META, the parent and the name all match.
       const expected = (length << LENGTH_SHIFT) | (tag << TAG_SHIFT) | CHILD;
       let differences = ((segment[base + META] as number) & (NAME_BITS | TAG_BITS)) ^ expected;
@@ -347,7 +348,7 @@ export class Cells {
     for (let at = KeyIndex.startOf(hash, capacity); ; at = KeyIndex.after(at, capacity)) {
       const entry = entries[at] as number;
       if (entry === FREE_ENTRY) return sole;
-      if (!KeyIndex.matches(entry, fingerprint)) continue;
+      if (!KeyIndex.matches(entry, fingerprint) || !this.#mayHaveHash(KeyIndex.cellOf(entry), hash)) continue;
       const cell = KeyIndex.cellOf(entry);
       this.#prefetchConsecutive(cell, 1 + following);
       const tagOfName = this.#tagIfNamed(cell, nameBits);
@@ -361,10 +362,11 @@ export class Cells {
 
   /** Prefetches `count` records, starting with the cell `first`. Stops at the end of the segment. */
   #prefetchConsecutive(first: number, count: number): void {
-    const segment = this.#segments[first >>> RECORDS_BITS] as Int32Array;
-    const end = Math.min(recordAt(first) + count * RECORD_WORDS, segment.length);
+    const address = this.records.addressOf(first);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const end = Math.min(recordAt(address) + count * RECORD_WORDS, segment.length);
     let sum = 0;
-    for (let at = recordAt(first); at < end; at += RECORD_WORDS) sum ^= segment[at] as number;
+    for (let at = recordAt(address); at < end; at += RECORD_WORDS) sum ^= segment[at] as number;
     this.prefetchSink = sum;
   }
 
@@ -375,24 +377,26 @@ export class Cells {
     const nameBits = nameBitsOf(length, parent);
     const cells: number[] = [];
     if (parent !== NO_PARENT) {
-      const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
+      const address = this.records.addressOf(parent);
+      const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
       // As in `#findInParent`, bit n of `candidates` stands for the cell `parent + n`.
       for (
-        let candidates = adjacentWithHash(segment, recordAt(parent), hash);
+        let candidates = adjacentWithHash(segment, recordAt(address), hash);
         candidates !== 0;
         candidates = withoutLowestBit(candidates)
       ) {
         const cell = parent + lowestBit(candidates);
         if (cell < this.#end && this.#tagIfNamed(cell, nameBits) !== NO_TAG) cells.push(cell);
       }
-      if (!mayHaveIndexedChildren(segment, recordAt(parent))) return cells;
+      if (!mayHaveIndexedChildren(segment, recordAt(address))) return cells;
     }
     const fingerprint = KeyIndex.fingerprint(hash);
     const capacity = entries.length;
     for (let at = KeyIndex.startOf(hash, capacity); entries[at] !== FREE_ENTRY; at = KeyIndex.after(at, capacity)) {
       const entry = entries[at] as number;
       const cell = KeyIndex.cellOf(entry);
-      if (KeyIndex.matches(entry, fingerprint) && this.#tagIfNamed(cell, nameBits) !== NO_TAG) cells.push(cell);
+      if (!KeyIndex.matches(entry, fingerprint) || !this.#mayHaveHash(cell, hash)) continue;
+      if (this.#tagIfNamed(cell, nameBits) !== NO_TAG) cells.push(cell);
     }
     return cells;
   }
@@ -403,8 +407,9 @@ export class Cells {
     this.room--;
     assert(hasRoom, 'the caller checks the capacity before it creates cells');
     const cell = this.#allocate();
-    const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
-    const base = recordAt(cell);
+    const address = this.records.addressOf(cell);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(address);
     segment[base + META] = nameBitsOf(length, parent) | (tag << TAG_SHIFT) | flags;
     segment[base + FEED_ENTRY] = 0;
     segment[base + HEAD] = NO_SLOT;
@@ -433,11 +438,28 @@ export class Cells {
     return reference | 0;
   }
 
+  /** Moves the tail of a cell that is being packed into `words`. */
+  takeTail(cell: number, words: Int32Array): void {
+    const tail = this.records.word(cell, TAIL);
+    const stored = this.#tails.segmentOf(tail).words;
+    const first = firstWordOf(tail);
+    for (let i = 0, end = tailBytes(this.keyLength(cell)) / 4; i < end; i++) words[i] = stored[first + i] as number;
+    this.#tails.release(tail >>> 0);
+  }
+
+  restoreTail(cell: number, words: Int32Array): void {
+    this.records.setWord(cell, TAIL, this.#tails.storeWords(words, 0, tailBytes(this.keyLength(cell)), cell) | 0);
+  }
+
+  compactTails(): void {
+    if (this.#tails.needsCompaction) this.#tails.compact(this.#relocateTail);
+  }
+
   /** Frees the tail of a cell. Also compacts the arena a little, so that it shrinks as long names are dropped. */
   #releaseTail(cell: number): void {
     if (this.keyLength(cell) >= LONG_NAME) return this.#longNames.delete(cell);
-    this.#tails.release(this.#word(cell, TAIL) >>> 0);
-    if (this.#tails.needsCompaction) this.#tails.compact(this.#relocateTail);
+    this.#tails.release(this.records.word(cell, TAIL) >>> 0);
+    this.compactTails();
   }
 
   /**
@@ -445,8 +467,10 @@ export class Cells {
    * hash index. The name buffer must still hold the child's name.
    */
   #indexChild(cell: number, parent: number): void {
-    const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
-    const base = recordAt(parent);
+    this.records.paging?.noteChild(cell);
+    const address = this.records.addressOf(parent);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(address);
     assert(segment[base + HOME_WORD + NEXT] === VACANT, 'a cell with children has no state');
     if (isAdjacent(parent, cell)) {
       addAdjacent(segment, base, cell - parent, this.#nameBuffer.hash);
@@ -457,9 +481,16 @@ export class Cells {
     }
   }
 
+  /** Whether the cell is in the hash index, and not in the directory of its parent. */
+  isIndexed(cell: number): boolean {
+    const parent = this.parent(cell);
+    return parent === NO_PARENT || !isAdjacent(parent, cell);
+  }
+
   /** Whether the children of a cell are exactly the `count` cells after it. Reads only the cell's own record. */
   hasOnlyNextChildren(parent: number, count: number): boolean {
-    return areOnlyAdjacent(this.#segments[parent >>> RECORDS_BITS] as Int32Array, recordAt(parent), count);
+    const address = this.records.addressOf(parent);
+    return areOnlyAdjacent(this.#segments[address >>> RECORDS_BITS] as Int32Array, recordAt(address), count);
   }
 
   /**
@@ -479,11 +510,12 @@ export class Cells {
     this.room++;
     const parent = this.parent(cell);
     if (parent !== NO_PARENT && isAdjacent(parent, cell)) {
-      removeAdjacent(this.#segments[parent >>> RECORDS_BITS] as Int32Array, recordAt(parent), cell - parent);
+      const address = this.records.addressOf(parent);
+      removeAdjacent(this.#segments[address >>> RECORDS_BITS] as Int32Array, recordAt(address), cell - parent);
       this.#adjacentCount--;
     } else this.#index.remove(this.hashOf(cell), cell);
     if (this.keyLength(cell) > INLINE_WORDS * 4) this.#releaseTail(cell);
-    this.#setWord(cell, META, 0);
+    this.records.setWord(cell, META, 0);
     this.#free.add(cell);
   }
 
@@ -496,13 +528,14 @@ export class Cells {
    *   - the new sum is within ±`limit`
    */
   incrementInRecord(cell: number, actor: number, dot: number, n: number, limit: number, obstacles: number): boolean {
-    const words = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
-    const base = recordAt(cell);
+    const address = this.records.addressOf(cell);
+    const words = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(address);
     if (((words[base + META] as number) & (LIVE | obstacles)) !== LIVE) return false;
     // `HOME + cell` is the number of the home slot. The low 16 bits of its ACTOR word are the actor.
     if (words[base + HEAD] !== HOME + cell) return false;
     if (((words[base + HOME_WORD + ACTOR] as number) & 0xffff) !== actor) return false;
-    const values = this.#values[cell >>> RECORDS_BITS] as Float64Array;
+    const values = this.#values[address >>> RECORDS_BITS] as Float64Array;
     // `base` counts Int32 words, so halve it to index the Float64 view.
     const sum = (values[(base >>> 1) + HOME_VALUE] as number) + n;
     if (sum > limit || sum < -limit) return false;
@@ -515,20 +548,21 @@ export class Cells {
 
   /** The first slot of the cell's state; NO_SLOT if the state is empty. */
   head(cell: number): number {
-    return (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + HEAD] as number;
+    return this.records.word(cell, HEAD);
   }
 
   setHead(cell: number, head: number): void {
-    (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + HEAD] = head;
+    this.records.setWord(cell, HEAD, head);
   }
 
   /** The cell's entry in the changes feed (changes.ts); 0 if it has none. */
   feedEntry(cell: number): number {
-    return ((this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + FEED_ENTRY] as number) >>> 0;
+    return this.records.peek(cell, FEED_ENTRY) >>> 0;
   }
 
   setFeedEntry(cell: number, entry: number): void {
-    (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + FEED_ENTRY] = entry;
+    if (this.records.isPacked(cell)) this.records.packed.setFeedEntry(cell, entry);
+    else this.records.setWord(cell, FEED_ENTRY, entry);
   }
 
   tag(cell: number): number {
@@ -561,7 +595,7 @@ export class Cells {
 
   setFlag(cell: number, flag: number, on: boolean): void {
     const meta = this.#meta(cell);
-    this.#setWord(cell, META, on ? meta | flag : meta & ~flag);
+    this.records.setWord(cell, META, on ? meta | flag : meta & ~flag);
   }
 
   isChild(cell: number): boolean {
@@ -576,16 +610,17 @@ export class Cells {
 
   /** The parent cell, or NO_PARENT. */
   parent(cell: number): number {
-    const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
-    const base = recordAt(cell);
+    const address = this.records.addressOf(cell);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(address);
     return ((segment[base + META] as number) & CHILD) === 0 ? NO_PARENT : (segment[base + KEY] as number);
   }
 
   /** Word `i` of the encoded name, little-endian. Word 0 of a child is the number of its parent. */
   keyWord(cell: number, i: number): number {
-    if (i < INLINE_WORDS - 1 || this.keyLength(cell) <= INLINE_WORDS * 4) return this.#word(cell, KEY + i);
+    if (i < INLINE_WORDS - 1 || this.keyLength(cell) <= INLINE_WORDS * 4) return this.records.word(cell, KEY + i);
     if (this.#meta(cell) >>> LENGTH_SHIFT === LONG_NAME) return this.#longNames.get(cell).words[i] as number;
-    const tail = this.#word(cell, TAIL);
+    const tail = this.records.word(cell, TAIL);
     return this.#tails.segmentOf(tail).words[firstWordOf(tail) + i - (INLINE_WORDS - 1)] as number;
   }
 
@@ -601,20 +636,21 @@ export class Cells {
     return true;
   }
 
-  /** The name without the parent number. The result may be a view, which is only valid while the cell exists. */
+  /** The name without the parent number. It must not be changed. */
   keyBytes(cell: number): Uint8Array {
     const parentBytes = this.isChild(cell) ? PARENT_BYTES : 0;
     const length = this.keyLength(cell) - parentBytes;
-    const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
-    const start = (recordAt(cell) + KEY) * 4 + parentBytes;
-    if (length + parentBytes <= INLINE_WORDS * 4) return new Uint8Array(segment.buffer, start, length);
     if (length + parentBytes >= LONG_NAME)
       return new Uint8Array(this.#longNames.get(cell).words.buffer, parentBytes, length);
-    // Joins the part in the record and the tail.
+    // A copy, because records move.
     const bytes = new Uint8Array(length);
-    const inlineBytes = (INLINE_WORDS - 1) * 4 - parentBytes;
-    bytes.set(new Uint8Array(segment.buffer, start, inlineBytes));
-    bytes.set(this.#tails.view(referenceTo(this.#word(cell, TAIL), length - inlineBytes)), inlineBytes);
+    const inlineBytes = length + parentBytes <= INLINE_WORDS * 4 ? length : (INLINE_WORDS - 1) * 4 - parentBytes;
+    for (let i = 0, word = 0; i < inlineBytes; i++, word >>= 8) {
+      if ((i & 3) === 0) word = this.records.word(cell, KEY + ((parentBytes + i) >>> 2));
+      bytes[i] = word;
+    }
+    if (inlineBytes < length)
+      bytes.set(this.#tails.view(referenceTo(this.records.word(cell, TAIL), length - inlineBytes)), inlineBytes);
     return bytes;
   }
 
@@ -623,9 +659,10 @@ export class Cells {
     const length = this.keyLength(cell);
     if (length > INLINE_WORDS * 4) return w.bytes(this.keyBytes(cell));
     const parentBytes = this.isChild(cell) ? PARENT_BYTES : 0;
-    const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
+    const address = this.records.addressOf(cell);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
     // The byte offset of the name in the segment.
-    const first = (recordAt(cell) + KEY) * 4 + parentBytes;
+    const first = (recordAt(address) + KEY) * 4 + parentBytes;
     const at = w.extend(1 + length - parentBytes);
     const { buffer } = w;
     // A length byte, then the name. Each byte is shifted out of its little-endian word.
@@ -660,7 +697,10 @@ export class Cells {
 
   /** Visits every cell, or those with numbers in [from, to). */
   forEach(visit: (cell: number) => void, from: number = 1, to: number = this.#end): void {
-    for (let cell = from; cell < Math.min(to, this.#end); cell++) if (this.#meta(cell) !== 0) visit(cell);
+    for (let cell = from; cell < Math.min(to, this.#end); cell++) {
+      this.records.packIfDue();
+      if (this.#meta(cell) !== 0) visit(cell);
+    }
   }
 
   /** Memory outside the heap in bytes: records, keys and index. */
@@ -670,25 +710,16 @@ export class Cells {
 
   /** Memory of the records in bytes, which V8 does not count as external memory if it is shared. */
   get recordBytes(): number {
-    const records = this.#allocatesAhead ? this.#end : this.#capacity;
-    return (records - this.#free.releasedCount) * RECORD_WORDS * 4;
+    return this.records.bytes;
   }
 
   /** The part of `recordBytes` that belongs to dropped cells, and will be reused. */
   get reusableBytes(): number {
-    return this.#free.count * RECORD_WORDS * 4;
+    return (this.#free.count - (this.records.paging?.packed.freeCells ?? 0)) * RECORD_WORDS * 4;
   }
 
   #meta(cell: number): number {
-    return (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + META] as number;
-  }
-
-  #setWord(cell: number, field: number, value: number): void {
-    (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + field] = value;
-  }
-
-  #word(cell: number, field: number): number {
-    return (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + field] as number;
+    return this.records.peek(cell, META);
   }
 
   /**
@@ -696,8 +727,9 @@ export class Cells {
    * @param nameBits the result of `nameBitsOf`
    */
   #tagIfNamed(cell: number, nameBits: number): number {
-    const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
-    const base = recordAt(cell);
+    const address = this.records.addressOf(cell);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(address);
     const meta = segment[base + META] as number;
     if (((meta ^ nameBits) & NAME_BITS) !== 0) return NO_TAG;
     const words = this.#nameBuffer.words;
@@ -714,7 +746,7 @@ export class Cells {
    */
   #hasEncodedTail(cell: number, length: number): boolean {
     if (length === LONG_NAME) return this.#longNames.matches(cell, this.#nameBuffer);
-    const address = this.#word(cell, TAIL);
+    const address = this.records.word(cell, TAIL);
     const wordCount = wordsOf(length);
     const stored = this.#tails.segmentOf(address).words;
     const { words } = this.#nameBuffer;
@@ -726,10 +758,7 @@ export class Cells {
   /** Prefetches the records of `cells[from]` to `cells[to - 1]`, for the hash index. */
   #prefetchListed(cells: Int32Array, from: number, to: number): void {
     let sum = 0;
-    for (let i = from; i < to; i++) {
-      const cell = cells[i] as number;
-      sum ^= (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell)] as number;
-    }
+    for (let i = from; i < to; i++) sum ^= this.#meta(cells[i] as number);
     this.prefetchSink = sum;
   }
 
@@ -746,8 +775,11 @@ export class Cells {
 
   /** Recomputes the hash of a cell's name from its record. It equals the hash that `encode` computes for that name. */
   hashOf(cell: number): number {
-    const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
-    const base = recordAt(cell);
+    const stored = this.records.isPacked(cell) ? this.records.packed.hash(cell) : undefined;
+    if (stored !== undefined) return stored;
+    const address = this.records.addressOf(cell);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(address);
     const length = (segment[base + META] as number) >>> LENGTH_SHIFT;
     if (length === LONG_NAME) return this.#longNames.get(cell).hash;
     const wordCount = wordsOf(length);
@@ -763,38 +795,8 @@ export class Cells {
     const reused = this.#free.take();
     if (reused !== NO_CELL) return reused;
     const cell = this.#end++;
-    if (cell >= this.#capacity) this.#grow();
+    if ((cell & PAGE_MASK) === 0) this.records.add(cell >>> PAGE_BITS);
     return cell;
-  }
-
-  /** The first segment starts small and is copied while it grows; later segments have full size. */
-  #grow(): void {
-    const first = this.#segments[0] as Int32Array;
-    if (this.#capacity >= SEGMENT_CELLS) return this.#addSegment(SEGMENT_CELLS);
-    const isLastStep = this.#allocatesAhead && this.#capacity >= AHEAD_CELLS;
-    const size = isLastStep ? SEGMENT_CELLS : Math.min(this.#capacity * 4, SEGMENT_CELLS);
-    this.records.words.length = 0;
-    this.records.values.length = 0;
-    this.#capacity = 0;
-    this.#addSegment(size);
-    (this.#segments[0] as Int32Array).set(first);
-  }
-
-  /**
-   * The default is a SharedArrayBuffer although no other thread reads it, because that triggers no garbage collection.
-   * With ordinary buffers, V8 collects the whole heap after every 20 MB or so, which takes a tenth of the time of
-   * creating cells. But V8 does not count shared memory, so the owner must report `recordBytes` to the memory limit.
-   */
-  #newMemory(cells: number): ArrayBufferLike {
-    // FRONT_WORDS of padding align the records with cache lines.
-    return new this.#bufferClass((FRONT_WORDS + cells * RECORD_WORDS) * 4);
-  }
-
-  #addSegment(cells: number): void {
-    const memory = this.#newMemory(cells);
-    this.records.words.push(new Int32Array(memory));
-    this.records.values.push(new Float64Array(memory));
-    this.#capacity += cells;
   }
 }
 

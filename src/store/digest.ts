@@ -56,6 +56,7 @@ export function shownDigest(replica: Replica, cell: number): MeasuredDigest {
 }
 
 function digestOf(replica: Replica, cell: number, encoding: Pick<Crdt, 'canonical'>): MeasuredDigest {
+  replica.cells.records.packIfDue();
   const head = replica.cells.head(cell);
   state.restart();
   if (head !== NO_SLOT) encoding.canonical(replica.slots, head, state);

@@ -1,19 +1,16 @@
 /**
- * The free list for the records of dropped cells (cells.ts), reused last in, first out. Records are allocated in arrays
- * called segments. A segment in which all cells were dropped is released, so that other data can use its memory after a
- * large deletion.
+ * The free list for the records of dropped cells (cells.ts), reused last in, first out. A *segment* of consecutive
+ * numbers in which all cells were dropped is released, so that other data can use its memory after a large deletion.
  *
- * A record is RECORD_WORDS 32-bit words, and begins at `recordAt(cell)` in its segment. The list is doubly linked
- * through two words of the free records. PREVIOUS holds the previous cell. HEAD holds the next cell, negated, because
- * in a used record this word is the number of the cell's first slot, and the two must not be confused.
- *
- * Callers still read the records of dropped cells, for example to ask whether a cell exists. All released segments
- * therefore share one segment of zeros, in which every record looks free.
+ * The list is doubly linked through two words of the free records. PREVIOUS holds the previous cell. HEAD holds the
+ * next cell, negated, because in a used record this word is the number of the cell's first slot, and the two must not
+ * be confused.
  *
  * Cost: releasing or restoring a segment visits its 16,384 records. This is amortised, because at least as many calls
  * of `take` lie between a release and the next restore.
  */
-import { type CellRecords, HEAD, RECORD_WORDS, recordAt, RECORDS_BITS } from '../crdt/slot-layout.js';
+import { HEAD, RECORD_WORDS, RECORDS_BITS } from '../crdt/slot-layout.js';
+import { PAGE_CELLS, type PageTable } from './paging/page-table.js';
 
 const SEGMENT_CELLS = 1 << RECORDS_BITS;
 /** The end of the list. No cell has this number. */
@@ -24,32 +21,17 @@ const NONE = 0;
  */
 const PREVIOUS = RECORD_WORDS - 1;
 
-interface ReleasedSegment {
-  readonly index: number;
-  /**
-   * The segment's memory, which `#restore` reuses unless it was garbage-collected. Allocating a SharedArrayBuffer
-   * triggers no collection in V8, so a store that grows and shrinks would pile up garbage if each restore allocated new
-   * memory.
-   */
-  readonly memory: WeakRef<ArrayBufferLike>;
-}
-
 export class FreeCells {
   /** Number of cells in the list. Those of released segments do not count. */
   count = 0;
-  readonly #records: CellRecords;
-  readonly #newSegment: () => ArrayBufferLike;
+  readonly #records: PageTable;
   #first = NONE;
   /** Number of listed cells in each segment. */
   readonly #freeBySegment: number[] = [];
-  readonly #released: ReleasedSegment[] = [];
-  /** The all-zero memory that stands in for every released segment. */
-  #zeros: ArrayBufferLike | undefined;
+  readonly #released: number[] = [];
 
-  /** @param newSegment allocates the memory for a segment of full size */
-  constructor(records: CellRecords, newSegment: () => ArrayBufferLike) {
+  constructor(records: PageTable) {
     this.#records = records;
-    this.#newSegment = newSegment;
   }
 
   /** Number of cells whose segments were released. */
@@ -73,7 +55,7 @@ export class FreeCells {
   take(): number {
     if (this.#first === NONE) {
       if (this.#released.length === 0) return NONE;
-      this.#restore(this.#released.pop() as ReleasedSegment);
+      this.#restore(this.#released.pop() as number);
     }
     const cell = this.#first;
     this.#first = this.#next(cell);
@@ -93,38 +75,31 @@ export class FreeCells {
     const first = index * SEGMENT_CELLS;
     for (let cell = first; cell < first + SEGMENT_CELLS; cell++) {
       if (cell === this.#first) this.#first = this.#next(cell);
-      else this.#link(this.#wordsOf(cell)[recordAt(cell) + PREVIOUS] as number, this.#next(cell));
+      else this.#link(this.#records.word(cell, PREVIOUS), this.#next(cell));
+      this.#records.packIfDue();
     }
     this.count -= SEGMENT_CELLS;
     this.#freeBySegment[index] = 0;
-    this.#released.push({ index, memory: new WeakRef(this.#wordsOf(first).buffer) });
-    this.#setMemory(index, (this.#zeros ??= this.#newSegment()));
+    this.#released.push(index);
+    for (let cell = first; cell < first + SEGMENT_CELLS; cell += PAGE_CELLS)
+      this.#records.vacate(cell / PAGE_CELLS, 'absent');
+    this.#records.trim();
   }
 
   /** Lists the cells of a released segment again, so that they are taken in ascending order. */
-  #restore({ index, memory }: ReleasedSegment): void {
-    this.#setMemory(index, memory.deref() ?? this.#newSegment());
+  #restore(index: number): void {
     const first = index * SEGMENT_CELLS;
+    for (let cell = first; cell < first + SEGMENT_CELLS; cell += PAGE_CELLS) this.#records.add(cell / PAGE_CELLS);
     for (let cell = first + SEGMENT_CELLS - 1; cell >= first; cell--) this.#prepend(cell);
     this.#freeBySegment[index] = SEGMENT_CELLS;
   }
 
-  /** Points both views of a segment, as integers and as floats, at `memory`. */
-  #setMemory(index: number, memory: ArrayBufferLike): void {
-    this.#records.words[index] = new Int32Array(memory);
-    this.#records.values[index] = new Float64Array(memory);
-  }
-
   #link(cell: number, next: number): void {
-    this.#wordsOf(cell)[recordAt(cell) + HEAD] = -next;
-    if (next !== NONE) this.#wordsOf(next)[recordAt(next) + PREVIOUS] = cell;
+    this.#records.setWord(cell, HEAD, -next);
+    if (next !== NONE) this.#records.setWord(next, PREVIOUS, cell);
   }
 
   #next(cell: number): number {
-    return Math.abs(this.#wordsOf(cell)[recordAt(cell) + HEAD] as number);
-  }
-
-  #wordsOf(cell: number): Int32Array {
-    return this.#records.words[cell >>> RECORDS_BITS] as Int32Array;
+    return Math.abs(this.#records.word(cell, HEAD));
   }
 }

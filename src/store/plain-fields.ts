@@ -6,7 +6,7 @@
  *
  * This file accesses memory directly, because that takes half as many instructions as the methods of cells and slots.
  * Each cell has a fixed-size *record* in a *segment*, a typed array with many records. A plain field has one slot,
- * which lies in that record (the *home slot*, crdt/slot-layout.ts). A *word* has 4 bytes. With `at = recordAt(cell)`:
+ * which lies in that record (the *home slot*, crdt/slot-layout.ts). A *word* has 4 bytes. If the record begins at `at`:
  *
  *   words[at + META]                            the cell's flags
  *   words[at + HEAD]                            the number of its first slot; HOME + cell is the home slot
@@ -173,8 +173,9 @@ export class PlainFields {
       // Try `cell + 1` first, because fields that were created together usually have consecutive cell numbers.
       cell = cells.findChild(cell + 1, REGISTER, this.#nameAt(i, texts[i] as string), mapCell);
       if (cell === NO_CELL) return false;
-      const words = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
-      const at = recordAt(cell);
+      const record = cells.records.addressOf(cell);
+      const words = cells.records.words[record >>> RECORDS_BITS] as Int32Array;
+      const at = recordAt(record);
       // The field exists (LIVE), and no cell of another type has the same name (CONTESTED). Its only slot is the home
       // slot, and this node wrote it.
       const isPlain =
@@ -182,7 +183,7 @@ export class PlainFields {
         words[at + HEAD] === HOME + cell &&
         words[at + HOME_WORD + NEXT] === NO_SLOT &&
         ((words[at + HOME_WORD + ACTOR] as number) & ACTOR_MASK) === self;
-      const values = cells.records.values[cell >>> RECORDS_BITS] as Float64Array;
+      const values = cells.records.values[record >>> RECORDS_BITS] as Float64Array;
       const reference = values[(at >>> 1) + HOME_VALUE] as number;
       // A number below 2^32 has no length, so it is no reference to a block.
       if (!isPlain || reference < TWO_32) return false;
@@ -255,8 +256,9 @@ export class PlainFields {
       if (length === UNCHANGED) continue;
       const cell = CELLS[i] as number;
       const address = ADDRESSES[i] as number;
-      const values = cells.records.values[cell >>> RECORDS_BITS] as Float64Array;
-      const referenceAt = (recordAt(cell) >>> 1) + HOME_VALUE;
+      const record = cells.records.addressOf(cell);
+      const values = cells.records.values[record >>> RECORDS_BITS] as Float64Array;
+      const referenceAt = (recordAt(record) >>> 1) + HOME_VALUE;
       const start = i * WRITE_WORDS;
       const wordCount = (length + 3) >>> 2;
       // All blocks in a segment of the arena have `sizeClass.size` words.
@@ -282,11 +284,12 @@ export class PlainFields {
     for (let i = 0; i < count; i++) {
       const cell = cells.create(REGISTER, cells.encodeChild(this.#names[i] as ChildName, mapCell), mapCell, LIVE);
       const reference = slots.arena.storeWords(WORDS, i * WRITE_WORDS, NEW_LENGTHS[i] as number, cell);
-      const words = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
-      const at = recordAt(cell);
+      const record = cells.records.addressOf(cell);
+      const words = cells.records.words[record >>> RECORDS_BITS] as Int32Array;
+      const at = recordAt(record);
       words[at + HEAD] = HOME + cell;
       words[at + HOME_WORD + NEXT] = NO_SLOT;
-      (cells.records.values[cell >>> RECORDS_BITS] as Float64Array)[(at >>> 1) + HOME_VALUE] = reference;
+      (cells.records.values[record >>> RECORDS_BITS] as Float64Array)[(at >>> 1) + HOME_VALUE] = reference;
       CELLS[i] = cell;
       this.#replica.keyBirths.note(cell);
       this.#commit(cell);
@@ -301,8 +304,9 @@ export class PlainFields {
     this.#guard.checkMemory();
     const dot = (vv.dots[self] as number) + 1;
     vv.dots[self] = dot;
-    const words = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
-    const at = recordAt(cell);
+    const record = cells.records.addressOf(cell);
+    const words = cells.records.words[record >>> RECORDS_BITS] as Int32Array;
+    const at = recordAt(record);
     // A dot has 48 bits: 32 in a word of their own, and 16 above the actor.
     words[at + HOME_WORD + DOT] = dot | 0;
     words[at + HOME_WORD + ACTOR] = ((dot * (1 / TWO_32)) << 16) | self;

@@ -66,7 +66,6 @@ import { noteConflict } from './type-conflicts.js';
 import type { KeyScope } from './key-scope.js';
 import { KeyOrder, RESERVED_KEYS } from './indexes/key-order.js';
 import { KeyCounts } from './indexes/key-counts.js';
-import { OrderTrees } from './indexes/order-tree.js';
 import { NO_CLUSTER, type ClusterView } from './cluster-view.js';
 import { FrameMerger } from './frames/frame-merger.js';
 import type { Overlay } from './frames/overlay.js';
@@ -75,6 +74,9 @@ import { ScaleConflicts } from './scale-conflicts.js';
 import { contributionOf, isSumsName, readEntry, SessionTotal } from './session-entries.js';
 import type { DecodedFrame } from './frames/decoded-frame.js';
 import type { SpendingRecord } from './escrow/spending-record.js';
+import { OrderTrees } from './indexes/order-trees.js';
+import { Pager } from './paging/pager.js';
+import { RecordColumn } from './paging/record-column.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -109,6 +111,8 @@ export class Replica {
   readonly cells: Cells;
   /** The states of all cells. */
   readonly slots: Slots;
+  /** Packs idle elements and fields. */
+  readonly pager: Pager;
   /** Covers exactly the operations that are visible here. */
   readonly vv: VersionVector = new VersionVector();
   /** Covers the dots of all ghosts (tombstones) that were dropped, here or at a node that sent a full frame. */
@@ -119,7 +123,7 @@ export class Replica {
   /** The cells in the order of their last change, for peers, watchers and the journal. */
   readonly changes: Changes;
   /** The child cells of each container. */
-  readonly containers: Containers = new Containers((cell) => this.cells.hasFlag(cell, LIVE));
+  readonly containers: Containers;
   /** Sorted indexes of members, by score or name. */
   readonly orderTrees: OrderTrees;
   /** All keys of users, by name. */
@@ -256,7 +260,16 @@ export class Replica {
     this.cells = new Cells(options.maxCells, options.recordMemory, options.cellGroup);
     this.slots = new Slots(this.actors, this.cells.records);
     this.changes = new Changes(this.cells, options.cellGroup?.feedEntries);
-    this.orderTrees = new OrderTrees(this.cells);
+    const newColumn = (): RecordColumn => new RecordColumn(this.cells.records);
+    this.containers = new Containers((cell) => this.cells.hasFlag(cell, LIVE), newColumn);
+    this.orderTrees = new OrderTrees(this.cells, {
+      containers: this.containers,
+      leaves: newColumn(),
+      scoreOf: (cell) =>
+        this.cells.hasFlag(cell, LIVE) ? this.type(cell).score?.(this.slots, this.cells.head(cell)) : undefined,
+    });
+    this.pager = new Pager(this.cells, this.slots);
+    this.pager.onIdleKey = (cell) => this.orderTrees.noteIdle(cell);
     this.keyOrder = new KeyOrder(this.cells, this.orderTrees);
     this.reservedKeyOrder = new KeyOrder(this.cells, this.orderTrees, RESERVED_KEYS);
     this.moment = new Moment(this, options.clock);
@@ -278,7 +291,8 @@ export class Replica {
   get bytes(): number {
     const { cells, slots, changes, containers, expiryIndex, orderTrees } = this;
     const expiryBytes = expiryIndex.bytes + this.keyBirths.bytes;
-    return cells.bytes + slots.bytes + changes.bytes + containers.bytes + expiryBytes + orderTrees.bytes;
+    const cellBytes = cells.bytes + this.pager.packed.bytes;
+    return cellBytes + slots.bytes + changes.bytes + containers.bytes + expiryBytes + orderTrees.bytes;
   }
 
   /** The incarnation of this process. */
@@ -356,6 +370,7 @@ export class Replica {
    * @param length the result of `Cells.encode`
    */
   findOrCreate(tag: number, length: number, parent: number): number {
+    this.cells.records.packIfDue();
     const existing = this.cells.find(tag, length, parent);
     if (existing !== NO_CELL) return existing;
     const isKey = parent === NO_PARENT;
@@ -519,8 +534,9 @@ export class Replica {
     return this.merger.overlay;
   }
 
-  /** Merges pending large frames into a cell and, for a container, into all cells below it. */
+  /** Merges pending large frames into a cell and, for a container, into all cells below it. Also a safe point. */
   resolveTree(cell: number): void {
+    this.cells.records.packIfDue();
     this.merger.resolveTree(cell);
   }
 

@@ -1,8 +1,8 @@
 import { deepStrictEqual } from 'node:assert';
 import { expect, it } from 'vitest';
 import { Cells } from '../../src/store/cells.js';
-import { OrderTrees } from '../../src/store/indexes/order-tree.js';
 import { Random } from '../../src/testing/random.js';
+import { OrderTrees } from '../../src/store/indexes/order-trees.js';
 
 interface Entry {
   readonly cell: number;

@@ -23,6 +23,7 @@ import { describeHeldMemory } from './held-memory.js';
 import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
 import { Spill } from './spill.js';
+import { WorkingSet } from './working-set.js';
 
 /** `#releaseCopiesIfDue` can force a garbage collection, so it then pauses this many times as long. */
 const COPIES_PAUSE_FACTOR = 20;
@@ -55,6 +56,7 @@ export class MemoryControl {
   readonly #log: NodeLog;
   readonly #spill: Spill | undefined;
   readonly #eviction: CacheEviction;
+  readonly #workingSet: WorkingSet;
   /** False if the application or other processes had used up the memory before the node read any data. */
   readonly #hadRoomAtStart: boolean;
   /** The time before which `#releaseCopiesIfDue` does nothing. */
@@ -73,10 +75,13 @@ export class MemoryControl {
       uncounted: () => sumOver(this.#engines, (one) => one.replica.cells.recordBytes),
       borrowed: () => engine.replica.snapshotCopies.bytes,
       mapped: () => this.#spill?.mappedBytes ?? 0,
+      reserved: () => this.#workingSet.reservedBytes,
     };
+    const source = new ProcessMemory(storeMemory, maxBytes);
+    this.#workingSet = host ? host.#workingSet : new WorkingSet(this.#engines, source);
     this.limit = new MemoryLimit(
       {
-        source: new ProcessMemory(storeMemory, maxBytes),
+        source,
         now: () => performance.now(),
         fullMember,
         heldMemory: () => describeHeldMemory(this.#engines),
@@ -130,6 +135,8 @@ export class MemoryControl {
   check(mayMeasure = true): void {
     const { beforeImages, snapshotCopies } = this.#engine.replica;
     if (!this.#isCopy) this.#releaseCopiesIfDue();
+    this.#workingSet.step(performance.now(), this.limit.isFull);
+    this.#engine.replica.orderTrees.releaseIdle();
     this.limit.check(mayMeasure);
     // Many copies can step in one turn of the event loop, so each takes only as much time as a write.
     if (this.#isCopy) return this.#releaseSome();
@@ -195,6 +202,7 @@ export class MemoryControl {
   #divideCaches(): void {
     for (const { replica } of this.#engines) {
       replica.documentCacheBytes = this.#documentCacheBytes / this.#engines.size;
+      replica.pager.shareAmong(this.#engines.size);
       replica.slots.shareCacheAmong(this.#engines.size);
     }
   }

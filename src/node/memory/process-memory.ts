@@ -72,6 +72,8 @@ interface StoreMemory {
   borrowed?(): number;
   /** Bytes of memory-mapped files. Their resident pages are page cache, which the system reclaims, and no holes. */
   mapped?(): number;
+  /** Bytes that count as used, but remain room for frames. */
+  reserved?(): number;
 }
 
 export class ProcessMemory implements MemorySource {
@@ -136,7 +138,7 @@ export class ProcessMemory implements MemorySource {
     const usedBytes = needed + holes * PROCESS_HOLES_USED;
     return {
       kind: isOperatorLimit ? 'maxMemory' : 'process',
-      usedBytes,
+      usedBytes: usedBytes + (this.#store.reserved?.() ?? 0),
       limitBytes: limit,
       roomBytes: limit - usedBytes,
     };

@@ -30,7 +30,7 @@
 import { finish, type Steps } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
 import type { Value } from '../../base/value.js';
-import { type OrderTree, OrderTrees } from '../indexes/order-tree.js';
+import type { OrderTree } from '../indexes/order-tree.js';
 import { CellTable } from '../indexes/cell-table.js';
 import { DocumentsByPlace } from './documents-by-place.js';
 import type { Field } from './field.js';
@@ -45,6 +45,7 @@ import {
   UNORDERED,
 } from './value-order.js';
 import { ASCENDING, type IndexedValue, NO_PLACE, ValuePlaces } from './value-places.js';
+import { OrderTrees } from '../indexes/order-trees.js';
 
 export const NO_FIELD = -1;
 const NOT_LISTED = 0;

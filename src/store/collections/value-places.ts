@@ -11,9 +11,10 @@ import { EncodedPrimitive } from '../../base/encoded-primitive.js';
 import { MAX_CELLS } from '../../base/limits.js';
 import type { Value } from '../../base/value.js';
 import { Cells, NO_CELL, NO_PARENT } from '../cells.js';
-import { type OrderTree, OrderTrees } from '../indexes/order-tree.js';
+import type { OrderTree } from '../indexes/order-tree.js';
 import { PARENT_BYTES } from '../name-buffer.js';
 import { CONSTANT, type Kind, kindOf, NUMBER, orderedPart, rankOfConstant, STRING, UNORDERED } from './value-order.js';
+import { OrderTrees } from '../indexes/order-trees.js';
 
 export const NO_PLACE: number = NO_CELL;
 /** The kinds of values, in their order. CONSTANT is missing, null, false or true; UNORDERED is objects and the like. */

@@ -5,7 +5,7 @@
  */
 import { type Cells, EXPIRED, EXPIRES, NO_PARENT } from '../cells.js';
 import type { Changes } from '../changes.js';
-import { OrderTrees } from '../indexes/order-tree.js';
+import { OrderTrees } from '../indexes/order-trees.js';
 
 interface ReplicaParts {
   readonly cells: Cells;

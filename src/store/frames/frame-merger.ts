@@ -40,12 +40,14 @@ import { RaisedContexts } from './causal-contexts.js';
 import type { DecodedFrame } from './decoded-frame.js';
 import { type MergeTarget, Overlay } from './overlay.js';
 import { StagingArea } from './staging-area.js';
+import type { Pager } from '../paging/pager.js';
 
 /** The parts of the replica into which frames are merged. */
 interface ReplicaParts {
   readonly actors: ActorTable;
   readonly cells: Cells;
   readonly slots: Slots;
+  readonly pager: Pager;
   readonly vv: VersionVector;
   /** Covers all ghosts that were dropped. */
   readonly ghostFloor: VersionVector;
@@ -273,6 +275,7 @@ export class FrameMerger implements MergeTarget {
    */
   adoptHomeSlot(cell: number, context: VersionVector, frame: DecodedFrame): boolean {
     const { slots, cells, beforeImages } = this.#replica;
+    cells.records.packIfDue();
     const slot = homeOf(cell);
     const isNewWrite = slots.dot(slot) > context.get(slots.actor(slot));
     // A real merge is needed if the cell has a local state by now, or if this replica has seen the write before.
@@ -348,6 +351,7 @@ export class FrameMerger implements MergeTarget {
   #forgetCoveredWrites(cell: number, { ghostFloor }: DecodedFrame): void {
     const { slots, cells, changes, beforeImages } = this.#replica;
     if (!cells.exists(cell)) return;
+    cells.records.packIfDue();
     const head = cells.head(cell);
     if (head === NO_SLOT) return;
     beforeImages.save(cell);

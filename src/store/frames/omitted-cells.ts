@@ -37,6 +37,7 @@ export function wouldRemoveOmitted(replica: Replica, frame: DecodedFrame, floor:
 /** Whether removing the writes that `floor` covers would change the content of the cell. */
 function wouldLoseContent(replica: Replica, cell: number, floor: VersionVector): boolean {
   const { cells, slots } = replica;
+  cells.records.packIfDue();
   const head = cells.head(cell);
   // The floor covers none of the cell's writes (dots).
   if (!hasDotsWithin(slots, head, floor)) return false;

@@ -21,6 +21,7 @@
  *   IN_HOME           the state is one slot, and already lies in the home slot. The cell has no head until the frame is
  *                     merged, so no reader sees it. This is the usual case, because most cells are new here
  *   IN_HOME_WHOLE     the same, for a state that is marked as complete, and not a delta (`IS_WHOLE` in chain-codec.ts)
+ *   PACKED − n        the state is number n of the packed states (packed-states.ts)
  *   MERGED            the state has been merged
  *
  * The frame can also refer to a cell that it does not contain, such as the parent of a listed one. Such a cell is
@@ -37,6 +38,9 @@ import { VACANT } from '../../crdt/slot-layout.js';
 import { CELL, NO_SLOT, type Slots } from '../../crdt/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { type Cells, homeOf } from '../cells.js';
+import { isPackable } from '../paging/packed-state.js';
+import type { Pager } from '../paging/pager.js';
+import { PackedStates } from './packed-states.js';
 
 const SEGMENT_BITS = 12;
 const MASK = (1 << SEGMENT_BITS) - 1;
@@ -48,6 +52,9 @@ const UNLISTED = 0;
 const MERGED = -1;
 const IN_HOME = -2;
 const IN_HOME_WHOLE = -3;
+const PACKED = -4;
+/** More would not fit into an entry. */
+const MAX_PACKED_STATES = 2 ** 30;
 
 /** The cost of skipping an unlisted cell in a scan with a budget. Processing a listed cell costs 1. */
 export const UNLISTED_COST: number = 1 / 64;
@@ -63,6 +70,7 @@ const NO_CONTEXT = new VersionVector();
 interface ReplicaParts {
   readonly cells: Cells;
   readonly slots: Slots;
+  readonly pager: Pager;
   type(cell: number): Crdt;
 }
 
@@ -76,6 +84,7 @@ export class StagingArea {
   readonly #segments: (Int32Array | undefined)[] = [undefined];
   /** The next cell that `releaseStates` examines. */
   #releaseCursor = 0;
+  #packed: PackedStates | undefined;
 
   /**
    * Created by `FrameMerger.openStagingArea`. It stays open until it is applied, or cleaned up after it was abandoned.
@@ -104,7 +113,22 @@ export class StagingArea {
     if (isUnmerged(previousEntry)) this.#discardState(cell, previousEntry);
     else this.unmerged++;
     const entry = this.#tryMoveToHome(cell, head);
-    this.#setEntry(cell, entry);
+    this.#setEntry(cell, isInSlots(entry) ? this.#tryPack(cell, head) : entry);
+  }
+
+  /** Returns the entry of the cell. */
+  #tryPack(cell: number, head: number): number {
+    const { cells, pager } = this.#replica;
+    if (this.unmerged <= pager.leastCells || !cells.isChild(cell)) return entryOfState(head);
+    const type = this.#replica.type(cell);
+    this.#packed ??= new PackedStates(this.slots);
+    const fits = this.#packed.end < MAX_PACKED_STATES && isPackable(type, this.slots, head);
+    return fits ? PACKED - this.#packed.add(type, head) : entryOfState(head);
+  }
+
+  /** The head of a state that is in the slots, or is unpacked into them. */
+  #headOf(entry: number): number {
+    return isInSlots(entry) ? headIn(entry) : (this.#packed as PackedStates).take(PACKED - entry);
   }
 
   /** Merges another part of a very large state into the parts received so far, which begin at `head`. */
@@ -145,7 +169,7 @@ export class StagingArea {
    */
   takeState(cell: number): number {
     const entry = this.#entryOf(cell);
-    const head = isInSlots(entry) ? headIn(entry) : this.#moveFromHome(cell, entry);
+    const head = isInHome(entry) ? this.#moveFromHome(cell, entry) : this.#headOf(entry);
     this.unmerged--;
     this.#setEntry(cell, MERGED);
     return head;
@@ -168,11 +192,12 @@ export class StagingArea {
     const slot = isWhole ? slots.next(head) : head;
     const isOneSlot = slot !== NO_SLOT && slots.next(slot) === NO_SLOT;
     if (!isOneSlot) return entryOfState(head);
-    const isHomeFree = cells.head(cell) === NO_SLOT && replicaSlots.next(homeOf(cell)) === VACANT;
-    if (!isHomeFree) return entryOfState(head);
     const value = slots.value(slot);
     // The slot can go to its final place only if a merge into an empty cell would keep it unchanged.
     if (this.#replica.type(cell).isSlotKept?.(value) !== true) return entryOfState(head);
+    cells.records.packIfDue();
+    const isHomeFree = cells.head(cell) === NO_SLOT && replicaSlots.next(homeOf(cell)) === VACANT;
+    if (!isHomeFree) return entryOfState(head);
     // Setting `home` makes `push` allocate exactly that slot.
     replicaSlots.home = homeOf(cell);
     replicaSlots.push(NO_SLOT, slots.actor(slot), slots.dot(slot), value);
@@ -192,8 +217,8 @@ export class StagingArea {
 
   /** Frees a received state that will not be merged, wherever it is stored. */
   #discardState(cell: number, entry: number): void {
-    if (isInSlots(entry)) this.releaseState(cell, headIn(entry));
-    else this.#replica.slots.freeChain(homeOf(cell));
+    if (isInHome(entry)) this.#replica.slots.freeChain(homeOf(cell));
+    else this.releaseState(cell, this.#headOf(entry));
   }
 
   /** Skips unallocated segments: returns the first number from `cell` on that may be listed; infinite if none is. */
@@ -257,7 +282,7 @@ function headIn(entry: number): number {
 
 /** Whether the entry refers to a received state that is not merged yet. */
 function isUnmerged(entry: number): boolean {
-  return isInSlots(entry) || isInHome(entry);
+  return entry !== UNLISTED && entry !== MERGED;
 }
 
 function isInSlots(entry: number): boolean {

@@ -22,8 +22,8 @@ import { EncodedValue } from '../../base/encoded-value.js';
 import { SMALL_VALUE_BYTES } from '../../base/limits.js';
 import { finish, type Batches, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { LIVE, NO_CELL } from '../cells.js';
-import type { OrderTrees } from '../indexes/order-tree.js';
 import { Handle } from './handle.js';
+import type { OrderTrees } from '../indexes/order-trees.js';
 
 /** The estimated overhead of one item in the result of a listing, in bytes. */
 const ITEM_BYTES = 100;

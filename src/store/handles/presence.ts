@@ -20,9 +20,9 @@ import * as crdt from '../../crdt/presence.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
-import type { OrderTrees } from '../indexes/order-tree.js';
 import { ContainerHandle } from './container.js';
 import { PresenceShare } from './presence-share.js';
+import type { OrderTrees } from '../indexes/order-trees.js';
 
 /** A member that is present. */
 export interface Member {

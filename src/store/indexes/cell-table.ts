@@ -6,6 +6,8 @@
 const PAGE_BITS = 12;
 const PAGE = 1 << PAGE_BITS;
 
+export type CellValues = Pick<CellTable, 'get' | 'set'> & { readonly bytes: number };
+
 export class CellTable {
   /** `prefetch` stores a meaningless result here, so that the compiler cannot optimize its reads away. */
   prefetched = 0;
@@ -29,6 +31,17 @@ export class CellTable {
     // A missing page reads as 0, so storing 0 need not allocate it.
     const page = this.#pages[i] ?? (value === 0 ? undefined : this.#addPage(i));
     if (page !== undefined) page[cell & (PAGE - 1)] = value;
+  }
+
+  /** Sets `count` values to 0. They must lie in one page. */
+  clear(first: number, count: number): void {
+    const at = first & (PAGE - 1);
+    this.#pages[first >>> PAGE_BITS]?.fill(0, at, at + count);
+  }
+
+  /** Releases the pages that have no cell below `end`. */
+  truncate(end: number): void {
+    while (this.#pages.length > Math.ceil(end / PAGE)) this.bytes -= this.#pages.pop()?.byteLength ?? 0;
   }
 
   #addPage(i: number): Int32Array {

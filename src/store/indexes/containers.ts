@@ -16,7 +16,7 @@
  * needs as little as one bit per element, and grows without being copied as a whole.
  */
 import { CellSet } from './cell-set.js';
-import { CellTable } from './cell-table.js';
+import { CellTable, type CellValues } from './cell-table.js';
 
 /** Containers up to this size use a circular list. */
 const MAX_SMALL_SIZE = 64;
@@ -43,17 +43,20 @@ interface LargeContainer {
 
 export class Containers {
   /** Container → its counts, or `IS_LARGE`; 0 if it has no elements. */
-  readonly #counts = new CellTable();
+  readonly #counts: CellValues;
   /** Small container → its last element. */
-  readonly #last = new CellTable();
+  readonly #last: CellValues;
   /** Element of a small container → the next one. The first one follows the last. */
-  readonly #next = new CellTable();
+  readonly #next: CellValues;
   readonly #large = new Map<number, LargeContainer>();
   readonly #isLive: (element: number) => boolean;
 
   /** @param isLive must agree with the calls of `setLive` */
-  constructor(isLive: (element: number) => boolean) {
+  constructor(isLive: (element: number) => boolean, newTable: () => CellValues = () => new CellTable()) {
     this.#isLive = isLive;
+    this.#counts = newTable();
+    this.#last = newTable();
+    this.#next = newTable();
   }
 
   /** Lists the new cell of an element. It does not count as live until `setLive` is called. */

@@ -14,7 +14,7 @@ import { DATABASES, markOf } from '../../base/databases.js';
 import { utf8, isWellFormed } from '../../base/text.js';
 import type { Steps } from '../../base/steps.js';
 import { type Cells, CHILD, INTERNAL, LIVE } from '../cells.js';
-import type { OrderTrees } from './order-tree.js';
+import type { OrderTrees } from './order-trees.js';
 
 /** Number of keys to index before the caller may pause. */
 const KEYS_PER_STEP = 16;
@@ -167,6 +167,7 @@ export class KeyOrder {
       const cellFlags = this.#cells.flags(cell) & (LIVE | CHILD | INTERNAL);
       // The cell number may have been reused for a key of the other kind (reserved or not).
       if ((cellFlags & INTERNAL) !== (flags & INTERNAL)) continue;
+      this.#cells.records.packIfDue();
       const isLive = cellFlags === flags;
       if (isLive !== this.#trees.has(cell)) this.#trees.update(tree, cell, isLive ? SAME_SCORE : REMOVE);
       if (n % KEYS_PER_STEP === 0) yield;

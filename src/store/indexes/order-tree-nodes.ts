@@ -21,7 +21,7 @@
  * Invariants: a child knows its parent and its index there. The caller maintains the leaf of each cell and the counts.
  * Cost: 12 bytes per member and 16 per child, in nodes that are usually two thirds full; and 4 bytes per cell number.
  */
-import { CellTable } from './cell-table.js';
+import type { CellValues } from './cell-table.js';
 
 /** The parent of a root, and the leaf of a cell that is in no index. */
 export const NO_NODE: number = 0;
@@ -70,7 +70,11 @@ export class OrderTreeNodes {
   /** For each capacity, the head of the free list, which is linked through `PARENT`. */
   #freeLists = new Map<number, number>();
   /** Cell number → leaf. */
-  readonly #leaves = new CellTable();
+  readonly #leaves: CellValues;
+
+  constructor(leaves: CellValues) {
+    this.#leaves = leaves;
+  }
 
   /** Allocates a leaf with twice the capacity of `outgrown`, up to LEAF_CAPACITY; by default, the smallest leaf. */
   newLeaf(outgrown: number = NO_NODE): number {
@@ -106,8 +110,8 @@ export class OrderTreeNodes {
    * JavaScript has no prefetch instruction, so this reads the memory and XORs the values into a dummy result.
    */
   prefetch(cells: readonly number[]): void {
-    this.#leaves.prefetch(cells);
     let dummy = 0;
+    for (let i = 0; i < cells.length; i++) dummy ^= this.leafOf(cells[i] as number);
     // Read one word from each cache line of each leaf.
     for (let i = 0; i < cells.length; i++) {
       const leaf = this.leafOf(cells[i] as number);

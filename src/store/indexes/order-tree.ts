@@ -38,7 +38,7 @@
  */
 import type { Cells } from '../cells.js';
 import { compareNames, compareNameWith } from './name-order.js';
-import { INNER_CAPACITY, itemsAt, LEAF_CAPACITY, NO_NODE, OrderTreeNodes, scoresAt } from './order-tree-nodes.js';
+import { INNER_CAPACITY, itemsAt, LEAF_CAPACITY, NO_NODE, type OrderTreeNodes, scoresAt } from './order-tree-nodes.js';
 
 /** Scores per cache line. */
 const SCORES_PER_LINE = 8;
@@ -103,6 +103,15 @@ export class OrderTree {
 
   removeBookmark(reader: unknown): void {
     this.#bookmarks?.delete(reader);
+  }
+
+  /** Frees a tree of one leaf that no reader follows, without visiting its members. Returns whether it did. */
+  releaseIfSmall(): boolean {
+    if (this.#height > 0 || (this.#bookmarks?.size ?? 0) > 0) return false;
+    this.#nodes.free(this.#root);
+    this.#root = NO_NODE;
+    this.size = 0;
+    return true;
   }
 
   /** Inserts, moves or removes a member, without regard to bookmarks. */
@@ -195,8 +204,10 @@ export class OrderTree {
       const scores = scoresAt(leaf, nodes.capacity(leaf));
       const end = Math.min(nodes.size(leaf), at + remaining);
       remaining -= end - at;
-      for (; at < end; at++)
+      for (; at < end; at++) {
+        this.#cells?.records.packIfDue();
         if (visit(words[items + at] as number, numbers[scores + at] as number) === false) return false;
+      }
       if (remaining === 0) return true;
       leaf = this.#nextLeaf(leaf);
       at = 0;
@@ -478,54 +489,4 @@ export class OrderTree {
 
 function isBelow(score: number, limit: number, orEqual: boolean): boolean {
   return score < limit || (orEqual && score === limit);
-}
-
-/** The sorted indexes of all keys of a replica. */
-export class OrderTrees {
-  /** The cell of a key → the index of its members. Empty indexes are deleted. */
-  #byParent = new Map<number, OrderTree>();
-  readonly #cells: Cells | undefined;
-  readonly #nodes = new OrderTreeNodes();
-
-  /** @param cells provides the names that order members with equal scores; if absent, their numbers order them */
-  constructor(cells?: Cells) {
-    this.#cells = cells;
-  }
-
-  /** Sets a member's score; undefined removes the member. */
-  update(parent: number, cell: number, score: number | undefined): void {
-    let order = this.#byParent.get(parent);
-    if (order === undefined) {
-      if (score === undefined) return;
-      order = new OrderTree(this.#cells, this.#nodes);
-      this.#byParent.set(parent, order);
-    }
-    order.setScore(cell, score);
-    if (order.size === 0) this.#byParent.delete(parent);
-  }
-
-  /** Loads the leaves of these cells into the processor's cache. */
-  prefetch(cells: readonly number[]): void {
-    if (this.#byParent.size > 0) this.#nodes.prefetch(cells);
-  }
-
-  /** Number of indexes. */
-  get size(): number {
-    return this.#byParent.size;
-  }
-
-  /** Whether a cell is a member of any index. */
-  has(cell: number): boolean {
-    return this.#nodes.leafOf(cell) !== NO_NODE;
-  }
-
-  /** The index of a key; undefined if it has no members. */
-  treeOf(parent: number): OrderTree | undefined {
-    return this.#byParent.get(parent);
-  }
-
-  /** Memory outside the heap in bytes. */
-  get bytes(): number {
-    return this.#nodes.bytes;
-  }
 }

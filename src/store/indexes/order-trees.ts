@@ -1,0 +1,116 @@
+/**
+ * The sorted indexes of all keys of a replica (order-tree.ts). The tree of a small container would take more memory
+ * than its packed members, so it exists only from its first reader on, until the container is idle.
+ */
+import type { Cells } from '../cells.js';
+import { CellTable, type CellValues } from './cell-table.js';
+import type { Containers } from './containers.js';
+import { OrderTree } from './order-tree.js';
+import { LEAF_CAPACITY, NO_NODE, OrderTreeNodes } from './order-tree-nodes.js';
+
+/** The data from which the tree of a container can be built. */
+interface Members {
+  readonly containers: Containers;
+  /** The table for the leaf of each member. */
+  readonly leaves: CellValues;
+  /** Undefined for a cell that belongs into no tree. */
+  scoreOf(cell: number): number | undefined;
+}
+
+export class OrderTrees {
+  /** The cell of a key → the index of its members. Empty indexes are deleted. */
+  #byParent = new Map<number, OrderTree>();
+  readonly #cells: Cells | undefined;
+  readonly #nodes: OrderTreeNodes;
+  readonly #members: Members | undefined;
+  /** Containers whose trees `releaseIdle` frees. */
+  #idle: number[] = [];
+
+  /** @param cells provides the names that order members with equal scores; if absent, their numbers order them */
+  constructor(cells?: Cells, members?: Members) {
+    this.#members = members;
+    this.#nodes = new OrderTreeNodes(members?.leaves ?? new CellTable());
+    this.#cells = cells;
+  }
+
+  /** Sets a member's score; undefined removes the member. */
+  update(parent: number, cell: number, score: number | undefined): void {
+    let order = this.#byParent.get(parent);
+    if (order === undefined) {
+      // The member may still name the leaf of a released tree.
+      if (this.#members !== undefined && parent > 0) this.#nodes.setLeaf(cell, NO_NODE);
+      if (score === undefined || this.#isSmall(parent)) return;
+      order = this.#build(parent);
+    }
+    order.setScore(cell, score);
+    if (order.size === 0) this.#byParent.delete(parent);
+  }
+
+  /** Loads the leaves of these cells into the processor's cache. */
+  prefetch(cells: readonly number[]): void {
+    if (this.#byParent.size > 0) this.#nodes.prefetch(cells);
+  }
+
+  /** Number of indexes. */
+  get size(): number {
+    return this.#byParent.size;
+  }
+
+  /** Whether a cell is a member of any index. */
+  has(cell: number): boolean {
+    return this.#nodes.leafOf(cell) !== NO_NODE;
+  }
+
+  /** The index of a key; undefined if it has no members. Valid until `releaseIdle`. */
+  treeOf(parent: number): OrderTree | undefined {
+    return this.#byParent.get(parent) ?? this.#buildIfNeeded(parent);
+  }
+
+  noteIdle(parent: number): void {
+    // Without calls of `releaseIdle`, the list would grow for ever.
+    if (this.#idle.length < this.#byParent.size && this.#byParent.has(parent) && this.#isSmall(parent))
+      this.#idle.push(parent);
+  }
+
+  /** Must be called between commands. */
+  releaseIdle(): void {
+    if (this.#idle.length === 0) return;
+    for (const parent of this.#idle)
+      if (this.#byParent.get(parent)?.releaseIfSmall() === true) this.#byParent.delete(parent);
+    this.#idle = [];
+  }
+
+  /** Memory outside the heap in bytes. */
+  get bytes(): number {
+    return this.#nodes.bytes;
+  }
+
+  /** Numbers up to 0 are no containers (key-order.ts). */
+  #isSmall(parent: number): boolean {
+    return parent > 0 && this.#members !== undefined && this.#members.containers.size(parent) <= LEAF_CAPACITY;
+  }
+
+  #hasMembers(parent: number): boolean {
+    return parent > 0 && this.#members !== undefined && this.#members.containers.live(parent) > 0;
+  }
+
+  #buildIfNeeded(parent: number): OrderTree | undefined {
+    if (!this.#hasMembers(parent)) return undefined;
+    const order = this.#build(parent);
+    if (order.size > 0) return order;
+    this.#byParent.delete(parent);
+    return undefined;
+  }
+
+  #build(parent: number): OrderTree {
+    const order = new OrderTree(this.#cells, this.#nodes);
+    this.#byParent.set(parent, order);
+    if (!this.#hasMembers(parent)) return order;
+    const members = this.#members as Members;
+    for (const cell of members.containers.candidates(parent)) {
+      this.#nodes.setLeaf(cell, NO_NODE);
+      order.setScore(cell, members.scoreOf(cell));
+    }
+    return order;
+  }
+}

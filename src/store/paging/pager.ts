@@ -1,0 +1,184 @@
+/**
+ * Decides which pages of cells are packed (page-table.ts). Only pages that consist mostly of elements and fields are,
+ * because those resemble their neighbours, and are read together.
+ *
+ * The pages that could be packed have a *budget*. Beyond it, the oldest one is unmapped, and is packed unless it is used
+ * while a number of others follow (second chance). The budget follows the working set: it grows with pages that are
+ * unpacked again and again, and decays with time. So neither new data nor a scan raises it.
+ *
+ * Packing releases slots and values. It therefore happens only at *safe points* (`PageTable.packIfDue`), where callers
+ * hold no slot or reference: before a change or creation of a cell, and between the cells of a scan.
+ * Source: the active and inactive lists of Mach and Linux.
+ */
+import type { Slots } from '../../crdt/slots.js';
+import { type Cells, CHILD, META } from '../cells.js';
+import { PackedPages } from './packed-pages.js';
+import { PAGE_BITS, PAGE_CELLS } from './page-table.js';
+
+/** The least budget of a process, and of each of its stores. Half of it is unmapped. */
+const LEAST_PAGES = 1024;
+const LEAST_PAGES_PER_STORE = 64;
+/** The approximate memory of a page that is not packed, with its values. */
+const PAGE_BYTES = 3500;
+/** A page belongs to the working set from this many faults within HEAT_MS on. */
+const HOT = 3;
+const HEAT_MS = 60_000;
+/** The time constant with which the budget decays. */
+const DECAY_MS = 200_000;
+/** The mark of a page has this flag, and below it the number of its faults. */
+const QUEUED = 0x80;
+
+export class Pager {
+  readonly packed: PackedPages;
+  /** Called with each key of a page that was not used for a while. */
+  onIdleKey: (cell: number) => void = () => undefined;
+  readonly #cells: Cells;
+  readonly #slots: Slots;
+  readonly #active = new PageQueue();
+  readonly #inactive = new PageQueue();
+  #marks = new Uint8Array(16);
+  #leastBudget = LEAST_PAGES;
+  #budget = LEAST_PAGES;
+  #maxBudget = Number.POSITIVE_INFINITY;
+  #steppedAt: number | undefined;
+
+  constructor(cells: Cells, slots: Slots) {
+    this.#cells = cells;
+    this.#slots = slots;
+    this.packed = new PackedPages(cells, slots);
+    cells.records.paging = this;
+  }
+
+  get packedCells(): number {
+    return this.packed.count * PAGE_CELLS - this.packed.freeCells;
+  }
+
+  /** Up to this number, elements and fields are not worth packing. */
+  get leastCells(): number {
+    return this.#leastBudget * PAGE_CELLS;
+  }
+
+  /** Whether `step` can have an effect. */
+  get isActive(): boolean {
+    return this.packed.count > 0 || this.#count > this.#leastBudget;
+  }
+
+  /** The approximate memory of the pages that could be packed. */
+  get unpackedBytes(): number {
+    return this.#count * PAGE_BYTES;
+  }
+
+  /** Lowers the least budget to its share, if this many stores are in one node. */
+  shareAmong(stores: number): void {
+    this.setLeastBudget(Math.max(LEAST_PAGES / stores, LEAST_PAGES_PER_STORE));
+  }
+
+  setLeastBudget(pages: number): void {
+    this.#budget += pages - this.#leastBudget;
+    this.#leastBudget = pages;
+  }
+
+  /**
+   * Packs pages that have left the working set, and releases their memory. Must be called between commands.
+   * @param maxBytes the limit of `unpackedBytes` from now on, unless the least budget is higher
+   */
+  step(now: number, maxBytes: number): void {
+    this.#maxBudget = maxBytes / PAGE_BYTES;
+    const before = this.#steppedAt ?? now;
+    this.#steppedAt = now;
+    if (Math.floor(now / HEAT_MS) !== Math.floor(before / HEAT_MS)) this.#cool();
+    const decayed = Math.min(this.#budget, this.#count + 1) * Math.exp((before - now) / DECAY_MS);
+    this.#budget = Math.max(this.#leastBudget, Math.min(decayed, this.#maxBudget));
+    const packedBefore = this.packed.count;
+    this.packSome(this.#leastBudget);
+    this.#cells.records.trim();
+    // Without writes, nothing else would close the gaps that the packed values have left.
+    for (let left = 4 * (this.packed.count - packedBefore); left > 0; left--) {
+      this.#slots.compact();
+      this.#cells.compactTails();
+    }
+  }
+
+  /** Must be called with each new element or field. */
+  noteChild(cell: number): void {
+    const page = cell >>> PAGE_BITS;
+    if (page >= this.#marks.length) {
+      const longer = new Uint8Array(2 * page);
+      longer.set(this.#marks);
+      this.#marks = longer;
+    }
+    if ((this.#marks[page] as number) < QUEUED && page > 0) this.#enqueue(page);
+  }
+
+  load(page: number): void {
+    this.packed.unpack(page);
+    const faults = Math.min((this.#marks[page] as number) + 1, HOT);
+    this.#marks[page] = faults;
+    if (faults === HOT && this.#budget < this.#maxBudget) this.#budget++;
+    this.#enqueue(page);
+  }
+
+  /** @param pages by default so few that a page in use outlasts the safe points of one operation */
+  packSome(pages: number = 2 + this.#leastBudget / LEAST_PAGES_PER_STORE): void {
+    const { records } = this.#cells;
+    for (let left = pages; left > 0 && this.#count > this.#budget; left--) {
+      if (this.#inactive.length > this.#leastBudget / 2) this.#packIfIdle(this.#inactive.shift());
+      if (this.#active.length === 0) continue;
+      const page = this.#active.shift();
+      records.unmap(page);
+      this.#inactive.push(page);
+    }
+    records.isPackingDue = this.#count > this.#budget;
+  }
+
+  get #count(): number {
+    return this.#active.length + this.#inactive.length;
+  }
+
+  #enqueue(page: number): void {
+    (this.#marks[page] as number) |= QUEUED;
+    this.#active.push(page);
+    this.#cells.records.isPackingDue = this.#count > this.#budget;
+  }
+
+  #packIfIdle(page: number): void {
+    const { records, end } = this.#cells;
+    const first = page << PAGE_BITS;
+    if (records.isMapped(page)) return this.#active.push(page);
+    (this.#marks[page] as number) &= ~QUEUED;
+    if (!records.isUnmapped(page) || first + PAGE_CELLS > end) return;
+    let keys = 0;
+    for (let cell = first; cell < first + PAGE_CELLS; cell++) {
+      const meta = records.word(cell, META);
+      if (meta === 0 || (meta & CHILD) !== 0) continue;
+      keys++;
+      this.onIdleKey(cell);
+    }
+    if (keys <= PAGE_CELLS / 2) this.packed.pack(page);
+  }
+
+  /** Forgets the faults of the pages that are packed. */
+  #cool(): void {
+    const marks = this.#marks;
+    for (let page = 0; page < marks.length; page++) if ((marks[page] as number) < QUEUED) marks[page] = 0;
+  }
+}
+
+/** First in, first out, on two stacks. */
+class PageQueue {
+  #newer: number[] = [];
+  #older: number[] = [];
+
+  get length(): number {
+    return this.#newer.length + this.#older.length;
+  }
+
+  push(page: number): void {
+    this.#newer.push(page);
+  }
+
+  shift(): number {
+    if (this.#older.length === 0) [this.#older, this.#newer] = [this.#newer.reverse(), this.#older];
+    return this.#older.pop() as number;
+  }
+}
