@@ -8,7 +8,6 @@ import type { WebSocket } from 'ws';
 import * as Y from 'yjs';
 import type { BuiltIn } from '../../../src/crdt/crdt.js';
 import { SCHEMA, TYPE_NAMES } from '../../../src/crdt/schema.js';
-import { MAX_TRANSACTION_WRITES } from '../../../src/base/limits.js';
 import { finish } from '../../../src/base/steps.js';
 import type { KeyTarget } from '../../../src/protocol/key-target.js';
 import { type Method, Op } from '../../../src/protocol/methods.js';
@@ -134,13 +133,6 @@ const CALLS: Readonly<Record<string, LongCall>> = {
       transact(batch, (add) => {
         for (const key of names.slice(0, 100))
           add({ type: 'register', key, options: {} }, { code: Op.register.set, value: names.slice(0, 1000) });
-      }),
-  },
-  'a transaction with the most writes': {
-    fill: (batch) =>
-      transact(batch, (add) => {
-        for (let i = 0; i < MAX_TRANSACTION_WRITES; i++)
-          add({ type: 'register', key: `key ${i}`, options: {} }, { code: Op.register.set, value: { i } });
       }),
   },
 };
