@@ -1,0 +1,75 @@
+import { expect, it, vi } from 'vitest';
+import type { Engine } from '../../src/store/engine.js';
+import { store } from './a-store.js';
+
+const KEYS = 4000;
+const BUDGET = 64;
+const FIELDS = Object.fromEntries(Array.from({ length: 10 }, (_, i) => [`field${i}`, `value-of-${i}`]));
+
+const SHAPES: Record<string, (db: Engine, key: string) => void> = {
+  maps: (db, key) => db.map(key).assign(FIELDS),
+  sets: (db, key) => Object.keys(FIELDS).forEach((name) => db.set(key).add(name)),
+  'sorted sets': (db, key) => Object.keys(FIELDS).forEach((name, i) => db.sorted(key).set(name, i)),
+  lists: (db, key) => Object.keys(FIELDS).forEach((name) => db.list(key).append(name)),
+};
+
+function filled(shape = 'maps', budget = BUDGET): Engine {
+  const db = store();
+  db.replica.pager.setLeastBudget(budget);
+  for (let i = 0; i < KEYS; i++) {
+    SHAPES[shape]!(db, `key ${i}`);
+    db.replica.orderTrees.releaseIdle();
+  }
+  return db;
+}
+
+function readAll(db: Engine, times: number): void {
+  for (let i = 0; i < times * KEYS; i++)
+    if (db.map(`key ${i % KEYS}`).get('field3') !== 'value-of-3') throw new Error(`key ${i % KEYS} is wrong`);
+}
+
+const packedShare = ({ replica }: Engine): number => replica.pager.packedCells / replica.cells.count;
+
+it.each(Object.keys(SHAPES))('idle %s take less memory', (shape) => {
+  expect(filled(shape).bytes).toBeLessThan(0.55 * filled(shape, 1e9).bytes);
+});
+
+it('new keys and scans for flags unpack nothing', () => {
+  const db = filled();
+  const load = vi.spyOn(db.replica.pager, 'load');
+  for (let i = 0; i < 70_000; i++) {
+    db.counter(`counter ${i}`).increment();
+    if (i % 1000 === 0) db.replica.changes.seal();
+  }
+  db.replica.cells.forEach((cell) => db.replica.cells.flags(cell));
+  expect(load).toHaveBeenCalledTimes(0);
+});
+
+it('a scan leaves the cells packed, repeated use unpacks them, and time packs them again', () => {
+  const db = filled();
+  const { pager, cells } = db.replica;
+  const { recordBytes } = cells;
+  const digest = db.digest();
+  expect(packedShare(db)).toBeGreaterThan(0.9);
+  readAll(db, 4);
+  expect(packedShare(db)).toBeLessThan(0.1);
+  for (let now = 0; now < 1_000_000; now += 1000) pager.step(now, Number.POSITIVE_INFINITY);
+  expect(packedShare(db)).toBeGreaterThan(0.9);
+  expect(cells.recordBytes).toBeLessThanOrEqual(2 * recordBytes);
+  expect(db.digest()).toBe(digest);
+  readAll(db, 1);
+});
+
+it('neither reads nor deletions unpack more than the limit', () => {
+  const db = filled();
+  const { recordBytes } = db.replica.cells;
+  db.replica.pager.step(0, 0);
+  readAll(db, 4);
+  for (let i = 0; i < KEYS; i++) db.delete(`key ${i}`);
+  const { ghosts, vv, cells } = db.replica;
+  while (ghosts.count > 0) ghosts.collect(vv, vv, 256);
+  expect(cells).toMatchObject({ count: 0, recordBytes });
+  expect(cells.reusableBytes).toBeLessThanOrEqual(recordBytes);
+  for (let i = 0; i < KEYS; i++) SHAPES['maps']!(db, `key ${i}`);
+  readAll(db, 1);
+});
