@@ -6,6 +6,7 @@ import { Interpreter, sha1 } from '../../src/node/frontends/redis/scripts/interp
 import { compileLua } from '../../src/node/frontends/redis/scripts/lua-module.js';
 import { silentLog } from '../../src/node/runtime/log.js';
 import { runs } from '../runs.js';
+import { spanOf } from '../../src/base/span.js';
 
 /** Uses all functions for patterns, and returns their results as a text. */
 const SCRIPT = `
@@ -36,7 +37,7 @@ const replacement = fc.constantFrom('', 'x', '<%0>', '%1%1', '%%');
 it('all functions for patterns return what those of the original Lua return', async () => {
   const original = await OriginalLua.create();
   const interpreter = new Interpreter(await compileLua(), silentLog, 128 << 20);
-  const call = { keys: [], parameters: [], execute: () => Buffer.alloc(0) };
+  const call = { keys: [], parameters: [], execute: () => spanOf('') };
   fc.assert(
     fc.property(text, pattern, replacement, (...values) => {
       const names = 'local text, pattern, replacement';

@@ -10,6 +10,7 @@ import { plainAt } from '../../../src/node/frontends/redis/scripts/plain-values.
 import { writeResult } from '../../../src/node/frontends/redis/scripts/replies.js';
 import { Scripts } from '../../../src/node/frontends/redis/scripts/scripts.js';
 import { ReplyWriter } from '../../../src/node/frontends/redis/resp/reply-writer.js';
+import { spanOf } from '../../../src/base/span.js';
 
 it('Lua itself reaches neither files nor other programs nor the environment', async () => {
   const compiled = await compileLua();
@@ -103,7 +104,7 @@ describe('the scripts of a node with little memory', () => {
   const scripts = new Scripts(silentLog, scriptBudget(16 << 20));
   const add = (source: string): string => scripts.add('', Buffer.from(source));
   const run = (source: string): void =>
-    scripts.run('', { hash: add(source), keys: [], parameters: [], execute: () => Buffer.of() }, new ReplyWriter());
+    scripts.run('', { hash: add(source), keys: [], parameters: [], execute: () => spanOf('') }, new ReplyWriter());
   const fill = (count: number, item: string): string =>
     `local s, t = ("x"):rep(1e4), {}; for i = 1, ${count} do t[i] = ${item} end`;
 
@@ -130,7 +131,7 @@ describe('the scripts of a node with little memory', () => {
     for (let i = 0; i < 100; i++)
       scripts.run(
         'another user',
-        { hash, keys: [], parameters: [Buffer.alloc(20_000, i)], execute: () => Buffer.of() },
+        { hash, keys: [], parameters: [spanOf(Buffer.alloc(20_000, i))], execute: () => spanOf('') },
         new ReplyWriter(),
       );
     expect(isCrowded.mock.results.filter(({ value }) => value === true)).toHaveLength(0);

@@ -20,6 +20,7 @@ import { commandCallerFor } from '../execution/script-calls.js';
 import { flagsOf } from '../scripts/first-line.js';
 import type { ScriptCall } from '../scripts/interpreter.js';
 import type { ScriptRun } from '../scripts/scripts.js';
+import type { Span } from '../../../../base/span.js';
 
 /** A `mergeNote`: the text in docs/build/redis.md about the use of a command in several regions. */
 const RUNS_IN_ONE_REGION =
@@ -122,7 +123,11 @@ export function scriptCommand(
       const execute = commandCallerFor(context, mustOnlyRead);
       client.ignoresMaxMemory = allowsOom;
       try {
-        server.scripts.run(client.credential, { ...script, keys, parameters, execute }, reply);
+        server.scripts.run(
+          client.credential,
+          { hash: script.hash, functionName: script.functionName, keys, parameters, execute },
+          reply,
+        );
       } finally {
         // SELECT in a script applies to the script only.
         client.select(database);
@@ -139,8 +144,10 @@ function argumentsOfScript(request: Request): Pick<ScriptCall, 'keys' | 'paramet
   const firstKey = 3;
   const length = request.count - firstKey;
   if (keyCount > length) throw new RedisError("ERR Number of keys can't be greater than number of args");
-  const texts = Array.from({ length }, (_, i) => request.bytesAt(firstKey + i));
-  return { keys: texts.slice(0, keyCount), parameters: texts.slice(keyCount) };
+  const keys: Span[] = [];
+  const parameters: Span[] = [];
+  for (let i = 0; i < length; i++) (i < keyCount ? keys : parameters).push(request.span(firstKey + i));
+  return { keys, parameters };
 }
 
 /** Adds a script to the cache, and returns its SHA-1. Errors: ERR if the script is invalid. */

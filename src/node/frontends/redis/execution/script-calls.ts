@@ -1,5 +1,5 @@
 /** Checks and executes the commands that a script sends with `redis.call`. */
-import { acceptsCount, type Command, type Context, subcommandOf } from './command.js';
+import { acceptsCount, changesData, type Command, type Context, subcommandOf } from './command.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import type { ScriptCall } from '../scripts/interpreter.js';
@@ -28,7 +28,7 @@ export function commandCallerFor(context: Context, isReadOnly: boolean): ScriptC
       reply.respVersion = respVersion;
       reply.errorCounts = errorCounts;
     }
-    return reply.cut(replyStart);
+    return reply.cutInPlace(replyStart);
   };
 }
 
@@ -50,7 +50,6 @@ function checkCommand(commands: Context['commands'], request: Request, isReadOnl
   if (!isAllowedInScript(name, command)) throw new RedisError('ERR This Redis command is not allowed from script');
   if (!acceptsCount(command, request.count))
     throw new RedisError('ERR Wrong number of args calling command from script');
-  const { effects = [] } = subcommandOf(command, request.word(1)) ?? command;
-  if (isReadOnly && effects.some((effect) => effect !== 'read'))
+  if (isReadOnly && changesData(subcommandOf(command, request.word(1)) ?? command))
     throw new RedisError('ERR Write commands are not allowed from read-only scripts.');
 }

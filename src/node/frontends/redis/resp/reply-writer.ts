@@ -9,7 +9,7 @@
  *
  *   [0, #start)      taken: the socket may still be sending them, so they are not overwritten, except after `reuse`
  *   [#start, #end)   pending: `take` removes them all for sending. `truncate` discards their tail, for example after
- *                    an error. `cut` removes and returns their tail, for a script
+ *                    an error. `cut` removes and returns their tail
  *   [#end, …)        free
  *
  * Cost: one allocation for many replies; a large value is not copied twice.
@@ -18,6 +18,7 @@ import { isBytes } from '../../../../base/byte-array.js';
 import type { ErrorCounts } from '../server/error-counts.js';
 import { LongReplyError } from './redis-error.js';
 import { charCodeAt } from '../../../../base/text.js';
+import type { Span } from '../../../../base/span.js';
 
 /** Size of the buffers. */
 const BLOCK_BYTES = 256 << 10;
@@ -90,6 +91,13 @@ export class ReplyWriter {
     // it is cheaper to return the view, and to continue in a new block.
     if (removed.length <= Math.max(size, MAX_KEPT_BLOCK_BYTES)) return Buffer.from(removed);
     this.#moveToNewBlock();
+    return removed;
+  }
+
+  /** Like `cut`, without a copy. The next reply overwrites the result. */
+  cutInPlace(size: number): Span {
+    const removed = { bytes: this.#block, start: this.#start + size, end: this.#end };
+    this.truncate(size);
     return removed;
   }
 

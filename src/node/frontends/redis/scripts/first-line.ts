@@ -14,10 +14,11 @@ const FLAGS: ReadonlySet<string> = new Set([
 ]);
 
 const MAX_LINE_BYTES = 4096;
+const [HASH, BANG] = [0x23, 0x21];
 
 /** The flags of a script; undefined if it has no shebang. Errors: ERR for an invalid shebang. */
 export function flagsOf(source: Buffer): readonly string[] | undefined {
-  if (source.toString('latin1', 0, 2) !== '#!') return undefined;
+  if (source[0] !== HASH || source[1] !== BANG) return undefined;
   const end = source.includes('\n') ? source.indexOf('\n') : source.length;
   if (end > MAX_LINE_BYTES) throw new RedisError(`ERR the shebang can have at most ${MAX_LINE_BYTES} bytes`);
   const line = source.toString('utf8', '#!'.length, end);

@@ -14,23 +14,25 @@
  *
  * After any error but a `RedisError`, the interpreter is in an undefined state and must not be used again.
  */
-import { createHash } from 'node:crypto';
+import { hash as digest } from 'node:crypto';
 import type { NodeLog } from '../../../runtime/log.js';
 import { RedisError, ScriptMemoryError } from '../resp/redis-error.js';
-import { type ReplyWriter, textOfFloat } from '../resp/reply-writer.js';
-import { Request } from '../resp/request.js';
+import type { ReplyWriter } from '../resp/reply-writer.js';
+import type { Request } from '../resp/request.js';
 import { BIT_OPERATIONS } from './bits.js';
 import { CopyBudget } from './copy-budget.js';
 import { decodeJson, encodeJson, JSON_DEFAULTS, type JsonSettings } from './json.js';
 import { formatInteger } from './long-integers.js';
-import { BOOLEAN, type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua-stack.js';
+import { BOOLEAN, type LuaFunction, type LuaStack, STRING, TABLE, TOP } from './lua-stack.js';
 import { Lua } from './lua.js';
 import type { CompiledLua } from './lua-module.js';
 import { decodeMessagePack, encodeMessagePack, MAX_ENCODED_DEPTH } from './message-pack.js';
 import { plainAt, pushPlain } from './plain-values.js';
-import { lineAtTop, pushReply, textField } from './replies.js';
+import { ERROR, lineAtTop, pushReply, textField } from './replies.js';
 import { STRUCT_FUNCTIONS } from './struct.js';
 import type { TimeLimit } from './time-limit.js';
+import { type Span, spanOf } from '../../../../base/span.js';
+import { argumentAt, requestIn } from './call-request.js';
 
 /** The cache of compiled scripts is cleared when their sources exceed this fraction of the memory limit. */
 const COMPILED_SHARE = 1 / 32;
@@ -38,7 +40,7 @@ const COMPILED_SHARE = 1 / 32;
 export const SCRIPT_BYTES = 1024;
 /**
  * The indexes of two values that always stay on Lua's stack: the prelude's function that executes a script, and the
- * table of compiled scripts by hash.
+ * table of compiled scripts.
  */
 const [EXECUTE, COMPILED] = [1, 2];
 /** Begins an optional first line such as `#!lua flags=no-writes`, which the callers have already validated. */
@@ -58,15 +60,15 @@ export interface ScriptCall {
   /** The SHA-1 of the source, under which the compiled script is cached. */
   readonly hash: string;
   /** The table KEYS of the script. */
-  readonly keys: readonly Buffer[];
+  readonly keys: readonly Span[];
   /** The table ARGV. */
-  readonly parameters: readonly Buffer[];
+  readonly parameters: readonly Span[];
   /** Set for a library (FUNCTION LOAD): the function to call, in lower case, or '' to list the library's functions. */
-  readonly functionName?: string;
+  readonly functionName?: string | undefined;
   /**
-   * Executes a command for the script, and returns its reply in this version of the protocol.
+   * Executes a command for the script, and returns its reply in this version of the protocol, valid until the next one.
    */
-  execute(this: void, request: Request, respVersion: RespVersion): Buffer;
+  execute(this: void, request: Request, respVersion: RespVersion): Span;
 }
 
 type RespVersion = ReplyWriter['respVersion'];
@@ -79,10 +81,12 @@ export class Interpreter {
   readonly #lua: Lua;
   /** The estimated size of the cache of compiled scripts. */
   #compiledBytes = 0;
+  /** The index of each script in the table of compiled ones, by its hash. */
+  readonly #indexes = new Map<string, number>();
   /** Set by `run`, and cleared by `clean`. */
   #runningScript: ScriptCall | undefined;
   /** The settings of `cjson`. `run` resets them, so that one script cannot affect the next. */
-  readonly #jsonSettings: JsonSettings = { ...JSON_DEFAULTS };
+  readonly #json = { settings: JSON_DEFAULTS };
   /** The RESP version of the replies to `redis.call`, independent of the client's. `redis.setresp` changes it. */
   #respVersion: RespVersion = 2;
 
@@ -111,40 +115,37 @@ export class Interpreter {
   /** Executes a script. Errors: those of the script, and of `Lua.call`. */
   run<T>(script: ScriptCall, source: Buffer, readResult: ResultReader<T>): T {
     const { hash, keys, parameters, functionName } = script;
-    this.compile(hash, source);
+    const index = this.compile(hash, source);
     const { stack } = this.#lua;
     this.#runningScript = script;
-    Object.assign(this.#jsonSettings, JSON_DEFAULTS);
+    this.#json.settings = JSON_DEFAULTS;
     this.#respVersion = 2;
     // Calls execute(script, keys, parameters, functionName).
     stack.pushCopy(EXECUTE);
-    stack.pushField(hash, COMPILED);
+    stack.pushItem(COMPILED, index);
     pushTexts(stack, keys);
     pushTexts(stack, parameters);
-    if (functionName === undefined) stack.pushNil();
-    else stack.pushText(functionName);
-    const [parameterCount, resultCount] = [4, 1];
-    if (!this.#lua.call(parameterCount, resultCount)) throw scriptError(stack, hash);
+    if (functionName !== undefined) stack.pushText(functionName);
+    if (!this.#lua.call(functionName === undefined ? 3 : 4, /* results */ 1)) throw scriptError(stack, hash);
     return readResult(stack, this.#respVersion);
   }
 
-  /** Adds a script to the table of compiled ones. Errors: ERR if it is invalid; `ScriptTimeout`. */
-  compile(hash: string, source: Buffer): void {
+  /** Adds a script to the table of compiled ones, and returns its index. Errors: ERR if it is invalid; `ScriptTimeout`. */
+  compile(hash: string, source: Buffer): number {
+    const known = this.#indexes.get(hash);
+    if (known !== undefined) return known;
     const { stack } = this.#lua;
-    stack.pushField(hash, COMPILED);
-    const isCompiled = stack.type(TOP) !== NIL;
-    stack.pop();
-    if (isCompiled) return;
     if (source[0] === BYTECODE) throw new RedisError('ERR a script must be a text');
     this.#compiledBytes += source.length + SCRIPT_BYTES;
     if (this.#compiledBytes > COMPILED_SHARE * this.#lua.maxBytes) this.#forgetCompiled();
-    // compiled[hash] = the compiled script
     stack.pushCopy(COMPILED);
-    stack.pushText(hash);
     if (!this.#lua.compile(withoutShebang(source), 'user_script'))
       throw errorOf(`ERR Error compiling script (new function): ${lineAtTop(stack)}`);
-    stack.setField();
+    const index = this.#indexes.size + 1;
+    stack.setItem(index);
     stack.pop();
+    this.#indexes.set(hash, index);
+    return index;
   }
 
   #forgetCompiled(): void {
@@ -153,24 +154,39 @@ export class Interpreter {
     stack.size = EXECUTE;
     stack.pushTable();
     this.#compiledBytes = 0;
+    this.#indexes.clear();
   }
 
-  /** Drops the last script's arguments and results. Must be called before the interpreter is reused. */
+  /** Drops the last script's result. Must be called before the interpreter is reused. */
   clean(): void {
     this.#runningScript = undefined;
     this.#lua.stack.size = COMPILED;
-    this.#lua.stack.pushCopy(EXECUTE);
-    const [parameterCount, resultCount] = [0, 0];
-    this.#lua.call(parameterCount, resultCount);
+  }
+
+  /** Executes the command in the arguments, and pushes its reply. Returns whether that is an error. */
+  #callCommand(stack: LuaStack): boolean {
+    let reply: Span;
+    try {
+      reply = (this.#runningScript as ScriptCall).execute(requestIn(stack), this.#respVersion);
+    } catch (error) {
+      if (!(error instanceof RedisError)) throw error;
+      // A request with invalid arguments fails like a command.
+      reply = spanOf(`-ERR ${error.message}\r\n`);
+    }
+    pushReply(stack, reply.bytes, reply.start);
+    return reply.bytes[reply.start] === ERROR;
   }
 
   /** The functions of the node, which the prelude passes on to scripts. Each returns its number of results. */
   #functions(): Readonly<Record<string, LuaFunction>> {
     return {
       call: (stack) => {
-        const request = requestIn(stack);
-        pushReply(stack, (this.#runningScript as ScriptCall).execute(request, this.#respVersion));
+        if (!this.#callCommand(stack)) return 1;
         this.#lua.checkTime();
+        return stack.raise();
+      },
+      pcall: (stack) => {
+        this.#callCommand(stack);
         return 1;
       },
       setresp: (stack) => {
@@ -198,57 +214,63 @@ export class Interpreter {
       },
       formatInteger,
       ...STRUCT_FUNCTIONS,
-      ...jsonFunctions(this.#jsonSettings),
+      ...jsonFunctions(this.#json),
       encodeMessagePack: (stack) => {
         const limits = { maxDepth: MAX_ENCODED_DEPTH, budget: new CopyBudget(stack) };
-        const values = Array.from({ length: stack.size }, (_, i) =>
-          encodeMessagePack(plainAt(stack, i + 1, limits), limits.budget),
-        );
-        stack.pushBytes(Buffer.concat(values));
+        let packed = '';
+        for (let i = 1; i <= stack.size; i++) packed += encodeMessagePack(plainAt(stack, i, limits), limits.budget);
+        stack.pushLatin1(packed);
         return 1;
       },
-      // Arguments: the bytes, and optionally the maximum number of values and the start offset. Results: the offset
-      // after the last value (-1 if no bytes are left), and then the values.
-      decodeMessagePack: (stack) => {
-        const count = stack.size >= 2 ? stack.number(2) : undefined;
-        const start = stack.size >= 3 ? stack.number(3) : undefined;
-        const { values, end } = decodeMessagePack(textIn(stack, 1), new CopyBudget(stack), start, count);
-        stack.pushNumber(end);
-        for (const value of values) pushPlain(stack, value);
-        return values.length + 1;
-      },
+      decodeMessagePack: (stack) => unpackMessages(stack, /* withOffset */ true),
+      unpackMessagePack: (stack) => unpackMessages(stack, /* withOffset */ false),
       ...Object.fromEntries(Object.entries(BIT_OPERATIONS).map(([name, work]) => [name, numericFunction(work)])),
     };
   }
 }
 
+/**
+ * Arguments: the bytes, and optionally the maximum number of values and the start offset. Results: if wanted, the offset
+ * after the last value (-1 if no bytes are left), and then the values.
+ */
+function unpackMessages(stack: LuaStack, withOffset: boolean): number {
+  const { size } = stack;
+  const count = size >= 2 ? stack.number(2) : undefined;
+  const start = size >= 3 ? stack.number(3) : undefined;
+  const { values, end } = decodeMessagePack(textIn(stack, 1), new CopyBudget(stack), start, count);
+  if (withOffset) stack.pushNumber(end);
+  for (const value of values) pushPlain(stack, value);
+  return values.length + (withOffset ? 1 : 0);
+}
+
 /** The functions of `cjson`. A settings function stores its argument, if any, and returns the current value. */
-function jsonFunctions(settings: JsonSettings): Readonly<Record<string, LuaFunction>> {
+function jsonFunctions(json: { settings: Readonly<JsonSettings> }): Readonly<Record<string, LuaFunction>> {
   const numberSetting =
     (name: 'encodeDepth' | 'decodeDepth' | 'digits', max: number): LuaFunction =>
     (stack) => {
-      const n = stack.size === 0 ? settings[name] : Math.trunc(stack.number(1));
+      const n = stack.size === 0 ? json.settings[name] : Math.trunc(stack.number(1));
       if (!(n >= 1 && n <= max)) throw new RedisError(`expected integer between 1 and ${max}`);
-      settings[name] = n;
+      json.settings = { ...json.settings, [name]: n };
       stack.pushNumber(n);
       return 1;
     };
   return {
     encodeJson(stack) {
+      const { settings } = json;
       const value = plainAt(stack, 1, { refusedDepth: settings.encodeDepth, budget: new CopyBudget(stack) });
-      // Lua strings are bytes. 'latin1' maps each byte to one character and back, so the bytes pass unchanged.
-      stack.pushBytes(Buffer.from(encodeJson(value, new CopyBudget(stack), settings), 'latin1'));
+      stack.pushLatin1(encodeJson(value, new CopyBudget(stack), settings));
       return 1;
     },
     decodeJson(stack) {
-      pushPlain(stack, decodeJson(textIn(stack, 1).toString('latin1'), new CopyBudget(stack), settings));
+      pushPlain(stack, decodeJson(textIn(stack, 1).toString('latin1'), new CopyBudget(stack), json.settings));
       return 1;
     },
     encodeDepth: numberSetting('encodeDepth', MAX_INT32),
     decodeDepth: numberSetting('decodeDepth', MAX_INT32),
     digits: numberSetting('digits', JSON_DEFAULTS.digits),
     invalidNumbers(stack) {
-      if (stack.size > 0) settings.invalidNumbers = invalidNumbersIn(stack);
+      if (stack.size > 0) json.settings = { ...json.settings, invalidNumbers: invalidNumbersIn(stack) };
+      const { settings } = json;
       if (settings.invalidNumbers === 'null') stack.pushText('null');
       else stack.pushBoolean(settings.invalidNumbers === 'text');
       return 1;
@@ -271,7 +293,9 @@ function invalidNumbersIn(stack: LuaStack): JsonSettings['invalidNumbers'] {
 /** Makes a function of numbers callable from Lua. */
 function numericFunction(work: (...values: number[]) => number | string): LuaFunction {
   return (stack) => {
-    const result = work(...Array.from({ length: stack.size }, (_, i) => stack.checkedNumber(i + 1)));
+    const values: number[] = [];
+    for (let i = 1, { size } = stack; i <= size; i++) values.push(stack.checkedNumber(i));
+    const result = work(...values);
     if (typeof result === 'string') stack.pushText(result);
     else stack.pushNumber(result);
     return 1;
@@ -279,7 +303,7 @@ function numericFunction(work: (...values: number[]) => number | string): LuaFun
 }
 
 export function sha1(text: Uint8Array): string {
-  return createHash('sha1').update(text).digest('hex');
+  return digest('sha1', text);
 }
 
 /** Strips the shebang, but keeps its line break, so that the line numbers in errors stay correct. */
@@ -289,46 +313,18 @@ function withoutShebang(source: Buffer): Buffer {
   return end < 0 ? Buffer.alloc(0) : source.subarray(end);
 }
 
-function pushTexts(stack: LuaStack, texts: readonly Buffer[]): void {
+function pushTexts(stack: LuaStack, texts: readonly Span[]): void {
   stack.pushTable(texts.length);
-  for (const [i, text] of texts.entries()) {
-    stack.pushBytes(text);
+  for (let i = 0; i < texts.length; i++) {
+    stack.pushSpan(texts[i] as Span);
     stack.setItem(i + 1);
   }
 }
 
-/** A string or number that a script has passed. Errors: ERR. */
+/** Like `argumentAt`, as a buffer. */
 function textIn(stack: LuaStack, index: number): Buffer {
-  const type = stack.type(index);
-  if (type === STRING) return stack.bytes(index);
-  if (type === NUMBER) return Buffer.from(textOfNumber(stack.number(index)));
-  throw new RedisError('Command arguments must be strings or integers');
-}
-
-/** An integer that fits into 64 bits is written with all its digits, and never with an exponent. */
-function textOfNumber(n: number): string {
-  return Number.isInteger(n) && Math.abs(n) < 2 ** 63 ? `${BigInt(n)}` : textOfFloat(n);
-}
-
-/** Builds a request from the arguments of `redis.call`: one buffer, with the start and end of each argument in it. */
-function requestIn(stack: LuaStack): Request {
-  if (stack.size === 0) throw new RedisError('Please specify at least one argument for this redis.call()');
-  const budget = new CopyBudget(stack);
-  const parts = Array.from({ length: stack.size }, (_, i) => {
-    const part = textIn(stack, i + 1);
-    budget.countValue(part.length);
-    return part;
-  });
-  const request = new Request();
-  request.bytes = Buffer.concat(parts);
-  let at = 0;
-  for (const { length } of parts) {
-    request.starts.push(at);
-    at += length;
-    request.ends.push(at);
-  }
-  request.count = parts.length;
-  return request;
+  const { bytes, start, end } = argumentAt(stack, index);
+  return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
 }
 
 /** Converts the error at the top of the stack: a text, or the table `{ err = … }` of a command that has failed. */

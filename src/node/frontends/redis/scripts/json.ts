@@ -58,21 +58,26 @@ const LONG_NAME_BYTES = 1 << 20;
 /** Errors: ERR; `ScriptTimeout`. */
 export function decodeJson(text: string, budget: CopyBudget, { decodeDepth }: JsonSettings = JSON_DEFAULTS): Plain {
   chargeBeforeParsing(text, budget, decodeDepth);
-  const revive = (_key: string, value: unknown): unknown => {
-    budget.countStep();
-    const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
-    return isObject ? new Map(Object.entries(value)) : value;
-  };
   const unescape = (escape: string, code?: string, low?: string): string => {
     budget.countStep();
     return escapeToUtf8(escape, code, low);
   };
   try {
-    return JSON.parse(text.replaceAll(ESCAPES, unescape), revive) as Plain;
+    return withMaps(JSON.parse(text.includes('\\') ? text.replaceAll(ESCAPES, unescape) : text), budget);
   } catch (error) {
     if (error instanceof ScriptTimeout) throw error;
     throw new RedisError('Expected value but found invalid token');
   }
+}
+
+/** Replaces objects by maps. A reviver would make `JSON.parse` several times slower. */
+function withMaps(value: unknown, budget: CopyBudget): Plain {
+  budget.countStep();
+  if (typeof value !== 'object' || value === null) return value as Plain;
+  if (Array.isArray(value)) return value.map((item) => withMaps(item, budget));
+  const fields = new Map<string, Plain>();
+  for (const key of Object.keys(value)) fields.set(key, withMaps((value as Record<string, unknown>)[key], budget));
+  return fields;
 }
 
 /**
@@ -135,6 +140,7 @@ function escapedBytes(item: unknown): number {
 }
 
 function jsonNumber(n: number, { digits, invalidNumbers }: JsonSettings): number | string | null {
+  if (digits === JSON_DEFAULTS.digits && Number.isInteger(n) && Math.abs(n) < 1e14) return n;
   if (Number.isFinite(n)) return Number(n.toPrecision(digits));
   if (invalidNumbers === 'error') throw new RedisError('Cannot serialise number: must not be NaN or Inf');
   if (invalidNumbers === 'null') return null;

@@ -29,7 +29,9 @@ export interface LuaFunctions {
   lua_checkstack(state: number, count: number): number;
   lua_gettop(state: number): number;
   lua_settop(state: number, top: number): void;
-  lua_insert(state: number, index: number): void;
+  luaL_where(state: number, level: number): void;
+  lua_concat(state: number, count: number): void;
+  lua_error(state: number): never;
   lua_type(state: number, index: number): number;
   lua_toboolean(state: number, index: number): number;
   lua_isnumber(state: number, index: number): number;
@@ -111,21 +113,23 @@ export async function compileLua(): Promise<CompiledLua> {
 export class LuaInstance {
   readonly functions: LuaFunctions;
   readonly #exports: Exports;
-  #bytes: Uint8Array;
+  /** The entries of the function table that were used. Reading the table takes longer than a short script. */
+  readonly #callees = new Map<number, (...values: number[]) => void>();
+  #bytes: Buffer;
   #words: Uint32Array;
 
   /** @param checkTime is called regularly during all work of the instance, and may throw to end it */
   constructor(module: CompiledLua, checkTime: () => void) {
     const { exports } = new WebAssembly.Instance(module, this.#imports(module, checkTime));
     this.functions = this.#exports = exports as Exports;
-    this.#bytes = new Uint8Array(this.#exports.memory.buffer);
+    this.#bytes = Buffer.from(this.#exports.memory.buffer);
     this.#words = new Uint32Array(this.#exports.memory.buffer);
     this.#exports.emscripten_stack_init();
     this.#exports.__wasm_call_ctors();
   }
 
   /** The memory of the instance. Growing replaces the array, so it must not be kept across calls into Lua. */
-  get bytes(): Uint8Array {
+  get bytes(): Buffer {
     return this.#bytes;
   }
 
@@ -185,7 +189,7 @@ export class LuaInstance {
     } catch {
       return 0;
     }
-    this.#bytes = new Uint8Array(memory.buffer);
+    this.#bytes = Buffer.from(memory.buffer);
     this.#words = new Uint32Array(memory.buffer);
     return 1;
   }
@@ -197,8 +201,10 @@ export class LuaInstance {
   #catchJump(index: number, first: number, second: number): void {
     const exports = this.#exports;
     const stack = exports.stackSave();
+    let callee = this.#callees.get(index);
+    if (callee === undefined) this.#callees.set(index, (callee = exports.__indirect_function_table.get(index)));
     try {
-      exports.__indirect_function_table.get(index)(first, second);
+      callee(first, second);
     } catch (error) {
       if (error !== JUMP) throw error;
       exports.stackRestore(stack);

@@ -1,11 +1,16 @@
 /** The stack through which Lua and the node exchange values. Wraps that part of Lua's C interface. */
 import { RedisError } from '../resp/redis-error.js';
 import type { LuaInstance } from './lua-module.js';
+import { assert } from '../../../../base/assert.js';
+import { copySpan, type Span, spanOf } from '../../../../base/span.js';
+import { charCodeAt } from '../../../../base/text.js';
 
 /** Size of the scratch buffer in Lua's memory. Strings up to this size are passed through it without an allocation. */
 export const SCRATCH_BYTES: number = 64 << 10;
 /** The stack slots needed to read or write one level of nested tables. */
 const LEVEL_VALUES = 4;
+/** Up to this length, a loop is faster than the native encoder. */
+const SHORT_CHARACTERS = 48;
 
 /** The index of the value at the top of the stack. */
 export const TOP = -1;
@@ -98,10 +103,24 @@ export class LuaStack {
 
   /** The bytes of a string or number, not copied. They are valid until Lua allocates memory. */
   view(index: number): Uint8Array {
+    const { bytes, start, end } = this.span(index);
+    return bytes.subarray(start, end);
+  }
+
+  /** Like `view`. */
+  span(index: number): Span & { readonly bytes: Buffer } {
     // Lua writes the length into the first word of the scratch buffer.
     const start = this.#instance.functions.lua_tolstring(this.#state, index, this.#scratch);
-    const length = this.#instance.words[this.#scratch >> 2] as number;
-    return this.#instance.bytes.subarray(start, start + length);
+    const { bytes, words } = this.#instance;
+    const end = start + (words[this.#scratch >> 2] as number);
+    // A script may have damaged the memory (lua-module.ts).
+    assert(start >= 0 && end <= bytes.length, 'a string lies within the memory of Lua');
+    return { bytes, start, end };
+  }
+
+  /** Raises the value at the top as an error of the script. */
+  raise(): never {
+    return this.#instance.functions.lua_error(this.#state);
   }
 
   pushNil(): void {
@@ -125,12 +144,17 @@ export class LuaStack {
   }
 
   pushBytes(bytes: Uint8Array): void {
+    this.pushSpan(spanOf(bytes));
+  }
+
+  pushSpan(span: Span): void {
     const { functions } = this.#instance;
-    const isShort = bytes.length <= SCRATCH_BYTES;
-    const start = isShort ? this.#scratch : functions.malloc(bytes.length);
+    const length = span.end - span.start;
+    const isShort = length <= SCRATCH_BYTES;
+    const start = isShort ? this.#scratch : functions.malloc(length);
     try {
-      this.#instance.bytes.set(bytes, start);
-      functions.lua_pushlstring(this.#state, start, bytes.length);
+      copySpan(span, this.#instance.bytes, start);
+      functions.lua_pushlstring(this.#state, start, length);
     } finally {
       if (!isShort) functions.free(start);
     }
@@ -138,6 +162,17 @@ export class LuaStack {
 
   pushText(text: string): void {
     this.pushBytes(Buffer.from(text));
+  }
+
+  /** Pushes a string with one byte for each character. */
+  pushLatin1(text: string): void {
+    const { length } = text;
+    if (length > SCRATCH_BYTES) return this.pushBytes(Buffer.from(text, 'latin1'));
+    const { bytes, functions } = this.#instance;
+    const start = this.#scratch;
+    if (length > SHORT_CHARACTERS) bytes.write(text, start, 'latin1');
+    else for (let i = 0; i < length; i++) bytes[start + i] = charCodeAt.call(text, i);
+    functions.lua_pushlstring(this.#state, start, length);
   }
 
   pushTable(items = 0): void {
@@ -149,13 +184,10 @@ export class LuaStack {
     this.#instance.functions.lua_rawgeti(this.#state, table, index);
   }
 
-  /**
-   * Pushes a field of a table, by default of the table at the top.
-   * @param table the stack index of the table. A negative index must allow for the name, which is pushed first
-   */
-  pushField(name: string, table: number = SECOND_FROM_TOP): void {
-    this.pushText(name);
-    this.#instance.functions.lua_rawget(this.#state, table);
+  /** Pushes a field of the table at the top. */
+  pushField(name: string): void {
+    this.pushLatin1(name);
+    this.#instance.functions.lua_rawget(this.#state, SECOND_FROM_TOP);
   }
 
   /** Moves the value at the top into the table below it. */

@@ -4,7 +4,7 @@
  *
  * An endless script is ended by a JavaScript exception, which no `pcall` of the script catches. The exception leaves
  * the interpreter in an undefined state, so the caller must create another one. The clock is read in all loops of the
- * interpreter (metered-loops.ts), and before each call of a *host function*: a JavaScript function that scripts can
+ * interpreter (metered-loops.ts), and after each call of a *host function*: a JavaScript function that scripts can
  * call, such as `redis.call`. The *prelude* (prelude.ts) is the Lua code that builds the sandbox from these functions.
  *
  * Cost: 10 ms and 1 MB. The memory grows up to `maxBytes` and is freed only with the interpreter.
@@ -140,10 +140,7 @@ export class Lua {
     if (this.#timeLimit?.isOver() === true) throw new ScriptTimeout();
   }
 
-  /**
-   * Pushes a Lua closure for `work`. Like `pcall`, the closure returns true and the results, or false and an error
-   * text.
-   */
+  /** Pushes a Lua closure for `work`. */
   #pushHostFunction(work: LuaFunction): void {
     this.stack.pushNumber(this.#hostFunctions.length);
     this.#hostFunctions.push(work);
@@ -153,21 +150,23 @@ export class Lua {
 
   /** Lua calls this for every host function. Dispatches by the upvalue, and returns the number of results. */
   #dispatchHostCall(state: number): number {
-    this.checkTime();
     // A coroutine has a stack of its own.
     const stack = state === this.#state ? this.stack : new LuaStack(this.#instance, state, this.#scratch, this);
     const work = this.#hostFunctions[stack.number(FIRST_UPVALUE)] as LuaFunction;
     try {
       const count = work(stack);
-      // Puts true before the results.
-      stack.pushBoolean(true);
-      this.#instance.functions.lua_insert(state, -1 - count);
-      return count + 1;
+      this.checkTime();
+      return count;
     } catch (error) {
       if (!(error instanceof RedisError)) throw error;
-      stack.pushBoolean(false);
+      this.checkTime();
+      // As "luaL_error" does, begin the message with the line of the caller.
+      const { functions } = this.#instance;
+      stack.size = 0;
+      functions.luaL_where(state, 1);
       stack.pushText(error.message);
-      return 2;
+      functions.lua_concat(state, 2);
+      return stack.raise();
     }
   }
 

@@ -8,6 +8,7 @@
 import { RedisError } from '../resp/redis-error.js';
 import type { CopyBudget } from './copy-budget.js';
 import type { Plain } from './plain-values.js';
+import { latin1Of } from '../keys/names.js';
 
 const [NIL, FALSE, TRUE, FLOAT_32, FLOAT_64] = [0xc0, 0xc2, 0xc3, 0xca, 0xcb];
 /** The format bytes of 8-bit integers. Add 1, 2 or 3 for integers of 16, 32 or 64 bits. */
@@ -38,10 +39,10 @@ const MAP: Lengths = { short: 0x80, shortLimit: 16, long: [[0xde, 2], [0xdf, 4]]
 /** A reused buffer for one format byte and a number or length of up to 8 bytes. */
 const SCRATCH = Buffer.alloc(9);
 
-export function encodeMessagePack(value: Plain, budget: CopyBudget): Buffer {
+export function encodeMessagePack(value: Plain, budget: CopyBudget): string {
   const parts: string[] = [];
   encode(value, parts, budget);
-  return Buffer.from(parts.join(''), 'latin1');
+  return parts.join('');
 }
 
 /** Appends the encoding of a value to `parts`. They are strings, because a Buffer per small value would be slow. */
@@ -75,7 +76,7 @@ function lengthBytes({ short, shortLimit, long }: Lengths, length: number): stri
 /** The first byte, followed by the `size` bytes that were written to `SCRATCH` from position 1 on. */
 function scratchWith(first: number, size: number): string {
   SCRATCH[0] = first;
-  return SCRATCH.toString('latin1', 0, 1 + size);
+  return latin1Of(SCRATCH, 0, 1 + size);
 }
 
 function numberBytes(n: number): string {
@@ -165,14 +166,14 @@ class Reader {
   /** Reads the length of a string, array or map. Undefined if `first` is not a format byte of the given kind. */
   #length({ short, shortLimit, long }: Lengths, first: number): number | undefined {
     if (first >= short && first < short + shortLimit) return first - short;
-    const size = long.find(([byte]) => byte === first)?.[1];
+    const size = long.find((format) => format[0] === first)?.[1];
     return size === undefined ? undefined : this.#bytes.readUIntBE(this.#consume(size), size);
   }
 
   #text(length: number): string {
     const start = this.#consume(length);
     this.#budget.countStep(length);
-    return this.#bytes.toString('latin1', start, this.at);
+    return latin1Of(this.#bytes, start, this.at);
   }
 
   /** Reads `count` values. Does not preallocate the array, because `count` comes from untrusted input. */

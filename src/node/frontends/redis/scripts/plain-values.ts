@@ -10,6 +10,7 @@
 import { RedisError } from '../resp/redis-error.js';
 import { CopyBudget } from './copy-budget.js';
 import { BOOLEAN, type LuaStack, NIL, NULL, NUMBER, STRING, TABLE, TOP } from './lua-stack.js';
+import { latin1Of } from '../keys/names.js';
 
 export type Plain =
   | string
@@ -34,18 +35,23 @@ interface Limits {
 
 /** Pushes a value. @param depth number of tables around it */
 export function pushPlain(stack: LuaStack, value: Plain, depth = 0): void {
-  reserveLevel(stack, depth);
-  if (typeof value === 'string') stack.pushBytes(Buffer.from(value, 'latin1'));
+  // A table reserves the room for its items.
+  if (depth === 0 || depth > MAX_DEPTH || typeof value === 'object') reserveLevel(stack, depth);
+  if (typeof value === 'string') stack.pushLatin1(value);
   else if (typeof value === 'number') stack.pushNumber(value);
   else if (typeof value === 'boolean') stack.pushBoolean(value);
   else if (value === undefined) stack.pushNil();
   else if (value === null) stack.pushNull();
-  else {
-    const isArray = Array.isArray(value);
+  else if (Array.isArray(value)) {
     stack.pushTable();
-    for (const [key, item] of (value as ReadonlyMap<string | number, Plain>).entries()) {
-      // Arrays of Lua count from 1.
-      pushPlain(stack, isArray ? (key as number) + 1 : key);
+    for (let i = 0; i < value.length; i++) {
+      pushPlain(stack, value[i] as Plain, depth + 1);
+      stack.setItem(i + 1);
+    }
+  } else {
+    stack.pushTable();
+    for (const [key, item] of value as ReadonlyMap<string | number, Plain>) {
+      pushPlain(stack, key, depth + 1);
       pushPlain(stack, item, depth + 1);
       // Pop the key and the value into the table.
       stack.setField();
@@ -63,12 +69,15 @@ export function plainAt(
   limits: Limits = { budget: new CopyBudget(stack) },
   depth = 0,
 ): Plain {
-  reserveLevel(stack, depth);
   const type = stack.type(index);
-  limits.budget.countValue(type === STRING ? stack.view(index).length : 0);
+  if (type === TABLE || depth > MAX_DEPTH) reserveLevel(stack, depth);
+  if (type === STRING) {
+    const { bytes, start, end } = stack.span(index);
+    limits.budget.countValue(end - start);
+    return latin1Of(bytes, start, end);
+  }
+  limits.budget.countValue();
   switch (type) {
-    case STRING:
-      return stack.bytes(index).toString('latin1');
     case NUMBER:
       return stack.number(index);
     case BOOLEAN:
@@ -101,9 +110,9 @@ function popTable(stack: LuaStack, limits: Limits, depth: number): Plain {
     fields.set(key, value);
   }
   stack.pop();
-  const items = Array.from({ length: fields.size }, (_, i) => fields.get(i + 1));
-  const isList = items.length > 0 && !items.includes(undefined);
-  return isList ? items : fields;
+  const items: Plain[] = [];
+  for (let item = fields.get(1); item !== undefined; item = fields.get(items.length + 1)) items.push(item);
+  return items.length > 0 && items.length === fields.size ? items : fields;
 }
 
 /** Checks the nesting depth, and reserves stack slots for one more level. */

@@ -24,14 +24,10 @@ const VERSION_NUMBER = REDIS_VERSION.split('.').reduce((sum, part) => 256 * sum 
  * Setup
  * - `protected` maps each read-only proxy to its content. `__mode = 'kv'` makes its keys and values weak. Lua 5.1 would
  *   never free a strong value that refers to its key, as `globals._G` does. A proxy's metatable retains the content.
- * - Host functions report errors like Lua's `pcall`: their first result, `isDone`, means success. The loop over `host`
- *   wraps each function with `results`, which strips that flag and raises the error. `call` keeps the unwrapped
- *   function that executes a Redis command, because `redis.pcall` must return errors instead of raising them.
  *
  * Section 1
  * - `libraries` collects all globals that scripts see. So `libraries.pcall` is the `pcall` of scripts, while a bare
  *   `pcall` in the prelude is Lua's original.
- * - `host.decodeMessagePack` returns the next offset, followed by the values. `cmsgpack.unpack` drops the offset.
  *
  * Section 2
  * - In `string.rep`, `rep(text, 1)` converts a number to a string, and `most` is the number of repetitions per piece.
@@ -52,10 +48,11 @@ const VERSION_NUMBER = REDIS_VERSION.split('.').reduce((sum, part) => 256 * sum 
  */
 export const PRELUDE: string = String.raw`
 local host, seed = ...
+local pairs, select, setfenv, tonumber, type = pairs, select, setfenv, tonumber, type
 -- The global variables of the script that is executed.
 local current
--- That script, or the library.
-local currentScript
+-- The library that is executed.
+local currentLibrary
 -- Tables that scripts cannot change, with their content.
 local protected = setmetatable({}, { __mode = 'kv' })
 
@@ -76,24 +73,6 @@ end
 -- For functions that ignore metatables.
 local function checkChange(table) if protected[table] then error(readOnly, 3) end end
 
--- Functions of the node return true and their results, or false and an error.
-local function results(isDone, ...)
-  if isDone then return ... end
-  error((...), 3)
-end
-
--- A request with invalid arguments fails like a command.
-local call = host.call
-local function tryCommand(...)
-  local isDone, reply = call(...)
-  if isDone then return reply end
-  return { err = 'ERR ' .. reply }
-end
-
-for name, work in pairs(host) do
-  host[name] = function(...) return results(work(...)) end
-end
-
 -- Otherwise the scripts of all regions would draw the same numbers.
 math.randomseed(seed)
 
@@ -101,7 +80,8 @@ math.randomseed(seed)
 
 -- The empty functions accept settings that have no effect here.
 local redis = {
-  pcall = tryCommand,
+  call = host.call,
+  pcall = host.pcall,
   sha1hex = host.sha1hex,
   log = host.log,
   setresp = host.setresp,
@@ -111,12 +91,6 @@ local redis = {
   LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
 }
-
-function redis.call(...)
-  local reply = tryCommand(...)
-  if type(reply) == 'table' and reply.err then error(reply) end
-  return reply
-end
 
 local NO_TEXT = 'ERR wrong number or type of arguments'
 
@@ -148,7 +122,7 @@ local libraries = {
   },
   cmsgpack = {
     pack = host.encodeMessagePack,
-    unpack = function(...) return select(2, host.decodeMessagePack(...)) end,
+    unpack = host.unpackMessagePack,
     unpack_one = function(bytes, start) return host.decodeMessagePack(bytes, 1, start or 0) end,
     unpack_limit = function(bytes, count, start) return host.decodeMessagePack(bytes, count, start or 0) end,
   },
@@ -231,7 +205,7 @@ end
 function libraries.pcall(...) return withErrorText(pcall(...)) end
 
 function table.insert(list, ...)
-  checkChange(list)
+  if protected[list] then error(readOnly, 2) end
   return insert(list, ...)
 end
 
@@ -295,19 +269,19 @@ local libraryIndex = { __index = libraries }
 
 -- 4. Execution
 
--- Runs a script with these global variables and the libraries, all of them read-only.
-local function execute(script, globals)
-  current = protect(setmetatable(globals, libraryIndex))
-  globals._G = current
-  currentScript = script
-  return setfenv(script, current)()
+-- These global variables and the libraries, all of them read-only.
+local function environmentOf(globals)
+  globals._G = protect(setmetatable(globals, libraryIndex))
+  return globals._G
 end
 
--- A compiled script stays in the cache, where it would keep its global variables alive, including KEYS and ARGV.
-local noGlobals = {}
-local function releaseGlobals()
-  if currentScript then setfenv(currentScript, noGlobals) end
-  current, currentScript = nil, nil
+-- Scripts cannot change their environment, so all of them share one.
+local scriptGlobals = {}
+local scriptEnvironment = environmentOf(scriptGlobals)
+
+local function executeLibrary(library, globals)
+  current, currentLibrary = environmentOf(globals), library
+  return setfenv(library, current)()
 end
 
 -- Reads the arguments of redis.register_function: a name and a function, or a table.
@@ -345,7 +319,7 @@ local function register(library)
     functions[name:lower()] = definition
   end
   local visible = protect(api)
-  execute(library, { redis = visible, server = visible })
+  executeLibrary(library, { redis = visible, server = visible })
   -- The library is loaded. From now on its functions can use commands, but register no further functions.
   for name, value in pairs(redis) do api[name] = value end
   api.register_function = function() error('redis.register_function can only be called on FUNCTION LOAD command', 2) end
@@ -361,10 +335,17 @@ local function describe(functions)
 end
 
 -- Executes a script, or a library and one of its functions. An empty name returns a description of all functions.
--- A call without a script cleans up after the previous call, which may have ended with an error.
 return function(script, keys, arguments, name)
-  if not script then return releaseGlobals() end
-  if not name then return execute(script, { KEYS = keys, ARGV = arguments }) end
+  -- A compiled library stays in the cache, where it would keep its variables alive.
+  if currentLibrary then
+    setfenv(currentLibrary, scriptEnvironment)
+    currentLibrary = nil
+  end
+  if not name then
+    current, scriptGlobals.KEYS, scriptGlobals.ARGV = scriptEnvironment, keys, arguments
+    return setfenv(script, current)()
+  end
+  scriptGlobals.KEYS, scriptGlobals.ARGV = nil, nil
   local functions = register(script)
   if name == '' then return describe(functions) end
   return functions[name].callback(keys, arguments)

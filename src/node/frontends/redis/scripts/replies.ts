@@ -26,20 +26,28 @@ import { LongReplyError, RedisError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import { floatIn, MAX_INT64, MIN_INT64 } from '../resp/request.js';
 import { BOOLEAN, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua-stack.js';
+import { decodeSpan, type Span } from '../../../../base/span.js';
 
-const LINE_END = '\r\n';
+const [CR, MINUS, ZERO, LETTER_T] = [0x0d, 0x2d, 0x30, 0x74];
+const LINE_END_BYTES = 2;
+/** The first bytes of replies. */
+export const ERROR = 0x2d;
+const [STATUS, INTEGER, BULK, ARRAY] = [0x2b, 0x3a, 0x24, 0x2a];
+const [NULL, DOUBLE, TRUTH, MAP, SET] = [0x5f, 0x2c, 0x23, 0x25, 0x7e];
+/** An integer with this many characters is exact as a `number`. */
+const SAFE_CHARACTERS = 15;
 /** The maximum nesting depth of a result. Each level takes a stack slot, so the stack size serves as the depth. */
 const MAX_DEPTH = 1000;
 /** An error or status line from a script is truncated to this length. */
 const MAX_LINE_BYTES = 64 << 10;
 /** The replies that become a table with one field, by their first byte. */
-const WRAPPER_FIELDS: Readonly<Record<string, string>> = {
-  '+': 'ok',
-  '-': 'err',
-  ',': 'double',
-  '%': 'map',
-  '~': 'set',
-};
+const WRAPPER_FIELDS: ReadonlyMap<number, string> = new Map([
+  [STATUS, 'ok'],
+  [ERROR, 'err'],
+  [DOUBLE, 'double'],
+  [MAP, 'map'],
+  [SET, 'set'],
+]);
 /** The stack slots to reserve for a wrapper such as `{ map = { … } }`, including one key and value of the map. */
 const WRAPPER_SLOTS = 8;
 
@@ -48,40 +56,53 @@ const WRAPPER_SLOTS = 8;
  * status, `-` for an error, `:` for an integer, `*` for an array and `$` for a string. RESP 3 adds `_` for null, `#`
  * for a boolean, `,` for a float, `%` for a map and `~` for a set.
  */
-export function pushReply(stack: LuaStack, reply: Buffer, at = 0): number {
-  const lineEnd = reply.indexOf(LINE_END, at);
-  const end = lineEnd + LINE_END.length;
-  const kind = String.fromCharCode(reply[at] as number);
-  const line = reply.subarray(at + 1, lineEnd);
-  const text = line.toString('latin1');
-  const field = WRAPPER_FIELDS[kind];
-  if (field !== undefined) {
-    // Build the wrapper `{ [field] = value }`.
-    let next = end;
-    stack.reserve(WRAPPER_SLOTS);
-    stack.pushTable();
-    stack.pushText(field);
-    if (kind === '%' || kind === '~') next = pushPairs(stack, reply, end, Number(text), kind === '%');
-    else if (kind === ',') stack.pushNumber(floatIn(text) ?? Number.NaN);
-    else stack.pushBytes(line);
-    stack.setField();
-    return next;
-  }
-  // The integer itself, or the length of the array or string, which is -1 for null.
-  const n = Number(text);
-  if (kind === ':') stack.pushNumber(n);
-  else if (kind === '_') stack.pushNil();
-  else if (kind === '#') stack.pushBoolean(text === 't');
-  else if (n < 0) stack.pushBoolean(false);
-  else if (kind === '*') return pushArray(stack, reply, end, n);
-  else {
-    stack.pushBytes(reply.subarray(end, end + n));
-    return end + n + LINE_END.length;
-  }
-  return end;
+export function pushReply(stack: LuaStack, reply: Uint8Array, at: number): number {
+  const kind = reply[at] as number;
+  let lineEnd = at + 1;
+  while (lineEnd < reply.length && reply[lineEnd] !== CR) lineEnd++;
+  const line = { bytes: reply, start: at + 1, end: lineEnd };
+  const next = lineEnd + LINE_END_BYTES;
+  if (kind === INTEGER) stack.pushNumber(numberIn(line));
+  else if (kind === BULK || kind === ARRAY) {
+    const length = numberIn(line);
+    if (length < 0) stack.pushBoolean(false);
+    else if (kind === ARRAY) return pushArray(stack, reply, next, length);
+    else {
+      stack.pushSpan({ bytes: reply, start: next, end: next + length });
+      return next + length + LINE_END_BYTES;
+    }
+  } else if (kind === NULL) stack.pushNil();
+  else if (kind === TRUTH) stack.pushBoolean(reply[at + 1] === LETTER_T);
+  else return pushWrapped(stack, kind, line);
+  return next;
 }
 
-function pushArray(stack: LuaStack, reply: Buffer, start: number, count: number): number {
+/** Pushes a table with one field, such as `{ ok = line }`. */
+function pushWrapped(stack: LuaStack, kind: number, line: Span): number {
+  let next = line.end + LINE_END_BYTES;
+  stack.reserve(WRAPPER_SLOTS);
+  stack.pushTable();
+  stack.pushLatin1(WRAPPER_FIELDS.get(kind) as string);
+  if (kind === MAP || kind === SET) next = pushPairs(stack, line.bytes, next, numberIn(line), kind === MAP);
+  else if (kind === DOUBLE) stack.pushNumber(floatIn(decodeSpan(line)) ?? Number.NaN);
+  else stack.pushSpan(line);
+  stack.setField();
+  return next;
+}
+
+function numberIn(line: Span): number {
+  const { bytes, start, end } = line;
+  const isNegative = bytes[start] === MINUS;
+  let n = 0;
+  for (let at = isNegative ? start + 1 : start; at < end; at++) {
+    const digit = (bytes[at] as number) - ZERO;
+    if (digit < 0 || digit > 9 || at - start === SAFE_CHARACTERS) return Number(decodeSpan(line));
+    n = 10 * n + digit;
+  }
+  return isNegative ? -n : n;
+}
+
+function pushArray(stack: LuaStack, reply: Uint8Array, start: number, count: number): number {
   let at = start;
   stack.reserve();
   stack.pushTable(count);
@@ -93,7 +114,7 @@ function pushArray(stack: LuaStack, reply: Buffer, start: number, count: number)
 }
 
 /** Pushes a table with the pairs of a map, or with the members of a set as its keys. */
-function pushPairs(stack: LuaStack, reply: Buffer, start: number, count: number, hasValues: boolean): number {
+function pushPairs(stack: LuaStack, reply: Uint8Array, start: number, count: number, hasValues: boolean): number {
   let at = start;
   stack.pushTable();
   for (let i = 0; i < count; i++) {
@@ -115,8 +136,10 @@ export function writeResult(reply: ReplyWriter, stack: LuaStack, isResp3: boolea
   if (reply.size > stack.maxBytes)
     throw new LongReplyError(`ERR the reply would have more than ${stack.maxBytes >> 20} MB; request less at once`);
   const type = stack.type(TOP);
-  if (type === STRING) reply.bulk(stack.bytes(TOP));
-  else if (type === NUMBER) reply.integer(integerOf(stack.number(TOP)));
+  if (type === STRING) {
+    const { bytes, start, end } = stack.span(TOP);
+    reply.bulkPart(bytes, start, end);
+  } else if (type === NUMBER) reply.integer(integerOf(stack.number(TOP)));
   else if (type === BOOLEAN && isResp3) reply.boolean(stack.boolean(TOP));
   else if (type === BOOLEAN && stack.boolean(TOP)) reply.oneOrZero(true);
   else if (type === TABLE) writeTable(reply, stack, isResp3);

@@ -14,7 +14,7 @@ import type { NodeLog } from '../../../runtime/log.js';
 import type { Client } from '../connections/client.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
-import { Interpreter, type ResultReader, type ScriptCall, sha1 } from './interpreter.js';
+import { Interpreter, type ResultReader, type ScriptCall } from './interpreter.js';
 import { TOP } from './lua-stack.js';
 import { ScriptTimeout } from './lua.js';
 import { type CompiledLua, compileLua } from './lua-module.js';
@@ -46,6 +46,9 @@ export class Scripts {
   #loadingError: Error | undefined;
   /** The pool of idle interpreters, by credential, the most recently used one last. */
   readonly #interpreters = new Map<string, Interpreter>();
+  /** The last one of the pool, and its memory when the size of the pool was checked. */
+  #lastUsed: Interpreter | undefined;
+  #lastUsedBytes = 0;
   readonly sources: SourceCache;
   /** The running command and its time limit. Both are set only during `withinLimit`. */
   #currentCommand: ScriptRun | undefined;
@@ -133,7 +136,7 @@ export class Scripts {
 
   /** Compiles and caches a script, evicting old ones if needed. Returns its SHA-1. Errors: ERR if it is invalid. */
   add(credential: string, source: Buffer): string {
-    const hash = sha1(source);
+    const hash = this.sources.hashOf(source);
     if (this.has(hash)) return hash;
     try {
       this.#withInterpreter(credential, (interpreter) => interpreter.compile(hash, source));
@@ -190,22 +193,27 @@ export class Scripts {
   }
 
   /**
-   * Calls `work` with the interpreter of a credential. The interpreter is taken out of the map, and put back after
-   * success or a `RedisError`. Any other error leaves it in an undefined state, so it is dropped.
+   * Calls `work` with the interpreter of a credential. Any error but a `RedisError` leaves the interpreter in an
+   * undefined state, so it is dropped.
    */
   #withInterpreter<T>(credential: string, work: (interpreter: Interpreter) => T): T {
     const interpreter =
       this.#interpreters.get(credential) ?? new Interpreter(this.#lua as CompiledLua, this.#log, this.#maxBytes);
-    this.#interpreters.delete(credential);
     let result: T;
     try {
       result = interpreter.withTimeLimit(this.#timeLimit ?? new TimeLimit(), () => work(interpreter));
     } catch (error) {
       if (error instanceof RedisError) this.#returnToPool(credential, interpreter);
+      else this.#drop(credential);
       throw error;
     }
     this.#returnToPool(credential, interpreter);
     return result;
+  }
+
+  #drop(credential: string): void {
+    this.#interpreters.delete(credential);
+    this.#lastUsed = undefined;
   }
 
   /**
@@ -214,14 +222,18 @@ export class Scripts {
    */
   #returnToPool(credential: string, interpreter: Interpreter): void {
     // Drop an interpreter that is more than half full, because its garbage could make the next script fail.
-    if (interpreter.isCrowded) return;
+    if (interpreter.isCrowded) return this.#drop(credential);
     interpreter.clean();
+    if (interpreter === this.#lastUsed && interpreter.usedBytes === this.#lastUsedBytes) return;
+    this.#lastUsed = interpreter;
+    this.#lastUsedBytes = interpreter.usedBytes;
+    this.#interpreters.delete(credential);
     this.#interpreters.set(credential, interpreter);
     let usedBytes = 0;
     for (const each of this.#interpreters.values()) usedBytes += Math.max(INTERPRETER_BYTES, each.usedBytes);
     for (const [oldest, each] of this.#interpreters) {
       if (this.#interpreters.size <= MAX_INTERPRETERS && usedBytes <= this.#maxBytes) break;
-      this.#interpreters.delete(oldest);
+      this.#drop(oldest);
       usedBytes -= Math.max(INTERPRETER_BYTES, each.usedBytes);
     }
   }

@@ -5,6 +5,7 @@
  * Cost: one clock reading per check. Only a long script also makes a system call for the CPU time.
  */
 import { longWork } from '../../../../base/long-work.js';
+import { performance } from 'node:perf_hooks';
 
 /** The limit for one command. It includes compiling the script, and converting its arguments and result. */
 export const SCRIPT_TIME: { maxMs: number } = { maxMs: 20_000 };
@@ -28,13 +29,15 @@ export class TimeLimit {
   /** The value of `performance.now()` at which other clients are answered next. */
   #answerAt = Number.POSITIVE_INFINITY;
   /** The value of `performance.now()` at which the CPU time is read next. Until then, the script has time left. */
-  #checkAt = performance.now() + UNMEASURED_MS;
+  #checkAt = 0;
   /** The CPU time of the process at which the script times out. Undefined until the first reading. */
   #cpuDeadlineMs: number | undefined;
 
   constructor(busy?: BusyReplies) {
+    const now = performance.now();
     this.#busy = busy;
-    if (busy !== undefined && busy.busyAfterMs > 0) this.#answerAt = performance.now() + busy.busyAfterMs;
+    this.#checkAt = now + UNMEASURED_MS;
+    if (busy !== undefined && busy.busyAfterMs > 0) this.#answerAt = now + busy.busyAfterMs;
   }
 
   /** Whether the script must stop. The interpreter calls this regularly, so it also answers other clients when due. */
