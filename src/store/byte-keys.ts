@@ -40,6 +40,7 @@ export class ByteKeys {
   find(key: Span): number {
     const { guard, replica } = this.#access;
     guard.checkReadable();
+    replica.cells.records.packIfDue();
     const cell = shownKey(replica, this.#encode(key), this.#likelyTag);
     if (cell !== NO_CELL) this.#likelyTag = replica.cells.tag(cell);
     return cell;
