@@ -1,5 +1,6 @@
 /** A range of a byte array. Creating one costs a fraction of a `subarray`. */
 import { fromUtf8, temporaryUtf8 } from './text.js';
+import type { Writer } from './bytes.js';
 
 /** Up to this length, a loop is faster than a call of `set`. */
 const SHORT_BYTES = 64;
@@ -25,9 +26,30 @@ export function copySpan({ bytes, start, end }: Span, target: Uint8Array, at: nu
   else for (let from = start, to = at; from < end; from++, to++) target[to] = bytes[from] as number;
 }
 
-export function areSpansEqual(a: Span, b: Span): boolean {
-  const length = a.end - a.start;
-  if (length !== b.end - b.start) return false;
-  for (let i = 0; i < length; i++) if (a.bytes[a.start + i] !== b.bytes[b.start + i]) return false;
-  return true;
+/** Negative if `a` sorts first. */
+export function compareSpans(a: Span, b: Span): number {
+  const common = Math.min(a.end - a.start, b.end - b.start);
+  for (let i = 0; i < common; i++) {
+    const difference = (a.bytes[a.start + i] as number) - (b.bytes[b.start + i] as number);
+    if (difference !== 0) return difference;
+  }
+  return a.end - a.start - (b.end - b.start);
+}
+
+/** Writes the length as a varint, and then the bytes. */
+export function writeSpan(w: Writer, span: Span): void {
+  w.uint(span.end - span.start);
+  const at = w.extend(span.end - span.start);
+  copySpan(span, w.buffer, at);
+}
+
+/** Reads what `writeSpan` wrote at this position, without any checks. */
+export function prefixedSpan(bytes: Uint8Array, at: number): Span {
+  let start = at;
+  let length = 0;
+  for (let shift = 0, byte = 128; byte > 127; shift += 7) {
+    byte = bytes[start++] as number;
+    length |= (byte & 127) << shift;
+  }
+  return { bytes, start, end: start + length };
 }

@@ -14,9 +14,11 @@
  * their positions, but most of the time a number on the same level is free.
  * Source: Logoot (Weiss, Urso, Molli, ICDCS 2009).
  */
+import { decodeSpan, type Span, spanOf } from '../base/span.js';
 
 /** The 64 digits, in the order of their bytes. All of them can stand in a URL without escapes. */
 const DIGITS = '-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz';
+const DIGIT_BYTES: Uint8Array = spanOf(DIGITS).bytes;
 /** Digits of a number, and of a mark. */
 const WIDTH = 8;
 const LEVEL_WIDTH = 2 * WIDTH;
@@ -26,6 +28,9 @@ const LIMIT: number = DIGITS.length ** WIDTH;
 const MIDDLE: string = digitsOf(LIMIT / 2);
 /** The preferred distance from a neighbour on the same level. It can be halved 16 times for further insertions. */
 const STEP = 2 ** 16;
+/** The value of each digit, by its byte. */
+const VALUES = Int8Array.from({ length: 256 }, (_, byte) => DIGIT_BYTES.indexOf(byte));
+const END_POSITION: Span = spanOf(new Uint8Array(LEVEL_WIDTH));
 
 /**
  * The position of a new element between two neighbours.
@@ -34,15 +39,25 @@ const STEP = 2 ** 16;
  * @param mark a whole number below 2^48
  */
 export function positionBetween(before: string | undefined, after: string | undefined, mark: number): string {
-  return `${prefixBetween(before, after)}${digitsOf(mark)}`;
+  if (before !== undefined && after !== undefined) return `${prefixBetween(before, after)}${digitsOf(mark)}`;
+  const neighbour = before ?? after;
+  return decodeSpan(positionAtEnd(neighbour === undefined ? undefined : spanOf(neighbour), before === undefined, mark));
+}
+
+/**
+ * The position of a new first or last element, valid until the next call. It takes only the neighbour's first level,
+ * and adds or subtracts 1. This keeps the positions of a queue short.
+ */
+export function positionAtEnd(neighbour: Span | undefined, isAtStart: boolean, mark: number): Span {
+  const number =
+    neighbour === undefined ? LIMIT / 2 : numberAt(neighbour.bytes, neighbour.start) + (isAtStart ? -1 : 1);
+  writeDigits(number, END_POSITION.bytes, 0);
+  writeDigits(mark, END_POSITION.bytes, WIDTH);
+  return END_POSITION;
 }
 
 /** Chooses the new position except for its final mark. It lies between the neighbours whichever mark is appended. */
-function prefixBetween(before: string | undefined, after: string | undefined): string {
-  // At either end of the list, take only the neighbour's first level, and add or subtract 1. This keeps the positions
-  // of a queue short.
-  if (after === undefined) return before === undefined ? MIDDLE : shifted(before.slice(0, LEVEL_WIDTH), 1);
-  if (before === undefined) return shifted(after.slice(0, LEVEL_WIDTH), -1);
+function prefixBetween(before: string, after: string): string {
   // Search for a free number on the last level of either neighbour, halving the distance after each miss.
   for (let step = STEP; step >= 1; step /= 2) {
     const next = shifted(before, step);
@@ -58,28 +73,29 @@ function prefixBetween(before: string | undefined, after: string | undefined): s
 /** Adds `by` to the number on the last level, clamped to the valid range, and cuts off the mark of that level. */
 function shifted(position: string, by: number): string {
   const start = position.length - LEVEL_WIDTH;
+  return `${position.slice(0, start)}${digitsOf(numberAt(spanOf(position.slice(start)).bytes, 0) + by)}`;
+}
+
+function numberAt(bytes: Uint8Array, start: number): number {
   let number = 0;
-  for (let i = start; i < start + WIDTH; i++) number = number * DIGITS.length + DIGITS.indexOf(position[i] as string);
-  return `${position.slice(0, start)}${digitsOf(Math.min(Math.max(number + by, 0), LIMIT - 1))}`;
+  for (let i = start; i < start + WIDTH; i++) number = number * DIGITS.length + (VALUES[bytes[i] as number] as number);
+  return number;
 }
 
 function digitsOf(n: number): string {
-  // Bit shifts work on only 32 bits, so split the 48-bit number into two halves.
-  const high = Math.floor(n / 2 ** 24);
-  const low = n - high * 2 ** 24;
-  return String.fromCharCode(
-    digit(high >> 18),
-    digit(high >> 12),
-    digit(high >> 6),
-    digit(high),
-    digit(low >> 18),
-    digit(low >> 12),
-    digit(low >> 6),
-    digit(low),
-  );
+  const bytes = new Uint8Array(WIDTH);
+  writeDigits(n, bytes, 0);
+  return decodeSpan(spanOf(bytes));
 }
 
-/** The character code of the digit for the lowest six bits. */
-function digit(bits: number): number {
-  return DIGITS.charCodeAt(bits & 63);
+/** Clamps the number to the valid range. */
+function writeDigits(n: number, bytes: Uint8Array, at: number): void {
+  const clamped = Math.min(Math.max(n, 0), LIMIT - 1);
+  // Bit shifts work on only 32 bits, so split the 48-bit number into two halves.
+  const high = Math.floor(clamped / 2 ** 24);
+  const low = clamped - high * 2 ** 24;
+  for (let i = 0, shift = 18; shift >= 0; i++, shift -= 6) {
+    bytes[at + i] = DIGIT_BYTES[(high >> shift) & 63] as number;
+    bytes[at + WIDTH / 2 + i] = DIGIT_BYTES[(low >> shift) & 63] as number;
+  }
 }

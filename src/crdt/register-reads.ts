@@ -46,6 +46,8 @@ export function value(slots: Slots, head: number): Value | undefined {
 
 /** All concurrent values, starting with the one that `value` returns. */
 export function values(slots: Slots, head: number): Value[] {
+  if (head !== NO_SLOT && slots.next(head) === NO_SLOT)
+    return hasValue(slots, head) ? [valueWithSums(slots, head, head)] : [];
   return concurrentWrites(slots, head).map((slot) => valueWithSums(slots, head, slot));
 }
 
@@ -108,6 +110,17 @@ export function storedString(slots: Slots, head: number): Span | undefined {
   do at++;
   while ((bytes[at] as number) > 127);
   return { bytes, start: at + 1, end: start + arena.lengthOf(reference) };
+}
+
+/** The stored bytes of the value; undefined unless the register has a single, unincremented write in a block. */
+export function encodedValue(slots: Slots, head: number): Span | undefined {
+  const reference = onlyWriteInBlock(slots, head);
+  if (reference === NO_BLOCK) return undefined;
+  const { arena } = slots;
+  const { bytes } = arena.segmentOf(reference);
+  const writeStart = arena.startOf(reference);
+  const start = plainValueAt(bytes, writeStart);
+  return start === NOT_PLAIN ? undefined : { bytes, start, end: (writeStart + arena.lengthOf(reference)) | 0 };
 }
 
 /** Like `value`, but a value of about LARGE_BYTES or more stays encoded, unless it is a cached primitive. */

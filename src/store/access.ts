@@ -64,6 +64,8 @@ import { WriteGuard } from './write-guard.js';
 import { admitNames } from './large-items.js';
 import { removeRemains } from './expiry/field-removal.js';
 import { isInitial } from '../crdt/register-sums.js';
+import { decodeSpan, type Span } from '../base/span.js';
+import { UniqueNumbers } from './elements/unique-numbers.js';
 
 /** Seed of the hash that numbers Yjs clients. */
 const YJS_CLIENT_SEED = 0x79646f63;
@@ -100,6 +102,11 @@ export class Access {
    * Set by expiry-cleanup.ts while it removes an expired key. Handles then see expired keys, without type conflicts.
    */
   showsExpired = false;
+  readonly uniqueNumbers: UniqueNumbers;
+  /** Number of calls of `endRepetition`. */
+  repetitions = 0;
+  /** True while the changes feed reports one of them. */
+  isRepeating = false;
   readonly #watch: Watch;
   #yjsClientCount = 0;
   #sessionCount = 0;
@@ -110,6 +117,7 @@ export class Access {
     this.rights = new Rights(replica, this);
     this.registerFields = new RegisterFields(replica, this.guard, this);
     this.plainFields = new PlainFields(replica, this.guard);
+    this.uniqueNumbers = new UniqueNumbers(replica);
     this.#watch = new Watch(replica);
   }
 
@@ -159,6 +167,36 @@ export class Access {
     const named = this.#cellsWithCheckedType(tag, key, length, NO_PARENT);
     const examined = cellOfType(this.replica, named, tag);
     return hasExpired(this.replica, named, examined) && !this.showsExpired ? NO_CELL : examined;
+  }
+
+  /** `readableCell` for a key that is not reserved, and may be in UTF-8. Merges large frames into its elements too. */
+  readableCellOf(tag: number, key: Span | string): number {
+    if (typeof key === 'string') return this.readableCell(tag, key);
+    this.guard.checkReadable();
+    const cell = this.#usableCell(tag, key);
+    if (cell === UNUSED_NAME) return NO_CELL;
+    return cell === NO_CELL ? this.readableCell(tag, decodeSpan(key)) : cell;
+  }
+
+  /** `writableCell` for a key that is not reserved, may be in UTF-8, and has a built-in type. */
+  writableCellOf(tag: number, key: Span | string): number {
+    if (typeof key === 'string') return this.writableCell(tag, key);
+    this.guard.checkWritable();
+    const cell = this.#usableCell(tag, key);
+    if (cell !== UNUSED_NAME) return cell === NO_CELL ? this.writableCell(tag, decodeSpan(key)) : cell;
+    if (this.defaultExpiry !== undefined) checkCapacity(this.replica.cells, CELLS_PER_EXPIRING_KEY);
+    return this.replica.findOrCreate(tag, key.end - key.start, NO_PARENT);
+  }
+
+  /** Returns UNUSED_NAME, with the name still encoded, if no cell has it, and NO_CELL if it must be examined. */
+  #usableCell(tag: number, key: Span): number {
+    const { cells, scope } = this.replica;
+    if (key.end - key.start > MAX_KEY_BYTES) return NO_CELL;
+    const cell = cells.find(tag, cells.encodePart(key.bytes, key.start, key.end, NO_PARENT), NO_PARENT);
+    if (cell !== NO_CELL) return this.isUsable(cell) ? cell : NO_CELL;
+    if (cells.rival !== NO_CELL) return NO_CELL;
+    scope?.check(decodeSpan(key));
+    return UNUSED_NAME;
   }
 
   /**
@@ -215,6 +253,7 @@ export class Access {
 
   /** The cell of an element, or NO_CELL. Errors: BAD_ARGUMENT, KEY_TOO_LONG. */
   elementCell(tag: number, parent: number, element: string): number {
+    this.replica.cells.records.packIfDue();
     return this.#mergePending(this.replica.cells.find(tag, this.#encodeElement(parent, element), parent));
   }
 
@@ -309,6 +348,12 @@ export class Access {
    * the state and returns the new head. `change` must validate before it changes anything.
    */
   mutate(cell: number, change: (head: number, dot: number) => number): void {
+    const dot = this.beginChange(cell);
+    this.endChange(cell, change(this.replica.cells.head(cell), dot), dot);
+  }
+
+  /** The first half of `mutate`, for callers that avoid its callback. Returns the dot for the change. */
+  beginChange(cell: number): number {
     const { replica } = this;
     if (replica.cells.longestName > SMALL_KEY_BYTES && replica.cells.head(cell) === NO_SLOT) admitNames(this, cell);
     // Compaction moves encoded values, so it must run before `change` holds references to them.
@@ -317,15 +362,35 @@ export class Access {
     const head = replica.cells.head(cell);
     // Check the type at the first write to a cell, because `watch` creates empty cells without that check.
     if (head === NO_SLOT) this.#checkTypeIsKnown(replica.cells.tag(cell));
-    const { dots } = replica.vv;
-    const dot = (dots[replica.self] as number) + 1;
     // Each cell's record has room for one slot, its *home*. If `change` allocates a slot, it uses the home if it is
     // free.
     replica.slots.home = homeOf(cell);
-    const newHead = change(head, dot);
-    dots[replica.self] = dot;
-    replica.cells.setHead(cell, newHead);
-    replica.changes.touch(cell);
+    return (replica.vv.dots[replica.self] as number) + 1;
+  }
+
+  /** `endChange` for a change that affects no index: a user's element stays live, and keeps its place. */
+  endOverwrite(cell: number, head: number, dot: number): void {
+    const { cells, changes, self, vv } = this.replica;
+    vv.dots[self] = dot;
+    cells.setHead(cell, head);
+    changes.touch(cell);
+  }
+
+  /** `endOverwrite` for a write that changes nothing for readers. As in Redis, WATCH and key events ignore it. */
+  endRepetition(cell: number, head: number, dot: number): void {
+    this.repetitions++;
+    this.isRepeating = true;
+    try {
+      this.endOverwrite(cell, head, dot);
+    } finally {
+      this.isRepeating = false;
+    }
+  }
+
+  /** The second half of `mutate`. @param head the new state */
+  endChange(cell: number, head: number, dot: number): void {
+    const { replica } = this;
+    this.endOverwrite(cell, head, dot);
     // `reindex` updates the flags and indexes. It returns the cell of the key if this change has created the key.
     const createdKey = replica.reindex(cell);
     // `showsExpired` means that this change is part of the removal of an expired key.

@@ -59,6 +59,7 @@ import type { Rights } from './escrow/rights.js';
 import { ExpiryCleanup } from './expiry/expiry-cleanup.js';
 import { KeyImport } from './export/key-import.js';
 import type { PlainKey } from './export/key-format.js';
+import { Elements } from './elements/elements.js';
 import { KeyWatches } from './key-watches.js';
 import { PresenceCleanup } from './presence-cleanup.js';
 import { Replica, type ReplicaOptions } from './replica.js';
@@ -67,6 +68,7 @@ import { namedVector } from './tokens/session-token.js';
 import { TokenCoverage } from './tokens/token-coverage.js';
 import { Store } from './store.js';
 import { Numbers } from './numbers.js';
+import type { Span } from '../base/span.js';
 
 /** The size of a cell's record. */
 const CELL_BYTES = 64;
@@ -120,6 +122,11 @@ export class Engine extends Store {
     access.removeExpired = (key) => this.#expiryCleanup.removeNow(key);
     // Creates the catalog of collections now, because other regions may declare collections that are not used here yet.
     catalogOf(access);
+  }
+
+  /** Opens a container on bytes. Errors: KEY_TOO_LONG, TYPE_CONFLICT. */
+  elements(tag: number, key: Span | string): Elements {
+    return new Elements(this.#access, tag, key);
   }
 
   // Reserved keys, which hold data of Merganser itself and are hidden from applications.

@@ -44,14 +44,11 @@ interface Watcher {
 }
 
 export class KeyWatches {
-  /** Number of writes made within `ignore`. node/frontends/redis/pubsub/key-events.ts uses it to emit no events for them. */
-  ignoredWrites = 0;
   readonly #access: Access;
   /**
    * The watchers by the hash of their key. A write to an unwatched key can thus be skipped without decoding its name.
    */
   readonly #watchers = new Map<number, Set<Watcher>>();
-  #isIgnoring = false;
   #onCreation: ((cell: number) => void) | undefined;
 
   constructor(access: Access) {
@@ -85,17 +82,9 @@ export class KeyWatches {
     this.#updateListeners();
   }
 
-  /** Runs a write that changes nothing for readers, and hides it from the watches. */
-  ignore(write: () => void): void {
-    const { vv, self } = this.#access.replica;
-    const before = vv.get(self);
-    this.#isIgnoring = true;
-    try {
-      write();
-    } finally {
-      this.#isIgnoring = false;
-      this.ignoredWrites += vv.get(self) - before;
-    }
+  /** Number of writes that changed nothing for readers, and so cause no key events. */
+  get ignoredWrites(): number {
+    return this.#access.repetitions;
   }
 
   /** Installs the callbacks only while there are watchers, so that writes cost nothing extra otherwise. */
@@ -118,7 +107,7 @@ export class KeyWatches {
     const watchers = this.#watchers.get(cells.hashOf(keyCell) & SMALL_INTEGER_MASK);
     if (watchers === undefined) return;
     // Skip an ignored write, but seal the feed, which would otherwise not report the next change of this cell.
-    if (this.#isIgnoring) return void changes.seal();
+    if (this.#access.isRepeating) return void changes.seal();
     const key = cells.name(keyCell);
     for (const watcher of watchers) {
       const isRelevant = watcher.key === key && (event === 'creation' || !watcher.wasExpired);

@@ -13,8 +13,8 @@ import { MerganserError } from '../../base/error.js';
 import { DEFAULT_LOG_CAP } from '../../base/limits.js';
 import { toStorable } from '../../base/value.js';
 import { entryBytes } from '../../crdt/log-codec.js';
-import { FIRST_ID, isAfter } from '../../crdt/stream-id.js';
-import { checkId, laterOf } from '../handles/stream-cells.js';
+import { FIRST_ID, isAfter, laterOf } from '../../crdt/stream-id.js';
+import { checkId } from '../handles/stream-cells.js';
 import { fromJson } from './json-value.js';
 import type { ElementCheck } from './key-format.js';
 

@@ -4,9 +4,8 @@
  */
 import type { ActorTable } from '../../base/actor.js';
 import { type Storable, toStorable } from '../../base/value.js';
-import { isAfter } from '../../crdt/stream-id.js';
+import { isAfter, laterOf } from '../../crdt/stream-id.js';
 import { type LogCursor, readCursor } from '../tokens/log-cursor.js';
-import { laterOf } from './stream-cells.js';
 
 /** Records which entries a group has delivered. To *move* a group is to restart it with `startAfter`. */
 export interface Progress {

@@ -21,6 +21,7 @@ import * as type from '../../crdt/list.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import { OrderedValues } from './ordered-values.js';
+import { pushItem } from '../elements/element-writes.js';
 
 export interface ListElement<T = unknown> {
   /** Identifies the element until it is removed, in every region. */
@@ -36,13 +37,15 @@ export class List<T = unknown> extends OrderedValues {
   /** Adds a value at the end. Errors: BAD_VALUE, VALUE_TOO_LARGE, TYPE_CONFLICT; then nothing has changed. */
   append(value: T, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.append(value));
-    this.#insert(this.size(), toStorable(value));
+    const storable = toStorable(value);
+    pushItem(this.elements, storable, /* isAtStart */ false);
   }
 
   /** Adds a value at the start. Errors: as `append`. */
   prepend(value: T, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.prepend(value));
-    this.#insert(0, toStorable(value));
+    const storable = toStorable(value);
+    pushItem(this.elements, storable, /* isAtStart */ true);
   }
 
   /** Adds a value before an element. Errors: as `append`, BAD_ARGUMENT if the element does not exist. */

@@ -3,13 +3,12 @@
  * state of a register; the names of the cells determine the order. A *position* counts the values from 0 in that
  * order, and `sortedIndex` returns the tree that maps positions to cells, or undefined if there are no values.
  */
-import { temporaryUtf8 } from '../../base/text.js';
 import type { LazyValue, Storable } from '../../base/value.js';
 import * as registers from '../../crdt/register.js';
 import { NO_CELL } from '../cells.js';
-import { hashBytes } from '../indexes/key-index.js';
 import { ContainerHandle } from './container.js';
 import { admitValue } from '../large-items.js';
+import { Elements } from '../elements/elements.js';
 
 /** For up to so many cells, a plain array is faster than the typed arrays of `OrderTree.copy`. */
 const FEW_CELLS = 128;
@@ -54,16 +53,13 @@ export abstract class OrderedValues extends ContainerHandle {
     );
   }
 
-  /**
-   * A 48-bit number for the identifier of a new value, unique with high probability. It hashes the identity of this
-   * process and the sequence number of its last write, so it changes with every write.
-   */
+  /** A 48-bit number for the identifier of a new value, unique with high probability. */
   protected newUniqueNumber(): number {
-    const { node, incarnation, self, vv } = this.access.replica;
-    const writeId = temporaryUtf8(`${node}@${incarnation}:${vv.get(self)}`);
-    // A hash has only 32 bits, so concatenate the upper 24 bits of two hashes.
-    const high = hashBytes(writeId, 0, writeId.length, /* seed */ 1) >>> 8;
-    const low = hashBytes(writeId, 0, writeId.length, /* seed */ 2) >>> 8;
-    return high * 2 ** 24 + low;
+    return this.access.uniqueNumbers.next();
+  }
+
+  /** A new cursor for the values. */
+  protected get elements(): Elements {
+    return new Elements(this.access, this.tag, this.key, this.mergedContainer());
   }
 }

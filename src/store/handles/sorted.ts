@@ -15,7 +15,7 @@ import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { NO_CELL } from '../cells.js';
 import { ContainerHandle } from './container.js';
-import { LARGE_ITEMS } from '../../base/protocol-version.js';
+import { admitScore } from '../elements/element-writes.js';
 
 export interface Scored {
   readonly member: string;
@@ -36,7 +36,7 @@ export class Sorted extends ContainerHandle {
     const { slots, self, clock } = this.access.replica;
     // Throw for a member that is not a string. Strings are validated when `#change` looks up the member's cell.
     if (typeof member !== 'string') checkElement(member);
-    const checked = this.#admitted(checkScore('score', score));
+    const checked = admitScore(this.access, checkScore('score', score));
     this.#change(member, (head, dot) => type.assign(slots, head, self, dot, clock.next(), checked));
   }
 
@@ -146,16 +146,6 @@ export class Sorted extends ContainerHandle {
     if (!this.isLive(cell)) return;
     const { slots, self } = this.access.replica;
     this.access.mutate(cell, (head, dot) => type.remove(slots, head, self, dot));
-  }
-
-  /** The score to store. Errors: UNSUPPORTED_VERSION. */
-  #admitted(score: number): number {
-    if (Math.abs(score) < type.MAX_SCORE || !Number.isFinite(score)) return score;
-    const { gate } = this.access;
-    // Protocol 1 has one form for this number and for infinity.
-    if (Math.abs(score) === type.MAX_SCORE && !gate.allows(LARGE_ITEMS)) return score * Number.POSITIVE_INFINITY;
-    gate.use(LARGE_ITEMS, 'a score beyond ±2^53');
-    return score;
   }
 
   #change(member: string, change: (head: number, dot: number) => number): void {

@@ -15,22 +15,20 @@
 import { wrongArgument } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { ITEMS_PER_STEP, listInSteps, type Steps } from '../../base/steps.js';
-import { temporaryUtf8, utf8 } from '../../base/text.js';
-import { type LazyValue, toStorable, type Value } from '../../base/value.js';
+import { temporaryUtf8 } from '../../base/text.js';
+import type { LazyValue, Value } from '../../base/value.js';
 import { REMOVED } from '../../crdt/observed-remove.js';
 import * as registers from '../../crdt/register.js';
 import { isActorKind, NO_SLOT, type Slots } from '../../crdt/slots.js';
-import { FIRST_ID, idOfSortKey, isAfter, isId, sortKeyOf } from '../../crdt/stream-id.js';
+import { idOfSortKey, isId, sortKeyOf } from '../../crdt/stream-id.js';
 import { stream } from '../../crdt/stream.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import type { Bookmark } from '../indexes/order-tree.js';
 import { OrderedValues } from './ordered-values.js';
+import { entryCountOf, largestIdOf, type Trace, traceOf, writeTrace } from '../elements/stream-entries.js';
 
-/** Begins the names of all cells that are not entries. On its own, it is the name of the trace. */
-export const METADATA_PREFIX = '~';
-const METADATA_BYTES: Uint8Array = utf8(METADATA_PREFIX);
 /** Larger than every byte of UTF-8. A prefix followed by this byte sorts after all names with that prefix. */
 const AFTER_ALL_BYTES = 0xff;
 
@@ -63,18 +61,6 @@ interface NextEntries {
 /** Reserves room for the value of an entry that a reader is about to receive. Returns false if there is none. */
 export type ReserveRoom = (value: LazyValue) => boolean;
 
-/** A summary of the entries that were removed from a stream. */
-export interface Trace {
-  /** The largest identifier of the stream so far. */
-  readonly last: string;
-  /** The largest identifier that was deleted on its own, not by trimming. */
-  readonly deleted: string;
-  /** Number of removed entries. Inexact if two regions remove entries at the same time. */
-  readonly removed: number;
-}
-
-const NOTHING_REMOVED: Trace = { last: FIRST_ID, deleted: FIRST_ID, removed: 0 };
-
 /**
  * Inherits the access to the stream's cells: `elementCell` finds a cell by name, `cellsIn` lists cells by rank, and
  * `sortedIndex` returns the tree that orders them, or undefined if there are none. Each cell holds a register.
@@ -86,7 +72,7 @@ export abstract class StreamCells extends OrderedValues {
 
   /** Number of entries. */
   protected get entryCount(): number {
-    return this.sortedIndex()?.countNamesBefore(METADATA_BYTES, /* orEqual */ false) ?? 0;
+    return entryCountOf(this.elements);
   }
 
   /** Number of cells that sort before `name`. With `orEqual`, a cell with exactly this name counts too. */
@@ -134,8 +120,10 @@ export abstract class StreamCells extends OrderedValues {
     const end = this.entryCount;
     const entries: StreamEntry<LazyValue>[] = [];
     let rank = Math.max(bookmark.rank, this.countBefore(sortKeyOf(start), /* orEqual */ true));
-    for (const cell of Array.from(this.cellsIn(rank, Math.min(end, rank + ITEMS_PER_STEP)))) {
-      if (entries.length === limit) break;
+    const { elements } = this;
+    let left = elements.selectRange(rank, Math.min(end, rank + ITEMS_PER_STEP));
+    for (; left > 0 && entries.length < limit; left--) {
+      const { cell } = elements.next();
       rank++;
       const head = cells.head(cell);
       if (!isNewEntry(slots, head, covered)) continue;
@@ -159,33 +147,18 @@ export abstract class StreamCells extends OrderedValues {
 
   /** The largest identifier that the stream has had; `0-0` if it is new. */
   protected get largestId(): string {
-    const name = this.nameAt(this.entryCount - 1);
-    const { last } = this.trace;
-    return name !== undefined && name > sortKeyOf(last) ? idOfSortKey(name) : last;
+    return largestIdOf(this.elements);
   }
 
   /** The trace, merged from the versions that regions have written concurrently. */
   protected get trace(): Trace {
-    const traces = this.valuesOf(METADATA_PREFIX) as unknown as readonly (readonly [string, string, number])[];
-    return traces.reduce<Trace>(
-      (merged, [last, deleted, removed]) => ({
-        last: laterOf(last, merged.last),
-        deleted: laterOf(deleted, merged.deleted),
-        removed: Math.max(removed, merged.removed),
-      }),
-      NOTHING_REMOVED,
-    );
+    return traceOf(this.elements);
   }
 
   /** Writes the trace. Bypasses the memory check, because removing entries must work on a full node. */
-  protected writeTrace({ last, deleted, removed }: Trace): void {
-    const value = toStorable([last, deleted, removed]);
-    this.access.guard.withoutMemoryCheck(() => this.writeValue(METADATA_PREFIX, value));
+  protected writeTrace(trace: Trace): void {
+    writeTrace(this.elements, trace);
   }
-}
-
-export function laterOf(id: string, other: string): string {
-  return isAfter(id, other) ? id : other;
 }
 
 /** Errors: BAD_ARGUMENT, KEY_TOO_LONG. */

@@ -30,13 +30,13 @@ import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { finish, forEachInSteps, listAll, listInSteps, type Batches, type Steps } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable, type Value } from '../../base/value.js';
 import * as registers from '../../crdt/register.js';
-import { FIRST_ID, idOfSortKey, LAST_ID, sortKeyOf } from '../../crdt/stream-id.js';
+import { FIRST_ID, idOfSortKey, LAST_ID, sortKeyOf, laterOf } from '../../crdt/stream-id.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import type { Bookmark } from '../indexes/order-tree.js';
 import { writeCursor } from '../tokens/log-cursor.js';
 import { type Progress, progressOf, type StoredProgress, toRecord } from './group-progress.js';
-import { checkId, isNewEntry, laterOf, type ReserveRoom, StreamCells, type StreamEntry } from './stream-cells.js';
+import { checkId, isNewEntry, type ReserveRoom, StreamCells, type StreamEntry } from './stream-cells.js';
 
 /** An entry that was delivered and not acknowledged. */
 export interface PendingEntry {
@@ -94,7 +94,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     if (read !== undefined) checkWhole('read', read, 0);
     const since = Math.max(time, ...this.#records().map(([previousSince]) => previousSince + 1));
     this.writeValue(
-      this.#groupCellName,
+      this.#groupCellName(),
       toRecord({ since, movedAt: time, start, last: start, read }, EMPTY_CURSOR),
       time,
     );
@@ -103,13 +103,13 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /** Whether the group exists. */
   exists(options?: NoOptions): boolean {
     refuseOptions(options);
-    return this.valuesOf(this.#groupCellName).length > 0;
+    return this.valuesOf(this.#groupCellName()).length > 0;
   }
 
   /** Number of pending entries. */
   override size(options?: NoOptions): number {
     refuseOptions(options);
-    const [from, to] = this.rangeOf(this.#pendingPrefix);
+    const [from, to] = this.rangeOf(this.#pendingPrefix());
     return to - from;
   }
 
@@ -119,12 +119,12 @@ export class StreamGroup<T = unknown> extends StreamCells {
     if (this.exists()) yield* this.#removeContent();
     // A second pass, without pauses, removes the cells that consumers have added during the first pass.
     finish(this.#removeContent());
-    this.removeCell(this.#groupCellName);
+    this.removeCell(this.#groupCellName());
   }
 
   *#removeContent(): Steps<void> {
-    yield* this.removeRange(this.rangeOf(this.#pendingPrefix));
-    yield* this.removeRange(this.rangeOf(this.#consumerPrefix));
+    yield* this.removeRange(this.rangeOf(this.#pendingPrefix()));
+    yield* this.removeRange(this.rangeOf(this.#consumerPrefix()));
   }
 
   /**
@@ -185,7 +185,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const first = this.countBefore(this.#pendingCellName(from));
     const cells = this.cellsIn(first, this.countBefore(this.#pendingCellName(to), INCLUSIVE));
     return this.mapCellsInSteps(cells, (cell) => {
-      const sortKey = this.access.replica.cells.name(cell).slice(this.#pendingPrefix.length);
+      const sortKey = this.access.replica.cells.name(cell).slice(this.#pendingPrefix().length);
       return this.#decodePending(sortKey, copyForCaller(this.valueIn(cell)));
     });
   }
@@ -201,14 +201,15 @@ export class StreamGroup<T = unknown> extends StreamCells {
       const [consumer] = copyForCaller(value) as unknown as StoredPending;
       counts.set(consumer, (counts.get(consumer) ?? 0) + 1);
     };
-    yield* listInSteps(this.mapCellsInSteps(this.cellsIn(...this.rangeOf(this.#pendingPrefix)), count));
+    yield* listInSteps(this.mapCellsInSteps(this.cellsIn(...this.rangeOf(this.#pendingPrefix())), count));
     return counts;
   }
 
   /** The smallest and the largest identifier of the pending entries; undefined if there are none. */
   pendingBounds(): readonly [first: string, last: string] | undefined {
-    const [from, to] = this.rangeOf(this.#pendingPrefix);
-    const idAt = (rank: number): string => idOfSortKey((this.nameAt(rank) as string).slice(this.#pendingPrefix.length));
+    const [from, to] = this.rangeOf(this.#pendingPrefix());
+    const idAt = (rank: number): string =>
+      idOfSortKey((this.nameAt(rank) as string).slice(this.#pendingPrefix().length));
     return from === to ? undefined : [idAt(from), idAt(to - 1)];
   }
 
@@ -239,16 +240,16 @@ export class StreamGroup<T = unknown> extends StreamCells {
 
   consumersInSteps(): Batches<Consumer> {
     const { cells } = this.access.replica;
-    return this.mapCellsInSteps(this.cellsIn(...this.rangeOf(this.#consumerPrefix)), (cell) => {
+    return this.mapCellsInSteps(this.cellsIn(...this.rangeOf(this.#consumerPrefix())), (cell) => {
       // The consumer may have been deleted during a pause.
       if (!this.isLive(cell)) return undefined;
       const [seenAt, activeAt] = copyForCaller(this.valueIn(cell)) as StoredConsumer;
-      return { name: cells.name(cell).slice(this.#consumerPrefix.length), seenAt, activeAt: activeAt ?? undefined };
+      return { name: cells.name(cell).slice(this.#consumerPrefix().length), seenAt, activeAt: activeAt ?? undefined };
     });
   }
 
   countConsumers(): number {
-    const [from, to] = this.rangeOf(this.#consumerPrefix);
+    const [from, to] = this.rangeOf(this.#consumerPrefix());
     return to - from;
   }
 
@@ -324,27 +325,27 @@ export class StreamGroup<T = unknown> extends StreamCells {
    * The stored progress of the group: one record, or several after concurrent writes, or none if the group is absent.
    */
   #records(): readonly StoredProgress[] {
-    return this.valuesOf(this.#groupCellName) as unknown as readonly StoredProgress[];
+    return this.valuesOf(this.#groupCellName()) as unknown as readonly StoredProgress[];
   }
 
-  get #groupCellName(): string {
+  #groupCellName(): string {
     return `${GROUPS}${this.name}`;
   }
 
-  get #pendingPrefix(): string {
+  #pendingPrefix(): string {
     return `~p${this.name.length}:${this.name}`;
   }
 
-  get #consumerPrefix(): string {
+  #consumerPrefix(): string {
     return `${CONSUMERS}${this.name.length}:${this.name}`;
   }
 
   #pendingCellName(id: string): string {
-    return `${this.#pendingPrefix}${sortKeyOf(checkId(id))}`;
+    return `${this.#pendingPrefix()}${sortKeyOf(checkId(id))}`;
   }
 
   #consumerCellName(name: string): string {
-    return `${this.#consumerPrefix}${checkElement(name, CONSUMER_LABEL)}`;
+    return `${this.#consumerPrefix()}${checkElement(name, CONSUMER_LABEL)}`;
   }
 
   #decodePending(sortKey: string, value: Value | undefined): PendingEntry | undefined {
@@ -359,7 +360,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
    * removed with the cell of the group.
    */
   #bookmark(movedAt: number): Bookmark | undefined {
-    return this.sortedIndex()?.bookmark(this.elementCell(this.#groupCellName), movedAt);
+    return this.sortedIndex()?.bookmark(this.elementCell(this.#groupCellName()), movedAt);
   }
 
   /** Errors: BAD_ARGUMENT if the group does not exist. */
@@ -401,7 +402,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
         // The progress is written last. If an earlier write fails, the entries are delivered again.
         if (needsAck) for (const { id } of batch) this.assign(id, consumer, deliveredAt);
         this.setConsumer(consumer, deliveredAt, deliveredAt);
-        this.writeValue(this.#groupCellName, toRecord({ ...progress, last }, cursor));
+        this.writeValue(this.#groupCellName(), toRecord({ ...progress, last }, cursor));
       });
     }
     // A rollback restores the progress, but not the bookmark, which is not in a cell. So rewind the bookmark

@@ -18,18 +18,15 @@ import { checkBoolean, checkWhole, describeValue } from '../../base/argument.js'
 import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
-import { toMilliseconds } from '../../base/hlc.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { finish, listAll, type Batches, type Steps } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable } from '../../base/value.js';
-import { idOfSortKey, isAfter, newId, sortKeyOf } from '../../crdt/stream-id.js';
+import { idOfSortKey, sortKeyOf, laterOf } from '../../crdt/stream-id.js';
 import { NO_CELL } from '../cells.js';
 import { CONSUMERS, GROUPS, StreamGroup } from './stream-group.js';
 import { StreamReader } from './stream-reader.js';
-import { checkId, laterOf, StreamCells, type StreamEntry, type Trace } from './stream-cells.js';
-
-/** A generated sequence number includes a pseudo-random offset below this, so that regions almost never collide. */
-const ID_OFFSETS = 2 ** 32;
+import { checkId, StreamCells, type StreamEntry } from './stream-cells.js';
+import { addEntry, type Trace } from '../elements/stream-entries.js';
 
 export interface AddOptions {
   /** The identifier of the entry, larger than all before; by default a new one that no other region chooses. */
@@ -49,22 +46,14 @@ export class Stream<T = unknown> extends StreamCells {
    */
   add(value: T, options: AddOptions = NO_OPTIONS): string {
     const { id } = checkKnown(options, { id: true });
-    // Readers rely on each node writing its entries in ascending order of identifiers. A running import still has older
-    // identifiers to write, so a new entry in between would break that order.
-    if (this.access.replica.keysInImport.has(this.key))
-      throw new MerganserError('KEY_IN_IMPORT', `${describeValue(this.key)} is being imported or copied; try again`);
     const storable = toStorable(value);
-    const time = this.access.replica.clock.next();
-    const last = this.largestId;
-    const next =
-      id === undefined
-        ? newId(last, Math.floor(toMilliseconds(time)), this.newUniqueNumber() % ID_OFFSETS)
-        : checkId(id);
-    // `newId` returns undefined if the stream has reached the largest possible identifier.
-    if (next === undefined || (id !== undefined && !isAfter(next, last)))
-      throw new MerganserError('BAD_ARGUMENT', `${describeValue(this.key)} already has the identifier ${last}`);
-    this.writeValue(sortKeyOf(next), storable, time);
-    return next;
+    const { elements } = this;
+    if (!addEntry(elements, storable, id === undefined ? id : checkId(id)))
+      throw new MerganserError(
+        'BAD_ARGUMENT',
+        `${describeValue(this.key)} already has the identifier ${this.largestId}`,
+      );
+    return idOfSortKey(this.access.replica.cells.name(elements.cell));
   }
 
   /** The value of an entry, deeply frozen; undefined if it does not exist. */

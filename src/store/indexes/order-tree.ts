@@ -39,6 +39,7 @@
 import type { Cells } from '../cells.js';
 import { compareNames, compareNameWith } from './name-order.js';
 import { INNER_CAPACITY, itemsAt, LEAF_CAPACITY, NO_NODE, type OrderTreeNodes, scoresAt } from './order-tree-nodes.js';
+import { adjacentLeaf, TreeCursor } from './order-tree-cursor.js';
 
 /** Scores per cache line. */
 const SCORES_PER_LINE = 8;
@@ -196,7 +197,7 @@ export class OrderTree {
     const nodes = this.#nodes;
     let remaining = Math.min(to, this.size) - from;
     if (remaining <= 0) return true;
-    let [leaf, at] = this.#locate(from);
+    let { leaf, at } = this.cursorAt(from);
     for (;;) {
       const words = nodes.words(leaf);
       const numbers = nodes.numbers(leaf);
@@ -209,7 +210,7 @@ export class OrderTree {
         if (visit(words[items + at] as number, numbers[scores + at] as number) === false) return false;
       }
       if (remaining === 0) return true;
-      leaf = this.#nextLeaf(leaf);
+      leaf = adjacentLeaf(nodes, leaf, 1);
       at = 0;
     }
   }
@@ -221,7 +222,7 @@ export class OrderTree {
     const cells = new Int32Array(count);
     const scores = new Float64Array(count);
     if (count === 0) return { cells, scores };
-    let [leaf, at] = this.#locate(from);
+    let { leaf, at } = this.cursorAt(from);
     for (let done = 0; ;) {
       const length = Math.min(nodes.size(leaf) - at, count - done);
       const first = itemsAt(leaf) + at;
@@ -230,13 +231,13 @@ export class OrderTree {
       scores.set(nodes.numbers(leaf).subarray(firstScore, firstScore + length), done);
       done += length;
       if (done === count) return { cells, scores };
-      leaf = this.#nextLeaf(leaf);
+      leaf = adjacentLeaf(nodes, leaf, 1);
       at = 0;
     }
   }
 
-  /** The leaf and position of a rank. At each level, it counts from the nearer end of the node. */
-  #locate(rank: number): [leaf: number, at: number] {
+  /** The position of an existing rank. At each level, it counts from the nearer end of the node. */
+  cursorAt(rank: number, isReversed = false): TreeCursor {
     const nodes = this.#nodes;
     let node = this.#root;
     let total = this.size;
@@ -254,7 +255,7 @@ export class OrderTree {
       total = nodes.count(node, child);
       node = nodes.item(node, child);
     }
-    return [node, rankInNode];
+    return new TreeCursor(nodes, node, rankInNode, isReversed);
   }
 
   /** Changes the score of a member that stays in its leaf. */
@@ -375,16 +376,6 @@ export class OrderTree {
     let sum = 0;
     for (let i = 0; i < at; i++) sum += this.#nodes.count(node, i);
     return sum;
-  }
-
-  /** The leaf after this one, which must not be the last. */
-  #nextLeaf(leaf: number): number {
-    const nodes = this.#nodes;
-    let node = leaf;
-    while (nodes.indexInParent(node) + 1 === nodes.size(nodes.parent(node))) node = nodes.parent(node);
-    node = nodes.item(nodes.parent(node), nodes.indexInParent(node) + 1);
-    while (nodes.isInner(node)) node = nodes.item(node, 0);
-    return node;
   }
 
   /** Propagates a new first score to the parents. */

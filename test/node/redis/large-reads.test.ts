@@ -302,8 +302,7 @@ it('removals are not refused for the number of elements that they examine', asyn
 });
 
 it('LPOP checks the memory while it writes its reply', async () => {
-  // The listed elements alone take less.
-  refuseIf((bytes) => bytes > 1_300_000);
+  refuseIf((bytes) => bytes > 500_000);
   expect([await call('LPOP list 12'), engine.list('list').size()]).toEqual([NO_ROOM, 12]);
 });
 

@@ -24,8 +24,10 @@ import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
-import { setScoreEvenIfSame } from '../containers/scores.js';
 import { replaceMembers } from './sorted-sets.js';
+import { sorted as sortedType } from '../../../../crdt/sorted.js';
+import { setScore } from '../../../../store/elements/element-writes.js';
+import { spanOf } from '../../../../base/span.js';
 
 const ADD_OPTIONS = ['nx', 'xx', 'ch'];
 /** GEOADD has three arguments for each member: longitude, latitude and name. */
@@ -136,7 +138,7 @@ function add({ store, reply }: Context, request: Request): void {
     const isRefused = before === undefined ? options.has('xx') : options.has('nx');
     if (isRefused) continue;
     // Write even an unchanged score, so that it wins over an earlier change that is in flight from another region.
-    setScoreEvenIfSame(store, sorted, member, score, before);
+    setScore(store.elements(sortedType.tag, sorted.key), spanOf(member), score);
     if (before === undefined) added++;
     else if (before !== score) changed++;
   }

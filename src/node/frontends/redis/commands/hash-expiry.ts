@@ -3,13 +3,13 @@ import { checkElement } from '../../../../base/element.js';
 import { FIELD_EXPIRY } from '../../../../base/protocol-version.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { MapHandle } from '../../../../store/handles/map.js';
-import { atLeast, type Command, type Commands, type Context } from '../execution/command.js';
+import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { AT_MILLISECOND, AT_SECOND, MILLISECONDS, SECONDS, type TimeUnit, UNITS } from '../keys/expiry-options.js';
 import { checkType } from '../keys/types.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { checkSize } from '../strings/stored-text.js';
-import { read, readAndWrite, setField, textOfField, write } from './hashes.js';
+import { LAST_WINS, setField, textOfField } from './hashes.js';
 
 /** The replies for one field. */
 const [NO_FIELD, NO_EXPIRY, REFUSED, CHANGED, DELETED] = [-2, -1, 0, 1, 2];
@@ -59,6 +59,27 @@ export const HASH_EXPIRY: Commands = {
   ),
   hsetex: { ...write(atLeast(6), setExpiring), addsItems: true },
 };
+
+type Run = (map: MapHandle, request: Request, context: Context) => void;
+
+/** A command that reads the hash in argument 1. */
+function read(arity: number, run: Run): Command {
+  return {
+    arity,
+    keys: ONE_KEY,
+    effects: ['read'],
+    run: (context, request) => run(context.store.map(request.key(1)), request, context),
+  };
+}
+
+function write(arity: number, run: Run, mergeNote: string = LAST_WINS): Command {
+  return { ...read(arity, run), effects: ['write'], mergeNote };
+}
+
+/** A write whose reply reveals a value, so the client also needs the permission to read. */
+function readAndWrite(arity: number, run: Run, mergeNote?: string): Command {
+  return { ...write(arity, run, mergeNote), effects: ['read', 'write'] };
+}
 
 /** HEXPIRE KEY TIME [NX | XX | GT | LT] FIELDS … */
 function expire(unit: TimeUnit): Command {

@@ -1,21 +1,13 @@
 /**
  * Commands for hashes, which are maps in the store. A field is a register or a counter, as a string is (../strings/strings.ts).
  * SDK clients can also create fields that are sets or flags; Redis clients see these as JSON.
- *
- * Each entry is a `Command` (../execution/command.ts), usually made by `read`, `write` or `readAndWrite` below. Their
- * first parameter is the arity. Argument 0 of a request is the command, and 1 is the key.
- *
- * Redis sends bytes. `request.name(i)` converts argument `i` to a field name of the store, and `bytesOfName` converts
- * it back. `storedValueOf` and `textOf` do the same for values.
  */
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
-import { listAll } from '../../../../base/steps.js';
 import { map as mapType } from '../../../../crdt/map.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { MapHandle } from '../../../../store/handles/map.js';
-import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
+import { atLeast, type Command, type Commands, ONE_KEY } from '../execution/command.js';
 import { checkNames } from '../execution/request-keys.js';
-import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
 import { randomItems } from '../containers/random-items.js';
 import type { Request } from '../resp/request.js';
@@ -23,94 +15,92 @@ import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
 import { checkValues, storedValueOf, type Text, textOf } from '../strings/stored-text.js';
 import { addFloat, addTo, BOTH_COUNT, type StoredNumber, textOfCount } from '../strings/increments.js';
 import { checkType } from '../keys/types.js';
+import type { Elements } from '../../../../store/elements/elements.js';
+import { commandsOn, currentText, removeNamed, replyName, replyValue } from '../containers/elements.js';
+import { incrementPlainField, setPlainField } from '../../../../store/elements/element-writes.js';
+import type { Span } from '../../../../base/span.js';
+import type { ReplyWriter } from '../resp/reply-writer.js';
 
 /** The default `mergeNote`: the text in docs/build/redis.md on the outcome if two regions write concurrently. */
-const LAST_WINS = 'fields merge one by one; of each, the last write wins';
+export const LAST_WINS = 'fields merge one by one; of each, the last write wins';
+
+const { read, write } = commandsOn(mapType.tag);
 
 export const HASHES: Commands = {
   // HSET key field value [field value …]
-  hset: {
-    ...write(atLeast(4), (map, request, { store, reply }) => reply.integer(setFields(store, map, request))),
-    addsItems: true,
-  },
-  hmset: {
-    ...write(atLeast(4), (map, request, { store, reply }) => {
-      setFields(store, map, request);
-      reply.ok();
-    }),
-    addsItems: true,
-  },
+  hset: setCommand((reply, created) => reply.integer(created)),
+  hmset: setCommand((reply) => reply.ok()),
   // HSETNX key field value
-  hsetnx: write(4, (map, request, { reply }) => {
-    const isAbsent = !map.has(request.name(2));
-    if (isAbsent) map.set(request.name(2), storedValueOf(request.bytesAt(3)));
-    reply.oneOrZero(isAbsent);
-  }),
+  hsetnx: write(4, LAST_WINS, (fields, request, { store, reply }) =>
+    reply.integer(fields.find(request.nameSpan(2)) ? 0 : setFields(store, request)),
+  ),
   // HINCRBY key field increment
-  hincrby: readAndWrite(
-    4,
-    (map, request, { store, reply }) => {
-      const n = request.bigint(3);
-      reply.integer(addTo(numberIn(store, map, request.name(2)), n, 'ERR hash value is not an integer'));
-    },
-    BOTH_COUNT,
-  ),
-  hincrbyfloat: readAndWrite(
-    4,
-    (map, request, { store, reply }) => {
-      if (!Number.isFinite(request.float(3))) throw new RedisError('ERR value is NaN or Infinity');
-      reply.shortBulk(addFloat(numberIn(store, map, request.name(2)), request, 3, 'ERR hash value is not a float'));
-    },
-    BOTH_COUNT,
-  ),
-  hdel: {
-    arity: atLeast(3),
+  hincrby: {
+    arity: 4,
     keys: ONE_KEY,
-    effects: ['write'],
-    mergeNote: 'removes the value that has arrived in this region; concurrent writes survive',
+    effects: ['read', 'write'],
+    isQuick: true,
+    mergeNote: BOTH_COUNT,
     run({ store, reply }, request) {
-      const map = store.map(request.key(1));
-      // Check the length of all names first, so that an error leaves the hash unchanged.
-      checkNames(request, 2);
-      let count = 0;
-      for (const field of request.names(2)) {
-        if (!map.has(field)) continue;
-        map.delete(field);
-        count++;
-      }
-      reply.integer(count);
+      const n = request.clamped(3);
+      const fields = store.elements(mapType.tag, request.keySpan(1));
+      const sum =
+        Math.abs(n) < Number.MAX_SAFE_INTEGER ? incrementPlainField(fields, request.nameSpan(2), n) : undefined;
+      reply.integer(sum ?? addTo(numberIn(store, request), request.bigint(3), 'ERR hash value is not an integer'));
     },
   },
-  hget: read(3, (map, request, { store, reply }) => reply.bulk(textOfField(store, map, request.name(2)))),
-  hmget: read(atLeast(3), (map, request, { store, reply }) => {
+  hincrbyfloat: {
+    arity: 4,
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    mergeNote: BOTH_COUNT,
+    run({ store, reply }, request) {
+      if (!Number.isFinite(request.float(3))) throw new RedisError('ERR value is NaN or Infinity');
+      reply.shortBulk(addFloat(numberIn(store, request), request, 3, 'ERR hash value is not a float'));
+    },
+  },
+  hdel: write(atLeast(3), 'removes the value that has arrived in this region; concurrent writes survive', removeNamed),
+  hget: read(3, (fields, request, { reply }) => replyField(reply, fields, request.nameSpan(2))),
+  hmget: read(atLeast(3), (fields, request, { reply }) => {
     reply.array(request.count - 2);
-    for (const field of request.names(2)) reply.bulk(textOfField(store, map, field));
+    for (let i = 2; i < request.count; i++) replyField(reply, fields, request.nameSpan(i));
   }),
-  hexists: read(3, (map, request, { reply }) => reply.oneOrZero(map.has(request.name(2)))),
-  hstrlen: read(3, (map, request, { store, reply }) =>
-    reply.integer(Buffer.byteLength(textOfField(store, map, request.name(2)) ?? '')),
+  hexists: read(3, (fields, request, { reply }) => reply.oneOrZero(fields.find(request.nameSpan(2)))),
+  hstrlen: read(3, (fields, request, { reply }) => {
+    const text = fields.find(request.nameSpan(2)) ? currentText(fields) : undefined;
+    reply.integer(text === undefined ? 0 : text.end - text.start);
+  }),
+  hlen: read(2, (fields, request, { store, reply }) =>
+    reply.integer(store.replica.conflicts.size === 0 ? fields.size : store.map(request.key(1)).size()),
   ),
-  hlen: read(2, (map, _, { reply }) => reply.integer(map.size())),
-  hkeys: read(2, (map, _, { reply }) => {
-    reply.bulks(listAll(map.fieldsInSteps()).map(bytesOfName));
+  hkeys: read(2, (fields, _, { reply }) => {
+    const count = fields.selectAll();
+    reply.array(count);
+    for (let i = 0; i < count; i++) replyName(reply, fields.next().name);
   }),
-  hvals: read(2, (map, _, { store, reply }) => {
-    const fields = listAll(map.entriesInSteps());
-    reply.array(fields.length);
-    for (const [name, value] of fields) reply.bulk(textOfField(store, map, name, value));
+  hvals: read(2, (fields, _, { reply }) => {
+    const count = fields.selectAll();
+    reply.array(count);
+    for (let i = 0; i < count; i++) replyValue(reply, fields.next());
   }),
-  hgetall: read(2, (map, _, { store, reply }) => {
-    const fields = listAll(map.entriesInSteps());
-    reply.map(fields.length);
-    for (const [name, value] of fields) {
-      reply.bulk(bytesOfName(name));
-      reply.bulk(textOfField(store, map, name, value));
+  hgetall: read(2, (fields, _, { reply }) => {
+    const count = fields.selectAll();
+    reply.map(count);
+    for (let i = 0; i < count; i++) {
+      replyName(reply, fields.next().name);
+      replyValue(reply, fields);
     }
   }),
   // HRANDFIELD key [count [WITHVALUES]]
-  hrandfield: read(atLeast(2), (map, request, { store, reply }) =>
-    randomItems(request, reply, map, { option: 'withvalues', of: (field) => textOfField(store, map, field) ?? '' }),
-  ),
+  hrandfield: {
+    arity: atLeast(2),
+    keys: ONE_KEY,
+    effects: ['read'],
+    run({ store, reply }, request) {
+      const map = store.map(request.key(1));
+      randomItems(request, reply, map, { option: 'withvalues', of: (field) => textOfField(store, map, field) ?? '' });
+    },
+  },
   // HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]
   hscan: {
     arity: atLeast(3),
@@ -128,37 +118,30 @@ export const HASHES: Commands = {
   },
 };
 
-type Run = (map: MapHandle, request: Request, context: Context) => void;
+function replyField(reply: ReplyWriter, fields: Elements, name: Span): void {
+  if (fields.find(name)) replyValue(reply, fields);
+  else reply.null();
+}
 
-/** A command that reads the hash in argument 1. */
-export function read(arity: number, run: Run): Command {
+function setCommand(answer: (reply: ReplyWriter, created: number) => void): Command {
   return {
-    arity,
+    arity: atLeast(4),
     keys: ONE_KEY,
-    effects: ['read'],
-    run: (context, request) => run(context.store.map(request.key(1)), request, context),
+    effects: ['write'],
+    mergeNote: LAST_WINS,
+    isQuick: true,
+    addsItems: true,
+    run: ({ store, reply }, request) => answer(reply, setFields(store, request)),
   };
 }
 
-export function write(arity: number, run: Run, mergeNote: string = LAST_WINS): Command {
-  return { ...read(arity, run), effects: ['write'], mergeNote };
-}
-
-/** A write whose reply reveals a value, so the client also needs the permission to read. */
-export function readAndWrite(arity: number, run: Run, mergeNote?: string): Command {
-  return { ...write(arity, run, mergeNote), effects: ['read', 'write'] };
-}
-
-export function textOfField(
-  store: Engine,
-  map: MapHandle,
-  field: string,
-  value: unknown = map.getInSteps(field),
-): Text | undefined {
+export function textOfField(store: Engine, map: MapHandle, field: string): Text | undefined {
+  const value = map.getInSteps(field);
   return typeof value === 'number' ? textOfCount(value, store, map.key, field) : textOf(value);
 }
 
-function numberIn(store: Engine, map: MapHandle, field: string): StoredNumber {
+function numberIn(store: Engine, request: Request): StoredNumber {
+  const [map, field] = [store.map(request.key(1)), request.name(2)];
   return {
     store,
     key: map.key,
@@ -170,15 +153,17 @@ function numberIn(store: Engine, map: MapHandle, field: string): StoredNumber {
 }
 
 /** Sets the pairs FIELD VALUE … after the key. Returns the number of new fields. */
-function setFields(store: Engine, map: MapHandle, request: Request): number {
+function setFields(store: Engine, request: Request): number {
   if (request.count % 2 !== 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
   checkFields(request);
+  const fields = store.elements(mapType.tag, request.keySpan(1));
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
-    const field = request.name(i);
-    const type = map.type(field);
-    if (type === undefined) created++;
-    setField(store, map, field, request.bytesAt(i + 1), type);
+    const outcome = setPlainField(fields, request.nameSpan(i), request.span(i + 1));
+    if (outcome === 'created') created++;
+    if (outcome !== 'shared') continue;
+    if (!fields.find(request.nameSpan(i))) created++;
+    setField(store, store.map(request.key(1)), request.name(i), request.bytesAt(i + 1));
   }
   return created;
 }
@@ -190,13 +175,8 @@ function checkFields(request: Request): void {
 }
 
 /** Replaces a field of any type. */
-export function setField(
-  store: Engine,
-  map: MapHandle,
-  field: string,
-  value: Uint8Array,
-  type: string | undefined = map.type(field),
-): void {
+export function setField(store: Engine, map: MapHandle, field: string, value: Uint8Array): void {
+  const type = map.type(field);
   if (type === undefined || type === 'register') return map.set(field, storedValueOf(value));
   // A field of another type must be deleted first. The transaction undoes the deletion if the new value is refused.
   return store.transaction(() => {

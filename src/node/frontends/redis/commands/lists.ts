@@ -1,9 +1,4 @@
-/**
- * Commands for lists. Each element in the store has an ID. Commands find an element by its index or text, and then
- * change it by its ID, which stays valid while other clients insert and remove elements.
- */
-import { finish, listAll } from '../../../../base/steps.js';
-import type { List } from '../../../../store/handles/list.js';
+/** Commands for lists. */
 import { atLeast, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../execution/command.js';
 import { bytesOfName } from '../keys/names.js';
 import {
@@ -18,8 +13,19 @@ import {
 } from '../containers/pops.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
-import { checkValues, storedValueOf, textOf } from '../strings/stored-text.js';
-import { elementsAtEnd, type End, hasBytes, itemAt, itemAtEnd, visitUntil } from './list-items.js';
+import { checkValues, storedValueOf } from '../strings/stored-text.js';
+import { list as listType } from '../../../../crdt/list.js';
+import { toStorable } from '../../../../base/value.js';
+import type { Elements } from '../../../../store/elements/elements.js';
+import { commandsOn, currentText, replyValue } from '../containers/elements.js';
+import { pushItem, putItem, removeCurrent, removeRange } from '../../../../store/elements/element-writes.js';
+import { compareSpans, decodeSpan, type Span } from '../../../../base/span.js';
+import type { ReplyWriter } from '../resp/reply-writer.js';
+
+/** The left end has the index 0. */
+type End = 'left' | 'right';
+
+const { read, write } = commandsOn(listType.tag);
 
 /** Texts for docs/build/redis.md (`mergeNote`) about two regions that run a command at the same time. */
 const INSERTIONS = 'both are in the list, in the same order everywhere';
@@ -39,32 +45,18 @@ export const LISTS: Commands = {
   rpush: push('right', { mustExist: false }),
   lpushx: push('left', { mustExist: true }),
   rpushx: push('right', { mustExist: true }),
-  linsert: searchAndWrite(5, INSERTIONS, (list, request, context) => {
-    const { reply } = context;
-    const where = request.word(2);
-    if (where !== 'before' && where !== 'after') throw syntaxError();
-    const matches = hasBytes(request.bytesAt(3));
-    const pivot = visitUntil(list, 'left', list.size(), matches);
-    // Redis replies 0 for an absent key, and -1 for a list without the pivot.
-    if (pivot === undefined) return reply.integer(list.size() === 0 ? 0 : -1);
-    const value = storedValueOf(request.bytesAt(4));
-    if (where === 'before') list.insertBefore(pivot.id, value);
-    else list.insertAfter(pivot.id, value);
-    return reply.integer(list.size());
-  }),
-  lset: writeCommand(4, 'of each element, the last write wins', (list, request, { reply }) => {
-    const size = list.size();
-    if (size === 0) throw new RedisError('ERR no such key');
-    const item = itemAt(list, request.clamped(2));
-    if (item === undefined) throw new RedisError('ERR index out of range');
-    list.set(item.id, storedValueOf(request.bytesAt(3)));
+  linsert: { arity: 5, keys: ONE_KEY, effects: ['read', 'write'], mergeNote: INSERTIONS, run: insert },
+  lset: write(4, 'of each element, the last write wins', (list, request, { reply }) => {
+    if (list.size === 0) throw new RedisError('ERR no such key');
+    if (!findIndex(list, request.clamped(2))) throw new RedisError('ERR index out of range');
+    putItem(list, list.name, request.span(3));
     reply.ok();
   }),
-  lrem: searchAndWrite(4, REMOVAL, removeMatches),
-  ltrim: writeCommand(4, REMOVAL, (list, request, { reply }) => {
-    const [from, to] = rangeIn(request, list.size());
-    // `trimInSteps` keeps the given range, so an empty range removes all elements.
-    finish(from < to ? list.trimInSteps(from, to) : list.trimInSteps(0, 0));
+  lrem: { arity: 4, keys: ONE_KEY, effects: ['read', 'write'], mergeNote: REMOVAL, run: removeMatches },
+  ltrim: write(4, REMOVAL, (list, request, { reply }) => {
+    const from = absolute(list, request.clamped(2));
+    removeRange(list, absolute(list, request.clamped(3)) + 1, list.size);
+    removeRange(list, 0, from);
     reply.ok();
   }),
   lpop: pop('left'),
@@ -77,79 +69,91 @@ export const LISTS: Commands = {
   blmpop: blockingMultiPop(POPPING),
   blmove: blockingMove(6, (request) => [endIn(request, 3), endIn(request, 4)]),
   brpoplpush: blockingMove(4, () => ['right', 'left']),
-  llen: readCommand(2, (list, _, { reply }) => reply.integer(list.size())),
-  lindex: readCommand(3, (list, request, { reply }) => reply.bulk(itemAt(list, request.clamped(2))?.text)),
-  lrange: readCommand(4, (list, request, { reply }) => {
-    const items = listAll(list.rangeInSteps(...rangeIn(request, list.size())));
-    reply.array(items.length);
-    for (const { value } of items) reply.bulk(textOf(value));
+  llen: read(2, (list, _, { reply }) => reply.integer(list.size)),
+  lindex: read(3, (list, request, { reply }) =>
+    findIndex(list, request.clamped(2)) ? replyValue(reply, list) : reply.null(),
+  ),
+  lrange: read(4, (list, request, { reply }) => {
+    const count = list.selectRange(absolute(list, request.clamped(2)), absolute(list, request.clamped(3)) + 1);
+    reply.array(count);
+    for (let i = 0; i < count; i++) replyValue(reply, list.next());
   }),
-  lpos: readCommand(atLeast(3), positions),
+  lpos: { arity: atLeast(3), keys: ONE_KEY, effects: ['read'], run: positions },
 };
 
-type Run = (list: List, request: Request, context: Context) => void;
 /** The end of the source from which an element moves, and the end of the target at which it arrives. */
 type Ends = readonly [source: End, target: End];
 
-/** A command that reads the list in argument 1. */
-function readCommand(arity: number, run: Run): Command {
-  return {
-    arity,
-    keys: ONE_KEY,
-    effects: ['read'],
-    run: (context, request) => run(context.store.list(request.key(1)), request, context),
-  };
-}
-
-function writeCommand(arity: number, mergeNote: string, run: Run): Command {
-  return { ...readCommand(arity, run), effects: ['write'], mergeNote };
-}
-
-/** A write that searches for an element. Its reply reveals whether there is a match, so it needs read permission. */
-function searchAndWrite(arity: number, mergeNote: string, run: Run): Command {
-  return { ...writeCommand(arity, mergeNote, run), effects: ['read', 'write'] };
-}
-
 function push(end: End, { mustExist }: { readonly mustExist: boolean }): Command {
   return {
-    ...writeCommand(atLeast(3), INSERTIONS, (list, request, { reply }) => {
+    arity: atLeast(3),
+    keys: ONE_KEY,
+    effects: ['write'],
+    mergeNote: INSERTIONS,
+    addsItems: true,
+    run({ store, reply }, request) {
+      const list = store.elements(listType.tag, request.keySpan(1));
       // Check the sizes of all values, from argument 2 on, before the first value is written.
       checkValues(request, 2);
-      if (!mustExist || list.size() > 0)
-        for (let i = 2; i < request.count; i++) add(list, end, storedValueOf(request.bytesAt(i)));
-      reply.integer(list.size());
-    }),
-    addsItems: true,
+      if (!mustExist || list.size > 0)
+        for (let i = 2; i < request.count; i++) pushItem(list, request.span(i), end === 'left');
+      reply.integer(list.size);
+    },
   };
 }
 
-function add(list: List, end: End, value: unknown): void {
-  if (end === 'right') list.append(value);
-  else list.prepend(value);
+/** A negative index counts from the end. */
+function absolute(list: Elements, index: number): number {
+  return index < 0 ? list.size + index : index;
 }
 
-/** The indexes that KEY START STOP selects, as [from, to). STOP is included; negative ones count from the end. */
-function rangeIn(request: Request, size: number): [from: number, to: number] {
-  const absolute = (index: number): number => (index < 0 ? size + index : index);
-  const from = absolute(request.clamped(2));
-  const last = absolute(request.clamped(3));
-  return [Math.max(0, from), Math.max(0, Math.min(size, last + 1))];
+/** Moves to an element, and returns whether it exists. */
+function findIndex(list: Elements, index: number): boolean {
+  const rank = absolute(list, index);
+  if (list.selectRange(rank, rank + 1) === 0) return false;
+  list.next();
+  return true;
+}
+
+function findEnd(list: Elements, end: End): boolean {
+  return findIndex(list, end === 'left' ? 0 : -1);
+}
+
+/** The indexes of the first `limit` elements with this text, among the `length` elements at one end. */
+function indexesOf(list: Elements, text: Span, end: End, limit: number, length: number = Infinity): number[] {
+  const size = list.selectRange(0, list.size, end === 'right');
+  const found: number[] = [];
+  for (let i = 0; i < size && i < length && found.length < limit; i++)
+    if (compareSpans(currentText(list.next()), text) === 0) found.push(end === 'left' ? i : size - 1 - i);
+  return found;
+}
+
+/** LINSERT KEY BEFORE|AFTER PIVOT ELEMENT */
+function insert({ store, reply }: Context, request: Request): void {
+  const isBefore = request.is(2, 'before');
+  if (!isBefore && !request.is(2, 'after')) throw syntaxError();
+  const list = store.elements(listType.tag, request.keySpan(1));
+  // Redis replies 0 for an absent key, and -1 for a list without the pivot.
+  if (indexesOf(list, request.span(3), 'left', 1).length === 0) return reply.integer(list.size === 0 ? 0 : -1);
+  const [handle, pivot, value] = [store.list(request.key(1)), decodeSpan(list.name), storedValueOf(request.bytesAt(4))];
+  if (isBefore) handle.insertBefore(pivot, value);
+  else handle.insertAfter(pivot, value);
+  reply.integer(list.size);
 }
 
 /** LREM KEY COUNT ELEMENT. A count of 2 removes the first two matches, -2 the last two, and 0 all. */
-function removeMatches(list: List, request: Request, context: Context): void {
+function removeMatches({ store, reply }: Context, request: Request): void {
   const count = request.clamped(2);
-  const limit = count === 0 ? Infinity : Math.abs(count);
-  const matches = hasBytes(request.bytesAt(3));
-  let removed = 0;
-  context.store.replica.moment.neverRefuse();
-  visitUntil(list, count < 0 ? 'right' : 'left', list.size(), (item) => {
-    if (!matches(item)) return false;
-    list.delete(item.id);
-    removed++;
-    return removed === limit;
-  });
-  context.reply.integer(removed);
+  const list = store.elements(listType.tag, request.keySpan(1));
+  const found = indexesOf(
+    list,
+    request.span(3),
+    count < 0 ? 'right' : 'left',
+    count === 0 ? Infinity : Math.abs(count),
+  );
+  // The highest index comes first, so that the others stay valid.
+  for (const index of count < 0 ? found : found.reverse()) removeRange(list, index, index + 1);
+  reply.integer(found.length);
 }
 
 interface PositionOptions {
@@ -182,74 +186,63 @@ function positionOptions(request: Request): PositionOptions {
 }
 
 /** LPOS KEY ELEMENT [RANK n] [COUNT n] [MAXLEN n] */
-function positions(list: List, request: Request, context: Context): void {
-  const { reply } = context;
+function positions({ store, reply }: Context, request: Request): void {
   const { rank, count, maxlen } = positionOptions(request);
-  const equals = hasBytes(request.bytesAt(2));
-  const size = list.size();
-  const limit = count === 0 ? Infinity : (count ?? 1);
-  const found: number[] = [];
-  let [visited, matches] = [0, 0];
-  const isForward = rank > 0;
-  const maxVisited = maxlen === 0 ? size : Math.min(maxlen, size);
-  visitUntil(list, isForward ? 'left' : 'right', maxVisited, (item) => {
-    if (equals(item)) {
-      matches++;
-      if (matches >= Math.abs(rank)) found.push(isForward ? visited : size - 1 - visited);
-    }
-    visited++;
-    return found.length === limit;
-  });
+  const list = store.elements(listType.tag, request.keySpan(1));
+  const skipped = Math.abs(rank) - 1;
+  const limit = count === 0 ? Infinity : skipped + (count ?? 1);
+  const length = maxlen === 0 ? Infinity : maxlen;
+  const found = indexesOf(list, request.span(2), rank > 0 ? 'left' : 'right', limit, length).slice(skipped);
   if (count === undefined) return found[0] === undefined ? reply.null() : reply.integer(found[0]);
   reply.array(found.length);
   for (const i of found) reply.integer(i);
 }
 
-/**
- * Pops up to `length` elements and replies with them. Returns false, without a reply, if the list is empty.
- * @param begin writes the header of the reply, given the number of popped elements
- */
-function popUpTo(context: Context, list: List, end: End, length: number, begin: (count: number) => void): boolean {
-  if (list.size() === 0) return false;
-  const items = listAll(elementsAtEnd(list, length, end));
-  begin(items.length);
-  for (const { value } of items) context.reply.bulk(textOf(value));
-  for (const { id } of items) list.delete(id);
-  return true;
+/** Replies with `count` elements, the outermost first, and removes them. The list must have that many. */
+function popItems(reply: ReplyWriter, list: Elements, end: End, count: number): void {
+  const from = end === 'left' ? 0 : list.size - count;
+  list.selectRange(from, from + count, end === 'right');
+  for (let i = 0; i < count; i++) replyValue(reply, list.next());
+  removeRange(list, from, from + count);
 }
 
 /** LPOP and RPOP: KEY [COUNT]. With a count, the reply is a list. */
 function pop(end: End): Command {
   return {
-    ...writeCommand(atLeast(2), POPS, (list, request, context) => {
-      const { reply } = context;
-      const length = popCount(request);
-      if (request.count === 2) {
-        const item = itemAtEnd(list, end);
-        reply.bulk(item?.text);
-        if (item !== undefined) list.delete(item.id);
-        return undefined;
-      }
-      if (list.size() === 0) return reply.nullArray();
-      return void popUpTo(context, list, end, length, (count) => reply.array(count));
-    }),
+    arity: atLeast(2),
+    keys: ONE_KEY,
     effects: ['read', 'write'],
+    isQuick: true,
+    mergeNote: POPS,
+    run({ store, reply }, request) {
+      const length = popCount(request);
+      const list = store.elements(listType.tag, request.keySpan(1));
+      const { size } = list;
+      if (size === 0) return request.count === 2 ? reply.null() : reply.nullArray();
+      const count = Math.min(length, size);
+      if (request.count > 2) reply.array(count);
+      popItems(reply, list, end, count);
+    },
   };
 }
 
 /** Pops for LMPOP and BLMPOP, which reply with the key and its elements. Returns false if the list is empty. */
-function popMany(context: Context, key: string, end: End, length: number): boolean {
-  const { reply, store } = context;
-  return popUpTo(context, store.list(key), end, length, (count) => beginPopped(reply, key, count));
+function popMany({ store, reply }: Context, key: string, end: End, length: number): boolean {
+  const list = store.elements(listType.tag, key);
+  const count = Math.min(length, list.size);
+  if (count === 0) return false;
+  beginPopped(reply, key, count);
+  popItems(reply, list, end, count);
+  return true;
 }
 
 /** Pops for BLPOP and BRPOP, which reply with the key and one element. Returns false if the list is empty. */
 function popOne({ store, reply }: Context, key: string, end: End): boolean {
-  const list = store.list(key);
-  const first = itemAtEnd(list, end);
-  if (first === undefined) return false;
-  reply.bulks([bytesOfName(key), first.text]);
-  list.delete(first.id);
+  const list = store.elements(listType.tag, key);
+  if (list.size === 0) return false;
+  reply.array(2);
+  reply.bulk(bytesOfName(key));
+  popItems(reply, list, end, 1);
   return true;
 }
 
@@ -261,7 +254,7 @@ function move(arity: number, endsIn: (request: Request) => Ends): Command {
     effects: ['read', 'write'],
     mergeNote: MOVES,
     run(context, request) {
-      if (!moveOne(context, request.key(1), request.key(2), endsIn(request))) context.reply.null();
+      if (!moveOne(context, request.keySpan(1), request.keySpan(2), endsIn(request))) context.reply.null();
     },
   };
 }
@@ -285,20 +278,20 @@ function blockingMove(arity: number, endsIn: (request: Request) => Ends): Comman
 }
 
 /** Moves an element to another list, or within one. Returns false if the source is empty. */
-function moveOne({ store, reply }: Context, source: string, target: string, [from, to]: Ends): boolean {
-  const list = store.list(source);
-  const item = itemAtEnd(list, from);
-  if (item === undefined) return false;
+function moveOne({ store, reply }: Context, source: Span | string, target: Span | string, [from, to]: Ends): boolean {
+  const list = store.elements(listType.tag, source);
+  if (!findEnd(list, from)) return false;
   // The removal comes last, because the reply and the insertion can fail.
-  reply.bulk(item.text);
-  add(store.list(target), to, item.value);
-  list.delete(item.id);
+  replyValue(reply, list);
+  const value = toStorable(list.copyOfValue());
+  pushItem(store.elements(listType.tag, target), value, to === 'left');
+  removeCurrent(list);
   return true;
 }
 
 /** Reads LEFT or RIGHT. Errors: ERR for another word. */
 function endIn(request: Request, i: number): End {
-  const word = request.word(i);
-  if (word !== 'left' && word !== 'right') throw syntaxError();
-  return word;
+  if (request.is(i, 'left')) return 'left';
+  if (request.is(i, 'right')) return 'right';
+  throw syntaxError();
 }

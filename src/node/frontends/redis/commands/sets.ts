@@ -1,8 +1,6 @@
 /** Commands for sets. */
 import { finish, itemsOfBatches } from '../../../../base/steps.js';
 import { set as setType } from '../../../../crdt/set.js';
-import type { Engine } from '../../../../store/engine.js';
-import type { SetHandle } from '../../../../store/handles/set.js';
 import {
   ALL_KEYS,
   atLeast,
@@ -24,11 +22,16 @@ import type { Request } from '../resp/request.js';
 import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
 import { difference, type Input, inputOfSet, intersection } from '../containers/set-algebra.js';
 import { checkType } from '../keys/types.js';
+import type { Elements } from '../../../../store/elements/elements.js';
+import { commandsOn, removeNamed, replyName } from '../containers/elements.js';
+import { addElement, removeCurrent } from '../../../../store/elements/element-writes.js';
+import type { ReplyWriter } from '../resp/reply-writer.js';
 
 const ADD_WINS_NOTE = 'an addition wins over a removal';
 const STORE_NOTE = 'the result of each region is added: elements of both remain';
 /** `intersection` also serves sorted sets, so it needs a function that combines scores. This file ignores scores. */
 const ANY_SCORE = Math.min;
+const { read, write } = commandsOn(setType.tag);
 
 /**
  * Argument positions and `arity` include the command name, which is argument 0. The less obvious fields are:
@@ -38,31 +41,15 @@ const ANY_SCORE = Math.min;
  */
 export const SETS: Commands = {
   sadd: {
-    arity: atLeast(3),
-    keys: ONE_KEY,
-    effects: ['write'],
-    mergeNote: ADD_WINS_NOTE,
-    addsItems: true,
-    run({ store, reply }, request) {
-      const set = store.set(request.key(1));
+    ...write(atLeast(3), ADD_WINS_NOTE, (set, request, { reply }) => {
       checkNames(request, 2);
       let count = 0;
-      for (const element of request.names(2)) if (add(store, set, element)) count++;
+      for (let i = 2; i < request.count; i++) if (addElement(set, request.nameSpan(i))) count++;
       reply.integer(count);
-    },
+    }),
+    addsItems: true,
   },
-  srem: {
-    arity: atLeast(3),
-    keys: ONE_KEY,
-    effects: ['write'],
-    mergeNote: ADD_WINS_NOTE,
-    run({ store, reply }, request) {
-      const set = store.set(request.key(1));
-      const found = new Set(request.names(2).filter((element) => set.has(element)));
-      for (const element of found) set.delete(element);
-      reply.integer(found.size);
-    },
-  },
+  srem: write(atLeast(3), ADD_WINS_NOTE, removeNamed),
   spop: {
     arity: atLeast(2),
     keys: ONE_KEY,
@@ -76,50 +63,37 @@ export const SETS: Commands = {
     effects: ['write'],
     mergeNote: 'the element can be in both sets',
     run({ store, reply }, request) {
-      const from = store.set(request.key(1));
-      const to = store.set(request.key(2));
-      const element = request.name(3);
-      if (from.size() === 0) return reply.integer(0);
-      const isThere = from.has(element);
-      // Called only for its type check: a target that is not a set must fail before anything changes.
-      to.has(element);
+      const from = store.elements(setType.tag, request.keySpan(1));
+      if (from.size === 0) return reply.integer(0);
+      const to = store.elements(setType.tag, request.keySpan(2));
+      const isThere = from.find(request.nameSpan(3));
       if (isThere) {
         // The removal comes last, because the addition can fail.
-        add(store, to, element);
-        if (to.key !== from.key) from.delete(element);
+        addElement(to, request.nameSpan(3));
+        if (to.container !== from.container) removeCurrent(from);
       }
       reply.oneOrZero(isThere);
     },
   },
-  scard: {
-    arity: 2,
-    keys: ONE_KEY,
-    effects: ['read'],
-    run: ({ store, reply }, request) => reply.integer(store.set(request.key(1)).size()),
-  },
-  sismember: {
-    arity: 3,
-    keys: ONE_KEY,
-    effects: ['read'],
-    run: ({ store, reply }, request) => reply.oneOrZero(store.set(request.key(1)).has(request.name(2))),
-  },
-  smismember: {
-    arity: atLeast(3),
-    keys: ONE_KEY,
-    effects: ['read'],
-    run({ store, reply }, request) {
-      const set = store.set(request.key(1));
-      const found = request.names(2).map((element) => set.has(element));
-      reply.array(found.length);
-      for (const isThere of found) reply.oneOrZero(isThere);
-    },
-  },
-  smembers: { arity: 2, keys: ONE_KEY, effects: ['read'], run: replyCombined(unionOfKeys) },
+  scard: read(2, (set, _, { reply }) => reply.integer(set.size)),
+  sismember: read(3, (set, request, { reply }) => reply.oneOrZero(set.find(request.nameSpan(2)))),
+  smismember: read(atLeast(3), (set, request, { reply }) => {
+    reply.array(request.count - 2);
+    for (let i = 2; i < request.count; i++) reply.oneOrZero(set.find(request.nameSpan(i)));
+  }),
+  smembers: read(2, (set, _, { reply }) => {
+    const count = set.selectAll();
+    reply.set(count);
+    for (let i = 0; i < count; i++) replyName(reply, set.next().name);
+  }),
   srandmember: {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read'],
-    run: ({ store, reply }, request) => randomItems(request, reply, store.set(request.key(1))),
+    run({ store, reply }, request) {
+      if (request.count === 2) replyRandom(reply, store.elements(setType.tag, request.keySpan(1)));
+      else randomItems(request, reply, store.set(request.key(1)));
+    },
   },
   sscan: {
     arity: atLeast(3),
@@ -140,26 +114,26 @@ export const SETS: Commands = {
   sintercard: countCommon((context, keys) => openOperands(context, new Set(keys))),
 };
 
-/**
- * Adds an element, and returns whether it is new. An existing element is written again, so that it survives a
- * concurrent removal in another region. As in Redis, adding an existing element does not trigger WATCH.
- */
-function add(store: Engine, set: SetHandle, element: string): boolean {
-  const isNew = !set.has(element);
-  if (isNew) set.add(element);
-  else store.keyWatches.ignore(() => set.add(element));
-  return isNew;
+/** Replies with a random element or null. Returns whether there is one. */
+function replyRandom(reply: ReplyWriter, set: Elements): boolean {
+  const isFound = set.findRandom(Math.random);
+  if (isFound) replyName(reply, set.name);
+  else reply.null();
+  return isFound;
 }
 
 /** SPOP KEY [COUNT]. With a count, the reply is a set; without, one element or null. */
 function popRandom(context: Context, request: Request): void {
   const { store, reply } = context;
+  if (request.count === 2) {
+    const elements = store.elements(setType.tag, request.keySpan(1));
+    if (replyRandom(reply, elements)) removeCurrent(elements);
+    return;
+  }
   const set = store.set(request.key(1));
-  const hasCount = request.count > 2;
   const count = popCount(request);
   const chosen = finish(set.sampleInSteps(count, /* mayRepeat */ false, Math.random));
-  if (hasCount) reply.set(chosen.length);
-  else if (chosen.length === 0) reply.null();
+  reply.set(chosen.length);
   for (const element of chosen) reply.bulk(bytesOfName(element));
   for (const element of chosen) set.delete(element);
 }

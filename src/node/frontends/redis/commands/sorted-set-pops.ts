@@ -1,10 +1,12 @@
 /** Commands that remove and return the members with the lowest or highest scores of a sorted set. */
-import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { bytesOfName } from '../keys/names.js';
 import { beginPopped, blockingMultiPop, blockingPop, multiPop, popCount, type Popping } from '../containers/pops.js';
-import { membersIn } from '../containers/sorted-ranges.js';
-import { beginMembers, type Layout, replyMember } from '../containers/sorted-replies.js';
+import { beginMembers, type Layout, replySelected } from '../containers/sorted-replies.js';
+import { sorted as sortedType } from '../../../../crdt/sorted.js';
+import type { Elements } from '../../../../store/elements/elements.js';
+import { removeRange } from '../../../../store/elements/element-writes.js';
+import type { ReplyWriter } from '../resp/reply-writer.js';
 
 /** The end from which a command pops: the lowest or the highest scores. */
 type End = 'min' | 'max';
@@ -22,35 +24,11 @@ export const SORTED_SET_POPS: Commands = {
   bzmpop: blockingMultiPop(POPPING),
 };
 
-/** Reads up to `length` members for a pop, the outermost first. */
-function outermost(sorted: Sorted, length: number, end: End): Scored[] {
-  const size = sorted.size();
-  const isReversed = end === 'max';
-  const allRanks = [0, size] as const;
-  const offsetAndCount = [0, Math.min(length, size)] as const;
-  return membersIn(sorted, allRanks, isReversed, offsetAndCount);
-}
-
-/**
- * Pops up to `length` members and replies with them. Returns false, without a reply, if nothing was popped.
- * @param begin writes the header of the reply, given the number of popped members
- */
-function popUpTo(
-  context: Context,
-  sorted: Sorted,
-  end: End,
-  length: number,
-  layout: Layout,
-  begin: (count: number) => void,
-): boolean {
-  const { reply } = context;
-  // `size` comes first, because it refuses a key of another type.
-  if (sorted.size() === 0 || length === 0) return false;
-  const members = outermost(sorted, length, end);
-  begin(members.length);
-  for (const member of members) replyMember(reply, member, layout);
-  for (const { member } of members) sorted.delete(member);
-  return true;
+/** Replies with `count` members, the outermost first, and removes them. The set must have that many. */
+function popMembers(reply: ReplyWriter, sorted: Elements, end: End, count: number, layout: Layout): void {
+  const from = end === 'min' ? 0 : sorted.size - count;
+  replySelected(reply, sorted, sorted.selectRange(from, from + count, end === 'max'), layout);
+  removeRange(sorted, from, from + count);
 }
 
 /** ZPOPMIN and ZPOPMAX: KEY [COUNT] */
@@ -59,14 +37,17 @@ function popCommand(end: End): Command {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read', 'write'],
+    isQuick: true,
     mergeNote: POP_NOTE,
     run(context, request) {
       const { reply, store } = context;
       // Even in RESP 3, only a request with a count has a reply of pairs.
       const layout = request.count === 3 && reply.respVersion === 3 ? 'pairs' : 'flat';
-      const begin = (count: number): void => beginMembers(reply, count, layout);
-      const hasPopped = popUpTo(context, store.sorted(request.key(1)), end, popCount(request), layout, begin);
-      if (!hasPopped) begin(0);
+      const length = popCount(request);
+      const sorted = store.elements(sortedType.tag, request.keySpan(1));
+      const count = Math.min(length, sorted.size);
+      beginMembers(reply, count, layout);
+      popMembers(reply, sorted, end, count, layout);
     },
   };
 }
@@ -74,18 +55,20 @@ function popCommand(end: End): Command {
 /** Pops for ZMPOP and BZMPOP, which reply with the key and its members. Returns false if the set is empty. */
 function popMany(context: Context, key: string, end: End, length: number): boolean {
   const { reply, store } = context;
-  return popUpTo(context, store.sorted(key), end, length, 'pairs', (count) => beginPopped(reply, key, count));
+  const sorted = store.elements(sortedType.tag, key);
+  const count = Math.min(length, sorted.size);
+  if (count === 0) return false;
+  beginPopped(reply, key, count);
+  popMembers(reply, sorted, end, count, 'pairs');
+  return true;
 }
 
 /** Pops for BZPOPMIN and BZPOPMAX, which reply with key, member and score. Returns false if the set is empty. */
 function popOne({ store, reply }: Context, key: string, end: End): boolean {
-  const sorted = store.sorted(key);
-  const [first] = outermost(sorted, 1, end);
-  if (first === undefined) return false;
+  const sorted = store.elements(sortedType.tag, key);
+  if (sorted.size === 0) return false;
   reply.array(3);
   reply.bulk(bytesOfName(key));
-  reply.bulk(bytesOfName(first.member));
-  reply.double(first.score);
-  sorted.delete(first.member);
+  popMembers(reply, sorted, end, 1, 'flat');
   return true;
 }

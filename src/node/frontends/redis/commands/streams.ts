@@ -12,8 +12,8 @@
  *   effects     the permissions that the client needs for these keys
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
  */
-import { finish, listAll } from '../../../../base/steps.js';
-import { FIRST_ID, isAfter, isNumber, LAST_ID, nextId } from '../../../../crdt/stream-id.js';
+import { finish } from '../../../../base/steps.js';
+import { FIRST_ID, isAfter, isNumber, nextId } from '../../../../crdt/stream-id.js';
 import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
 import type { Stream } from '../../../../store/handles/stream.js';
 import {
@@ -28,10 +28,20 @@ import {
 import { blockOnKeys } from '../containers/pops.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
-import { countBefore, countUpTo, idsIn, lowerBound, parseId, upperBound } from '../streams/stream-arguments.js';
-import { fieldsIn, writeEntries } from '../streams/stream-entries.js';
+import { countUpTo, idsIn, lowerBound, parseId, upperBound } from '../streams/stream-arguments.js';
+import { fieldsIn, replyCurrentEntry, replyCurrentId } from '../streams/stream-entries.js';
 import { type Found, readOptions, replyFound, replyIfFound } from '../streams/xread.js';
 import { excessOf, parseTrimming, type Trimming } from '../streams/stream-trimming.js';
+import { checkType } from '../keys/types.js';
+import {
+  addEntry,
+  entryCountOf,
+  largestIdOf,
+  rankOfId,
+  removeOldest,
+} from '../../../../store/elements/stream-entries.js';
+import { stream as streamType } from '../../../../crdt/stream.js';
+import type { Elements } from '../../../../store/elements/elements.js';
 
 const REMOVAL_NOTE = 'removes the entries that have arrived in this region; concurrent ones survive';
 const NO_LARGER_ID = 'ERR The stream has exhausted the last possible ID, unable to add more items';
@@ -66,9 +76,9 @@ export const STREAMS: Commands = {
     run({ store, reply }, request) {
       const { end, trimming } = parseWriteOptions(request);
       if (trimming === undefined || end !== request.count) throw syntaxError();
-      const stream = store.stream(request.key(1));
+      const stream = store.elements(streamType.tag, request.keySpan(1));
       const count = excessOf(stream, trimming);
-      finish(stream.removeOldestInSteps(count));
+      removeOldest(stream, count);
       reply.integer(count);
     },
   },
@@ -77,7 +87,7 @@ export const STREAMS: Commands = {
     arity: 2,
     keys: ONE_KEY,
     effects: ['read'],
-    run: ({ store, reply }, request) => reply.integer(store.stream(request.key(1)).size()),
+    run: ({ store, reply }, request) => reply.integer(entryCountOf(store.elements(streamType.tag, request.keySpan(1)))),
   },
   xrange: range({ isReversed: false }),
   xrevrange: range({ isReversed: true }),
@@ -99,53 +109,31 @@ function parseWriteOptions(request: Request): WriteOptions {
   let mustExist = false;
   let end = 2;
   for (;;) {
-    const word = request.word(end);
-    if (word === 'nomkstream' && request.word(0) === 'xadd') {
+    if (request.is(end, 'nomkstream') && request.is(0, 'xadd')) {
       mustExist = true;
       end++;
-    } else if (word === 'maxlen' || word === 'minid') ({ trimming, end } = parseTrimming(request, end));
+    } else if (request.is(end, 'maxlen') || request.is(end, 'minid')) ({ trimming, end } = parseTrimming(request, end));
     else return { end, mustExist, trimming };
   }
 }
 
 /** XADD KEY [NOMKSTREAM] [MAXLEN|MINID …] ID FIELD VALUE … */
-function xadd(context: Context, request: Request): void {
-  const options = parseWriteOptions(request);
-  const { end } = options;
+function xadd({ store, reply }: Context, request: Request): void {
+  const { end, mustExist, trimming } = parseWriteOptions(request);
   // The ID is at `end`, and pairs of a field and a value follow.
   const pairs = (request.count - end - 1) / 2;
   if (pairs < 1 || !Number.isInteger(pairs)) throw new RedisError("ERR wrong number of arguments for 'xadd' command");
-  return addEntry(context, request, options, fieldsIn(request, end + 1));
-}
-
-/** Adds an entry, and replies with its ID. Trims the stream if it is too long. */
-function addEntry(
-  { store, reply }: Context,
-  request: Request,
-  { end, mustExist, trimming }: WriteOptions,
-  value: unknown,
-): void {
-  const key = request.key(1);
-  const stream = store.stream(key);
-  const text = request.text(end);
-  const id = text === '*' ? undefined : parseExplicitId(stream, text);
-  if (mustExist && store.type(key) === undefined) {
-    reply.null();
-    return undefined;
-  }
-  try {
-    reply.shortBulk(stream.add(value, { id }));
-  } catch (error) {
-    // Report exhausted IDs with the error text of Redis. Checking before the write would cost a tenth of XADD's time.
-    throw stream.history().last === LAST_ID ? new RedisError(NO_LARGER_ID) : error;
-  }
-  const excess = trimming === undefined ? 0 : excessOf(stream, trimming);
-  if (excess > 0) store.withoutMemoryCheck(() => finish(stream.removeOldestInSteps(excess)));
+  const stream = store.elements(streamType.tag, request.keySpan(1));
+  const id = request.is(end, '*') ? undefined : parseExplicitId(stream, request.text(end));
+  if (mustExist && !stream.exists) return reply.null();
+  if (!addEntry(stream, fieldsIn(request, end + 1), id)) throw new RedisError(NO_LARGER_ID);
+  replyCurrentId(reply, stream);
+  if (trimming !== undefined) removeOldest(stream, excessOf(stream, trimming));
 }
 
 /** The ID that a client has given for a new entry. `5-*` stands for the next free ID with the time 5. Errors: ERR. */
-function parseExplicitId(stream: Stream, text: string): string {
-  const { last } = stream.history();
+function parseExplicitId(stream: Elements, text: string): string {
+  const last = largestIdOf(stream);
   const [ms = '', sequence] = text.split('-');
   const id = sequence === '*' && isNumber(ms) ? nextIdAt(ms, last) : parseId(text);
   if (id === FIRST_ID) throw new RedisError('ERR The ID specified in XADD must be greater than 0-0');
@@ -204,16 +192,12 @@ function range({ isReversed }: { readonly isReversed: boolean }): Command {
       const hasCount = request.count === 6 && request.word(4) === 'count';
       if (!hasCount && request.count !== 4) throw syntaxError();
       const limit = hasCount ? Math.max(0, request.clamped(5)) : Infinity;
-      const stream = store.stream(request.key(1));
-      // Convert the IDs to the positions [from, to). Unlike `countBefore`, `countUpTo` includes the ID itself.
-      const from = lower.isExcluded ? countUpTo(stream, lower.id) : countBefore(stream, lower.id);
-      const afterUpper = upper.isExcluded ? countBefore(stream, upper.id) : countUpTo(stream, upper.id);
-      const to = Math.max(from, afterUpper);
-      const shown = isReversed
-        ? stream.rangeInSteps(Math.max(from, to - limit), to)
-        : stream.rangeInSteps(from, Math.min(to, from + limit));
-      const entries: StreamEntry[] = listAll(shown);
-      writeEntries(reply, isReversed ? entries.reverse() : entries);
+      const stream = store.elements(streamType.tag, request.keySpan(1));
+      const from = rankOfId(stream, lower.id, lower.isExcluded);
+      const to = rankOfId(stream, upper.id, !upper.isExcluded);
+      const count = Math.min(limit, stream.selectRange(from, to, isReversed));
+      reply.array(count);
+      for (let i = 0; i < count; i++) replyCurrentEntry(reply, stream.next());
     },
   };
 }
@@ -241,9 +225,10 @@ function startOf(stream: Stream, id: string): string {
     throw new RedisError(
       'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
     );
+  checkType(stream);
+  if (id !== '$' && id !== '+') return parseId(id);
   const { last } = stream.history();
   if (id === '$') return last;
-  if (id !== '+') return parseId(id);
   const lastTwo = stream.last(2);
   if (lastTwo.length === 0) return last;
   // Begin after the entry before the newest.

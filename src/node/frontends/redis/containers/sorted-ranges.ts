@@ -2,13 +2,14 @@
  * Ranges of sorted sets. Redis selects members by rank, by score or by name ("lex"). This file first converts each
  * selection to an interval of ranks, and then lists the members in that interval. Rank 0 has the lowest score.
  */
-import { compareBytes } from '../../../../base/byte-array.js';
-import { listAll } from '../../../../base/steps.js';
-import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
-import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import { floatIn, type Request } from '../resp/request.js';
-import { bytesOf } from '../strings/stored-text.js';
+import type { Elements } from '../../../../store/elements/elements.js';
+import { unescapedName } from './elements.js';
+import { compareSpans, spanOf } from '../../../../base/span.js';
+
+const PARENTHESIS = 0x28;
+const NO_BOUND = 'ERR min or max is not a float';
 
 /** Ranks from `from` to `to`, which is not included. */
 export type Ranks = readonly [from: number, to: number];
@@ -19,51 +20,47 @@ export type Limit = readonly [offset: number, count: number];
 export const NO_LIMIT: Limit = [0, -1];
 
 /**
- * The ranks between a lower and an upper bound, which are the arguments at the positions `minAt` and `maxAt`.
+ * Reads the bounds at the positions `minAt` and `maxAt`, and returns a function that finds the ranks between them. As in
+ * Redis, an invalid number is reported before a wrong type.
  * @param isReversed whether the request counts ranks from the highest score. The result counts from the lowest
  */
 export function ranksIn(
-  sorted: Sorted,
   request: Request,
   by: Selection,
-  [minAt, maxAt]: readonly [number, number],
+  minAt: number,
+  maxAt: number,
   isReversed = false,
-): Ranks {
-  if (by === 'score') return ranksByScore(sorted, request.text(minAt), request.text(maxAt));
-  if (by === 'lex') return ranksByName(sorted, request.bytesAt(minAt), request.bytesAt(maxAt));
-  const size = sorted.size();
-  // A negative rank counts from the end. `clamped` parses a 64-bit integer argument, and clamps it to a safe integer.
-  const rankAt = (i: number): number => {
-    const n = request.clamped(i);
-    return n < 0 ? size + n : n;
+): (sorted: Elements) => Ranks {
+  if (by === 'lex') return (sorted) => ranksByName(sorted, request.bytesAt(minAt), request.bytesAt(maxAt));
+  if (by === 'score') {
+    const low = scoreBound(request, minAt);
+    const high = scoreBound(request, maxAt);
+    return ({ order }) => [
+      order?.countBelow(low.score, low.isExclusive) ?? 0,
+      order?.countBelow(high.score, !high.isExclusive) ?? 0,
+    ];
+  }
+  const min = request.clamped(minAt);
+  const max = request.clamped(maxAt);
+  return ({ size }) => {
+    // A negative rank counts from the end.
+    const first = Math.max(0, min < 0 ? size + min : min);
+    const last = Math.min(size - 1, max < 0 ? size + max : max);
+    return isReversed ? [size - 1 - last, size - first] : [first, last + 1];
   };
-  const first = Math.max(0, rankAt(minAt));
-  const last = Math.min(size - 1, rankAt(maxAt));
-  return isReversed ? [size - 1 - last, size - first] : [first, last + 1];
-}
-
-function ranksByScore(sorted: Sorted, min: string, max: string): Ranks {
-  const [low, high] = [scoreBound(min), scoreBound(max)];
-  // `sorted.count` includes both of its bounds.
-  const countUpTo = (score: number): number => sorted.count(Number.NEGATIVE_INFINITY, score);
-  const countBelow = (score: number): number => sorted.size() - sorted.count(score, Number.POSITIVE_INFINITY);
-  return [
-    low.isExclusive ? countUpTo(low.score) : countBelow(low.score),
-    high.isExclusive ? countBelow(high.score) : countUpTo(high.score),
-  ];
 }
 
 /** Parses a bound such as `5`, or `(5` to exclude the score 5. Errors: ERR. */
-function scoreBound(text: string): { readonly score: number; readonly isExclusive: boolean } {
-  const isExclusive = text.startsWith('(');
-  const score = floatIn(isExclusive ? text.slice(1) : text);
-  if (score === undefined) throw new RedisError('ERR min or max is not a float');
+function scoreBound(request: Request, i: number): { readonly score: number; readonly isExclusive: boolean } {
+  const isExclusive = request.bytes[request.start(i)] === PARENTHESIS;
+  const score = isExclusive ? floatIn(request.text(i).slice(1)) : request.float(i, NO_BOUND);
+  if (score === undefined) throw new RedisError(NO_BOUND);
   return { score, isExclusive };
 }
 
 /** The ranks between two names. As in Redis, the result is meaningful only if all members have the same score. */
-function ranksByName(sorted: Sorted, min: Buffer, max: Buffer): Ranks {
-  const size = sorted.size();
+function ranksByName(sorted: Elements, min: Buffer, max: Buffer): Ranks {
+  const { size } = sorted;
   return [rankOfBound(sorted, size, min, 'min'), rankOfBound(sorted, size, max, 'max')];
 }
 
@@ -71,7 +68,7 @@ function ranksByName(sorted: Sorted, min: Buffer, max: Buffer): Ranks {
  * The number of members before a bound, by binary search. The bound is `-` (before all), `+` (after all), `[name`
  * (including the name) or `(name` (excluding it).
  */
-function rankOfBound(sorted: Sorted, size: number, bound: Buffer, side: 'min' | 'max'): number {
+function rankOfBound(sorted: Elements, size: number, bound: Buffer, side: 'min' | 'max'): number {
   const [kind, name] = [String.fromCharCode(bound[0] ?? 0), bound.subarray(1)];
   if (bound.length === 1 && kind === '-') return 0;
   if (bound.length === 1 && kind === '+') return size;
@@ -81,29 +78,26 @@ function rankOfBound(sorted: Sorted, size: number, bound: Buffer, side: 'min' | 
   let low = 0;
   for (let high = size; low < high;) {
     const middle = (low + high) >>> 1;
-    const [found] = sorted.range(middle, middle + 1);
-    // The store keeps names as escaped strings. Convert the name back to the client's bytes, which Redis compares.
-    const order = compareBytes(bytesOf(bytesOfName((found as Scored).member)), name);
+    sorted.selectRange(middle, middle + 1);
+    const order = compareSpans(unescapedName(sorted.next().name), spanOf(name));
     if (order < 0 || (order === 0 && isEqualNameBefore)) low = middle + 1;
     else high = middle;
   }
   return low;
 }
 
-/** The members with these ranks. If reversed, the highest comes first, and the offset counts from there. */
-export function membersIn(
-  sorted: Sorted,
+/** Selects these ranks, and returns their number. If reversed, the order and the offset begin with the highest. */
+export function selectRanks(
+  sorted: Elements,
   [from, to]: Ranks,
   isReversed = false,
   [offset, count]: Limit = NO_LIMIT,
-): Scored[] {
-  if (offset < 0 || to <= from) return [];
+): number {
+  if (offset < 0 || to <= from) return 0;
   const length = count < 0 ? to - from : count;
-  const [first, end] = isReversed
-    ? [Math.max(from, to - offset - length), Math.max(from, to - offset)]
-    : [Math.min(to, from + offset), Math.min(to, from + offset + length)];
-  const members = listAll(sorted.rangeInSteps(first, end));
-  return isReversed ? members.reverse() : members;
+  return isReversed
+    ? sorted.selectRange(Math.max(from, to - offset - length), to - offset, true)
+    : sorted.selectRange(from + offset, Math.min(to, from + offset + length));
 }
 
 export interface RangeOptions {
@@ -117,19 +111,25 @@ export interface RangeOptions {
  * Reads [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES] from argument `from` on. Errors: ERR.
  * @param allowed the options that the command has, in lower case
  */
-export function rangeOptions(request: Request, from: number, allowed: readonly string[]): RangeOptions {
-  const words = new Set<string>();
-  let limit: RangeOptions['limit'];
+export function rangeOptions(
+  request: Request,
+  from: number,
+  allowed: readonly string[],
+  defaultBy: Selection = 'rank',
+  isAlwaysReversed = false,
+): RangeOptions {
+  let by = defaultBy;
+  let isReversed = isAlwaysReversed;
+  let hasScores = false;
+  let limit: Limit | undefined;
   for (let i = from; i < request.count; i++) {
-    const word = request.word(i);
-    if (!allowed.includes(word)) throw syntaxError();
-    words.add(word);
-    if (word !== 'limit') continue;
-    if (i + 2 >= request.count) throw syntaxError();
-    limit = [request.clamped(i + 1), request.clamped(i + 2)];
-    i += 2;
+    const word = allowed.find((option) => request.is(i, option));
+    if (word === 'withscores') hasScores = true;
+    else if (word === 'rev') isReversed = true;
+    else if (word === 'byscore' && by !== 'lex') by = 'score';
+    else if (word === 'bylex' && by !== 'score') by = 'lex';
+    else if (word === 'limit' && i + 2 < request.count) limit = [request.clamped(++i), request.clamped(++i)];
+    else throw syntaxError();
   }
-  if (words.has('byscore') && words.has('bylex')) throw syntaxError();
-  const by = words.has('byscore') ? 'score' : words.has('bylex') ? 'lex' : 'rank';
-  return { by, isReversed: words.has('rev'), hasScores: words.has('withscores'), limit };
+  return { by, isReversed, hasScores, limit };
 }

@@ -181,6 +181,13 @@ export class ReplyWriter {
     const length = end - start;
     if (length > SHORT_BYTES) return this.#bulkBytes(bytes.subarray(start, end));
     this.#reserveWithinLimit(length + NUMBER_BYTES);
+    this.shortBulkPart(bytes, start, end);
+  }
+
+  /** Like `shortBulk`, for at most SHORT_BYTES bytes. */
+  shortBulkPart(bytes: Uint8Array, start: number, end: number): void {
+    const length = end - start;
+    this.#reserve(length + NUMBER_BYTES);
     const block = this.#block;
     let at = this.#end;
     block[at++] = BULK;

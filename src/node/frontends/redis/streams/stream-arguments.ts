@@ -22,6 +22,7 @@ export function parseIdOrEnd(text: string, defaultSequence?: string): string {
  * @param defaultSequence completes an ID that has only a time
  */
 export function parseId(text: string, defaultSequence = '0'): string {
+  if (isId(text)) return text;
   const plain = text.replaceAll(LEADING_ZEROS, '');
   const id = plain.includes('-') ? plain : `${plain}-${defaultSequence}`;
   if (!isId(id)) throw new RedisError(INVALID_ID);
@@ -30,7 +31,9 @@ export function parseId(text: string, defaultSequence = '0'): string {
 
 /** The arguments in [from, to) as IDs. Errors: ERR. */
 export function idsIn(request: Request, from: number, to: number = request.count): string[] {
-  return Array.from({ length: to - from }, (_, i) => parseId(request.text(from + i)));
+  const ids: string[] = [];
+  for (let i = from; i < to; i++) ids.push(parseId(request.text(i)));
+  return ids;
 }
 
 /** One end of a range of IDs. The range includes `id`, unless the argument begins with `(`. */

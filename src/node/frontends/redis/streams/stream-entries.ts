@@ -10,17 +10,52 @@ import { bytesOfName } from '../keys/names.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { storedValueOf, type Text, textOf } from '../strings/stored-text.js';
+import { ANY_OBJECT, Writer, ANY_BYTES, ANY_STRING } from '../../../../base/bytes.js';
+import { type Storable, toStorable } from '../../../../base/value.js';
+import { idBytesOf } from '../../../../crdt/stream-id.js';
+import type { Elements } from '../../../../store/elements/elements.js';
+import { replyName } from '../containers/elements.js';
+import { writeText } from '../../../../store/elements/element-writes.js';
+import { compareSpans, type Span, spanOf, prefixedSpan, writeSpan } from '../../../../base/span.js';
 
 /** An SDK client can add any value to a stream. A value without fields is shown as one field with this name. */
 const VALUE_FIELD = 'value';
+/** Up to this many fields, names are compared in pairs, and their count is encoded in one byte. */
+const FEW_FIELDS = 64;
+const [FIRST_DIGIT, LAST_DIGIT] = [0x30, 0x39];
+const draft = new Writer();
 
 type Field = readonly [name: string, value: unknown];
 
-/** Reads FIELD VALUE … from argument `from` on, and returns the value that the store keeps for the entry. */
-export function fieldsIn(request: Request, from: number): unknown {
-  const fields: Field[] = [];
-  for (let i = from; i < request.count; i += 2) fields.push(fieldIn(request, i));
-  return valueOfFields(fields);
+/** Reads FIELD VALUE … from argument `from` on. Returns their `valueOfFields`, which is valid until the next call. */
+export function fieldsIn(request: Request, from: number): Storable {
+  if (!areObjectFields(request, from)) {
+    const fields: Field[] = [];
+    for (let i = from; i < request.count; i += 2) fields.push(fieldIn(request, i));
+    return toStorable(valueOfFields(fields));
+  }
+  draft.restart();
+  draft.object((request.count - from) / 2);
+  for (let i = from; i < request.count; i += 2) {
+    writeSpan(draft, request.nameSpan(i));
+    writeText(draft, request.span(i + 1));
+  }
+  const encoded = draft.buffer.subarray(0, draft.length);
+  // Releases the buffer of a large entry.
+  draft.restart();
+  return toStorable(new EncodedValue(encoded));
+}
+
+/** A quick, conservative test that an object keeps all these fields in their order. */
+function areObjectFields(request: Request, from: number): boolean {
+  if (request.count - from > 2 * FEW_FIELDS) return false;
+  for (let i = from; i < request.count; i += 2) {
+    const first = request.bytes[request.start(i)] as number;
+    if (first >= FIRST_DIGIT && first <= LAST_DIGIT) return false;
+    for (let other = from; other < i; other += 2)
+      if (compareSpans(request.span(other), request.span(i)) === 0) return false;
+  }
+  return true;
 }
 
 function fieldIn(request: Request, i: number): Field {
@@ -67,7 +102,40 @@ export function replyEntry(reply: ReplyWriter, id: string, value: unknown): void
   reply.array(2);
   reply.bulk(id);
   if (value === undefined) return reply.nullArray();
-  reply.bulks(textsOf(value));
+  if (!EncodedValue.is(value) || !copyFields(reply, spanOf(value.encoded))) reply.bulks(textsOf(value));
+}
+
+/** Writes the entry at the cursor. */
+export function replyCurrentEntry(reply: ReplyWriter, stream: Elements): void {
+  reply.array(2);
+  replyCurrentId(reply, stream);
+  const { encoded } = stream;
+  if (encoded === undefined || !copyFields(reply, encoded)) reply.bulks(textsOf(stream.value));
+}
+
+export function replyCurrentId(reply: ReplyWriter, stream: Elements): void {
+  const { bytes, start, end } = idBytesOf(stream.name);
+  reply.shortBulkPart(bytes, start, end);
+}
+
+/** Writes the fields of an encoded object of strings and bytes. Returns false, without a reply, for other values. */
+function copyFields(reply: ReplyWriter, { bytes, start }: Span): boolean {
+  const count = bytes[start + 1] as number;
+  if (bytes[start] !== ANY_OBJECT || count > FEW_FIELDS) return false;
+  const replyStart = reply.size;
+  reply.array(2 * count);
+  for (let i = 0, at = start + 2; i < count; i++) {
+    const name = prefixedSpan(bytes, at);
+    if (bytes[name.end] !== ANY_STRING && bytes[name.end] !== ANY_BYTES) {
+      reply.truncate(replyStart);
+      return false;
+    }
+    const text = prefixedSpan(bytes, name.end + 1);
+    replyName(reply, name);
+    reply.bulkPart(bytes, text.start, text.end);
+    at = text.end;
+  }
+  return true;
 }
 
 /** Writes a list of entries. */

@@ -1,8 +1,9 @@
 /** The options MAXLEN and MINID of XADD and XTRIM: their syntax, and how many of the oldest entries they remove. */
-import type { Stream } from '../../../../store/handles/stream.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
-import { countBefore, parseId } from './stream-arguments.js';
+import { parseId } from './stream-arguments.js';
+import { entryCountOf, rankOfId, traceOf } from '../../../../store/elements/stream-entries.js';
+import type { Elements } from '../../../../store/elements/elements.js';
 
 /**
  * Inexact trimming (`MAXLEN ~`) removes entries in blocks of this size, as Redis does. A stream that is trimmed with
@@ -12,10 +13,10 @@ const TRIM_BLOCK_SIZE = 100;
 /** The most entries that inexact trimming removes without the option LIMIT. */
 const DEFAULT_TRIM_LIMIT = 100 * TRIM_BLOCK_SIZE;
 
-/** Which of the oldest entries are removed. Has either `maxLength` or `minId`. */
+/** Which of the oldest entries are removed. `maxLength` applies if there is no `minId`. */
 export interface Trimming {
-  readonly maxLength?: number;
-  readonly minId?: string;
+  readonly maxLength: number;
+  readonly minId: string | undefined;
   /** The sign `~`: whether some entries beyond the threshold may stay. */
   readonly isInexact: boolean;
   /** The most entries to remove. */
@@ -24,33 +25,31 @@ export interface Trimming {
 
 /** Reads MAXLEN|MINID [=|~] threshold [LIMIT n] at argument `from`. `end` is the position after it. Errors: ERR. */
 export function parseTrimming(request: Request, from: number): { readonly trimming: Trimming; readonly end: number } {
-  const sign = request.word(from + 1);
-  const isInexact = sign === '~';
-  const thresholdAt = isInexact || sign === '=' ? from + 2 : from + 1;
+  const isInexact = request.is(from + 1, '~');
+  const thresholdAt = isInexact || request.is(from + 1, '=') ? from + 2 : from + 1;
   if (thresholdAt >= request.count) throw syntaxError();
-  const threshold: Pick<Trimming, 'maxLength' | 'minId'> =
-    request.word(from) === 'minid'
-      ? { minId: parseId(request.text(thresholdAt)) }
-      : { maxLength: request.clamped(thresholdAt) };
-  if ((threshold.maxLength ?? 0) < 0) throw new RedisError('ERR The MAXLEN argument must be >= 0.');
-  const hasLimit = request.word(thresholdAt + 1) === 'limit' && thresholdAt + 2 < request.count;
+  const minId = request.is(from, 'minid') ? parseId(request.text(thresholdAt)) : undefined;
+  const maxLength = minId === undefined ? request.clamped(thresholdAt) : 0;
+  if (maxLength < 0) throw new RedisError('ERR The MAXLEN argument must be >= 0.');
+  const hasLimit = request.is(thresholdAt + 1, 'limit') && thresholdAt + 2 < request.count;
   if (hasLimit && !isInexact)
     throw new RedisError('ERR syntax error, LIMIT cannot be used without the special ~ option');
   const limit = hasLimit ? request.clamped(thresholdAt + 2) : DEFAULT_TRIM_LIMIT;
   if (limit < 0) throw new RedisError('ERR The LIMIT argument must be >= 0.');
   // The limit applies only to inexact trimming, and LIMIT 0 means no limit.
-  const trimming = { ...threshold, isInexact, limit: isInexact && limit > 0 ? limit : Infinity };
+  const trimming = { maxLength, minId, isInexact, limit: isInexact && limit > 0 ? limit : Infinity };
   return { trimming, end: thresholdAt + (hasLimit ? 3 : 1) };
 }
 
 /** Number of the oldest entries that must be removed. */
-export function excessOf(stream: Stream, { maxLength, minId, isInexact, limit }: Trimming): number {
-  const excess = minId === undefined ? stream.size() - (maxLength ?? 0) : countBefore(stream, minId);
+export function excessOf(stream: Elements, { maxLength, minId, isInexact, limit }: Trimming): number {
+  const size = entryCountOf(stream);
+  const excess = minId === undefined ? size - maxLength : rankOfId(stream, minId, /* orEqual */ false);
   const count = Math.min(excess, limit);
   if (count <= 0) return 0;
-  if (!isInexact || count >= stream.size()) return count;
+  if (!isInexact || count >= size) return count;
   // Round down, so that the total of removed entries is a whole number of blocks. Example: with 200 removed earlier
   // and an excess of 130, this removes 100.
-  const beyondLastBlock = (stream.history().removed + count) % TRIM_BLOCK_SIZE;
+  const beyondLastBlock = (traceOf(stream).removed + count) % TRIM_BLOCK_SIZE;
   return Math.max(0, count - beyondLastBlock);
 }

@@ -1,0 +1,232 @@
+/**
+ * Reads a map, set, sorted set, list or stream on bytes. It is a cursor: `find` and `next` move it to an element, whose
+ * name and value are then read in place. element-writes.ts has the changes.
+ *
+ *   const fields = store.elements(map.tag, key);
+ *   for (let left = fields.selectAll(); left > 0; left--) use(fields.next().name, fields.text);
+ *
+ * Keys and names must be valid UTF-8, and keys must not be reserved. A cursor serves one synchronous operation. A write
+ * ends its selection, and a span is valid only until any cursor moves.
+ */
+import { checkElement } from '../../base/element.js';
+import { MAX_ELEMENT_BYTES } from '../../base/limits.js';
+import { longWork } from '../../base/long-work.js';
+import { decodeSpan, type Span, spanOf, copySpan } from '../../base/span.js';
+import { ITEMS_PER_STEP } from '../../base/steps.js';
+import type { LazyValue } from '../../base/value.js';
+import * as counters from '../../crdt/counter.js';
+import { flag } from '../../crdt/flag.js';
+import { map } from '../../crdt/map.js';
+import * as registers from '../../crdt/register.js';
+import { set } from '../../crdt/set.js';
+import { score } from '../../crdt/sorted.js';
+import type { Access } from '../access.js';
+import { type Cells, CONTESTED, LIVE, NO_CELL } from '../cells.js';
+import type { OrderTree } from '../indexes/order-tree.js';
+import type { TreeCursor } from '../indexes/order-tree-cursor.js';
+import { PARENT_BYTES } from '../name-buffer.js';
+import { withHiddenCounter } from '../numbers.js';
+import type { Replica } from '../replica.js';
+import { examineName } from '../same-name.js';
+import { expiry } from '../../crdt/expiry.js';
+import { EncodedValue } from '../../base/encoded-value.js';
+
+const [MAP, REGISTER, COUNTER] = [map.tag, registers.register.tag, counters.counter.tag];
+const NO_CELLS: readonly number[] = [];
+/** Above this many candidates, at least a quarter of them are live (indexes/containers.ts). */
+const FEW_CANDIDATES = 256;
+const NAME_WORDS = new Int32Array(64);
+const NAME_BYTES = new Uint8Array(NAME_WORDS.buffer);
+
+export class Elements {
+  // With `declare`, V8 needs no initializer function, and inlines the construction.
+  declare readonly access: Access;
+  declare readonly replica: Replica;
+  declare readonly tag: number;
+  declare readonly key: Span | string;
+  /** The cell of the key, or NO_CELL. Valid while `cells.lookupVersion` equals `lookupVersion`. */
+  declare container: number;
+  declare lookupVersion: number;
+  /** The current element. */
+  declare cell: number;
+  /** The selection is either a list of cells or a range of the order. */
+  declare private listed: ArrayLike<number>;
+  declare private ordered: TreeCursor | undefined;
+  declare private visited: number;
+
+  /** Errors: KEY_TOO_LONG, TYPE_CONFLICT. */
+  constructor(access: Access, tag: number, key: Span | string, container: number = access.readableCellOf(tag, key)) {
+    this.access = access;
+    this.replica = access.replica;
+    this.tag = tag;
+    this.key = key;
+    this.container = container;
+    this.lookupVersion = access.replica.cells.lookupVersion;
+    this.cell = NO_CELL;
+    this.listed = NO_CELLS;
+    this.ordered = undefined;
+    this.visited = 0;
+  }
+
+  get exists(): boolean {
+    return this.replica.cells.hasFlag(this.container, LIVE);
+  }
+
+  /** A field that is live as several types counts once for each. */
+  get size(): number {
+    return this.replica.containers.live(this.container);
+  }
+
+  /** The order of a sorted set, list or stream; undefined if it is empty. */
+  get order(): OrderTree | undefined {
+    return this.container === NO_CELL ? undefined : this.replica.orderTrees.treeOf(this.container);
+  }
+
+  /** Moves to an element, and returns whether it exists. Errors: KEY_TOO_LONG. */
+  find(name: Span): boolean {
+    const { container, replica, tag } = this;
+    const { cells } = replica;
+    checkName(name);
+    cells.records.packIfDue();
+    this.ordered = undefined;
+    if (container === NO_CELL) return false;
+    const length = cells.encodePart(name.bytes, name.start, name.end, container);
+    const found = cells.find(tag === MAP ? REGISTER : tag, length, container);
+    const cell = found === NO_CELL ? cells.rival : found;
+    const isShared = cells.hasFlag(cell, CONTESTED) || cells.tag(cell) === expiry.tag;
+    this.cell = isShared ? shownField(replica, cell) : cell;
+    return cells.hasFlag(this.cell, LIVE);
+  }
+
+  /** Moves to a random element of a set. Returns false if there is none. @param random returns a number in [0, 1) */
+  findRandom(random: () => number): boolean {
+    const { cells, containers } = this.replica;
+    if (this.size === 0) return false;
+    const count = containers.candidateCount(this.container);
+    if (count <= FEW_CANDIDATES) {
+      const position = Math.floor(random() * this.selectAll());
+      this.cell = this.listed[position] as number;
+      return true;
+    }
+    do this.cell = containers.candidateAt(this.container, Math.floor(random() * count));
+    while (!cells.hasFlag(this.cell, LIVE));
+    return true;
+  }
+
+  /** Selects all elements for `next`, and returns their number. A small map has the order of their creation. */
+  selectAll(): number {
+    const { replica } = this;
+    // `candidates` returns a copy, which is filtered in place.
+    const listed = replica.containers.candidates(this.container) as number[] | Int32Array;
+    let count = 0;
+    for (let i = 0; i < listed.length; i++) {
+      const cell = listed[i] as number;
+      const flags = replica.cells.flags(cell);
+      if ((flags & LIVE) !== 0 && ((flags & CONTESTED) === 0 || shownField(replica, cell) === cell))
+        listed[count++] = cell;
+    }
+    this.listed = listed;
+    this.ordered = undefined;
+    this.visited = 0;
+    return count;
+  }
+
+  /** Selects the existing ones of the ranks [from, to) for `next`, and returns their number. */
+  selectRange(from: number, to: number, isReversed = false): number {
+    const { order } = this;
+    const first = Math.max(0, from);
+    const end = Math.min(to, order?.size ?? 0);
+    if (order === undefined || first >= end) return 0;
+    this.ordered = order.cursorAt(isReversed ? end - 1 : first, isReversed);
+    this.visited = 0;
+    return end - first;
+  }
+
+  /** Moves to the next selected element, which must exist. */
+  next(): this {
+    const { ordered, visited } = this;
+    this.replica.cells.records.packIfDue();
+    if (visited > 0) ordered?.advance();
+    this.cell = ordered === undefined ? (this.listed[visited] as number) : ordered.cell;
+    if (++this.visited % ITEMS_PER_STEP === 0) longWork.noteProgress();
+    return this;
+  }
+
+  get name(): Span {
+    return nameOfElement(this.replica.cells, this.cell);
+  }
+
+  get score(): number {
+    const { cells, slots } = this.replica;
+    return this.ordered === undefined ? score(slots, cells.head(this.cell)) : this.ordered.score;
+  }
+
+  /** The encoded value of an item (base/bytes.ts); undefined if `value` must compute or load it. */
+  get encoded(): Span | undefined {
+    const { cells, slots } = this.replica;
+    return registers.encodedValue(slots, cells.head(this.cell));
+  }
+
+  /** The content of a string or of bytes; undefined if `value` must be used. */
+  get text(): Span | undefined {
+    const { cells, slots } = this.replica;
+    const isRegister = this.tag !== MAP || cells.tag(this.cell) === REGISTER;
+    return isRegister ? registers.storedString(slots, cells.head(this.cell)) : undefined;
+  }
+
+  /** The value of an item in a form that stays valid, without decoding it if possible. */
+  copyOfValue(): LazyValue {
+    const { encoded } = this;
+    if (encoded === undefined) return this.value as LazyValue;
+    const copy = new Uint8Array(encoded.end - encoded.start);
+    copySpan(encoded, copy, 0);
+    return new EncodedValue(copy);
+  }
+
+  /** Any value of a field or item. Only a counter beyond the safe integers is a `bigint`. */
+  get value(): LazyValue | bigint {
+    const { cell, replica } = this;
+    const { cells, containers, slots } = replica;
+    const head = cells.head(cell);
+    switch (cells.tag(cell)) {
+      case COUNTER: {
+        const count = counters.value(slots, head);
+        return Math.abs(count) < Number.MAX_SAFE_INTEGER ? count : counters.exactSum(slots, head);
+      }
+      case flag.tag:
+        return true;
+      case set.tag: {
+        const live = Array.from(containers.candidates(cell)).filter((element) => cells.hasFlag(element, LIVE));
+        for (const element of live) replica.moment.hold(cells.keyLength(element));
+        return live.map((element) => cells.name(element)).sort();
+      }
+      default:
+        return withHiddenCounter(replica, cell, registers.lazyValue(slots, head) as LazyValue);
+    }
+  }
+}
+
+/** Valid until the next call. */
+export function nameOfElement(cells: Cells, cell: number): Span {
+  const length = cells.keyLength(cell) - PARENT_BYTES;
+  if (length > NAME_BYTES.length) return spanOf(cells.keyBytes(cell));
+  for (let i = 0; 4 * i < length; i++) NAME_WORDS[i] = cells.keyWord(cell, i + 1);
+  return { bytes: NAME_BYTES, start: 0, end: length };
+}
+
+/** Errors: KEY_TOO_LONG. */
+export function checkName(name: Span): void {
+  if (name.end - name.start > MAX_ELEMENT_BYTES) checkElement(decodeSpan(name));
+}
+
+/** The live cells with the name of a field, starting with the one that readers see. */
+export function liveCellsOfField(replica: Replica, cell: number): number[] {
+  const { cells } = replica;
+  const parent = cells.parent(cell);
+  const { bytes, start, end } = nameOfElement(cells, cell);
+  return examineName(replica, cells.encodePart(bytes, start, end, parent), parent).live;
+}
+
+function shownField(replica: Replica, cell: number): number {
+  return liveCellsOfField(replica, cell)[0] ?? NO_CELL;
+}
