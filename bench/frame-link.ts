@@ -30,7 +30,7 @@ export class FrameLink {
   encode(): Uint8Array {
     const { replica } = this.#from;
     const header = { epoch: 1, seq: this.#seq++, full: false, confirmedDefinitions: 0, base: this.#base };
-    const bytes = encodeShortFrame(replica, this.#sender, header, Number.POSITIVE_INFINITY) as Uint8Array;
+    const bytes = encodeShortFrame(replica, this.#sender, header, Number.POSITIVE_INFINITY)?.slice() as Uint8Array;
     this.#base = replica.vv.clone();
     return bytes;
   }

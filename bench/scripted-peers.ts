@@ -86,7 +86,7 @@ export class ScriptedPeers {
     const { confirmedDefinitions } = peer;
     const state = { ...peer, feedPosition };
     const header = { epoch: 0, seq: peer.sentFrames++, full: false, confirmedDefinitions, base };
-    this.#send(peer.id, encodeShortFrame(replica, state, header, Number.POSITIVE_INFINITY) as Uint8Array);
+    this.#send(peer.id, encodeShortFrame(replica, state, header, Number.POSITIVE_INFINITY)?.slice() as Uint8Array);
     this.#sent = { base: replica.vv.clone(), feedPosition: state.feedPosition };
   }
 

@@ -54,6 +54,8 @@ const KEPT_BYTES = 128 << 10;
 export class Writer {
   #buffer: Uint8Array = new Uint8Array(FIRST_BYTES);
   #length = 0;
+  /** A view of `#buffer`, created on first use. */
+  #view: DataView | undefined;
 
   get length(): number {
     return this.#length;
@@ -65,8 +67,11 @@ export class Writer {
   }
 
   /** Removes the content, so that the writer can be used again without new memory. */
-  restart(): void {
-    if (this.#buffer.length > KEPT_BYTES) this.#buffer = new Uint8Array(FIRST_BYTES);
+  restart(keptBytes: number = KEPT_BYTES): void {
+    if (this.#buffer.length > keptBytes) {
+      this.#buffer = new Uint8Array(FIRST_BYTES);
+      this.#view = undefined;
+    }
     this.#length = 0;
   }
 
@@ -83,8 +88,13 @@ export class Writer {
   /** Returns the buffer, with room for `count` more bytes. */
   #roomFor(count: number): Uint8Array {
     const buffer = this.#buffer;
+    return this.#length + count <= buffer.length ? buffer : this.#grow(count);
+  }
+
+  #grow(count: number): Uint8Array {
+    const buffer = this.#buffer;
     const length = this.#length;
-    if (length + count <= buffer.length) return buffer;
+    this.#view = undefined;
     this.#buffer = new Uint8Array(Math.max(2 * buffer.length, length + count));
     this.#buffer.set(buffer.subarray(0, length));
     return this.#buffer;
@@ -92,23 +102,22 @@ export class Writer {
 
   /** A non-negative safe integer: 1 byte below 128, at most 8. */
   uint(n: number): void {
+    // Short enough to be inlined into every codec.
+    if ((n & 127) === n && this.#length < this.#buffer.length) this.#buffer[this.#length++] = n;
+    else this.#longUint(n);
+  }
+
+  #longUint(n: number): void {
     const buffer = this.#roomFor(MAX_NUMBER_BYTES);
     let at = this.#length;
-    let rest = n;
-    // The usual number, from 0 to 127, skips this block.
-    if ((n & 127) !== n) {
+    let rest = n & (TWO_28 - 1);
+    if (rest !== n) {
       assert(Number.isSafeInteger(n) && n >= 0, 'an unsigned integer is safe and not negative');
-      if (n >= TWO_28) {
-        // Splits off the lowest 28 bits, so that both parts fit into the 32 bits of bitwise operators.
-        rest = Math.floor(n / TWO_28);
-        const low = n - rest * TWO_28;
-        buffer[at++] = 128 | (low & 127);
-        buffer[at++] = 128 | ((low >>> 7) & 127);
-        buffer[at++] = 128 | ((low >>> 14) & 127);
-        buffer[at++] = 128 | (low >>> 21);
-      }
-      for (; rest > 127; rest >>>= 7) buffer[at++] = 128 | (rest & 127);
+      // Splits off the lowest 28 bits, so that both parts fit into the 32 bits of bitwise operators.
+      for (let i = 0; i < 4; i++, rest >>>= 7) buffer[at++] = 128 | (rest & 127);
+      rest = (n / TWO_28) | 0;
     }
+    for (; rest > 127; rest >>>= 7) buffer[at++] = 128 | (rest & 127);
     buffer[at] = rest;
     this.#length = at + 1;
   }
@@ -198,6 +207,16 @@ export class Writer {
   rest(b: Uint8Array): void {
     this.#roomFor(b.length).set(b, this.#length);
     this.#length += b.length;
+  }
+
+  /** Like `rest`, for `length` bytes in little-endian words from `start` on. It is faster for short content. */
+  words(words: Int32Array, start: number, length: number): void {
+    // The last word is written whole.
+    const buffer = this.#roomFor(length + 3);
+    const view = (this.#view ??= new DataView(buffer.buffer));
+    const end = this.#length + length;
+    for (let at = this.#length, i = start; at < end; at += 4) view.setInt32(at, words[i++] as number, true);
+    this.#length = end;
   }
 
   /** Appends a JSON-like value (see value.ts). */
@@ -313,14 +332,15 @@ export class Reader {
 
   /** A non-negative safe integer. */
   uint(): number {
+    const byte = this.byte();
+    return byte < 128 ? byte : this.#longUint(byte);
+  }
+
+  #longUint(first: number): number {
     const { source } = this;
     const end = source.length;
     let { position } = this;
-    let byte = position < end ? (source[position++] as number) : throwTruncated();
-    if (byte < 128) {
-      this.position = position;
-      return byte;
-    }
+    let byte = first;
     let n = byte & 127;
     // Read the first four bytes (28 bits) with integer operators, because V8 would allocate floats on the heap.
     for (let shift = 7; shift < 28; shift += 7) {

@@ -76,12 +76,19 @@ export function decodeShort(bytes: Uint8Array, start: number, end: number): stri
   return bits < 128 ? text : undefined;
 }
 
+/** From this length on, the native decoder validates faster than a loop. */
+const MIN_NATIVE_BYTES = 200;
+/** The decoder creates a string, which must not strain the heap. */
+const MAX_NATIVE_BYTES = 100_000;
+
 /** Whether the bytes from `start` to `end` are valid UTF-8. */
 export function isUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length): boolean {
-  // ASCII needs no decoder: no byte has its highest bit set.
-  let bits = 0;
-  for (let i = start; i < end; i++) bits |= bytes[i] as number;
-  if (bits < 128) return true;
+  if (end - start < MIN_NATIVE_BYTES || end - start > MAX_NATIVE_BYTES) {
+    // ASCII needs no decoder: no byte has its highest bit set.
+    let bits = 0;
+    for (let i = start; i < end; i++) bits |= bytes[i] as number;
+    if (bits < 128) return true;
+  }
   try {
     DECODER.decode(bytes.subarray(start, end));
     return true;

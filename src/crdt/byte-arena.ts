@@ -58,6 +58,8 @@ const LENGTH_FACTOR = 2 ** 32;
 const BLOCKS_PER_CALL = 16;
 /** Strings up to this length are copied byte by byte, which is faster than `set`. */
 const SHORT_BYTES = 64;
+/** The same limit for copying word by word. */
+const WORDWISE_BYTES = 160;
 /** `clear` keeps the segments for reuse if together they are no larger than this. */
 const KEPT_BYTES = 4 << 20;
 
@@ -194,7 +196,12 @@ export class ByteArena {
       this.sharedBytes += from.lengthOf(reference);
       return this.#keepLong(from.#longStrings.get(reference), owner);
     }
-    return this.store(from.bufferOf(reference), from.startOf(reference), from.lengthOf(reference), owner);
+    const length = from.lengthOf(reference);
+    const { bytes, words } = from.segmentOf(reference);
+    const offset = reference & OFFSET_MASK;
+    if (length < WORDWISE_BYTES && owner !== NO_OWNER)
+      return this.storeWords(words, offset + HEADER_WORDS, length, owner);
+    return this.store(bytes, contentStart(offset), length, owner);
   }
 
   release(reference: number): void {
@@ -236,10 +243,9 @@ export class ByteArena {
 
   /** Appends the string to a message. Errors: DISK_FAILED. */
   appendTo(w: Writer, reference: number): void {
-    if (!isBlock(reference)) return w.rest(this.view(reference));
-    const length = this.lengthOf(reference);
-    const to = w.extend(length);
-    copyBytes(this.segmentOf(reference).bytes, this.startOf(reference), length, w.buffer, to);
+    if (!isBlock(reference) || reference >= WORDWISE_BYTES * LENGTH_FACTOR) return w.rest(this.view(reference));
+    const length = (reference / LENGTH_FACTOR) | 0;
+    w.words(this.segmentOf(reference).words, (reference & OFFSET_MASK) + HEADER_WORDS, length);
   }
 
   /** Memory of a string; 0 if it is on disk. */

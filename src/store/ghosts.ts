@@ -214,10 +214,16 @@ export class Ghosts {
   /** Removes the cells from the indexes of names, so that their numbers can be reused. */
   #freeCells(dropped: ReadonlySet<number>): void {
     const { cells } = this.#replica;
-    for (const cell of dropped) if (!cells.isChild(cell)) this.#keyOrderOf(cell).forget(cell);
+    const numbers = new Int32Array(dropped.size);
+    let count = 0;
+    for (const cell of dropped) {
+      if (!cells.isChild(cell)) this.#keyOrderOf(cell).forget(cell);
+      numbers[count++] = cell;
+    }
+    numbers.sort();
     // Drop the highest number first: the free list is a stack, so the numbers are then reused in ascending order. The
     // fields of a new document thus directly follow its cell, and need no index entries (indexes/adjacent-children.ts).
-    for (const cell of Int32Array.from(dropped).sort().reverse()) cells.drop(cell);
+    while (count > 0) cells.drop(numbers[--count] as number);
   }
 
   #keyOrderOf(cell: number): KeyOrder {

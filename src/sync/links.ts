@@ -14,6 +14,7 @@ import { PerLink } from './per-link.js';
 import type { EvictOutput, Output, PeerEvent } from './events.js';
 import { noTraffic, type Traffic } from './traffic.js';
 import { type Compression, type Packer, pack, unpack } from './wire/compressed-message.js';
+import { Fragmenter } from './wire/fragmenter.js';
 import { type Goodbye, RELAY, writeGoodbye } from './wire/message.js';
 
 /**
@@ -30,6 +31,12 @@ interface ClosedLink {
   readonly closedAt: number;
 }
 
+interface LinksOptions {
+  readonly region: string;
+  readonly compression: Compression | undefined;
+  readonly fragmentBytes: number;
+}
+
 export class Links {
   readonly #region: string;
   readonly #compression: Compression | undefined;
@@ -37,11 +44,13 @@ export class Links {
   readonly #traffic = new PerLink<Traffic>(noTraffic);
   /** The compressor of each link to another region, created on first use. */
   readonly #packers = new WeakMap<Link, Packer>();
+  readonly #fragmenters: PerLink<Fragmenter>;
   #outputs: Output[] = [];
   /** The links that have ended since the last `takeClosed`. */
   #closed: ClosedLink[] = [];
 
-  constructor({ region, compression }: { readonly region: string; readonly compression: Compression | undefined }) {
+  constructor({ region, compression, fragmentBytes }: LinksOptions) {
+    this.#fragmenters = new PerLink(() => new Fragmenter(fragmentBytes));
     this.#region = region;
     this.#compression = compression;
   }
@@ -72,10 +81,22 @@ export class Links {
   /** Sends a message; does nothing if the link is closed. */
   send(link: Link, message: Uint8Array): void {
     if (!this.#open.has(link.id)) return;
-    const bytes = this.#compress(link, message);
+    this.#output(link, this.#compress(link, message), message.length);
+  }
+
+  /** Like `send`, for a frame or chunk of any length. The caller may overwrite it afterwards. */
+  sendInFragments(link: Link, message: Uint8Array, epoch: number, messageId: number): void {
+    if (!this.#open.has(link.id)) return;
+    this.#fragmenters.of(link).send(message, epoch, messageId, {
+      compress: (plain) => this.#compress(link, plain),
+      send: (bytes, plainLength) => this.#output(link, bytes, plainLength),
+    });
+  }
+
+  #output(link: Link, bytes: Uint8Array, plainLength: number): void {
     const traffic = this.traffic(link);
     traffic.sentBytes += bytes.length;
-    traffic.sentPlainBytes += message.length;
+    traffic.sentPlainBytes += plainLength;
     this.#outputs.push({ kind: 'send', link: link.id, bytes });
   }
 

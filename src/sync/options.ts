@@ -120,7 +120,7 @@ export interface ReplicatorOptions {
   readonly feedCheckpoints?: number;
   /**
    * How many *light* cells count as one for `sliceCells`. A cell is light if its state is small and its key need not be
-   * sent. With the defaults, a frame of 8,000 known counters is still encoded in one step.
+   * sent. With the defaults, a frame of 16,000 known counters is still encoded in one step.
    */
   readonly lightCells?: number;
   /** How long both sides keep an interrupted bulk transfer, so that it can continue over the next link. */
@@ -192,7 +192,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   sliceCells: 2000,
   feedCheckpoints: MAX_CHECKPOINTS,
   chunkCells: Number.POSITIVE_INFINITY,
-  lightCells: 4,
+  lightCells: 8,
   keepMs: 60_000,
 
   parkMs: 3000,

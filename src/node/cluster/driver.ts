@@ -118,7 +118,7 @@ export class Driver implements TransportEvents, GroupedDriver {
 
   start(): void {
     this.#options.store.onDirty = (hasWork) => {
-      if (hasWork === true || !this.#mayIgnoreWrites) this.wake();
+      if (hasWork === true || !this.#mayIgnoreWrites()) this.wake();
     };
     if (this.#options.group !== undefined) return this.#options.group.add(this);
     this.#idleTimer = setInterval(() => this.step(), IDLE_MS);
@@ -127,7 +127,7 @@ export class Driver implements TransportEvents, GroupedDriver {
   }
 
   /** Whether nothing waits for the writes to the copy of a partition, so that its idle steps are enough. */
-  get #mayIgnoreWrites(): boolean {
+  #mayIgnoreWrites(): boolean {
     const { group, journal, needsIdleSteps, replicator, store } = this.#options;
     const isAlone = group !== undefined && journal === undefined && replicator.membership.members.isEmpty;
     return isAlone && !store.isObserved && needsIdleSteps?.() !== true;
@@ -167,7 +167,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     this.#carryOutOutputs();
     journal?.step();
     const tookMs = performance.now() - this.#lastStepBeganAt;
-    this.#pauseMs = pauseAfter(tookMs, Math.max(flushMs, this.#pauseForLinksMs));
+    this.#pauseMs = pauseAfter(tookMs, Math.max(flushMs, this.#pauseForLinksMs()));
     this.#notify();
     this.#cleanupPace.noteStep(this.#lastStepBeganAt);
     // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it, or if it is late.
@@ -212,12 +212,12 @@ export class Driver implements TransportEvents, GroupedDriver {
     const writes = store.replica.vv.dots.reduce((sum, dot) => sum + dot, 0);
     this.#quietTicks = writes === this.#polledWrites ? this.#quietTicks + 1 : 0;
     this.#polledWrites = writes;
-    const isQuiet = this.#quietTicks > TICKS_BEFORE_REST || this.#mayIgnoreWrites;
+    const isQuiet = this.#quietTicks > TICKS_BEFORE_REST || this.#mayIgnoreWrites();
     return isQuiet && !replicator.hasGhostBacklog && needsIdleSteps?.() !== true;
   }
 
   runSlice(): void {
-    if (this.#hasLargeWork) this.#continueLargeWork(foregroundNow());
+    if (this.#hasLargeWork()) this.#continueLargeWork(foregroundNow());
     else this.wake();
   }
 
@@ -256,7 +256,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (bytes[0] === RELAY) return this.#options.onRelay?.(link, bytes);
     if (mayWait) return;
     this.wake();
-    if (this.#pauseForLinksMs === 0) this.notifySoon();
+    if (this.#pauseForLinksMs() === 0) this.notifySoon();
   }
 
   busy(link: number, isBusy: boolean): void {
@@ -386,7 +386,7 @@ export class Driver implements TransportEvents, GroupedDriver {
    * Steps and notifications visit all links. In a large cluster, where heartbeats arrive all the time, they may
    * therefore pause for this long. Otherwise 0. The copies of partitions have their own drivers, and do not wait.
    */
-  get #pauseForLinksMs(): number {
+  #pauseForLinksMs(): number {
     const { slowdown } = this.#options.replicator.membership.size;
     return slowdown > 1 ? Math.min(IDLE_MS, 10 * slowdown) : 0;
   }
@@ -460,7 +460,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     }
     this.#carryOutOutputs();
     // `#carryOutOutputs` has scheduled the work that is left. If there is none, a step sends the frames that waited.
-    const isDone = this.#options.group === undefined ? this.#nextLargeWork === undefined : !this.#hasLargeWork;
+    const isDone = this.#options.group === undefined ? this.#nextLargeWork === undefined : !this.#hasLargeWork();
     if (isDone) this.wake();
   }
 
@@ -496,7 +496,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (!hasMore) this.#options.replicator.advance(this.now());
   }
 
-  get #hasLargeWork(): boolean {
+  #hasLargeWork(): boolean {
     const { replicator, store } = this.#options;
     return store.replica.hasDeferredWork || store.hasIndexWork || replicator.canAdvance;
   }
@@ -509,7 +509,7 @@ export class Driver implements TransportEvents, GroupedDriver {
   /** Carries out the replicator's outputs, and schedules `#continueLargeWork` if large work is left. */
   #carryOutOutputs(): void {
     const { memberFile, replicator } = this.#options;
-    if (this.#hasLargeWork && !this.#isStopped) this.#scheduleLargeWork();
+    if (this.#hasLargeWork() && !this.#isStopped) this.#scheduleLargeWork();
     // Hold back all outputs while a change of the member table is not on disk. Otherwise this node could give part of a
     // bounded counter's quota to a new member, crash, and restart without knowing that member. `ensureSaved` starts the
     // write, and calls this method again afterwards.

@@ -114,6 +114,7 @@ export class Rights {
     // Forget the counters whose cells are garbage-collected.
     replica.onDrop.add((dropped) => {
       for (const cell of dropped) {
+        if (replica.type(cell).isRebalanced !== true) continue;
         this.#unsettled.delete(cell);
         this.frozen.set(cell, 0);
         replica.countersToRebalance.delete(cell);

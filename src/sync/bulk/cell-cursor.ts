@@ -52,7 +52,7 @@ export class CellCursor {
   /** Number of cells still to be visited if nothing else changes. */
   get remaining(): number {
     const inPortion = this.#portion === undefined ? 0 : this.#portion.cells.length - this.#portionIndex;
-    const inFeed = this.#replica.changes.countAfter(this.#portionEnd);
+    const inFeed = this.#replica.changes.countAfter(this.#portionEnd());
     return this.#repeatedLeft + (this.#endNumber - this.#cellNumber) + inPortion + inFeed;
   }
 
@@ -61,7 +61,7 @@ export class CellCursor {
     for (const cell of this.#repeated.subarray(0, this.#repeatedLeft)) visit(cell);
     for (let cell = this.#cellNumber + 1; cell < this.#endNumber; cell++) visit(cell);
     for (const cell of this.#portion?.cells.subarray(this.#portionIndex) ?? []) visit(cell);
-    this.#replica.changes.scan(this.#portionEnd, visit);
+    this.#replica.changes.scan(this.#portionEnd(), visit);
   }
 
   /** Number of complete rounds. */
@@ -94,7 +94,7 @@ export class CellCursor {
   /** Whether to send the cell now: it still exists, and no further change has moved it to a later portion. */
   #isDue(cell: number): boolean {
     const { cells, changes } = this.#replica;
-    return cells.exists(cell) && changes.positionOf(cell) <= this.#portionEnd;
+    return cells.exists(cell) && changes.positionOf(cell) <= this.#portionEnd();
   }
 
   /**
@@ -113,7 +113,7 @@ export class CellCursor {
   }
 
   /** The position in the feed that is reached at the end of the current portion. */
-  get #portionEnd(): number {
+  #portionEnd(): number {
     return this.#portion?.position ?? this.#feedPosition;
   }
 

@@ -34,14 +34,16 @@ import type { MemoryPort } from '../options.js';
 import { PerLink } from '../per-link.js';
 import type { SendStream } from '../replication/send-stream.js';
 import { writeActors } from '../wire/actor-numbers.js';
-import { fragmentsOf } from '../wire/fragment-message.js';
 import { type Resume, writeBegin } from './bulk-message.js';
 import { BulkSend, type FramePosition } from './bulk-send.js';
 
 /** Number of chunks per step. Each has up to `sliceCells` cells. */
 const CHUNKS_PER_STEP = 2;
-/** The longest value of a cell that counts as light (`#fitsOneStep`). */
+/** The longest values of small and medium cells (`#weightOf`). */
 const SMALL_BYTES = 256;
+const MEDIUM_BYTES = 1536;
+/** The weight of a frame is estimated from about this many of its cells. */
+const WEIGHED_CELLS = 256;
 /** How long to wait for a peer's RESUME, in milliseconds. */
 const RESUME_WAIT_MS = 2000;
 /** A chunk ends with the cell that exceeds this fraction of `fragmentBytes`, so most chunks need no fragments. */
@@ -153,30 +155,39 @@ export class SendScheduler {
    * less, if it is small and the peer knows its key. Without this discount, a node at full speed would need a transfer
    * for every frame. That would be wasteful, because a transfer resends busy cells in each round, and sends their keys.
    *
-   * Example with the defaults: a light cell weighs 1, any other 4, and the limit is 8,000.
+   * Example with the defaults: the limit is 16,000 light cells, or 8,000 small ones with their keys.
    */
   #fitsOneStep({ full, feedPosition, definedCells }: SendStream): boolean {
     const { changes, cells } = this.#replica;
     const { sliceCells, lightCells } = this.#options;
     const count = full ? cells.end : changes.countAfter(feedPosition);
     if (count <= sliceCells) return true;
-    const heavyWeight = lightCells;
-    const maxWeight = heavyWeight * sliceCells;
+    const maxWeight = lightCells * sliceCells;
     if (full || count > maxWeight) return false;
+    // An odd stride avoids sampling only one of two alternating kinds of cells.
+    const stride = Math.floor(count / WEIGHED_CELLS) | 1;
     let weight = 0;
+    let toSkip = stride;
     changes.scan(feedPosition, (cell) => {
-      const isLight = definedCells.has(cell) && this.#isSmall(cell);
-      weight += isLight ? 1 : heavyWeight;
+      if (--toSkip > 0) return;
+      toSkip = stride;
+      weight += stride * Math.min(lightCells, this.#weightOf(cell, definedCells.has(cell)));
     });
     return weight <= maxWeight;
   }
 
-  /** Whether the state of a cell consists of numbers or short values. */
-  #isSmall(cell: number): boolean {
+  /** The cost of a cell as a multiple of a light one; infinite if it is unknown. */
+  #weightOf(cell: number, isDefined: boolean): number {
+    if (this.#isWithin(cell, SMALL_BYTES)) return isDefined ? 1 : 2;
+    return this.#isWithin(cell, MEDIUM_BYTES) ? 4 : Number.POSITIVE_INFINITY;
+  }
+
+  /** Whether the state of a cell consists of numbers, or of values up to this length. */
+  #isWithin(cell: number, bytes: number): boolean {
     const { cells, slots } = this.#replica;
     const { content } = this.#replica.type(cell);
-    const hasOnlyNumbers = content === undefined;
-    return hasOnlyNumbers || (content === 'bytes per slot' && slots.hasShortValues(cells.head(cell), SMALL_BYTES));
+    const hasOnlyNumbers = content === undefined || content === 'pair per BASE';
+    return hasOnlyNumbers || (content === 'bytes per slot' && slots.hasShortValues(cells.head(cell), bytes));
   }
 
   /** Whether any transfer can continue now. */
@@ -278,7 +289,8 @@ export class SendScheduler {
 
   /** Whether a current transfer has sent the cell, whose tombstone must then be kept. */
   isInTransfer(cell: number): boolean {
-    for (const link of this.#links.all()) if (this.current(link)?.hasSent(cell) === true) return true;
+    for (const link of this.#sending)
+      if (this.current(link)?.hasSent(cell) === true && this.#links.get(link.id) === link) return true;
     return false;
   }
 
@@ -379,8 +391,7 @@ export class SendScheduler {
   }
 
   #sendInFragments(link: Link, stream: SendStream, message: Uint8Array): void {
-    for (const fragment of fragmentsOf(message, stream.epoch, stream.messageCount++, this.#options.fragmentBytes))
-      this.#links.send(link, fragment);
+    this.#links.sendInFragments(link, message, stream.epoch, stream.messageCount++);
   }
 }
 

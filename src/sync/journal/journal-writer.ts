@@ -227,7 +227,7 @@ export class JournalWriter {
     // The encoder updates `state`: the defined cells, `lastTop` and the feed position.
     const bytes = encodeShortFrame(this.#replica, state, header, this.#frameBytes);
     if (bytes !== undefined) this.#completeFrame(state.feedPosition);
-    return bytes;
+    return bytes?.slice();
   }
 
   /** Begins a frame of many cells, which the next calls continue. */

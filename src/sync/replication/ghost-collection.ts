@@ -39,6 +39,11 @@ const MAX_PER_CALL = 2048;
  * since the last call, which is enough to keep up with the removals.
  */
 const PORTION = 256;
+/**
+ * A round begins early once the ghosts have doubled and grown by this number. A busy queue then reuses the same few
+ * cells, which stay in the CPU cache.
+ */
+const EARLY_ROUND_GHOSTS = 4096;
 /** Fewer ghosts are not worth a full frame, even if memory is full. */
 const MIN_WORTH_DROPPING = 1000;
 /** Ghosts are kept for absent members up to this share of all cells, and while less than this share of memory is used. */
@@ -110,6 +115,7 @@ export class GhostCollection {
   #hasInspectionsDue(now: number): boolean {
     if (this.#leftToInspect > 0) return true;
     const { count } = this.#replica.ghosts;
+    if (count >= 2 * this.#oldCount + EARLY_ROUND_GHOSTS) return true;
     const elapsedMs = now - this.#roundStartedAt;
     if (count === 0 || elapsedMs < this.#options.heartbeatMs) return false;
     const isAffordable = this.#oldCount <= OLD_PER_MS * elapsedMs + OLD_PER_NEW * (count - this.#oldCount);

@@ -37,7 +37,6 @@ import type { Link } from '../link.js';
 import type { ReplicatorOptions } from '../options.js';
 import { encodeShortFrame } from '../wire/frame.js';
 import type { Ack, Nack, Want } from '../wire/message.js';
-import { fragmentsOf } from '../wire/fragment-message.js';
 import type { FeedCheckpoints } from './feed-checkpoints.js';
 import { LazyPush } from './lazy-push.js';
 import { SendStream } from './send-stream.js';
@@ -118,10 +117,7 @@ export class Sender {
     // The frame has few cells but exceeds the byte limit, so send it as a bulk transfer after all.
     if (bytes === undefined) return this.#bulk.begin(link, stream, now);
     stream.noteSent(included, this.#replica.vv, bytes.length, now);
-    // A long frame travels in several fragments, which carry the same message number.
-    const messageNumber = stream.messageCount++;
-    for (const fragment of fragmentsOf(bytes, epoch, messageNumber, this.#options.fragmentBytes))
-      this.#links.send(link, fragment);
+    this.#links.sendInFragments(link, bytes, epoch, stream.messageCount++);
   }
 
   /** Whether the next frame can be encoded, and its peer can apply it. */

@@ -18,7 +18,8 @@ export class CellBitSet {
   }
 
   has(cell: number): boolean {
-    return (((this.#bits[cell >>> 5] ?? 0) >>> (cell & 31)) & 1) === 1;
+    const word = cell >>> 5;
+    return word < this.#bits.length && (((this.#bits[word] as number) >>> (cell & 31)) & 1) === 1;
   }
 
   add(cell: number): void {

@@ -23,6 +23,7 @@
  * in each page cleans that page.
  */
 import { NO_CELL } from '../../store/cells.js';
+import { CellBitSet } from './cell-bit-set.js';
 
 /**
  * A page has 2^PAGE_BITS entries. That is small enough that scattered numbers, which only a faulty peer sends, take
@@ -53,6 +54,8 @@ export class CellNumbers {
   #lastDrop = 0;
   /** Dropped cell → the number of its drop, earliest first. */
   #dropOf = new Map<number, number>();
+  /** The keys of `#dropOf`. Cleaning tests every entry of a page, which would be slow with the map alone. */
+  readonly #recentlyDropped = new CellBitSet();
   /** An iterator over the pages that the current pass has not cleaned yet. */
   #passPages = this.#pages.values();
   #dropAtPassStart = 0;
@@ -83,7 +86,8 @@ export class CellNumbers {
     this.#lastDrop++;
     for (const cell of dropped) {
       // Deleting first moves the cell to the end, so that the map stays in the order of the drops.
-      this.#dropOf.delete(cell);
+      if (this.#recentlyDropped.has(cell)) this.#dropOf.delete(cell);
+      this.#recentlyDropped.add(cell);
       this.#dropOf.set(cell, this.#lastDrop);
     }
     this.#continuePass(CLEANED_PAGES + dropped.size / DROPPED_PER_EXTRA_PAGE);
@@ -128,6 +132,7 @@ export class CellNumbers {
     this.#pages.clear();
     this.#lastIndex = NO_PAGE;
     this.#dropOf.clear();
+    this.#recentlyDropped.clear();
     this.#beginPass();
   }
 
@@ -154,7 +159,7 @@ export class CellNumbers {
   }
 
   #isDroppedAfter(cell: number, drop: number): boolean {
-    return (this.#dropOf.get(cell) ?? 0) > drop;
+    return this.#recentlyDropped.has(cell) && (this.#dropOf.get(cell) as number) > drop;
   }
 
   /** Forgets the cells that were dropped before the pass began, because no page refers to them any more. */
@@ -162,6 +167,7 @@ export class CellNumbers {
     for (const [cell, drop] of this.#dropOf) {
       if (drop > this.#dropAtPassStart) break;
       this.#dropOf.delete(cell);
+      this.#recentlyDropped.delete(cell);
     }
     this.#beginPass();
   }

@@ -7,6 +7,7 @@
  * node provides the algorithm and decides whether compression pays (node/cluster/peers/deflate.ts). The length is checked
  * before decompression, which never produces more than that, so a decompression bomb only ends its sender's link.
  */
+import { joinBytes } from '../../base/byte-array.js';
 import { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_PEER_MESSAGE_BYTES } from '../../base/limits.js';
@@ -33,8 +34,7 @@ export function pack(message: Uint8Array, packer: Packer): Uint8Array {
   const w = new Writer();
   w.byte(DEFLATED);
   w.uint(message.length);
-  w.rest(packed);
-  return w.finish();
+  return joinBytes([w.finish(), packed]);
 }
 
 /** Decompresses a message if necessary. Errors: MESSAGE_TOO_LARGE, MALFORMED_MESSAGE. */

@@ -1,20 +1,19 @@
 /**
- * Splits a long message (a frame, or a chunk of one) into FRAGMENT messages, and puts it together again.
+ * A long message (a frame, or a chunk of one) travels as FRAGMENT messages. This file encodes and joins them.
  *
  *   FRAGMENT = epoch, message id, index, length of the whole message, bytes
  *
  * Example: a frame of 70 KB travels as the fragments 0, 1 and 2, of 32, 32 and 6 KB.
  */
-import { joinBytes } from '../../base/byte-array.js';
 import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_STAGED_FRAME_BYTES } from '../../base/limits.js';
 import { FRAGMENT } from './message.js';
 
 /**
- * Maximum length of a fragment. A peer closes a link on which no complete message arrives within a timeout. On a slow
- * link, a message of several megabytes would exceed that timeout at every retry. A fragment of this size arrives in
- * time even at seven kilobytes per second.
+ * Maximum length of a fragment after compression. A peer closes a link on which no complete message arrives within a
+ * timeout. On a slow link, a message of several megabytes would exceed that timeout at every retry. A fragment of this
+ * size arrives in time even at seven kilobytes per second.
  */
 export const FRAGMENT_BYTES: number = 32 << 10;
 
@@ -30,30 +29,19 @@ export interface Fragment {
   readonly bytes: Uint8Array;
 }
 
-export function writeFragment(fragment: Fragment): Uint8Array {
-  const w = new Writer();
+/** Returns a view of `w`, which must be empty. */
+export function writeFragment(fragment: Fragment, w: Writer = new Writer()): Uint8Array {
   w.byte(FRAGMENT);
   w.uint(fragment.epoch);
   w.uint(fragment.messageId);
   w.uint(fragment.index);
   w.uint(fragment.length);
-  // Append the payload with `joinBytes`, because passing it through the writer would copy it twice.
-  return joinBytes([w.finish(), fragment.bytes]);
+  w.rest(fragment.bytes);
+  return w.buffer.subarray(0, w.length);
 }
 
 export function readFragment(r: Reader): Fragment {
   return { epoch: r.uint(), messageId: r.uint(), index: r.uint(), length: r.uint(), bytes: r.rest() };
-}
-
-/** Splits a message into fragments of up to `size` bytes. A message that is short enough is returned as it is. */
-export function fragmentsOf(message: Uint8Array, epoch: number, messageId: number, size: number): Uint8Array[] {
-  if (message.length <= size) return [message];
-  const fragments: Uint8Array[] = [];
-  for (let index = 0; index * size < message.length; index++) {
-    const bytes = message.subarray(index * size, (index + 1) * size);
-    fragments.push(writeFragment({ epoch, messageId, index, length: message.length, bytes }));
-  }
-  return fragments;
 }
 
 /** A message of which some fragments have arrived. */

@@ -45,6 +45,8 @@ const MIN_ENTRY_BYTES = 3;
 
 /** Reused for every frame. A new writer would have to grow ten times for a frame of 50 kB. */
 const sharedWriter = new Writer();
+/** The capacity that it keeps: enough for the frames of a node at full speed. */
+const KEPT_BYTES = 4 << 20;
 
 /** State of the sending direction of a link within an epoch. */
 export interface EncoderState {
@@ -68,7 +70,7 @@ export interface FrameHeader {
 
 /**
  * Encodes a frame in one synchronous step. Its `top` is the replica's current version vector. Advances all three fields
- * of `sender`, so the caller must send the frame.
+ * of `sender`, so the caller must send the frame. The result is a view, which the next call overwrites.
  *
  * Returns undefined as soon as the frame exceeds `maxBytes`; the caller then begins a bulk transfer. The size cannot be
  * checked in advance, because the size of a cell is only known once it is encoded.
@@ -80,7 +82,7 @@ export function encodeShortFrame(
   maxBytes: number,
 ): Uint8Array | undefined {
   const w = sharedWriter;
-  w.restart();
+  w.restart(KEPT_BYTES);
   w.byte(FRAME);
   // Pass a copy of `lastTop`, because `writeFrameStart` modifies it and the frame may still turn out to be too long.
   writeFrameStart(w, replica, sender.lastTop.clone(), header);
@@ -99,14 +101,14 @@ export function encodeShortFrame(
     // The encoder has marked cells as defined, but the peer will never receive these definitions. So clear all marks.
     // That is safe, because it only makes later frames repeat some keys.
     sender.definedCells.clear();
-    w.restart();
+    w.restart(KEPT_BYTES);
     return undefined;
   }
   sender.lastTop.join(replica.vv);
   sender.feedPosition = feedEnd;
-  const frame = w.finish();
+  const frame = w.buffer.subarray(0, w.length);
   // Releases the memory of a long frame.
-  w.restart();
+  w.restart(KEPT_BYTES);
   return frame;
 }
 

@@ -4,7 +4,8 @@ import { Reader } from '../../../src/base/bytes.js';
 import { VersionVector } from '../../../src/crdt/version-vector.js';
 import { ReceiveStream } from '../../../src/sync/replication/receive-stream.js';
 import { ActorNumbers } from '../../../src/sync/wire/actor-numbers.js';
-import { type Fragment, fragmentsOf, readFragment } from '../../../src/sync/wire/fragment-message.js';
+import { type Fragment, readFragment } from '../../../src/sync/wire/fragment-message.js';
+import { Fragmenter } from '../../../src/sync/wire/fragmenter.js';
 
 function receiving(): ReceiveStream {
   return new ReceiveStream(new ActorNumbers({ actors: new ActorTable(), node: 'own', vv: new VersionVector() }));
@@ -13,7 +14,9 @@ function receiving(): ReceiveStream {
 /** A frame of so many bytes, in fragments. */
 function fragments(length: number, size: number): Fragment[] {
   const frame = Uint8Array.from({ length }, (_, i) => i % 251);
-  return fragmentsOf(frame, 5, 7, size).map((bytes) => {
+  const sent: Uint8Array[] = [];
+  new Fragmenter(size).send(frame, 5, 7, { compress: (plain) => plain, send: (bytes) => sent.push(bytes) });
+  return sent.map((bytes) => {
     const r = new Reader(bytes);
     r.byte();
     return readFragment(r);

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { deflateRawSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../../src/base/bytes.js';
@@ -37,6 +38,18 @@ describe('messages to another region', () => {
     expect(sent!.sentPlainBytes).toBeGreaterThan(2 * sent!.sentBytes);
     expect(received!.receivedBytes).toBe(sent!.sentBytes);
     expect(received!.receivedPlainBytes).toBe(sent!.sentPlainBytes);
+  });
+
+  it('have longer fragments while they compress well, but stay short on the link', () => {
+    const { lab, a, b } = written({ compression: new Deflation(true), fragmentBytes: 4000 });
+    const before = compressed({ lab });
+    a.store.register('text').set('some text '.repeat(12_000));
+    lab.run(100);
+    expect(compressed({ lab }) - before).toBeLessThanOrEqual(5);
+    a.store.register('noise').set(new Uint8Array(randomBytes(50_000)));
+    lab.run(100);
+    expect(Math.max(...lab.sent.map(({ length }) => length))).toBeLessThan(4020);
+    expect(b.store.digest()).toBe(a.store.digest());
   });
 
   it('remain counted when the connection is lost', () => {
