@@ -47,9 +47,9 @@ export function writeChain(
   since: VersionVector | undefined,
 ): void {
   // Fast path for the usual chain: a single slot, which the receiver lacks.
-  if (head !== NO_SLOT && slots.next(head) === NO_SLOT) {
-    const kind = slots.actor(head);
-    if (isActorKind(kind) && (since === undefined || slots.dot(head) > since.get(kind))) {
+  if (head !== NO_SLOT) {
+    const { actor: kind, dot, next } = slots.load(head);
+    if (next === NO_SLOT && isActorKind(kind) && (since === undefined || dot > since.get(kind))) {
       // The count is 1, and the flag means "whole state".
       w.uint(withFlag(1, since === undefined));
       return writeSlot(slots, head, w, top);
@@ -65,11 +65,11 @@ export function writeChain(
 }
 
 function writeSlot(slots: Slots, slot: number, w: Writer, top: VersionVector): void {
-  const kind = slots.actor(slot);
+  const { actor: kind, dot, value } = slots.load(slot);
   const actor = actorOfKind(kind);
   w.uint(withFlag(actor, isBaseKind(kind)));
-  writeDot(w, actor, slots.dot(slot), top);
-  w.int(slots.value(slot));
+  writeDot(w, actor, dot, top);
+  w.int(value);
 }
 
 /**

@@ -11,9 +11,10 @@ import type { VersionVector } from './version-vector.js';
 
 /** Whether the chain has a dot that `context` does not cover, and so must be sent to a replica with that context. */
 export function hasDotsBeyond(slots: Slots, head: number, context: VersionVector): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    const actor = slots.actor(slot);
-    if (isActorKind(actor) && slots.dot(slot) > context.get(actor)) return true;
+  for (let slot = head; slot !== NO_SLOT;) {
+    const { actor, dot, next } = slots.load(slot);
+    if (isActorKind(actor) && dot > context.get(actor)) return true;
+    slot = next;
   }
   return false;
 }
@@ -29,9 +30,10 @@ export function hasDotsWithin(slots: Slots, head: number, context: VersionVector
 
 /** Raises the version vector `into`, so that it covers every write to the cell. */
 export function joinDotsInto(slots: Slots, head: number, into: VersionVector): void {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    const actor = slots.actor(slot);
-    if (isActorKind(actor)) into.raise(actor, slots.dot(slot));
+  for (let slot = head; slot !== NO_SLOT;) {
+    const { actor, dot, next } = slots.load(slot);
+    if (isActorKind(actor)) into.raise(actor, dot);
+    slot = next;
   }
 }
 

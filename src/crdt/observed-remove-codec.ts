@@ -93,12 +93,12 @@ export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
       let count = 0;
       for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) count++;
       w.uint(count);
-      for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-        const actor = slots.actor(slot);
-        const value = slots.value(slot);
+      for (let slot = head; slot !== NO_SLOT;) {
+        const { actor, dot, value, next } = slots.load(slot);
         w.uint(withFlag(actor, value !== REMOVED));
-        writeDot(w, actor, slots.dot(slot), top);
+        writeDot(w, actor, dot, top);
         if (value !== REMOVED) codec.write(slots, value, w);
+        slot = next;
       }
     },
     read: (slots, r, context) => readState(codec, slots, r, context),

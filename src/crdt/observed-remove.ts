@@ -153,15 +153,14 @@ export function mergeDots(
   // First apply the other side's removals, then add its new entries.
   forgetDots(slots, head, otherContext, storage, otherSlots, otherHead);
   let newHead = head;
-  for (let slot = otherHead; slot !== NO_SLOT; slot = otherSlots.next(slot)) {
-    const actor = otherSlots.actor(slot);
+  for (let slot = otherHead; slot !== NO_SLOT;) {
+    const { actor, dot, value: theirValue, next } = otherSlots.load(slot);
+    slot = next;
     if (actor === CELL) continue;
-    const dot = otherSlots.dot(slot);
     const isNew = dot > localContext.get(actor);
     // The flag tells the store to forward the cell to its peers.
     if (isNew) slots.hasNewDots = true;
     const mine = slots.find(newHead, actor);
-    const theirValue = otherSlots.value(slot);
     if (mine === NO_SLOT) {
       // Add only a new entry. If this replica has seen the dot but has no slot, it has removed the entry.
       if (isNew) newHead = slots.insert(newHead, actor, dot, copyEntry(slots, otherSlots, theirValue, storage));
@@ -191,9 +190,8 @@ export function forgetDots(
   otherHead: number = NO_SLOT,
 ): void {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    const actor = slots.actor(slot);
-    const dot = slots.dot(slot);
-    if (actor === CELL || slots.value(slot) === REMOVED) continue;
+    const { actor, dot, value } = slots.load(slot);
+    if (actor === CELL || value === REMOVED) continue;
     const isSeenThere = dot <= otherContext.get(actor);
     if (!isSeenThere) continue;
     const theirs = otherSlots.find(otherHead, actor);

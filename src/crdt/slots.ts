@@ -98,6 +98,16 @@ const PREFETCHED = new Float64Array(16);
 
 const NO_RECORDS: CellRecords = { words: [], values: [], addressOf: () => 0, packIfDue: () => undefined };
 
+interface SlotFields {
+  /** As `Slots.actor`. */
+  actor: number;
+  dot: number;
+  value: number;
+  next: number;
+}
+
+const loaded: SlotFields = { actor: 0, dot: 0, value: 0, next: NO_SLOT };
+
 export class Slots {
   readonly actors: ActorTable;
 
@@ -194,6 +204,30 @@ export class Slots {
     if (head === NO_SLOT) return this.push(NO_SLOT, actor, dot, value);
     this.#setNext(head, this.push(this.next(head), actor, dot, value));
     return head;
+  }
+
+  /** All fields of a slot, for one look-up of its address. The next call overwrites the result, so destructure it. */
+  load(slot: number): Readonly<SlotFields> {
+    let words: Int32Array;
+    let at: number;
+    if (slot < HOME) {
+      words = this.#poolWords[slot >>> POOL_BITS] as Int32Array;
+      at = wordIndex(slot);
+      loaded.value = (this.#poolValues[slot >>> POOL_BITS] as Float64Array)[valueIndex(slot)] as number;
+    } else {
+      const address = this.#records.addressOf(slot - HOME);
+      const record = recordAt(address);
+      words = this.#records.words[address >>> RECORDS_BITS] as Int32Array;
+      at = record + HOME_WORD;
+      loaded.value = (this.#records.values[address >>> RECORDS_BITS] as Float64Array)[
+        (record >>> 1) + HOME_VALUE
+      ] as number;
+    }
+    const actorWord = words[at + ACTOR] as number;
+    loaded.actor = actorWord & KIND_MASK;
+    loaded.dot = ((words[at + DOT] as number) >>> 0) + (actorWord >>> KIND_BITS) * TWO_32;
+    loaded.next = words[at + NEXT] as number;
+    return loaded;
   }
 
   value(slot: number): number {

@@ -661,14 +661,8 @@ export class Cells {
     const parentBytes = this.isChild(cell) ? PARENT_BYTES : 0;
     const address = this.records.addressOf(cell);
     const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
-    // The byte offset of the name in the segment.
-    const first = (recordAt(address) + KEY) * 4 + parentBytes;
-    const at = w.extend(1 + length - parentBytes);
-    const { buffer } = w;
-    // A length byte, then the name. Each byte is shifted out of its little-endian word.
-    buffer[at] = length - parentBytes;
-    for (let i = 0; i < length - parentBytes; i += 1)
-      buffer[at + 1 + i] = (segment[(first + i) >>> 2] as number) >>> (((first + i) & 3) * 8);
+    w.byte(length - parentBytes);
+    w.words(segment, recordAt(address) + KEY + (parentBytes >>> 2), length - parentBytes);
   }
 
   /** The name as a string, without the parent number. Short ASCII names bypass the UTF-8 decoder. */

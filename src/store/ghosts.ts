@@ -112,6 +112,7 @@ export class Ghosts {
     const { cells, overlay } = this.#replica;
     const dropped = new Set<number>();
     for (let left = Math.min(limit, this.count); left > 0; left--) {
+      cells.records.packIfDue();
       const cell = this.#dequeue();
       // Merge any pending changes of a large frame first, because they may revive the cell.
       overlay?.resolve(cell);

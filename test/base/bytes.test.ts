@@ -81,6 +81,18 @@ describe('bytes of a message', () => {
   });
 });
 
+it('a writer copies any number of bytes from words, also after its buffer was replaced', () => {
+  const bytes = Uint8Array.from({ length: 204 }, (_, i) => i);
+  const w = new Writer();
+  for (let length = 0; length < 200; length++) {
+    w.restart(100);
+    w.byte(255);
+    w.words(new Int32Array(bytes.buffer), 1, length);
+    w.byte(254);
+    expect([...w.finish()]).toEqual([255, ...bytes.subarray(4, 4 + length), 254]);
+  }
+});
+
 describe('a text', () => {
   it('that has room stays as it is', () => {
     for (const text of ['', 'abc', 'ä'.repeat(5), 'a'.repeat(10)]) expect(truncate(text, 10)).toBe(text);

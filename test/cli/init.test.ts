@@ -123,7 +123,7 @@ describe('merganser init', () => {
     const text = await readFile(config, 'utf8');
     expect(text).toContain('# flush = 4\n');
     await writeFile(config, text.replaceAll(/^# ([\w-]+ = (?!\[?"<).*)$/gm, '$1'));
-    expect(readSettings({ config }, {}).node).toMatchObject({ flushMs: 4, compress: true });
+    expect(readSettings({ config }, {}).node).toMatchObject({ flushMs: 12, compress: true });
   });
 
   it('asks three questions on a terminal, and uses the defaults for empty answers', async () => {

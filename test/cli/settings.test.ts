@@ -31,7 +31,7 @@ describe('a setting', () => {
         cluster: 'merganser',
         listen: { host: '127.0.0.1', port: 7400 },
         dropAfterMs: 3_600_000,
-        flushMs: 4,
+        flushMs: 12,
         compress: true,
         graceMs: 10_000,
         joinMs: 5_000,

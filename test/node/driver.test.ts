@@ -117,7 +117,7 @@ describe('a driver', () => {
     const commits = vi.spyOn(BulkSend.prototype, 'encodeCommit');
     onTestFinished(() => [chunks, commits].forEach((spy) => spy.mockRestore()));
     for (let turn = 0; turn < 12 && commits.mock.calls.length === 0; turn++) {
-      for (let i = 0; i < 6000; i++) eu.store.increment(`${turn} ${i}`);
+      for (let i = 0; i < 8500; i++) eu.store.increment(`${turn} ${i}`);
       await new Promise(setImmediate);
     }
     expect(commits).toHaveBeenCalled();

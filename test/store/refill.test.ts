@@ -27,3 +27,16 @@ describe('a key that keeps running empty', () => {
     expect([...sizes]).toHaveLength(1);
   });
 });
+
+it('a busy queue reuses its cells without waiting for a heartbeat', () => {
+  const lab = new Lab();
+  const [a, b] = [lab.start('a', { heartbeatMs: 1000 }), lab.start('b', { heartbeatMs: 1000 })];
+  lab.link(a, b);
+  lab.run(100);
+  for (let step = 0; step < 30; step++) {
+    for (let i = 0; i < 500; i++) a.store.list('q').append(i);
+    a.store.delete('q');
+    lab.run(20);
+  }
+  expect(a.store.replica.cells.end).toBeLessThan(10_000);
+});

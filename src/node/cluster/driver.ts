@@ -7,7 +7,8 @@
  *
  * Steps are throttled, so that under load many writes share one frame (a message with changes). The next step waits for
  * twenty times the duration of the last one: at least 1 ms, but never longer than `flushMs`. Example: a step takes
- * 0.1 ms, so the next step begins 2 ms later, and sends everything that was written in between.
+ * 0.1 ms, so the next step begins 2 ms later, and sends everything that was written in between. Under heavy
+ * load, the pause is longer (step-pace.ts).
  *
  *   a local write              `wake`: schedules `step`
  *   a write of an object       `hurry`: schedules `step` without the pause, because the answer waits for a peer
@@ -32,6 +33,7 @@ import type { Membership } from '../../sync/membership/membership.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { Replicator } from '../../sync/replicator.js';
 import { CleanupPace } from './cleanup-pace.js';
+import { StepPace } from './step-pace.js';
 import { type DriverGroup, type GroupedDriver, IDLE_MS, pauseAfter, SLICE_MS } from './driver-group.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
 import type { Journal } from '../storage/journal.js';
@@ -70,6 +72,8 @@ export interface DriverOptions {
   readonly onWritable?: () => void;
   /** Schedules the steps and the large work, if the store is the copy of a partition. */
   readonly group?: DriverGroup | undefined;
+  /** Whether a client waits for copies of its writes, or for another result of the next steps. */
+  readonly isAwaited?: () => boolean;
   /** Whether another part needs every idle step now. Only a group skips any. */
   readonly needsIdleSteps?: () => boolean;
 }
@@ -94,6 +98,9 @@ export class Driver implements TransportEvents, GroupedDriver {
   #lastStepBeganAt = Number.NEGATIVE_INFINITY;
   /** The shortest time between the beginnings of two steps, in milliseconds. */
   #pauseMs = 0;
+  readonly #stepPace: StepPace;
+  /** The number of this node's last write at the last step. */
+  #steppedDot = 0;
   /** Set by `hurry`: the member from which the next step requests an immediate acknowledgement. */
   #confirmer: Member | undefined;
   /**
@@ -110,6 +117,7 @@ export class Driver implements TransportEvents, GroupedDriver {
 
   constructor(options: DriverOptions) {
     this.#options = options;
+    this.#stepPace = new StepPace(options.flushMs);
     this.#cleanupPace = new CleanupPace({
       hasBacklog: () => options.store.hasExpiryBacklog || options.replicator.hasGhostBacklog,
       runPortion: () => this.#cleanUp(),
@@ -155,10 +163,11 @@ export class Driver implements TransportEvents, GroupedDriver {
    * changes.
    */
   step(): void {
-    const { store, replicator, journal, flushMs } = this.#options;
+    const { store, replicator, journal, isAwaited } = this.#options;
     this.#cancelRequestedStep();
     if (this.#isStopped) return;
     this.#idleTimer?.refresh();
+    const previousBeganAt = this.#lastStepBeganAt;
     this.#lastStepBeganAt = performance.now();
     this.#runReportingErrors(() => store.runBackgroundWork(this.now()));
     replicator.tick(this.now());
@@ -167,7 +176,10 @@ export class Driver implements TransportEvents, GroupedDriver {
     this.#carryOutOutputs();
     journal?.step();
     const tookMs = performance.now() - this.#lastStepBeganAt;
-    this.#pauseMs = pauseAfter(tookMs, Math.max(flushMs, this.#pauseForLinksMs()));
+    const intervalMs = this.#lastStepBeganAt - previousBeganAt;
+    const pauseMs = this.#stepPace.afterStep(tookMs, store.dot - this.#steppedDot, intervalMs, isAwaited?.() === true);
+    this.#steppedDot = store.dot;
+    this.#pauseMs = Math.max(pauseMs, pauseAfter(tookMs, this.#pauseForLinksMs()));
     this.#notify();
     this.#cleanupPace.noteStep(this.#lastStepBeganAt);
     // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it, or if it is late.

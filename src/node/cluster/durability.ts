@@ -101,6 +101,10 @@ export class DurabilityQueue {
     this.copies = copies;
   }
 
+  get hasWaiters(): boolean {
+    return this.#counts.size > 0;
+  }
+
   /** The error if `durable` can never be met. */
   refusal(durable: number): MerganserError | undefined {
     return unreachableDurability(durable, this.copies);

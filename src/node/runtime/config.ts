@@ -21,7 +21,7 @@ export const DEFAULT_HOST = '127.0.0.1';
 /** Listening on one of these accepts connections on every interface. */
 export const WILDCARD_HOSTS: ReadonlySet<string> = new Set(['0.0.0.0', '::', '']);
 /** Under load, the longest delay for collecting writes into one frame, in milliseconds. */
-export const DEFAULT_FLUSH_MS = 4;
+export const DEFAULT_FLUSH_MS = 12;
 /** Each partition has frames of its own. Steps of 64 copies every 4 ms would take a third of the node's time. */
 export const PARTITIONED_FLUSH_MS = 25;
 /** The most time per turn for the clients of an overloaded node with partitions, and for the messages of its peers. */

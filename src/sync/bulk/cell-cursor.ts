@@ -94,6 +94,7 @@ export class CellCursor {
   /** Whether to send the cell now: it still exists, and no further change has moved it to a later portion. */
   #isDue(cell: number): boolean {
     const { cells, changes } = this.#replica;
+    cells.records.packIfDue();
     return cells.exists(cell) && changes.positionOf(cell) <= this.#portionEnd();
   }
 

@@ -157,13 +157,14 @@ export class SendScheduler {
    *
    * Example with the defaults: the limit is 16,000 light cells, or 8,000 small ones with their keys.
    */
-  #fitsOneStep({ full, feedPosition, definedCells }: SendStream): boolean {
+  #fitsOneStep({ full, seq, feedPosition, definedCells }: SendStream): boolean {
     const { changes, cells } = this.#replica;
     const { sliceCells, lightCells } = this.#options;
     const count = full ? cells.end : changes.countAfter(feedPosition);
     if (count <= sliceCells) return true;
     const maxWeight = lightCells * sliceCells;
-    if (full || count > maxWeight) return false;
+    // The first frame of an epoch is a catch-up, which should be resumable.
+    if (full || seq === 0 || count > maxWeight) return false;
     // An odd stride avoids sampling only one of two alternating kinds of cells.
     const stride = Math.floor(count / WEIGHED_CELLS) | 1;
     let weight = 0;

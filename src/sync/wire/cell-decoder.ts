@@ -144,6 +144,7 @@ class CellDecoder {
         this.#replica.checkMemoryForFrame();
         leftAtMemoryCheck = r.left;
       }
+      this.#replica.cells.records.packIfDue();
       const code = r.uint();
       // The two lowest bits are the flags BARE and DEFINED. The other bits are the distance from the previous number.
       const remote = previous + unzigzag(code >>> 2);

@@ -66,6 +66,7 @@ export class CellEncoder {
    */
   write(cell: number, since: VersionVector | undefined, isRequired = false): boolean {
     const { cells, slots, vv } = this.#replica;
+    cells.records.packIfDue();
     const head = cells.head(cell);
     // The cell has no state to send.
     if (head === NO_SLOT) return false;

@@ -32,7 +32,7 @@ describe('compression', () => {
 
   it('uses no more than its share of a turn', async () => {
     const pack = new Deflation(true).packer();
-    const large = new Uint8Array(300_000);
+    const large = new Uint8Array(1_200_000);
     expect([1, 2, 3, 4, 5].map(() => pack(large) === undefined)).toEqual([false, false, false, true, true]);
     await new Promise((resolve) => setImmediate(resolve));
     expect(pack(large)).toBeDefined();

@@ -63,13 +63,15 @@ describe('a bulk transfer', () => {
   });
 
   it.each([
-    ['is not used for four slices of short values that the peer knows', 40, 'r', 'short', 0],
-    ['is used for more of them', 41, 'r', 'short', 1],
-    ['is used for two slices of long values', 20, 'r', 'long'.repeat(100), 1],
-    ['is used for two slices of new keys', 20, 'new', 'short', 1],
+    ['is not used for eight slices of short values that the peer knows', 80, 'r', 'short', 0],
+    ['is used for more of them', 81, 'r', 'short', 1],
+    ['is used for two slices of long values', 20, 'r', 'long'.repeat(400), 1],
+    ['is used for three slices of medium values', 30, 'r', 'long'.repeat(100), 1],
+    ['is not used for four slices of new keys', 40, 'new', 'short', 0],
+    ['is used for more new keys', 41, 'new', 'short', 1],
   ])('%s', (_, keys, prefix, value, transfers) => {
     const { lab, a, b } = apart(0);
-    for (let i = 0; i < 50; i++) a.store.register(`r${i}`).set('');
+    for (let i = 0; i < 90; i++) a.store.register(`r${i}`).set('');
     lab.link(a, b);
     lab.run(500);
     const before = count(lab, BEGIN);

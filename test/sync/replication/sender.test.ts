@@ -45,7 +45,7 @@ describe('the first write of a node after many writes of others', () => {
 
 it('a node sends its writes between the bulk transfers that it merges', () => {
   const lab = new Lab();
-  const [a, b] = [lab.start('a', { sliceCells: 1000 }), lab.start('b')];
+  const [a, b] = [lab.start('a', { sliceCells: 1000, lightCells: 1 }), lab.start('b')];
   lab.link(a, b);
   lab.run(100);
   lab.hold(a, b, true);

@@ -17,7 +17,7 @@
  * twofold, and change their order. Below 512 bytes, a compression stream costs more than it saves: about 20 µs for 70
  * bytes.
  *
- * At most `TURN_BYTES` are compressed per turn of the event loop (a few milliseconds). The rest of a burst, for example
+ * At most `TURN_BYTES` are compressed per turn of the event loop (ten milliseconds). The rest of a burst, for example
  * a frame of large values, is sent uncompressed.
  *
  * Compressed or random values do not get smaller: if the last `SAMPLES` messages of a link saved less than a tenth, the
@@ -31,7 +31,7 @@ const LEVEL = 1;
 /** Shorter messages are sent uncompressed. */
 const MIN_MESSAGE_BYTES = 512;
 /** The budget of all links together for one turn of the event loop. */
-const TURN_BYTES = 1 << 20;
+const TURN_BYTES = 4 << 20;
 /** If SAMPLES messages shrink by less than the fraction MIN_SAVING, their link skips the next SKIP_COUNT messages. */
 const SAMPLES = 8;
 const MIN_SAVING = 0.1;
