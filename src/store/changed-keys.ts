@@ -31,6 +31,7 @@ export class ChangedKeys {
     for (let left = this.#changes.left; left > 0; left--) {
       const cell = this.#changes.next();
       if (cell === undefined) break;
+      this.#replica.cells.records.packIfDue();
       this.#note(cell);
       if (left % ITEMS_PER_STEP === 0) yield;
     }

@@ -65,6 +65,7 @@ abstract class CellWalk {
     for (let digestStepsLeft = STEPS_PER_SLICE; this.#longDigest !== undefined || this.#nextCell < this.#sliceEnd;) {
       if (this.#longDigest === undefined) {
         const cell = this.#nextCell++;
+        cells.records.packIfDue();
         if (cells.exists(cell)) this.visit(cell);
       }
       // If `visit` has begun a long digest, run its first step in this slice. That step captures the cell's state,

@@ -90,6 +90,7 @@ export class Watch {
     // If there are fewer watched keys than changes, testing each watched key is cheaper, and may save the scan.
     if (this.#watchers.size < changes.countAfter(from) && !this.#mayHaveChanged(from)) return changedKeys;
     changes.scan(from, (cell, position) => {
+      this.#replica.cells.records.packIfDue();
       // A change of an element or field counts as a change of its key.
       const key = replica.keyCellOf(cell);
       if (cells.hasFlag(key, WATCHED)) changedKeys.set(key, position);

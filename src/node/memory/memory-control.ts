@@ -23,7 +23,7 @@ import { describeHeldMemory } from './held-memory.js';
 import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
 import { Spill } from './spill.js';
-import { WorkingSet } from './working-set.js';
+import { reservedBytes, WorkingSet } from './working-set.js';
 
 /** `#releaseCopiesIfDue` can force a garbage collection, so it then pauses this many times as long. */
 const COPIES_PAUSE_FACTOR = 20;
@@ -75,7 +75,7 @@ export class MemoryControl {
       uncounted: () => sumOver(this.#engines, (one) => one.replica.cells.recordBytes),
       borrowed: () => engine.replica.snapshotCopies.bytes,
       mapped: () => this.#spill?.mappedBytes ?? 0,
-      reserved: () => this.#workingSet.reservedBytes,
+      reserved: () => sumOver(this.#engines, reservedBytes),
     };
     const source = new ProcessMemory(storeMemory, maxBytes);
     this.#workingSet = host ? host.#workingSet : new WorkingSet(this.#engines, source);
@@ -124,7 +124,7 @@ export class MemoryControl {
 
   /** The memory of this store that cannot be released. */
   get residentBytes(): number {
-    return Math.max(0, this.#engine.usedBytes - this.#ownReleasableBytes);
+    return Math.max(0, this.#engine.usedBytes - this.#ownReleasableBytes) + reservedBytes(this.#engine);
   }
 
   get #ownReleasableBytes(): number {

@@ -20,6 +20,7 @@ import type { MemoryUse } from './process-memory.js';
 const TARGET_SHARE = 0.55;
 /** Time that moving may take during a write, and between two turns of the event loop, in milliseconds. */
 const WRITE_MS = 0.25;
+const PAGES_PER_COMPACTION = 16;
 const TURN_MS = 4;
 /** Moving less than this is not worth a garbage collection. */
 const RELIEF_BYTES = 1 << 20;
@@ -98,7 +99,11 @@ export class Spill {
   #moveUntil(end: number): void {
     const { slots } = this.#engine.replica;
     // The arena is the memory for values. While its `excessBytes` is positive, `compact` moves values to disk.
-    while (slots.arena.excessBytes > 0 && performance.now() < end) slots.compact();
+    while (slots.arena.excessBytes > 0 && performance.now() < end) {
+      slots.compact();
+      // Moving a value has unpacked its cell.
+      this.#engine.replica.pager.packSome(PAGES_PER_COMPACTION);
+    }
   }
 
   close(): void {

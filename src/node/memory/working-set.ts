@@ -1,6 +1,5 @@
 /** Decides how much memory the unpacked elements and fields of a node's stores may take (store/paging/pager.ts). */
 import type { Engine } from '../../store/engine.js';
-import { sumOver } from './budgets.js';
 import type { MemorySource } from './process-memory.js';
 
 const INTERVAL_MS = 100;
@@ -11,6 +10,11 @@ const GRANTED_SHARE = 0.04;
 /** A restart or a full frame needs about this much for each cell until it is merged, which packing does not reduce. */
 const STAGING_BYTES = 16;
 
+/** Memory that writes must leave free, so that the store can be loaded again. */
+export function reservedBytes({ replica }: Engine): number {
+  return STAGING_BYTES * replica.pager.packedCells;
+}
+
 export class WorkingSet {
   readonly #engines: ReadonlySet<Engine>;
   readonly #source: MemorySource;
@@ -19,11 +23,6 @@ export class WorkingSet {
   constructor(engines: ReadonlySet<Engine>, source: MemorySource) {
     this.#engines = engines;
     this.#source = source;
-  }
-
-  /** Memory that writes must leave free, so that the node can load its data again. */
-  get reservedBytes(): number {
-    return STAGING_BYTES * sumOver(this.#engines, ({ replica }) => replica.pager.packedCells);
   }
 
   /** Must be called between commands. */

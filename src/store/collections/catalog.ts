@@ -678,6 +678,7 @@ export class Catalog {
       const cell = this.#changedCells.next();
       if (cell === undefined) return false;
       if (done % CELLS_PER_PREFETCH === 0) this.#prefetch(this.#changedCells.peek(CELLS_PER_PREFETCH));
+      cells.records.packIfDue();
       const parent = cells.parent(cell);
       if (parent !== lastParent) {
         // Check the memory within the loop: the budget may be infinite, and each array element can enlarge an index.

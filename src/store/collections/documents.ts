@@ -95,6 +95,7 @@ export class Documents {
   /** Whether readers see the document: it exists, has not expired, and its name does not belong to another type. */
   isShown(document: number): boolean {
     const { cells } = this.#access.replica;
+    cells.records.packIfDue();
     const flags = cells.flags(document);
     if ((flags & LIVE) === 0) return false;
     // The fast path: no merge is pending, the key has not expired, and no other type uses its name.
@@ -122,6 +123,7 @@ export class Documents {
     const cached = this.#cache.get(document);
     if (cached !== undefined) return cached.doc;
     const { cells, changes, containers, slots } = this.#access.replica;
+    cells.records.packIfDue();
     const names: string[] = [];
     const values: Value[] = [];
     let bytes = 0;

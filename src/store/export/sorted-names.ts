@@ -59,6 +59,7 @@ export function* sortedNames({ cells, containers }: Replica, container: number):
 function* sortedLiveCells(cells: Cells, unsorted: CellNumbers): Steps<Int32Array> {
   const named: { readonly cell: number; readonly name: string }[] = [];
   yield* forEachInSteps(unsorted, (cell) => {
+    cells.records.packIfDue();
     if (cells.hasFlag(cell, LIVE)) named.push({ cell, name: cells.name(cell) });
   });
   yield* sortInSteps(named, (a, b) => compareUtf16(a.name, b.name));
@@ -70,6 +71,7 @@ function advanceAndEnqueue(cells: Cells, run: Run, runs: Run[]): void {
   run.at++;
   const cell = run.cells[run.at];
   if (cell === undefined) return;
+  cells.records.packIfDue();
   run.name = cells.name(cell);
   // Binary search in `runs`, which is sorted by descending name.
   let [low, high] = [0, runs.length];

@@ -251,6 +251,7 @@ export class StagingArea {
       const entry = this.#entryOf(cell);
       if (entry === UNLISTED) budget -= UNLISTED_COST;
       else {
+        this.#replica.cells.records.packIfDue();
         if (isUnmerged(entry)) this.#discardState(cell, entry);
         visit(cell);
         budget--;

@@ -191,7 +191,10 @@ export class Presence extends ContainerHandle {
     // `visibilityVersion` rises when a node goes down or returns, which hides or shows its members without any write.
     // If that has happened since the index was updated, reindex all members.
     if (indexedAt !== visibilityVersion) {
-      for (const cell of replica.containers.children(keyCell)) replica.reindex(cell);
+      for (const cell of replica.containers.children(keyCell)) {
+        replica.cells.records.packIfDue();
+        replica.reindex(cell);
+      }
       replica.presenceSeenAt.set(keyCell, visibilityVersion);
     }
     return this.sortedIndex();

@@ -14,12 +14,14 @@ import type { Slots } from '../../crdt/slots.js';
 import { type Cells, CHILD, META } from '../cells.js';
 import { PackedPages } from './packed-pages.js';
 import { PAGE_BITS, PAGE_CELLS } from './page-table.js';
+import { RECORD_WORDS } from '../../crdt/slot-layout.js';
 
 /** The least budget of a process, and of each of its stores. Half of it is unmapped. */
 const LEAST_PAGES = 1024;
 const LEAST_PAGES_PER_STORE = 64;
 /** The approximate memory of a page that is not packed, with its values. */
 const PAGE_BYTES = 3500;
+const RECORD_BYTES = 4 * RECORD_WORDS;
 /** A page belongs to the working set from this many faults within HEAT_MS on. */
 const HOT = 3;
 const HEAT_MS = 60_000;
@@ -53,6 +55,14 @@ export class Pager {
     return this.packed.count * PAGE_CELLS - this.packed.freeCells;
   }
 
+  /** The average memory of a cell's record, packed or not. */
+  get bytesPerCell(): number {
+    const { packed, packedCells } = this;
+    if (packedCells === 0) return RECORD_BYTES;
+    const savedBytes = Math.max(0, packedCells * RECORD_BYTES - (packed.bytes - packed.freeBytes));
+    return RECORD_BYTES - savedBytes / this.#cells.count;
+  }
+
   /** Up to this number, elements and fields are not worth packing. */
   get leastCells(): number {
     return this.#leastBudget * PAGE_CELLS;
@@ -84,13 +94,16 @@ export class Pager {
    */
   step(now: number, maxBytes: number): void {
     this.#maxBudget = maxBytes / PAGE_BYTES;
+    const backlog = Math.max(0, this.#count - this.#budget);
     const before = this.#steppedAt ?? now;
     this.#steppedAt = now;
     if (Math.floor(now / HEAT_MS) !== Math.floor(before / HEAT_MS)) this.#cool();
     const decayed = Math.min(this.#budget, this.#count + 1) * Math.exp((before - now) / DECAY_MS);
-    this.#budget = Math.max(this.#leastBudget, Math.min(decayed, this.#maxBudget));
+    // The budget falls gradually, so that a step stays short.
+    const lowest = Math.max(this.#leastBudget, decayed - LEAST_PAGES);
+    this.#budget = Math.max(lowest, Math.min(decayed, this.#maxBudget));
     const packedBefore = this.packed.count;
-    this.packSome(this.#leastBudget);
+    this.packSome(2 * (backlog + LEAST_PAGES));
     this.#cells.records.trim();
     // Without writes, nothing else would close the gaps that the packed values have left.
     for (let left = 4 * (this.packed.count - packedBefore); left > 0; left--) {
@@ -119,7 +132,7 @@ export class Pager {
   }
 
   /** @param pages by default so few that a page in use outlasts the safe points of one operation */
-  packSome(pages: number = 2 + this.#leastBudget / LEAST_PAGES_PER_STORE): void {
+  packSome(pages: number = 2 + this.#leastBudget / 16): void {
     const { records } = this.#cells;
     for (let left = pages; left > 0 && this.#count > this.#budget; left--) {
       if (this.#inactive.length > this.#leastBudget / 2) this.#packIfIdle(this.#inactive.shift());

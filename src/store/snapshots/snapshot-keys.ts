@@ -121,6 +121,7 @@ export class SnapshotKeys {
       // Peek instead of popping, because `#noteKey` can pause, and another listing must still find the cell meanwhile.
       // A later iteration pops the cell, once its key is noted.
       const cell = this.#pendingCells.at(-1) as number;
+      cells.records.packIfDue();
       const keyCell = cells.exists(cell) ? this.#present.keyCellOf(cell) : NO_CELL;
       // Dropped cells and the store's internal keys are never listed, so they need no note.
       const isDone = keyCell === NO_CELL || this.#changedKeyCells.has(keyCell) || cells.hasFlag(keyCell, INTERNAL);
@@ -164,6 +165,7 @@ export class SnapshotKeys {
   /** Whether the cell, or one of its descendants, had a value when the snapshot was taken. */
   #wasLive(cell: number): boolean {
     const replica = this.#present;
+    replica.cells.records.packIfDue();
     if (replica.isContainer(cell))
       return replica.containers.children(cell).some((child: number) => this.#wasLive(child));
     const { slots, head } = this.#images.stateOf(cell);

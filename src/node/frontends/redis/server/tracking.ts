@@ -93,7 +93,10 @@ export class Tracking {
     feed.position = replica.changes.seal();
     if (feed.position === from && feed.vanished.size === 0) return;
     const cells = new Set<number>();
-    replica.changes.scan(from, (cell) => cells.add(replica.keyCellOf(cell)));
+    replica.changes.scan(from, (cell) => {
+      replica.cells.records.packIfDue();
+      cells.add(replica.keyCellOf(cell));
+    });
     // A command can merge parts of a large frame, which are not its own writes.
     const author = replica.overlay === undefined ? writer : undefined;
     this.#reportKeys(new Set(Array.from(cells, (cell) => replica.cells.name(cell))), author);
