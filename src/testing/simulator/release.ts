@@ -61,7 +61,13 @@ export function releaseFor(random: Random, older: Release | undefined, lastRun: 
 }
 
 export const CURRENT: Release = {
-  store: (options) => new Engine(options),
+  store(options) {
+    const store = new Engine(options);
+    // A world has too few cells to exceed the usual budget.
+    store.replica.pager.setLeastBudget(1);
+    store.replica.pager.step(0, /* maxBytes */ 0);
+    return store;
+  },
   replicator: (store, options) => new Replicator(store, options),
   journalWriter: (store, options) => new JournalWriter(store.replica, options),
   journalReader: (store) => new JournalReader(store.replica),
