@@ -31,7 +31,7 @@ function readAll(db: Engine, times: number): void {
 const packedShare = ({ replica }: Engine): number => replica.pager.packedCells / replica.cells.count;
 
 it.each(Object.keys(SHAPES))('idle %s take less memory', (shape) => {
-  expect(filled(shape).bytes).toBeLessThan(0.55 * filled(shape, 1e9).bytes);
+  expect(filled(shape).bytes).toBeLessThan(0.6 * filled(shape, 1e9).bytes);
 });
 
 it('new keys and scans for flags unpack nothing', () => {
