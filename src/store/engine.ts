@@ -70,8 +70,6 @@ import { Store } from './store.js';
 import { Numbers } from './numbers.js';
 import type { Span } from '../base/span.js';
 
-/** The size of a cell's record. */
-const CELL_BYTES = 64;
 /** The first character of reserved keys, which applications cannot use. */
 const RESERVED = '\u0000';
 
@@ -660,6 +658,6 @@ export class Engine extends Store {
 
   /** The part of `bytes` that is neither reusable nor taken by ghosts (tombstones), which are dropped soon. */
   get usedBytes(): number {
-    return this.bytes - this.reusableBytes - this.replica.ghosts.count * CELL_BYTES;
+    return this.bytes - this.reusableBytes - this.replica.ghosts.count * this.replica.pager.bytesPerCell;
   }
 }

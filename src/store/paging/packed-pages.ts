@@ -42,7 +42,8 @@ export class PackedPages implements PackedFields {
   /** Page → the address of its block. */
   readonly #blocks = new CellTable();
   readonly #relocate: Relocate = (page, address, move) => {
-    this.#blocks.set(page, move(referenceTo(address, this.#headerWord(page << PAGE_BITS, SIZES) >>> 8)) | 0);
+    const length = (this.#arena.segmentOf(address).words[startOf(address) + SIZES] as number) >>> 8;
+    this.#blocks.set(page, move(referenceTo(address, length)) | 0);
     return true;
   };
 
@@ -99,21 +100,18 @@ export class PackedPages implements PackedFields {
   }
 
   hash(cell: number): number | undefined {
-    const indexed = this.#headerWord(cell, INDEXED);
+    const block = this.#blocks.get(cell >>> PAGE_BITS);
+    const { words } = this.#arena.segmentOf(block);
+    const at = startOf(block);
+    const indexed = words[at + INDEXED] as number;
     const bit = 1 << (cell & PAGE_MASK);
     if ((indexed & bit) === 0) return undefined;
-    return this.#headerWord(cell, METAS + (this.#headerWord(cell, SIZES) & 0xff) + countBits(indexed & (bit - 1)));
+    return words[at + METAS + ((words[at + SIZES] as number) & 0xff) + countBits(indexed & (bit - 1))];
   }
 
   setFeedEntry(cell: number, entry: number): void {
     const block = this.#blocks.get(cell >>> PAGE_BITS);
     this.#arena.segmentOf(block).words[startOf(block) + FEED_ENTRIES + (cell & PAGE_MASK)] = entry;
-  }
-
-  /** A word of the block that has the cell. */
-  #headerWord(cell: number, field: number): number {
-    const block = this.#blocks.get(cell >>> PAGE_BITS);
-    return this.#arena.segmentOf(block).words[startOf(block) + field] as number;
   }
 
   /** Returns the number of words. */

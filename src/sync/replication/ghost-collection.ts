@@ -52,8 +52,6 @@ const MAX_SHARE_OF_MEMORY = 0.65;
 /** While a member is absent, rounds inspect about this many old ghosts per millisecond, or per new ghost. */
 const OLD_PER_MS = 10;
 const OLD_PER_NEW = 8;
-/** The minimum memory that a ghost takes: the record of its cell. */
-const GHOST_BYTES = 64;
 /**
  * After memory has been full of ghosts for this many heartbeats, the node stops waiting for its members (the last case
  * in the header). Only slow members need longer to acknowledge.
@@ -124,9 +122,9 @@ export class GhostCollection {
 
   /** Whether most cells are ghosts, and these also take more memory than the values that a full frame would have. */
   #ghostsOutweighData(): boolean {
-    const { cells, diskBytes, ghosts, slots } = this.#replica;
+    const { cells, diskBytes, ghosts, pager, slots } = this.#replica;
     const valueBytes = slots.arena.bytes - slots.arena.freeBytes + diskBytes;
-    return ghosts.count > cells.count / 2 && ghosts.count * GHOST_BYTES > valueBytes;
+    return ghosts.count > cells.count / 2 && ghosts.count * pager.bytesPerCell > valueBytes;
   }
 
   #beginRound(now: number, needsMemory: boolean): void {
