@@ -487,7 +487,9 @@ export class Replica {
     // Starts to track a presence key when its first member appears (handles/presence.ts).
     if (this.type(cell).dependsOnLiveness === true && !this.presenceSeenAt.has(parent))
       this.presenceSeenAt.set(parent, this.actors.visibilityVersion);
-    return this.reindex(parent);
+    const staysLive =
+      (this.cells.flags(parent) & (LIVE | INTERNAL | EXPIRED)) === LIVE && (isLive || this.containers.live(parent) > 0);
+    return staysLive ? NO_CELL : this.reindex(parent);
   }
 
   #setKeyLive(cell: number, isLive: boolean): void {

@@ -23,8 +23,9 @@ import { checkName, type Elements, liveCellsOfField } from './elements.js';
 import type { Access } from '../access.js';
 import { LARGE_ITEMS } from '../../base/protocol-version.js';
 
-/** A value, or bytes that are stored as a string if they are valid UTF-8. */
-export type Content = Span | Storable;
+/** A value, bytes that are stored as a string if they are valid UTF-8, or a small, valid record of the store's own. */
+type Content = Span | Storable | Tuple;
+type Tuple = (string | number | null)[];
 
 const [MAP, REGISTER, COUNTER] = [map.tag, registers.register.tag, counter.tag];
 /** With its kind and length, such a text is still a small value. */
@@ -32,11 +33,16 @@ const SMALL_TEXT_BYTES = SMALL_VALUE_BYTES - 8;
 const draft = new Writer();
 
 /** Returns 'shared', and changes nothing, if the field has an expiry or a cell of another type. */
-export function setPlainField(fields: Elements, name: Span, content: Content): 'created' | 'replaced' | 'shared' {
+export function setPlainField(
+  fields: Elements,
+  name: Span,
+  content: Content,
+  time: number,
+): 'created' | 'replaced' | 'shared' {
   const admitted = admit(fields, content);
   if (!prepareElement(fields, REGISTER, name)) return 'shared';
   const existed = fields.replica.cells.hasFlag(fields.cell, LIVE);
-  assign(fields, admitted, fields.replica.clock.next());
+  assign(fields, admitted, time);
   return existed ? 'replaced' : 'created';
 }
 
@@ -167,6 +173,7 @@ function isSpan(content: Content): content is Span {
 }
 
 function admit({ access }: Elements, content: Content): Content {
+  if (Array.isArray(content)) return content;
   if (isSpan(content) && content.end - content.start <= SMALL_TEXT_BYTES) return content;
   const value = isSpan(content) ? encodeLongText(content) : content;
   admitValue(access, value);
@@ -193,8 +200,11 @@ function prepareElement(elements: Elements, tag: number, name: Span): boolean {
   }
   const { container } = elements;
   const length = cells.encodePart(name.bytes, name.start, name.end, container);
+  // Fields are usually written in the order of their creation, which is that of their cells.
   const found =
-    elements.tag === MAP ? cells.find(tag, length, container) : replica.findOrCreate(tag, length, container);
+    elements.tag === MAP
+      ? cells.findNear((elements.cell || container) + 1, tag, length, container)
+      : replica.findOrCreate(tag, length, container);
   if (found === NO_CELL ? cells.rival !== NO_CELL : cells.hasFlag(found, CONTESTED)) return false;
   elements.cell = found === NO_CELL ? replica.findOrCreate(tag, length, container) : found;
   return true;
@@ -204,12 +214,12 @@ function assign({ access, cell, replica }: Elements, content: Content, time: num
   const { cells, self, slots } = replica;
   const dot = access.beginChange(cell);
   let head = cells.head(cell);
-  if (isSpan(content)) {
-    draft.uint(time);
-    writeText(draft, content);
-    const { buffer, length } = draft;
+  if (isSpan(content) || Array.isArray(content)) {
     draft.restart();
-    head = registers.assignEncoded(slots, head, self, dot, buffer, 0, length);
+    draft.uint(time);
+    if (isSpan(content)) writeText(draft, content);
+    else draft.any(content);
+    head = registers.assignEncoded(slots, head, self, dot, draft.buffer, 0, draft.length);
   } else head = registers.assign(slots, head, self, dot, time, content);
   if (cells.hasFlag(cell, LIVE)) access.endOverwrite(cell, head, dot);
   else access.endChange(cell, head, dot);

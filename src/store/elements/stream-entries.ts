@@ -3,13 +3,12 @@ import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { toMilliseconds } from '../../base/hlc.js';
 import { compareSpans, decodeSpan, type Span, spanOf } from '../../base/span.js';
-import { EncodedValue } from '../../base/encoded-value.js';
-import { Writer } from '../../base/bytes.js';
 import type { Storable } from '../../base/value.js';
 import * as registers from '../../crdt/register.js';
 import { FIRST_ID, idOfSortKey, laterOf, newSortKey, sortKeyOf } from '../../crdt/stream-id.js';
 import { putItem, removeRange } from './element-writes.js';
 import type { Elements } from './elements.js';
+import { type Cells, LIVE } from '../cells.js';
 
 /** Begins the names of all cells that are not entries. On its own, it is the name of the trace. */
 export const METADATA_PREFIX = '~';
@@ -28,16 +27,23 @@ export interface Trace {
 type StoredTrace = readonly [last: string, deleted: string, removed: number];
 
 const NOTHING_REMOVED: Trace = { last: FIRST_ID, deleted: FIRST_ID, removed: 0 };
-const draft = new Writer();
 /** The last conversion of a trace's identifier, which many additions repeat. */
 let traced = { id: FIRST_ID, sortKey: spanOf(sortKeyOf(FIRST_ID)) };
 
-export function entryCountOf({ order, replica }: Elements): number {
+export function entryCountOf({ container, order, replica: { cells } }: Elements): number {
   if (order === undefined) return 0;
-  // Without groups, only the trace follows the entries.
-  for (let count = order.size; count > 0 && count > order.size - 2; count--)
-    if ((replica.cells.keyWord(order.cursorAt(count - 1).cell, 1) & 0xff) !== METADATA.bytes[0]) return count;
-  return order.countNamesBefore(METADATA.bytes, /* orEqual */ false);
+  // The landmark is the first cell after the entries, which rarely changes.
+  const { landmark } = order;
+  const isMarked = cells.hasFlag(landmark, LIVE) && cells.parent(landmark) === container && !isEntry(cells, landmark);
+  const guess = isMarked ? (order.rank(landmark) as number) : order.size;
+  if (guess === 0 || isEntry(cells, order.cursorAt(guess - 1).cell)) return guess;
+  const count = order.countNamesBefore(METADATA.bytes, /* orEqual */ false);
+  order.landmark = order.cursorAt(count).cell;
+  return count;
+}
+
+function isEntry(cells: Cells, cell: number): boolean {
+  return (cells.keyWord(cell, 1) & 0xff) < (METADATA.bytes[0] as number);
 }
 
 /** Number of entries before a valid identifier. With `orEqual`, that entry counts too. */
@@ -67,9 +73,7 @@ function mergeTraces(a: Trace, b: Trace): Trace {
 
 /** Bypasses the memory check, because removing entries must work on a full node. */
 export function writeTrace(stream: Elements, { last, deleted, removed }: Trace): void {
-  draft.any([last, deleted, removed]);
-  const value = new EncodedValue(draft.take());
-  stream.access.guard.withoutMemoryCheck(() => putItem(stream, METADATA, value));
+  stream.access.guard.withoutMemoryCheck(() => putItem(stream, METADATA, [last, deleted, removed]));
 }
 
 /** The largest identifier that the stream has had; `0-0` if it is new. */

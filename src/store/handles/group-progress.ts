@@ -3,7 +3,6 @@
  * written concurrently.
  */
 import type { ActorTable } from '../../base/actor.js';
-import { type Storable, toStorable } from '../../base/value.js';
 import { isAfter, laterOf } from '../../crdt/stream-id.js';
 import { type LogCursor, readCursor } from '../tokens/log-cursor.js';
 
@@ -39,6 +38,7 @@ export type StoredProgress = readonly [
 
 /** Merges the records of the latest creation or move of a group, and ignores others. Undefined without records. */
 export function progressOf(records: readonly StoredProgress[], key: string, actors: ActorTable): Progress | undefined {
+  if (records.length === 1) return fromRecord(records[0] as StoredProgress, key, actors);
   const sorted = records.toSorted(latestMoveFirst);
   const [latest] = sorted;
   if (latest === undefined) return undefined;
@@ -53,10 +53,14 @@ function fromRecord(record: StoredProgress, key: string, actors: ActorTable): Pr
   return { since, movedAt: movedAt ?? since, start, last, read: read ?? undefined, delivered };
 }
 
-export function toRecord({ since, movedAt, start, last, read }: Omit<Progress, 'delivered'>, cursor: string): Storable {
+export function toRecord(
+  { since, movedAt, start, read }: Omit<Progress, 'delivered' | 'last'>,
+  last: string,
+  cursor: string,
+): (string | number | null)[] {
   const record = [since, start, last, read ?? null, cursor];
   if (movedAt !== since) record.push(movedAt);
-  return toStorable(record);
+  return record;
 }
 
 /** Sorts by `since` (index 0), descending. `movedAt` (index 5) breaks ties between concurrent moves. */

@@ -20,14 +20,15 @@ import type { LazyValue, Value } from '../../base/value.js';
 import { REMOVED } from '../../crdt/observed-remove.js';
 import * as registers from '../../crdt/register.js';
 import { isActorKind, NO_SLOT, type Slots } from '../../crdt/slots.js';
-import { idOfSortKey, isId, sortKeyOf } from '../../crdt/stream-id.js';
+import { isId, sortKeyOf, idBytesOf } from '../../crdt/stream-id.js';
 import { stream } from '../../crdt/stream.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import type { Bookmark } from '../indexes/order-tree.js';
 import { OrderedValues } from './ordered-values.js';
-import { entryCountOf, largestIdOf, type Trace, traceOf, writeTrace } from '../elements/stream-entries.js';
+import { entryCountOf, largestIdOf, type Trace, traceOf, writeTrace, rankOfId } from '../elements/stream-entries.js';
+import { compareSpans, decodeSpan, spanOf } from '../../base/span.js';
 
 /** Larger than every byte of UTF-8. A prefix followed by this byte sorts after all names with that prefix. */
 const AFTER_ALL_BYTES = 0xff;
@@ -109,30 +110,36 @@ export abstract class StreamCells extends OrderedValues {
    * caller must move the bookmark to the returned `rank`.
    * @param bookmark the rank up to which the reader has examined the entries. When a late entry is inserted before that
    *   rank, the index moves the bookmark back to the entry (indexes/order-tree.ts)
+   * @param staysEncoded whether even small values are returned encoded
    */
   protected nextEntries(
     bookmark: Bookmark,
     { start, covered }: Received,
     limit: number,
     reserve?: ReserveRoom,
+    staysEncoded = false,
   ): NextEntries {
     const { cells, slots } = this.access.replica;
     const end = this.entryCount;
     const entries: StreamEntry<LazyValue>[] = [];
-    let rank = Math.max(bookmark.rank, this.countBefore(sortKeyOf(start), /* orEqual */ true));
     const { elements } = this;
+    let { rank } = bookmark;
+    // Only a new or rewound bookmark can lie before the start.
+    if (elements.selectRange(rank, end) > 0 && compareSpans(elements.next().name, spanOf(sortKeyOf(start))) <= 0)
+      rank = rankOfId(elements, start, /* orEqual */ true);
     let left = elements.selectRange(rank, Math.min(end, rank + ITEMS_PER_STEP));
     for (; left > 0 && entries.length < limit; left--) {
       const { cell } = elements.next();
       rank++;
       const head = cells.head(cell);
       if (!isNewEntry(slots, head, covered)) continue;
-      const value = this.valueIn(cell) as LazyValue;
+      const value = staysEncoded ? elements.copyOfValue() : (this.valueIn(cell) as LazyValue);
       // If the reader has no room, stop before this entry, so that the next read examines it again.
       if (reserve !== undefined && !reserve(value)) return { entries, rank: rank - 1, isAtEnd: true };
       // Marks the entry as received.
-      for (const slot of writesIn(slots, head)) covered.raise(slots.actor(slot), slots.dot(slot));
-      entries.push({ id: idOfSortKey(cells.name(cell)), value });
+      for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+        if (isWrite(slots, slot)) covered.raise(slots.actor(slot), slots.dot(slot));
+      entries.push({ id: decodeSpan(idBytesOf(elements.name)), value });
     }
     return { entries, rank, isAtEnd: rank >= end };
   }
@@ -169,17 +176,16 @@ export function checkId(id: string): string {
 
 /** Whether an entry has a write that a reader has not received. */
 export function isNewEntry(slots: Slots, head: number, covered: VersionVector): boolean {
-  return writesIn(slots, head).some((slot) => slots.dot(slot) > covered.get(slots.actor(slot)));
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (isWrite(slots, slot) && slots.dot(slot) > covered.get(slots.actor(slot))) return true;
+  return false;
 }
 
 /**
- * The slots of an entry that hold a value, one per writer. Skips the slot of a removal, which a live entry can have if
+ * Whether a slot of an entry holds a value. False for the slot of a removal, which a live entry can have if
  * two regions have used the same identifier. Adding the dot of that removal to `covered` would also cover earlier
  * entries of the same actor, which the reader may not have received.
  */
-function writesIn(slots: Slots, head: number): number[] {
-  const writes: number[] = [];
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
-    if (isActorKind(slots.actor(slot)) && slots.value(slot) !== REMOVED) writes.push(slot);
-  return writes;
+function isWrite(slots: Slots, slot: number): boolean {
+  return isActorKind(slots.actor(slot)) && slots.value(slot) !== REMOVED;
 }

@@ -37,6 +37,9 @@ import type { Bookmark } from '../indexes/order-tree.js';
 import { writeCursor } from '../tokens/log-cursor.js';
 import { type Progress, progressOf, type StoredProgress, toRecord } from './group-progress.js';
 import { checkId, isNewEntry, type ReserveRoom, StreamCells, type StreamEntry } from './stream-cells.js';
+import { putItem } from '../elements/element-writes.js';
+import { spanOf } from '../../base/span.js';
+import { SMALL_ELEMENT_BYTES } from '../../base/limits.js';
 
 /** An entry that was delivered and not acknowledged. */
 export interface PendingEntry {
@@ -93,17 +96,14 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const start = checkId(id);
     if (read !== undefined) checkWhole('read', read, 0);
     const since = Math.max(time, ...this.#records().map(([previousSince]) => previousSince + 1));
-    this.writeValue(
-      this.#groupCellName(),
-      toRecord({ since, movedAt: time, start, last: start, read }, EMPTY_CURSOR),
-      time,
-    );
+    const record = toRecord({ since, movedAt: time, start, read }, start, EMPTY_CURSOR);
+    putItem(this.elements, spanOf(this.#groupCellName()), record, time);
   }
 
   /** Whether the group exists. */
   exists(options?: NoOptions): boolean {
     refuseOptions(options);
-    return this.valuesOf(this.#groupCellName()).length > 0;
+    return this.isLive(this.elementCell(this.#groupCellName()));
   }
 
   /** Number of pending entries. */
@@ -149,12 +149,19 @@ export class StreamGroup<T = unknown> extends StreamCells {
     limit: number,
     needsAck = true,
     reserve?: ReserveRoom,
+    staysEncoded = false,
   ): Steps<StreamEntry<LazyValue>[]> {
     const entries: StreamEntry<LazyValue>[] = [];
     checkWhole('limit', limit, 0);
     try {
       while (entries.length < limit) {
-        const { batch, isAtEnd } = this.#deliverBatch(consumer, limit - entries.length, needsAck, reserve);
+        const { batch, isAtEnd } = this.#deliverBatch(
+          consumer,
+          limit - entries.length,
+          needsAck,
+          reserve,
+          staysEncoded,
+        );
         entries.push(...batch);
         if (isAtEnd || entries.length === limit) break;
         yield;
@@ -229,7 +236,8 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const name = this.#pendingCellName(id);
     checkElement(consumer, CONSUMER_LABEL);
     checkFinite('deliveredAt', deliveredAt);
-    this.writeValue(name, toStorable([consumer, deliveredAt, checkWhole('deliveries', deliveries, 0)]));
+    const record = [consumer, deliveredAt, checkWhole('deliveries', deliveries, 0)];
+    putItem(this.elements, spanOf(name), consumer.length > SMALL_ELEMENT_BYTES ? toStorable(record) : record);
   }
 
   /** The consumers, by name. */
@@ -272,7 +280,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const cellName = this.#consumerCellName(name);
     checkFinite('seenAt', seenAt);
     if (activeAt !== undefined) checkFinite('activeAt', activeAt);
-    this.writeValue(cellName, toStorable([seenAt, activeAt ?? null]));
+    putItem(this.elements, spanOf(cellName), [seenAt, activeAt ?? null]);
   }
 
   /** Removes a consumer and its pending entries. Returns the number of these entries. */
@@ -383,6 +391,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     limit: number,
     needsAck: boolean,
     reserve: ReserveRoom | undefined,
+    staysEncoded: boolean,
   ): { readonly batch: readonly StreamEntry<LazyValue>[]; readonly isAtEnd: boolean } {
     const progress = this.#requireProgress();
     const { movedAt, start, delivered } = progress;
@@ -391,7 +400,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     if (bookmark === undefined) return { batch: [], isAtEnd: true };
     // `nextEntries` raises `delivered.covered` in place, so the cursor that is written below includes the new entries.
     const received = { start, covered: delivered.covered };
-    const { entries: batch, rank, isAtEnd } = this.nextEntries(bookmark, received, limit, reserve);
+    const { entries: batch, rank, isAtEnd } = this.nextEntries(bookmark, received, limit, reserve, staysEncoded);
     const newest = batch.at(-1);
     if (newest !== undefined) {
       const deliveredAt = clock.wall;
@@ -402,7 +411,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
         // The progress is written last. If an earlier write fails, the entries are delivered again.
         if (needsAck) for (const { id } of batch) this.assign(id, consumer, deliveredAt);
         this.setConsumer(consumer, deliveredAt, deliveredAt);
-        this.writeValue(this.#groupCellName(), toRecord({ ...progress, last }, cursor));
+        putItem(this.elements, spanOf(this.#groupCellName()), toRecord(progress, last, cursor));
       });
     }
     // A rollback restores the progress, but not the bookmark, which is not in a cell. So rewind the bookmark

@@ -27,7 +27,7 @@ export class StreamReader extends StreamCells {
   }
 
   /** Up to `limit` entries that the reader has not received, in the order of their identifiers. */
-  *readInSteps(limit: number): Steps<StreamEntry<LazyValue>[]> {
+  *readInSteps(limit: number, staysEncoded = false): Steps<StreamEntry<LazyValue>[]> {
     const entries: StreamEntry<LazyValue>[] = [];
     for (let isAtEnd = false; !isAtEnd && entries.length < limit;) {
       // An empty stream has no index.
@@ -35,11 +35,17 @@ export class StreamReader extends StreamCells {
       if (bookmark === undefined) break;
       // Limit the bytes per step: once the callback returns false, `nextEntries` stops before that entry.
       const step = { bytes: 0, isFull: false };
-      const next = this.nextEntries(bookmark, this.#received, limit - entries.length, (value) => {
-        step.isFull = step.bytes >= SMALL_VALUE_BYTES;
-        if (!step.isFull) step.bytes += listedBytesOf(value);
-        return !step.isFull;
-      });
+      const next = this.nextEntries(
+        bookmark,
+        this.#received,
+        limit - entries.length,
+        (value) => {
+          step.isFull = step.bytes >= SMALL_VALUE_BYTES;
+          if (!step.isFull) step.bytes += listedBytesOf(value);
+          return !step.isFull;
+        },
+        staysEncoded,
+      );
       // The node measures the memory of a command by this counter.
       this.access.replica.moment.hold(step.bytes);
       bookmark.rank = next.rank;

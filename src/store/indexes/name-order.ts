@@ -14,20 +14,23 @@ import { PARENT_BYTES } from '../name-buffer.js';
 
 /** Negative if the name of `a` comes first. */
 export function compareNames(cells: Cells, a: number, b: number): number {
-  const [lengthA, lengthB] = [cells.keyLength(a), cells.keyLength(b)];
+  const lengthA = cells.keyLength(a);
+  const lengthB = cells.keyLength(b);
   const commonWords = (Math.min(lengthA, lengthB) + 3) >>> 2;
   // The stored name of a child (an element or field) begins with a word for its parent. Skip that word, because both
   // cells have the same parent.
   const isChild = cells.isChild(a);
   const firstWord = isChild ? 1 : 0;
   for (let i = firstWord; i < commonWords; i++) {
-    const [wordA, wordB] = [cells.keyWord(a, i), cells.keyWord(b, i)];
+    const wordA = cells.keyWord(a, i);
+    const wordB = cells.keyWord(b, i);
     if (wordA === wordB) continue;
     // Find the first byte that differs. `x & -x` isolates the lowest set bit, and `& ~7` rounds down to a whole byte.
     const differentBits = wordA ^ wordB;
     const lowestBit = 31 - Math.clz32(differentBits & -differentBits);
     const startOfByte = lowestBit & ~7;
-    const [byteA, byteB] = [(wordA >>> startOfByte) & 0xff, (wordB >>> startOfByte) & 0xff];
+    const byteA = (wordA >>> startOfByte) & 0xff;
+    const byteB = (wordB >>> startOfByte) & 0xff;
     // Escapes matter only for non-ASCII bytes in the members of a sorted set.
     const isAscii = (byteA | byteB) < 0x80;
     if (isAscii || !isChild || cells.tag(a) !== sorted.tag) return byteA - byteB;

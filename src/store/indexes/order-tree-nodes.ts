@@ -191,9 +191,15 @@ export class OrderTreeNodes {
   /** Number of members in the subtree of a node. */
   total(node: number): number {
     const size = this.size(node);
-    if (!this.isInner(node)) return size;
+    return this.isInner(node) ? this.countIn(node, 0, size) : size;
+  }
+
+  /** Number of members below the children [from, to). */
+  countIn(inner: number, from: number, to: number): number {
+    const words = this.words(inner);
+    const counts = countsAt(inner);
     let sum = 0;
-    for (let i = 0; i < size; i++) sum += this.count(node, i);
+    for (let i = from; i < to; i++) sum = (sum + (words[counts + i] as number)) | 0;
     return sum;
   }
 

@@ -63,6 +63,11 @@ export class OrderTree {
    * own cell, which is a member of this tree, and `setScore` deletes the bookmark when that member is removed.
    */
   #bookmarks: Map<unknown, Bookmark> | undefined;
+  /** Free for the owner of the tree: a member that saves it a search. The tree does not keep it valid. */
+  landmark = 0;
+  /** The place of the last insertion, beside which lists and streams usually continue. Reset when a node is freed. */
+  #fingerLeaf = NO_NODE;
+  #fingerAt = 0;
   #root = NO_NODE;
   /** Number of levels above the leaves. */
   #height = 0;
@@ -125,6 +130,7 @@ export class OrderTree {
       this.#removeAt(leaf, nodes.positionOf(leaf, cell));
       return;
     }
+    if (leaf === NO_NODE && this.#height > 0 && this.#insertAtFinger(cell, score)) return;
     if (this.#root === NO_NODE) this.#root = nodes.newLeaf();
     const target = this.#leafFor(score, cell);
     if (leaf === NO_NODE) this.#insert(target, cell, score);
@@ -161,10 +167,12 @@ export class OrderTree {
 
   /** Number of names before this one, if all members have the same score. `orEqual` also counts the name itself. */
   countNamesBefore(name: Uint8Array, orEqual: boolean): number {
-    return this.#countWhile((node, i) => {
+    const isBefore = (node: number, i: number): boolean => {
       const order = compareNameWith(this.#cells as Cells, this.#firstMember(node, i), name);
       return order < 0 || (orEqual && order === 0);
-    });
+    };
+    // Many searches are for the start, and each probe may unpack a page.
+    return this.size > 0 && isBefore(this.#root, 0) ? this.#countWhile(isBefore) : 0;
   }
 
   /**
@@ -285,9 +293,45 @@ export class OrderTree {
       this.#insert(this.#leafFor(score, cell), cell, score);
       return;
     }
+    this.#insertAt(leaf, at, cell, score);
+  }
+
+  /** Returns false unless the member belongs directly before or after the finger, and that leaf has room. */
+  #insertAtFinger(cell: number, score: number): boolean {
+    const nodes = this.#nodes;
+    const leaf = this.#fingerLeaf;
+    const finger = this.#fingerAt;
+    const size = leaf === NO_NODE ? 0 : nodes.size(leaf);
+    if (finger >= size || size === LEAF_CAPACITY) return false;
+    const isAfter = this.#precedes(leaf, finger, cell, score);
+    const other = isAfter ? finger + 1 : finger - 1;
+    const fits =
+      other >= 0 && other < size
+        ? this.#precedes(leaf, other, cell, score) !== isAfter
+        : this.#isOutermost(leaf, isAfter);
+    if (fits) this.#insertAt(leaf, isAfter ? other : finger, cell, score);
+    return fits;
+  }
+
+  #precedes(leaf: number, i: number, cell: number, score: number): boolean {
+    const other = this.#nodes.score(leaf, i);
+    return other < score || (other === score && this.#isTieAtOrBefore(leaf, i, cell));
+  }
+
+  #isOutermost(leaf: number, isLast: boolean): boolean {
+    const nodes = this.#nodes;
+    for (let node = leaf; node !== this.#root; node = nodes.parent(node))
+      if (nodes.indexInParent(node) !== (isLast ? nodes.size(nodes.parent(node)) - 1 : 0)) return false;
+    return true;
+  }
+
+  #insertAt(leaf: number, at: number, cell: number, score: number): void {
+    const nodes = this.#nodes;
+    this.#fingerLeaf = this.#height > 0 ? leaf : NO_NODE;
+    this.#fingerAt = at;
     nodes.insert(leaf, at, score, cell);
     nodes.setLeaf(cell, leaf);
-    if (at === 0) this.#updateFirstScore(leaf);
+    if (at === 0 && (nodes.size(leaf) === 1 || nodes.score(leaf, 1) !== score)) this.#updateFirstScore(leaf);
     this.#addToCounts(leaf, 1);
   }
 
@@ -373,9 +417,11 @@ export class OrderTree {
 
   /** Number of members in the subtrees of the first `at` children of an inner node. */
   #membersBefore(node: number, at: number): number {
-    let sum = 0;
-    for (let i = 0; i < at; i++) sum += this.#nodes.count(node, i);
-    return sum;
+    const nodes = this.#nodes;
+    const size = nodes.size(node);
+    if (at <= size / 2) return nodes.countIn(node, 0, at);
+    const total = node === this.#root ? this.size : nodes.count(nodes.parent(node), nodes.indexInParent(node));
+    return total - nodes.countIn(node, at, size);
   }
 
   /** Propagates a new first score to the parents. */
@@ -405,7 +451,7 @@ export class OrderTree {
   }
 
   /**
-   * Splits a full node in half. If the next entry belongs at the end, only an eighth moves to the new node.
+   * Splits a full node in half. If the next entry belongs at either end, that side gets only an eighth.
    * @param at the position at which the next entry will be inserted
    */
   #split(node: number, at: number): void {
@@ -420,7 +466,7 @@ export class OrderTree {
     const size = nodes.size(node);
     // `newLeaf(node)` doubles the capacity of `node` only up to LEAF_CAPACITY, so the sibling has the same capacity.
     const sibling = nodes.isInner(node) ? nodes.newInner() : nodes.newLeaf(node);
-    const keptEntries = at === size ? size - size / 8 : size / 2;
+    const keptEntries = at >= size - 1 ? size - size / 8 : at <= 1 ? size / 8 : size / 2;
     nodes.moveEntries(node, keptEntries, sibling);
     const parent = nodes.parent(node);
     nodes.addCount(parent, nodes.indexInParent(node), -nodes.total(sibling));
@@ -458,6 +504,7 @@ export class OrderTree {
     if (emptied === NO_NODE) return;
     const at = nodes.indexInParent(emptied);
     nodes.remove(parent, at);
+    this.#fingerLeaf = NO_NODE;
     nodes.free(emptied);
     if (at === 0 && nodes.size(parent) > 0) this.#updateFirstScore(parent);
     this.#mergeIfSparse(parent);

@@ -16,6 +16,7 @@ import { hashBytes } from '../indexes/key-index.js';
 
 const VERSION = 1;
 const CHECK_BYTES = 4;
+const draft = new Writer();
 /** The smallest encoded sizes. `Reader.count` uses them to reject a count that the remaining bytes cannot hold. */
 const MIN_NODE_BYTES = 3;
 const MIN_INCARNATION_BYTES = 2;
@@ -28,28 +29,34 @@ export interface TokenDot {
 }
 
 export function writeDots(dots: readonly TokenDot[], seed: number): string {
-  const nodes = new Map<string, TokenDot[]>();
-  for (const dot of dots) {
-    const incarnations = nodes.get(dot.node);
-    if (incarnations === undefined) nodes.set(dot.node, [dot]);
-    else incarnations.push(dot);
+  const sorted = dots.length < 2 ? dots : dots.toSorted(byNodeAndIncarnation);
+  const nodes: TokenDot[][] = [];
+  for (const dot of sorted) {
+    const last = nodes.at(-1);
+    if (last?.[0]?.node === dot.node) last.push(dot);
+    else nodes.push([dot]);
   }
-  const w = new Writer();
+  const w = draft;
+  w.restart();
   w.byte(VERSION);
-  w.uint(nodes.size);
-  for (const [node, incarnations] of [...nodes].sort(([a], [b]) => (a < b ? -1 : 1))) {
-    w.string(node);
+  w.uint(nodes.length);
+  for (const incarnations of nodes) {
+    w.string((incarnations[0] as TokenDot).node);
     w.uint(incarnations.length);
-    for (const { incarnation, n } of incarnations.sort((a, b) => a.incarnation - b.incarnation)) {
+    for (const { incarnation, n } of incarnations) {
       w.uint(incarnation);
       w.uint(n);
     }
   }
-  // Append the checksum of the bytes so far, lowest byte first. `finish` does not reset the writer.
-  const body = w.finish();
-  const check = hashBytes(body, 0, body.length, seed);
+  // Append the checksum of the bytes so far, lowest byte first.
+  const check = hashBytes(w.buffer, 0, w.length, seed);
   for (let shift = 0; shift < 32; shift += 8) w.byte((check >>> shift) & 0xff);
-  return toBase64url(w.finish());
+  return toBase64url(w.take());
+}
+
+function byNodeAndIncarnation(a: TokenDot, b: TokenDot): number {
+  if (a.node === b.node) return a.incarnation - b.incarnation;
+  return a.node < b.node ? -1 : 1;
 }
 
 /** Returns undefined for text that `writeDots` did not create with this seed. */
@@ -57,7 +64,8 @@ export function readDots(text: unknown, seed: number): TokenDot[] | undefined {
   if (typeof text !== 'string' || text.length > MAX_TOKEN_CHARACTERS) return undefined;
   const bytes = fromBase64url(text);
   if (bytes === undefined) return undefined;
-  const body = bytes.subarray(0, -CHECK_BYTES);
+  // A view would move the short array out of V8's heap, which is slower than a copy.
+  const body = bytes.slice(0, -CHECK_BYTES);
   const check = hashBytes(body, 0, body.length, seed);
   for (let i = 0; i < CHECK_BYTES; i++) if (bytes[body.length + i] !== ((check >>> (i * 8)) & 0xff)) return undefined;
   try {

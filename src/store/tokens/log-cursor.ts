@@ -19,7 +19,7 @@
  * Cost: about 20 characters per node that ever wrote to the log.
  */
 import type { ActorTable } from '../../base/actor.js';
-import { utf8 } from '../../base/text.js';
+import { temporaryUtf8 } from '../../base/text.js';
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { lastDotOf } from '../../base/issuers.js';
@@ -88,6 +88,6 @@ export function writeCursor({ covered, foreign, knownLoss }: LogCursor, key: str
 
 /** The seed for the checksum of a cursor. It depends on the key, so that other logs reject the cursor. */
 function seedOf(key: string): number {
-  const name = utf8(key);
+  const name = temporaryUtf8(key);
   return hashBytes(name, 0, name.length, SEED);
 }

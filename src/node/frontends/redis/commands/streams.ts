@@ -254,7 +254,7 @@ function readStreams(
     if (store.type(key) !== 'stream') continue;
     const start = starts[i] as string;
     const reader = streamReaders.open(store.stream(key), start);
-    const entries = finish(reader.readInSteps(limit));
+    const entries = finish(reader.readInSteps(limit, /* staysEncoded */ true));
     const noteSent = (): void => streamReaders.noteSent(reader, entries.at(-1)?.id ?? start);
     if (entries.length > 0) found.push({ key, entries, noteSent });
     else noteSent();

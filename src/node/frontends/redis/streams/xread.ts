@@ -60,10 +60,10 @@ function keysAndIdsIn(request: Request, from: number, newEntriesSign: string): P
   }
   checkKeyCount('this command', keyCount);
   const firstId = from + keyCount;
-  const ids = Array.from({ length: keyCount }, (_, i) => request.text(firstId + i));
   const keys = request.keys(from, firstId);
+  const ids = keys.map((_, i) => request.text(firstId + i));
   checkOpenedKeys(keys);
-  if (keys.length - new Set(keys).size > MAX_REPEATED_KEYS)
+  if (keys.length > MAX_REPEATED_KEYS && keys.length - new Set(keys).size > MAX_REPEATED_KEYS)
     throw new RedisError(`ERR the request names streams more than ${MAX_REPEATED_KEYS} times again; name each once`);
   return { keys, ids };
 }

@@ -37,7 +37,7 @@ export function xreadgroup(context: Context, request: Request): void | Blocked {
   const [group, consumer] = [request.name(2), request.name(3)];
   const firstOption = 4;
   const options = readOptions(request, firstOption, UNDELIVERED);
-  const { keys, timeoutMs } = options;
+  const { keys, limit, timeoutMs, needsNoAcknowledgement } = options;
   if (options.ids.includes('$')) {
     const remedy =
       'you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages.';
@@ -46,17 +46,19 @@ export function xreadgroup(context: Context, request: Request): void | Blocked {
     );
   }
   const ids = options.ids.map((id) => (id === UNDELIVERED ? id : parseId(id)));
-  const read: GroupRead = { ...options, ids, group, consumer };
-  const groups = keys.map((key) => groupForRead(context, key, group));
+  const read: GroupRead = { keys, limit, timeoutMs, needsNoAcknowledgement, ids, group, consumer };
+  // A missing group must fail before the first delivery.
+  const openGroups = (): StreamGroup[] => keys.map((key) => groupForRead(context, key, group));
+  const groups = openGroups();
   // Fail before delivering anything if earlier replies of a transaction have already used up the size limit.
   context.reply.checkRoom(0);
   // Only a read of new entries can block. A read of pending entries replies at once, even if there are none.
   const canBlock = timeoutMs !== undefined && ids.every((id) => id === UNDELIVERED);
-  if (!canBlock) return readWithoutBlocking(context, read);
+  if (!canBlock) return readWithoutBlocking(context, read, groups);
   for (const each of groups) each.noteConsumer(consumer);
   // `blockOnKeys` ignores deleted keys, but a client must receive NOGROUP if its stream is deleted while it waits. So
   // override two fields of its result: `attempt` reads all keys, and `endsWithKey` wakes the client on a deletion.
-  const attempt = (): boolean => replyIfFound(context, deliverNew(context, read));
+  const attempt = (): boolean => replyIfFound(context, deliverNew(context, read, openGroups()));
   const wait = { type: 'stream', keys, endsWithKey: true } as const;
   return { ...blockOnKeys(context, 'stream', keys, timeoutMs, attempt), attempt, wait };
 }
@@ -73,13 +75,13 @@ function groupForRead(context: Context, key: string, name: string): StreamGroup 
  * Reads each stream of the request. The ID `>` delivers new entries; any other ID repeats the consumer's pending
  * entries after that ID. All checks come before the first delivery, because a delivery cannot be undone.
  */
-function readWithoutBlocking(context: Context, read: GroupRead): void {
+function readWithoutBlocking(context: Context, read: GroupRead, groups: readonly StreamGroup[]): void {
   const { store, reply } = context;
   const { keys, ids, consumer } = read;
   const repeated: Found[] = [];
   for (const [i, key] of keys.entries()) {
     if (ids[i] === UNDELIVERED) continue;
-    const group = groupForRead(context, key, read.group);
+    const group = groups[i] as StreamGroup;
     repeated.push({
       key,
       entries: ownPendingEntries(store.stream(key), group, consumer, ids[i] as string, read.limit),
@@ -94,9 +96,9 @@ function readWithoutBlocking(context: Context, read: GroupRead): void {
     reply.truncate(replyStart);
   }
   store.withCheckedMemory(() => {
-    const delivered = deliverNew(context, read);
+    const delivered = deliverNew(context, read, groups);
     replyFound(context, inRequestOrder(read, repeated, delivered));
-    noteRead(context, read, repeated, delivered);
+    if (delivered.length < keys.length) noteRead(context, read, repeated, delivered);
   });
 }
 
@@ -113,7 +115,7 @@ function inRequestOrder({ keys, ids }: GroupRead, repeated: readonly Found[], de
 }
 
 /** Delivers the new entries of the streams for which the request has `UNDELIVERED`. */
-function deliverNew(context: Context, read: GroupRead): Found[] {
+function deliverNew(context: Context, read: GroupRead, groups: readonly StreamGroup[]): Found[] {
   const found: Found[] = [];
   let room = MAX_DELIVERED_BYTES;
   // Called before each entry is delivered. Returning false stops the delivery.
@@ -122,14 +124,12 @@ function deliverNew(context: Context, read: GroupRead): Found[] {
     room -= entryBytes(toStorable(value));
     return true;
   };
-  // A missing group must fail before the first delivery.
-  const groups = read.keys.map((key) => groupForRead(context, key, read.group));
   context.store.withCheckedMemory(() => {
     for (const [i, key] of read.keys.entries()) {
       if (read.ids[i] !== UNDELIVERED) continue;
       const group = groups[i] as StreamGroup;
       const needsAck = !read.needsNoAcknowledgement;
-      const entries = finish(group.readInSteps(read.consumer, read.limit, needsAck, reserve));
+      const entries = finish(group.readInSteps(read.consumer, read.limit, needsAck, reserve, /* staysEncoded */ true));
       if (entries.length > 0) found.push({ key, entries, isDelivered: true });
     }
   });
