@@ -2,6 +2,7 @@
  * Properties of texts that matter when they are stored or sent: their encoding in UTF-8, its size, and the memory that
  * they keep alive.
  */
+import { IN_PAGE } from './in-page.js';
 // Node.js and browsers both have these classes, but this layer is compiled without the types of either.
 declare const TextEncoder: new () => { encode(text: string): Uint8Array };
 declare const TextDecoder: new (
@@ -41,7 +42,25 @@ export function temporaryUtf8(text: string): Uint8Array {
 
 /** Decodes UTF-8. Throws if the bytes are not valid. */
 export function fromUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length): string {
-  return decodeShort(bytes, start, end) ?? strictText(bytes.subarray(start, end));
+  return (
+    decodeShort(bytes, start, end) ??
+    (IN_PAGE ? undefined : decodeAscii(bytes, start, end)) ??
+    strictText(bytes.subarray(start, end))
+  );
+}
+
+/** Scratch arrays for `decodeAscii`, by length. */
+const CHARACTER_CODES: number[][] = [];
+const MAX_CHARACTER_CODES = 48;
+
+/** For texts such as identifiers, twice as fast as the native decoder. Undefined for longer texts and other characters. */
+function decodeAscii(bytes: Uint8Array, start: number, end: number): string | undefined {
+  const length = end - start;
+  if (length > MAX_CHARACTER_CODES) return undefined;
+  const codes = (CHARACTER_CODES[length] ??= Array.from({ length }, () => 0));
+  let bits = 0;
+  for (let i = 0; i < length; i++) bits |= codes[i] = bytes[start + i] as number;
+  return bits < 128 ? String.fromCharCode.apply(null, codes) : undefined;
 }
 
 /** Like `fromUtf8`, without the shortcut for short texts. */
@@ -80,21 +99,34 @@ export function decodeShort(bytes: Uint8Array, start: number, end: number): stri
 const MIN_NATIVE_BYTES = 200;
 /** The decoder creates a string, which must not strain the heap. */
 const MAX_NATIVE_BYTES = 100_000;
+const SAMPLED_BYTES = 32;
 
 /** Whether the bytes from `start` to `end` are valid UTF-8. */
 export function isUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length): boolean {
-  if (end - start < MIN_NATIVE_BYTES || end - start > MAX_NATIVE_BYTES) {
-    // ASCII needs no decoder: no byte has its highest bit set.
-    let bits = 0;
-    for (let i = start; i < end; i++) bits |= bytes[i] as number;
-    if (bits < 128) return true;
-  }
+  if (end - start < MIN_NATIVE_BYTES || end - start > MAX_NATIVE_BYTES) return beginsAsUtf8(bytes, start, end, end);
+  // The decoder reports binary data by an exception, which takes microseconds. Most of it fails within a few bytes.
+  if (!beginsAsUtf8(bytes, start, start + SAMPLED_BYTES, end)) return false;
   try {
     DECODER.decode(bytes.subarray(start, end));
     return true;
   } catch {
     return false;
   }
+}
+
+/** Whether the characters that begin in [start, limit) are valid, and end by `end`. */
+function beginsAsUtf8(bytes: Uint8Array, start: number, limit: number, end: number): boolean {
+  for (let at = start; at < limit;) {
+    const lead = bytes[at++] as number;
+    if (lead < 0x80) continue;
+    const next = at + (lead < 0xe0 ? 1 : lead < 0xf0 ? 2 : 3);
+    if (lead < 0xc2 || lead > 0xf4 || next > end) return false;
+    // The second byte rules out overlong forms, surrogates, and code points beyond U+10FFFF.
+    const second = bytes[at] as number;
+    if (lead === (second < 0xa0 ? 0xe0 : 0xed) || lead === (second < 0x90 ? 0xf0 : 0xf4)) return false;
+    for (; at < next; at++) if (((bytes[at] as number) & 0xc0) !== 0x80) return false;
+  }
+  return true;
 }
 
 /**

@@ -40,7 +40,6 @@
 import { assert } from '../base/assert.js';
 import type { Writer } from '../base/bytes.js';
 import { lowestBit, withoutLowestBit } from '../base/bits.js';
-import { fromUtf8 } from '../base/text.js';
 import { MAX_CELLS } from '../base/limits.js';
 import { HEADER_WORDS, OFFSET_MASK } from '../crdt/arena-segments.js';
 import { ByteArena, referenceTo } from '../crdt/byte-arena.js';
@@ -76,6 +75,7 @@ import {
 import { beginHash, finishHash, FREE_ENTRY, type HashRange, hashWord, KeyIndex } from './indexes/key-index.js';
 import { LONG_NAME, LongNames } from './long-names.js';
 import { PAGE_BITS, PAGE_MASK, PageTable, type RecordMemory } from './paging/page-table.js';
+import { decodeSpan, type Span, spanOf } from '../base/span.js';
 
 /** No cell has this number: the result of a search that finds none. */
 export const NO_CELL: number = 0;
@@ -111,11 +111,9 @@ export const KEY = 8;
 const INLINE_WORDS = RECORD_WORDS - KEY;
 /** A longer name keeps only INLINE_WORDS - 1 words in the record. The last word then holds the address of its tail. */
 export const TAIL: number = KEY + INLINE_WORDS - 1;
-/**
- * Scratch arrays for `Cells.name`, one for each length of a short name. Building a string from an array of character
- * codes is more than twice as fast as the UTF-8 decoder.
- */
-const CHARACTER_CODES: readonly number[][] = Array.from({ length: 48 }, (_, length) => Array.from({ length }, () => 0));
+/** Scratch memory for `nameSpan`. */
+const NAME_WORDS = new Int32Array(64);
+const NAME_BYTES = new Uint8Array(NAME_WORDS.buffer);
 /** The bit offsets of the length and the tag in META. */
 export const LENGTH_SHIFT = 16;
 const TAG_SHIFT = 8;
@@ -665,21 +663,40 @@ export class Cells {
     w.words(segment, recordAt(address) + KEY + (parentBytes >>> 2), length - parentBytes);
   }
 
-  /** The name as a string, without the parent number. Short ASCII names bypass the UTF-8 decoder. */
-  name(cell: number): string {
-    const firstWord = this.isChild(cell) ? 1 : 0;
-    const length = this.keyLength(cell) - firstWord * PARENT_BYTES;
-    if (length >= CHARACTER_CODES.length) return fromUtf8(this.keyBytes(cell));
-    const codes = CHARACTER_CODES[length] as number[];
-    let bits = 0;
-    for (let i = 0, word = 0; i < length; i++, word >>= 8) {
-      if ((i & 3) === 0) word = this.keyWord(cell, firstWord + (i >>> 2));
-      const byte = word & 0xff;
-      codes[i] = byte;
-      bits |= byte;
+  /** Like `keyBytes`, without creating an array. Valid until the next call of this method or `name`. */
+  nameSpan(cell: number): Span {
+    const address = this.records.addressOf(cell);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(address);
+    const meta = segment[base + META] as number;
+    const length = meta >>> LENGTH_SHIFT;
+    if (length > NAME_BYTES.length) return spanOf(this.keyBytes(cell));
+    const wordCount = wordsOf(length);
+    const inline = inlineWords(wordCount);
+    for (let i = 0; i < inline; i++) NAME_WORDS[i] = segment[base + KEY + i] as number;
+    if (inline < wordCount) {
+      const tail = segment[base + TAIL] as number;
+      const { words } = this.#tails.segmentOf(tail);
+      for (let i = inline, at = firstWordOf(tail); i < wordCount; i++) NAME_WORDS[i] = words[at++] as number;
     }
-    const isAscii = bits < 0x80;
-    return isAscii ? String.fromCharCode.apply(null, codes) : fromUtf8(this.keyBytes(cell));
+    return { bytes: NAME_BYTES, start: (meta & CHILD) === 0 ? 0 : PARENT_BYTES, end: length };
+  }
+
+  /** The name as a string, without the parent number. */
+  name(cell: number): string {
+    return decodeSpan(this.nameSpan(cell));
+  }
+
+  /** The number of equal words at the start of two encoded names. Counts at most `limit`, and only within the records. */
+  equalWords(a: number, b: number, limit: number): number {
+    const addressA = this.records.addressOf(a);
+    const addressB = this.records.addressOf(b);
+    const wordsA = this.#segments[addressA >>> RECORDS_BITS] as Int32Array;
+    const wordsB = this.#segments[addressB >>> RECORDS_BITS] as Int32Array;
+    const end = Math.min(limit, INLINE_WORDS - 1);
+    let i = 0;
+    while (i < end && wordsA[recordAt(addressA) + KEY + i] === wordsB[recordAt(addressB) + KEY + i]) i++;
+    return i;
   }
 
   /** Loads the records of these cells into the CPU cache in one tight loop, so that the cache misses overlap. */

@@ -6,12 +6,12 @@
  *   for (let left = fields.selectAll(); left > 0; left--) use(fields.next().name, fields.text);
  *
  * Keys and names must be valid UTF-8, and keys must not be reserved. A cursor serves one synchronous operation. A write
- * ends its selection, and a span is valid only until any cursor moves.
+ * ends its selection, and a span is valid only until the store is used again.
  */
 import { checkElement } from '../../base/element.js';
 import { MAX_ELEMENT_BYTES } from '../../base/limits.js';
 import { longWork } from '../../base/long-work.js';
-import { decodeSpan, type Span, spanOf, copySpan } from '../../base/span.js';
+import { decodeSpan, type Span, copySpan } from '../../base/span.js';
 import { ITEMS_PER_STEP } from '../../base/steps.js';
 import type { LazyValue } from '../../base/value.js';
 import * as counters from '../../crdt/counter.js';
@@ -21,10 +21,9 @@ import * as registers from '../../crdt/register.js';
 import { set } from '../../crdt/set.js';
 import { score } from '../../crdt/sorted.js';
 import type { Access } from '../access.js';
-import { type Cells, CONTESTED, LIVE, NO_CELL } from '../cells.js';
+import { CONTESTED, LIVE, NO_CELL } from '../cells.js';
 import type { OrderTree } from '../indexes/order-tree.js';
 import type { TreeCursor } from '../indexes/order-tree-cursor.js';
-import { PARENT_BYTES } from '../name-buffer.js';
 import { withHiddenCounter } from '../numbers.js';
 import type { Replica } from '../replica.js';
 import { examineName } from '../same-name.js';
@@ -35,8 +34,6 @@ const [MAP, REGISTER, COUNTER] = [map.tag, registers.register.tag, counters.coun
 const NO_CELLS: readonly number[] = [];
 /** Above this many candidates, at least a quarter of them are live (indexes/containers.ts). */
 const FEW_CANDIDATES = 256;
-const NAME_WORDS = new Int32Array(64);
-const NAME_BYTES = new Uint8Array(NAME_WORDS.buffer);
 
 export class Elements {
   // With `declare`, V8 needs no initializer function, and inlines the construction.
@@ -153,7 +150,7 @@ export class Elements {
   }
 
   get name(): Span {
-    return nameOfElement(this.replica.cells, this.cell);
+    return this.replica.cells.nameSpan(this.cell);
   }
 
   get score(): number {
@@ -206,14 +203,6 @@ export class Elements {
   }
 }
 
-/** Valid until the next call. */
-export function nameOfElement(cells: Cells, cell: number): Span {
-  const length = cells.keyLength(cell) - PARENT_BYTES;
-  if (length > NAME_BYTES.length) return spanOf(cells.keyBytes(cell));
-  for (let i = 0; 4 * i < length; i++) NAME_WORDS[i] = cells.keyWord(cell, i + 1);
-  return { bytes: NAME_BYTES, start: 0, end: length };
-}
-
 /** Errors: KEY_TOO_LONG. */
 export function checkName(name: Span): void {
   if (name.end - name.start > MAX_ELEMENT_BYTES) checkElement(decodeSpan(name));
@@ -223,7 +212,7 @@ export function checkName(name: Span): void {
 export function liveCellsOfField(replica: Replica, cell: number): number[] {
   const { cells } = replica;
   const parent = cells.parent(cell);
-  const { bytes, start, end } = nameOfElement(cells, cell);
+  const { bytes, start, end } = cells.nameSpan(cell);
   return examineName(replica, cells.encodePart(bytes, start, end, parent), parent).live;
 }
 

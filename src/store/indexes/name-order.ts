@@ -17,11 +17,7 @@ export function compareNames(cells: Cells, a: number, b: number): number {
   const lengthA = cells.keyLength(a);
   const lengthB = cells.keyLength(b);
   const commonWords = (Math.min(lengthA, lengthB) + 3) >>> 2;
-  // The stored name of a child (an element or field) begins with a word for its parent. Skip that word, because both
-  // cells have the same parent.
-  const isChild = cells.isChild(a);
-  const firstWord = isChild ? 1 : 0;
-  for (let i = firstWord; i < commonWords; i++) {
+  for (let i = cells.equalWords(a, b, commonWords); i < commonWords; i++) {
     const wordA = cells.keyWord(a, i);
     const wordB = cells.keyWord(b, i);
     if (wordA === wordB) continue;
@@ -33,7 +29,7 @@ export function compareNames(cells: Cells, a: number, b: number): number {
     const byteB = (wordB >>> startOfByte) & 0xff;
     // Escapes matter only for non-ASCII bytes in the members of a sorted set.
     const isAscii = (byteA | byteB) < 0x80;
-    if (isAscii || !isChild || cells.tag(a) !== sorted.tag) return byteA - byteB;
+    if (isAscii || !cells.isChild(a) || cells.tag(a) !== sorted.tag) return byteA - byteB;
     const at = 4 * i + startOfByte / 8;
     const mayBeEscape = leadByte(cells, a, at) === ESCAPE_LEAD || leadByte(cells, b, at) === ESCAPE_LEAD;
     return mayBeEscape ? compareUnescaped(cells.keyBytes(a), cells.keyBytes(b)) : byteA - byteB;
