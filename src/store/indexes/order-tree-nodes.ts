@@ -57,6 +57,9 @@ const WORDS_PER_LINE = 16;
 /** For so few numbers, a loop is faster than `copyWithin`. */
 const MAX_SHIFTED_IN_LOOP = 6;
 
+/** The scores of every segment that stores none. Those of its last leaf would lie beyond its end. */
+const ZERO_SCORES = new Float64Array(2 * SEGMENT_UNITS + LEAF_CAPACITY);
+
 export class OrderTreeNodes {
   /** `prefetch` stores a meaningless result here, so that the compiler cannot optimize its reads away. */
   prefetched = 0;
@@ -71,8 +74,11 @@ export class OrderTreeNodes {
   #freeLists = new Map<number, number>();
   /** Cell number → leaf. */
   readonly #leaves: CellValues;
+  readonly #hasScores: boolean;
 
-  constructor(leaves: CellValues) {
+  /** @param hasScores false if every score is 0. Leaves then store none, and take a third of the memory */
+  constructor(leaves: CellValues, hasScores: boolean) {
+    this.#hasScores = hasScores;
     this.#leaves = leaves;
   }
 
@@ -233,7 +239,7 @@ export class OrderTreeNodes {
     words[items + at] = item;
     const numbers = this.numbers(node);
     const scores = scoresAt(node, capacity);
-    shift(numbers, scores + at, scores + size, 1);
+    if (this.#hasScores) shift(numbers, scores + at, scores + size, 1);
     numbers[scores + at] = score;
     if (capacity !== INNER_CAPACITY) return;
     const counts = countsAt(node);
@@ -250,7 +256,7 @@ export class OrderTreeNodes {
     const items = itemsAt(node);
     shift(words, items + at + 1, items + size, -1);
     const scores = scoresAt(node, capacity);
-    shift(this.numbers(node), scores + at + 1, scores + size, -1);
+    if (this.#hasScores) shift(this.numbers(node), scores + at + 1, scores + size, -1);
     if (capacity !== INNER_CAPACITY) return;
     const counts = countsAt(node);
     shift(words, counts + at + 1, counts + size, -1);
@@ -313,8 +319,9 @@ export class OrderTreeNodes {
 
   /** Allocates new memory for a node. Skips the rest of a segment if it is too small, because no node may span two. */
   #allocate(capacity: number): number {
+    const memberBytes = this.#hasScores ? MEMBER_BYTES : Int32Array.BYTES_PER_ELEMENT;
     // The header takes one unit.
-    const units = 1 + (capacity * (capacity === INNER_CAPACITY ? CHILD_BYTES : MEMBER_BYTES)) / UNIT_BYTES;
+    const units = 1 + (capacity * (capacity === INNER_CAPACITY ? CHILD_BYTES : memberBytes)) / UNIT_BYTES;
     const leftInSegment = SEGMENT_UNITS - (this.#nextUnit & UNIT_MASK);
     if (units > leftInSegment) this.#nextUnit += leftInSegment;
     const node = this.#nextUnit;
@@ -322,7 +329,7 @@ export class OrderTreeNodes {
     while (this.#int32Segments.length <= node >>> UNITS_BITS) {
       const memory = new ArrayBuffer(SEGMENT_UNITS * UNIT_BYTES);
       this.#int32Segments.push(new Int32Array(memory));
-      this.#float64Segments.push(new Float64Array(memory));
+      this.#float64Segments.push(this.#hasScores ? new Float64Array(memory) : ZERO_SCORES);
     }
     return node;
   }

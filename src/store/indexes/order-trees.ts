@@ -7,6 +7,8 @@ import { CellTable, type CellValues } from './cell-table.js';
 import type { Containers } from './containers.js';
 import { OrderTree } from './order-tree.js';
 import { LEAF_CAPACITY, NO_NODE, OrderTreeNodes } from './order-tree-nodes.js';
+import { list } from '../../crdt/list.js';
+import { stream } from '../../crdt/stream.js';
 
 /** The data from which the tree of a container can be built. */
 interface Members {
@@ -22,6 +24,8 @@ export class OrderTrees {
   #byParent = new Map<number, OrderTree>();
   readonly #cells: Cells | undefined;
   readonly #nodes: OrderTreeNodes;
+  /** For lists and streams, which are ordered by name alone. Both kinds of nodes share the table of leaves. */
+  readonly #unscoredNodes: OrderTreeNodes;
   readonly #members: Members | undefined;
   /** Containers whose trees `releaseIdle` frees. */
   #idle: number[] = [];
@@ -29,7 +33,9 @@ export class OrderTrees {
   /** @param cells provides the names that order members with equal scores; if absent, their numbers order them */
   constructor(cells?: Cells, members?: Members) {
     this.#members = members;
-    this.#nodes = new OrderTreeNodes(members?.leaves ?? new CellTable());
+    const leaves = members?.leaves ?? new CellTable();
+    this.#nodes = new OrderTreeNodes(leaves, /* hasScores */ true);
+    this.#unscoredNodes = new OrderTreeNodes(leaves, /* hasScores */ false);
     this.#cells = cells;
   }
 
@@ -46,7 +52,7 @@ export class OrderTrees {
     if (order.size === 0) this.#byParent.delete(parent);
   }
 
-  /** Loads the leaves of these cells into the processor's cache. */
+  /** Loads the leaves of these cells into the processor's cache. Not for lists and streams. */
   prefetch(cells: readonly number[]): void {
     if (this.#byParent.size > 0) this.#nodes.prefetch(cells);
   }
@@ -82,7 +88,7 @@ export class OrderTrees {
 
   /** Memory outside the heap in bytes. */
   get bytes(): number {
-    return this.#nodes.bytes;
+    return this.#nodes.bytes + this.#unscoredNodes.bytes;
   }
 
   /** Numbers up to 0 are no containers (key-order.ts). */
@@ -103,7 +109,11 @@ export class OrderTrees {
   }
 
   #build(parent: number): OrderTree {
-    const order = new OrderTree(this.#cells, this.#nodes);
+    const tag = parent > 0 && this.#members !== undefined ? this.#cells?.tag(parent) : undefined;
+    const order = new OrderTree(
+      this.#cells,
+      tag === list.tag || tag === stream.tag ? this.#unscoredNodes : this.#nodes,
+    );
     this.#byParent.set(parent, order);
     if (!this.#hasMembers(parent)) return order;
     const members = this.#members as Members;
