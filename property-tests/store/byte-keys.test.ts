@@ -58,8 +58,10 @@ class Subject {
       if (kind === 'ttl') return this.#usesBytes ? store.byteKeys.ttl(rangeOf(name)) : store.ttl(name);
       if (kind === 'increment') return this.#increment(name, n);
       if (kind === 'read') return this.#read(name);
-      if (kind === 'delete') return store.delete(name);
-      if (kind === 'expire') return store.expire(name, 10);
+      if (kind === 'delete')
+        return (this.#usesBytes && store.byteKeys.deleteRegister(rangeOf(name))) || store.delete(name);
+      if (kind === 'expire')
+        return this.#usesBytes ? store.byteKeys.expire(rangeOf(name), { ttl: 10 }) : store.expire(name, 10);
       if (kind === 'increment text') return store.register(name).increment(n);
       if (kind === 'add to set') return store.set(name).add('x');
       if (kind === 'wait') return void (this.#now += ms);

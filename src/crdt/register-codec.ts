@@ -102,16 +102,16 @@ export const NOT_PLAIN = 0;
  * @param start the position of the write
  */
 export function plainValueAt(bytes: Uint8Array, start: number): number {
-  let at = bytes[start] === EXTENDED ? afterTouch(bytes, start) : start;
+  let at = afterTouch(bytes, start);
   if (bytes[at] === CACHED) at++;
   if (bytes[at] === EXPIRES) at = endOfNumber(bytes, at + 1);
   // A small number is the code ADDED, COPIED or EXTENDED. Any other is the time, which the value follows.
   return (bytes[at] as number) < FIRST_TIMESTAMP ? NOT_PLAIN : endOfNumber(bytes, at);
 }
 
-/** Skips an extension that only changes the expiry of a value. Returns `start` for any other. */
-function afterTouch(bytes: Uint8Array, start: number): number {
-  if (bytes[start + 1] !== TOUCH) return start;
+/** Skips an extension that only changes the expiry of a value. Returns `start` for any other write. */
+export function afterTouch(bytes: Uint8Array, start: number): number {
+  if (bytes[start] !== EXTENDED || bytes[start + 1] !== TOUCH) return start;
   const valueDotAt = endOfNumber(bytes, start + 2);
   let at = endOfNumber(bytes, valueDotAt);
   let stamps = bytes[at++] as number;

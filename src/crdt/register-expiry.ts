@@ -22,14 +22,16 @@ import {
   hasEntry,
   hasValue,
   headerOf,
+  plainBlock,
   readerOf,
+  replaceHeader,
   recentWrite,
   storeWrite,
   touchOf,
   untilOf,
   winnerOf,
 } from './register-writes.js';
-import { NO_SLOT, type Slots } from './slots.js';
+import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 import { type Storable } from '../base/value.js';
 
@@ -38,6 +40,8 @@ export const ORPHANED: number = 1;
 
 /** Changes the expiry of a register that has a value. @param now hybrid timestamp */
 export function touch(slots: Slots, head: number, actor: number, dot: number, until: number, now: number): number {
+  if (plainBlock(slots, head) !== NO_BLOCK && slots.actor(head) === actor)
+    return touchInPlace(slots, head, dot, until, now);
   const winner = headerOf(slots, winnerOf(slots, head));
   const entries = entriesOf(slots, head).filter((slot) => !hasEndedBefore(slots, head, headerOf(slots, slot), winner));
   const own = slots.find(head, actor);
@@ -64,6 +68,16 @@ export function touch(slots: Slots, head: number, actor: number, dot: number, un
     storeWrite(slots, { ...header, until, extension }, storableOf(slots, own)),
     BYTES,
   );
+}
+
+/** `touch` for the usual state, in which the actor has made the only write. */
+function touchInPlace(slots: Slots, head: number, dot: number, until: number, now: number): number {
+  const { time, isCached, extension: before } = headerOf(slots, head);
+  const valueDot = before?.touch?.valueDot ?? slots.dot(head);
+  const extension = { touch: { stamp: Math.max(now, time + 1), valueDot, replaces: [time] } };
+  slots.mayHaveTouches = slots.mayExpire = true;
+  replaceHeader(slots, head, dot, { time, until, isCached, added: 0, isCopy: false, extension });
+  return head;
 }
 
 /** The value in a slot, valid until the slot changes. */
@@ -114,6 +128,7 @@ export function lastToExpire(slots: Slots, head: number): number {
 
 /** Milliseconds since 1970, NEVER, or ORPHANED. */
 export function expiryTime(slots: Slots, head: number): number {
+  if (plainBlock(slots, head) !== NO_BLOCK) return untilOf(slots, head);
   const slot = lastToExpire(slots, head);
   if (slot === NO_SLOT) return NEVER;
   if (hasAnyValue(slots, head)) return untilOf(slots, slot);

@@ -19,6 +19,8 @@ import { hasStoredValue, isEvicted, timeOfEvicted } from './evicted.js';
 import { REMOVED } from './observed-remove.js';
 import type { Recent } from './recent-values.js';
 import {
+  afterTouch,
+  encodeHeader,
   encodeWrite,
   hasExpiryAt,
   readHeader,
@@ -28,8 +30,9 @@ import {
   plainValueAt,
 } from './register-codec.js';
 import { NO_OWNER } from './relocation.js';
-import { FIRST_BLOCK, NO_SLOT, type Slots } from './slots.js';
+import { FIRST_BLOCK, NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
 import { type Extension, NO_VALUE, type Touch } from './register-extension.js';
+import { copySpan } from '../base/span.js';
 
 /** Memory of a recent write besides its value, in bytes. */
 const WRITE_BYTES = 80;
@@ -148,11 +151,38 @@ export function recentWrite(slots: Slots, stored: number): RecentWrite | undefin
 export function headerOf(slots: Slots, slot: number): WriteHeader {
   const stored = slots.value(slot);
   if (isEvicted(stored)) return { time: timeOfEvicted(stored), until: NEVER, isCached: true, added: 0, isCopy: false };
-  if (stored < FIRST_BLOCK) return recentWrite(slots, stored) ?? readHeader(readerOf(slots, slot));
-  // A view of the block would cost more than the decoding.
-  const r = new Reader(slots.arena.bufferOf(stored));
-  r.position = slots.arena.startOf(stored);
-  return readHeader(r);
+  if (stored >= FIRST_BLOCK) return readHeader(blockReader(slots, stored));
+  return recentWrite(slots, stored) ?? readHeader(readerOf(slots, slot));
+}
+
+/** Reads on beyond the end of the block, because a view would cost more than decoding a header. */
+function blockReader({ arena }: Slots, reference: number): Reader {
+  const r = new Reader(arena.bufferOf(reference));
+  r.position = arena.startOf(reference);
+  return r;
+}
+
+/** The block of a register that has one slot, with an unincremented value; otherwise NO_BLOCK. */
+export function plainBlock(slots: Slots, head: number): number {
+  const { arena } = slots;
+  const block = slots.soleBlock(head);
+  return block === NO_BLOCK || plainValueAt(arena.bufferOf(block), arena.startOf(block)) === NOT_PLAIN
+    ? NO_BLOCK
+    : block;
+}
+
+/** Gives the write of a register with a `plainBlock` another header and dot. */
+export function replaceHeader(slots: Slots, head: number, dot: number, header: WriteHeader): void {
+  const { arena } = slots;
+  const block = slots.value(head);
+  const bytes = arena.bufferOf(block);
+  const start = plainValueAt(bytes, arena.startOf(block));
+  const end = arena.startOf(block) + arena.lengthOf(block);
+  draft.restart();
+  encodeHeader(draft, header);
+  const at = draft.extend(end - start);
+  copySpan({ bytes, start, end }, draft.buffer, at);
+  slots.rewrite(head, slots.actor(head), dot, draft.buffer, 0, draft.length);
 }
 
 /**
@@ -160,11 +190,14 @@ export function headerOf(slots: Slots, slot: number): WriteHeader {
  * bytes show whether it has an expiry, so the header is decoded only if it does.
  */
 export function untilOf(slots: Slots, slot: number): number {
-  const { arena } = slots;
   const stored = slots.value(slot);
   // Numbers from FIRST_BLOCK on refer to blocks of the arena.
-  const neverExpires = stored >= FIRST_BLOCK && !hasExpiryAt(arena.bufferOf(stored), arena.startOf(stored));
-  return neverExpires ? NEVER : headerOf(slots, slot).until;
+  if (stored < FIRST_BLOCK) return headerOf(slots, slot).until;
+  const { arena } = slots;
+  if (!hasExpiryAt(arena.bufferOf(stored), arena.startOf(stored))) return NEVER;
+  const r = blockReader(slots, stored);
+  r.position = afterTouch(r.source, r.position);
+  return readHeader(r).until;
 }
 
 /** The value that was written to a slot, deeply frozen. Later increments are not added. The slot must have a value. */
@@ -210,6 +243,7 @@ export function shownSlot(slots: Slots, head: number): number {
 
 /** Whether there is a `shownSlot`. Faster, because it compares the times of writes only if one was evicted. */
 export function showsValue(slots: Slots, head: number): boolean {
+  if (slots.soleBlock(head) !== NO_BLOCK) return !isBare(slots, head);
   if (!hasAnyValue(slots, head)) return false;
   return !isAnyEvicted(slots, head) || hasValue(slots, winnerOf(slots, head));
 }

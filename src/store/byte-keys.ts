@@ -15,8 +15,8 @@ import { expiry } from '../crdt/expiry.js';
 import * as registers from '../crdt/register.js';
 import { encodeHeader } from '../crdt/register-codec.js';
 import type { Access } from './access.js';
-import { CONTESTED, EXPIRES, LIVE, NEEDS_CHECK, NO_CELL, NO_PARENT } from './cells.js';
-import { timeLeftIn } from './expiry/key-expiry.js';
+import { CONTESTED, EXPIRED, EXPIRES, LIVE, NO_CELL, NO_PARENT } from './cells.js';
+import { checkMemoryForExpiry, setExpiry, setRegisterExpiry, timeLeftIn } from './expiry/key-expiry.js';
 import { admitValueOfSize } from './large-items.js';
 import { overwriteLiveRegister } from './register-overwrite.js';
 import { examineName, shownKey } from './same-name.js';
@@ -86,6 +86,33 @@ export class ByteKeys {
     return timeLeftIn(replica.expiryIndex, expiryCell);
   }
 
+  /** Like `Store.expire` and `Store.expireAt`. */
+  expire(key: Span, options: ExpiryOptions): boolean {
+    const access = this.#access;
+    const { cells, expiryIndex } = access.replica;
+    const cell = this.find(key);
+    if (cell === NO_CELL) return false;
+    const time = expiryTimeOf(options, expiryIndex.nowForWrite()) ?? NEVER;
+    const tag = cells.tag(cell);
+    if (tag === REGISTER) setRegisterExpiry(access, cell, time);
+    else {
+      const name = cells.name(cell);
+      checkMemoryForExpiry(access, name, tag);
+      setExpiry(access, name, tag, time);
+    }
+    return true;
+  }
+
+  /** Deletes a visible register that shares its name with no other cell. Returns false for any other key. */
+  deleteRegister(key: Span): boolean {
+    const access = this.#access;
+    const { cells, slots, self } = access.replica;
+    const cell = cells.findSole(REGISTER, this.#encode(key), 0);
+    if (!cells.hasFlag(cell, LIVE) || !access.isUsable(cell)) return false;
+    access.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));
+    return true;
+  }
+
   /**
    * Like `Register.set`. Returns false, and changes nothing, if the key `hasOtherType`.
    * @param isText whether the value is valid UTF-8
@@ -108,10 +135,13 @@ export class ByteKeys {
     encodeHeader(write, { time: replica.clock.next(), until, isCached, added: 0, isCopy: false });
     encodeString(value, isText);
     if (until !== NEVER) slots.mayExpire = true;
-    if (until === NEVER && (cells.flags(cell) & (LIVE | NEEDS_CHECK)) === LIVE) {
-      // No index changes.
+    const flags = cells.flags(cell);
+    if ((flags & (LIVE | CONTESTED)) === LIVE) {
+      // Only the index of expiries changes, unless the time has passed.
       slots.compact();
       overwriteLiveRegister(replica, guard, cell, write.buffer, 0, write.length);
+      if (until !== NEVER || (flags & EXPIRES) !== 0) replica.expiryIndex.update(cell, until);
+      if (until !== NEVER && cells.hasFlag(cell, EXPIRED)) replica.reindex(cell);
     } else access.mutate(cell, this.#assignWrite);
     // Releases the buffer of a large value.
     write.restart();

@@ -1,5 +1,5 @@
 /**
- * Writes an encoded value without an expiry to a register, for the fast paths of Redis commands (byte-keys.ts) and of
+ * Writes an encoded value to a register, for the fast paths of Redis commands (byte-keys.ts) and of
  * documents (register-fields.ts). Usually the register has a value already. It then stays live, so the write need not
  * update any index, as `Access.mutate` would.
  */
@@ -9,8 +9,8 @@ import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
 
 /**
- * Overwrites a register that is live and has no expiry. `bytes` holds the encoded write from `start` to `end`: a
- * timestamp, then the value. Throws if the store refuses writes.
+ * Overwrites a register that is live. `bytes` holds the encoded write from `start` to `end`. The caller must index a
+ * change of the expiry. Throws if the store refuses writes.
  */
 export function overwriteLiveRegister(
   { cells, changes, self, slots, vv }: Replica,

@@ -56,12 +56,10 @@ export function expireIfLive(access: Access, key: string, tag: number, time: num
  * @param time milliseconds since 1970, or NEVER
  */
 export function setExpiry(access: Access, key: string, tag: number, time: number): void {
-  const { slots, self, clock } = access.replica;
+  const { slots, self } = access.replica;
   if (tag === registers.register.tag) {
     const cell = access.readableCell(tag, key);
-    if (cell === NO_CELL) return;
-    const change = access.gate.tryUse(EXTENDED_WRITES) ? registers.touch : registers.expireAt;
-    access.mutate(cell, (head, dot) => change(slots, head, self, dot, time, clock.next()));
+    if (cell !== NO_CELL) setRegisterExpiry(access, cell, time);
     return;
   }
   const type = typeOfTag(tag);
@@ -71,6 +69,12 @@ export function setExpiry(access: Access, key: string, tag: number, time: number
       `a ${type?.name} cannot expire: its content ends with the nodes and clients that it belongs to`,
     );
   access.mutate(access.writableExpiryCell(key), (head, dot) => expiry.expireAt(slots, head, self, dot, time));
+}
+
+export function setRegisterExpiry(access: Access, cell: number, time: number): void {
+  const { slots, self, clock } = access.replica;
+  const change = access.gate.tryUse(EXTENDED_WRITES) ? registers.touch : registers.expireAt;
+  access.mutate(cell, (head, dot) => change(slots, head, self, dot, time, clock.next()));
 }
 
 /**

@@ -30,6 +30,19 @@ it('a script calls commands with its keys and arguments', async () => {
   expect(await client.call('GET', 'n')).toBe('7');
 });
 
+it('scripts of the same length are told apart, and none sees the arguments of another', async () => {
+  for (const n of [1, 2, 1, 3]) expect(await run(`return ${n}`, ['k'], ['a'])).toBe(n);
+  expect(await run('return #KEYS + #ARGV')).toBe(0);
+});
+
+it('cmsgpack gives each integer its shortest form', async () => {
+  const script = 'local packed = cmsgpack.pack(ARGV[1] + 0); return cmsgpack.unpack(packed) == ARGV[1] + 0 and #packed';
+  const numbers = [255, -128, 256, -129, 2 ** 32 - 1, -(2 ** 31), 2 ** 32, -(2 ** 31) - 1, -(2 ** 63), 2 ** 62 + 2048];
+  const lengths: Reply[] = [];
+  for (const n of numbers) lengths.push(await run(script, [], [`${n}`]));
+  expect(lengths).toEqual([2, 2, 3, 3, 5, 5, 9, 9, 9, 9]);
+});
+
 it('values have the form that Redis gives them', async () => {
   expect(await run('return 3/1 .. " " .. 10/4')).toBe('3 2.5');
   const values = '{ 3.99, "a", true, false, { 1, { 2 } }, { ok = "FINE" }, { double = 0.5 }, nil, 7 }';

@@ -1,7 +1,9 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { aCluster, aNode, urlOf } from '../nodes.js';
-import { RawClient } from './raw-client.js';
+import { RawClient, requestOf } from './raw-client.js';
 import { twoRegions } from './regions.js';
+import { operationName } from '../../../src/node/service/operation-codes.js';
+import { Recorder } from '../../../src/node/service/recorder.js';
 
 const WRONG_TYPE = new Error('WRONGTYPE Operation against a key holding the wrong kind of value');
 
@@ -24,6 +26,28 @@ it('a number that begins with INCR is a counter in the store, and the reverse', 
   expect(await client.call('GET', 'calls')).toBe('6');
   expect(await client.call('SET', 'calls', '1')).toBe('OK');
   expect(await client.call('INCR', 'calls')).toBe(2);
+});
+
+it.each([
+  ['ECHO', 'x'],
+  ['EVAL', 'return redis.call("STRLEN", "k")', '0'],
+])('the commands of a pipeline do not keep the time from before a slow %s', async (...slow) => {
+  let wall = Date.now();
+  vi.spyOn(Date, 'now').mockImplementation(() => wall);
+  onTestFinished(() => void vi.restoreAllMocks());
+  const { client } = await aNodeWithClient();
+  await client.call(...slow);
+  let monotonic = performance.now();
+  vi.spyOn(performance, 'now').mockImplementation(() => monotonic);
+  vi.spyOn(Recorder.prototype, 'count').mockImplementation((code) => {
+    if (!['echo', 'strlen'].includes(operationName(code).method)) return;
+    wall++;
+    monotonic++;
+  });
+  // A new connection has a whole time slice.
+  const other = await RawClient.open(`redis://localhost:${client.socket.remotePort}`);
+  other.send(Buffer.concat([['SET', 'k', 'v', 'PX', '1'], slow, ['GET', 'k']].map(requestOf)));
+  expect([await other.reply(), await other.reply(), await other.reply()]).toEqual(['OK', expect.anything(), null]);
 });
 
 it('integers have 64 bits', async () => {

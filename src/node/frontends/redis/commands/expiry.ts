@@ -87,13 +87,12 @@ function expire(unit: TimeUnit) {
   return ({ store, strings, reply }: Context, request: Request): void => {
     // Either a relative `{ ttl }`, an absolute `{ expireAt }`, or PAST if the time has already passed.
     const expiry = expiryIn(request, 2, unit, store);
-    const conditions = request.count > 3 ? conditionsIn(request) : undefined;
-    if (!store.byteKeys.has(request.keySpan(1))) return reply.oneOrZero(false);
-    const key = request.key(1);
-    if (conditions !== undefined && violates(conditions, store, key, expiry)) return reply.oneOrZero(false);
-    if (expiry === PAST) strings.delete(key);
-    else store.changeExpiry(key, expiry);
-    return reply.oneOrZero(true);
+    if (request.count > 3 && violates(conditionsIn(request), store, request.key(1), expiry))
+      return reply.oneOrZero(false);
+    if (expiry !== PAST) return reply.oneOrZero(store.byteKeys.expire(request.keySpan(1), expiry));
+    const isThere = store.byteKeys.has(request.keySpan(1));
+    if (isThere) strings.delete(request.key(1));
+    return reply.oneOrZero(isThere);
   };
 }
 

@@ -241,7 +241,7 @@ function remove({ store, strings, reply }: Context, request: Request): void {
       continue;
     }
     count++;
-    strings.delete(request.key(i));
+    if (!store.byteKeys.deleteRegister(request.keySpan(i))) strings.delete(request.key(i));
   }
   reply.integer(count);
 }

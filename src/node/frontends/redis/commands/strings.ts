@@ -303,7 +303,7 @@ function getex({ store, strings, reply, client }: Context, request: Request): vo
   if (!strings.reply(reply, request, 1)) return;
   if (word === 'persist') store.persist(key);
   else if (expiry === PAST) strings.delete(key);
-  else if (expiry !== undefined) store.changeExpiry(key, expiry);
+  else if (expiry !== undefined) store.byteKeys.expire(request.keySpan(1), expiry);
 }
 
 /** Errors: ERR if the last key has no value. */

@@ -422,7 +422,8 @@ export class RedisConnection implements ClientConnection, Movable {
     if (this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#host.noteGrowth();
     if (this.#socket.destroyed) return;
     if (!this.#mustWait()) this.#workUnlessTurnIsFull();
-    else if (this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#socket.pause();
+    // Most paused clients await their replies, so the system calls for pausing the socket are put off until here.
+    else if (this.#isPaused || this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#socket.pause();
   }
 
   /**
@@ -433,7 +434,6 @@ export class RedisConnection implements ClientConnection, Movable {
     const { turns } = this.#host.server.service;
     if (!turns.isFull) return this.#work();
     this.#isPaused = true;
-    this.#socket.pause();
     // `addArrived` queues the new request ahead of long work that has paused.
     turns.addArrived(() => this.#unpause());
   }
@@ -669,7 +669,6 @@ export class RedisConnection implements ClientConnection, Movable {
   #yieldToOthers(): void {
     if (this.#isPaused) return;
     this.#isPaused = true;
-    this.#socket.pause();
     this.#host.server.service.turns.add(() => this.#unpause());
   }
 

@@ -176,10 +176,11 @@ export class Channels {
     const content = storedValueOf(message);
     // Deliver the queued notifications first, because the message must not overtake those of earlier commands.
     while (this.#notificationDrain !== undefined && this.#notificationDrain.next().done !== true) yield;
-    const patterns = yield* this.#matchingPatterns(kind, channel);
+    const patterns = this.#patterns.size === 0 ? [] : yield* this.#matchingPatterns(kind, channel);
     // Do not yield between the next two lines. If the publisher disconnected during that pause, only other nodes would
     // get the message. Also, a response from another node could reach local subscribers before the message itself.
     this.outbox.send([kind, channel, content]);
+    if (this.#fanOuts.length === 0 && patterns.length === 0 && !this.#subscribers[kind].has(channel)) return 0;
     return yield* this.#fanOutInOrder([kind, channel, content], patterns);
   }
 

@@ -33,6 +33,7 @@ import { STRUCT_FUNCTIONS } from './struct.js';
 import type { TimeLimit } from './time-limit.js';
 import { type Span, spanOf } from '../../../../base/span.js';
 import { argumentAt, requestIn } from './call-request.js';
+import { latin1Of } from '../keys/names.js';
 
 /** The cache of compiled scripts is cleared when their sources exceed this fraction of the memory limit. */
 const COMPILED_SHARE = 1 / 32;
@@ -262,7 +263,7 @@ function jsonFunctions(json: { settings: Readonly<JsonSettings> }): Readonly<Rec
       return 1;
     },
     decodeJson(stack) {
-      pushPlain(stack, decodeJson(textIn(stack, 1).toString('latin1'), new CopyBudget(stack), json.settings));
+      pushPlain(stack, decodeJson(latin1In(stack, 1), new CopyBudget(stack), json.settings));
       return 1;
     },
     encodeDepth: numberSetting('encodeDepth', MAX_INT32),
@@ -319,6 +320,13 @@ function pushTexts(stack: LuaStack, texts: readonly Span[]): void {
     stack.pushSpan(texts[i] as Span);
     stack.setItem(i + 1);
   }
+}
+
+/** Like `argumentAt`, with one character for each byte. */
+function latin1In(stack: LuaStack, index: number): string {
+  if (stack.type(index) !== STRING) return textIn(stack, index).toString('latin1');
+  const { bytes, start, end } = stack.span(index);
+  return latin1Of(bytes, start, end);
 }
 
 /** Like `argumentAt`, as a buffer. */

@@ -13,6 +13,8 @@ import type { CopyBudget } from './copy-budget.js';
 import { ScriptTimeout } from './lua.js';
 import { MAX_DEPTH, type Plain } from './plain-values.js';
 
+type Fields = ReadonlyMap<string | number, Plain>;
+
 /** The settings that a script can change through the functions of `cjson`. */
 export interface JsonSettings {
   /** The maximum nesting depth of tables. */
@@ -32,14 +34,11 @@ export const JSON_DEFAULTS: Readonly<JsonSettings> = {
   invalidNumbers: 'error',
 };
 
-/**
- * `JSON.stringify` cannot write a bare `nan` or `inf`. So they are encoded as strings with this prefix, and the quotes
- * and the prefix are stripped afterwards. The prefix is above 0xff, so it cannot occur in a Lua string.
- */
-const UNQUOTED = '\u0100';
-const UNQUOTED_TEXTS = /"\u0100([a-z-]+)"/g;
+/** Matches a character that needs an escape. */
+const ESCAPED = /[^ !#-.0-[\]-~\x80-\xff]/;
 /** A table with gaps becomes an array if it has at most one gap per item, plus this many. The gaps become `null`. */
 const MAX_GAPS = 10;
+const NINE = 0x39;
 /** An escape sequence. For `\uXXXX`, captures the code, and the low half if a surrogate pair follows. */
 const ESCAPES = /\\(?:u(?<code>[\da-f]{4})(?:\\u(?<low>d[c-f][\da-f]{2}))?|.)/gis;
 
@@ -123,37 +122,52 @@ function escapeToUtf8(escape: string, code?: string, low = ''): string {
 
 /** Errors: ERR for a number that JSON lacks, or if the text may become too long. */
 export function encodeJson(value: Plain, budget: CopyBudget, settings: JsonSettings = JSON_DEFAULTS): string {
-  const text = JSON.stringify(value, (key, item: unknown) => {
-    budget.countValue(escapedBytes(key) + escapedBytes(item));
-    if (typeof item === 'string') budget.countStep(item.length);
-    if (typeof item === 'number') return jsonNumber(item, settings);
-    return item instanceof Map ? objectOrArray(item as Map<string | number, Plain>) : item;
-  });
+  budget.countValue();
+  if (typeof value === 'string') return quoted(value, budget);
+  if (typeof value === 'number') return jsonNumber(value, settings);
+  if (typeof value !== 'object' || value === null) return `${value ?? null}`;
+  const table = value instanceof Map ? fieldsOrItems(value as Fields) : (value as readonly Plain[]);
+  let text = '';
+  let comma = '';
+  if (Array.isArray(table)) {
+    for (const item of table as readonly Plain[]) {
+      text += comma + encodeJson(item, budget, settings);
+      comma = ',';
+    }
+    return `[${text}]`;
+  }
+  for (const [key, item] of table as Fields) {
+    text += `${comma}${quoted(`${key}`, budget)}:${encodeJson(item, budget, settings)}`;
+    comma = ',';
+  }
+  return `{${text}}`;
+}
+
+function quoted(text: string, budget: CopyBudget): string {
+  budget.countStep(text.length);
+  if (!ESCAPED.test(text)) return `"${text}"`;
+  if (COSTLY_ESCAPE.test(text)) budget.countValue(ESCAPE_BYTES * text.length);
   // Escape exactly as Redis does. A script may look up an element by its JSON text, which Redis may have written.
-  const escaped = text.replaceAll('/', String.raw`\/`).replaceAll('\x7f', String.raw`\u007f`);
-  return settings.invalidNumbers === 'text' ? escaped.replaceAll(UNQUOTED_TEXTS, '$1') : escaped;
+  return JSON.stringify(text).replaceAll('/', '\\/').replaceAll('\x7f', '\\u007f');
 }
 
-/** The bytes to charge for escaping: the worst case for a string that matches COSTLY_ESCAPE, otherwise 0. */
-function escapedBytes(item: unknown): number {
-  return typeof item === 'string' && COSTLY_ESCAPE.test(item) ? ESCAPE_BYTES * item.length : 0;
-}
-
-function jsonNumber(n: number, { digits, invalidNumbers }: JsonSettings): number | string | null {
-  if (digits === JSON_DEFAULTS.digits && Number.isInteger(n) && Math.abs(n) < 1e14) return n;
-  if (Number.isFinite(n)) return Number(n.toPrecision(digits));
+function jsonNumber(n: number, { digits, invalidNumbers }: JsonSettings): string {
+  if (digits === JSON_DEFAULTS.digits && Number.isInteger(n) && Math.abs(n) < 1e14) return `${n}`;
+  if (Number.isFinite(n)) return JSON.stringify(Number(n.toPrecision(digits)));
   if (invalidNumbers === 'error') throw new RedisError('Cannot serialise number: must not be NaN or Inf');
-  if (invalidNumbers === 'null') return null;
-  return UNQUOTED + (Number.isNaN(n) ? 'nan' : `${n < 0 ? '-' : ''}inf`);
+  if (invalidNumbers === 'null') return 'null';
+  return Number.isNaN(n) ? 'nan' : `${n < 0 ? '-' : ''}inf`;
 }
 
 /** Converts a table that is not a dense list. Positive integer keys with few gaps give an array, others an object. */
-function objectOrArray(fields: ReadonlyMap<string | number, Plain>): object {
+function fieldsOrItems(fields: Fields): Fields | readonly Plain[] {
   const keys = [...fields.keys()];
+  if (keys.every((key) => typeof key === 'string' && key.charCodeAt(0) > NINE)) return fields;
   const last = keys.every(isArrayIndex) ? keys.reduce((a, b) => Math.max(a, b), 0) : Number.POSITIVE_INFINITY;
   const isNearlyDense = fields.size > 0 && last <= 2 * fields.size + MAX_GAPS;
   if (isNearlyDense) return Array.from({ length: last }, (_, i) => fields.get(i + 1) ?? null);
-  return Object.fromEntries(fields);
+  // Integer keys come first, in their order.
+  return new Map(Object.entries(Object.fromEntries(fields)));
 }
 
 function isArrayIndex(key: string | number): key is number {

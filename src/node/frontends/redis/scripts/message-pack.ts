@@ -14,6 +14,7 @@ const [NIL, FALSE, TRUE, FLOAT_32, FLOAT_64] = [0xc0, 0xc2, 0xc3, 0xca, 0xcb];
 /** The format bytes of 8-bit integers. Add 1, 2 or 3 for integers of 16, 32 or 64 bits. */
 const [UNSIGNED, SIGNED] = [0xcc, 0xd0];
 const INTEGER_SIZE_COUNT = 4;
+const TWO_32 = 2 ** 32;
 /** An integer from -32 to 127 is encoded as its own lowest byte. */
 const [MIN_SHORT_INTEGER, MAX_SHORT_INTEGER] = [-32, 127];
 
@@ -88,10 +89,15 @@ function numberBytes(n: number): string {
   }
   if (n >= MIN_SHORT_INTEGER && n <= MAX_SHORT_INTEGER) return String.fromCharCode(n & 0xff);
   const isSigned = n < 0;
-  const sizeIndex = [8, 16, 32, 64].findIndex((bits) => (isSigned ? n >= -(2 ** (bits - 1)) : n < 2 ** bits));
-  const size = 2 ** sizeIndex;
-  if (size === 8) SCRATCH.writeBigInt64BE(BigInt(n), 1);
-  else if (isSigned) SCRATCH.writeIntBE(n, 1, size);
+  // A negative number needs one more bit, for its sign.
+  const magnitude = isSigned ? -2 * n - 1 : n;
+  let sizeIndex = 0;
+  for (let limit = 256; sizeIndex < INTEGER_SIZE_COUNT - 1 && magnitude >= limit; limit *= limit) sizeIndex++;
+  const size = 1 << sizeIndex;
+  if (size === 8) {
+    SCRATCH.writeInt32BE(Math.floor(n / TWO_32), 1);
+    SCRATCH.writeUInt32BE(n >>> 0, 5);
+  } else if (isSigned) SCRATCH.writeIntBE(n, 1, size);
   else SCRATCH.writeUIntBE(n, 1, size);
   return scratchWith((isSigned ? SIGNED : UNSIGNED) + sizeIndex, size);
 }
@@ -156,10 +162,12 @@ class Reader {
 
   #integer(first: number): number {
     const sizeIndex = (first - UNSIGNED) % INTEGER_SIZE_COUNT;
-    const size = 2 ** sizeIndex;
+    const size = 1 << sizeIndex;
     const start = this.#consume(size);
-    if (size === 8)
-      return Number(first >= SIGNED ? this.#bytes.readBigInt64BE(start) : this.#bytes.readBigUInt64BE(start));
+    if (size === 8) {
+      const high = this.#bytes.readInt32BE(start);
+      return (first >= SIGNED ? high : high >>> 0) * TWO_32 + this.#bytes.readUInt32BE(start + 4);
+    }
     return first >= SIGNED ? this.#bytes.readIntBE(start, size) : this.#bytes.readUIntBE(start, size);
   }
 

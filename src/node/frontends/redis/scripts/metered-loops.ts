@@ -1,6 +1,7 @@
 /**
- * Rewrites a WebAssembly module so that all its work can be interrupted. Each loop iteration and each function call
- * increments a new global counter. Every 2,048th increment calls an imported function, which may throw.
+ * Rewrites a WebAssembly module so that all its work can be interrupted. Each loop iteration, and each call of a
+ * function that calls others, increments a new global counter.
+ * Every 2,048th increment calls an imported function, which may throw.
  *
  * The module is the Lua interpreter for Redis scripts. Lua's debug hook is not enough, because it runs only between the
  * instructions of a script. A single instruction or library function can take seconds or hours: comparing long strings,
@@ -87,7 +88,7 @@ function meterFunctions(section: Reader, w: Writer, inserted: Uint8Array): void 
       body.rest(inserted);
       copied = r.position;
     };
-    insert();
+    if (hasCalls(r)) insert();
     while (!r.done) {
       const instruction = r.byte();
       skipOperands(r, instruction);
@@ -96,6 +97,16 @@ function meterFunctions(section: Reader, w: Writer, inserted: Uint8Array): void 
     body.rest(r.source.subarray(copied));
     w.bytes(body.finish());
   }
+}
+
+/** Whether the rest of a function calls any other. Without calls, only its loops can take long. */
+function hasCalls({ source, position }: Reader): boolean {
+  for (const r = new Reader(source.subarray(position)); !r.done;) {
+    const instruction = r.byte();
+    if (instruction === CALL || instruction === CALL_INDIRECT) return true;
+    skipOperands(r, instruction);
+  }
+  return false;
 }
 
 /** Advances the reader past the immediate operands of an instruction. Opcodes that are not listed have none. */
