@@ -14,6 +14,9 @@
  * A slot is a record (actor, dot, value) in a linked list that begins at `head`; a dot is the sequence number of a
  * write. In a BASE slot, the actor field holds `baseKindOf(actor)`, which `actorOfKind` reverses, and the value is an
  * index into `slots.pairs`.
+ *
+ * Protocol 1 has one form for ±MAX_SCORE and ±Infinity. Such a *limit score* is stored and ordered as infinite, which is
+ * how Redis clients read it. Other clients read it, and add to it, as ±MAX_SCORE.
  */
 import { actorsInOrder } from './chain.js';
 import { LARGE_SUM } from './counter.js';
@@ -25,8 +28,31 @@ export const MAX_SCORE: number = Number.MAX_SAFE_INTEGER;
 /** Stored as the time of a BASE slot that holds a removed sum rather than a score. */
 export const NO_SCORE = -1;
 
+/**
+ * The sum with which an actor marks its score as truly infinite. Protocol 1 keeps a sum at the dot of the score without
+ * counting it, and this one is too small to change later additions.
+ */
+export const INFINITE_MARK: number = Number.MIN_VALUE;
+
 /** The score of the member whose first slot is `head`. */
 export function score(slots: Slots, head: number): number {
+  const total = totalOf(slots, head);
+  if (Number.isFinite(total) || !hasLimitBase(slots, head)) return total;
+  const finite = scoreInOrder(slots, head, Math.sign(total) * MAX_SCORE);
+  return finite === Math.sign(total) * MAX_SCORE ? total : finite;
+}
+
+export function hasLimitScore(slots: Slots, head: number): boolean {
+  return hasLimitBase(slots, head) && !Number.isFinite(score(slots, head));
+}
+
+function hasLimitBase(slots: Slots, head: number): boolean {
+  const base = latestScoreSlot(slots, head);
+  if (base === NO_SLOT || Number.isFinite(numberAt(slots, base))) return false;
+  return slots.value(slots.find(head, actorOfKind(slots.actor(base)))) !== INFINITE_MARK;
+}
+
+function totalOf(slots: Slots, head: number): number {
   const second = slots.next(head);
   // Fast path: most members were changed by a single actor, and consist of its slot and its BASE slot.
   const hasTwoSlots = second !== NO_SLOT && slots.next(second) === NO_SLOT;
@@ -61,8 +87,8 @@ function scoreOfOneActor(slots: Slots, slot: number, base: number): number {
 }
 
 /** The score, with all additions in an order that is the same on all replicas. */
-function scoreInOrder(slots: Slots, head: number): number {
-  let sum = latestSetScore(slots, head);
+function scoreInOrder(slots: Slots, head: number, setScore: number = latestSetScore(slots, head)): number {
+  let sum = setScore;
   for (const actor of actorsInOrder(slots, head)) {
     const slot = slots.find(head, actor);
     if (hasUnresetSum(slots, head, slot)) sum += addedBy(slots, head, slot);
@@ -72,10 +98,15 @@ function scoreInOrder(slots: Slots, head: number): number {
 
 /** Of the scores that were set concurrently, the one with the largest (time, actor); 0 if none was set. */
 function latestSetScore(slots: Slots, head: number): number {
+  const latest = latestScoreSlot(slots, head);
+  return latest === NO_SLOT ? 0 : numberAt(slots, latest);
+}
+
+function latestScoreSlot(slots: Slots, head: number): number {
   let latest = NO_SLOT;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
     if (isScore(slots, slot) && (latest === NO_SLOT || isSetLater(slots, slot, latest))) latest = slot;
-  return latest === NO_SLOT ? 0 : numberAt(slots, latest);
+  return latest;
 }
 
 function isSetLater(slots: Slots, a: number, b: number): boolean {

@@ -37,14 +37,37 @@ import type { Crdt } from './crdt.js';
 import { dropRemoved, hasUnresetSum, type MergeBase, mergeSums, resetRemoved } from './resettable-sums.js';
 import { baseKindOf, isActorKind, isBaseKind, NO_SLOT, type Slots } from './slots.js';
 import { canonical, read, write } from './sorted-codec.js';
-import { isScore, MAX_SCORE, NO_SCORE, numberAt, score, setBase, timeAt } from './sorted-slots.js';
+import {
+  hasLimitScore,
+  INFINITE_MARK,
+  isScore,
+  MAX_SCORE,
+  NO_SCORE,
+  numberAt,
+  score,
+  setBase,
+  timeAt,
+} from './sorted-slots.js';
 import type { VersionVector } from './version-vector.js';
 
-export { MAX_SCORE, score };
+export { hasLimitScore, MAX_SCORE, score };
 
-/** Sets the score and replaces everything observed. Concurrent additions survive. */
-export function assign(slots: Slots, head: number, actor: number, dot: number, time: number, score: number): number {
-  return restartOwn(slots, removeOthers(slots, head, actor), actor, dot, score, time);
+/**
+ * Sets the score and replaces everything observed. Concurrent additions survive.
+ * @param isLimit whether an infinite `score` stands for a limit score (sorted-slots.ts)
+ */
+export function assign(
+  slots: Slots,
+  head: number,
+  actor: number,
+  dot: number,
+  time: number,
+  score: number,
+  isLimit = false,
+): number {
+  const newHead = restartOwn(slots, removeOthers(slots, head, actor), actor, dot, score, time);
+  if (!isLimit && !Number.isFinite(score)) slots.setValue(slots.find(newHead, actor), INFINITE_MARK);
+  return newHead;
 }
 
 /** Removes the scores and additions that this replica has seen. Concurrent writes survive. */
@@ -55,6 +78,9 @@ export function remove(slots: Slots, head: number, actor: number, dot: number): 
 /** Whether the actor's sum stays within ±2^53. It outlives removals, so a larger one would swallow later additions. */
 export function canAdd(slots: Slots, head: number, actor: number, n: number): boolean {
   const slot = slots.find(head, actor);
+  // An addition would erase the mark of a score that is still set.
+  if (slot !== NO_SLOT && slots.value(slot) === INFINITE_MARK && isScore(slots, slots.find(head, baseKindOf(actor))))
+    return false;
   return Math.abs(slot === NO_SLOT ? n : slots.value(slot) + n) <= MAX_SCORE;
 }
 

@@ -91,7 +91,15 @@ export function setScore(members: Elements, name: Span, score: number): number |
   const { cell } = members;
   const before = cells.hasFlag(cell, LIVE) ? sorted.score(slots, cells.head(cell)) : undefined;
   const dot = access.beginChange(cell);
-  const head = sorted.assign(slots, cells.head(cell), self, dot, clock.next(), admitted);
+  const head = sorted.assign(
+    slots,
+    cells.head(cell),
+    self,
+    dot,
+    clock.next(),
+    admitted,
+    /* isLimit */ admitted !== score,
+  );
   if (before === admitted) access.endRepetition(cell, head, dot);
   else access.endChange(cell, head, dot);
   return before;
@@ -112,7 +120,7 @@ export function incrementScore(members: Elements, name: Span, n: number): number
   const { cells, self, slots } = members.replica;
   const sum = (members.find(name) ? members.score : 0) + n;
   if (Number.isNaN(sum)) return sum;
-  if (sorted.canAdd(slots, cells.head(members.cell), self, n)) {
+  if (Number.isFinite(sum) && sorted.canAdd(slots, cells.head(members.cell), self, n)) {
     prepareElement(members, members.tag, name);
     const { cell } = members;
     const dot = access.beginChange(cell);

@@ -232,22 +232,28 @@ function* inBatches<T>(items: readonly T[]): Batches<T> {
 export const sortedFormat: KeyFormat<Sorted> = {
   elements: LIST,
   read: (sorted) => ({
-    value: convertBatches(sorted.rangeInSteps(0, sorted.size()), ({ member, score }) => [member, exportedScore(score)]),
+    value: convertBatches(sorted.rangeInSteps(0, sorted.size()), ({ member, score }) => [
+      member,
+      sorted.redisScore(member, score) === score ? exportedScore(score) : score,
+    ]),
   }),
   write(sorted, { value }, access) {
-    const pairs = pairsIn<string, unknown>(value).map(([member, score]) => [member, importedScore(score)] as const);
+    const pairs = pairsIn<string, unknown>(value);
     // Other writers may have created members during the import. If a writer has set the score, that score wins. If it
     // has only incremented, the imported score is added. Collect these members before writing, so that a member that
     // occurs twice in this part is not mistaken for another writer's.
     const existing = new Set(pairs.map(([member]) => member).filter((member) => sorted.has(member)));
-    for (const [member, score] of pairs) {
-      if (!existing.has(member)) sorted.set(member, score);
-      else if (!wasSet(access, sorted.key, member)) sorted.increment(member, score);
+    for (const [member, given] of pairs) {
+      const score = importedScore(given);
+      if (existing.has(member)) {
+        if (!wasSet(access, sorted.key, member)) sorted.increment(member, score);
+      } else if (given === MAX_SCORE || given === -MAX_SCORE) sorted.setLimitScore(member, score);
+      else sorted.set(member, score);
     }
   },
 };
 
-/** JSON has no infinity, and earlier exports have the number ±MAX_SCORE in its place. So these scores are texts. */
+/** JSON has no infinity, and the number ±MAX_SCORE is a limit score (crdt/sorted-slots.ts). So these are texts. */
 const TEXT_SCORES: readonly number[] = [Infinity, -Infinity, MAX_SCORE, -MAX_SCORE];
 
 export function exportedScore(score: number): number | string {
@@ -256,7 +262,7 @@ export function exportedScore(score: number): number | string {
 
 /** The handle refuses a result that is no number. */
 function importedScore(given: unknown): number {
-  if (typeof given === 'number') return Math.abs(given) === MAX_SCORE ? given * Infinity : given;
+  if (typeof given === 'number') return given;
   return TEXT_SCORES.find((score) => `${score}` === given) ?? (given as number);
 }
 

@@ -37,7 +37,26 @@ export class Sorted extends ContainerHandle {
     // Throw for a member that is not a string. Strings are validated when `#change` looks up the member's cell.
     if (typeof member !== 'string') checkElement(member);
     const checked = admitScore(this.access, checkScore('score', score));
-    this.#change(member, (head, dot) => type.assign(slots, head, self, dot, clock.next(), checked));
+    this.#change(member, (head, dot) =>
+      type.assign(slots, head, self, dot, clock.next(), checked, /* isLimit */ checked !== score),
+    );
+  }
+
+  /** For imports: sets the limit score (crdt/sorted-slots.ts) with the sign of `score`. */
+  setLimitScore(member: string, score: number): void {
+    const { slots, self, clock } = this.access.replica;
+    checkElement(member);
+    const infinite = score < 0 ? -Infinity : Infinity;
+    this.#change(member, (head, dot) =>
+      type.assign(slots, head, self, dot, clock.next(), infinite, /* isLimit */ true),
+    );
+  }
+
+  /** Converts a score that this handle has returned for Redis clients, to whom a limit score is infinite. */
+  redisScore(member: string, score: number): number {
+    return Math.abs(score) === type.MAX_SCORE && this.#hasLimitScore(this.elementCell(member))
+      ? score * Infinity
+      : score;
   }
 
   /**
@@ -73,7 +92,7 @@ export class Sorted extends ContainerHandle {
     refuseOptions(options);
     const cell = this.elementCell(member);
     const { cells, slots } = this.access.replica;
-    return cell === NO_CELL || !this.isLive(cell) ? undefined : type.score(slots, cells.head(cell));
+    return cell === NO_CELL || !this.isLive(cell) ? undefined : this.#shown(cell, type.score(slots, cells.head(cell)));
   }
 
   /** Number of members before this one, by ascending score and name; undefined if it does not exist. */
@@ -158,7 +177,22 @@ export class Sorted extends ContainerHandle {
     checkNumber('to', to);
     const order = this.sortedIndex();
     if (order === undefined) return [0, 0];
-    return [order.countBelow(from, /* orEqual */ false), order.countBelow(to, /* orEqual */ true)];
+    let first = order.countBelow(from, /* orEqual */ false);
+    let end = order.countBelow(to, /* orEqual */ true);
+    // The index has limit scores as infinite ones.
+    const isLimitAt = (rank: number): boolean => this.#hasLimitScore(order.copy(rank, rank + 1).cells[0] as number);
+    if (from <= -type.MAX_SCORE) while (first > 0 && isLimitAt(first - 1)) first--;
+    if (to >= type.MAX_SCORE) while (end < order.size && isLimitAt(end)) end++;
+    return [first, end];
+  }
+
+  #shown(cell: number, score: number): number {
+    return Number.isFinite(score) || !this.#hasLimitScore(cell) ? score : Math.sign(score) * type.MAX_SCORE;
+  }
+
+  #hasLimitScore(cell: number): boolean {
+    const { cells, slots } = this.access.replica;
+    return type.hasLimitScore(slots, cells.head(cell));
   }
 
   /** The members with ranks in [from, to). */
@@ -173,7 +207,7 @@ export class Sorted extends ContainerHandle {
     const { cells } = this.access.replica;
     return this.mapCellsInSteps(members?.cells ?? [], (cell, i) => ({
       member: cells.name(cell),
-      score: members?.scores[i] as number,
+      score: this.#shown(cell, members?.scores[i] as number),
     }));
   }
 }

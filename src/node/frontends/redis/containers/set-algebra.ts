@@ -39,11 +39,11 @@ export function inputOfSorted(sorted: Sorted, weight = 1): Input {
     members: () =>
       convertBatches(sorted.rangeInSteps(0, sorted.size()), (stored) => ({
         member: stored.member,
-        score: zeroIfNaN(stored.score * weight),
+        score: zeroIfNaN(sorted.redisScore(stored.member, stored.score) * weight),
       })),
     scoreOf(member) {
       const score = sorted.score(member);
-      return score === undefined ? undefined : zeroIfNaN(score * weight);
+      return score === undefined ? undefined : zeroIfNaN(sorted.redisScore(member, score) * weight);
     },
   };
 }

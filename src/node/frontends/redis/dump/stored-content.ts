@@ -48,7 +48,7 @@ export function readContent(context: Context, key: string): Content | undefined 
   if (type !== 'sorted') throw new RedisError(`ERR Redis has no form for a ${type}`);
   const sorted = store.sorted(key);
   const members = listAll(sorted.rangeInSteps(0, sorted.size())).map(
-    (scored) => [redisName(scored.member), scored.score] as const,
+    (scored) => [redisName(scored.member), sorted.redisScore(scored.member, scored.score)] as const,
   );
   return { type: 'zset', members };
 }
