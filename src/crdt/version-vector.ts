@@ -21,7 +21,9 @@ export class VersionVector {
 
   set(actor: number, n: number): void {
     while (this.dots.length <= actor) this.dots.push(0);
-    this.dots[actor] = n;
+    // Unboxes a small integer. A single array of doubles would make V8 convert all vectors, and recompile their users.
+    if ((n | 0) === n) this.dots[actor] = n | 0;
+    else this.dots[actor] = n;
   }
 
   /** Raises one entry. A lower value has no effect. */
@@ -49,12 +51,19 @@ export class VersionVector {
     return this.covers(other) && other.covers(this);
   }
 
+  /** Use this instead of `dots.map`, whose optimised form can return an array of doubles (see `set`). */
+  map(convert: (n: number, actor: number) => number): VersionVector {
+    const result = this.clone();
+    for (let i = 0; i < this.dots.length; i++) result.set(i, convert(this.dots[i] as number, i));
+    return result;
+  }
+
   clone(): VersionVector {
     return new VersionVector(this.dots.slice());
   }
 
   /** Sets each entry to the minimum of both vectors, so that only the dots that both cover remain. */
   meet(other: VersionVector): void {
-    for (let i = 0; i < this.dots.length; i++) this.dots[i] = Math.min(this.dots[i] as number, other.get(i));
+    for (let i = 0; i < this.dots.length; i++) if (other.get(i) < this.get(i)) this.set(i, other.get(i));
   }
 }

@@ -108,12 +108,12 @@ export class Feedback {
     const peerActor = actors.actorOfIncarnation(node, incarnation);
     const isIncluded = (actor: number): boolean => includesOthers || actor === peerActor;
     // An entry of 0 is left out of the message.
-    const changed = vv.dots.map((n, actor) => (n > reported.vv.get(actor) && isIncluded(actor) ? n : 0));
+    const changed = vv.map((n, actor) => (n > reported.vv.get(actor) && isIncluded(actor) ? n : 0));
     // Messages refer to actors by numbers, and each side repeats the definition of a number until it is confirmed. So
     // the ACK counts the peer's definitions that have arrived, and carries this node's unconfirmed definitions.
     const { receivedDefinitions, confirmedDefinitions } = link.actors;
     const { epoch, firstUnapplied } = stream;
-    const message = { receivedDefinitions, epoch, nextSeq: firstUnapplied, vv: new VersionVector(changed) };
+    const message = { receivedDefinitions, epoch, nextSeq: firstUnapplied, vv: changed };
     reported.vv.join(message.vv);
     if (includesOthers) reported.othersReportedAt = now;
     reported.isAckDue = false;

@@ -199,6 +199,6 @@ export class FrameClaims {
     if (member === undefined || !isNewcomer(member, now, this.#options.newcomerMs)) return new VersionVector();
     const peerActor = actors.actorNamed(member);
     const isHarmless = (actor: number): boolean => vv.get(actor) === 0 || actor === peerActor;
-    return new VersionVector(ghostFloor.dots.map((n, actor) => (isHarmless(actor) ? 0 : n)));
+    return ghostFloor.map((n, actor) => (isHarmless(actor) ? 0 : n));
   }
 }

@@ -67,9 +67,7 @@ export class SentChanges {
    * already have. For an omitted actor it is the dot in `top`, so the peer must first get these changes elsewhere.
    */
   baseOf(isIncluded: ActorFilter, top: VersionVector): VersionVector {
-    return new VersionVector(
-      top.dots.map((dot, actor) => (isIncluded(actor) ? Math.min(this.#vv.get(actor), dot) : dot)),
-    );
+    return top.map((dot, actor) => (isIncluded(actor) ? Math.min(this.#vv.get(actor), dot) : dot));
   }
 
   /**
