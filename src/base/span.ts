@@ -9,6 +9,8 @@ export interface Span {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly end: number;
+  /** The memory of `bytes` as words, if the store has such a view. They are faster to copy. */
+  readonly words?: Int32Array;
 }
 
 export function spanOf(content: string | Uint8Array): Span {

@@ -63,6 +63,10 @@ const WORDWISE_BYTES = 160;
 /** `clear` keeps the segments for reuse if together they are no larger than this. */
 const KEPT_BYTES = 4 << 20;
 
+/** Scratch memory for callers of `store` and `replace`. A string at its start is copied word by word. */
+export const STAGED_WORDS: Int32Array = new Int32Array(WORDWISE_BYTES / 4);
+export const STAGED_BYTES: Uint8Array = new Uint8Array(STAGED_WORDS.buffer);
+
 /** A segment that is being emptied. */
 interface Evacuation {
   readonly segment: Segment;
@@ -124,7 +128,7 @@ export class ByteArena {
     if (segment === undefined) return this.#keepLong(bytes.slice(start, start + length), owner);
     const offset = takeBlock(segment);
     segment.words[offset] = owner;
-    copyBytes(bytes, start, length, segment.bytes, contentStart(offset));
+    copyBytes(bytes, start, length, segment, contentStart(offset));
     return length * LENGTH_FACTOR + addressOf(segment, offset);
   }
 
@@ -172,7 +176,7 @@ export class ByteArena {
       this.release(reference);
       return this.store(bytes, start, length, owner);
     }
-    copyBytes(bytes, start, length, segment.bytes, contentStart(address & OFFSET_MASK));
+    copyBytes(bytes, start, length, segment, contentStart(address & OFFSET_MASK));
     return length * LENGTH_FACTOR + address;
   }
 
@@ -447,7 +451,15 @@ function contentStart(offset: number): number {
   return (offset + HEADER_WORDS) * 4;
 }
 
-function copyBytes(bytes: Uint8Array, start: number, length: number, target: Uint8Array, to: number): void {
-  if (length > SHORT_BYTES) target.set(bytes.subarray(start, start + length), to);
+function copyBytes(
+  bytes: Uint8Array,
+  start: number,
+  length: number,
+  { bytes: target, words }: Segment,
+  to: number,
+): void {
+  if (bytes === STAGED_BYTES && start === 0)
+    for (let i = 0; 4 * i < length; i++) words[(to >>> 2) + i] = STAGED_WORDS[i] as number;
+  else if (length > SHORT_BYTES) target.set(bytes.subarray(start, start + length), to);
   else for (let i = 0; i < length; i++) target[to + i] = bytes[start + i] as number;
 }

@@ -23,13 +23,13 @@ import { LARGE_BYTES } from '../base/encoded-items.js';
 import { EncodedPrimitive } from '../base/encoded-primitive.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { type LazyValue, readCheckedValue, type Storable, type Value, writeValue } from '../base/value.js';
-import { MAX_BLOCK_BYTES } from './arena-segments.js';
+import { MAX_BLOCK_BYTES, HEADER_WORDS, OFFSET_MASK } from './arena-segments.js';
 import { REMOVED } from './observed-remove.js';
 import { NOT_PLAIN, plainValueAt, readHeader } from './register-codec.js';
 import { isInteger, mayHaveSums, valueWithSums, countsFor, isIncremented, withSums } from './register-sums.js';
 import { hasValue, headerOf, isLater, readerOf, recentWrite, shownSlot, showsValue } from './register-writes.js';
 import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
-import type { Span } from '../base/span.js';
+import { type Span, prefixedSpan } from '../base/span.js';
 
 /** `valueOnce` leaves longer arrays, objects and bytes encoded. Decoding this much can take half a millisecond. */
 const MAX_DECODED_BYTES = 4096;
@@ -102,14 +102,19 @@ export function storedString(slots: Slots, head: number): Span | undefined {
   const { arena } = slots;
   const reference = onlyWrite(slots, head);
   if (reference === NO_BLOCK) return undefined;
-  const bytes = reference > 0 ? arena.bufferOf(reference) : arena.view(reference);
-  const start = arena.startOf(reference);
-  let at = plainValueAt(bytes, start);
+  if (reference < 0) return stringAt(arena.view(reference), 0, undefined);
+  const address = reference | 0;
+  const { bytes, words } = arena.segmentOf(address);
+  return stringAt(bytes, 4 * ((address & OFFSET_MASK) + HEADER_WORDS), words);
+}
+
+function stringAt(bytes: Uint8Array, writeStart: number, words: Int32Array | undefined): Span | undefined {
+  const at = plainValueAt(bytes, writeStart);
   if (at === NOT_PLAIN || (bytes[at] !== ANY_STRING && bytes[at] !== ANY_BYTES)) return undefined;
-  // Skip the length, because the value ends with the write.
-  do at++;
-  while ((bytes[at] as number) > 127);
-  return { bytes, start: at + 1, end: start + arena.lengthOf(reference) };
+  const length = bytes[at + 1] as number;
+  return length > 127 || words === undefined
+    ? prefixedSpan(bytes, at + 1)
+    : { bytes, start: at + 2, end: at + 2 + length, words };
 }
 
 /** The stored bytes of the value; undefined unless the register has a single, unincremented write in a block. */

@@ -53,6 +53,7 @@ import {
   VACANT,
   valueIndex,
   wordIndex,
+  RECORD_WORDS,
 } from './slot-layout.js';
 
 /** The end of a chain, the head of an empty state, and the result of a search that finds no slot. */
@@ -283,6 +284,17 @@ export class Slots {
     const count = Math.min(cells.length, PREFETCHED.length);
     for (let i = 0; i < count; i++) PREFETCHED[i] = this.soleBlock(headIn(this.#records, cells[i] as number));
     for (let i = 0; i < count; i++) if (PREFETCHED[i] !== NO_BLOCK) this.arena.prefetch(PREFETCHED[i] as number);
+  }
+
+  /** Like `prefetchValues`, for the records that follow that of a cell in memory, whatever they contain. */
+  prefetchValuesAfter(cell: number, count: number): void {
+    const address = this.#records.addressOf(cell);
+    const values = this.#records.values[address >>> RECORDS_BITS] as Float64Array;
+    const step = RECORD_WORDS / 2;
+    const first = (recordAt(address) >>> 1) + HOME_VALUE + step;
+    const end = Math.min(first + count * step, values.length);
+    for (let at = first; at < end; at += step)
+      if ((values[at] as number) >= FIRST_BLOCK) this.arena.prefetch((values[at] as number) | 0);
   }
 
   /**

@@ -348,7 +348,7 @@ export class Cells {
       if (entry === FREE_ENTRY) return sole;
       if (!KeyIndex.matches(entry, fingerprint) || !this.#mayHaveHash(KeyIndex.cellOf(entry), hash)) continue;
       const cell = KeyIndex.cellOf(entry);
-      this.#prefetchConsecutive(cell, 1 + following);
+      this.prefetchConsecutive(cell, 1 + following);
       const tagOfName = this.#tagIfNamed(cell, nameBits);
       if (tagOfName === tag) sole = cell;
       else if (tagOfName !== NO_TAG) {
@@ -359,7 +359,7 @@ export class Cells {
   }
 
   /** Prefetches `count` records, starting with the cell `first`. Stops at the end of the segment. */
-  #prefetchConsecutive(first: number, count: number): void {
+  prefetchConsecutive(first: number, count: number): void {
     const address = this.records.addressOf(first);
     const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
     const end = Math.min(recordAt(address) + count * RECORD_WORDS, segment.length);
@@ -679,7 +679,7 @@ export class Cells {
       const { words } = this.#tails.segmentOf(tail);
       for (let i = inline, at = firstWordOf(tail); i < wordCount; i++) NAME_WORDS[i] = words[at++] as number;
     }
-    return { bytes: NAME_BYTES, start: (meta & CHILD) === 0 ? 0 : PARENT_BYTES, end: length };
+    return { bytes: NAME_BYTES, start: (meta & CHILD) === 0 ? 0 : PARENT_BYTES, end: length, words: NAME_WORDS };
   }
 
   /** The name as a string, without the parent number. */
@@ -769,7 +769,12 @@ export class Cells {
   /** Prefetches the records of `cells[from]` to `cells[to - 1]`, for the hash index. */
   #prefetchListed(cells: Int32Array, from: number, to: number): void {
     let sum = 0;
-    for (let i = from; i < to; i++) sum ^= this.#meta(cells[i] as number);
+    let hasPacked = false;
+    for (let i = from; i < to; i++) {
+      if (this.records.isPacked(cells[i] as number)) hasPacked = true;
+      else sum ^= this.#meta(cells[i] as number);
+    }
+    if (hasPacked) sum ^= this.records.packed.prefetchHashes(cells, from, to);
     this.prefetchSink = sum;
   }
 

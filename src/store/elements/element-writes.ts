@@ -22,6 +22,8 @@ import { admitValue } from '../large-items.js';
 import { checkName, type Elements, liveCellsOfField } from './elements.js';
 import type { Access } from '../access.js';
 import { LARGE_ITEMS } from '../../base/protocol-version.js';
+import { NOT_STAGED, stageText } from './short-texts.js';
+import { STAGED_BYTES } from '../../crdt/byte-arena.js';
 
 /** A value, bytes that are stored as a string if they are valid UTF-8, or a small, valid record of the store's own. */
 type Content = Span | Storable | Tuple;
@@ -222,7 +224,9 @@ function assign({ access, cell, replica }: Elements, content: Content, time: num
   const { cells, self, slots } = replica;
   const dot = access.beginChange(cell);
   let head = cells.head(cell);
-  if (isSpan(content) || Array.isArray(content)) {
+  const staged = isSpan(content) ? stageText(time, content) : NOT_STAGED;
+  if (staged !== NOT_STAGED) head = registers.assignEncoded(slots, head, self, dot, STAGED_BYTES, 0, staged);
+  else if (isSpan(content) || Array.isArray(content)) {
     draft.restart();
     draft.uint(time);
     if (isSpan(content)) writeText(draft, content);

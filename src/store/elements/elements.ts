@@ -31,6 +31,7 @@ import { expiry } from '../../crdt/expiry.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 
 const [MAP, REGISTER, COUNTER] = [map.tag, registers.register.tag, counters.counter.tag];
+const PREFETCHED_CELLS = 15;
 const NO_CELLS: readonly number[] = [];
 /** Above this many candidates, at least a quarter of them are live (indexes/containers.ts). */
 const FEW_CANDIDATES = 256;
@@ -79,6 +80,17 @@ export class Elements {
     return this.container === NO_CELL ? undefined : this.replica.orderTrees.treeOf(this.container);
   }
 
+  /**
+   * Loads the cells after the key, which are usually its first fields, and their values into the CPU cache. The
+   * processor then waits for memory twice, instead of twice for each field.
+   */
+  prefetch(count: number): void {
+    const { cells, slots } = this.replica;
+    if (this.container === NO_CELL || count < 2) return;
+    cells.prefetchConsecutive(this.container, 1 + Math.min(count, PREFETCHED_CELLS));
+    if (this.tag === MAP) slots.prefetchValuesAfter(this.container, Math.min(count, PREFETCHED_CELLS));
+  }
+
   /** Moves to an element, and returns whether it exists. Errors: KEY_TOO_LONG. */
   find(name: Span): boolean {
     const { container, replica, tag } = this;
@@ -113,6 +125,7 @@ export class Elements {
   /** Selects all elements for `next`, and returns their number. A small map has the order of their creation. */
   selectAll(): number {
     const { replica } = this;
+    this.prefetch(this.size);
     // `candidates` returns a copy, which is filtered in place.
     const listed = replica.containers.candidates(this.container) as number[] | Int32Array;
     let count = 0;

@@ -30,6 +30,8 @@ const METAS = SIZES + 1;
 
 const writer = new DeltaWriter(MAX_BLOCK_BYTES);
 const header = new Int32Array(writer.bytes.buffer);
+/** Pairs of a block and the position of a hash in it. */
+const prefetched = new Int32Array(64);
 const reader = new DeltaReader();
 
 export class PackedPages implements PackedFields {
@@ -107,6 +109,24 @@ export class PackedPages implements PackedFields {
     const bit = 1 << (cell & PAGE_MASK);
     if ((indexed & bit) === 0) return undefined;
     return words[at + METAS + ((words[at + SIZES] as number) & 0xff) + countBits(indexed & (bit - 1))];
+  }
+
+  prefetchHashes(cells: Int32Array, from: number, to: number): number {
+    let count = 0;
+    for (let i = from; i < to && count < prefetched.length; i++) {
+      const cell = cells[i] as number;
+      if (!this.#cells.records.isPacked(cell)) continue;
+      prefetched[count++] = this.#blocks.get(cell >>> PAGE_BITS);
+      prefetched[count++] = METAS + 1 + (cell & PAGE_MASK);
+    }
+    // The cache misses overlap only in a short loop. It guesses that all cells of a page are alike and indexed.
+    let sum = 0;
+    for (let i = 0; i < count; i += 2) {
+      const block = prefetched[i] as number;
+      const { words } = this.#arena.segmentOf(block);
+      sum ^= (words[startOf(block) + INDEXED] as number) ^ (words[startOf(block) + (prefetched[i + 1] as number)] ?? 0);
+    }
+    return sum;
   }
 
   setFeedEntry(cell: number, entry: number): void {

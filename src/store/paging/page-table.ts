@@ -32,6 +32,8 @@ export interface PackedFields {
   word(cell: number, field: number): number;
   /** Undefined for a cell outside the hash index. */
   hash(cell: number): number | undefined;
+  /** Loads the hashes of the packed ones of these cells into the CPU cache. The result is meaningless. */
+  prefetchHashes(cells: Int32Array, from: number, to: number): number;
   setFeedEntry(cell: number, entry: number): void;
   /** The number of dropped cells in packed pages. */
   readonly freeCells: number;

@@ -157,15 +157,11 @@ function setFields(store: Engine, request: Request): number {
   if (request.count % 2 !== 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
   checkFields(request);
   const fields = store.elements(mapType.tag, request.keySpan(1));
-  const { clock } = store.replica;
+  fields.prefetch((request.count - 2) >>> 1);
+  const time = store.replica.clock.next();
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
-    const outcome = setPlainField(
-      fields,
-      request.nameSpan(i),
-      request.span(i + 1),
-      i === 2 ? clock.next() : clock.nextAtOnce(),
-    );
+    const outcome = setPlainField(fields, request.nameSpan(i), request.span(i + 1), time);
     if (outcome === 'created') created++;
     if (outcome !== 'shared') continue;
     if (!fields.find(request.nameSpan(i))) created++;

@@ -63,8 +63,15 @@ export function unescapedName(name: Span): Span {
 }
 
 export function replyName(reply: ReplyWriter, name: Span): void {
-  const { bytes, start, end } = unescapedName(name);
-  reply.bulkPart(bytes, start, end);
+  reply.bulkSpan(isAsciiByWords(name) ? name : unescapedName(name));
+}
+
+/** A conservative test, which includes the other bytes of the first and last word. */
+function isAsciiByWords({ start, end, words }: Span): boolean {
+  if (words === undefined) return false;
+  let bits = 0;
+  for (let i = start >>> 2; 4 * i < end; i++) bits |= words[i] as number;
+  return (bits & 0x80808080) === 0;
 }
 
 /** The current value as Redis clients see it: a string or bytes as they are, and any other value as JSON. */
@@ -76,7 +83,7 @@ export function currentText(elements: Elements): Span {
 export function replyValue(reply: ReplyWriter, elements: Elements): void {
   const { text } = elements;
   if (text === undefined) reply.bulk(computedText(elements));
-  else reply.bulkPart(text.bytes, text.start, text.end);
+  else reply.bulkSpan(text);
 }
 
 function computedText({ value }: Elements): Text {

@@ -35,6 +35,8 @@ const NUMBER_BYTES = 40;
 const SHORT_BYTES = 64;
 const MAX_INT32 = 0x7fffffff;
 const [CR, LF, ZERO, MINUS, LETTER_O, LETTER_K] = [0x0d, 0x0a, 0x30, 0x2d, 0x4f, 0x4b];
+/** As a little-endian number. */
+const CRLF = 0x0a0d;
 /** The first byte of each type of reply: + - : $ * */
 const [STATUS, ERROR, INTEGER, BULK, ARRAY] = [0x2b, 0x2d, 0x3a, 0x24, 0x2a];
 /** The types that only RESP 3 has: _ , # % ~ > */
@@ -50,6 +52,7 @@ export class ReplyWriter {
   #hasLimit = true;
   #maxBytes = MAX_REPLY_BYTES;
   #block: Buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES);
+  #view: DataView = new DataView(this.#block.buffer);
   /** The replies that were not taken yet are the bytes of `#block` in [#start, #end). */
   #start = 0;
   #end = 0;
@@ -182,6 +185,22 @@ export class ReplyWriter {
     if (length > SHORT_BYTES) return this.#bulkBytes(bytes.subarray(start, end));
     this.#reserveWithinLimit(length + NUMBER_BYTES);
     this.shortBulkPart(bytes, start, end);
+  }
+
+  bulkSpan({ bytes, start, end, words }: Span): void {
+    const length = end - start;
+    if (words === undefined || length > 99) return this.bulkPart(bytes, start, end);
+    this.#reserveWithinLimit(length + NUMBER_BYTES);
+    const view = this.#view;
+    const first = this.#end;
+    const content = first + (length < 10 ? 4 : 5);
+    // Whole words bring up to three foreign bytes on each side, so the header and the line end are written afterwards.
+    for (let from = start & ~3; from < end; from += 4)
+      view.setInt32(content + from - start, words[from >>> 2] as number, true);
+    view.setInt32(content - 4, (ZERO + ((length / 10) | 0)) | ((ZERO + (length % 10)) << 8) | (CRLF << 16), true);
+    view.setUint8(first, BULK);
+    view.setUint16(content + length, CRLF, true);
+    this.#end = content + length + 2;
   }
 
   /** Like `shortBulk`, for at most SHORT_BYTES bytes. */
@@ -370,6 +389,7 @@ export class ReplyWriter {
     const block = Buffer.allocUnsafeSlow(Math.max(BLOCK_BYTES, 2 * (size + bytes)));
     this.#block.copy(block, 0, this.#start, this.#end);
     this.#block = block;
+    this.#view = new DataView(block.buffer);
     this.#start = 0;
     this.#end = size;
   }
