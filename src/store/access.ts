@@ -429,6 +429,10 @@ export class Access {
     return this.#watch.add(cell, changed);
   }
 
+  get hasUserWatchers(): boolean {
+    return this.#watch.userKeys > 0;
+  }
+
   get hasWatchers(): boolean {
     return !this.#watch.isEmpty;
   }

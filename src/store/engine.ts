@@ -598,6 +598,11 @@ export class Engine extends Store {
     return this.#access.hasWatchers || catalogOf(this.#access).isInUse;
   }
 
+  /** Like `isObserved`, without the watchers of reserved keys, which every node has. */
+  get isObservedByUsers(): boolean {
+    return this.#access.hasUserWatchers || catalogOf(this.#access).isInUse;
+  }
+
   /** Whether the watchers of keys were called for all writes so far. */
   get hasNotifiedKeyWatchers(): boolean {
     return this.#access.hasNotifiedWatchers;

@@ -9,7 +9,7 @@
  * The feed lists changed cells by ascending *position*. `changes.seal()` returns the current position, and ensures that
  * all later changes get a higher one. In this file, a `key` is the number of the key's cell.
  */
-import { WATCHED } from './cells.js';
+import { INTERNAL, WATCHED } from './cells.js';
 import type { Replica } from './replica.js';
 
 interface Watcher {
@@ -21,6 +21,8 @@ interface Watcher {
 }
 
 export class Watch {
+  /** The number of watched keys that are not reserved. */
+  userKeys = 0;
   #replica: Replica;
   /** By the watched cell. */
   #watchers = new Map<number, Set<Watcher>>();
@@ -47,6 +49,7 @@ export class Watch {
       watchers = new Set();
       this.#watchers.set(cell, watchers);
       cells.setFlag(cell, WATCHED, true);
+      if (!cells.hasFlag(cell, INTERNAL)) this.userKeys++;
     }
     const watcher = { changed, since: this.#replica.changes.seal(), round: this.#round };
     watchers.add(watcher);
@@ -56,6 +59,7 @@ export class Watch {
       if (watchers.size > 0 || this.#watchers.get(cell) !== watchers) return;
       this.#watchers.delete(cell);
       cells.setFlag(cell, WATCHED, false);
+      if (!cells.hasFlag(cell, INTERNAL)) this.userKeys--;
       // A watched cell is never dropped. If this one is empty, `reindex` now queues it for dropping.
       this.#replica.reindex(cell);
     };

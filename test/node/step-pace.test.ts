@@ -1,5 +1,6 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { StepPace } from '../../src/node/cluster/step-pace.js';
+import { aNode } from './nodes.js';
 
 function underLoad(pace: StepPace, writes: number, tookMs = 0.5, isAwaited = false): number | undefined {
   return Array.from({ length: 50 }, () => pace.afterStep(tookMs, writes, 10, isAwaited)).at(-1);
@@ -18,4 +19,14 @@ describe('the pause between steps', () => {
     expect(underLoad(new StepPace(12), 12_000)).toBe(5);
     expect(underLoad(new StepPace(0), 500)).toBe(0);
   });
+});
+
+it('the steps of a node are awaited only while a user watches a key', async () => {
+  const afterStep = vi.spyOn(StepPace.prototype, 'afterStep');
+  onTestFinished(() => afterStep.mockRestore());
+  const isAwaited = (): boolean | undefined => afterStep.mock.lastCall?.[3];
+  const unwatch = (await aNode()).store.watch('counter', 'calls', () => undefined);
+  await expect.poll(isAwaited).toBe(true);
+  unwatch();
+  await expect.poll(isAwaited).toBe(false);
 });

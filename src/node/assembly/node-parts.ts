@@ -337,7 +337,7 @@ export class NodeParts {
       },
       onError: (error) => this.internalErrors.reportTask(error),
       finishStep: () => this.#finishStep(),
-      isAwaited: () => this.engine.isObserved || this.waits.hasPending || this.waits.durability.hasWaiters,
+      isAwaited: () => this.engine.isObservedByUsers || this.waits.hasPending || this.waits.durability.hasWaiters,
       ...this.role.driverOptions(),
     });
   }
