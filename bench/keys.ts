@@ -1,4 +1,5 @@
 /** Keys of 18 characters, and the order of their use. */
+import { optionOf } from './options.js';
 
 /** Key number `i`: `counter:0000000042`. */
 export function keyOf(i: number): string {
@@ -40,6 +41,5 @@ export function randomNumbers(count: number, below: number): Int32Array {
 
 /** The number of keys in `--keys=N`; a million by default. */
 export function keysOption(): number {
-  const option = process.argv.find((word) => word.startsWith('--keys='));
-  return option === undefined ? 1_000_000 : Number(option.slice('--keys='.length));
+  return Number(optionOf('keys') ?? 1_000_000);
 }

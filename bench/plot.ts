@@ -44,6 +44,10 @@ export function plot(panels: readonly Panel[]): string {
     const [x, y] = [(i % columns) * WIDTH, Math.floor(i / columns) * HEIGHT];
     return `<g transform="translate(${x} ${y})">\n${draw(panel).join('\n')}\n</g>`;
   });
+  return svg(width, height, drawn);
+}
+
+export function svg(width: number, height: number, drawn: readonly string[]): string {
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}"`,
     ' font-family="system-ui, sans-serif" font-size="11" fill="#222">',
@@ -131,7 +135,7 @@ function line(x1: number, y1: number, x2: number, y2: number): string {
   return `<line x1="${a}" y1="${b}" x2="${c}" y2="${d}" stroke="#ddd"/>`;
 }
 
-function text(x: number, y: number, words: string, style: string): string {
+export function text(x: number, y: number, words: string, style: string): string {
   const plain = words.replaceAll('&', '&amp;').replaceAll('<', '&lt;');
   return `<text x="${x.toFixed(1)}" y="${y.toFixed(1)}" ${style}>${plain}</text>`;
 }

@@ -24,7 +24,7 @@ export async function startRedis(further: readonly string[] = []): Promise<Runni
   return { port, pid: child.pid as number, stop };
 }
 
-function clientOf(port: number): Redis {
+export function clientOf(port: number): Redis {
   const redis = new Redis(port, '127.0.0.1', { maxRetriesPerRequest: null });
   // The client retries until the server listens.
   redis.on('error', () => undefined);

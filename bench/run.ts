@@ -8,6 +8,7 @@ import { cpus } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { type Benchmark, type Figure, line } from './figure.js';
+import { Unusable } from './options.js';
 
 interface Entry {
   /** Description in one line. */
@@ -47,9 +48,25 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: 'increments through one client connection, compared with Redis',
     load: async () => (await import('./server.js')).server,
   },
-  'redis-clients': {
-    summary: 'commands of 50 Redis clients, compared with Redis',
-    load: async () => (await import('./redis-clients.js')).redisClients,
+  commands: {
+    summary: 'fifteen Redis commands per CPU second, compared with Redis',
+    load: async () => (await import('./commands.js')).commands,
+  },
+  shapes: {
+    summary: 'memory of strings, hashes, sets, lists and streams, compared with Redis',
+    load: async () => (await import('./shapes.js')).shapes,
+  },
+  programs: {
+    summary: 'BullMQ jobs, sessions and a rate limiter, compared with Redis',
+    load: async () => (await import('./programs.js')).programs,
+  },
+  growth: {
+    summary: 'time per command and bytes per key at ten times the keys, compared with Redis',
+    load: async () => (await import('./growth.js')).growth,
+  },
+  regions: {
+    summary: 'clients in three regions, compared with Redis and its replicas; draws the chart of the README',
+    load: async () => (await import('./regions.js')).regions,
   },
   primary: {
     summary: 'what the primary of a region costs Redis clients',
@@ -165,6 +182,7 @@ const OPTIONS = {
   json: { type: 'boolean', default: false },
   large: { type: 'boolean', default: false },
   keys: { type: 'string' },
+  scale: { type: 'string' },
   row: { type: 'string' },
   help: { type: 'boolean', short: 'h', default: false },
   /** Set in the process of a single benchmark, which prints its results as JSON. */
@@ -172,7 +190,7 @@ const OPTIONS = {
 } as const;
 const HELP = `npm run bench [-- NAME…] [options]
 
-Prints results with those of competitors and targets. Without names it runs all but small-objects and large-object, which takes about a quarter of an hour.
+Prints results with those of competitors and targets. Without names it runs all that are not marked "only if named".
 
 ${Object.entries(BENCHMARKS)
   .map(([name, { summary }]) => `  ${name.padEnd(13)} ${summary}`)
@@ -184,12 +202,12 @@ options
   --keys=N      heal, durability, checkpoint, small-objects, partitions: number of keys
   --row=NAME    partitions: only operations, memory, idle, balance, join or forwarding
                 sizing: only links, moves, copies or regions
+                commands, shapes, programs, growth: only the row of this name
+  --scale=X     commands, shapes, programs, growth, regions: multiplies counts and durations; 0.1 for a trial
   -h, --help    print this help`;
 const LOOK_MS = 500;
 /** If less of the machine is idle, other processes distort the times. */
 const QUIET = 0.9;
-
-class Unusable extends Error {}
 
 /** Throws Unusable for an unknown option or name. */
 function read(words: readonly string[]): { names: string[]; values: ReturnType<typeof parse>['values'] } {
@@ -200,6 +218,8 @@ function read(words: readonly string[]): { names: string[]; values: ReturnType<t
       throw new Unusable(`unknown benchmark ${unknown}; the benchmarks are ${Object.keys(BENCHMARKS).join(', ')}`);
     if (values.keys !== undefined && !(Number.isSafeInteger(Number(values.keys)) && Number(values.keys) > 0))
       throw new Unusable(`--keys must be a number of keys; got ${values.keys}`);
+    if (values.scale !== undefined && !(Number.isFinite(Number(values.scale)) && Number(values.scale) > 0))
+      throw new Unusable(`--scale must be a positive number; got ${values.scale}`);
     return { names, values };
   } catch (error) {
     if (error instanceof TypeError) throw new Unusable(error.message);
@@ -219,6 +239,8 @@ async function apart(program: string, name: string, passedOn: readonly string[])
     output += text;
   });
   const [status] = (await once(child, 'close')) as [number | null];
+  // The benchmark has refused an option, and has said why.
+  if (status === 2) process.exit(status);
   if (status !== 0) throw new Error(`the benchmark ${name} ended with status ${status ?? 'none'}`);
   return JSON.parse(output) as Figure[];
 }
@@ -269,6 +291,7 @@ async function main(words: readonly string[]): Promise<void> {
     const passedOn = [
       ...(values.large ? ['--large'] : []),
       ...(values.row === undefined ? [] : [`--row=${values.row}`]),
+      ...(values.scale === undefined ? [] : [`--scale=${values.scale}`]),
       ...(values.keys === undefined ? [] : [`--keys=${values.keys}`]),
     ];
     const usual = Object.keys(BENCHMARKS).filter((name) => BENCHMARKS[name]?.isLong !== true);

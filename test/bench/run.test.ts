@@ -28,6 +28,7 @@ describe('npm run bench', () => {
     [['toString'], 'unknown benchmark toString'],
     [['--larger'], "Unknown option '--larger'"],
     [['--keys=many', 'heal'], '--keys must be a number of keys; got many'],
+    [['--scale=0', 'commands'], '--scale must be a positive number; got 0'],
   ])('refuses %j with a reason', (words, why) => {
     const { status, stdout, stderr } = bench(...words);
     expect([status, stdout]).toEqual([2, '']);
