@@ -105,6 +105,8 @@ export class PendingCalls {
   #calls = new Map<number, Call>();
   /** The number of the last call. */
   lastId = 0;
+  /** A lower bound of `answeredUpTo`. */
+  #answered = 0;
 
   get size(): number {
     return this.#calls.size;
@@ -112,8 +114,8 @@ export class PendingCalls {
 
   /** No call up to this number waits for an answer. For writes, the protocol calls it `acked`. */
   get answeredUpTo(): number {
-    const [oldest = this.lastId + 1] = this.#calls.keys();
-    return oldest - 1;
+    while (this.#answered < this.lastId && !this.#calls.has(this.#answered + 1)) this.#answered++;
+    return this.#answered;
   }
 
   /** All calls without an answer, oldest first. */
@@ -135,7 +137,7 @@ export class PendingCalls {
   /** Removes and returns a call that is answered or will not be sent again; undefined if it was removed before. */
   removeCall(id: number): Call | undefined {
     const call = this.#calls.get(id);
-    this.#calls.delete(id);
+    if (this.#calls.delete(id) && id === this.#answered + 1) this.#answered = id;
     return call;
   }
 

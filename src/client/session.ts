@@ -70,6 +70,8 @@ export interface SessionEvents {
   problem(error: Error): void;
   /** Something must be sent: call `flush` at the end of this turn. */
   flushSoon(): void;
+  /** Lets several sessions share one reading of the clock per turn. */
+  turnTime?(): number;
   /** The socket is full: call `flush` again soon. */
   flushWhenRoom(): void;
   /** Why there is no connection; empty if there was no attempt yet. */
@@ -129,7 +131,7 @@ export class Session implements NodeMessageHandler {
     });
     this.#timeouts = new CallTimeouts({
       unanswered: () => this.#unanswered(),
-      isConnected: () => this.#isAccepted,
+      isConnected: () => this.#isAccepted(),
       whyUnsent: () => this.#whyUnsent(),
       cancel: (call) => this.#cancel(call),
     });
@@ -142,7 +144,7 @@ export class Session implements NodeMessageHandler {
   }
 
   /** Whether the node has accepted the session on this connection. */
-  get #isAccepted(): boolean {
+  #isAccepted(): boolean {
     return this.#state !== 'waiting';
   }
 
@@ -196,7 +198,7 @@ export class Session implements NodeMessageHandler {
 
   /** Ends the session at the node, which then frees the write results that it has kept for a reconnect. */
   sendBye(): void {
-    if (this.#isAccepted) this.#channel?.send(encodeBye());
+    if (this.#isAccepted()) this.#channel?.send(encodeBye());
   }
 
   /** Refuses further operations and rejects all pending ones. */
@@ -228,7 +230,7 @@ export class Session implements NodeMessageHandler {
 
   /** Rechecks the conditions of `#whenAnswered`. Call it whenever a pending call may have been removed. */
   #noteAnswer(): void {
-    for (const check of this.#answerListeners) check();
+    if (this.#answerListeners.size > 0) for (const check of this.#answerListeners) check();
   }
 
   /**
@@ -286,7 +288,7 @@ export class Session implements NodeMessageHandler {
   /** Why calls have not been sent, for the message of a timeout. */
   #whyUnsent(): string {
     const problem = this.#events.connectionProblem();
-    if (!this.#isAccepted) return `no node could be reached${problem && ` (${problem})`}`;
+    if (!this.#isAccepted()) return `no node could be reached${problem && ` (${problem})`}`;
     return this.#sessionReads.areWaiting
       ? "the node still lacks data that this client has seen at another one (read: 'session')"
       : 'the connection is still busy with earlier calls';
@@ -328,13 +330,13 @@ export class Session implements NodeMessageHandler {
   #queue(item: Call | Subscription): void {
     this.#scheduleFlush();
     // While a new node catches up, `keep` holds back reads and subscriptions. `#releaseHeldReads` sends them later.
-    if (item.kind === 'write' || !this.#sessionReads.keep(item)) this.#outbox.push(item, this.#isAccepted);
+    if (item.kind === 'write' || !this.#sessionReads.keep(item)) this.#outbox.push(item, this.#isAccepted());
   }
 
   /** Requests `flush` at the end of this turn, and reads the clock once for all calls of the turn. */
   #scheduleFlush(): void {
     if (this.#turnTime !== undefined) return;
-    this.#turnTime = Math.floor(performance.now());
+    this.#turnTime = this.#events.turnTime?.() ?? Math.floor(performance.now());
     this.#events.flushSoon();
   }
 
@@ -351,7 +353,7 @@ export class Session implements NodeMessageHandler {
 
   /** Sends a read for the session's own use, ahead of the queue. It never settles if the connection is lost. */
   #request<T>(code: number, operands: readonly unknown[]): Promise<T> {
-    if (!this.#isAccepted) return new Promise(() => undefined);
+    if (!this.#isAccepted()) return new Promise(() => undefined);
     const read = this.#reads.add('read', STORE_TARGET, operationOf(code, operands));
     read.isInternal = true;
     // Send a batch of this single read. 0 is the index of the first item to send.
@@ -370,7 +372,7 @@ export class Session implements NodeMessageHandler {
    * @param shouldPause whether to stop sending and await the calls in flight first, so that the token covers them too
    */
   async prepareMove(shouldPause: boolean): Promise<string | undefined> {
-    if (!this.#isAccepted || this.#sessionReads.areWaiting || !this.#writes.shareRecord.isEmpty) return undefined;
+    if (!this.#isAccepted() || this.#sessionReads.areWaiting || !this.#writes.shareRecord.isEmpty) return undefined;
     if (shouldPause) {
       this.#state = 'paused';
       // Wait until no call is in flight, or the pause has ended.
@@ -418,7 +420,7 @@ export class Session implements NodeMessageHandler {
 
   welcome(welcome: Welcome): void {
     const channel = this.#channel;
-    if (channel === undefined || this.#isAccepted) return;
+    if (channel === undefined || this.#isAccepted()) return;
     this.#writes.welcome(welcome);
     this.#state = 'accepted';
     this.#resume(channel, welcome);
@@ -484,11 +486,11 @@ export class Session implements NodeMessageHandler {
 
   /** Notes that a message was received and handled. */
   noteReceived(): void {
-    if (this.#isAccepted) this.#receivedAt = Date.now();
+    if (this.#isAccepted()) this.#receivedAt = Date.now();
   }
 
   ping(): void {
-    if (!this.#isAccepted) return;
+    if (!this.#isAccepted()) return;
     const batch = this.#outbox.newBatch();
     batch.ping();
     this.#channel?.send(batch.finish());
@@ -545,7 +547,7 @@ export class Session implements NodeMessageHandler {
 
   sessionToken(token: string): void {
     // Ignore tokens before the welcome. The node may yet refuse the session, which still needs its previous token.
-    if (this.#isAccepted) this.#sessionReads.lastToken = token;
+    if (this.#isAccepted()) this.#sessionReads.lastToken = token;
   }
 
   /** Nothing to do: the heartbeat notes every message. */

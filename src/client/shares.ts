@@ -56,6 +56,7 @@ export class ReplayState {
 
   /** Applies all writes up to `id`, which have been executed. */
   noteExecuted(id: number): void {
+    if (this.#waiting.size === 0) return;
     for (const write of this.#waiting.values()) {
       if (write.id > id) break;
       this.#apply(this.#repetitions, write);

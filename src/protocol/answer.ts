@@ -134,9 +134,10 @@ export class AnswerWriter {
   }
 
   writesDone(from: number, to: number): void {
-    this.#writer.byte(WRITES_DONE);
-    this.#writer.uint(from);
-    this.#writer.uint(to);
+    const { writer } = this.#out;
+    writer.byte(WRITES_DONE);
+    writer.uint(from);
+    writer.uint(to);
   }
 
   writeFailed(writeNumber: number, code: string, message: string): void {

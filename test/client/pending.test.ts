@@ -1,4 +1,4 @@
-/** Tests the memory of the table of unanswered calls. */
+/** Tests the table of unanswered calls. */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
@@ -31,4 +31,14 @@ it('needs no full garbage collection to release answered calls, also while an ol
   }
   expect(most).toBeLessThan(4_000_000);
   expect(calls.all().map(({ id }) => id)).toEqual([waiting]);
+});
+
+it('acknowledges only the calls before the oldest unanswered one', () => {
+  const calls = new PendingCalls();
+  for (let i = 0; i < 5; i++) calls.add('write', STORE_TARGET, operationOf(Op.counter.increment, [1]));
+  const positions = [2, 1, 1, 5, 3, 4, 6].map((id) => {
+    calls.removeCall(id);
+    return calls.answeredUpTo;
+  });
+  expect(positions).toEqual([0, 2, 2, 2, 3, 5, 5]);
 });

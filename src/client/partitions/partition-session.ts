@@ -27,6 +27,7 @@ export interface SessionOwner extends DefinitionCount {
   readonly link: Link | undefined;
   newSession(events: SessionEvents): Session;
   flushSoon(session: Session): void;
+  turnTime(): number;
   problem(error: Error): void;
   /** A copy lacks writes that an earlier one has answered. */
   noteMissing(writes: number): void;
@@ -53,6 +54,8 @@ export class PartitionSession {
     this.#id = partition;
     this.session = owner.newSession({
       welcomed: ({ node }, missing) => {
+        // From now on, the owner reports the messages of all channels.
+        this.session.noteReceived();
         this.#lastNode = node;
         this.#attempt = 0;
         this.#problem = '';
@@ -68,6 +71,7 @@ export class PartitionSession {
       },
       problem: (error) => owner.problem(error),
       flushSoon: () => owner.flushSoon(this.session),
+      turnTime: () => owner.turnTime(),
       // The next CREDIT causes a flush.
       flushWhenRoom: () => undefined,
       connectionProblem: () =>
@@ -113,7 +117,6 @@ export class PartitionSession {
     if (id !== this.#id || this.#channel === undefined) return;
     if (kind === DATA) {
       readNodeMessage(bytes, this.session, this.#fragments);
-      this.session.noteReceived();
     } else if (kind === CREDIT) {
       this.#channel.buffered -= CREDIT_BYTES;
       this.session.flush();

@@ -13,7 +13,7 @@ import type { Socket } from '../socket.js';
 import { afterThisTurn } from '../turn.js';
 import { type Link, PartitionSession, type SessionOwner } from './partition-session.js';
 
-/** How often the sessions of unused partitions learn that their connection is alive. */
+/** How often the sessions learn that their connection is alive. */
 const ALIVE_MS = 1000;
 
 export class Sessions implements SessionOwner {
@@ -37,6 +37,7 @@ export class Sessions implements SessionOwner {
   #socket: Socket | undefined;
   #token: string | undefined;
   #aliveAt = 0;
+  #turnTime: number | undefined;
   #closeError: MerganserError | undefined;
   noteMissing: (writes: number) => void = () => undefined;
 
@@ -70,6 +71,10 @@ export class Sessions implements SessionOwner {
 
   flushSoon(session: Session): void {
     if (this.#unflushed.push(session) === 1) afterThisTurn(() => this.flush());
+  }
+
+  turnTime(): number {
+    return (this.#turnTime ??= Math.floor(performance.now()));
   }
 
   connectionProblem(): string {
@@ -121,6 +126,7 @@ export class Sessions implements SessionOwner {
   }
 
   flush(): void {
+    this.#turnTime = undefined;
     for (const session of this.#unflushed.splice(0)) session.flush();
     this.link?.frames.flush();
   }

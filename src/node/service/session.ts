@@ -255,33 +255,32 @@ export class ClientSession {
     const failures = this.failures.toRuns();
     const results = this.results.list();
     const until = newExpiry();
-    this.#window.write(this.#progress, {
-      region,
-      process,
-      failures,
-      until,
-      ...(results.length > 0 && { results }),
-      ...(this.#owner !== '' && { owner: this.#owner }),
-      ...(this.isExactlyOnce && { sums: state }),
-      ...(this.#moving !== undefined && { moving: this.#moving }),
-    });
+    this.#window.write(
+      { done: this.done, acked: this.#acked },
+      {
+        region,
+        process,
+        failures,
+        until,
+        ...(results.length > 0 && { results }),
+        ...(this.#owner !== '' && { owner: this.#owner }),
+        ...(this.isExactlyOnce && { sums: state }),
+        ...(this.#moving !== undefined && { moving: this.#moving }),
+      },
+    );
     this.expiresAt = until;
     this.isStored = true;
     this.results.deleteReceivedParts();
-    this.#plainSavedAt = state === 'open' && this.#hasNoOutcomes ? Date.now() : 0;
+    this.#plainSavedAt = state === 'open' && this.#hasNoOutcomes() ? Date.now() : 0;
   }
 
   /** Like `save`, after writes. It is much faster if they have left no errors and no results. */
   saveProgress(): void {
-    const isRestCurrent = this.#hasNoOutcomes && Math.abs(Date.now() - this.#plainSavedAt) < FULL_SAVE_MS;
-    if (!isRestCurrent || !this.#window.rewrite(this.#progress)) this.save();
+    const isRestCurrent = this.#hasNoOutcomes() && Math.abs(Date.now() - this.#plainSavedAt) < FULL_SAVE_MS;
+    if (!isRestCurrent || !this.#window.rewrite([this.done, this.#acked])) this.save();
   }
 
-  get #progress(): Pick<ResultWindow, 'done' | 'acked'> {
-    return { done: this.done, acked: this.#acked };
-  }
-
-  get #hasNoOutcomes(): boolean {
+  #hasNoOutcomes(): boolean {
     return this.failures.isEmpty && this.results.isEmpty;
   }
 

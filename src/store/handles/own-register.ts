@@ -15,13 +15,12 @@ const draft = new Writer();
 export class OwnRegister<T extends object> extends Register<T> {
   #actor = -1;
   #dot = 0;
-  /** The encoded sizes of the last record, and of its `first` fields as an object of their own. */
   #recordBytes = 0;
-  #firstBytes = 0;
+  /** Where the value of each `first` field begins and ends in the last record. */
+  #bounds: number[] = [];
 
   /** Sets the value to the fields of both objects. Checks only their size, so the caller must pass JSON-like values. */
   write<K extends keyof T>(first: Pick<T, K>, rest: Omit<T, K>): void {
-    const firstBytes = encode(first);
     // With spread syntax, V8 would create new hidden classes in each call.
     const recordBytes = encode(Object.assign({}, first, rest));
     // The register copies the bytes.
@@ -29,25 +28,33 @@ export class OwnRegister<T extends object> extends Register<T> {
     const { self, vv } = this.access.replica;
     this.#actor = self;
     this.#dot = vv.get(self);
-    this.#firstBytes = firstBytes;
+    this.#bounds = boundsOfValues(first);
     this.#recordBytes = recordBytes;
   }
 
   /**
-   * Writes the last record again, with new values of its `first` fields, but with its old timestamp. Returns false, and
-   * changes nothing, if the caller must use `write`.
+   * Writes the last record again, with new values of its `first` fields in their order, but with its old timestamp.
+   * Returns false, and changes nothing, if the caller must use `write`.
    */
-  rewrite(first: Partial<T>): boolean {
+  rewrite(values: readonly number[]): boolean {
     const { changes, self, slots, vv } = this.access.replica;
-    const isPlainWrite = !this.access.guard.isActive && self === this.#actor && this.isUnchanged;
-    if (!isPlainWrite || encode(first) !== this.#firstBytes) return false;
+    if (this.access.guard.isActive || self !== this.#actor) return false;
     const { head } = this;
+    if (!this.#isLastRecord(head)) return false;
+    const bounds = this.#bounds;
+    draft.restart();
+    for (let i = 0; i < values.length; i++) {
+      draft.extend(bounds[2 * i]! - draft.length);
+      draft.any(values[i]);
+      if (draft.length !== bounds[2 * i + 1]) return false;
+    }
     const block = slots.soleBlock(head);
     const stored = slots.arena.bufferOf(block);
     // The record is at the end of the block, after the timestamp.
     const start = slots.arena.startOf(block) + slots.arena.lengthOf(block) - this.#recordBytes;
-    const { buffer, length } = draft;
-    for (let i = OBJECT_HEADER_BYTES; i < length; i++) stored[start + i] = buffer[i] as number;
+    const { buffer } = draft;
+    for (let i = 0; i < bounds.length; i += 2)
+      for (let at = bounds[i]!; at < bounds[i + 1]!; at++) stored[start + at] = buffer[at]!;
     this.#dot = vv.dots[self] = vv.get(self) + 1;
     slots.setDot(head, this.#dot);
     changes.touch(this.lastCell);
@@ -56,10 +63,24 @@ export class OwnRegister<T extends object> extends Register<T> {
 
   /** True only if the register has exactly the last record of this handle. False proves nothing. */
   get isUnchanged(): boolean {
+    return this.#isLastRecord(this.head);
+  }
+
+  #isLastRecord(head: number): boolean {
     const { slots } = this.access.replica;
-    const { head } = this;
     return slots.soleBlock(head) !== NO_BLOCK && slots.actor(head) === this.#actor && slots.dot(head) === this.#dot;
   }
+}
+
+function boundsOfValues(fields: object): number[] {
+  draft.restart();
+  draft.extend(OBJECT_HEADER_BYTES);
+  return Object.entries(fields).flatMap(([name, value]) => {
+    draft.string(name);
+    const start = draft.length;
+    draft.any(value);
+    return [start, draft.length];
+  });
 }
 
 /** Encodes a value into `draft`, and returns its size. */

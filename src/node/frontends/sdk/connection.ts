@@ -38,6 +38,7 @@
  * The writes before an interruption become visible earlier than the rest of the message. An unreadable message ends the
  * connection, because nothing after it can be trusted.
  */
+import { performance } from 'node:perf_hooks';
 import type { WebSocket } from 'ws';
 import { MerganserError } from '../../../base/error.js';
 import { MAX_CLIENT_MESSAGE_BYTES } from '../../../base/limits.js';
@@ -168,7 +169,7 @@ export class ClientConnection implements RequestConnection {
     // The goodbye of a channel must not wait, because the client closes the connection right after it.
     if (this.sharedTurn === undefined || !isBye(bytes)) this.#pauseBeforeMessage(bytes.length);
     // A paused socket still delivers the messages that it has already read.
-    if (this.#mustWait) this.#waitingMessages.push(message);
+    if (this.#mustWait()) this.#waitingMessages.push(message);
     else this.#runAndAnswer(() => this.#execute(message));
     // `noteReceived` may pause the connection. It comes last, so that the pause does not interrupt this message.
     this.#outlet.noteReceived(bytes.length);
@@ -210,7 +211,7 @@ export class ClientConnection implements RequestConnection {
   }
 
   /** Whether no message may be executed now. */
-  get #mustWait(): boolean {
+  #mustWait(): boolean {
     return this.#outlet.isBusy || this.#expectedPong !== undefined;
   }
 
@@ -228,7 +229,7 @@ export class ClientConnection implements RequestConnection {
         });
         continue;
       }
-      if (this.#mustWait) break;
+      if (this.#mustWait()) break;
       const message = this.#waitingMessages.shift();
       if (message === undefined) break;
       this.#isMessageNext = false;
@@ -263,11 +264,11 @@ export class ClientConnection implements RequestConnection {
   #executeBacklog(first: ReceivedMessage): void {
     this.#execute(first);
     if (this.sharedTurn === undefined) return;
-    for (let bytes = first.bytes.length; !this.#mustWait && !this.#isClosed && this.#longOperation === undefined;) {
+    for (let bytes = first.bytes.length; !this.#mustWait() && !this.#isClosed && this.#longOperation === undefined;) {
       const [next] = this.#waitingMessages;
       if (next === undefined || (bytes += next.bytes.length) > JOINED_BYTES || isBye(next.bytes)) return;
       this.#pauseIfTimeIsUp();
-      if (this.#mustWait) return;
+      if (this.#mustWait()) return;
       this.#reportDuration();
       this.#waitingMessages.shift();
       this.#execute(next);
