@@ -24,3 +24,12 @@ export async function runCallers(
   await Promise.all(Array.from({ length: callers }, loop));
   return { calls, perSecond: (1000 * calls) / (performance.now() - began), p99Ms: quantile(latencies, 0.99) };
 }
+
+/** V8 optimises code after a number of calls, so a warm-up of a fixed time would be too short on a slow machine. */
+export async function warmUp(callers: number, calls: number, call: (i: number) => Promise<unknown>): Promise<void> {
+  let next = 0;
+  const loop = async (): Promise<void> => {
+    while (next < calls) await call(next++);
+  };
+  await Promise.all(Array.from({ length: callers }, loop));
+}

@@ -35,14 +35,14 @@ const SET = `SET s:# ${'x'.repeat(20)}`;
 const ROWS: Readonly<Record<string, Row>> = {
   strings: { keys: 100_000, create: SET, read: 'GET s:#', write: SET, count: 100_000 },
   hashes: {
-    keys: 30_000,
+    keys: 20_000,
     create: `HSET h:# ${TEN_FIELDS}`,
     read: 'HGETALL h:#',
     write: 'HSET h:# field3 #',
     count: 30_000,
   },
   members: {
-    keys: 100_000,
+    keys: 50_000,
     create: 'ZADD board # m:#',
     read: 'ZRANK board m:#',
     write: 'ZADD board # m:#',

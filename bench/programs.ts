@@ -7,21 +7,21 @@ import { RedisStore } from 'connect-redis';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
 import { createClient } from 'redis';
 import { ifRedisIsInstalled, onBoth, type Server } from './beside-redis.js';
-import { runCallers } from './callers.js';
+import { runCallers, warmUp } from './callers.js';
 import { cpuMs } from './cpu.js';
 import type { Benchmark, Figure } from './figure.js';
 import { chosenRows, scaled } from './options.js';
 import { clientOf } from './redis.js';
 
 interface Program {
+  readonly warmUpCalls: number;
   readonly call: (i: number) => Promise<unknown>;
   readonly close: () => unknown;
 }
 
 const CALLERS = 50;
 const USERS = 10_000;
-const WARM_UP_MS = 4000;
-const MEASURED_MS = 4000;
+const MEASURED_MS = 3000;
 
 /** A call lasts from adding a job until the worker has recorded its completion. */
 async function jobs(port: number): Promise<Program> {
@@ -38,6 +38,7 @@ async function jobs(port: number): Promise<Program> {
   });
   await worker.waitUntilReady();
   return {
+    warmUpCalls: 6000,
     call: (i) =>
       new Promise<void>((resolve, reject) => {
         waiting.set(i, { resolve, reject });
@@ -53,6 +54,7 @@ async function sessions(port: number): Promise<Program> {
   const store = new RedisStore({ client, ttl: 3600 });
   const cart = Array.from({ length: 10 }, (_, i) => ({ article: `article-${i}`, amount: 1 }));
   return {
+    warmUpCalls: 50_000,
     call: async (i) => {
       const id = `visitor-${i % USERS}`;
       const isNew = (await store.get(id)) === null;
@@ -67,7 +69,7 @@ async function limiter(port: number): Promise<Program> {
   const storeClient = clientOf(port);
   await storeClient.ping();
   const limits = new RateLimiterRedis({ storeClient, points: 1_000_000, duration: 60 });
-  return { call: (i) => limits.consume(i % USERS), close: () => storeClient.disconnect() };
+  return { warmUpCalls: 50_000, call: (i) => limits.consume(i % USERS), close: () => storeClient.disconnect() };
 }
 
 const COLUMNS = [
@@ -80,8 +82,8 @@ async function measure(
   { port, pid }: Server,
   start: typeof jobs,
 ): Promise<Record<(typeof COLUMNS)[number][0], number>> {
-  const { call, close } = await start(port);
-  await runCallers(CALLERS, scaled(WARM_UP_MS), call);
+  const { warmUpCalls, call, close } = await start(port);
+  await warmUp(CALLERS, scaled(warmUpCalls), call);
   const before = cpuMs(pid);
   const { calls, perSecond, p99Ms } = await runCallers(CALLERS, scaled(MEASURED_MS), call);
   const micros = (1000 * (cpuMs(pid) - before)) / calls;

@@ -13,7 +13,7 @@ import { Cluster } from '../src/testing/real/cluster.js';
 import { waitUntilLinked } from '../src/testing/real/status.js';
 import { barChart } from './bar-chart.js';
 import { ifRedisIsInstalled, startRival, waitForReplication } from './beside-redis.js';
-import { runCallers } from './callers.js';
+import { runCallers, warmUp } from './callers.js';
 import { type Benchmark, type Figure, median, quantile } from './figure.js';
 import { scaled } from './options.js';
 import { clientOf } from './redis.js';
@@ -24,7 +24,7 @@ const KEYS = 10_000;
 const CALLERS = 50;
 /** One command in so many is a write. */
 const WRITE_EVERY = 5;
-const WARM_UP_MS = 5000;
+const WARM_UP_CALLS = 60_000;
 const THROUGHPUT_MS = 3000;
 /** Each region sends so many reads, and as many writes, whether or not the earlier ones are answered. */
 const PROBES = 500;
@@ -78,7 +78,7 @@ async function measure(ports: readonly Record<Kind, number>[]): Promise<Result[]
   };
   await Promise.all(Array.from({ length: KEYS }, (_, i) => applications[0]!.write(i)));
   await catchUp(0);
-  await Promise.all(applications.map(({ mixed }) => runCallers(CALLERS, scaled(WARM_UP_MS), mixed)));
+  await Promise.all(applications.map(({ mixed }) => warmUp(4 * CALLERS, scaled(WARM_UP_CALLS), mixed)));
   const rates: number[] = [];
   for (const [i, { mixed }] of applications.entries()) {
     rates.push((await runCallers(CALLERS, scaled(THROUGHPUT_MS), mixed)).perSecond);
