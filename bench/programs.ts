@@ -54,7 +54,7 @@ async function sessions(port: number): Promise<Program> {
   const store = new RedisStore({ client, ttl: 3600 });
   const cart = Array.from({ length: 10 }, (_, i) => ({ article: `article-${i}`, amount: 1 }));
   return {
-    warmUpCalls: 50_000,
+    warmUpCalls: 120_000,
     call: async (i) => {
       const id = `visitor-${i % USERS}`;
       const isNew = (await store.get(id)) === null;
