@@ -121,7 +121,7 @@ describe('merganser init', () => {
   it('lists every setting in the file, and each line is valid when it is enabled', async () => {
     await run(['init'], {}, folder);
     const text = await readFile(config, 'utf8');
-    expect(text).toContain('# flush = 4\n');
+    expect(text).toContain('# flush = 12\n');
     await writeFile(config, text.replaceAll(/^# ([\w-]+ = (?!\[?"<).*)$/gm, '$1'));
     expect(readSettings({ config }, {}).node).toMatchObject({ flushMs: 12, compress: true });
   });
