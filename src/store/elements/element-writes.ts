@@ -139,7 +139,7 @@ export function pushItem(list: Elements, content: Content, isAtStart: boolean): 
 /** Sets a value in a list or stream. @param time the timestamp that decides between concurrent writes */
 export function putItem(
   items: Elements,
-  name: Span,
+  name: Span | string,
   content: Content,
   time: number = items.replica.clock.next(),
 ): void {
@@ -197,7 +197,7 @@ function encodeLongText(text: Span): Storable {
 }
 
 /** Moves to the cell of an element, which is created if necessary. False if it shares its name with another cell. */
-function prepareElement(elements: Elements, tag: number, name: Span): boolean {
+function prepareElement(elements: Elements, tag: number, name: Span | string): boolean {
   const { access, replica } = elements;
   const { cells } = replica;
   checkName(name);
@@ -209,7 +209,10 @@ function prepareElement(elements: Elements, tag: number, name: Span): boolean {
     elements.lookupVersion = cells.lookupVersion;
   }
   const { container } = elements;
-  const length = cells.encodePart(name.bytes, name.start, name.end, container);
+  const length =
+    typeof name === 'string'
+      ? cells.encode(name, container)
+      : cells.encodePart(name.bytes, name.start, name.end, container);
   // Fields are usually written in the order of their creation, which is that of their cells.
   const found =
     elements.tag === MAP

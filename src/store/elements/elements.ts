@@ -217,8 +217,9 @@ export class Elements {
 }
 
 /** Errors: KEY_TOO_LONG. */
-export function checkName(name: Span): void {
-  if (name.end - name.start > MAX_ELEMENT_BYTES) checkElement(decodeSpan(name));
+export function checkName(name: Span | string): void {
+  if (typeof name === 'string') checkElement(name);
+  else if (name.end - name.start > MAX_ELEMENT_BYTES) checkElement(decodeSpan(name));
 }
 
 /** The live cells with the name of a field, starting with the one that readers see. */

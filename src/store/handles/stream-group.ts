@@ -38,7 +38,6 @@ import { writeCursor } from '../tokens/log-cursor.js';
 import { type Progress, progressOf, type StoredProgress, toRecord } from './group-progress.js';
 import { checkId, isNewEntry, type ReserveRoom, StreamCells, type StreamEntry } from './stream-cells.js';
 import { putItem } from '../elements/element-writes.js';
-import { spanOf } from '../../base/span.js';
 import { SMALL_ELEMENT_BYTES } from '../../base/limits.js';
 
 /** An entry that was delivered and not acknowledged. */
@@ -97,7 +96,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     if (read !== undefined) checkWhole('read', read, 0);
     const since = Math.max(time, ...this.#records().map(([previousSince]) => previousSince + 1));
     const record = toRecord({ since, movedAt: time, start, read }, start, EMPTY_CURSOR);
-    putItem(this.elements, spanOf(this.#groupCellName()), record, time);
+    putItem(this.elements, this.#groupCellName(), record, time);
   }
 
   /** Whether the group exists. */
@@ -237,7 +236,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     checkElement(consumer, CONSUMER_LABEL);
     checkFinite('deliveredAt', deliveredAt);
     const record = [consumer, deliveredAt, checkWhole('deliveries', deliveries, 0)];
-    putItem(this.elements, spanOf(name), consumer.length > SMALL_ELEMENT_BYTES ? toStorable(record) : record);
+    putItem(this.elements, name, consumer.length > SMALL_ELEMENT_BYTES ? toStorable(record) : record);
   }
 
   /** The consumers, by name. */
@@ -280,7 +279,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const cellName = this.#consumerCellName(name);
     checkFinite('seenAt', seenAt);
     if (activeAt !== undefined) checkFinite('activeAt', activeAt);
-    putItem(this.elements, spanOf(cellName), [seenAt, activeAt ?? null]);
+    putItem(this.elements, cellName, [seenAt, activeAt ?? null]);
   }
 
   /** Removes a consumer and its pending entries. Returns the number of these entries. */
@@ -411,7 +410,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
         // The progress is written last. If an earlier write fails, the entries are delivered again.
         if (needsAck) for (const { id } of batch) this.assign(id, consumer, deliveredAt);
         this.setConsumer(consumer, deliveredAt, deliveredAt);
-        putItem(this.elements, spanOf(this.#groupCellName()), toRecord(progress, last, cursor));
+        putItem(this.elements, this.#groupCellName(), toRecord(progress, last, cursor));
       });
     }
     // A rollback restores the progress, but not the bookmark, which is not in a cell. So rewind the bookmark

@@ -40,7 +40,8 @@ export class Pager {
   readonly #inactive = new PageQueue();
   #marks = new Uint8Array(16);
   #leastBudget = LEAST_PAGES;
-  #budget = LEAST_PAGES;
+  /** Begins as a float, because V8 would discard all code that uses cells when it first becomes one. */
+  #budget = Number.NaN;
   #maxBudget = Number.POSITIVE_INFINITY;
   #steppedAt: number | undefined;
 
@@ -48,6 +49,7 @@ export class Pager {
     this.#cells = cells;
     this.#slots = slots;
     this.packed = new PackedPages(cells, slots);
+    this.#budget = LEAST_PAGES;
     cells.records.paging = this;
   }
 
@@ -70,12 +72,12 @@ export class Pager {
 
   /** Whether `step` can have an effect. */
   get isActive(): boolean {
-    return this.packed.count > 0 || this.#count > this.#leastBudget;
+    return this.packed.count > 0 || this.#count() > this.#leastBudget;
   }
 
   /** The approximate memory of the pages that could be packed. */
   get unpackedBytes(): number {
-    return this.#count * PAGE_BYTES;
+    return this.#count() * PAGE_BYTES;
   }
 
   /** Lowers the least budget to its share, if this many stores are in one node. */
@@ -94,11 +96,11 @@ export class Pager {
    */
   step(now: number, maxBytes: number): void {
     this.#maxBudget = maxBytes / PAGE_BYTES;
-    const backlog = Math.max(0, this.#count - this.#budget);
+    const backlog = Math.max(0, this.#count() - this.#budget);
     const before = this.#steppedAt ?? now;
     this.#steppedAt = now;
     if (Math.floor(now / HEAT_MS) !== Math.floor(before / HEAT_MS)) this.#cool();
-    const decayed = Math.min(this.#budget, this.#count + 1) * Math.exp((before - now) / DECAY_MS);
+    const decayed = Math.min(this.#budget, this.#count() + 1) * Math.exp((before - now) / DECAY_MS);
     // The budget falls gradually, so that a step stays short.
     const lowest = Math.max(this.#leastBudget, decayed - LEAST_PAGES);
     this.#budget = Math.max(lowest, Math.min(decayed, this.#maxBudget));
@@ -134,24 +136,24 @@ export class Pager {
   /** @param pages by default so few that a page in use outlasts the safe points of one operation */
   packSome(pages: number = 2 + this.#leastBudget / 16): void {
     const { records } = this.#cells;
-    for (let left = pages; left > 0 && this.#count > this.#budget; left--) {
+    for (let left = pages; left > 0 && this.#count() > this.#budget; left--) {
       if (this.#inactive.length > this.#leastBudget / 2) this.#packIfIdle(this.#inactive.shift());
       if (this.#active.length === 0) continue;
       const page = this.#active.shift();
       records.unmap(page);
       this.#inactive.push(page);
     }
-    records.isPackingDue = this.#count > this.#budget;
+    records.isPackingDue = this.#count() > this.#budget;
   }
 
-  get #count(): number {
+  #count(): number {
     return this.#active.length + this.#inactive.length;
   }
 
   #enqueue(page: number): void {
     (this.#marks[page] as number) |= QUEUED;
     this.#active.push(page);
-    this.#cells.records.isPackingDue = this.#count > this.#budget;
+    this.#cells.records.isPackingDue = this.#count() > this.#budget;
   }
 
   #packIfIdle(page: number): void {

@@ -5,6 +5,7 @@ import { scoreOf } from '../../../src/node/frontends/redis/containers/geography.
 import { Cells } from '../../../src/store/cells.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient } from './raw-client.js';
+import { Elements } from '../../../src/store/elements/elements.js';
 
 const SIZE = 2000;
 
@@ -23,7 +24,9 @@ it('short results cost few reads of a large key', async () => {
   await call('SADD few 7 x');
   await call('XGROUP CREATE stream g 0');
   await call('XREADGROUP GROUP g ann STREAMS stream >');
-  const names = vi.spyOn(Cells.prototype, 'name');
+  const names = vi.spyOn(Cells.prototype, 'nameSpan');
+  const visits = vi.spyOn(Elements.prototype, 'next');
+  onTestFinished(() => visits.mockRestore());
   onTestFinished(() => names.mockRestore());
   for (const [command, reply] of [
     ['SINTER set few', ['7']],
@@ -46,8 +49,9 @@ it('short results cost few reads of a large key', async () => {
     ['XINFO GROUPS stream', [expect.arrayContaining(['pending', SIZE])]],
   ] as const) {
     names.mockClear();
+    visits.mockClear();
     expect.soft(await call(command), command).toEqual(reply);
-    expect.soft(names.mock.calls.length, command).toBeLessThan(SIZE / 10);
+    expect.soft(names.mock.calls.length + visits.mock.calls.length, command).toBeLessThan(SIZE / 10);
   }
 });
 

@@ -19,7 +19,7 @@ import { toStorable } from '../../../../base/value.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { commandsOn, currentText, replyValue } from '../containers/elements.js';
 import { pushItem, putItem, removeCurrent, removeRange } from '../../../../store/elements/element-writes.js';
-import { compareSpans, decodeSpan, type Span, spanOf } from '../../../../base/span.js';
+import { compareSpans, decodeSpan, type Span } from '../../../../base/span.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
 /** The left end has the index 0. */
@@ -50,7 +50,7 @@ export const LISTS: Commands = {
     if (list.size === 0) throw new RedisError('ERR no such key');
     if (!findIndex(list, request.clamped(2))) throw new RedisError('ERR index out of range');
     // A copy, because the write may read other names.
-    putItem(list, spanOf(decodeSpan(list.name)), request.span(3));
+    putItem(list, decodeSpan(list.name), request.span(3));
     reply.ok();
   }),
   lrem: { arity: 4, keys: ONE_KEY, effects: ['read', 'write'], mergeNote: REMOVAL, run: removeMatches },

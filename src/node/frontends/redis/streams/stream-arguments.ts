@@ -61,11 +61,6 @@ function parseBound(text: string, defaultSequence: string): Bound {
   return { id: isExcluded ? parseId(text.slice(1), defaultSequence) : parseIdOrEnd(text, defaultSequence), isExcluded };
 }
 
-/** Number of entries with a smaller ID. */
-export function countBefore(stream: Stream, id: string): number {
-  return stream.rankOf(id, /* orEqual */ false);
-}
-
 /** Number of entries with a smaller or the same ID. */
 export function countUpTo(stream: Stream, id: string): number {
   return stream.rankOf(id, /* orEqual */ true);
