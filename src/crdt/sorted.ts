@@ -78,10 +78,13 @@ export function remove(slots: Slots, head: number, actor: number, dot: number): 
 /** Whether the actor's sum stays within ±2^53. It outlives removals, so a larger one would swallow later additions. */
 export function canAdd(slots: Slots, head: number, actor: number, n: number): boolean {
   const slot = slots.find(head, actor);
-  // An addition would erase the mark of a score that is still set.
-  if (slot !== NO_SLOT && slots.value(slot) === INFINITE_MARK && isScore(slots, slots.find(head, baseKindOf(actor))))
-    return false;
+  // An addition would erase the mark of a score that is still shown.
+  if (isMarked(slots, head, slot) && !Number.isFinite(score(slots, head))) return false;
   return Math.abs(slot === NO_SLOT ? n : slots.value(slot) + n) <= MAX_SCORE;
+}
+
+function isMarked(slots: Slots, head: number, slot: number): boolean {
+  return slot !== NO_SLOT && slots.value(slot) === INFINITE_MARK && !hasUnresetSum(slots, head, slot);
 }
 
 /**
@@ -90,11 +93,13 @@ export function canAdd(slots: Slots, head: number, actor: number, n: number): bo
  */
 export function add(slots: Slots, head: number, actor: number, dot: number, n: number, wasDropped: boolean): number {
   const slot = slots.find(head, actor);
-  const sum = slot === NO_SLOT ? n : slots.value(slot) + n;
+  // The mark of a replaced score must not count, so the sum restarts as after a dropped tombstone.
+  const restarts = isMarked(slots, head, slot);
+  const sum = slot === NO_SLOT || restarts ? n : slots.value(slot) + n;
   if (slot !== NO_SLOT) {
     slots.setValue(slot, sum);
     slots.setDot(slot, dot);
-    return head;
+    return restarts ? setBase(slots, head, actor, dot - 1, 0, NO_SCORE) : head;
   }
   // `pushHome` adds a slot, and places it inside the cell's own record if there is room.
   const newHead = slots.pushHome(head, actor, dot, sum);

@@ -122,7 +122,9 @@ export function incrementScore(members: Elements, name: Span, n: number): number
   const { cells, self, slots } = members.replica;
   const sum = (members.find(name) ? members.score : 0) + n;
   if (Number.isNaN(sum)) return sum;
-  if (Number.isFinite(sum) && sorted.canAdd(slots, cells.head(members.cell), self, n)) {
+  // For Redis a limit score is infinite, so an addition must not move it.
+  if (Number.isFinite(n) && !Number.isFinite(sum) && sorted.hasLimitScore(slots, cells.head(members.cell))) return sum;
+  if (sorted.canAdd(slots, cells.head(members.cell), self, n)) {
     prepareElement(members, members.tag, name);
     const { cell } = members;
     const dot = access.beginChange(cell);

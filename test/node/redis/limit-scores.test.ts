@@ -22,6 +22,7 @@ it('a score of ±(2^53 − 1) from the first release is that number, and infinit
   expect(await redis.call('ZRANGE', 'z', '0', '-1', 'WITHSCORES')).toEqual(shown);
   expect(await redis.call('ZINTER', '2', 'z', 'z', 'AGGREGATE', 'MIN', 'WITHSCORES')).toEqual(shown);
   expect(await redis.call('ZINCRBY', 'z', '5', 'low')).toBe('-inf');
+  expect(await sorted.score('low')).toBe(-MAX);
   await sorted.increment('high', -5);
   expect([await sorted.score('high'), await redis.call('ZSCORE', 'z', 'high')]).toEqual([MAX - 5, `${MAX - 5}`]);
 });
@@ -42,4 +43,26 @@ it('that number and infinity stay apart while a member speaks protocol 1', () =>
   lab.run(20);
   here.increment('infinite', 0.1);
   expect(here.score('infinite')).toBe(0.1);
+});
+
+it('increments after an infinite score are exact, and survive a concurrent set', () => {
+  const lab = new Lab();
+  const [a, b] = [lab.start('a'), lab.start('b')];
+  lab.link(a, b);
+  lab.run(200);
+  const [here, there] = [a.store.sorted('z'), b.store.sorted('z')];
+  here.set('deleted', Infinity);
+  lab.run(20);
+  there.delete('deleted');
+  lab.run(20);
+  here.increment('deleted', 1);
+  here.increment('deleted', -1);
+  b.ahead = 5;
+  here.set('lost', Infinity);
+  there.set('lost', 10);
+  lab.run(20);
+  here.increment('lost', 1);
+  there.set('lost', 20);
+  lab.run(20);
+  for (const sorted of [here, there]) expect([sorted.score('deleted'), sorted.score('lost')]).toEqual([0, 21]);
 });
