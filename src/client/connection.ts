@@ -107,6 +107,8 @@ export class Connection {
   #roomTimer: ReturnType<typeof setTimeout> | undefined;
   /** The reason why there is no connection, unless `#dial` has a newer one. */
   #problem = 'no attempt was made';
+  /** Why the last attempt had no access token. The next attempt must not hide that while it is under way. */
+  #tokenProblem: string | undefined;
 
   constructor(urls: readonly string[], session: Session, settings: Settings, events: ConnectionEvents) {
     this.#urls = urls;
@@ -125,7 +127,7 @@ export class Connection {
 
   /** The reason why there is no connection. */
   get lastProblem(): string {
-    return this.#dial?.problems ?? this.#problem;
+    return this.#tokenProblem ?? this.#dial?.problems ?? this.#problem;
   }
 
   /** Begins to connect, unless the client was used before. */
@@ -262,14 +264,18 @@ export class Connection {
   async #attach(socket: Socket): Promise<void> {
     try {
       const accessToken = await this.#accessToken();
+      this.#tokenProblem = undefined;
       if (this.#socket === socket && this.#state === 'greeted') this.#session.attach(socket, accessToken);
     } catch (error) {
-      if (this.#socket === socket) this.#abandon(`the function for the access token failed: ${String(error)}`);
+      if (this.#socket !== socket) return;
+      this.#tokenProblem = `the function for the access token failed: ${String(error)}`;
+      this.#abandon(this.#tokenProblem);
     }
   }
 
   /** Called when the attempts at all URLs have failed. Gives up if all errors are permanent, or else retries. */
   #onDialFailed(errors: readonly MerganserError[]): void {
+    this.#tokenProblem = undefined;
     // Save the problems of `#dial` before dropping it.
     this.#problem = this.lastProblem;
     this.#dial = undefined;
