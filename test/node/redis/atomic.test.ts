@@ -96,9 +96,9 @@ it('no key expires within a command, transaction or script', async () => {
 });
 
 it('the slow log names a long command with a short request', async () => {
-  await call('SADD a …; CONFIG SET slowlog-log-slower-than 1000');
+  await call(`SADD a … ${'x'.repeat(20_000)}; CONFIG SET slowlog-log-slower-than 1000`);
   let now = performance.now();
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => (now += 2));
   onTestFinished(() => clock.mockRestore());
-  expect(String(await call('SCARD a; SMEMBERS a; SLOWLOG GET 2'))).toMatch(/smembers,a.*scard,a/);
+  expect(String(await call('SINTERCARD 1 a; SMEMBERS a; SLOWLOG GET 2'))).toMatch(/smembers,a.*sintercard/);
 });

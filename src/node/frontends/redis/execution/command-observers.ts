@@ -41,7 +41,8 @@ export function observeChanges(
   request: Request,
 ): (() => void) | undefined {
   const { keyEvents, waiting } = keyspace;
-  if (!keyEvents.isEnabled && (waiting.count === 0 || command.isQuick === true)) return undefined;
+  if (!keyEvents.isEnabled && (waiting.count === 0 || (command.isQuick === true && waiting.neededKeyCount === 0)))
+    return undefined;
   if (command.keys === undefined || !isWrite) return undefined;
   const positions = keyPositionsIn(request, command.keys);
   const keys = positions.map((i) => request.key(i));

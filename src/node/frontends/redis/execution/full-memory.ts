@@ -110,6 +110,7 @@ export function checkMaxMemory(context: Context, request?: Request): void {
   // No key may vanish within a script.
   if (server.settings.evictionScope !== 'none' && !client.isInScript) {
     evictDownTo(server.keyspaces, server.settings.maxMemory);
+    server.clock.read();
     if (!isAboveMaxMemory(context)) return;
   }
   if (request === undefined || addsData(context, request)) throw new RedisError(ABOVE_MAX_MEMORY);
