@@ -117,6 +117,8 @@ const CALLS: Readonly<Record<string, LongCall>> = {
   'taking a document with a query that reads all of them': {
     waits: 10,
     prepare(store) {
+      // Unpacking multiplies the blocks per document, but not the documents per step.
+      store.replica.pager.setLeastBudget(1e6);
       for (let at = 0; at < 4 * SIZE; at++) store.collection('jobs').set(`${at}`, { at });
       store.collection('jobs').count();
       // The node's first listing of reserved keys scans all cells in the background, which is no work of the `take`.
