@@ -465,6 +465,8 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     methods: {
       set: [ELEMENT, SCORE, EXPIRY],
       increment: [ELEMENT, optional(SCORE), EXPIRY],
+      setLimitScore: [ELEMENT, SCORE],
+      redisScore: [ELEMENT, SCORE],
       delete: [ELEMENT],
       has: [ELEMENT],
       score: [ELEMENT],

@@ -46,7 +46,7 @@ export class Sorted extends ContainerHandle {
   setLimitScore(member: string, score: number): void {
     const { slots, self, clock } = this.access.replica;
     checkElement(member);
-    const infinite = score < 0 ? -Infinity : Infinity;
+    const infinite = checkScore('score', score) < 0 ? -Infinity : Infinity;
     this.#change(member, (head, dot) =>
       type.assign(slots, head, self, dot, clock.next(), infinite, /* isLimit */ true),
     );
@@ -54,6 +54,8 @@ export class Sorted extends ContainerHandle {
 
   /** Converts a score that this handle has returned for Redis clients, to whom a limit score is infinite. */
   redisScore(member: string, score: number): number {
+    checkElement(member);
+    checkScore('score', score);
     return Math.abs(score) === type.MAX_SCORE && this.#hasLimitScore(this.elementCell(member))
       ? score * Infinity
       : score;
