@@ -34,6 +34,8 @@ vi.mock('../../../src/node/runtime/turn-queue.js', async (original) => ({
 const SIZE = 5000;
 /** Executed blocks during which a client may wait: some milliseconds. */
 const LIMIT = 300_000;
+/** A turn of an HTTP request has about 70,000 blocks, and the round trip of a ping spans a varying number of turns. */
+const HTTP_LIMIT = LIMIT + 3 * 70_000;
 /** Rows of a document, each of which takes less work. */
 const ROWS = 10_000;
 
@@ -266,7 +268,7 @@ describe('while a client operates on a large key, another one waits for at most 
     };
     // Counting is slow, so two waits count together. One step of the transaction is too long for that.
     const waits = line.endsWith('transaction') ? 1 : 2;
-    expect(await longestWaitDuring(other, request, waits)).toBeLessThan(LIMIT);
+    expect(await longestWaitDuring(other, request, waits)).toBeLessThan(HTTP_LIMIT);
   });
 
   it.each([
@@ -284,6 +286,6 @@ describe('while a client operates on a large key, another one waits for at most 
     const request = async (): Promise<void> => {
       expect(await (await fetch(`${urlOf(node).replace('ws', 'http')}${path}`)).json()).toEqual(value);
     };
-    expect(await longestWaitDuring(other, request)).toBeLessThan(LIMIT);
+    expect(await longestWaitDuring(other, request)).toBeLessThan(HTTP_LIMIT);
   });
 });
