@@ -4,6 +4,7 @@
  */
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { Process } from './process.js';
+import { refusedUpTo } from '../../sync/membership/forgetting.js';
 
 /** Codes with which a connection between correct nodes may end. */
 export const EXPECTED_CODES: ReadonlySet<string> = new Set([
@@ -68,15 +69,22 @@ export function isReadyToLeave({ leavesBy, vvAtLeaving, replicator }: Process, n
  *
  *   - The others have never known the process. Its own member table is then not `complete`.
  *   - The others evicted the process while it was isolated.
+ *
+ * A process whose own group has ended is never `rejected`, because it has no members. It is locked out if it and
+ * another process refuse each other.
  */
 export function needsRestartToJoin(
   { rejected, wasEvicted, name, replicator }: Process,
   all: readonly Process[],
 ): boolean {
-  const { incarnation, complete } = replicator.membership.own;
+  const { members, own, table } = replicator.membership;
+  const { incarnation, complete } = own;
   const refusesAsForgotten = ({ replicator: { membership } }: Process): boolean =>
     membership.table.get(name) === undefined && membership.own.forgotten >= incarnation;
-  return rejected && (!complete || wasEvicted) && all.some(refusesAsForgotten);
+  const isMutual = (other: Process): boolean =>
+    refusesAsForgotten(other) && other.replicator.membership.own.incarnation <= refusedUpTo(own, table.get(other.name));
+  const isLockedOut = rejected || (members.isEmpty && all.some(isMutual));
+  return isLockedOut && (!complete || wasEvicted) && all.some(refusesAsForgotten);
 }
 
 /** Announces that the node has left, and closes its links. */
