@@ -45,7 +45,14 @@ import { Tombstones, type TombstoneStorage } from './tombstones.js';
 import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
 import { within } from './within.js';
-import { withoutTimestamp, withTimestamp, WriteOrder, type OrderedChange, type Stored } from './write-order.js';
+import {
+  timestampIn,
+  withoutTimestamp,
+  withTimestamp,
+  WriteOrder,
+  type OrderedChange,
+  type Stored,
+} from './write-order.js';
 import { ChangeOrder } from './change-order.js';
 import { ReplacedChanges } from './replaced-changes.js';
 import { isNamedBlob } from './named-blobs.js';
@@ -68,6 +75,13 @@ export interface DirectWrite {
   send(write: BackedWrite): Promise<string>;
   /** Called after `send`: the record to cache. */
   record(): ObjectRecord | undefined;
+}
+
+export interface StoredVersion {
+  /** Whether another program has written it. */
+  readonly isForeign: boolean;
+  isLaterThan(timestamp: number): Promise<boolean>;
+  read(maxBytes: number): Promise<StoredObject | undefined | 'changed'>;
 }
 
 export interface BackedBucketOptions extends BackedCacheOptions {
@@ -255,10 +269,32 @@ export class BackedBucket {
     if (this.#changeOf(key) !== undefined) return 'changed';
     const found = await this.cache.readUncached(key, maxBytes);
     if (found === 'changed' || this.#changeOf(key) !== undefined) return 'changed';
-    if (this.#loadedVersions.size >= MAX_LOADED_VERSIONS) this.#loadedVersions.clear();
-    if (found?.etag !== undefined)
-      this.#loadedVersions.set(key, { etag: found.etag, headers: found.headers, modified: 0 });
+    if (found?.etag !== undefined) this.#noteVersion(key, { etag: found.etag, headers: found.headers, modified: 0 });
     return found;
+  }
+
+  #noteVersion(key: string, version: Stored): void {
+    if (this.#loadedVersions.size >= MAX_LOADED_VERSIONS) this.#loadedVersions.clear();
+    this.#loadedVersions.set(key, version);
+  }
+
+  hasChange(key: string): boolean {
+    return this.#changeOf(key) !== undefined;
+  }
+
+  /** Asks the store for the version of an object, whatever change waits; undefined if it has none. */
+  async inspect(key: string): Promise<StoredVersion | undefined> {
+    const { signal } = this.#closed;
+    const replaces = this.#changeOf(key)?.replaces;
+    const stored = await this.#orderedWrites.readMetadata(key, signal);
+    if (stored === undefined) return undefined;
+    if (!this.hasChange(key) && stored.etag !== '') this.#noteVersion(key, stored);
+    return {
+      isForeign: timestampIn(stored.headers) === undefined,
+      isLaterThan: (timestamp) =>
+        this.#orderedWrites.isOvertaken(key, stored, { timestamp, isOld: true, replaces }, signal),
+      read: (maxBytes) => this.cache.readUncached(key, maxBytes),
+    };
   }
 
   /** Like `readStored`, but returns the content of a waiting change. */
@@ -306,21 +342,19 @@ export class BackedBucket {
   /**
    * The uploader and the timestamp for the next change record of an object. If an earlier change still waits and its
    * uploader is up, that node stays the uploader, so that the two uploads do not overlap. Otherwise it is this node.
-   * @param madeAt backdates the change, as for a document from a backup. A later version in the store then wins
    */
-  planUpload(key: string, began: number, isDocument: boolean, madeAt?: number): UploadPlan {
+  planUpload(key: string, began: number, isDocument: boolean): UploadPlan {
     const { cluster } = this.#node;
     const previous = this.#changeOf(key)?.uploader;
     const staysUploader = previous !== undefined && otherUploaders(cluster, this.#options.bucket).includes(previous);
-    const timestamp = this.nextTimestamp(key, madeAt);
-    const replaces = madeAt === undefined ? this.cache.recordOf(key)?.backedEtag : undefined;
+    const timestamp = this.nextTimestamp(key);
+    const replaces = this.cache.recordOf(key)?.backedEtag;
     return {
       uploader: staysUploader ? previous : cluster.self,
       timestamp,
       began: Math.min(began, timestamp),
       ...(this.isWriteThrough && { isAwaited: true }),
       ...(isDocument && { isDocument }),
-      ...(madeAt !== undefined && { isOld: true }),
       ...(replaces !== undefined && { replaces }),
     };
   }
@@ -348,15 +382,14 @@ export class BackedBucket {
   }
 
   /** A timestamp after those of all known versions of an object, even if one came from a clock that was ahead. */
-  nextTimestamp(key: string, madeAt?: number): number {
+  nextTimestamp(key: string): number {
     const known = [
       this.#changeOf(key)?.timestamp,
-      // A backdated change must not overtake the version in the store, so it ignores the cached record.
-      madeAt === undefined ? this.cache.recordOf(key)?.timestamp : undefined,
+      this.cache.recordOf(key)?.timestamp,
       this.tombstones.timestampOf(key),
     ];
     const latestKnown = Math.max(...known.map((timestamp) => timestamp ?? 0));
-    return Math.max(madeAt ?? this.#node.records.nextTimestamp(), latestKnown + 1);
+    return Math.max(this.#node.records.nextTimestamp(), latestKnown + 1);
   }
 
   // The order between keys.
@@ -514,8 +547,8 @@ export class BackedBucket {
     return 'unfinished';
   }
 
-  #isOld({ isOld, timestamp = Infinity }: ChangeRecord): boolean {
-    return isOld ?? timestamp < this.#oldBefore;
+  #isOld({ timestamp = Infinity }: ChangeRecord): boolean {
+    return timestamp < this.#oldBefore;
   }
 
   /** The version that a new save of a document is likely to replace. */

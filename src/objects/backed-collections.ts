@@ -35,7 +35,7 @@ import {
 import { MerganserError } from '../base/error.js';
 import { checkKey } from '../base/key.js';
 import { LATER, type Steps } from '../base/steps.js';
-import { VersionVector } from '../crdt/version-vector.js';
+import type { VersionVector } from '../crdt/version-vector.js';
 import { ChangedKeys } from '../store/changed-keys.js';
 import { POLICY_PREFIX } from '../store/collections/policy.js';
 import type { Engine } from '../store/engine.js';
@@ -59,13 +59,13 @@ import {
   mayBePartial,
 } from './document-objects.js';
 import { OldDocuments } from './old-documents.js';
+import { OldStates } from './old-states.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
 import { isDeletionMarker, NO_MD5, SavedRecords } from './saved-records.js';
 import { StorePlaces, versionOf } from './store-places.js';
 import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
 import { UnloadedDocuments } from './unloaded-documents.js';
-import { namedVector } from '../store/tokens/session-token.js';
 import { toTimestamp } from '../base/hlc.js';
 
 /**
@@ -84,10 +84,8 @@ const MAX_UPLOADS = 1000;
 /** A delayed document is saved at least this long before it expires. */
 const EXPIRY_MARGIN_MS = 5_000;
 
-/** Callbacks for `Storage.change`. It calls both when it writes the metadata of a document's object. */
+/** `Storage.change` calls this when it writes the metadata of a document's object. */
 export interface DocumentSave {
-  /** The timestamp to which the change is backdated; undefined to use the current time. */
-  readonly madeAt: () => number | undefined;
   /** Runs in the same transaction as the write of the metadata, or after a direct write to the backing store. */
   readonly otherChanges: () => void;
 }
@@ -120,15 +118,8 @@ interface Content {
   readonly expires: number | undefined;
 }
 
-/** A restored backup whose documents are not all saved yet. */
-interface Restore {
-  /** Tells which documents are unchanged since the restore. */
-  readonly documents: OldDocuments;
-  /** Set once all restored documents are queued. One function per queue: whether the queue has written them all. */
-  completionChecks?: (() => boolean)[];
-}
-
 export class BackedCollections {
+  readonly oldStates: OldStates;
   readonly #storage: Storage;
   readonly #savedRecords: SavedRecords;
   /** The bucket of each collection that has one. */
@@ -148,12 +139,11 @@ export class BackedCollections {
   readonly #toExamine = new Set<string>();
   /** The deletion markers of this node's documents. They wait here until all members have received them. */
   readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
-  /** The data folder and the restored backups, until their documents are saved. */
-  readonly #restores = new Set<Restore>();
+  readonly #old: OldDocuments;
   readonly #unloaded: UnloadedDocuments;
   /** The changed documents that wait for further changes, with the time at which they are queued. */
   readonly #delayed = new Map<string, number>();
-  /** The bucket of each partial document that this node has queued. */
+  /** The bucket of each partial or old document that this node has queued. */
   readonly #partial = new Map<string, string>();
   /** The running calls of `#writeToBucket` for existing documents. */
   readonly #runningSaves = new Set<Promise<void>>();
@@ -175,10 +165,21 @@ export class BackedCollections {
 
   constructor(storage: Storage) {
     this.#storage = storage;
-    this.#savedRecords = new SavedRecords(storage);
+    this.#savedRecords = new SavedRecords({ ...storage, restsOn: (bucket, key) => this.#old.restsOn(bucket, key) });
+    this.oldStates = new OldStates(storage);
+    this.#old = new OldDocuments({
+      ...storage,
+      saved: this.#savedRecords,
+      states: this.oldStates,
+      catchUp: async () => !storage.hasMembers() || storage.caughtUp(),
+      isUnsaved: async (bucket, key) =>
+        this.#savedRecords.isUnsaved(bucket, key, await this.#runInTurns(key, objectAtInSteps(storage.store, key))),
+      replace: (bucket, key, found) => this.#replaceDocument(bucket, key, found),
+    });
     this.#unloaded = new UnloadedDocuments({
       ...storage,
       saved: this.#savedRecords,
+      old: this.#old,
       load: (key) => this.#loadFresh(...(readDocumentKey(key) as [string, string])),
     });
     this.#markers = new Deliveries(storage);
@@ -284,16 +285,15 @@ export class BackedCollections {
     const { store, records, hasMembers, caughtUp } = this.#storage;
     this.#unloaded.markCreated();
     const isPartial = (): boolean => this.#savedRecords.isPartial(bucket, key) && mayBePartial(store, key);
+    // A newer object may contain an old document already.
+    if (isPartial()) await this.#old.check(bucket, key, 'save');
     while (isPartial()) {
       const found = await backed.readLatest(objectKeyOf(key), MAX_DOCUMENT_BYTES);
       // The object may be this very document, which another node has completed and saved.
       if (found !== undefined && hasMembers()) await caughtUp();
       if (found === 'changed' || !isPartial()) continue;
       records.write(() => {
-        // An old document stays as it is beside a newer object, which then wins, and may contain it already.
-        const isOvertaken =
-          found !== undefined && timestampOf(found) > (this.#restoredTimestamp(bucket, key, false) ?? Infinity);
-        if (found !== undefined && !isOvertaken) store.replica.clock.backdated(() => completeFrom(store, key, found));
+        if (found !== undefined) store.replica.clock.backdated(() => completeFrom(store, key, found));
         this.#savedRecords.writeUnsaved(bucket, key, false);
       });
     }
@@ -314,6 +314,8 @@ export class BackedCollections {
     const key = keyOf(collection, id);
     const places = this.#places.get(bucket);
     let arePlacesChecked = false;
+    // After a failure, an unsaved document is kept, and the read of any other reports the error.
+    if (this.#old.mayBeStale(bucket, key)) await this.#old.check(bucket, key, 'read').catch(() => undefined);
     // Each iteration is one attempt to load. Stop as soon as the document has an unsaved change, which must be kept.
     for (;;) {
       await this.#complete(bucket, backed, key);
@@ -360,30 +362,28 @@ export class BackedCollections {
       if (savedAtArrival !== this.#savedRecords.checksum(bucket, key)) return false;
       if (watch?.hasChanged() === true || this.#savedRecords.isUnsaved(bucket, key, present)) return true;
       const isUnchanged = found === undefined ? present === undefined : present?.bytes.equals(found.bytes) === true;
-      if (!isUnchanged) this.#replaceDocument(bucket, key, found);
+      if (!isUnchanged) this.#storage.records.write(() => this.#replaceDocument(bucket, key, found));
       return true;
     } finally {
       watch?.end();
     }
   }
 
-  /** Replaces a document and its saved record in one transaction. */
+  /** Replaces a document and its saved record. Call it in a transaction. */
   #replaceDocument(bucket: string, key: string, found: StoredObject | undefined): void {
     const { store, records } = this.#storage;
-    records.write(() => {
-      // The loaded content gets an old timestamp, so that a concurrent change in another region wins over it.
-      store.replica.clock.backdated(
-        () => (found === undefined ? store.delete(key) : writeFrom(store, key, found)),
-        found && timestampOf(found),
-      );
-      const expires = store.expiryTime(key);
-      const loaded = objectAt(store, key);
-      // After a recent deletion, the object may be a late upload of an older write, which the bucket will delete again.
-      // Record NO_MD5 in that case, so that the loaded document counts as unsaved.
-      const mayVanish = loaded !== undefined && records.saved(bucket, key).values().some(isDeletionMarker);
-      const origin = { place: this.#storage.backed.get(bucket)?.place, ...(found && versionOf(found)) };
-      this.#savedRecords.write(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires, origin);
-    });
+    // The loaded content gets an old timestamp, so that a concurrent change in another region wins over it.
+    store.replica.clock.backdated(
+      () => (found === undefined ? store.delete(key) : writeFrom(store, key, found)),
+      found && timestampOf(found),
+    );
+    const expires = store.expiryTime(key);
+    const loaded = objectAt(store, key);
+    // After a recent deletion, the object may be a late upload of an older write, which the bucket will delete again.
+    // Record NO_MD5 in that case, so that the loaded document counts as unsaved.
+    const mayVanish = loaded !== undefined && records.saved(bucket, key).values().some(isDeletionMarker);
+    const origin = { place: this.#storage.backed.get(bucket)?.place, ...(found && versionOf(found)) };
+    this.#savedRecords.write(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires, origin);
   }
 
   /** Like `fresh`, for all documents in the backing store. Returns their number. */
@@ -423,37 +423,20 @@ export class BackedCollections {
   }
 
   /**
-   * Backdates the saves of restored documents, so that they do not overwrite newer objects in the backing store. Other
-   * members save documents too, so they learn of the restore by a record.
+   * Keeps the content of a restored backup from overwriting newer objects in the backing store.
    * @param writes covers the writes in the backup
-   * @param timestamp later than all of these writes; the documents are saved with it
+   * @param timestamp later than all of these writes
    */
   noteRestore(writes: VersionVector, timestamp: number): void {
-    const { store, records, backed, hasMembers } = this.#storage;
-    this.noteOldState(writes, timestamp);
-    if (backed.size > 0 && hasMembers())
-      records.tryWrite(() => records.restored().set({ writes: namedVector(writes, store.replica.actors), timestamp }));
+    this.noteOldState(writes, timestamp, true);
+    this.oldStates.publish();
   }
 
-  /** Must be called when the record of the last restore has changed. */
-  noteRestoreRecord(): void {
-    const { vv, actors } = this.#storage.store.replica;
-    const record = this.#storage.records.restored().get();
-    if (record === undefined) return;
-    const writes = new VersionVector();
-    vv.dots.forEach((dot, actor) => {
-      if (dot > 0) writes.set(actor, record.writes[`${actors.get(actor).node}@${actors.get(actor).incarnation}`] ?? 0);
-    });
-    this.noteOldState(writes, record.timestamp);
-  }
-
-  /** Like `noteRestore`, for this node only. Call it with the content of the data folder. */
-  noteOldState(writes: VersionVector, timestamp: number): void {
+  /** Like `noteRestore`, but writes nothing yet. Call it with the content of the data folder. */
+  noteOldState(writes: VersionVector, timestamp: number, isBackup = false): void {
     if (this.#storage.backed.size === 0) return;
     for (const backed of this.#storage.backed.values()) backed.noteOldState(timestamp);
-    const isBackupEmpty = !writes.dots.some((dot) => dot > 0);
-    if (isBackupEmpty) return;
-    this.#restores.add({ documents: new OldDocuments(this.#storage.store.replica, writes, timestamp) });
+    if (writes.dots.some((dot) => dot > 0)) this.oldStates.add(writes, timestamp, isBackup);
   }
 
   /** The current JSON of the document that is saved as `objectKey`; undefined if there is no such document. */
@@ -472,7 +455,7 @@ export class BackedCollections {
 
   /** Begins to save the documents that have changed. Call it every second while this node has its cluster's data. */
   queueUnsaved(): Promise<void> {
-    const examination = this.#lastExamination.then(() => this.#examineAndFinishRestore());
+    const examination = this.#lastExamination.then(() => this.#examine());
     this.#lastExamination = examination.catch(() => undefined);
     return examination.catch((error: unknown) => {
       if (!this.#isStopped) throw error;
@@ -501,28 +484,27 @@ export class BackedCollections {
     }
   }
 
-  /** Runs `#examineChanges`, and ends each restore once its documents are saved. */
-  async #examineAndFinishRestore(): Promise<void> {
-    // Only an examination that begins after a restore queues all restored documents.
-    const restores = [...this.#restores];
+  async #examine(): Promise<void> {
+    this.oldStates.publish();
+    // The clock dates the data folder, and increments do not advance it.
+    if (this.#buckets.size > 0) this.#storage.records.nextTimestamp();
     this.#prolongPartial();
     await this.#examineChanges();
-    this.#queueDelayed(restores.length > 0 ? Infinity : Date.now());
-    for (const restored of restores) {
-      restored.completionChecks ??= [...this.#queues.values()].map((queue) => queue.track());
-      if (!restored.completionChecks.every((isSaved) => isSaved())) continue;
-      restored.documents.close();
-      this.#restores.delete(restored);
-    }
+    this.#queueDelayed(Date.now());
   }
 
-  /** A partial document cannot become an object while the backing store is down, so it must not expire meanwhile. */
+  /** Whether a document cannot be saved before the backing store has answered. */
+  #needsObject(bucket: string, key: string): boolean {
+    return this.#savedRecords.isPartial(bucket, key) || this.#old.isOld(bucket, key);
+  }
+
+  /** Such a document must not expire while the backing store is down. */
   #prolongPartial(): void {
     const { store, records } = this.#storage;
     if (store.isFenced) return;
     const soon = records.steadyTime() + EXPIRY_MARGIN_MS;
     for (const [key, bucket] of this.#partial) {
-      if (!this.#savedRecords.isPartial(bucket, key) || store.type(key) === undefined) this.#partial.delete(key);
+      if (!this.#needsObject(bucket, key) || store.type(key) === undefined) this.#partial.delete(key);
       else if ((store.expiryTime(key) ?? Infinity) < soon)
         records.tryWrite(() => store.changeExpiry(key, { expireAt: soon + EXPIRY_MARGIN_MS }));
     }
@@ -540,7 +522,7 @@ export class BackedCollections {
   /** Queues an existing document, after the delay of its bucket unless it could vanish meanwhile. */
   #queueSave(bucket: string, key: string): void {
     const { store, backed } = this.#storage;
-    if (this.#savedRecords.isPartial(bucket, key)) this.#partial.set(key, bucket);
+    if (this.#needsObject(bucket, key)) this.#partial.set(key, bucket);
     const delayMs = backed.get(bucket)?.delayMs ?? 0;
     if (delayMs === 0 || store.isCached(key)) return this.#queueOf(bucket).add(key, Date.now());
     const due = this.#delayed.get(key) ?? Date.now() + delayMs;
@@ -643,7 +625,12 @@ export class BackedCollections {
       const isExpiryRecorded = this.#savedRecords.recordExpiry(bucket, key);
       // Queue a large document unchecked; `#prepareSave` compares it later. Hashing it here would delay `recordExpiry`
       // for the other keys.
-      if (!isExpiryRecorded || isLarge(store, key) || this.#savedRecords.isUnsaved(bucket, key, objectAt(store, key))) {
+      if (
+        !isExpiryRecorded ||
+        isLarge(store, key) ||
+        this.#savedRecords.isUnsaved(bucket, key, objectAt(store, key)) ||
+        this.#old.isWritten(bucket, key)
+      ) {
         if (store.type(key) === undefined) gone.push([bucket, key]);
         else this.#queueSave(bucket, key);
       }
@@ -691,9 +678,14 @@ export class BackedCollections {
     if (this.#currentBucketOf(key) !== bucket) return;
     const { backed } = this.#targetOf(readDocumentKey(key)?.[0] ?? '');
     this.#unloaded.markCreated();
-
     if (this.#savedRecords.isPartial(bucket, key)) await this.#complete(bucket, backed, key);
-    const content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
+    const wasOld = this.#old.isOld(bucket, key);
+    let content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
+    if (wasOld && (content !== undefined || this.#old.isWritten(bucket, key))) {
+      await this.#old.check(bucket, key, isForced ? 'forced save' : 'save');
+      content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
+    }
+    this.#partial.delete(key);
     if (content === undefined) return;
     const { object, expires } = content;
     if (object !== undefined && object.bytes.length > MAX_DOCUMENT_BYTES)
@@ -711,7 +703,6 @@ export class BackedCollections {
     const postponed: SavedOrigin[] = [];
     try {
       await this.#storage.change(bucket, objectKeyOf(key), object, {
-        madeAt: () => (isForced ? undefined : this.#restoredTimestamp(bucket, key, object === undefined)),
         otherChanges: () => (partition === undefined ? writeRecord(origin()) : void postponed.push(origin())),
       });
     } finally {
@@ -721,19 +712,6 @@ export class BackedCollections {
       }
     }
     if (backed.queue.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
-  }
-
-  /** The backdated timestamp for saving content that comes from a backup (`noteRestore`); otherwise undefined. */
-  #restoredTimestamp(bucket: string, key: string, isDeleted: boolean): number | undefined {
-    const { records } = this.#storage;
-    const restored = [...this.#restores].findLast(({ documents }) => documents.isUnchanged(key))?.documents;
-    if (restored === undefined) return undefined;
-    const saved = records.saved(bucket, key);
-    // A document that was deleted after the restore may have left no trace, and would look unchanged. So check that its
-    // saved record is from the backup too.
-    if (isDeleted && !restored.isUnchanged(saved.key)) return undefined;
-    // The timestamp must still be later than every recorded save of this document.
-    return Math.max(restored.timestamp, ...saved.values().map(({ timestamp = 0 }) => timestamp + 1));
   }
 
   /**
@@ -767,7 +745,12 @@ export class BackedCollections {
       // document again, so an unconditional write would loop forever.
       const versions = records.saved(bucket, key).values();
       if (object === undefined || versions.some((record) => record.expires !== expires))
-        this.#savedRecords.write(bucket, key, object, expires);
+        this.#savedRecords.write(
+          bucket,
+          key,
+          object && { ...object, restsOn: this.#old.restsOn(bucket, key) },
+          expires,
+        );
       return undefined;
     }
   }

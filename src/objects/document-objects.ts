@@ -166,7 +166,7 @@ function restoreTypes(store: Engine, key: string, headers: StoredHeaders): void 
   }
 }
 
-function isTexts(value: unknown): value is string[] {
+export function isTexts(value: unknown): value is string[] {
   return Array.isArray(value) && value.every((item) => typeof item === 'string');
 }
 
@@ -219,6 +219,19 @@ export function completeFrom(store: Engine, key: string, { bytes, headers }: Sto
     }
   }
   restoreTypes(store, key, headers);
+}
+
+/** An object for the present type of a key, whose value `change` derives from that of `found`. Errors: BAD_VALUE. */
+export function withValue(
+  store: Engine,
+  key: string,
+  found: StoredObject | undefined,
+  change: (stored: unknown) => unknown,
+): StoredObject | undefined {
+  const value = change(found && fromJson(parse(store, key, found.bytes)));
+  if (value === undefined) return undefined;
+  const headers = { ...found?.headers, [TYPE_HEADER]: store.type(key) ?? '' };
+  return { ...found, headers, bytes: Buffer.from(stringify(toJson(value))) };
 }
 
 /** A sort key for JavaScript's property order: array indexes come first, ascending, and all other names tie. */

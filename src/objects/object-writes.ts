@@ -234,7 +234,7 @@ export class ObjectWrites {
 
   /**
    * Replaces an object after its bytes were stored. `otherChanges` runs in the same transaction as the write of the
-   * record, or afterwards if the object goes directly to the backing store. `madeAt` can backdate the change.
+   * record, or afterwards if the object goes directly to the backing store.
    * Errors: VERSION_CHANGED; BACKING_STORE_FAILED if the backing store must have the object now.
    */
   async writeObject(
@@ -247,16 +247,13 @@ export class ObjectWrites {
       began = this.#node.records.nextTimestamp(),
       isDocument = false,
       otherChanges = () => undefined,
-      madeAt,
-    }: WriteOptions & Partial<Pick<DocumentSave, 'madeAt'>>,
+    }: WriteOptions,
   ): Promise<ObjectInfo> {
     const backed = this.#node.backed.get(bucket);
     const register = this.#node.records.object(bucket, key);
     this.#node.directory.checkTarget(bucket, key);
     // `mustAwaitStore` is false only in a cluster of one node: for documents, and if the bucket is set to be unsafe.
-    // Old content must pass the queue, which compares its timestamp with the stored one.
-    const backdated = madeAt?.();
-    const areBytesAtRisk = areBytesUnsaved && backdated === undefined && backed?.mustAwaitStore(isDocument) === true;
+    const areBytesAtRisk = areBytesUnsaved && backed?.mustAwaitStore(isDocument) === true;
     const mustWriteDirectly =
       backed !== undefined && (areBytesAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record));
     if (mustWriteDirectly) {
@@ -272,7 +269,7 @@ export class ObjectWrites {
       if (backed === undefined) this.#checkCondition(bucket, key, condition);
       // The plan names the node that will upload the change, and the `timestamp` that orders the change.
       if (backed !== undefined)
-        backed.record(key, { ...record, ...backed.planUpload(key, began, isDocument, backdated) }, otherChanges);
+        backed.record(key, { ...record, ...backed.planUpload(key, began, isDocument) }, otherChanges);
       else
         this.#node.records.write(() => {
           register.set(record);
@@ -292,7 +289,7 @@ export class ObjectWrites {
     if (backed === undefined) register.delete();
     else {
       // A record marks the deletion until it is uploaded.
-      const plan = backed.planUpload(key, this.#node.records.nextTimestamp(), save !== undefined, save?.madeAt());
+      const plan = backed.planUpload(key, this.#node.records.nextTimestamp(), save !== undefined);
       backed.record(key, { isDeleted: true, modified: this.#node.options.now(), ...plan }, save?.otherChanges);
       // The replaced write was still waiting for its upload. A disconnected node can upload it after this deletion, so
       // leave a tombstone, which has the object deleted again (tombstones.ts).

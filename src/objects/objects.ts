@@ -320,6 +320,7 @@ export class Objects implements ObjectStore {
    * @param areAllMembersUp if not, records may still be missing
    */
   async resume(areAllMembersUp: boolean): Promise<void> {
+    this.collections.oldStates.publish();
     await this.#takeOverUploads();
     // Blobs that an earlier process left on disk start as kept. Release those to which no record refers.
     if (areAllMembersUp) await this.#garbage.releaseInherited((note) => this.#records.eachBlobThenAwaitWatcher(note));
@@ -334,7 +335,7 @@ export class Objects implements ObjectStore {
   #recordChanged(kind: RecordKind, bucket: string, key: string): void {
     const backed = this.#backed.get(bucket);
     if (kind === 'saved') return this.collections.noteRecord(key);
-    if (kind === 'restored') return this.collections.noteRestoreRecord();
+    if (kind === 'restored') return this.collections.oldStates.refresh();
     if (kind === 'part') {
       const [id = '', number] = key.split('/');
       const part = this.#records.part(bucket, id, Number(number)).get();

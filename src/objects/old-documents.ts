@@ -1,77 +1,198 @@
 /**
- * Keeps the restore of a backup from overwriting newer data in a *backing store*: an external store, such as S3, in
- * which a collection saves each document as an object. This module finds the documents that have not changed since the
- * restore. The node saves them with the timestamp of the backup, so newer objects win (write-order.ts).
+ * Keeps documents from a backup or a data folder (old-states.ts) from replacing newer objects in their backing store.
  *
- * Example: a backup of Monday has an unsaved document, which is changed and saved on Tuesday. On Wednesday a new
- * cluster restores the backup, and saves the document with the timestamp of Monday. The object of Tuesday stays.
+ * A document is *old* while its saved record belongs to an old state. Before it is saved, `check` compares it with its
+ * object, once. If the object is newer than the state, the document becomes that object plus the writes since the state.
  *
- * A node cannot tell an old copy of its data folder from the current one, so each start counts as such a restore.
+ * Example: a backup of Monday has 5 visits, and the object of Tuesday 8. On Wednesday a new cluster restores the backup
+ * and counts a visit. It saves 9.
  *
- * Invariant: dots (the sequence numbers of writes) decide whether a document has changed, not clocks, so no new write
- * counts as old.
- * Cost: `isUnchanged` visits the cells of the document.
+ * Invariant: a write is never added to an object that may contain it.
+ * Cost: one request (HEAD) for each old document that is used, and a second one if its object may be newer.
  */
 import { readDocumentKey } from '../base/collection-name.js';
-import { hasDotsBeyond } from '../crdt/chain.js';
-import type { VersionVector } from '../crdt/version-vector.js';
-import type { Replica } from '../store/replica.js';
+import { toMilliseconds } from '../base/hlc.js';
+import { POLICY_PREFIX } from '../store/collections/policy.js';
+import type { Engine } from '../store/engine.js';
+import { namedVector } from '../store/tokens/session-token.js';
+import type { BackedBucket } from './backed-bucket.js';
+import { toBackingError } from './backing/failure.js';
+import type { StoredObject } from './backing/whole-object.js';
+import { MAX_DOCUMENT_BYTES, objectKeyOf, valueAt, withValue } from './document-objects.js';
+import { hasLaterWrite, isSetSince, rebase, writesOf } from './later-writes.js';
+import type { OldState, OldStates } from './old-states.js';
+import type { Records, SavedRecord } from './records.js';
+import { NO_MD5, type SavedRecords } from './saved-records.js';
+import { versionOf } from './store-places.js';
+import { timestampIn } from './write-order.js';
 
-/** Limits the size of `#keysWithRemovals`. At this size tracking ends, and all documents count as changed. */
-const MAX_CHANGED = 100_000;
-
-export class OldDocuments {
-  /** The timestamp with which unchanged documents are saved. */
-  readonly timestamp: number;
-  readonly #replica: Replica;
-  readonly #backupVersion: VersionVector;
-  /**
-   * The keys of documents with a removal since the restore. A removal leaves a ghost (a tombstone cell). Once the ghost
-   * is dropped, only this set shows that the document has changed. Undefined after `close`.
-   */
-  #keysWithRemovals: Set<string> | undefined = new Set();
-
-  /**
-   * @param writes the version vector of the backup
-   * @param timestamp a hybrid timestamp that is later than all writes in the backup
-   */
-  constructor(replica: Replica, writes: VersionVector, timestamp: number) {
-    this.#replica = replica;
-    this.#backupVersion = writes;
-    this.timestamp = timestamp;
-    replica.ghosts.beforeDrop.add(this.#noteGhost);
-  }
-
-  /** Whether the document with this key is unchanged since the restore. Always false after `close`. */
-  isUnchanged(key: string): boolean {
-    if (this.#keysWithRemovals === undefined || this.#keysWithRemovals.has(key)) return false;
-    const cells = this.#replica.cells.cellsOfKey(key);
-    // First merge the changes from peers that are still pending for these cells.
-    for (const cell of cells) this.#replica.resolveTree(cell);
-    return !cells.some((cell) => hasLaterWrite(this.#replica, cell, this.#backupVersion));
-  }
-
-  close(): void {
-    this.#replica.ghosts.beforeDrop.delete(this.#noteGhost);
-    this.#keysWithRemovals = undefined;
-  }
-
-  /** Called before a ghost is dropped. Remembers its document if the removal is not part of the backup. */
-  readonly #noteGhost = (cell: number): void => {
-    const { cells, slots } = this.#replica;
-    if (!hasDotsBeyond(slots, cells.head(cell), this.#backupVersion)) return;
-    const key = cells.name(this.#replica.keyCellOf(cell));
-    const isDocument = readDocumentKey(key) !== undefined;
-    if (!isDocument || this.#keysWithRemovals === undefined) return;
-    this.#keysWithRemovals.add(key);
-    if (this.#keysWithRemovals.size === MAX_CHANGED) this.close();
-  };
+interface Storage {
+  readonly store: Engine;
+  readonly records: Records;
+  readonly saved: SavedRecords;
+  readonly states: OldStates;
+  readonly backed: ReadonlyMap<string, BackedBucket>;
+  /** Waits for the writes of all members. Returns false if one does not answer. */
+  catchUp(this: void): Promise<boolean>;
+  isUnsaved(this: void, bucket: string, key: string): Promise<boolean>;
+  /** Loads an object into its document. */
+  replace(this: void, bucket: string, key: string, found: StoredObject | undefined): void;
 }
 
-/** Whether a cell, or any cell below it, has a write that `version` lacks. */
-export function hasLaterWrite(replica: Replica, cell: number, version: VersionVector): boolean {
-  const { cells, slots, merger } = replica;
-  if (!replica.isContainer(cell)) return hasDotsBeyond(slots, cells.head(cell), version);
-  for (const child of merger.children(cell)) if (hasLaterWrite(replica, child, version)) return true;
-  return false;
+/** A 'forced save' writes a missing object again, because it is the way to fill an empty backing store. */
+type Purpose = 'read' | 'save' | 'forced save';
+
+/** What has happened to an object since a state. `found` is undefined if it was deleted. */
+interface Successor {
+  readonly state: OldState;
+  readonly found: StoredObject | undefined;
+}
+
+export class OldDocuments {
+  readonly #storage: Storage;
+
+  constructor(storage: Storage) {
+    this.#storage = storage;
+    if (storage.backed.size > 0) storage.store.replica.ghosts.pins.add((cell) => this.#needsGhost(cell));
+  }
+
+  isOld(bucket: string, key: string): boolean {
+    return this.#statesOf(bucket, key).length > 0;
+  }
+
+  /** Whether readers should wait for `check`. */
+  mayBeStale(bucket: string, key: string): boolean {
+    return this.#statesOf(bucket, key).some((state) => !this.#storage.states.isOutlived(state));
+  }
+
+  /** Whether an old document was written since, even if that has left its content as it was. */
+  isWritten(bucket: string, key: string): boolean {
+    const state = this.#statesOf(bucket, key).at(-1);
+    return state !== undefined && this.#laterWriters(key, state).length > 0;
+  }
+
+  /** The field with which a document stays old when its saved record is written again. */
+  restsOn(bucket: string, key: string): SavedRecord['restsOn'] {
+    const { store, records } = this.#storage;
+    if (!this.isOld(bucket, key)) return undefined;
+    const record = records.saved(bucket, key);
+    return record.get()?.restsOn ?? namedVector(writesOf(store.replica, record.key), store.replica.actors);
+  }
+
+  /** Brings an old document up to date with its object. Errors: those of `fresh`. */
+  async check(bucket: string, key: string, purpose: Purpose): Promise<void> {
+    const { store, records, saved, catchUp } = this.#storage;
+    const { replica } = store;
+    for (let [latest] = this.#statesOf(bucket, key); latest !== undefined; [latest] = this.#statesOf(bucket, key)) {
+      const isGone = store.type(key) === undefined;
+      if (isGone && (!saved.isUnsaved(bucket, key, undefined) || this.#laterWriters(key, latest).length > 0)) return;
+      const successor = isSetSince(replica, key, latest.version)
+        ? undefined
+        : await this.#findSuccessor(bucket, key, purpose);
+      if (successor === 'changed') continue;
+      // A member may have written the object, or have removed the saved record, which a mere read must not bring back.
+      const hasAllWrites = (successor === undefined && purpose !== 'read') || (await catchUp());
+      if (!this.isOld(bucket, key)) return;
+      if (!hasAllWrites) throw toBackingError(new Error(`a member that does not answer may have changed ${key} there`));
+      if (isGone !== (store.type(key) === undefined)) continue;
+      return records.write(() => {
+        if (successor !== undefined && !this.#mayContainLaterWrites(key, successor))
+          this.#rebase(bucket, key, successor);
+        else if (!isGone) saved.renew(bucket, key);
+      });
+    }
+  }
+
+  async #findSuccessor(bucket: string, key: string, purpose: Purpose): Promise<Successor | undefined | 'changed'> {
+    const { records, saved, isUnsaved } = this.#storage;
+    const backed = this.#storage.backed.get(bucket) as BackedBucket;
+    const states = this.#statesOf(bucket, key);
+    const { timestamp, crc, place } = records.saved(bucket, key).get() ?? {};
+    // Read before the request, during which a waiting upload may end.
+    const wasStored =
+      saved.checksum(bucket, key) !== NO_MD5 && place === backed.place && !backed.hasChange(objectKeyOf(key));
+    const stored = await backed
+      .inspect(objectKeyOf(key))
+      .catch((error: unknown) => Promise.reject(toBackingError(error)));
+    if (stored === undefined) {
+      // A data folder may be the last copy of what the store has lost. A backup stays, whatever happens here.
+      const state = states.find(({ isBackup }) => isBackup);
+      return state !== undefined && wasStored && purpose !== 'forced save' ? { state, found: undefined } : undefined;
+    }
+    if (!(await stored.isLaterThan(timestamp ?? 0))) return undefined;
+    let state: OldState | undefined;
+    for (const one of states) if (state === undefined && (await stored.isLaterThan(one.timestamp))) state = one;
+    // An object from before the states may lack their last writes. Another program's is taken if none waits.
+    if (state === undefined && stored.isForeign && !(await isUnsaved(bucket, key))) state = states.at(-1);
+    if (state === undefined) return undefined;
+    const found = await stored.read(MAX_DOCUMENT_BYTES);
+    if (found === 'changed') return found;
+    return found === undefined || (crc !== undefined && versionOf(found).crc === crc) ? undefined : { state, found };
+  }
+
+  /** True if a later writer has run beside the author of the object. Its document then wins, as without an old state. */
+  #mayContainLaterWrites(key: string, { state, found }: Successor): boolean {
+    const { actors } = this.#storage.store.replica;
+    const writtenAt = toMilliseconds((found && timestampIn(found.headers)) ?? 0);
+    const firstWriteOf = (actor: number): number =>
+      Math.max(actors.get(actor).incarnation, state.isBackup ? state.resumed : 0);
+    return this.#laterWriters(key, state).some(
+      (actor) => state.version.get(actor) > 0 || firstWriteOf(actor) < writtenAt,
+    );
+  }
+
+  #rebase(bucket: string, key: string, { state, found }: Successor): void {
+    const { store, saved, replace } = this.#storage;
+    const expireAt = store.expiryTime(key);
+    const isWritten = this.#laterWriters(key, state).length > 0;
+    const apply = (stored: unknown): unknown => rebase(store.replica, key, state.version, valueAt(store, key), stored);
+    const rebased = isWritten ? withValue(store, key, found, apply) : found;
+    // The saved record stays, so that the deletion reaches the object.
+    if (rebased === undefined && found !== undefined) return void store.delete(key);
+    replace(bucket, key, rebased);
+    if (store.type(key) === undefined) return;
+    if (expireAt !== undefined) store.changeExpiry(key, { expireAt });
+    if (isWritten) saved.writeUnsaved(bucket, key, false);
+    else saved.renew(bucket, key);
+  }
+
+  /** The states on which a document rests, latest first. */
+  #statesOf(bucket: string, key: string): readonly OldState[] {
+    const { store, records } = this.#storage;
+    const { all } = this.#storage.states;
+    if (all.length === 0) return all;
+    const record = records.saved(bucket, key);
+    const versions = record.values();
+    if (versions.length === 0) {
+      // A document that was never saved has waited in a state only if its collection had its backing store then.
+      const policy = writesOf(store.replica, POLICY_PREFIX + (readDocumentKey(key)?.[0] ?? ''));
+      const { dots } = writesOf(store.replica, key);
+      return all.filter(
+        ({ version }) => version.covers(policy) && dots.some((dot, actor) => dot > 0 && dot <= version.get(actor)),
+      );
+    }
+    const written = writesOf(store.replica, record.key);
+    const restsOn = ({ writes }: OldState, { restsOn: dots }: SavedRecord): boolean =>
+      dots !== undefined && Object.entries(dots).every(([actor, dot]) => dot <= (writes[actor] ?? 0));
+    return all.filter((state) => state.version.covers(written) || versions.every((one) => restsOn(state, one)));
+  }
+
+  #laterWriters(key: string, { version }: OldState): number[] {
+    const { dots } = writesOf(this.#storage.store.replica, key);
+    return [...dots.keys()].filter((actor) => (dots[actor] ?? 0) > version.get(actor));
+  }
+
+  /** A ghost is the only trace of a later removal. */
+  #needsGhost(cell: number): boolean {
+    const { store, records, states, backed } = this.#storage;
+    const { replica } = store;
+    if (states.all.length === 0) return false;
+    const key = replica.cells.name(replica.keyCellOf(cell));
+    if (key.startsWith('\0') || readDocumentKey(key) === undefined) return false;
+    for (const bucket of backed.keys()) {
+      const state = records.saved(bucket, key).get() && this.#statesOf(bucket, key).at(-1);
+      if (state !== undefined && hasLaterWrite(replica, cell, state.version)) return true;
+    }
+    return false;
+  }
 }

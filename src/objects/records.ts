@@ -10,7 +10,7 @@
  *   obj/object/BUCKET/KEY          the present version of an object. In a bucket with a backing store: a change that
  *                                  has not been uploaded there yet
  *   obj/replaced/BUCKET/ID         a change that was replaced before its upload (replaced-changes.ts)
- *   obj/restored/last/backup       the writes and the time of the last restored backup
+ *   obj/restored/old/states        the backups and data folders from which the cluster has continued (old-states.ts)
  *   obj/backed/BUCKET/KEY          an object as it is in the backing store
  *   obj/tombstone/BUCKET/KEY       the timestamp of a write that was deleted from the backing store (tombstones.ts)
  *   obj/upload/BUCKET/ID           an object that is being uploaded in parts
@@ -59,8 +59,6 @@ export interface UploadPlan {
   /** Set if the change is acknowledged only after its upload, so that no other change waits for it. */
   readonly isAwaited?: true;
   readonly isDocument?: true;
-  /** Set if the content comes from a backup or a data folder. */
-  readonly isOld?: true;
   /** The ETag that the backing store was known to have before the change. */
   readonly replaces?: string;
 }
@@ -152,6 +150,18 @@ export interface SavedRecord extends SavedOrigin {
   readonly deleted?: number;
   /** Set if the document was created without loading its object, whose fields it may lack (unloaded-documents.ts). */
   readonly isPartial?: true;
+  /** The dots of the record that this one has replaced, while the document is still old (old-documents.ts). */
+  readonly restsOn?: Readonly<Record<string, number>> | undefined;
+}
+
+export interface OldStateRecord {
+  /** The last dot of each actor. */
+  readonly writes: Readonly<Record<string, number>>;
+  /** Later than all of these writes. */
+  readonly timestamp: number;
+  /** When the cluster continued from this state, in milliseconds since 1970. */
+  readonly resumed: number;
+  readonly isBackup: boolean;
 }
 
 /** The kinds of records that can be watched. */
@@ -216,8 +226,8 @@ export class Records {
     return this.#register(`replaced/${bucket}/${id}`);
   }
 
-  restored(): Register<{ readonly writes: Readonly<Record<string, number>>; readonly timestamp: number }> {
-    return this.#register('restored/last/backup');
+  oldStates(): Register<readonly OldStateRecord[]> {
+    return this.#register('restored/old/states');
   }
 
   tombstone(bucket: string, key: string): Register<number> {

@@ -31,6 +31,7 @@ export const NO_MD5 = '';
 interface Storage {
   readonly store: Engine;
   readonly records: Records;
+  restsOn(bucket: string, key: string): SavedRecord['restsOn'];
 }
 
 export class SavedRecords {
@@ -54,11 +55,20 @@ export class SavedRecords {
 
   /** Marks an existing document as unsaved. */
   writeUnsaved(bucket: string, key: string, isPartial: boolean): void {
+    this.#writeExisting(bucket, key, NO_MD5, isPartial);
+  }
+
+  /** Writes the record of an existing document again, so that the document is no longer old (old-documents.ts). */
+  renew(bucket: string, key: string): void {
+    this.#writeExisting(bucket, key, this.checksum(bucket, key), this.isPartial(bucket, key));
+  }
+
+  #writeExisting(bucket: string, key: string, md5: string, isPartial: boolean): void {
     this.write(
       bucket,
       key,
       {
-        md5: NO_MD5,
+        md5,
         isRegister: this.#storage.store.type(key) === 'register',
         isCached: this.#storage.store.isCached(key),
         isPartial,
@@ -121,6 +131,7 @@ export class SavedRecords {
       isRegister: type === 'register',
       isCached,
       isPartial: this.isPartial(bucket, key),
+      restsOn: this.#storage.restsOn(bucket, key),
     };
     return records.tryWrite(() => this.write(bucket, key, saved, expires));
   }
@@ -133,14 +144,17 @@ export class SavedRecords {
   write(
     bucket: string,
     key: string,
-    object: (Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> & { readonly isPartial?: boolean }) | undefined,
+    object:
+      | (Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> &
+          Pick<SavedRecord, 'restsOn'> & { readonly isPartial?: boolean })
+      | undefined,
     expires: number | undefined,
     origin?: SavedOrigin,
   ): void {
     const register = this.#storage.records.saved(bucket, key);
     if (object === undefined)
       return register.values().some(isDeletionMarker) ? this.writeDeletionMarker(bucket, key) : register.delete();
-    const { md5, isRegister, isCached, isPartial } = object;
+    const { md5, isRegister, isCached, isPartial, restsOn } = object;
     const [latest] = register.values().toSorted((a, b) => (b.timestamp ?? 0) - (a.timestamp ?? 0));
     const { place, timestamp, crc } = origin ?? latest ?? {};
     register.set({
@@ -148,6 +162,7 @@ export class SavedRecords {
       ...(isRegister && { isRegister }),
       ...(isCached && { isCached }),
       ...(isPartial && { isPartial }),
+      ...(restsOn && { restsOn }),
       ...(expires !== undefined && { expires }),
       ...(place !== undefined && { place }),
       ...(timestamp !== undefined && { timestamp }),

@@ -7,7 +7,8 @@
 import { readDocumentKey, checkCollectionName } from '../base/collection-name.js';
 import type { Engine } from '../store/engine.js';
 import { toBackingError } from './backing/failure.js';
-import { hasLaterWrite } from './old-documents.js';
+import { hasLaterWrite } from './later-writes.js';
+import type { OldDocuments } from './old-documents.js';
 import type { Records } from './records.js';
 import { isDeletionMarker, type SavedRecords } from './saved-records.js';
 import { within } from './within.js';
@@ -17,12 +18,16 @@ import { mayBePartial } from './document-objects.js';
 const LOAD_TIMEOUT_MS = 5_000;
 /** A document that is created so soon after its object was found missing needs no second look. */
 const ABSENT_MS = 1_000;
+/** An old document is served as it is after this time, and all others of its bucket for CHECK_PAUSE_MS. */
+const CHECK_TIMEOUT_MS = 1_000;
+const CHECK_PAUSE_MS = 10_000;
 const MAX_REMEMBERED = 10_000;
 
 interface Storage {
   readonly store: Engine;
   readonly records: Records;
   readonly saved: SavedRecords;
+  readonly old: OldDocuments;
   readonly backed: ReadonlyMap<string, unknown>;
   load(key: string): Promise<unknown>;
   failed(error: unknown): void;
@@ -41,6 +46,8 @@ export class UnloadedDocuments {
   readonly #buckets = new Map<string, string>();
   readonly #loads = new Map<string, Promise<void>>();
   readonly #absentAt = new Map<string, number>();
+  /** By bucket: when a check of an old document has last failed. */
+  readonly #failedAt = new Map<string, number>();
   /** The keys that have appeared since `markCreated`, and a dot of this node that precedes them all. */
   readonly #created = new Set<string>();
   #dotBefore = 0;
@@ -71,8 +78,27 @@ export class UnloadedDocuments {
     if (bucket === '' || this.#loads.has(key)) return this.#loads.get(key);
     const isNeeded =
       store.type(key) === undefined ? !saved.isUnsaved(bucket, key, undefined) : saved.isPartial(bucket, key);
-    if (!isNeeded) return undefined;
-    const loading = this.#load(key).finally(() => this.#loads.delete(key));
+    return isNeeded ? this.#track(key, this.#load(key)) : this.update(key);
+  }
+
+  /** Like `load`, for a cached document that may be stale. A failure is ignored, because its save checks again. */
+  update(key: string): Promise<void> | undefined {
+    const { old } = this.#storage;
+    const bucket = this.#bucketOf(key);
+    if (bucket === '' || !old.mayBeStale(bucket, key)) return undefined;
+    if (performance.now() - (this.#failedAt.get(bucket) ?? -Infinity) < CHECK_PAUSE_MS) return undefined;
+    return this.#loads.get(key) ?? this.#track(key, this.#check(bucket, key));
+  }
+
+  async #check(bucket: string, key: string): Promise<void> {
+    const checked = this.#storage.old.check(bucket, key, 'read').catch((error: unknown) => toBackingError(error).code);
+    const outcome = await within(CHECK_TIMEOUT_MS, checked);
+    if (outcome === 'timeout' || outcome === 'BACKING_STORE_FAILED' || outcome === 'OUT_OF_MEMORY')
+      this.#failedAt.set(bucket, performance.now());
+  }
+
+  #track(key: string, work: Promise<void>): Promise<void> {
+    const loading = work.finally(() => this.#loads.delete(key));
     // The request may fail for another reason before it waits.
     loading.catch(() => undefined);
     this.#loads.set(key, loading);
@@ -88,9 +114,9 @@ export class UnloadedDocuments {
 
   /** Call it after a client has replaced a document as a whole, so that the content of its object does not matter. */
   noteReplaced(key: string): void {
-    const { store, saved } = this.#storage;
+    const { store, saved, old } = this.#storage;
     const bucket = this.#bucketOf(key);
-    if (bucket !== '' && store.type(key) === 'map' && !this.#isKnown(bucket, key))
+    if (bucket !== '' && store.type(key) === 'map' && (!this.#isKnown(bucket, key) || old.isOld(bucket, key)))
       saved.writeUnsaved(bucket, key, false);
   }
 

@@ -12,7 +12,7 @@
  *
  * Special cases:
  *
- *   an object without a timestamp    comes from another program, and counts as older, except than old state (`#isOvertaken`)
+ *   an object without a timestamp    comes from another program, and counts as older, except than old state (`isOvertaken`)
  *   an object that cannot be read    counts as one without a timestamp, and is replaced without a condition
  *   a timestamp in the future        is ignored if it turns out to come from a wrong clock (`#isLater`)
  *   a deleted object                 leaves no timestamp, so a stale upload can resurrect it (`deleteUpTo`)
@@ -46,7 +46,7 @@ export interface OrderedChange {
   /** The likely version in the store. It saves the first read; the condition detects a wrong guess. */
   readonly guess?: { readonly stored: Stored | undefined } | undefined;
 }
-/** Returned by `#readMetadata` for an object that exists but cannot be read. Compared by identity. */
+/** Returned by `readMetadata` for an object that exists but cannot be read. Compared by identity. */
 const UNREADABLE: Stored = { etag: '', headers: {}, modified: 0 };
 
 export interface WriteOrderOptions {
@@ -95,14 +95,14 @@ export class WriteOrder {
     return this.#compareAndSwap(key, signal, {
       kind: 'write',
       guess: change.guess,
-      isWanted: async (stored) => !(await this.#isOvertaken(key, stored, change, signal)),
+      isWanted: async (stored) => !(await this.isOvertaken(key, stored, change, signal)),
       send: (condition, stored) => send({ ...options, ...condition }, stored),
     });
   }
 
   /** Whether the store has exactly the write with this ETag and timestamp. */
   async has(key: string, etag: string, timestamp: number, signal: AbortSignal): Promise<boolean> {
-    const stored = await this.#readMetadata(key, signal);
+    const stored = await this.readMetadata(key, signal);
     return stored?.etag === etag && timestampIn(stored.headers) === timestamp;
   }
 
@@ -117,7 +117,7 @@ export class WriteOrder {
     beforeRequest: (deleted: number) => void,
   ): Promise<void> {
     return this.#deleteIf(key, signal, async (stored) => {
-      if (await this.#isOvertaken(key, stored, change, signal)) return false;
+      if (await this.isOvertaken(key, stored, change, signal)) return false;
       signal.throwIfAborted();
       const deleted = timestampIn(stored.headers);
       if (deleted !== undefined) beforeRequest(deleted);
@@ -157,7 +157,7 @@ export class WriteOrder {
   }
 
   /** Only old state is compared with the clock of the store, whose skew could otherwise cost any new change. */
-  async #isOvertaken(
+  async isOvertaken(
     key: string,
     stored: Stored | undefined,
     change: OrderedChange,
@@ -212,7 +212,7 @@ export class WriteOrder {
     }
     const versionsSeen = new Set<string>();
     for (let refusals = 0; ; refusals++) {
-      const stored = await this.#readMetadata(key, signal);
+      const stored = await this.readMetadata(key, signal);
       if (!(await request.isWanted(stored))) return undefined;
       signal.throwIfAborted();
       if (stored === UNREADABLE) return request.send(UNCONDITIONAL);
@@ -236,7 +236,7 @@ export class WriteOrder {
     }
   }
 
-  async #readMetadata(key: string, signal: AbortSignal): Promise<Stored | undefined> {
+  async readMetadata(key: string, signal: AbortSignal): Promise<Stored | undefined> {
     try {
       return await this.#options.backing.info(key, signal);
     } catch (error) {

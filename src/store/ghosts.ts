@@ -66,8 +66,8 @@ export interface Exemptions {
 }
 
 export class Ghosts {
-  /** Called with each cell that is about to be dropped, while it still has its state. */
-  readonly beforeDrop: Set<(cell: number) => void> = new Set();
+  /** A ghost stays while one of these returns true for it. They must not write. */
+  readonly pins: Set<(cell: number) => boolean> = new Set();
   readonly #replica: ReplicaParts;
   /**
    * The ghosts form a FIFO queue: `#front` from the index `#next` on, then `#back`. The oldest are examined first,
@@ -148,9 +148,10 @@ export class Ghosts {
     return head === NO_SLOT ? containers.size(cell) === 0 : this.#replica.type(cell).isGhost(slots, head);
   }
 
-  /** Whether a snapshot, a backup or an unfinished frame refers to the cell by its number. */
+  /** Whether a pin, a snapshot, a backup or an unfinished frame refers to the cell by its number. */
   #isReferenced(cell: number): boolean {
     const replica = this.#replica;
+    for (const isPinned of this.pins) if (isPinned(cell)) return true;
     for (const isInBackup of replica.backups) if (isInBackup(cell)) return true;
     return replica.beforeImages.isReferenced(cell) || replica.merger.isArriving(cell) || replica.isInTransfer(cell);
   }
@@ -173,7 +174,6 @@ export class Ghosts {
     const { cells, onDrop } = this.#replica;
     // The loop also visits the containers that `#unlinkFromParent` adds to the set.
     for (const cell of dropped) {
-      for (const notify of this.beforeDrop) notify(cell);
       this.#freeState(cell);
       if (cells.isChild(cell)) this.#unlinkFromParent(cell, dropped);
     }

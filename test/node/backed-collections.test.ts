@@ -388,8 +388,8 @@ describe('data that is older than its backing store', () => {
     await reaches([node], {
       'calls/changed.json': '{"n":2}',
       'calls/deleted.json': '{"n":2}',
-      'calls/changedAgain.json': '{"n":1,"tries":1}',
-      'calls/requested.json': '{"n":1}',
+      'calls/changedAgain.json': '{"n":2,"tries":1}',
+      'calls/requested.json': '{"n":2}',
       'calls/last.json': '{"n":1}',
     });
     await node.backing('calls').load();

@@ -260,6 +260,7 @@ export class NodeParts {
 
   #makeReplicator({ isTemporary, listening, credentials }: NodeResources): Replicator {
     const { region, compress } = this.#options;
+    const ofRole = this.role.replicatorOptions();
     return new Replicator(this.engine, {
       identity: newIdentity(),
       cluster: qualifiedCluster(this.#options),
@@ -273,7 +274,9 @@ export class NodeParts {
       compression: new Deflation(compress),
       memory: this.memory.limit,
       ...(this.dataFolder && { disk: this.dataFolder.journal }),
-      ...this.role.replicatorOptions(),
+      ...ofRole,
+      isReusable: (actor) =>
+        ofRole.isReusable?.(actor) !== false && this.#objects?.collections.oldStates.hasActor(actor) !== true,
     });
   }
 

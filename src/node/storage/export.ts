@@ -116,7 +116,7 @@ export async function importKeys(
       makeRoomForJson(store.replica, line);
       const plain = line.trim() === '' ? undefined : parseLine(line);
       // A document that only the backing store has exists too.
-      const loading = plain === undefined || replace ? undefined : unloadedDocumentsOf(store)?.load(plain.key);
+      const loading = plain && unloadedDocumentsOf(store)?.[replace ? 'update' : 'load'](plain.key);
       if (loading !== undefined) await loading;
       if (plain?.type === DELETED) {
         importer.finish();

@@ -1,0 +1,113 @@
+/**
+ * Remembers the *old states* from which the cluster has continued: backups and data folders. A node cannot tell an old
+ * copy of its folder from the current one, so each start counts. A replicated record carries them over restarts.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { toMilliseconds } from '../base/hlc.js';
+import { VersionVector } from '../crdt/version-vector.js';
+import type { Engine } from '../store/engine.js';
+import { namedVector } from '../store/tokens/session-token.js';
+import type { Cluster } from './copies.js';
+import type { OldStateRecord, Records } from './records.js';
+
+const MAX_STATES = 16;
+
+export interface OldState extends OldStateRecord {
+  /** `writes`, by the numbers of the actors. */
+  readonly version: VersionVector;
+}
+
+interface Storage {
+  readonly store: Engine;
+  readonly records: Records;
+  readonly cluster: Cluster;
+}
+
+export class OldStates {
+  readonly #storage: Storage;
+  #recorded: readonly OldStateRecord[] = [];
+  #unrecorded: OldStateRecord[] = [];
+  #ofCluster: readonly OldState[] = [];
+  /** This node's folder, if the cluster has run on without it. */
+  #outlived: OldState | undefined;
+
+  constructor(storage: Storage) {
+    this.#storage = storage;
+  }
+
+  /** Latest first. */
+  get all(): readonly OldState[] {
+    return this.#outlived === undefined ? this.#ofCluster : [this.#outlived, ...this.#ofCluster];
+  }
+
+  add(writes: VersionVector, timestamp: number, isBackup: boolean): void {
+    const { store, cluster } = this.#storage;
+    const { actors, vv, self, clock } = store.replica;
+    const version = writes.clone();
+    // A restore reports only unknown actors, but the backup may have the writes of any that has ended.
+    const running = cluster.others().map(({ name, incarnation = 0 }) => actors.actorOfIncarnation(name, incarnation));
+    for (const [actor, dot] of vv.dots.entries())
+      if (dot > 0 && actor !== self && !running.includes(actor)) version.set(actor, dot);
+    this.#unrecorded.push({ writes: namedVector(version, actors), timestamp, resumed: clock.wall, isBackup });
+    this.#read();
+  }
+
+  /** Whether a state is only this node's, because a member has run since then and has kept the documents current. */
+  isOutlived(state: OldState): boolean {
+    return state === this.#outlived;
+  }
+
+  /** Whether an actor must not be continued: its sums would mix old increments with later ones. */
+  hasActor(actor: number): boolean {
+    this.refresh();
+    return this.#ofCluster.some((state) => state.version.get(actor) > 0 && !this.#hasSurvivor(state));
+  }
+
+  /** Must be called when the record may have changed. */
+  refresh(): void {
+    if (!isDeepStrictEqual(this.#recorded, this.#storage.records.oldStates().values().flat())) this.#read();
+  }
+
+  /** Records the new states. Call it while the node is ready. */
+  publish(): void {
+    const { records } = this.#storage;
+    this.refresh();
+    if (this.#unrecorded.length === 0) return;
+    const outlived = this.#unrecorded.find((state) => this.#hasSurvivor(state));
+    const added = this.#unrecorded.filter((state) => state !== outlived);
+    // The backing store is most likely to have moved on after a backup, or during a long pause.
+    const pauseOf = ({ resumed, timestamp }: OldStateRecord): number => resumed - toMilliseconds(timestamp);
+    const earlier = this.#recorded.toSorted(
+      (a, b) => Number(b.isBackup) - Number(a.isBackup) || pauseOf(b) - pauseOf(a),
+    );
+    // Written even without a new state, so that the folders of the others are later than the start of this node.
+    if (!records.tryWrite(() => records.oldStates().set(distinct([...added, ...earlier]).slice(0, MAX_STATES)))) return;
+    this.#outlived ??= outlived && this.#withVersion(outlived);
+    this.#unrecorded = [];
+    this.#read();
+  }
+
+  #hasSurvivor({ isBackup, timestamp }: OldStateRecord): boolean {
+    const others = this.#storage.cluster.others();
+    return !isBackup && others.some(({ incarnation = Infinity }) => incarnation < toMilliseconds(timestamp));
+  }
+
+  #read(): void {
+    this.#recorded = this.#storage.records.oldStates().values().flat();
+    this.#ofCluster = distinct([...this.#recorded, ...this.#unrecorded])
+      .map((state) => this.#withVersion(state))
+      .sort((a, b) => b.timestamp - a.timestamp);
+  }
+
+  #withVersion(state: OldStateRecord): OldState {
+    const { vv, actors } = this.#storage.store.replica;
+    const version = new VersionVector();
+    for (const [actor, dot] of vv.dots.entries())
+      if (dot > 0) version.set(actor, state.writes[`${actors.get(actor).node}@${actors.get(actor).incarnation}`] ?? 0);
+    return { ...state, version };
+  }
+}
+
+function distinct(states: readonly OldStateRecord[]): OldStateRecord[] {
+  return [...new Map(states.map((state) => [JSON.stringify(state), state])).values()];
+}
