@@ -23,6 +23,8 @@ export interface Channel {
   readonly buffered: number;
   /** Set by the channel of a partition, which numbers its targets itself. */
   readonly targets?: Pick<TargetNumbers, 'numberOf'>;
+  /** Like `send`, for the first bytes of a buffer that the caller uses again. */
+  sendCopy?(buffer: Uint8Array, length: number): void;
 }
 
 /** An entry of the queue. A read or subscription with `isCancelled` is sent as an unsubscribe, which ends it. */
@@ -140,7 +142,9 @@ export class Outbox {
       previousTurn = item.turn;
       this.#add(batch, item);
     }
-    channel.send(batch.finish());
+    const { size } = batch;
+    if (IN_PAGE || channel.sendCopy === undefined) channel.send(batch.finish());
+    else channel.sendCopy(batch.finishInPlace(), size);
     return i;
   }
 

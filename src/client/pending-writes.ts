@@ -42,6 +42,8 @@ export class PendingWrites extends PendingCalls {
    */
   executedUpTo = 0;
   highestAnswered = 0;
+  /** Whether any of the records below has received a write. */
+  #hasRecords = false;
 
   // The three *records* below hold state that the session must restore at a node after a reconnect (shares.ts). A
   // record queues a write in `noteCalled`, and adds the write's effect to its state in `noteExecuted`.
@@ -58,15 +60,21 @@ export class PendingWrites extends PendingCalls {
   /** Numbers and stores a new write to the key `target`, and queues it in the record that it affects, if any. */
   addWrite(target: Target, operation: Operation, durable: number): Call {
     const write = this.add('write', target, operation, durable);
-    if (isShare(operation.code)) this.shareRecord.noteCalled(write);
-    else if (operation.code === Op.store.declareCollection) this.#policyRecord.noteCalled(write);
+    if (isShare(operation.code)) this.#noteCalled(this.shareRecord, write);
+    else if (operation.code === Op.store.declareCollection) this.#noteCalled(this.#policyRecord, write);
     else this.#noteForSums(write);
     return write;
   }
 
   /** With `exactlyOnce`, queues a write in `#sumRecord` if it changes the session's sum of a counter. */
   #noteForSums(write: Call): void {
-    if (this.#sumRecord !== undefined && SUM_CODES.includes(write.operation.code)) this.#sumRecord.noteCalled(write);
+    if (this.#sumRecord !== undefined && SUM_CODES.includes(write.operation.code))
+      this.#noteCalled(this.#sumRecord, write);
+  }
+
+  #noteCalled(record: ReplayState, write: Call): void {
+    this.#hasRecords = true;
+    record.noteCalled(write);
   }
 
   /** The idempotent operations that restore the three records at a node. Sent after the welcome, before any write. */
@@ -180,6 +188,7 @@ export class PendingWrites extends PendingCalls {
 
   #noteExecuted(id: number): void {
     this.executedUpTo = Math.max(this.executedUpTo, id);
+    if (!this.#hasRecords) return;
     this.shareRecord.noteExecuted(id);
     this.#policyRecord.noteExecuted(id);
     this.#sumRecord?.noteExecuted(id);

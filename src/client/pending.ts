@@ -2,7 +2,7 @@
  * The calls of a client that wait for an answer. A session has one table for its reads and one for its writes
  * (pending-writes.ts). Each table numbers its calls from 1.
  *
- * IN_PAGE is true in the browser build, which omits two optimisations to stay small.
+ * IN_PAGE is true in the browser build, which omits an optimisation to stay small.
  *
  * Cost: one object and one promise per call.
  */
@@ -52,6 +52,8 @@ export class Call {
   isInternal = false;
   /** The return value of a write. The node sends it ahead of the answer that resolves the promise. */
   result: unknown;
+  /** The next call in the same bucket of `PendingCalls`. */
+  next: Call | undefined;
 
   constructor(kind: Call['kind'], id: number, target: Target, operation: Operation, durable: number) {
     this.kind = kind;
@@ -90,54 +92,84 @@ export function rejectAll(calls: readonly Call[], code: ErrorCode, message: (cal
   }
 }
 
-/**
- * Each time this many calls were added, `#calls` is replaced by a copy, unless it is too large to copy cheaply.
- *
- * This works around V8's garbage collector. A Map allocates a new hash table whenever it grows or shrinks. Once one
- * table is in the old generation, all later tables are allocated there too. Discarded tables then keep their calls
- * alive until a full collection, so each minor collection would copy thousands of answered calls. A new Map starts in
- * the young generation again.
- */
-const CALLS_PER_MAP = 4096;
+/** Numbers of buckets, which are powers of two: at first, and the most that a table with FEW_CALLS keeps. */
+const FIRST_BUCKETS = 8;
+const KEPT_BUCKETS = 4096;
+const FEW_CALLS = 256;
+
+function newBuckets(length: number): (Call | undefined)[] {
+  return Array<Call | undefined>(length).fill(undefined);
+}
 
 export class PendingCalls {
-  /** The unanswered calls by id, oldest first. */
-  #calls = new Map<number, Call>();
+  /**
+   * A hash table with chaining, by the low bits of the id. A Map would allocate a new table whenever it grows or
+   * shrinks, which is several times per batch.
+   */
+  #buckets = newBuckets(FIRST_BUCKETS);
+  #size = 0;
   /** The number of the last call. */
   lastId = 0;
   /** A lower bound of `answeredUpTo`. */
   #answered = 0;
 
   get size(): number {
-    return this.#calls.size;
+    return this.#size;
   }
 
   /** No call up to this number waits for an answer. For writes, the protocol calls it `acked`. */
   get answeredUpTo(): number {
-    while (this.#answered < this.lastId && !this.#calls.has(this.#answered + 1)) this.#answered++;
+    while (this.#answered < this.lastId && this.get(this.#answered + 1) === undefined) this.#answered++;
     return this.#answered;
   }
 
   /** All calls without an answer, oldest first. */
   all(): Call[] {
-    return [...this.#calls.values()];
+    const calls: Call[] = [];
+    for (let call of this.#buckets) for (; call !== undefined; call = call.next) calls.push(call);
+    return calls.sort((a, b) => a.id - b.id);
   }
 
   add(kind: Call['kind'], target: Target, operation: Operation, durable = 0): Call {
     const call = new Call(kind, (this.lastId += 1), target, operation, durable);
-    if (!IN_PAGE && call.id % CALLS_PER_MAP === 0 && this.size < CALLS_PER_MAP) this.#calls = new Map(this.#calls);
-    this.#calls.set(call.id, call);
+    if (this.#size++ === this.#buckets.length) this.#resize(2 * this.#buckets.length);
+    this.#insert(call);
     return call;
   }
 
+  #resize(length: number): void {
+    const calls = this.all();
+    this.#buckets = newBuckets(length);
+    for (const call of calls) this.#insert(call);
+  }
+
+  #insert(call: Call): void {
+    const at = this.#bucketOf(call.id);
+    call.next = this.#buckets[at];
+    this.#buckets[at] = call;
+  }
+
+  #bucketOf(id: number): number {
+    return id & (this.#buckets.length - 1);
+  }
+
   get(id: number): Call | undefined {
-    return this.#calls.get(id);
+    let call = this.#buckets[this.#bucketOf(id)];
+    while (call !== undefined && call.id !== id) call = call.next;
+    return call;
   }
 
   /** Removes and returns a call that is answered or will not be sent again; undefined if it was removed before. */
   removeCall(id: number): Call | undefined {
-    const call = this.#calls.get(id);
-    if (this.#calls.delete(id) && id === this.#answered + 1) this.#answered = id;
+    const at = this.#bucketOf(id);
+    let previous: Call | undefined;
+    let call = this.#buckets[at];
+    for (; call !== undefined && call.id !== id; call = call.next) previous = call;
+    if (call === undefined) return undefined;
+    if (previous === undefined) this.#buckets[at] = call.next;
+    else previous.next = call.next;
+    if (--this.#size < FEW_CALLS && this.#buckets.length > KEPT_BUCKETS) this.#resize(KEPT_BUCKETS);
+    if (id === this.#answered + 1) this.#answered = id;
     return call;
   }
 

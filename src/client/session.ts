@@ -119,7 +119,7 @@ export class Session implements NodeMessageHandler {
   /** The `sequence` of the last call. Unlike ids, it counts reads, writes and subscriptions together. */
   #lastSequence = 0;
   /** The functions with which `#whenAnswered` checks its condition after each answer. */
-  readonly #answerListeners = new Set<() => void>();
+  #answerListeners: Set<() => void> | undefined;
 
   constructor(options: SessionOptions, events: SessionEvents) {
     this.#options = options;
@@ -220,17 +220,17 @@ export class Session implements NodeMessageHandler {
     return new Promise((resolve) => {
       const check = (): void => {
         if (!condition()) return;
-        this.#answerListeners.delete(check);
+        this.#answerListeners?.delete(check);
         resolve();
       };
-      this.#answerListeners.add(check);
+      (this.#answerListeners ??= new Set()).add(check);
       check();
     });
   }
 
   /** Rechecks the conditions of `#whenAnswered`. Call it whenever a pending call may have been removed. */
   #noteAnswer(): void {
-    if (this.#answerListeners.size > 0) for (const check of this.#answerListeners) check();
+    if (this.#answerListeners !== undefined) for (const check of this.#answerListeners) check();
   }
 
   /**

@@ -238,6 +238,12 @@ export class AnswerWriter {
     this.#pongs = 0;
     return this.#out.take();
   }
+
+  /** As `PieceWriter.takeInPlace`. */
+  takeInPlace(): Uint8Array {
+    this.#pongs = 0;
+    return this.#out.takeInPlace();
+  }
 }
 
 /** Cuts a large message into fragments, each a message of its own. */

@@ -252,6 +252,14 @@ export class BatchWriter {
     idleWriter = this.#writer;
     return idleWriter.take();
   }
+
+  /** Like `finish`, without a copy. The result begins with the batch, and is valid until the next batch begins. */
+  finishInPlace(): Uint8Array {
+    idleWriter = this.#writer;
+    const { buffer } = idleWriter;
+    idleWriter.restart();
+    return buffer;
+  }
 }
 
 /** Passes a message to the handler. Returns the unread rest if the handler pauses. */

@@ -42,3 +42,20 @@ it('acknowledges only the calls before the oldest unanswered one', () => {
   });
   expect(positions).toEqual([0, 2, 2, 2, 3, 5, 5]);
 });
+
+it('finds calls that are answered in any order, and lists them by age, while the table grows and shrinks', () => {
+  const calls = new PendingCalls();
+  const operation = operationOf(Op.store.token, []);
+  let waiting: number[] = [];
+  for (const count of [5, 20, 20, 20, 9000, 100, 3000, 3000]) {
+    for (let i = 0; i < count; i++) waiting.push(calls.add('read', STORE_TARGET, operation).id);
+    const answered = waiting.filter((id) => id % 64 !== 1 || id % 7 === count % 7);
+    if (count % 3 === 0) answered.reverse();
+    expect(answered.map((id) => calls.removeCall(id)?.id)).toEqual(answered);
+    const removed = new Set(answered);
+    expect(waiting.filter((id) => (calls.get(id)?.id === id) === removed.has(id))).toEqual([]);
+    waiting = waiting.filter((id) => !removed.has(id));
+    expect(calls.all().map(({ id }) => id)).toEqual(waiting);
+    expect(calls.size).toBe(waiting.length);
+  }
+});

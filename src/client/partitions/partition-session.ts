@@ -2,7 +2,8 @@
  * Keeps the session of one partition on a channel (protocol/partitions/frames.ts), as ../connection.ts keeps a session
  * on a WebSocket. When the partition moves or its node fails, the channel ends, and the session resumes on a new one.
  */
-import { readNodeMessage } from '../../protocol/answer.js';
+import type { MerganserError } from '../../base/error.js';
+import { readNodeMessage, type Welcome } from '../../protocol/answer.js';
 import {
   CLOSE,
   CREDIT,
@@ -11,7 +12,9 @@ import {
   encodeOpening,
   type FrameWriter,
   OPEN,
+  type Opening,
 } from '../../protocol/partitions/frames.js';
+import type { Channel } from '../outbox.js';
 import type { Session, SessionEvents } from '../session.js';
 import { ChannelTargets, type DefinitionCount } from './channel-targets.js';
 import { backoff } from '../../base/backoff.js';
@@ -37,12 +40,39 @@ export interface SessionOwner extends DefinitionCount {
 
 const MAX_PAUSE_MS = 500;
 
-export class PartitionSession {
+class FrameChannel implements Channel {
+  buffered = 0;
+  readonly targets: ChannelTargets;
+  readonly #frames: FrameWriter;
+  readonly #id: number;
+  /** Undefined after the first message, which is the HELLO. */
+  #opening: Omit<Opening, 'hello'> | undefined;
+
+  constructor(frames: FrameWriter, id: number, opening: Omit<Opening, 'hello'>, targets: ChannelTargets) {
+    this.#frames = frames;
+    this.#id = id;
+    this.#opening = opening;
+    this.targets = targets;
+  }
+
+  send(bytes: Uint8Array): void {
+    if (this.#opening === undefined) return this.sendCopy(bytes, bytes.length);
+    this.#frames.add(OPEN, this.#id, encodeOpening({ ...this.#opening, hello: bytes }));
+    this.#opening = undefined;
+  }
+
+  sendCopy(buffer: Uint8Array, length: number): void {
+    this.buffered += length;
+    this.#frames.add(DATA, this.#id, buffer, length);
+  }
+}
+
+export class PartitionSession implements SessionEvents {
   readonly session: Session;
   readonly #owner: SessionOwner;
   /** The number of the current or the next channel. */
   #id: number;
-  #channel: { buffered: number; send(bytes: Uint8Array): void } | undefined;
+  #channel: FrameChannel | undefined;
   #fragments: Uint8Array[] = [];
   #lastNode = '';
   #attempt = 0;
@@ -52,57 +82,58 @@ export class PartitionSession {
   constructor(owner: SessionOwner, partition: number) {
     this.#owner = owner;
     this.#id = partition;
-    this.session = owner.newSession({
-      welcomed: ({ node }, missing) => {
-        // From now on, the owner reports the messages of all channels.
-        this.session.noteReceived();
-        this.#lastNode = node;
-        this.#attempt = 0;
-        this.#problem = '';
-        if (missing > 0) owner.noteMissing(missing);
-      },
-      closingError: (error) => {
-        this.#problem = `${error.code}: ${error.message}`;
-        // The copy has handed over its writes, so a return to it would only waste two attempts.
-        if (error.code === 'SHUTTING_DOWN') this.#lastNode = '';
-        // The first can be caused by a late HELLO of this client. The second ends the connection too, if it lasts.
-        if (error.code !== 'SESSION_TAKEN' && error.code !== 'NOT_AUTHENTICATED')
-          owner.closingError(error.code, error.message);
-      },
-      problem: (error) => owner.problem(error),
-      flushSoon: () => owner.flushSoon(this.session),
-      turnTime: () => owner.turnTime(),
-      // The next CREDIT causes a flush.
-      flushWhenRoom: () => undefined,
-      connectionProblem: () =>
-        owner.link === undefined
-          ? owner.connectionProblem()
-          : this.#problem || `partition ${partition} does not answer`,
-    });
+    this.session = owner.newSession(this);
     this.open();
+  }
+
+  welcomed({ node }: Welcome, missing: number): void {
+    // From now on, the owner reports the messages of all channels.
+    this.session.noteReceived();
+    this.#lastNode = node;
+    this.#attempt = 0;
+    this.#problem = '';
+    if (missing > 0) this.#owner.noteMissing(missing);
+  }
+
+  closingError({ code, message }: MerganserError): void {
+    this.#problem = `${code}: ${message}`;
+    // The copy has handed over its writes, so a return to it would only waste two attempts.
+    if (code === 'SHUTTING_DOWN') this.#lastNode = '';
+    // The first can be caused by a late HELLO of this client. The second ends the connection too, if it lasts.
+    if (code !== 'SESSION_TAKEN' && code !== 'NOT_AUTHENTICATED') this.#owner.closingError(code, message);
+  }
+
+  problem(error: Error): void {
+    this.#owner.problem(error);
+  }
+
+  flushSoon(): void {
+    this.#owner.flushSoon(this.session);
+  }
+
+  turnTime(): number {
+    return this.#owner.turnTime();
+  }
+
+  /** The next CREDIT causes a flush. */
+  flushWhenRoom(): void {}
+
+  connectionProblem(): string {
+    if (this.#owner.link === undefined) return this.#owner.connectionProblem();
+    return this.#problem || `partition ${this.#id % this.#owner.count} does not answer`;
   }
 
   /** Opens a channel, if there is a connection. */
   open(): void {
     const { link, count } = this.#owner;
     if (link === undefined) return;
-    const id = this.#id;
     const opening = {
       count,
       lastNode: this.#attempt < 2 ? this.#lastNode : '',
       attempt: Math.max(0, this.#attempt - 1),
     };
-    const channel = {
-      buffered: 0,
-      targets: new ChannelTargets(this.#owner),
-      send: (hello: Uint8Array) => link.frames.add(OPEN, id, encodeOpening({ ...opening, hello })),
-    };
-    this.#channel = channel;
-    this.session.attach(channel, link.token);
-    channel.send = (bytes): void => {
-      channel.buffered += bytes.length;
-      link.frames.add(DATA, id, bytes);
-    };
+    this.#channel = new FrameChannel(link.frames, this.#id, opening, new ChannelTargets(this.#owner));
+    this.session.attach(this.#channel, link.token);
   }
 
   detach(): void {

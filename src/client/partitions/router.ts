@@ -16,9 +16,6 @@ import type { Target } from '../target.js';
 import { needsHashTag, operandOf, planRead, type ReadPlan } from './read-plans.js';
 import { hasEnded, type Sessions } from './sessions.js';
 
-/** A target remembers the partition of its key. */
-type RoutedTarget = Target & { partition?: number };
-
 export class Router {
   /** For the promise of each declaration of a policy, the promises of its writes, by partition. */
   readonly declarations: WeakMap<Promise<unknown>, Map<number, Promise<void>>> = new WeakMap();
@@ -114,7 +111,7 @@ export class Router {
     };
   }
 
-  #partitionOf(target: RoutedTarget): number {
+  #partitionOf(target: Target): number {
     return (target.partition ??= partitionOfKey(target.key, this.#count));
   }
 
@@ -122,7 +119,14 @@ export class Router {
   #targetAt(partition: number, target: Target): Target {
     if (target.declaration === undefined) return target;
     const { type, key, options } = target;
-    return { type, key, options, number: -1, declaration: this.declarations.get(target.declaration)?.get(partition) };
+    return {
+      type,
+      key,
+      options,
+      number: -1,
+      partition,
+      declaration: this.declarations.get(target.declaration)?.get(partition),
+    };
   }
 
   #writeAt<T>(

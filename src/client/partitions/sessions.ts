@@ -31,7 +31,8 @@ export class Sessions implements SessionOwner {
   readonly #settings: Settings;
   readonly #report: (error: Error) => void;
   readonly #id = randomId();
-  readonly #sessions = new Map<number, PartitionSession>();
+  /** By partition. */
+  readonly #sessions: (PartitionSession | undefined)[];
   /** The sessions with calls of this turn. */
   readonly #unflushed: Session[] = [];
   #socket: Socket | undefined;
@@ -43,6 +44,7 @@ export class Sessions implements SessionOwner {
 
   constructor(count: number, [first, connection, urls, settings, events, report]: Client) {
     this.count = count;
+    this.#sessions = Array.from({ length: count });
     this.name = first.name;
     this.#first = first;
     this.#settings = settings;
@@ -57,9 +59,9 @@ export class Sessions implements SessionOwner {
   }
 
   of(partition: number): Session {
-    let found = this.#sessions.get(partition);
+    let found = this.#sessions[partition];
     if (found === undefined) {
-      this.#sessions.set(partition, (found = new PartitionSession(this, partition)));
+      found = this.#sessions[partition] = new PartitionSession(this, partition);
       if (this.#closeError !== undefined) found.session.close(this.#closeError);
     }
     return found.session;
@@ -96,7 +98,7 @@ export class Sessions implements SessionOwner {
   }
 
   #all(): Session[] {
-    return Array.from(this.#sessions.values(), ({ session }) => session);
+    return this.#sessions.filter((one) => one !== undefined).map(({ session }) => session);
   }
 
   #sum(countOf: (session: Session) => number): number {
@@ -154,7 +156,7 @@ export class Sessions implements SessionOwner {
       // An empty message tells the heartbeat that the node is alive.
       events.received(message.subarray(0, 0));
       try {
-        readFrames(message, (kind, id, bytes) => this.#sessions.get(id % this.count)?.receive(kind, id, bytes));
+        readFrames(message, (kind, id, bytes) => this.#sessions[id % this.count]?.receive(kind, id, bytes));
       } catch {
         // The connection cannot read the message either, and so abandons the socket.
         events.received(message);
@@ -169,13 +171,13 @@ export class Sessions implements SessionOwner {
     const socket = this.#socket;
     if (socket === undefined || this.link !== undefined) return;
     this.link = { frames: new FrameWriter((message) => socket.send(message), afterThisTurn), token: this.#token };
-    for (const session of this.#sessions.values()) session.open();
+    for (const session of this.#sessions) session?.open();
     this.connection.welcomed(welcome, 0);
   }
 
   detach(): void {
     this.#socket = this.link = undefined;
-    for (const session of this.#sessions.values()) session.detach();
+    for (const session of this.#sessions) session?.detach();
   }
 
   closingError(code: string, message: string): void {

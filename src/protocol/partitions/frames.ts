@@ -37,6 +37,8 @@ const MESSAGE_BYTES = 64 << 10;
 /** A frame is read without a copy if the rest of its message has at most this size. */
 const MAX_SHARED_BYTES = 4 << 10;
 const MAX_FRAME_BYTES = 2 ** 30;
+/** Up to this length, a loop copies faster than the methods of a typed array. */
+const LOOP_BYTES = 64;
 
 export interface Opening {
   /** The number of partitions that the client assumes. */
@@ -102,17 +104,25 @@ export class FrameWriter {
     this.#schedule = schedule;
   }
 
-  add(kind: number, channel: number, bytes: Uint8Array = new Uint8Array()): void {
-    if ((this.#writer?.length ?? 0) + bytes.length > MESSAGE_BYTES) this.flush();
-    if (this.#writer === undefined) {
-      this.#writer = idleWriter ?? new Writer();
-      idleWriter = undefined;
-      this.#writer.byte(FRAMES);
-      this.#schedule(() => this.flush());
-    }
-    this.#writer.byte(kind);
-    this.#writer.uint(channel);
-    this.#writer.bytes(bytes);
+  /** Copies the first `length` of the bytes. */
+  add(kind: number, channel: number, bytes: Uint8Array = new Uint8Array(), length: number = bytes.length): void {
+    if ((this.#writer?.length ?? 0) + length > MESSAGE_BYTES) this.flush();
+    const writer = this.#writer ?? this.#beginMessage();
+    writer.byte(kind);
+    writer.uint(channel);
+    writer.uint(length);
+    if (length > LOOP_BYTES) return writer.rest(bytes.subarray(0, length));
+    const start = writer.extend(length);
+    const { buffer } = writer;
+    for (let i = 0; i < length; i++) buffer[start + i] = bytes[i] as number;
+  }
+
+  #beginMessage(): Writer {
+    const writer = (this.#writer = idleWriter ?? new Writer());
+    idleWriter = undefined;
+    writer.byte(FRAMES);
+    this.#schedule(() => this.flush());
+    return writer;
   }
 
   flush(): void {

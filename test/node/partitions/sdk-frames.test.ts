@@ -87,6 +87,27 @@ it('gives a client one short message in a full turn, not one for each channel, a
   expect(countOf(a, 'sessions')).toBe(0);
 });
 
+it('stops executing the requests of a channel whose short answers pile up, until they have left', async () => {
+  const [a] = await aRegion(['a']);
+  const gateway = partitionsOf(a).host.endpoints.gateway!;
+  const accept = vi.spyOn(gateway, 'accept');
+  const register = (await aClient(urlOf(a))).register('note');
+  const text = 'x'.repeat(900);
+  await register.set(text);
+  const [socket] = accept.mock.lastCall!;
+  const tcp = (socket as unknown as { _socket: Socket })._socket;
+  tcp.cork();
+  const reads: Promise<unknown>[] = [];
+  for (let i = 0; i < 3000; i++) {
+    reads.push(register.get());
+    await once(socket, 'message');
+  }
+  const unsent = tcp.writableLength;
+  tcp.uncork();
+  expect(new Set(await Promise.all(reads))).toEqual(new Set([text]));
+  expect(unsent).toBeLessThan(1_500_000);
+});
+
 it('replaces a silent relay to a node that is up, and repeats no write', async () => {
   const [a, b] = await aRegion(['a', 'b']);
   const db = await aClient(urlOf(a));

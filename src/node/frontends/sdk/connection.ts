@@ -45,7 +45,7 @@ import { MAX_CLIENT_MESSAGE_BYTES } from '../../../base/limits.js';
 import { LATER } from '../../../base/steps.js';
 import type { AnswerWriter } from '../../../protocol/answer.js';
 import { isBye, readClientMessage, type UnreadItems } from '../../../protocol/request.js';
-import { PROGRESS_PING, Outlet } from './outlet.js';
+import { PROGRESS_PING, Outlet, type OutletEvents, type SharedOutput } from './outlet.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { ClientRequests, type RequestGateway } from './requests.js';
 import { TurnShare } from '../../runtime/turn-share.js';
@@ -69,6 +69,14 @@ export interface MessageRouter {
   close(): void;
 }
 
+/** What the channels of one client have in common. */
+export interface SharedTurn {
+  /** The last turn in which any of them has received a message. */
+  last: number;
+  /** The time slice of the client. */
+  share: TurnShare | undefined;
+}
+
 /** Interval of keep-alive pongs during long work. The SDK drops a connection that is silent for seconds. */
 const SIGN_OF_LIFE_MS = 200;
 
@@ -87,7 +95,7 @@ interface ReceivedMessage {
   readonly rest?: UnreadItems;
 }
 
-export class ClientConnection implements RequestConnection {
+export class ClientConnection implements RequestConnection, OutletEvents {
   readonly address: string;
   /** The buffer of encoded answers, which `push` sends. */
   readonly answers: AnswerWriter;
@@ -99,7 +107,7 @@ export class ClientConnection implements RequestConnection {
   readonly #gateway: ConnectionGateway;
   readonly #outlet: Outlet;
   readonly #requests: ClientRequests;
-  readonly #turnShare: TurnShare;
+  #turnShare: TurnShare;
   /** The multi-step operation (a generator) that is running or was interrupted. There is at most one. */
   #longOperation: SteppedOperation | undefined;
   /** Messages that wait, oldest first. The first one may be executed in part. */
@@ -117,8 +125,8 @@ export class ClientConnection implements RequestConnection {
   /** Whether the client has shown a sign of life since the last `probe`. If not, the gateway terminates it. */
   isActive = true;
   #turnOfLastMessage = -1;
-  /** With partitions, the last turn in which any channel of this client has received a message. They share the object. */
-  sharedTurn: { last: number } | undefined;
+  /** Set for the channel of a partition. */
+  #sharedTurn: SharedTurn | undefined;
   /** The label of the pong that must arrive before further requests are executed. */
   #expectedPong: string | undefined;
   /** The number of calls of `requirePong`, which gives each ping a label of its own. */
@@ -133,17 +141,30 @@ export class ClientConnection implements RequestConnection {
     this.#gateway = gateway;
     this.#turnShare = new TurnShare(gateway.service.turns);
     this.address = address;
-    this.#outlet = new Outlet(socket, gateway.service.turns, gateway.service.connectionMemory.readPace, {
-      // The client has read some of its answers, which proves that it is alive.
-      progressed: () => {
-        this.isActive = true;
-      },
-      ready: () => this.#resume(),
-      // A message with answers is about to be sent. The session token lets the client read its own writes elsewhere.
-      finishing: () => this.#requests.addSessionToken(),
-    });
+    this.#outlet = new Outlet(socket, gateway.service.turns, gateway.service.connectionMemory.readPace, this);
     this.answers = this.#outlet.answers;
     this.#requests = new ClientRequests(gateway, this);
+  }
+
+  /** Makes this connection one of the channels of a client. */
+  useAsChannel(turn: SharedTurn, output: SharedOutput): void {
+    this.#sharedTurn = turn;
+    this.#turnShare = turn.share ??= this.#turnShare;
+    this.#outlet.sharedOutput = output;
+  }
+
+  /** The client has read some of its answers, which proves that it is alive. */
+  progressed(): void {
+    this.isActive = true;
+  }
+
+  ready(): void {
+    this.#resume();
+  }
+
+  /** A message with answers is about to be sent. The session token lets the client read its own writes elsewhere. */
+  finishing(): void {
+    this.#requests.addSessionToken();
   }
 
   /** Whether the node has accepted the client's hello, and this connection still serves that session. */
@@ -167,10 +188,10 @@ export class ClientConnection implements RequestConnection {
     if (bytes === undefined) return this.#outlet.noteReceived(received.length);
     const message = { bytes, isBinary, arrivedAt: this.#lastSignOfLifeAt };
     // The goodbye of a channel must not wait, because the client closes the connection right after it.
-    if (this.sharedTurn === undefined || !isBye(bytes)) this.#pauseBeforeMessage(bytes.length);
+    if (this.#sharedTurn === undefined || !isBye(bytes)) this.#pauseBeforeMessage(bytes.length);
     // A paused socket still delivers the messages that it has already read.
     if (this.#mustWait()) this.#waitingMessages.push(message);
-    else this.#runAndAnswer(() => this.#execute(message));
+    else this.#runAndAnswer(() => this.#execute(message), message.arrivedAt);
     // `noteReceived` may pause the connection. It comes last, so that the pause does not interrupt this message.
     this.#outlet.noteReceived(bytes.length);
   }
@@ -204,10 +225,10 @@ export class ClientConnection implements RequestConnection {
     this.#turnOfLastMessage = turn;
     if (isFurtherMessageOfTurn) this.#pauseIfTimeIsUp();
     else if (isTurnFull && length > SHORT_MESSAGE_BYTES) this.#outlet.pauseForOthers();
-    if (this.sharedTurn === undefined) return;
+    if (this.#sharedTurn === undefined) return;
     // Otherwise the client would get a time slice for each of its channels.
-    if (isTurnFull && this.sharedTurn.last === turn) this.#outlet.pauseForOthers();
-    this.sharedTurn.last = turn;
+    if (isTurnFull && this.#sharedTurn.last === turn) this.#outlet.pauseForOthers();
+    this.#sharedTurn.last = turn;
   }
 
   /** Whether no message may be executed now. */
@@ -263,7 +284,7 @@ export class ClientConnection implements RequestConnection {
    */
   #executeBacklog(first: ReceivedMessage): void {
     this.#execute(first);
-    if (this.sharedTurn === undefined) return;
+    if (this.#sharedTurn === undefined) return;
     for (let bytes = first.bytes.length; !this.#mustWait() && !this.#isClosed && this.#longOperation === undefined;) {
       const [next] = this.#waitingMessages;
       if (next === undefined || (bytes += next.bytes.length) > JOINED_BYTES || isBye(next.bytes)) return;
@@ -286,8 +307,8 @@ export class ClientConnection implements RequestConnection {
   }
 
   /** Runs `work`, charges it to the client's time slice, and sends the answers. An error ends the connection. */
-  #runAndAnswer(work: () => void): void {
-    this.#turnShare.beginWork();
+  #runAndAnswer(work: () => void, now?: number): void {
+    this.#turnShare.beginWork(now);
     const workError = this.#catchError(work);
     // `finishTurn` saves and confirms the executed writes. Run it even after an error, for the writes before the error.
     const answerError = this.#catchError(() => this.#requests.finishTurn());

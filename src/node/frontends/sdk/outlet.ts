@@ -24,6 +24,8 @@ import { UnsentMessages } from '../../memory/unsent-messages.js';
 
 /** Approximate size of the messages. */
 const MESSAGE_BYTES = 64 * 1024;
+/** The longest message for a `SharedOutput`. */
+const SHORT_BYTES = 1024;
 /** The socket pauses after this many bytes were read in one turn of the event loop. */
 const TURN_READ_BYTES = 64 * 1024;
 /** The socket also pauses after this many bytes were sent in fragments, which takes a few milliseconds. */
@@ -67,7 +69,15 @@ export interface OutletEvents {
   finishing(): void;
 }
 
+/** The channel of a partition. It can copy a short message into one that the channels of its client share. */
+export interface SharedOutput {
+  /** False if the client lags behind. Messages must then be tracked until they are flushed, for backpressure. */
+  readonly hasRoom: boolean;
+  sendCopy(buffer: Uint8Array, length: number): void;
+}
+
 export class Outlet {
+  sharedOutput: SharedOutput | undefined;
   /** The buffer to which callers append answers. `send` flushes it. */
   readonly answers: AnswerWriter = new AnswerWriter();
   readonly #socket: WebSocket;
@@ -183,6 +193,10 @@ export class Outlet {
       if (this.answers.hasAnswers) this.#events.finishing();
       const bytes = this.answers.size;
       if (bytes === 0) return;
+      if (bytes <= SHORT_BYTES && this.sharedOutput?.hasRoom === true) {
+        this.sharedOutput.sendCopy(this.answers.takeInPlace(), bytes);
+        return this.#countSent(bytes);
+      }
       const message = this.answers.take();
       if (bytes <= 2 * MESSAGE_BYTES) this.#transmit(joinBytes(message));
       else {
@@ -215,11 +229,15 @@ export class Outlet {
   /** Writes one message to the socket. If that fills the socket, stops reading requests. */
   #transmit(message: Uint8Array): void {
     this.#messages.send(message);
-    this.#sentBytes += message.length;
-    if (this.#sentBytes - this.#pingedBytes >= PING_BYTES) this.probe(PROGRESS_PING);
+    this.#countSent(message.length);
     if (this.#isFull || !this.#pace.isFull(this.#messages.usedBytes)) return;
     this.#isFull = true;
     this.#socket.pause();
+  }
+
+  #countSent(bytes: number): void {
+    this.#sentBytes += bytes;
+    if (this.#sentBytes - this.#pingedBytes >= PING_BYTES) this.probe(PROGRESS_PING);
   }
 
   /** Sends the error and closes the connection. */

@@ -24,14 +24,16 @@ import {
   RELAY_HELLO,
 } from '../../../protocol/partitions/frames.js';
 import { helloIn, isBye } from '../../../protocol/request.js';
-import type { ClientConnection, MessageRouter } from '../../frontends/sdk/connection.js';
+import type { ClientConnection, MessageRouter, SharedTurn } from '../../frontends/sdk/connection.js';
 import { UnsentMessages } from '../../memory/unsent-messages.js';
 import type { Partitions } from '../partitions.js';
-import { LocalChannel } from './local-channel.js';
+import { type Carrier, LocalChannel } from './local-channel.js';
 import { Relay } from './relay.js';
 
 /** Nothing is read from relays while the client's socket has so many unsent bytes. */
 const FULL_BYTES = 256 << 10;
+/** Below so many unsent bytes, short answers need no backpressure. */
+const ROOM_BYTES = 16 << 10;
 /** Limits the work for one message. A client's message of 64 KiB has fewer frames. */
 const MAX_FRAMES = 16_384;
 
@@ -43,24 +45,25 @@ interface Channel {
   readonly end: LocalChannel | Relay;
 }
 
-export class ClientChannels implements MessageRouter {
+export class ClientChannels implements MessageRouter, Carrier {
+  hasRoom = true;
   readonly #partitions: Partitions;
   readonly #socket: WebSocket;
   readonly #connection: ClientConnection;
   readonly #unsent: UnsentMessages;
-  readonly #frames = new FrameWriter((message) => this.#send(message), queueMicrotask);
+  readonly frames: FrameWriter = new FrameWriter((message) => this.#send(message), queueMicrotask);
   /** By partition. */
   readonly #channels = new Map<number, Channel>();
   /** By the name of the other node. */
   readonly #relays = new Map<string, Relay>();
-  /** The callbacks of the frames in `#frames`, and those of each unsent message. */
+  /** The callbacks of the frames in `frames`, and those of each unsent message. */
   #onFlushed: (() => void)[] = [];
   readonly #onSent: (() => void)[][] = [];
   /** The pings of channels that wait for the next ping of the WebSocket, and those that wait for its pong. */
   readonly #nextPings: [id: number, content: Uint8Array][] = [];
   #sentPings: [id: number, content: Uint8Array][] = [];
   #pingCount = 0;
-  readonly #sharedTurn = { last: -1 };
+  readonly sharedTurn: SharedTurn = { last: -1, share: undefined };
   #caller: { readonly token: string | undefined; readonly isRelay: boolean } | undefined;
 
   constructor(partitions: Partitions, socket: WebSocket, connection: ClientConnection) {
@@ -93,7 +96,7 @@ export class ClientChannels implements MessageRouter {
     if (isBye(message)) return message;
     if (kind !== FRAMES || !this.#connection.hasSession) throw malformed('only frames may follow the welcome');
     if (message.length === 1) {
-      this.#frames.flush();
+      this.frames.flush();
       this.#send(Uint8Array.of(FRAMES));
     }
     let [frames, openings] = [0, 0];
@@ -108,7 +111,7 @@ export class ClientChannels implements MessageRouter {
   }
 
   close(): void {
-    this.#frames.flush();
+    this.frames.flush();
     const channels = [...this.#channels.values()];
     this.#channels.clear();
     for (const { end } of channels) if (end instanceof LocalChannel) end.close();
@@ -134,11 +137,11 @@ export class ClientChannels implements MessageRouter {
       end.frames.add(OPEN, id, bytes);
     } else if (copy === undefined) {
       const { code, message } = this.#partitions.unavailable(partition);
-      this.#frames.add(CLOSE, id, Buffer.from(`${code}: ${message}`));
+      this.frames.add(CLOSE, id, Buffer.from(`${code}: ${message}`));
     } else {
-      const end = new LocalChannel((kind, content, onFlushed) => this.#toClient(kind, id, content, onFlushed));
+      const end = new LocalChannel(this, id);
       this.#channels.set(partition, { id, end });
-      end.connect(copy.gateway, this.#connection.address, opening.hello, this.#sharedTurn);
+      end.connect(copy.gateway, this.#connection.address, opening.hello);
     }
   }
 
@@ -158,11 +161,11 @@ export class ClientChannels implements MessageRouter {
     const relay: Relay =
       this.#relays.get(node) ??
       new Relay(this.#partitions.requests, node, this.#caller?.token, {
-        frame: (kind, id, bytes) => this.#toClient(kind, id, bytes),
+        frame: (kind, id, bytes) => this.toClient(kind, id, bytes),
         closed: (reason) => {
           this.#relays.delete(node);
           for (const { id, end } of this.#channels.values())
-            if (end === relay) this.#toClient(CLOSE, id, Buffer.from(reason));
+            if (end === relay) this.toClient(CLOSE, id, Buffer.from(reason));
         },
       });
     this.#relays.set(node, relay);
@@ -180,14 +183,14 @@ export class ClientChannels implements MessageRouter {
     else end?.receive(kind, bytes);
   }
 
-  #toClient(kind: number, id: number, bytes: Uint8Array = new Uint8Array(), onFlushed?: () => void): void {
+  toClient(kind: number, id: number, bytes: Uint8Array = new Uint8Array(), onFlushed?: () => void): void {
     if (this.#endOf(id) === undefined) return;
     if (kind === CLOSE) this.#channels.delete(id % this.#partitions.count);
     if (kind === PING && this.#caller?.isRelay === false) {
       this.#nextPings.push([id, Uint8Array.from(bytes)]);
       return this.#ping();
     }
-    this.#frames.add(kind, id, bytes);
+    this.frames.add(kind, id, bytes);
     if (onFlushed !== undefined) this.#onFlushed.push(onFlushed);
   }
 
@@ -195,7 +198,7 @@ export class ClientChannels implements MessageRouter {
   #ping(): void {
     if (this.#sentPings.length > 0 || this.#nextPings.length === 0) return;
     this.#sentPings = this.#nextPings.splice(0);
-    this.#frames.flush();
+    this.frames.flush();
     this.#socket.ping(`channels ${++this.#pingCount}`);
   }
 
@@ -212,10 +215,12 @@ export class ClientChannels implements MessageRouter {
     this.#onSent.push(this.#onFlushed);
     this.#onFlushed = [];
     this.#unsent.send(message);
+    this.hasRoom = this.#unsent.usedBytes < ROOM_BYTES;
     if (this.#unsent.usedBytes >= FULL_BYTES) for (const { socket } of this.#relays.values()) socket?.pause();
   }
 
   #sent(): void {
+    this.hasRoom = this.#unsent.usedBytes < ROOM_BYTES;
     for (const callback of this.#onSent.shift() ?? []) callback();
     if (this.#unsent.usedBytes >= FULL_BYTES) return;
     for (const { socket } of this.#relays.values()) if (socket?.isPaused === true) socket.resume();

@@ -2,9 +2,18 @@
 import { EventEmitter } from 'node:events';
 import type { WebSocket } from 'ws';
 import { MerganserError } from '../../../base/error.js';
-import { CLOSE, CREDIT, CREDIT_BYTES, DATA, PING, PONG } from '../../../protocol/partitions/frames.js';
-import type { ClientConnection } from '../../frontends/sdk/connection.js';
+import {
+  CLOSE,
+  CREDIT,
+  CREDIT_BYTES,
+  DATA,
+  type FrameWriter,
+  PING,
+  PONG,
+} from '../../../protocol/partitions/frames.js';
+import type { ClientConnection, SharedTurn } from '../../frontends/sdk/connection.js';
 import type { Gateway } from '../../frontends/sdk/gateway.js';
+import type { SharedOutput } from '../../frontends/sdk/outlet.js';
 
 /** A client that sends so much to a paused channel ignores its credit. */
 const MAX_UNCREDITED_BYTES = 16 << 20;
@@ -14,27 +23,34 @@ const MESSAGE_BYTES = 200;
 const CHANNEL_BYTES = 5000;
 const CLOSED = 3;
 
-/** Sends a frame to the client. @param onFlushed is called once the frame has left this process */
-type Output = (kind: number, bytes?: Uint8Array, onFlushed?: () => void) => void;
+/** The connection that carries the channel. */
+export interface Carrier extends Pick<SharedOutput, 'hasRoom'> {
+  readonly frames: FrameWriter;
+  readonly sharedTurn: SharedTurn;
+  /** Sends a frame. @param onFlushed is called once the frame has left this process */
+  toClient(kind: number, id: number, bytes?: Uint8Array, onFlushed?: () => void): void;
+}
 
-export class LocalChannel extends EventEmitter {
+export class LocalChannel extends EventEmitter implements SharedOutput {
   readonly OPEN = 1;
   readyState = 1;
   bufferedAmount = 0;
-  readonly #output: Output;
+  readonly #carrier: Carrier;
+  readonly #id: number;
   #connection: ClientConnection | undefined;
   #isPaused = false;
   #uncreditedBytes = 0;
   #messagesInPause = 0;
 
-  constructor(output: Output) {
+  constructor(carrier: Carrier, id: number) {
     super();
-    this.#output = output;
+    this.#carrier = carrier;
+    this.#id = id;
   }
 
-  connect(gateway: Gateway, from: string, hello: Uint8Array, sharedTurn: { last: number }): void {
+  connect(gateway: Gateway, from: string, hello: Uint8Array): void {
     this.#connection = gateway.accept(this as unknown as WebSocket, undefined, from);
-    this.#connection.sharedTurn = sharedTurn;
+    this.#connection.useAsChannel(this.#carrier.sharedTurn, this);
     this.#connection.receive(hello, true);
   }
 
@@ -54,19 +70,27 @@ export class LocalChannel extends EventEmitter {
     else this.resume();
   }
 
+  get hasRoom(): boolean {
+    return this.#carrier.hasRoom;
+  }
+
+  sendCopy(buffer: Uint8Array, length: number): void {
+    this.#carrier.frames.add(DATA, this.#id, buffer, length);
+  }
+
   // The methods of a WebSocket.
 
   send(bytes: Uint8Array, _options: unknown, onFlushed: () => void): void {
     const { length } = bytes;
     this.bufferedAmount += length;
-    this.#output(DATA, bytes, () => {
+    this.#carrier.toClient(DATA, this.#id, bytes, () => {
       this.bufferedAmount -= length;
       onFlushed();
     });
   }
 
   ping(content: string): void {
-    this.#output(PING, Buffer.from(content));
+    this.#carrier.toClient(PING, this.#id, Buffer.from(content));
   }
 
   pause(): void {
@@ -76,13 +100,14 @@ export class LocalChannel extends EventEmitter {
   resume(): void {
     this.#isPaused = false;
     this.#messagesInPause = 0;
-    for (; this.#uncreditedBytes >= CREDIT_BYTES; this.#uncreditedBytes -= CREDIT_BYTES) this.#output(CREDIT);
+    for (; this.#uncreditedBytes >= CREDIT_BYTES; this.#uncreditedBytes -= CREDIT_BYTES)
+      this.#carrier.toClient(CREDIT, this.#id);
   }
 
   close(): void {
     if (this.readyState === CLOSED) return;
     this.readyState = CLOSED;
-    this.#output(CLOSE);
+    this.#carrier.toClient(CLOSE, this.#id);
     process.nextTick(() => {
       this.emit('close');
       // A callback of an unsent frame must not keep a dropped copy alive.
