@@ -297,11 +297,15 @@ export class BackedBucket {
     };
   }
 
-  /** Like `readStored`, but returns the content of a waiting change. */
+  /** Like `readStored`, but returns the content of a waiting change, unless it is old and will be dropped. */
   async readLatest(key: string, maxBytes: number): Promise<StoredObject | undefined | 'changed'> {
     const change = this.#changeOf(key);
     if (change === undefined) return this.readStored(key, maxBytes);
     if (isDeletion(change)) return undefined;
+    const stored = this.#isOld(change) ? await this.inspect(key) : undefined;
+    const isOvertaken = stored !== undefined && (await stored.isLaterThan(change.timestamp ?? 0));
+    if (!isDeepStrictEqual(change, this.#changeOf(key))) return 'changed';
+    if (isOvertaken) return stored.read(maxBytes);
     if (change.size > maxBytes)
       throw new MerganserError('VALUE_TOO_LARGE', `the object ${key} has more than ${maxBytes} bytes`);
     const parts = await Promise.all(this.partsOf(change, this.#closed.signal).map(({ read }) => buffer(read())));
@@ -343,12 +347,12 @@ export class BackedBucket {
    * The uploader and the timestamp for the next change record of an object. If an earlier change still waits and its
    * uploader is up, that node stays the uploader, so that the two uploads do not overlap. Otherwise it is this node.
    */
-  planUpload(key: string, began: number, isDocument: boolean): UploadPlan {
+  planUpload(key: string, began: number, isDocument: boolean, backdated?: number): UploadPlan {
     const { cluster } = this.#node;
     const previous = this.#changeOf(key)?.uploader;
     const staysUploader = previous !== undefined && otherUploaders(cluster, this.#options.bucket).includes(previous);
-    const timestamp = this.nextTimestamp(key);
-    const replaces = this.cache.recordOf(key)?.backedEtag;
+    const timestamp = backdated ?? this.nextTimestamp(key);
+    const replaces = backdated === undefined ? this.cache.recordOf(key)?.backedEtag : undefined;
     return {
       uploader: staysUploader ? previous : cluster.self,
       timestamp,
@@ -364,7 +368,10 @@ export class BackedBucket {
     const { records } = this.#node;
     const previous = this.#changeOf(key);
     // A change that waits for nothing is sent next. Two earlier ones keep the key's place: one may be in flight.
-    const isNeeded = previous?.isAwaited !== true && (change.began !== 0 || this.replaced.of(key).length < 2);
+    const isNeeded =
+      previous?.isAwaited !== true &&
+      previous?.timestamp !== change.timestamp &&
+      (change.began !== 0 || this.replaced.of(key).length < 2);
     const replacedId = records.write(() => {
       const id = previous !== undefined && isNeeded ? this.replaced.write(key, previous) : undefined;
       records.object(this.#options.bucket, key).set(change);

@@ -88,6 +88,8 @@ const EXPIRY_MARGIN_MS = 5_000;
 export interface DocumentSave {
   /** Runs in the same transaction as the write of the metadata, or after a direct write to the backing store. */
   readonly otherChanges: () => void;
+  /** Gives the change a timestamp, so that it spares later objects. The result undefined cancels it. */
+  readonly backdate?: () => number | undefined;
 }
 
 /** The parts of the object storage that collections use. */
@@ -145,6 +147,11 @@ export class BackedCollections {
   readonly #delayed = new Map<string, number>();
   /** The bucket of each partial or old document that this node has queued. */
   readonly #partial = new Map<string, string>();
+  /** The old documents that may expire before their check. Its failure is reported, so these are not. */
+  readonly #expiring = new UploadQueue(
+    (key) => this.#saveUnchecked(key).catch(() => undefined),
+    () => undefined,
+  );
   /** The running calls of `#writeToBucket` for existing documents. */
   readonly #runningSaves = new Set<Promise<void>>();
   /** Whether a policy may have changed since the last `#updateBuckets`. */
@@ -172,8 +179,10 @@ export class BackedCollections {
       saved: this.#savedRecords,
       states: this.oldStates,
       catchUp: async () => !storage.hasMembers() || storage.caughtUp(),
-      isUnsaved: async (bucket, key) =>
-        this.#savedRecords.isUnsaved(bucket, key, await this.#runInTurns(key, objectAtInSteps(storage.store, key))),
+      // Not `#isOwner`, whose nodes may be a second out of date.
+      isOwner: (bucket, key) =>
+        chooseNode(key, [storage.cluster.self, ...otherUploaders(storage.cluster, bucket)]) === storage.cluster.self,
+      isUnsaved: (bucket, key) => this.#isUnsaved(bucket, key),
       replace: (bucket, key, found) => this.#replaceDocument(bucket, key, found),
     });
     this.#unloaded = new UnloadedDocuments({
@@ -208,6 +217,7 @@ export class BackedCollections {
 
   stop(): void {
     this.#isStopped = true;
+    this.#expiring.stop();
     for (const queue of this.#queues.values()) queue.stop();
   }
 
@@ -307,6 +317,11 @@ export class BackedCollections {
     await this.#loadDocument(...(readDocumentKey(key) as [string, string]));
   }
 
+  async #isUnsaved(bucket: string, key: string): Promise<boolean> {
+    const object = await this.#runInTurns(key, objectAtInSteps(this.#storage.store, key));
+    return this.#savedRecords.isUnsaved(bucket, key, object);
+  }
+
   /** Like `fresh`, but returns the key of the document. */
   async #loadDocument(collection: string, id: string, signal?: AbortSignal): Promise<string> {
     const { store } = this.#storage;
@@ -314,8 +329,14 @@ export class BackedCollections {
     const key = keyOf(collection, id);
     const places = this.#places.get(bucket);
     let arePlacesChecked = false;
+    const needsCheck =
+      this.#old.isOld(bucket, key) &&
+      (this.#old.isRestored(bucket, key) ||
+        this.#old.isWritten(bucket, key) ||
+        backed.hasChange(objectKeyOf(key)) ||
+        (await this.#isUnsaved(bucket, key)));
     // After a failure, an unsaved document is kept, and the read of any other reports the error.
-    if (this.#old.mayBeStale(bucket, key)) await this.#old.check(bucket, key, 'read').catch(() => undefined);
+    if (needsCheck) await this.#old.check(bucket, key, 'read').catch(() => undefined);
     // Each iteration is one attempt to load. Stop as soon as the document has an unsaved change, which must be kept.
     for (;;) {
       await this.#complete(bucket, backed, key);
@@ -418,25 +439,26 @@ export class BackedCollections {
   // Saving in the background.
 
   /** Must be called when the saved record of a document has changed. */
-  noteRecord(key: string): void {
+  noteRecord(bucket: string, key: string): void {
+    this.#old.noteRecord(bucket, key);
     if (this.#changes !== undefined) this.#toExamine.add(key);
   }
 
   /**
    * Keeps the content of a restored backup from overwriting newer objects in the backing store.
-   * @param writes covers the writes in the backup
-   * @param timestamp later than all of these writes
+   * @param before the writes that the store had without the backup
+   * @param timestamp later than all writes in the backup
    */
-  noteRestore(writes: VersionVector, timestamp: number): void {
-    this.noteOldState(writes, timestamp, true);
+  noteRestore(before: VersionVector, timestamp: number): void {
+    this.noteOldState(timestamp, before);
     this.oldStates.publish();
   }
 
   /** Like `noteRestore`, but writes nothing yet. Call it with the content of the data folder. */
-  noteOldState(writes: VersionVector, timestamp: number, isBackup = false): void {
+  noteOldState(timestamp: number, before?: VersionVector): void {
     if (this.#storage.backed.size === 0) return;
     for (const backed of this.#storage.backed.values()) backed.noteOldState(timestamp);
-    if (writes.dots.some((dot) => dot > 0)) this.oldStates.add(writes, timestamp, isBackup);
+    this.oldStates.add(timestamp, before);
   }
 
   /** The current JSON of the document that is saved as `objectKey`; undefined if there is no such document. */
@@ -488,7 +510,7 @@ export class BackedCollections {
     this.oldStates.publish();
     // The clock dates the data folder, and increments do not advance it.
     if (this.#buckets.size > 0) this.#storage.records.nextTimestamp();
-    this.#prolongPartial();
+    this.#rescueExpiring();
     await this.#examineChanges();
     this.#queueDelayed(Date.now());
   }
@@ -498,16 +520,34 @@ export class BackedCollections {
     return this.#savedRecords.isPartial(bucket, key) || this.#old.isOld(bucket, key);
   }
 
-  /** Such a document must not expire while the backing store is down. */
-  #prolongPartial(): void {
+  /** Keeps the writes of such documents that have waited since the last call, and are about to expire. */
+  #rescueExpiring(): void {
     const { store, records } = this.#storage;
     if (store.isFenced) return;
     const soon = records.steadyTime() + EXPIRY_MARGIN_MS;
     for (const [key, bucket] of this.#partial) {
       if (!this.#needsObject(bucket, key) || store.type(key) === undefined) this.#partial.delete(key);
-      else if ((store.expiryTime(key) ?? Infinity) < soon)
+      else if (this.#delayed.has(key) || (store.expiryTime(key) ?? Infinity) >= soon) continue;
+      else if (this.#savedRecords.isPartial(bucket, key) || this.#old.isRestored(bucket, key))
         records.tryWrite(() => store.changeExpiry(key, { expireAt: soon + EXPIRY_MARGIN_MS }));
+      else this.#expiring.add(key, Date.now());
     }
+  }
+
+  /** Hands an old document to its bucket as a change of the old state. The document stays old and unsaved. */
+  async #saveUnchecked(key: string): Promise<void> {
+    const { bucket, backed } = this.#targetOf(readDocumentKey(key)?.[0] ?? '');
+    const object = await this.#runInTurns(key, objectAtInSteps(this.#storage.store, key));
+    if (object === undefined || object.bytes.length > MAX_DOCUMENT_BYTES) return;
+    if (!this.#savedRecords.isUnsaved(bucket, key, object)) return;
+    const backdate = (): number | undefined => {
+      const timestamp = this.#old.timestampOf(bucket, key);
+      return (backed.timestampOf(objectKeyOf(key)) ?? 0) > (timestamp ?? 0) ? undefined : timestamp;
+    };
+    // Clear the checksum, because the document may return to the content that it names.
+    if (this.#old.isOld(bucket, key) && this.#savedRecords.checksum(bucket, key) !== NO_MD5)
+      this.#old.amendRecord(bucket, key, { md5: NO_MD5 });
+    await this.#storage.change(bucket, objectKeyOf(key), object, { backdate, otherChanges: () => undefined });
   }
 
   #queueDelayed(now: number): void {

@@ -9,7 +9,9 @@ import { unescape } from 'node:querystring';
 import { isPlainObject } from '../base/argument.js';
 import { documentPrefix, readDocumentKey } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
+import { parseFixed } from '../base/fixed-point.js';
 import { isSteps, joinInSteps, sortInSteps, type Steps } from '../base/steps.js';
+import type { Value } from '../base/value.js';
 import { namesOf } from '../base/wide-objects.js';
 import { AS_COPY } from '../store/collections/collection.js';
 import type { Engine } from '../store/engine.js';
@@ -20,7 +22,7 @@ import type { StoredObject } from './backing/whole-object.js';
 import type { StoredHeaders } from './object-store.js';
 import { FIRST_TIMESTAMP } from '../base/hlc.js';
 import { register } from '../crdt/register.js';
-import { isInteger, plus } from '../crdt/register-sums.js';
+import { isInteger, mayHaveSums, plus } from '../crdt/register-sums.js';
 import { headerOf, shownSlot } from '../crdt/register-writes.js';
 import { NO_SLOT } from '../crdt/slots.js';
 
@@ -28,6 +30,8 @@ import { NO_SLOT } from '../crdt/slots.js';
 export const MAX_DOCUMENT_BYTES: number = 16 << 20;
 /** A larger document is converted in steps, and in pieces of about this size. */
 const STEP_BYTES = 32 << 10;
+/** Larger numbers are assigned, because an increment could overflow. */
+const MAX_DIFFERENCE = 2 ** 52;
 const SUFFIX = '.json';
 const JSON_HEADERS: StoredHeaders = { 'content-type': 'application/json' };
 /** Marks the object of a register, whose JSON could otherwise be taken for a document. */
@@ -234,6 +238,23 @@ export function withValue(
   return { ...found, headers, bytes: Buffer.from(stringify(toJson(value))) };
 }
 
+/** Increments the numbers of a key to those of an object, so that loading it keeps concurrent increments. */
+export function addDifferences(store: Engine, key: string, { bytes }: StoredObject): void {
+  const add = (field: string | undefined, own: Value = null, wanted: Value = null): void => {
+    if (own === wanted || typeof own !== typeof wanted || !mayHaveSums(own) || !mayHaveSums(wanted)) return;
+    const [from, to] = [parseFixed(`${own}`), parseFixed(`${wanted}`)];
+    if (from === undefined || to === undefined) return;
+    if (Math.abs(Number(own)) + Math.abs(Number(wanted)) > MAX_DIFFERENCE) return;
+    if (!isInteger(own) || !isInteger(wanted)) store.numbers.add(key, field, from, to - from);
+    else if (field === undefined) store.register(key).increment(Number(wanted) - Number(own));
+    else store.map(key).increment(field, Number(wanted) - Number(own));
+  };
+  const value = fromJson(parse(store, key, bytes));
+  if (store.type(key) === 'register') add(undefined, store.register(key).get() as Value, value as Value);
+  else if (store.type(key) === 'map' && isPlainObject(value))
+    for (const [field, own] of store.map(key).entries()) add(field, own, value[field] as Value);
+}
+
 /** A sort key for JavaScript's property order: array indexes come first, ascending, and all other names tie. */
 function propertyRank(name: string): number {
   const index = Number(name) >>> 0;
@@ -290,6 +311,8 @@ export function writeFrom(store: Engine, key: string, { bytes, headers }: Stored
     return restoreTypes(store, key, headers);
   }
   const { ttl } = collection.policy();
+  // Like an unchanged field, an unchanged value is not written.
+  if (store.register(key).get() === value) return;
   store.register(key).set(value, ttl === undefined ? undefined : { ttl });
 }
 

@@ -16,6 +16,7 @@ import { hasValue, headerOf } from '../crdt/register-writes.js';
 import { hasUnresetSum } from '../crdt/resettable-sums.js';
 import { baseKindOf, isActorKind, NO_SLOT } from '../crdt/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
+import { LIVE } from '../store/cells.js';
 import type { Replica } from '../store/replica.js';
 import { isTexts } from './document-objects.js';
 
@@ -75,6 +76,15 @@ export function isSetSince(replica: Replica, key: string, version: VersionVector
       hasLaterWrite(replica, cell, version) &&
       addedSince(replica, cell, version) === undefined,
   );
+}
+
+/** Whether a map may have been empty only within an assignment to its sole counter, which begins with a reset. */
+export function mayBeCounterReset(replica: Replica, key: string, version: VersionVector): boolean {
+  const { cells, merger } = replica;
+  const written = contentCells(replica, key)
+    .flatMap((cell) => (replica.isContainer(cell) ? [...merger.children(cell)] : []))
+    .filter((cell) => cells.tag(cell) !== expiry.tag && hasLaterWrite(replica, cell, version));
+  return written.some((cell) => cells.tag(cell) === counter.tag) && written.every((cell) => cells.hasFlag(cell, LIVE));
 }
 
 function contentCells(replica: Replica, key: string): number[] {

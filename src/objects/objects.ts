@@ -334,7 +334,7 @@ export class Objects implements ObjectStore {
   /** Called after this node or another one has written or deleted a record. */
   #recordChanged(kind: RecordKind, bucket: string, key: string): void {
     const backed = this.#backed.get(bucket);
-    if (kind === 'saved') return this.collections.noteRecord(key);
+    if (kind === 'saved') return this.collections.noteRecord(bucket, key);
     if (kind === 'restored') return this.collections.oldStates.refresh();
     if (kind === 'part') {
       const [id = '', number] = key.split('/');

@@ -7,9 +7,12 @@
  * Example: a backup of Monday has 5 visits, and the object of Tuesday 8. On Wednesday a new cluster restores the backup
  * and counts a visit. It saves 9.
  *
- * Invariant: a write is never added to an object that may contain it.
- * Cost: one request (HEAD) for each old document that is used, and a second one if its object may be newer.
+ * Invariants: a write is never added to an object that may contain it. Only the owner rebases a document, because
+ * numbers change by increments, which commute with those in flight but must be made once.
+ * Cost: one request (HEAD) for each old document that is saved, or used after a restore, and a second one if its object
+ * may be newer.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { readDocumentKey } from '../base/collection-name.js';
 import { toMilliseconds } from '../base/hlc.js';
 import { POLICY_PREFIX } from '../store/collections/policy.js';
@@ -18,13 +21,16 @@ import { namedVector } from '../store/tokens/session-token.js';
 import type { BackedBucket } from './backed-bucket.js';
 import { toBackingError } from './backing/failure.js';
 import type { StoredObject } from './backing/whole-object.js';
-import { MAX_DOCUMENT_BYTES, objectKeyOf, valueAt, withValue } from './document-objects.js';
-import { hasLaterWrite, isSetSince, rebase, writesOf } from './later-writes.js';
+import { addDifferences, MAX_DOCUMENT_BYTES, objectKeyOf, valueAt, withValue } from './document-objects.js';
+import { hasLaterWrite, isSetSince, mayBeCounterReset, rebase, writesOf } from './later-writes.js';
 import type { OldState, OldStates } from './old-states.js';
 import type { Records, SavedRecord } from './records.js';
 import { NO_MD5, type SavedRecords } from './saved-records.js';
 import { versionOf } from './store-places.js';
 import { timestampIn } from './write-order.js';
+
+const OWNER_TIMEOUT_MS = 5_000;
+const OWNER_POLL_MS = 5;
 
 interface Storage {
   readonly store: Engine;
@@ -34,6 +40,7 @@ interface Storage {
   readonly backed: ReadonlyMap<string, BackedBucket>;
   /** Waits for the writes of all members. Returns false if one does not answer. */
   catchUp(this: void): Promise<boolean>;
+  isOwner(this: void, bucket: string, key: string): boolean;
   isUnsaved(this: void, bucket: string, key: string): Promise<boolean>;
   /** Loads an object into its document. */
   replace(this: void, bucket: string, key: string, found: StoredObject | undefined): void;
@@ -60,9 +67,27 @@ export class OldDocuments {
     return this.#statesOf(bucket, key).length > 0;
   }
 
-  /** Whether readers should wait for `check`. */
-  mayBeStale(bucket: string, key: string): boolean {
-    return this.#statesOf(bucket, key).some((state) => !this.#storage.states.isOutlived(state));
+  /** Whether a document comes from a backup. Only then do operations wait for `check`: most folders are current. */
+  isRestored(bucket: string, key: string): boolean {
+    const isBackup = (state: OldState): boolean => state.isBackup;
+    return this.#storage.states.all.some(isBackup) && this.#statesOf(bucket, key).some(isBackup);
+  }
+
+  /** Whether a document that has just appeared takes the place of an old one whose deletion is not saved yet. */
+  isRecreated(bucket: string, key: string): boolean {
+    const { store, saved } = this.#storage;
+    const [state] = this.#statesOf(bucket, key);
+    return (
+      state !== undefined &&
+      saved.isUnsaved(bucket, key, undefined) &&
+      !mayBeCounterReset(store.replica, key, state.version)
+    );
+  }
+
+  /** The latest timestamp of an object that `check` does not take for newer; undefined unless the document is old. */
+  timestampOf(bucket: string, key: string): number | undefined {
+    const state = this.#statesOf(bucket, key).at(-1);
+    return state && Math.max(state.timestamp, this.#storage.records.saved(bucket, key).get()?.timestamp ?? 0);
   }
 
   /** Whether an old document was written since, even if that has left its content as it was. */
@@ -79,9 +104,18 @@ export class OldDocuments {
     return record.get()?.restsOn ?? namedVector(writesOf(store.replica, record.key), store.replica.actors);
   }
 
+  /** Changes the saved record of an old document, if it has one. The document stays old. */
+  amendRecord(bucket: string, key: string, fields: SavedRecord): void {
+    const { records } = this.#storage;
+    const register = records.saved(bucket, key);
+    const record = register.get();
+    if (record !== undefined)
+      records.write(() => register.set({ ...record, ...fields, restsOn: this.restsOn(bucket, key) }));
+  }
+
   /** Brings an old document up to date with its object. Errors: those of `fresh`. */
   async check(bucket: string, key: string, purpose: Purpose): Promise<void> {
-    const { store, records, saved, catchUp } = this.#storage;
+    const { store, records, saved, catchUp, isOwner } = this.#storage;
     const { replica } = store;
     for (let [latest] = this.#statesOf(bucket, key); latest !== undefined; [latest] = this.#statesOf(bucket, key)) {
       const isGone = store.type(key) === undefined;
@@ -93,13 +127,38 @@ export class OldDocuments {
       // A member may have written the object, or have removed the saved record, which a mere read must not bring back.
       const hasAllWrites = (successor === undefined && purpose !== 'read') || (await catchUp());
       if (!this.isOld(bucket, key)) return;
-      if (!hasAllWrites) throw toBackingError(new Error(`a member that does not answer may have changed ${key} there`));
+      const isOutdated = successor !== undefined && !this.#mayContainLaterWrites(key, successor);
+      if (!hasAllWrites && (isOutdated || purpose === 'read'))
+        throw toBackingError(new Error(`a member that does not answer may have changed ${key} there`));
       if (isGone !== (store.type(key) === undefined)) continue;
+      if (isOutdated && !isOwner(bucket, key)) return this.#askOwner(bucket, key);
       return records.write(() => {
-        if (successor !== undefined && !this.#mayContainLaterWrites(key, successor))
-          this.#rebase(bucket, key, successor);
+        if (isOutdated) this.#rebase(bucket, key, successor);
         else if (!isGone) saved.renew(bucket, key);
       });
+    }
+  }
+
+  /** Must be called when a saved record has changed. After a failure, the node that has asked reports a timeout. */
+  noteRecord(bucket: string, key: string): void {
+    const { records, states, backed, isOwner } = this.#storage;
+    if (states.all.length === 0 || !backed.has(bucket)) return;
+    const versions = records.saved(bucket, key).values();
+    if (versions.some(({ isOutdated }) => isOutdated) && isOwner(bucket, key))
+      this.check(bucket, key, 'read').catch(() => undefined);
+  }
+
+  async #askOwner(bucket: string, key: string): Promise<void> {
+    const { store, saved } = this.#storage;
+    // Without a record the document is unsaved, so its owner has queued it.
+    this.amendRecord(bucket, key, { md5: saved.checksum(bucket, key), isOutdated: true });
+    const [deadline, existed] = [performance.now() + OWNER_TIMEOUT_MS, store.type(key) !== undefined];
+    while (this.isOld(bucket, key)) {
+      // A rebase that leaves nothing keeps the record.
+      if (existed && store.type(key) === undefined) return;
+      if (performance.now() > deadline || store.isFenced)
+        throw toBackingError(new Error(`it has a newer ${key}, which the node that saves it has not loaded yet`));
+      await sleep(OWNER_POLL_MS);
     }
   }
 
@@ -149,6 +208,7 @@ export class OldDocuments {
     const rebased = isWritten ? withValue(store, key, found, apply) : found;
     // The saved record stays, so that the deletion reaches the object.
     if (rebased === undefined && found !== undefined) return void store.delete(key);
+    if (rebased !== undefined) addDifferences(store, key, rebased);
     replace(bucket, key, rebased);
     if (store.type(key) === undefined) return;
     if (expireAt !== undefined) store.changeExpiry(key, { expireAt });

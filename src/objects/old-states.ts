@@ -21,6 +21,7 @@ interface Storage {
   readonly store: Engine;
   readonly records: Records;
   readonly cluster: Cluster;
+  caughtUp(): Promise<boolean>;
 }
 
 export class OldStates {
@@ -28,7 +29,7 @@ export class OldStates {
   #recorded: readonly OldStateRecord[] = [];
   #unrecorded: OldStateRecord[] = [];
   #ofCluster: readonly OldState[] = [];
-  /** This node's folder, if the cluster has run on without it. */
+  /** This node's folder, if the cluster has run on without it, until the node has caught up. */
   #outlived: OldState | undefined;
 
   constructor(storage: Storage) {
@@ -40,21 +41,21 @@ export class OldStates {
     return this.#outlived === undefined ? this.#ofCluster : [this.#outlived, ...this.#ofCluster];
   }
 
-  add(writes: VersionVector, timestamp: number, isBackup: boolean): void {
+  /** @param before for a backup: the writes that the store had without it */
+  add(timestamp: number, before?: VersionVector): void {
     const { store, cluster } = this.#storage;
     const { actors, vv, self, clock } = store.replica;
-    const version = writes.clone();
-    // A restore reports only unknown actors, but the backup may have the writes of any that has ended.
+    const version = new VersionVector();
+    const isBackup = before !== undefined;
+    // The writes of known actors that still run come by replication. The backup may have those of any other.
     const running = cluster.others().map(({ name, incarnation = 0 }) => actors.actorOfIncarnation(name, incarnation));
-    for (const [actor, dot] of vv.dots.entries())
-      if (dot > 0 && actor !== self && !running.includes(actor)) version.set(actor, dot);
+    for (const [actor, dot] of vv.dots.entries()) {
+      const isCurrent = isBackup && (actor === self || (running.includes(actor) && before.get(actor) > 0));
+      if (dot > 0 && !isCurrent) version.set(actor, dot);
+    }
+    if ((before ?? new VersionVector()).covers(version)) return;
     this.#unrecorded.push({ writes: namedVector(version, actors), timestamp, resumed: clock.wall, isBackup });
     this.#read();
-  }
-
-  /** Whether a state is only this node's, because a member has run since then and has kept the documents current. */
-  isOutlived(state: OldState): boolean {
-    return state === this.#outlived;
   }
 
   /** Whether an actor must not be continued: its sums would mix old increments with later ones. */
@@ -70,6 +71,15 @@ export class OldStates {
 
   /** Records the new states. Call it while the node is ready. */
   publish(): void {
+    this.#record();
+    if (this.#outlived !== undefined) void this.#forgetOutlived();
+  }
+
+  async #forgetOutlived(): Promise<void> {
+    if (await this.#storage.caughtUp().catch(() => false)) this.#outlived = undefined;
+  }
+
+  #record(): void {
     const { records } = this.#storage;
     this.refresh();
     if (this.#unrecorded.length === 0) return;

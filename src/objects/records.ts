@@ -152,6 +152,8 @@ export interface SavedRecord extends SavedOrigin {
   readonly isPartial?: true;
   /** The dots of the record that this one has replaced, while the document is still old (old-documents.ts). */
   readonly restsOn?: Readonly<Record<string, number>> | undefined;
+  /** Asks the owner of an old document to rebase it. */
+  readonly isOutdated?: true;
 }
 
 export interface OldStateRecord {

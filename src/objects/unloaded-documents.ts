@@ -18,7 +18,7 @@ import { mayBePartial } from './document-objects.js';
 const LOAD_TIMEOUT_MS = 5_000;
 /** A document that is created so soon after its object was found missing needs no second look. */
 const ABSENT_MS = 1_000;
-/** An old document is served as it is after this time, and all others of its bucket for CHECK_PAUSE_MS. */
+/** A restored document is served as it is after this time, and all others of its bucket for CHECK_PAUSE_MS. */
 const CHECK_TIMEOUT_MS = 1_000;
 const CHECK_PAUSE_MS = 10_000;
 const MAX_REMEMBERED = 10_000;
@@ -81,11 +81,11 @@ export class UnloadedDocuments {
     return isNeeded ? this.#track(key, this.#load(key)) : this.update(key);
   }
 
-  /** Like `load`, for a cached document that may be stale. A failure is ignored, because its save checks again. */
+  /** Like `load`, for a cached document from a backup. A failure is ignored, because its save checks again. */
   update(key: string): Promise<void> | undefined {
     const { old } = this.#storage;
     const bucket = this.#bucketOf(key);
-    if (bucket === '' || !old.mayBeStale(bucket, key)) return undefined;
+    if (bucket === '' || !old.isRestored(bucket, key)) return undefined;
     if (performance.now() - (this.#failedAt.get(bucket) ?? -Infinity) < CHECK_PAUSE_MS) return undefined;
     return this.#loads.get(key) ?? this.#track(key, this.#check(bucket, key));
   }
@@ -120,10 +120,10 @@ export class UnloadedDocuments {
       saved.writeUnsaved(bucket, key, false);
   }
 
-  /** Marks the documents that this node has created without their objects. */
+  /** Marks the documents that this node has created without their objects, or in the place of old ones. */
   markCreated(): void {
     if (this.#created.size === 0) return;
-    const { store, saved } = this.#storage;
+    const { store, saved, old } = this.#storage;
     const { replica } = store;
     const keys = [...this.#created];
     this.#created.clear();
@@ -132,11 +132,13 @@ export class UnloadedDocuments {
     before.set(replica.self, this.#dotBefore);
     for (const key of keys) {
       const bucket = this.#bucketOf(key);
-      if (bucket === '' || !mayBePartial(store, key) || this.#isKnown(bucket, key)) continue;
+      if (bucket === '' || !mayBePartial(store, key)) continue;
+      const isKnown = this.#isKnown(bucket, key);
+      if (isKnown && !old.isRecreated(bucket, key)) continue;
       const isOwn = replica.cells.cellsOfKey(key).some((cell) => hasLaterWrite(replica, cell, before));
       const isAbsent = performance.now() - (this.#absentAt.get(key) ?? -Infinity) < ABSENT_MS;
       this.#absentAt.delete(key);
-      if (isOwn) saved.writeUnsaved(bucket, key, !isAbsent);
+      if (isOwn) saved.writeUnsaved(bucket, key, !isKnown && !isAbsent);
     }
   }
 

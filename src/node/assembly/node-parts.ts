@@ -318,9 +318,9 @@ export class NodeParts {
       log,
       connectionMemory: this.connectionMemory,
       slices: () => (this.host === undefined ? this.objects.backups : undefined),
-      onRestored: (writes, timestamp) => {
+      onRestored: (before, timestamp) => {
         this.endUnknownNodes();
-        if (this.role.hasObjectWork) this.objects.collections.noteRestore(writes, timestamp);
+        if (this.role.hasObjectWork) this.objects.collections.noteRestore(before, timestamp);
       },
     });
   }

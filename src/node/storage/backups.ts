@@ -1,7 +1,7 @@
 /** Writes backups of a running node, and merges them into it. backup.ts has their format. */
 import { MerganserError } from '../../base/error.js';
 import { toTimestamp } from '../../base/hlc.js';
-import { VersionVector } from '../../crdt/version-vector.js';
+import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Engine } from '../../store/engine.js';
 import type { ClusterSecret } from '../access/secret.js';
 import type { NodeLog } from '../runtime/log.js';
@@ -25,12 +25,12 @@ export interface BackupsOptions {
   /** Undefined in the copy of a partition, which has no objects. */
   readonly slices: () => BackupSlices | undefined;
   /**
-   * Called in the turn of the event loop in which a backup has been merged. The node uses the arguments to backdate the
-   * restored documents, so that they do not overwrite newer objects in a backing store.
-   * @param writes the last restored write of each actor (writer) that was new to this store, except its own actor
+   * Called in the turn of the event loop in which a backup has been merged. The node then keeps the restored
+   * documents from overwriting newer objects in a backing store.
+   * @param before the writes that the store had when the restore began
    * @param timestamp a hybrid timestamp just after the time of the backup
    */
-  readonly onRestored: (writes: VersionVector, timestamp: number) => void;
+  readonly onRestored: (before: VersionVector, timestamp: number) => void;
 }
 
 export class Backups {
@@ -86,14 +86,9 @@ export class Backups {
         this.#options.slices()?.beginRestore(),
       );
       log.info({ ...summary }, 'merged a backup');
-      const writes = new VersionVector();
-      for (const [actor, dot] of replica.vv.dots.entries()) {
-        const isNewActor = dot > 0 && actor !== replica.self && before.get(actor) === 0;
-        if (isNewActor) writes.set(actor, dot);
-      }
       // Fall back to the current time if the backup's time is invalid (NaN), or comes from a clock that was ahead.
       const time = Date.parse(summary.time);
-      onRestored(writes, time < replica.clock.wall ? toTimestamp(time + 1) : replica.clock.next());
+      onRestored(before, time < replica.clock.wall ? toTimestamp(time + 1) : replica.clock.next());
       const undeleted = (await undeletion?.run(prefix)) ?? 0;
       return { ...summary, deleted: Math.max(0, summary.deleted - undeleted), undeleted };
     };
