@@ -1,7 +1,7 @@
 /**
- * Tunes V8's garbage collector for a process that only runs a node in front of a backing store, such as S3.
+ * Tunes V8's garbage collector for a process that only runs a node.
  *
- * Such a node streams many buffers, but allocates few JavaScript objects. V8 then starts a full collection each time
+ * A node passes many buffers, but allocates few JavaScript objects. V8 then starts a full collection each time
  * the heap has grown by 10%, and it counts the buffers as growth. With a small heap, that is a full collection every
  * few megabytes, which takes a third of the CPU time.
  *

@@ -9,10 +9,7 @@ import type { ServerNode } from './server-node.js';
 export async function startDedicated(server: ServerNode, log: NodeLog): Promise<MerganserNode> {
   permitMoreInlining();
   const node = await server.start();
-  // `uploads` has one entry for each bucket with a backing store.
-  const hasBackingStore = Object.keys(node.status().objects.uploads).length > 0;
-  // Streaming from a backing store such as S3 allocates many buffers, which would trigger constant full GCs.
-  if (hasBackingStore) collectSmallHeapLessOften();
+  collectSmallHeapLessOften();
   // Log unhandled rejections instead of crashing. The node can safely continue: the store changes only in synchronous
   // steps, so a rejected promise cannot leave it half changed.
   process.on('unhandledRejection', (error) =>

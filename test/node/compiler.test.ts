@@ -14,6 +14,8 @@ it('changes the compiler only in a server, and only once a Redis client connects
   await (await aClient(urlOf(node))).counter('calls').increment();
   expect(setFlagsFromString).not.toHaveBeenCalled();
   await ping();
+  expect(setFlagsFromString).toHaveBeenCalledWith('--max-inlined-bytecode-size-cumulative=4000');
+  vi.mocked(setFlagsFromString).mockClear();
   await ping();
-  expect(setFlagsFromString).toHaveBeenCalledExactlyOnceWith('--max-inlined-bytecode-size-cumulative=4000');
+  expect(setFlagsFromString).not.toHaveBeenCalled();
 });
