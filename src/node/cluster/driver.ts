@@ -40,7 +40,7 @@ import type { Journal } from '../storage/journal.js';
 import type { MemberFile } from '../storage/member-file.js';
 import { foregroundNow, runAsBackground, shareOfLargeFrames } from '../runtime/work-clock.js';
 import { thisThread } from '../runtime/this-thread.js';
-import { RELAY } from '../../sync/wire/message.js';
+import { ACK, RELAY } from '../../sync/wire/message.js';
 
 export type ReplicatorEvent = Extract<Output, { readonly kind: 'event' }>;
 
@@ -268,6 +268,8 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (bytes[0] === RELAY) return this.#options.onRelay?.(link, bytes);
     if (mayWait) return;
     this.wake();
+    // A busy node leaves an acknowledgement that nobody awaits to its next step.
+    if (bytes[0] === ACK && this.#stepPace.isHeavy && this.#options.isAwaited?.() === false) return;
     if (this.#pauseForLinksMs() === 0) this.notifySoon();
   }
 

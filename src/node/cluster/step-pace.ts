@@ -18,6 +18,8 @@ const LIGHT_SHARE = 1 / 3;
 const FULL_STEP_WRITES = 6000;
 
 export class StepPace {
+  /** Whether the last step found heavy load. */
+  isHeavy = false;
   readonly #flushMs: number;
   #writesPerMs = 0;
 
@@ -36,7 +38,8 @@ export class StepPace {
     this.#writesPerMs +=
       Math.min(intervalMs * WEIGHT_PER_MS, 1 / 4) * (Math.min(rate, 3 * HEAVY_WRITES_PER_MS) - this.#writesPerMs);
     const lightMs = pauseAfter(tookMs, Math.min(flushMs, Math.max(LIGHT_MS, flushMs * LIGHT_SHARE)));
-    if (isAwaited || Math.min(rate, this.#writesPerMs) < HEAVY_WRITES_PER_MS) return lightMs;
+    this.isHeavy = Math.min(rate, this.#writesPerMs) >= HEAVY_WRITES_PER_MS;
+    if (isAwaited || !this.isHeavy) return lightMs;
     return Math.min(flushMs, Math.max(lightMs, FULL_STEP_WRITES / rate));
   }
 }
