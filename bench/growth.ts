@@ -29,6 +29,7 @@ type Costs = Record<'read' | 'write' | 'memory', number>;
 
 const ROUNDS = 3;
 const WARM_UP_KEYS = 1000;
+const WARM_UP_USES = 3;
 const SETTLE_MS = 1000;
 const SET = `SET s:# ${'x'.repeat(20)}`;
 
@@ -53,6 +54,8 @@ const ROWS: Readonly<Record<string, Row>> = {
 async function measure(server: Server, row: Row): Promise<[small: Costs, large: Costs]> {
   const microsOf = async (text: string, keys: number): Promise<number> => {
     const load = { command: text.replaceAll('#', RANDOM).split(' '), count: scaled(row.count), pending: 16, keys };
+    // Measures the steady state. The first use of a packed key costs more.
+    await perCpuSecond(server, { ...load, count: WARM_UP_USES * keys + ROUNDS * load.count });
     const rates: number[] = [];
     while (rates.length < ROUNDS) rates.push(await perCpuSecond(server, load));
     return 1e6 / median(rates);

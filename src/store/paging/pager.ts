@@ -25,6 +25,8 @@ const RECORD_BYTES = 4 * RECORD_WORDS;
 /** A page belongs to the working set from this many faults within HEAT_MS on. */
 const HOT = 3;
 const HEAT_MS = 60_000;
+/** Such a page raises the budget by this many. Under random access, it stands for others with fewer faults so far. */
+const HOT_CREDIT = 8;
 /** The time constant with which the budget decays. */
 const DECAY_MS = 200_000;
 /** The mark of a page has this flag, and below it the number of its faults. */
@@ -129,7 +131,7 @@ export class Pager {
     this.packed.unpack(page);
     const faults = Math.min((this.#marks[page] as number) + 1, HOT);
     this.#marks[page] = faults;
-    if (faults === HOT && this.#budget < this.#maxBudget) this.#budget++;
+    if (faults === HOT && this.#budget < this.#maxBudget) this.#budget += HOT_CREDIT;
     this.#enqueue(page);
   }
 
@@ -153,7 +155,8 @@ export class Pager {
   #enqueue(page: number): void {
     (this.#marks[page] as number) |= QUEUED;
     this.#active.push(page);
-    this.#cells.records.isPackingDue = this.#count() > this.#budget;
+    // Even within the budget, so that V8 has seen the call at the safe points before packing begins.
+    this.#cells.records.isPackingDue = true;
   }
 
   #packIfIdle(page: number): void {
