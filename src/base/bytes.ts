@@ -66,6 +66,11 @@ export class Writer {
     return this.#buffer;
   }
 
+  /** A view of `buffer`. */
+  get view(): DataView {
+    return (this.#view ??= new DataView(this.#buffer.buffer));
+  }
+
   /** Removes the content, so that the writer can be used again without new memory. */
   restart(keptBytes: number = KEPT_BYTES): void {
     if (this.#buffer.length > keptBytes) {
@@ -114,7 +119,11 @@ export class Writer {
     if (rest !== n) {
       assert(Number.isSafeInteger(n) && n >= 0, 'an unsigned integer is safe and not negative');
       // Splits off the lowest 28 bits, so that both parts fit into the 32 bits of bitwise operators.
-      for (let i = 0; i < 4; i++, rest >>>= 7) buffer[at++] = 128 | (rest & 127);
+      buffer[at] = 128 | rest;
+      buffer[at + 1] = 128 | (rest >>> 7);
+      buffer[at + 2] = 128 | (rest >>> 14);
+      buffer[at + 3] = 128 | (rest >>> 21);
+      at += 4;
       rest = (n / TWO_28) | 0;
     }
     for (; rest > 127; rest >>>= 7) buffer[at++] = 128 | (rest & 127);
@@ -212,8 +221,8 @@ export class Writer {
   /** Like `rest`, for `length` bytes in little-endian words from `start` on. It is faster for short content. */
   words(words: Int32Array, start: number, length: number): void {
     // The last word is written whole.
-    const buffer = this.#roomFor(length + 3);
-    const view = (this.#view ??= new DataView(buffer.buffer));
+    this.#roomFor(length + 3);
+    const { view } = this;
     const end = this.#length + length;
     for (let at = this.#length, i = start; at < end; at += 4) view.setInt32(at, words[i++] as number, true);
     this.#length = end;

@@ -51,6 +51,7 @@ export interface Segment {
   readonly words: Int32Array;
   /** A byte view of `words`. */
   readonly bytes: Uint8Array;
+  readonly view: DataView;
   /** Number of blocks. */
   readonly capacity: number;
   /** Number of blocks in use. */
@@ -100,6 +101,7 @@ export function addSegment(sizeClass: SizeClass, id: number): Segment {
     sizeClass,
     words,
     bytes: new Uint8Array(words.buffer),
+    view: new DataView(words.buffer),
     capacity,
     live: 0,
     begunBlocks: 0,

@@ -28,7 +28,7 @@
  * up to an eighth. Up to a third of a class can be free.
  */
 import { assert } from '../base/assert.js';
-import type { Writer } from '../base/bytes.js';
+import { Writer } from '../base/bytes.js';
 import {
   addressOf,
   addSegment,
@@ -63,9 +63,8 @@ const WORDWISE_BYTES = 160;
 /** `clear` keeps the segments for reuse if together they are no larger than this. */
 const KEPT_BYTES = 4 << 20;
 
-/** Scratch memory for callers of `store` and `replace`. A string at its start is copied word by word. */
-export const STAGED_WORDS: Int32Array = new Int32Array(WORDWISE_BYTES / 4);
-export const STAGED_BYTES: Uint8Array = new Uint8Array(STAGED_WORDS.buffer);
+/** Scratch memory for callers of `store` and `replace`. A short string at its start is copied word by word. */
+export const STAGING: Writer = new Writer();
 
 /** A segment that is being emptied. */
 interface Evacuation {
@@ -87,7 +86,7 @@ export class ByteArena {
    * it from `bytes`, which counts these strings although they took no new memory.
    */
   sharedBytes = 0;
-  /** A sink for the words that `prefetch` reads, so that the compiler cannot optimise the reads away. */
+  /** A sink for the words that `prefetchBlocks` reads, so that the compiler cannot optimise the reads away. */
   prefetched = 0;
   readonly #isTemporary: boolean;
   /** The strings on disk; undefined until `useDisk` is called. */
@@ -187,6 +186,19 @@ export class ByteArena {
   prefetch(reference: number): void {
     const segment = this.#segments[reference >>> OFFSET_BITS];
     this.prefetched ^= segment?.words[(reference & OFFSET_MASK) + HEADER_WORDS] ?? 0;
+  }
+
+  /** Loads the first bytes of blocks into the CPU cache. Any address is harmless. */
+  prefetchBlocks(addresses: Int32Array, count: number): void {
+    const segments = this.#segments;
+    let sum = 0;
+    for (let i = 0; i < count; i++) {
+      const address = addresses[i] as number;
+      const words = segments[address >>> OFFSET_BITS]?.words;
+      const at = (address & OFFSET_MASK) + HEADER_WORDS;
+      if (words !== undefined && at < words.length) sum ^= words[at] as number;
+    }
+    this.prefetched = sum;
   }
 
   /** Copies a string of any arena into this one. */
@@ -458,8 +470,9 @@ function copyBytes(
   { bytes: target, words }: Segment,
   to: number,
 ): void {
-  if (bytes === STAGED_BYTES && start === 0)
-    for (let i = 0; 4 * i < length; i++) words[(to >>> 2) + i] = STAGED_WORDS[i] as number;
-  else if (length > SHORT_BYTES) target.set(bytes.subarray(start, start + length), to);
+  if (bytes === STAGING.buffer && start === 0 && length <= WORDWISE_BYTES && length + 3 <= bytes.length) {
+    const { view } = STAGING;
+    for (let i = 0; i < length; i += 4) words[(to + i) >>> 2] = view.getInt32(i, true);
+  } else if (length > SHORT_BYTES) target.set(bytes.subarray(start, start + length), to);
   else for (let i = 0; i < length; i++) target[to + i] = bytes[start + i] as number;
 }

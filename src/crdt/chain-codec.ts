@@ -48,11 +48,13 @@ export function writeChain(
 ): void {
   // Fast path for the usual chain: a single slot, which the receiver lacks.
   if (head !== NO_SLOT) {
-    const { actor: kind, dot, next } = slots.load(head);
+    const { actor: kind, dot, value, next } = slots.load(head);
     if (next === NO_SLOT && isActorKind(kind) && (since === undefined || dot > since.get(kind))) {
       // The count is 1, and the flag means "whole state".
       w.uint(withFlag(1, since === undefined));
-      return writeSlot(slots, head, w, top);
+      w.uint(withFlag(kind, false));
+      writeDot(w, kind, dot, top);
+      return w.int(value);
     }
   }
   const isWhole = since === undefined || mayLackReset(slots, head, since);

@@ -14,7 +14,7 @@
  * their positions, but most of the time a number on the same level is free.
  * Source: Logoot (Weiss, Urso, Molli, ICDCS 2009).
  */
-import { decodeSpan, type Span, spanOf } from '../base/span.js';
+import { decodeSpan, type Span, spanOf, viewOf } from '../base/span.js';
 
 /** The 64 digits, in the order of their bytes. All of them can stand in a URL without escapes. */
 const DIGITS = '-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz';
@@ -30,7 +30,8 @@ const MIDDLE: string = digitsOf(LIMIT / 2);
 const STEP = 2 ** 16;
 /** The value of each digit, by its byte. */
 const VALUES = Int8Array.from({ length: 256 }, (_, byte) => DIGIT_BYTES.indexOf(byte));
-const END_POSITION: Span = spanOf(new Uint8Array(LEVEL_WIDTH));
+const END_BYTES = new Uint8Array(LEVEL_WIDTH);
+const END_POSITION: Span = { bytes: END_BYTES, start: 0, end: LEVEL_WIDTH, view: viewOf(END_BYTES) };
 
 /**
  * The position of a new element between two neighbours.
@@ -51,8 +52,8 @@ export function positionBetween(before: string | undefined, after: string | unde
 export function positionAtEnd(neighbour: Span | undefined, isAtStart: boolean, mark: number): Span {
   const number =
     neighbour === undefined ? LIMIT / 2 : numberAt(neighbour.bytes, neighbour.start) + (isAtStart ? -1 : 1);
-  writeDigits(number, END_POSITION.bytes, 0);
-  writeDigits(mark, END_POSITION.bytes, WIDTH);
+  writeDigits(number, END_BYTES, 0);
+  writeDigits(mark, END_BYTES, WIDTH);
   return END_POSITION;
 }
 

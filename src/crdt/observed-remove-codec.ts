@@ -90,11 +90,10 @@ export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
   return {
     ...observedRemove(storage),
     write(slots, head, w, top) {
-      let count = 0;
-      for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) count++;
-      w.uint(count);
+      if (head === NO_SLOT) w.uint(0);
       for (let slot = head; slot !== NO_SLOT;) {
         const { actor, dot, value, next } = slots.load(slot);
+        if (slot === head) w.uint(1 + lengthOfChain(slots, next));
         w.uint(withFlag(actor, value !== REMOVED));
         writeDot(w, actor, dot, top);
         if (value !== REMOVED) codec.write(slots, value, w);
@@ -113,6 +112,12 @@ export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
       slots.freeChain(head);
     },
   };
+}
+
+function lengthOfChain(slots: Slots, head: number): number {
+  let length = 0;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) length++;
+  return length;
 }
 
 /**

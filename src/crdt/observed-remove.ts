@@ -91,6 +91,13 @@ export function overwrite(
   value: number,
   storage: EntryStorage,
 ): number {
+  if (head === NO_SLOT) return slots.push(head, actor, dot, value);
+  const address = slots.soleHomeOf(head, actor);
+  if (address !== 0) {
+    const previous = slots.exchangeAt(address, actor, dot, value);
+    if (previous !== REMOVED) storage.release(slots, previous);
+    return head;
+  }
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
     if (slots.actor(slot) !== CELL) removeEntry(slots, slot, storage);
   return replaceOwn(slots, head, actor, dot, value, storage);

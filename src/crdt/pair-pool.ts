@@ -39,6 +39,11 @@ export class PairPool {
     return (this.#segments[index >>> SEGMENT_BITS] as Float64Array)[(index & SEGMENT_MASK) * 2 + 1] as number;
   }
 
+  /** Loads a pair into the CPU cache, if it exists. The result is meaningless. */
+  touch(index: number): number {
+    return index > 0 && index < this.#end ? this.first(index) | 0 : 0;
+  }
+
   set(index: number, first: number, second: number): void {
     const segment = this.#segments[index >>> SEGMENT_BITS] as Float64Array;
     segment[(index & SEGMENT_MASK) * 2] = first;

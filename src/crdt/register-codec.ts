@@ -22,6 +22,7 @@ import { NEVER } from '../base/expiry-time.js';
 import { FIRST_TIMESTAMP, toMilliseconds } from '../base/hlc.js';
 import { type LazyValue, writeValue } from '../base/value.js';
 import { type Extension, NO_VALUE, readExtension, TOUCH, writeExtension } from './register-extension.js';
+import { lowestBit } from '../base/bits.js';
 
 /** Prefix codes of an encoded write. All are below FIRST_TIMESTAMP, so a reader can tell a code from the time. */
 const EXPIRES = 0;
@@ -96,32 +97,39 @@ export function hasExpiryAt(bytes: Uint8Array, start: number): boolean {
 
 /** The result of `plainValueAt` for a write with increments, where the stored bytes are not the visible value. */
 export const NOT_PLAIN = 0;
+/** The bit of each byte of a varint that announces a further one. */
+const CONTINUATIONS = 0x80808080 | 0;
 
 /**
  * The position of the value in an encoded write, or NOT_PLAIN.
  * @param start the position of the write
  */
-export function plainValueAt(bytes: Uint8Array, start: number): number {
-  let at = afterTouch(bytes, start);
+export function plainValueAt(bytes: Uint8Array, start: number, view?: DataView): number {
+  let at = afterTouch(bytes, start, view);
   if (bytes[at] === CACHED) at++;
   if (bytes[at] === EXPIRES) at = endOfNumber(bytes, at + 1);
   // A small number is the code ADDED, COPIED or EXTENDED. Any other is the time, which the value follows.
-  return (bytes[at] as number) < FIRST_TIMESTAMP ? NOT_PLAIN : endOfNumber(bytes, at);
+  return (bytes[at] as number) < FIRST_TIMESTAMP ? NOT_PLAIN : endOfNumber(bytes, at, view);
 }
 
 /** Skips an extension that only changes the expiry of a value. Returns `start` for any other write. */
-export function afterTouch(bytes: Uint8Array, start: number): number {
+export function afterTouch(bytes: Uint8Array, start: number, view?: DataView): number {
   if (bytes[start] !== EXTENDED || bytes[start + 1] !== TOUCH) return start;
-  const valueDotAt = endOfNumber(bytes, start + 2);
+  const valueDotAt = endOfNumber(bytes, start + 2, view);
   let at = endOfNumber(bytes, valueDotAt);
   let stamps = bytes[at++] as number;
   if (bytes[valueDotAt] === NO_VALUE || stamps > 127) return start;
-  for (; stamps > 0; stamps--) at = endOfNumber(bytes, at);
+  for (; stamps > 0; stamps--) at = endOfNumber(bytes, at, view);
   return at;
 }
 
 /** The position after the varint at `start`. Only the last byte of a varint is below 128. */
-function endOfNumber(bytes: Uint8Array, start: number): number {
+function endOfNumber(bytes: Uint8Array, start: number, view?: DataView): number {
+  // A timestamp takes five to eight bytes, so the second word has its last one.
+  if (view !== undefined && start + 8 <= bytes.length && (~view.getInt32(start, true) & CONTINUATIONS) === 0) {
+    const lastBytes = ~view.getInt32(start + 4, true) & CONTINUATIONS;
+    if (lastBytes !== 0) return start + 5 + (lowestBit(lastBytes) >>> 3);
+  }
   let at = start;
   while ((bytes[at] as number) > 127) at++;
   return at + 1;

@@ -104,17 +104,14 @@ export function storedString(slots: Slots, head: number): Span | undefined {
   if (reference === NO_BLOCK) return undefined;
   if (reference < 0) return stringAt(arena.view(reference), 0, undefined);
   const address = reference | 0;
-  const { bytes, words } = arena.segmentOf(address);
-  return stringAt(bytes, 4 * ((address & OFFSET_MASK) + HEADER_WORDS), words);
+  const { bytes, view } = arena.segmentOf(address);
+  return stringAt(bytes, 4 * ((address & OFFSET_MASK) + HEADER_WORDS), view);
 }
 
-function stringAt(bytes: Uint8Array, writeStart: number, words: Int32Array | undefined): Span | undefined {
-  const at = plainValueAt(bytes, writeStart);
+function stringAt(bytes: Uint8Array, writeStart: number, view: DataView | undefined): Span | undefined {
+  const at = plainValueAt(bytes, writeStart, view);
   if (at === NOT_PLAIN || (bytes[at] !== ANY_STRING && bytes[at] !== ANY_BYTES)) return undefined;
-  const length = bytes[at + 1] as number;
-  return length > 127 || words === undefined
-    ? prefixedSpan(bytes, at + 1)
-    : { bytes, start: at + 2, end: at + 2 + length, words };
+  return prefixedSpan(bytes, at + 1, view);
 }
 
 /** The stored bytes of the value; undefined unless the register has a single, unincremented write in a block. */
@@ -122,10 +119,10 @@ export function encodedValue(slots: Slots, head: number): Span | undefined {
   const reference = onlyWriteInBlock(slots, head);
   if (reference === NO_BLOCK) return undefined;
   const { arena } = slots;
-  const { bytes } = arena.segmentOf(reference);
+  const { bytes, view } = arena.segmentOf(reference);
   const writeStart = arena.startOf(reference);
   const start = plainValueAt(bytes, writeStart);
-  return start === NOT_PLAIN ? undefined : { bytes, start, end: (writeStart + arena.lengthOf(reference)) | 0 };
+  return start === NOT_PLAIN ? undefined : { bytes, start, end: (writeStart + arena.lengthOf(reference)) | 0, view };
 }
 
 /** Like `value`, but a value of about LARGE_BYTES or more stays encoded, unless it is a cached primitive. */

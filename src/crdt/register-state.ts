@@ -20,7 +20,7 @@ import { BYTES, mergeDots, REMOVED, forgetDots, removeEntry } from './observed-r
 import { stateWithContent, writeCanonicalEntries } from './observed-remove-codec.js';
 import { EVICTED, readHeader } from './register-codec.js';
 import { hasAnyValue, headerOf, isAnyEvicted, showsValue, hasEntry } from './register-writes.js';
-import { NO_SLOT, type Slots } from './slots.js';
+import { FIRST_BLOCK, NO_SLOT, type Slots } from './slots.js';
 import { hasLastingTouch, touchedInVain } from './register-expiry.js';
 
 /** The part of the `Crdt` interface that registers share with the elements of lists and streams. */
@@ -29,7 +29,7 @@ export const REGISTER_STATE: Omit<Crdt, 'tag' | 'name' | 'hasChildren' | 'expiry
   ...stateWithContent({ storage: BYTES, write: writeContent, read: readContent }),
   content: 'bytes per slot',
   isLive: showsValue,
-  isGhost: (slots, head) => !hasAnyValue(slots, head) && !hasLastingTouch(slots, head),
+  isGhost: (slots, head) => !hasAnyValue(slots, head) && !(slots.mayHaveTouches && hasLastingTouch(slots, head)),
   merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
     removeEntries(slots, head, touchedInVain(slots, head, otherSlots, otherHead, otherContext));
     const removedHere = touchedInVain(otherSlots, otherHead, slots, head, localContext);
@@ -90,7 +90,8 @@ function writeCanonical(slots: Slots, head: number, w: Writer, isIncluded: (slot
 
 /** Encodes the write to which the number in a slot refers (register-codec.ts). */
 function writeContent(slots: Slots, stored: number, w: Writer): void {
-  if (isEvicted(stored)) {
+  if (stored >= FIRST_BLOCK) slots.arena.appendTo(w, stored);
+  else if (isEvicted(stored)) {
     w.uint(EVICTED);
     w.uint(timeOfEvicted(stored));
   } else slots.arena.appendTo(w, slots.reference(stored));

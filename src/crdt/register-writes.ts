@@ -32,7 +32,8 @@ import {
 import { NO_OWNER } from './relocation.js';
 import { FIRST_BLOCK, NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
 import { type Extension, NO_VALUE, type Touch } from './register-extension.js';
-import { copySpan } from '../base/span.js';
+import { appendSpan } from '../base/span.js';
+import { type ByteArena, STAGING } from './byte-arena.js';
 
 /** Memory of a recent write besides its value, in bytes. */
 const WRITE_BYTES = 80;
@@ -122,7 +123,7 @@ function isBare(slots: Slots, slot: number): boolean {
   if (!slots.mayHaveTouches) return false;
   const { arena } = slots;
   const stored = slots.value(slot);
-  if (stored >= FIRST_BLOCK && plainValueAt(arena.bufferOf(stored), arena.startOf(stored)) !== NOT_PLAIN) return false;
+  if (stored >= FIRST_BLOCK && plainValueIn(arena, stored) !== NOT_PLAIN) return false;
   return touchOf(slots, slot)?.valueDot === NO_VALUE;
 }
 
@@ -162,13 +163,16 @@ function blockReader({ arena }: Slots, reference: number): Reader {
   return r;
 }
 
+function plainValueIn(arena: ByteArena, block: number): number {
+  const { bytes, view } = arena.segmentOf(block);
+  return plainValueAt(bytes, arena.startOf(block), view);
+}
+
 /** The block of a register that has one slot, with an unincremented value; otherwise NO_BLOCK. */
 export function plainBlock(slots: Slots, head: number): number {
   const { arena } = slots;
   const block = slots.soleBlock(head);
-  return block === NO_BLOCK || plainValueAt(arena.bufferOf(block), arena.startOf(block)) === NOT_PLAIN
-    ? NO_BLOCK
-    : block;
+  return block !== NO_BLOCK && plainValueIn(arena, block) !== NOT_PLAIN ? block : NO_BLOCK;
 }
 
 /** Gives the write of a register with a `plainBlock` another header and dot. */
@@ -176,13 +180,12 @@ export function replaceHeader(slots: Slots, head: number, dot: number, header: W
   const { arena } = slots;
   const block = slots.value(head);
   const bytes = arena.bufferOf(block);
-  const start = plainValueAt(bytes, arena.startOf(block));
+  const start = plainValueIn(arena, block);
   const end = arena.startOf(block) + arena.lengthOf(block);
-  draft.restart();
-  encodeHeader(draft, header);
-  const at = draft.extend(end - start);
-  copySpan({ bytes, start, end }, draft.buffer, at);
-  slots.rewrite(head, slots.actor(head), dot, draft.buffer, 0, draft.length);
+  STAGING.restart();
+  encodeHeader(STAGING, header);
+  appendSpan(STAGING, { bytes, start, end, view: arena.segmentOf(block).view });
+  slots.rewrite(head, slots.actor(head), dot, STAGING.buffer, 0, STAGING.length);
 }
 
 /**
@@ -196,7 +199,7 @@ export function untilOf(slots: Slots, slot: number): number {
   const { arena } = slots;
   if (!hasExpiryAt(arena.bufferOf(stored), arena.startOf(stored))) return NEVER;
   const r = blockReader(slots, stored);
-  r.position = afterTouch(r.source, r.position);
+  r.position = afterTouch(r.source, r.position, arena.segmentOf(stored).view);
   return readHeader(r).until;
 }
 
@@ -243,7 +246,10 @@ export function shownSlot(slots: Slots, head: number): number {
 
 /** Whether there is a `shownSlot`. Faster, because it compares the times of writes only if one was evicted. */
 export function showsValue(slots: Slots, head: number): boolean {
-  if (slots.soleBlock(head) !== NO_BLOCK) return !isBare(slots, head);
+  if (head !== NO_SLOT) {
+    const { value, next } = slots.load(head);
+    if (next === NO_SLOT) return hasStoredValue(value) && !isBare(slots, head);
+  }
   if (!hasAnyValue(slots, head)) return false;
   return !isAnyEvicted(slots, head) || hasValue(slots, winnerOf(slots, head));
 }

@@ -37,7 +37,7 @@ import { value } from './register-reads.js';
 import { REGISTER_CACHE, REGISTER_STATE } from './register-state.js';
 import { isIncremented } from './register-sums.js';
 import { headerOf, storeWrite, winnerOf } from './register-writes.js';
-import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
+import { NO_SLOT, type Slots } from './slots.js';
 import { expiryTime, lastToExpire, storableOf } from './register-expiry.js';
 
 export * from './register-reads.js';
@@ -80,9 +80,7 @@ export function assignEncoded(
   end: number,
 ): number {
   // Fast path: overwrite the register's only write in place. `rewrite` refuses if another actor made that write.
-  const hasSingleWrite = slots.soleBlock(head) !== NO_BLOCK;
-  const wasRewritten = hasSingleWrite && slots.rewrite(head, actor, dot, bytes, start, end - start);
-  if (wasRewritten) return head;
+  if (slots.rewrite(head, actor, dot, bytes, start, end - start)) return head;
   return overwrite(slots, head, actor, dot, slots.storeBytes(bytes, start, end - start), BYTES);
 }
 

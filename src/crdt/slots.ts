@@ -95,7 +95,7 @@ export const FIRST_BLOCK: number = TWO_32;
 /** Reused to encode each recent value. */
 const scratchWriter = new Writer();
 /** Scratch space for `prefetchValues`. Its length limits the number of cells per call. */
-const PREFETCHED = new Float64Array(16);
+const PREFETCHED = new Int32Array(16);
 
 const NO_RECORDS: CellRecords = { words: [], values: [], addressOf: () => 0, packIfDue: () => undefined };
 
@@ -179,8 +179,17 @@ export class Slots {
 
   /** Adds a slot at the front of a chain, using the home slot if it is vacant. Returns the new head. */
   push(head: number, actor: number, dot: number, value: number): number {
-    const isHomeVacant = this.home !== NO_SLOT && this.next(this.home) === VACANT;
-    const slot = isHomeVacant ? this.home : this.#allocateSlot();
+    const { home } = this;
+    if (home !== NO_SLOT) {
+      const address = this.#records.addressOf(home - HOME);
+      const words = this.#records.words[address >>> RECORDS_BITS] as Int32Array;
+      if (words[recordAt(address) + HOME_WORD + NEXT] === VACANT) {
+        words[recordAt(address) + HOME_WORD + NEXT] = head;
+        this.exchangeAt(address, actor, dot, value);
+        return home;
+      }
+    }
+    const slot = this.#allocateSlot();
     this.#write(slot, actor, dot, value, head);
     return slot;
   }
@@ -283,7 +292,7 @@ export class Slots {
   prefetchValues(cells: ArrayLike<number>): void {
     const count = Math.min(cells.length, PREFETCHED.length);
     for (let i = 0; i < count; i++) PREFETCHED[i] = this.soleBlock(headIn(this.#records, cells[i] as number));
-    for (let i = 0; i < count; i++) if (PREFETCHED[i] !== NO_BLOCK) this.arena.prefetch(PREFETCHED[i] as number);
+    this.arena.prefetchBlocks(PREFETCHED, count);
   }
 
   /** Like `prefetchValues`, for the records that follow that of a cell in memory, whatever they contain. */
@@ -293,23 +302,41 @@ export class Slots {
     const step = RECORD_WORDS / 2;
     const first = (recordAt(address) >>> 1) + HOME_VALUE + step;
     const end = Math.min(first + count * step, values.length);
-    for (let at = first; at < end; at += step)
-      if ((values[at] as number) >= FIRST_BLOCK) this.arena.prefetch((values[at] as number) | 0);
+    let blocks = 0;
+    for (let at = first; at < end && blocks < PREFETCHED.length; at += step)
+      if ((values[at] as number) >= FIRST_BLOCK) PREFETCHED[blocks++] = values[at] as number;
+    this.arena.prefetchBlocks(PREFETCHED, blocks);
   }
 
-  /**
-   * Overwrites a slot that refers to a block: stores the dot, and `length` bytes from `start` as the new value. Returns
-   * false without changing anything if the slot belongs to another actor.
-   */
-  rewrite(slot: number, actor: number, dot: number, bytes: Uint8Array, start: number, length: number): boolean {
-    const words = this.#wordsOf(slot);
-    const at = this.#at;
-    if (((words[at + ACTOR] as number) & KIND_MASK) !== actor) return false;
-    const values = this.#valuesOf(slot);
-    const index = this.#at;
-    values[index] = this.arena.replace(values[index] as number, bytes, start, length, this.owner);
-    words[at + DOT] = dot | 0;
-    words[at + ACTOR] = ((dot / TWO_32) << KIND_BITS) | actor;
+  /** The address of the record if the state is only its home slot, written by `actor`, as most are. Otherwise 0. */
+  soleHomeOf(head: number, actor: number): number {
+    if (head < HOME) return 0;
+    const address = this.#records.addressOf(head - HOME);
+    const words = this.#records.words[address >>> RECORDS_BITS] as Int32Array;
+    const at = recordAt(address) + HOME_WORD;
+    return words[at + NEXT] === NO_SLOT && ((words[at + ACTOR] as number) & KIND_MASK) === actor ? address : 0;
+  }
+
+  /** Overwrites the home slot of the record at an address, and returns its previous value. */
+  exchangeAt(address: number, actor: number, dot: number, value: number): number {
+    const words = this.#records.words[address >>> RECORDS_BITS] as Int32Array;
+    const values = this.#records.values[address >>> RECORDS_BITS] as Float64Array;
+    const at = recordAt(address);
+    const previous = values[(at >>> 1) + HOME_VALUE] as number;
+    words[at + HOME_WORD + DOT] = dot | 0;
+    words[at + HOME_WORD + ACTOR] = ((dot / TWO_32) << KIND_BITS) | actor;
+    values[(at >>> 1) + HOME_VALUE] = value;
+    return previous;
+  }
+
+  /** Replaces the `soleBlock` of a state, in place if it fits. Returns false if `actor` has no such block. */
+  rewrite(head: number, actor: number, dot: number, bytes: Uint8Array, start: number, length: number): boolean {
+    const address = this.soleHomeOf(head, actor);
+    if (address === 0) return false;
+    const values = this.#records.values[address >>> RECORDS_BITS] as Float64Array;
+    const block = values[(recordAt(address) >>> 1) + HOME_VALUE] as number;
+    if (block < FIRST_BLOCK) return false;
+    this.exchangeAt(address, actor, dot, this.arena.replace(block, bytes, start, length, this.owner));
     return true;
   }
 

@@ -39,38 +39,33 @@ export function write(slots: Slots, head: number, w: Writer, top: VersionVector)
   let count = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (isActorKind(slots.actor(slot))) count++;
   w.uint(count);
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    const actor = slots.actor(slot);
+  for (let slot = head; count > 0;) {
+    const { actor, dot, value: sum, next } = slots.load(slot);
+    slot = next;
     // Skip BASE slots: each is written below, together with the sum of its actor.
     if (!isActorKind(actor)) continue;
-    const base = slots.find(head, baseKindOf(actor));
-    w.uint(actor * FLAGS_LIMIT + flagsOf(slots, slot, base));
-    writeDot(w, actor, slots.dot(slot), top);
-    writeNumber(w, slots.value(slot));
+    count--;
+    const base = slots.find(next, baseKindOf(actor)) || slots.find(head, baseKindOf(actor));
+    const pair = base === NO_SLOT ? 0 : slots.value(base);
+    const number = base === NO_SLOT ? 0 : slots.pairs.first(pair);
+    const time = base === NO_SLOT ? NO_SCORE : slots.pairs.second(pair);
+    // As an integer, MAX_SCORE stands for infinity.
+    const isDouble = !Number.isSafeInteger(toFinite(number)) || Math.abs(number) === MAX_SCORE;
+    const baseFlags = (base === NO_SLOT ? 0 : HAS_BASE) | (time === NO_SCORE ? 0 : HAS_SCORE);
+    const formFlags = (Number.isSafeInteger(sum) ? 0 : DOUBLE_SUM) | (isDouble ? DOUBLE_BASE : 0);
+    w.uint(actor * FLAGS_LIMIT + baseFlags + formFlags);
+    writeDot(w, actor, dot, top);
+    writeNumber(w, sum);
     if (base === NO_SLOT) continue;
     writeDot(w, actor, slots.dot(base), top);
-    if (hasDoubleBase(slots, base)) w.float(numberAt(slots, base));
-    else w.int(finiteNumberAt(slots, base));
-    if (isScore(slots, base)) w.uint(timeAt(slots, base));
+    if (isDouble) w.float(number);
+    else w.int(toFinite(number));
+    if (time !== NO_SCORE) w.uint(time);
   }
 }
 
-function flagsOf(slots: Slots, slot: number, base: number): number {
-  let flags = Number.isSafeInteger(slots.value(slot)) ? 0 : DOUBLE_SUM;
-  if (base === NO_SLOT) return flags;
-  flags |= HAS_BASE;
-  if (isScore(slots, base)) flags |= HAS_SCORE;
-  if (hasDoubleBase(slots, base)) flags |= DOUBLE_BASE;
-  return flags;
-}
-
-function finiteNumberAt(slots: Slots, base: number): number {
-  const n = numberAt(slots, base);
+function toFinite(n: number): number {
   return Number.isFinite(n) ? n : Math.sign(n) * MAX_SCORE;
-}
-
-function hasDoubleBase(slots: Slots, base: number): boolean {
-  return !Number.isSafeInteger(finiteNumberAt(slots, base)) || Math.abs(numberAt(slots, base)) === MAX_SCORE;
 }
 
 function readScore(r: Reader, isDouble: boolean): number {
@@ -141,7 +136,7 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
     }
     if (hasScore) {
       w.uint(slots.dot(base));
-      w.float(finiteNumberAt(slots, base));
+      w.float(toFinite(numberAt(slots, base)));
       w.uint(timeAt(slots, base));
     }
   }

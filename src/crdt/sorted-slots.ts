@@ -53,10 +53,17 @@ function hasLimitBase(slots: Slots, head: number): boolean {
 }
 
 function totalOf(slots: Slots, head: number): number {
-  const second = slots.next(head);
   // Fast path: most members were changed by a single actor, and consist of its slot and its BASE slot.
-  const hasTwoSlots = second !== NO_SLOT && slots.next(second) === NO_SLOT;
-  if (hasTwoSlots && slots.actor(second) === baseKindOf(slots.actor(head))) return scoreOfOneActor(slots, head, second);
+  const { actor, dot, value: added, next } = slots.load(head);
+  if (next === NO_SLOT) return totalOfActors(slots, head);
+  const base = slots.load(next);
+  if (base.next !== NO_SLOT || base.actor !== baseKindOf(actor)) return totalOfActors(slots, head);
+  const number = slots.pairs.first(base.value);
+  if (slots.pairs.second(base.value) !== NO_SCORE) return dot > base.dot ? number + added : number;
+  return dot > base.dot ? added - number : 0;
+}
+
+function totalOfActors(slots: Slots, head: number): number {
   let sum = latestSetScore(slots, head);
   let isExact = addsExactly(sum);
   let terms = 0;
@@ -76,14 +83,6 @@ function totalOf(slots: Slots, head: number): number {
 /** Whether `n` is an integer, and small enough that one such term per slot adds up without rounding. */
 function addsExactly(n: number): boolean {
   return Number.isInteger(n) && Math.abs(n) <= LARGE_SUM;
-}
-
-/** The score of a member that consists only of one actor's own slot and BASE slot. */
-function scoreOfOneActor(slots: Slots, slot: number, base: number): number {
-  const number = numberAt(slots, base);
-  const hasAdded = slots.dot(slot) > slots.dot(base);
-  if (isScore(slots, base)) return hasAdded ? number + slots.value(slot) : number;
-  return hasAdded ? slots.value(slot) - number : 0;
 }
 
 /** The score, with all additions in an order that is the same on all replicas. */

@@ -65,14 +65,14 @@ export function assign(
   score: number,
   isLimit = false,
 ): number {
-  const newHead = restartOwn(slots, removeOthers(slots, head, actor), actor, dot, score, time);
+  const newHead = replaceAll(slots, head, actor, dot, score, time);
   if (!isLimit && !Number.isFinite(score)) slots.setValue(slots.find(newHead, actor), INFINITE_MARK);
   return newHead;
 }
 
 /** Removes the scores and additions that this replica has seen. Concurrent writes survive. */
 export function remove(slots: Slots, head: number, actor: number, dot: number): number {
-  return restartOwn(slots, removeOthers(slots, head, actor), actor, dot, 0, NO_SCORE);
+  return replaceAll(slots, head, actor, dot, 0, NO_SCORE);
 }
 
 /** Whether the actor's sum stays within ±2^53. It outlives removals, so a larger one would swallow later additions. */
@@ -109,6 +109,22 @@ export function add(slots: Slots, head: number, actor: number, dot: number, n: n
   return wasDropped ? setBase(slots, newHead, actor, dot - 1, 0, NO_SCORE) : newHead;
 }
 
+/** Replaces what all actors have written by a score or a removal. */
+function replaceAll(slots: Slots, head: number, actor: number, dot: number, number: number, time: number): number {
+  const second = head === NO_SLOT || slots.actor(head) !== actor ? NO_SLOT : slots.next(head);
+  if (second !== NO_SLOT) {
+    const { actor: kind, value: pair, next } = slots.load(second);
+    if (next === NO_SLOT && kind === baseKindOf(actor)) {
+      slots.setValue(head, 0);
+      slots.setDot(head, dot);
+      slots.setDot(second, dot);
+      slots.pairs.set(pair, number, time);
+      return head;
+    }
+  }
+  return restartOwn(slots, removeOthers(slots, head, actor), actor, dot, number, time);
+}
+
 /** Cancels the scores and sums of all other actors: each BASE slot becomes a removal of that actor's present sum. */
 function removeOthers(slots: Slots, head: number, self: number): number {
   let newHead = head;
@@ -141,6 +157,9 @@ function setRemoval(slots: Slots, head: number, actor: number, dot: number, sum:
 }
 
 function isLive(slots: Slots, head: number): boolean {
+  // The second slot usually decides.
+  const second = head === NO_SLOT ? NO_SLOT : slots.next(head);
+  if (second !== NO_SLOT && isScore(slots, second)) return true;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     if (isScore(slots, slot) || hasUnresetSum(slots, head, slot)) return true;
   }

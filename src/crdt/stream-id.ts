@@ -12,7 +12,7 @@
  * Example: the last identifier is 1000-5, and the mark is 70. At the time 1001, the new identifier is 1001-70. If the
  * clock shows 1000 or less, it is 1000-76 (5 + 70 + 1).
  */
-import { decodeSpan, type Span, spanOf } from '../base/span.js';
+import { copyShort, decodeSpan, type Span, spanOf, viewOf } from '../base/span.js';
 
 /** 2^64 − 1, the largest number. */
 const MAX_NUMBER = 2n ** 64n - 1n;
@@ -26,6 +26,11 @@ const SHORT_ID = /^(?:0|[1-9]\d{0,18})-(?:0|[1-9]\d{0,18})$/;
 /** Scratch memory for the results of `newSortKey` and `idBytesOf`. */
 const NEW_KEY = new Uint8Array(2 * (1 + MAX_NUMBER_TEXT.length));
 const ID_BYTES = new Uint8Array(NEW_KEY.length);
+const NEW_KEY_VIEW = viewOf(NEW_KEY);
+/** A safe integer with leading zeros. */
+const DIGITS = new Uint8Array(16);
+const DIGITS_VIEW = viewOf(DIGITS);
+const ID_VIEW = viewOf(ID_BYTES);
 
 export const FIRST_ID = '0-0';
 export const LAST_ID: string = `${MAX_NUMBER_TEXT}-${MAX_NUMBER_TEXT}`;
@@ -56,11 +61,11 @@ export function idOfSortKey(key: string): string {
 }
 
 /** `idOfSortKey` on bytes. The result is valid until the next call. */
-export function idBytesOf({ bytes, start, end }: Span): Span {
+export function idBytesOf({ bytes, start, end, view }: Span): Span {
   const length = Math.min(end - start - 1, ID_BYTES.length);
-  for (let i = 0; i < length; i++) ID_BYTES[i] = bytes[start + 1 + i] as number;
+  copyShort({ bytes, start: start + 1, end: start + 1 + length, view }, ID_VIEW, 0);
   ID_BYTES[(bytes[start] as number) - LETTER_BASE] = DASH;
-  return { bytes: ID_BYTES, start: 0, end: length };
+  return { bytes: ID_BYTES, start: 0, end: length, view: ID_VIEW };
 }
 
 function letterFor(digits: number): string {
@@ -83,31 +88,60 @@ export function laterOf(id: string, other: string): string {
 export function newSortKey(last: Span, now: number, mark: number): Span | undefined {
   const { bytes, start, end } = last;
   const secondLetterAt = start + 1 + (bytes[start] as number) - LETTER_BASE;
-  const ms = numberIn(bytes, start + 1, secondLetterAt);
-  const number = now > ms ? mark : numberIn(bytes, secondLetterAt + 1, end) + mark + 1;
+  const ms = numberIn(last, start + 1, secondLetterAt);
+  const number = now > ms ? mark : numberIn(last, secondLetterAt + 1, end) + mark + 1;
   if (Number.isSafeInteger(ms) && Number.isSafeInteger(number))
-    return { bytes: NEW_KEY, start: 0, end: writeNumber(number, writeNumber(Math.max(now, ms), 0)) };
+    return {
+      bytes: NEW_KEY,
+      start: 0,
+      end: writeNumber(number, writeNumber(Math.max(now, ms), 0)),
+      view: NEW_KEY_VIEW,
+    };
   const id = idAfter(idOfSortKey(decodeSpan(last)), mark + 1);
   return id === undefined ? undefined : spanOf(sortKeyOf(id));
 }
 
 /** Rounded beyond the safe integers. */
-function numberIn(bytes: Uint8Array, start: number, end: number): number {
+function numberIn({ bytes, view }: Span, start: number, end: number): number {
   let n = 0;
-  for (let i = start; i < end; i++) n = n * 10 + ((bytes[i] as number) - ZERO);
+  let i = start;
+  if (view !== undefined)
+    for (; i + 4 <= end; i += 4) {
+      // SWAR: combines four digits into two pairs, and these into one number.
+      const digits = view.getInt32(i, true) & 0x0f0f0f0f;
+      const pairs = (Math.imul(digits, 10) + (digits >>> 8)) & 0x00ff00ff;
+      n = n * 10_000 + ((pairs & 0xff) * 100 + (pairs >>> 16));
+    }
+  for (; i < end; i++) n = n * 10 + ((bytes[i] as number) - ZERO);
   return n;
 }
 
 /** Writes a safe integer with its letter into NEW_KEY. Returns the position after it. */
 function writeNumber(n: number, at: number): number {
-  let digits = 1;
-  for (let limit = 10; n >= limit; limit *= 10) digits++;
-  NEW_KEY[at] = LETTER_BASE + digits;
   // Two parts of eight digits allow integer division, which is several times faster.
-  const high = Math.floor(n / 1e8);
-  for (let i = 0, rest = (n - high * 1e8) | 0; i < digits; i++, rest = i === 8 ? high | 0 : (rest / 10) | 0)
-    NEW_KEY[at + digits - i] = ZERO + (rest % 10);
-  return at + 1 + digits;
+  const high = Math.floor(n / 1e8) | 0;
+  const low = (n - high * 1e8) | 0;
+  writeEightDigits(high, 0);
+  writeEightDigits(low, 8);
+  let start = 0;
+  while (start < DIGITS.length - 1 && DIGITS[start] === ZERO) start++;
+  NEW_KEY[at] = LETTER_BASE + DIGITS.length - start;
+  copyShort({ bytes: DIGITS, start, end: DIGITS.length, view: DIGITS_VIEW }, NEW_KEY_VIEW, at + 1);
+  return at + 1 + DIGITS.length - start;
+}
+
+function writeEightDigits(n: number, at: number): void {
+  const high = (n / 10_000) | 0;
+  DIGITS_VIEW.setInt32(at, fourDigits(high), true);
+  DIGITS_VIEW.setInt32(at + 4, fourDigits(n - high * 10_000), true);
+}
+
+/** SWAR: divides both pairs of digits by ten at once, as a multiplication by 103 / 1024. */
+function fourDigits(n: number): number {
+  const high = (n / 100) | 0;
+  const pairs = high | ((n - high * 100) << 16);
+  const tens = (Math.imul(pairs, 103) >>> 10) & 0x000f000f;
+  return tens | ((pairs - tens * 10) << 8) | 0x30303030;
 }
 
 /** The next larger identifier; undefined after the last one. */

@@ -12,6 +12,9 @@
 import type { Crdt } from './crdt.js';
 import { REGISTER_STATE } from './register-state.js';
 
+/** `~`, which begins the names of all cells of a stream that are not entries. */
+export const METADATA_BYTE = 0x7e;
+
 export const stream: Crdt = {
   ...REGISTER_STATE,
   tag: 19,

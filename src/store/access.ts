@@ -192,7 +192,7 @@ export class Access {
   #usableCell(tag: number, key: Span): number {
     const { cells, scope } = this.replica;
     if (key.end - key.start > MAX_KEY_BYTES) return NO_CELL;
-    const cell = cells.find(tag, cells.encodePart(key.bytes, key.start, key.end, NO_PARENT), NO_PARENT);
+    const cell = cells.find(tag, cells.encodeSpan(key, NO_PARENT), NO_PARENT);
     if (cell !== NO_CELL) return this.isUsable(cell) ? cell : NO_CELL;
     if (cells.rival !== NO_CELL) return NO_CELL;
     scope?.check(decodeSpan(key));

@@ -4,8 +4,8 @@
  *
  * A key must be valid UTF-8, not be reserved, and belong to the partition of the store.
  */
-import { copySpan, decodeSpan, type Span } from '../base/span.js';
-import { ANY_BYTES, ANY_STRING, Writer } from '../base/bytes.js';
+import { decodeSpan, type Span, writeSpan } from '../base/span.js';
+import { ANY_BYTES, ANY_STRING } from '../base/bytes.js';
 import { type ExpiryOptions, expiryTimeOf, NEVER } from '../base/expiry-time.js';
 import { checkKey } from '../base/key.js';
 import { MAX_KEY_BYTES } from '../base/limits.js';
@@ -20,12 +20,10 @@ import { checkMemoryForExpiry, setExpiry, setRegisterExpiry, timeLeftIn } from '
 import { admitValueOfSize } from './large-items.js';
 import { overwriteLiveRegister } from './register-overwrite.js';
 import { examineName, shownKey } from './same-name.js';
+import { STAGING } from '../crdt/byte-arena.js';
 
 const REGISTER = registers.register.tag;
 const COUNTER = counters.counter.tag;
-
-/** Reused to encode each write. */
-const write = new Writer();
 
 export class ByteKeys {
   readonly #access: Access;
@@ -131,26 +129,27 @@ export class ByteKeys {
     const until = requested ?? access.defaultTime(name);
     const isCached = caches?.marksWrite(name, until !== NEVER) === true;
     if (isCached) caches.noteWrite(cell);
-    write.restart();
-    encodeHeader(write, { time: replica.clock.next(), until, isCached, added: 0, isCopy: false });
-    encodeString(value, isText);
+    STAGING.restart();
+    encodeHeader(STAGING, { time: replica.clock.next(), until, isCached, added: 0, isCopy: false });
+    STAGING.byte(isText ? ANY_STRING : ANY_BYTES);
+    writeSpan(STAGING, value);
     if (until !== NEVER) slots.mayExpire = true;
     const flags = cells.flags(cell);
     if ((flags & (LIVE | CONTESTED)) === LIVE) {
       // Only the index of expiries changes, unless the time has passed.
       slots.compact();
-      overwriteLiveRegister(replica, guard, cell, write.buffer, 0, write.length);
+      overwriteLiveRegister(replica, guard, cell, STAGING.buffer, 0, STAGING.length);
       if (until !== NEVER || (flags & EXPIRES) !== 0) replica.expiryIndex.update(cell, until);
       if (until !== NEVER && cells.hasFlag(cell, EXPIRED)) replica.reindex(cell);
     } else access.mutate(cell, this.#assignWrite);
     // Releases the buffer of a large value.
-    write.restart();
+    STAGING.restart();
     return true;
   }
 
   readonly #assignWrite = (head: number, dot: number): number => {
     const { slots, self } = this.#access.replica;
-    return registers.assignEncoded(slots, head, self, dot, write.buffer, 0, write.length);
+    return registers.assignEncoded(slots, head, self, dot, STAGING.buffer, 0, STAGING.length);
   };
 
   /** NO_CELL if the key has another type. */
@@ -177,9 +176,8 @@ export class ByteKeys {
 
   /** Errors: KEY_TOO_LONG. */
   #encode(key: Span): number {
-    const { bytes, start, end } = key;
-    if (end - start > MAX_KEY_BYTES) checkKey(decodeSpan(key));
-    return this.#access.replica.cells.encodePart(bytes, start, end, NO_PARENT);
+    if (key.end - key.start > MAX_KEY_BYTES) checkKey(decodeSpan(key));
+    return this.#access.replica.cells.encodeSpan(key, NO_PARENT);
   }
 }
 
@@ -188,14 +186,4 @@ function encodedSize(length: number): number {
   let size = length + 2;
   for (let rest = length >>> 7; rest > 0; rest >>>= 7) size++;
   return size;
-}
-
-function encodeString(value: Span, isText: boolean): void {
-  const { bytes, start, end } = value;
-  const length = end - start;
-  write.byte(isText ? ANY_STRING : ANY_BYTES);
-  write.uint(length);
-  const at = write.extend(length);
-  if (length === bytes.length) write.buffer.set(bytes, at);
-  else copySpan(value, write.buffer, at);
 }

@@ -18,7 +18,7 @@
  * Despite their names, `keyLength`, `keyWord` and `keyBytes` read this field of any cell, children included.
  *
  * A child whose number closely follows its parent's number is *adjacent*, and is found through the parent's directory.
- * All other cells are found through one hash index (indexes/key-index.ts). The hash covers the name but not the type,
+ * Keys and other children each have a hash index (in indexes/). The hash covers the name but not the type,
  * so a look-up also encounters cells of other types under the same name.
  *
  * Records lie in arrays of equal size, the *segments*, at the address that the page table gives (paging/page-table.ts).
@@ -34,7 +34,7 @@
  *
  * Invariants: cell 0 is never used; a number is reused only after `drop`, which raises `lookupVersion`, so that handles
  * look up their key again; words are little-endian.
- * Cost: 64 bytes per cell, the tail and 4 bytes for it, about 6 bytes of index and 4–8 of the feed. A write by key
+ * Cost: 64 bytes per cell, the tail and 4 bytes for it, 6–14 bytes of index and 4–8 of the feed. A write by key
  * causes two cache misses, one in the index and one in the record.
  */
 import { assert } from '../base/assert.js';
@@ -61,7 +61,7 @@ import { NO_SLOT } from '../crdt/slots.js';
 import type { CellGroup } from './cell-group.js';
 import type { ChildName } from './child-name.js';
 import { FreeCells } from './free-cells.js';
-import { NameBuffer, PARENT_BYTES } from './name-buffer.js';
+import { lastWordOf, NameBuffer, PARENT_BYTES } from './name-buffer.js';
 import {
   addAdjacent,
   adjacentWithHash,
@@ -76,6 +76,7 @@ import { beginHash, finishHash, FREE_ENTRY, type HashRange, hashWord, KeyIndex }
 import { LONG_NAME, LongNames } from './long-names.js';
 import { PAGE_BITS, PAGE_MASK, PageTable, type RecordMemory } from './paging/page-table.js';
 import { decodeSpan, type Span, spanOf } from '../base/span.js';
+import { ElementIndex } from './indexes/element-index.js';
 
 /** No cell has this number: the result of a search that finds none. */
 export const NO_CELL: number = 0;
@@ -114,9 +115,10 @@ export const TAIL: number = KEY + INLINE_WORDS - 1;
 /** Scratch memory for `nameSpan`. */
 const NAME_WORDS = new Int32Array(64);
 const NAME_BYTES = new Uint8Array(NAME_WORDS.buffer);
+const NAME_VIEW = new DataView(NAME_WORDS.buffer);
 /** The bit offsets of the length and the tag in META. */
 export const LENGTH_SHIFT = 16;
-const TAG_SHIFT = 8;
+export const TAG_SHIFT = 8;
 /** The bits of META that must match for two cells to have the same name. */
 const NAME_BITS = (0xffff << LENGTH_SHIFT) | CHILD;
 const TAG_BITS = 0xff << TAG_SHIFT;
@@ -141,8 +143,7 @@ export class Cells {
   #end = 1;
   /** The free list: numbers of dropped cells, which `#allocate` reuses. */
   readonly #free: FreeCells;
-  /** Number of children that are in the directory of their parent, and not in the hash index. */
-  #adjacentCount = 0;
+  #childCount = 0;
   /** Number of cells that can still be created. */
   room: number;
   /** The arena for the tails. It names each tail by a *reference*: one number that packs its length and its address. */
@@ -159,6 +160,7 @@ export class Cells {
     return true;
   };
   readonly #index: KeyIndex;
+  readonly #elementIndex = new ElementIndex();
   /**
    * JavaScript has no prefetch instruction, so prefetching reads the memory. The result is stored here only to keep the
    * compiler from removing those reads.
@@ -206,17 +208,13 @@ export class Cells {
     return this.#nameBuffer.encodePart(message, start, end, parent);
   }
 
+  encodeSpan(name: Span, parent: number): number {
+    return this.#nameBuffer.encodeSpan(name, parent);
+  }
+
   /** Like `encode`, but faster, because a `ChildName` already holds its UTF-8 words. The name must be valid. */
   encodeChild(name: ChildName, parent: number): number {
     return this.#nameBuffer.encodeWords(name.words, name.length, parent);
-  }
-
-  /**
-   * Loads the parts of the index that look-ups of these hashes will need. The processor then waits for memory once
-   * instead of once per look-up.
-   */
-  prefetch(hashes: Int32Array, count: number): void {
-    this.#index.prefetch(hashes, count);
   }
 
   /** Forgets the encoded name if it takes much memory. */
@@ -255,10 +253,32 @@ export class Cells {
       if (tagOfName === tag) return cell;
       if (tagOfName !== NO_TAG) this.rival = cell;
     }
-    return mayHaveIndexedChildren(segment, recordAt(address)) ? this.#findIndexed(tag, nameBits) : NO_CELL;
+    if (!mayHaveIndexedChildren(segment, recordAt(address))) return NO_CELL;
+    const { hash } = this.#nameBuffer;
+    for (let cell = this.#elementIndex.first(hash); cell !== NO_CELL; cell = this.#elementIndex.next(hash)) {
+      const tagOfName = this.#tagIfNamed(cell, nameBits);
+      if (tagOfName === tag) return cell;
+      if (tagOfName !== NO_TAG) this.rival = cell;
+    }
+    return NO_CELL;
   }
 
-  /** `find` in the hash index. */
+  /** Loads the parts of the indexes that look-ups of these hashes will need. The cache misses overlap. */
+  prefetch(hashes: Int32Array, parents: Int32Array, count: number): void {
+    let sum = 0;
+    for (let i = 0; i < count; i++) {
+      const hash = hashes[i] as number;
+      sum ^= parents[i] === NO_PARENT ? this.#index.touch(hash) : this.#elementIndex.touch(hash);
+    }
+    this.prefetchSink = sum;
+  }
+
+  /** The likely cell of a key with this hash, or NO_CELL. Does not read that cell. */
+  guessKey(hash: number): number {
+    return this.#index.guess(hash);
+  }
+
+  /** `find` for a key. */
   #findIndexed(tag: number, nameBits: number): number {
     const hash = this.#nameBuffer.hash;
     const entries = this.#index.table(hash);
@@ -330,6 +350,20 @@ export class Cells {
     return this.find(tag, this.encode(name.text, parent), parent);
   }
 
+  /** Whether a cell is the live child with this short name, and has no rival or expiry. May wrongly say no. */
+  isPlainChild(cell: number, tag: number, parent: number, { start, end, view }: Span): boolean {
+    const length = PARENT_BYTES + end - start;
+    if (cell >= this.#end || view === undefined || end < 4 || length > INLINE_WORDS * 4) return false;
+    const address = this.records.mappedAddressOf(cell);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const meta = (length << LENGTH_SHIFT) | (tag << TAG_SHIFT) | CHILD | LIVE;
+    let word = recordAt(address) + KEY;
+    if (segment[recordAt(address) + META] !== meta || segment[word++] !== parent) return false;
+    let at = start;
+    for (; at <= end - 4; at += 4) if (segment[word++] !== view.getInt32(at, true)) return false;
+    return at === end || segment[word] === lastWordOf(view, at, end);
+  }
+
   /**
    * Like `find` for a key, but also returns NO_CELL if a cell of another type has the same name. Sets `rival`.
    * @param following the number of records after the cell's record to prefetch. The fields of a map often lie there, so
@@ -387,6 +421,9 @@ export class Cells {
         if (cell < this.#end && this.#tagIfNamed(cell, nameBits) !== NO_TAG) cells.push(cell);
       }
       if (!mayHaveIndexedChildren(segment, recordAt(address))) return cells;
+      for (let cell = this.#elementIndex.first(hash); cell !== NO_CELL; cell = this.#elementIndex.next(hash))
+        if (this.#tagIfNamed(cell, nameBits) !== NO_TAG) cells.push(cell);
+      return cells;
     }
     const fingerprint = KeyIndex.fingerprint(hash);
     const capacity = entries.length;
@@ -470,19 +507,12 @@ export class Cells {
     const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(address);
     assert(segment[base + HOME_WORD + NEXT] === VACANT, 'a cell with children has no state');
-    if (isAdjacent(parent, cell)) {
-      addAdjacent(segment, base, cell - parent, this.#nameBuffer.hash);
-      this.#adjacentCount++;
-    } else {
+    this.#childCount++;
+    if (isAdjacent(parent, cell)) addAdjacent(segment, base, cell - parent, this.#nameBuffer.hash);
+    else {
       noteIndexedChild(segment, base);
-      this.#index.insert(this.#nameBuffer.hash, cell);
+      this.#elementIndex.insert(this.#nameBuffer.hash, cell);
     }
-  }
-
-  /** Whether the cell is in the hash index, and not in the directory of its parent. */
-  isIndexed(cell: number): boolean {
-    const parent = this.parent(cell);
-    return parent === NO_PARENT || !isAdjacent(parent, cell);
   }
 
   /** Whether the children of a cell are exactly the `count` cells after it. Reads only the cell's own record. */
@@ -491,12 +521,9 @@ export class Cells {
     return areOnlyAdjacent(this.#segments[address >>> RECORDS_BITS] as Int32Array, recordAt(address), count);
   }
 
-  /**
-   * Grows the hash index in advance for `more` new cells. Children in a parent's directory need no index entry; the
-   * estimate assumes that their fraction of all cells stays the same.
-   */
+  /** Grows the index of keys in advance for `more` new cells, assuming that the fraction of keys stays the same. */
   reserve(more: number): void {
-    this.#index.reserve((this.#end + more) * (1 - this.#adjacentCount / this.#end));
+    this.#index.reserve((this.#end + more) * (1 - this.#childCount / this.#end));
   }
 
   /**
@@ -507,11 +534,12 @@ export class Cells {
     this.lookupVersion++;
     this.room++;
     const parent = this.parent(cell);
-    if (parent !== NO_PARENT && isAdjacent(parent, cell)) {
+    if (parent !== NO_PARENT) this.#childCount--;
+    if (parent === NO_PARENT) this.#index.remove(this.hashOf(cell), cell);
+    else if (isAdjacent(parent, cell)) {
       const address = this.records.addressOf(parent);
       removeAdjacent(this.#segments[address >>> RECORDS_BITS] as Int32Array, recordAt(address), cell - parent);
-      this.#adjacentCount--;
-    } else this.#index.remove(this.hashOf(cell), cell);
+    } else this.#elementIndex.remove(this.hashOf(cell), cell);
     if (this.keyLength(cell) > INLINE_WORDS * 4) this.#releaseTail(cell);
     this.records.setWord(cell, META, 0);
     this.#free.add(cell);
@@ -559,6 +587,12 @@ export class Cells {
   }
 
   setFeedEntry(cell: number, entry: number): void {
+    const address = this.records.mappedAddressOf(cell);
+    if (address === 0) this.#setIdleFeedEntry(cell, entry);
+    else (this.#segments[address >>> RECORDS_BITS] as Int32Array)[recordAt(address) + FEED_ENTRY] = entry;
+  }
+
+  #setIdleFeedEntry(cell: number, entry: number): void {
     if (this.records.isPacked(cell)) this.records.packed.setFeedEntry(cell, entry);
     else this.records.setWord(cell, FEED_ENTRY, entry);
   }
@@ -582,6 +616,11 @@ export class Cells {
     return this.#end - 1 - this.#free.count - this.#free.releasedCount;
   }
 
+  /** The number of cells without a parent. */
+  get keyCount(): number {
+    return this.count - this.#childCount;
+  }
+
   flags(cell: number): number {
     return this.#meta(cell) & 0xff;
   }
@@ -592,8 +631,10 @@ export class Cells {
   }
 
   setFlag(cell: number, flag: number, on: boolean): void {
-    const meta = this.#meta(cell);
-    this.records.setWord(cell, META, on ? meta | flag : meta & ~flag);
+    const address = this.records.addressOf(cell);
+    const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const at = recordAt(address) + META;
+    segment[at] = ((segment[at] as number) & ~flag) | (on ? flag : 0);
   }
 
   isChild(cell: number): boolean {
@@ -679,7 +720,7 @@ export class Cells {
       const { words } = this.#tails.segmentOf(tail);
       for (let i = inline, at = firstWordOf(tail); i < wordCount; i++) NAME_WORDS[i] = words[at++] as number;
     }
-    return { bytes: NAME_BYTES, start: (meta & CHILD) === 0 ? 0 : PARENT_BYTES, end: length, words: NAME_WORDS };
+    return { bytes: NAME_BYTES, start: (meta & CHILD) === 0 ? 0 : PARENT_BYTES, end: length, view: NAME_VIEW };
   }
 
   /** The name as a string, without the parent number. */
@@ -687,16 +728,26 @@ export class Cells {
     return decodeSpan(this.nameSpan(cell));
   }
 
-  /** The number of equal words at the start of two encoded names. Counts at most `limit`, and only within the records. */
-  equalWords(a: number, b: number, limit: number): number {
+  /** Orders two names by their first different byte, if that is ASCII and within both records. Otherwise returns 0. */
+  compareInRecords(a: number, b: number): number {
     const addressA = this.records.addressOf(a);
     const addressB = this.records.addressOf(b);
     const wordsA = this.#segments[addressA >>> RECORDS_BITS] as Int32Array;
     const wordsB = this.#segments[addressB >>> RECORDS_BITS] as Int32Array;
-    const end = Math.min(limit, INLINE_WORDS - 1);
-    let i = 0;
-    while (i < end && wordsA[recordAt(addressA) + KEY + i] === wordsB[recordAt(addressB) + KEY + i]) i++;
-    return i;
+    const atA = recordAt(addressA);
+    const atB = recordAt(addressB);
+    const end = Math.min(
+      inlineWords(wordsOf((wordsA[atA + META] as number) >>> LENGTH_SHIFT)),
+      inlineWords(wordsOf((wordsB[atB + META] as number) >>> LENGTH_SHIFT)),
+    );
+    for (let i = KEY; i < KEY + end; i++) {
+      const wordA = wordsA[atA + i] as number;
+      const wordB = wordsB[atB + i] as number;
+      if (wordA === wordB) continue;
+      const shift = lowestBit(wordA ^ wordB) & ~7;
+      return (((wordA | wordB) >>> shift) & 0x80) === 0 ? ((wordA >>> shift) & 0xff) - ((wordB >>> shift) & 0xff) : 0;
+    }
+    return 0;
   }
 
   /** Loads the records of these cells into the CPU cache in one tight loop, so that the cache misses overlap. */
@@ -716,7 +767,7 @@ export class Cells {
 
   /** Memory outside the heap in bytes: records, keys and index. */
   get bytes(): number {
-    return this.recordBytes + this.#tails.bytes + this.#longNames.bytes + this.#index.bytes;
+    return this.recordBytes + this.#tails.bytes + this.#longNames.bytes + this.#index.bytes + this.#elementIndex.bytes;
   }
 
   /** Memory of the records in bytes, which V8 does not count as external memory if it is shared. */
@@ -769,18 +820,19 @@ export class Cells {
   /** Prefetches the records of `cells[from]` to `cells[to - 1]`, for the hash index. */
   #prefetchListed(cells: Int32Array, from: number, to: number): void {
     let sum = 0;
-    let hasPacked = false;
-    for (let i = from; i < to; i++) {
-      if (this.records.isPacked(cells[i] as number)) hasPacked = true;
-      else sum ^= this.#meta(cells[i] as number);
-    }
-    if (hasPacked) sum ^= this.records.packed.prefetchHashes(cells, from, to);
+    for (let i = from; i < to; i++) sum ^= this.#meta(cells[i] as number);
     this.prefetchSink = sum;
   }
 
-  /** About `count` cells of the hash index, from this hash on. The index has all keys, and some children. */
+  /** About `count` keys, from this hash on. */
   hashRange(from: number, count: number): HashRange {
     return this.#index.range(from, count);
+  }
+
+  /** The hash of a name, which is left in the name buffer. */
+  hashOfName(name: Span, parent: number): number {
+    this.encodeSpan(name, parent);
+    return this.#nameBuffer.hash;
   }
 
   /** The hash of a key's name, as `hashOf` returns it for the key's cells. */

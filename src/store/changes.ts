@@ -19,8 +19,8 @@
  * the number of segments logarithmic. A merged segment takes the latest of the positions, so a reader that had stopped
  * between them scans some cells twice, which is harmless.
  *
- * Cost: 4–8 bytes per cell in the feed and 4 in the cell's record. A change writes to the end of an array and to the
- * old entry.
+ * Cost: 4–8 bytes per cell in the feed (up to 32 in short segments) and 4 in the cell's record. A change writes to the
+ * end of an array and to the old entry.
  */
 import { assert } from '../base/assert.js';
 import { longWork } from '../base/long-work.js';
@@ -169,6 +169,22 @@ export class Changes {
     }
   }
 
+  /** Like `scan`, but fills `batch` with cells, and passes their number. */
+  scanInBatches(position: number, batch: Int32Array, visit: (count: number) => void): void {
+    let count = 0;
+    for (const segment of this.#segments) {
+      if (segment.position <= position || segment.live === 0) continue;
+      const { entries, used } = segment;
+      for (let i = 0; i < used; i++) {
+        if (entries[i] !== 0) batch[count++] = entries[i] as number;
+        if (count < batch.length) continue;
+        visit(count);
+        count = 0;
+      }
+    }
+    if (count > 0) visit(count);
+  }
+
   /** Upper limit of the number of cells that `scan` would visit. Cost: one step per segment. */
   countAfter(position: number): number {
     return this.#segments.reduce((sum, segment) => sum + (segment.position > position ? segment.live : 0), 0);
@@ -286,14 +302,16 @@ export class Changes {
     return count >= MERGED_AT_ONCE ? count : 0;
   }
 
-  /** Merges one pair of neighbouring old segments in which at least half of the entries have become empty. */
+  /** Merges one pair of neighbouring old segments in which most entries have become empty. */
   #mergeSparsePair(): void {
     // Skip the open segment and the newest sealed one.
     for (let i = this.#segments.length - 3; i > 0; i--) {
       const newer = this.#segments[i] as Segment;
       const older = this.#segments[i - 1] as Segment;
       const live = older.live + newer.live;
-      const isSparse = live * 2 <= older.used + newer.used;
+      const used = older.used + newer.used;
+      // Short segments waste little memory, and often become empty by themselves.
+      const isSparse = live * (used < SEGMENT_ENTRIES / 2 ? 8 : 2) <= used;
       if (isSparse && live <= SEGMENT_ENTRIES) return this.#merge(i - 1, /* count */ 2);
     }
   }

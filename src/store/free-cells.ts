@@ -95,7 +95,7 @@ export class FreeCells {
   }
 
   #link(cell: number, next: number): void {
-    this.#records.setWord(cell, HEAD, -next);
+    this.#records.setWord(cell, HEAD, 0 - next);
     if (next !== NONE) this.#records.setWord(next, PREVIOUS, cell);
   }
 

@@ -11,6 +11,7 @@
 import { charCodeAt as importedCharCodeAt, utf8, isWellFormed } from '../base/text.js';
 import { MAX_ELEMENT_BYTES } from '../base/limits.js';
 import { beginHash, finishHash, hashWord } from './indexes/key-index.js';
+import type { Span } from '../base/span.js';
 
 /** A local alias, because V8 does not inline the call through an import. That would double the time of a look-up. */
 const charCodeAt = importedCharCodeAt;
@@ -129,6 +130,21 @@ export class NameBuffer {
     return length;
   }
 
+  /** Like `encodePart`, but reads whole words where it can. */
+  encodeSpan({ bytes, start, end, view }: Span, parent: number): number {
+    const length = end - start + (parent === 0 ? 0 : PARENT_BYTES);
+    if (view === undefined || end < 4 || length > FIRST_BYTES) return this.encodePart(bytes, start, end, parent);
+    const words = this.words;
+    let hash = beginHash(length, parent);
+    let wordIndex = 0;
+    if (parent !== 0) hash = hashWord(hash, (words[wordIndex++] = parent));
+    let at = start;
+    for (; at <= end - 4; at += 4) hash = hashWord(hash, (words[wordIndex++] = view.getInt32(at, true)));
+    if (at < end) hash = hashWord(hash, (words[wordIndex] = lastWordOf(view, at, end)));
+    this.hash = finishHash(hash);
+    return length;
+  }
+
   /** Releases the memory that a long name has needed. */
   trim(): void {
     if (this.bytes.length > KEPT_BYTES) this.#allocate(FIRST_BYTES);
@@ -151,6 +167,11 @@ export function hashPart(message: Uint8Array, start: number, end: number, parent
   if (parent !== 0) hash = hashWord(hash, parent);
   for (let i = start; i < end; i += 4) hash = hashWord(hash, wordAt(message, i, end));
   return finishHash(hash);
+}
+
+/** One to three bytes from `at` to `end`, padded with zeros. `end` must be at least 4. */
+export function lastWordOf(view: DataView, at: number, end: number): number {
+  return view.getInt32(end - 4, true) >>> (8 * (at + 4 - end));
 }
 
 /** The four bytes from `i` on, first byte lowest. Bytes from `end` on count as zero. */

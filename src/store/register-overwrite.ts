@@ -1,5 +1,5 @@
 /**
- * Writes an encoded value to a register, for the fast paths of Redis commands (byte-keys.ts) and of
+ * Writes an encoded value to a register, for the fast paths of Redis commands (byte-keys.ts, elements/) and of
  * documents (register-fields.ts). Usually the register has a value already. It then stays live, so the write need not
  * update any index, as `Access.mutate` would.
  */
@@ -25,7 +25,9 @@ export function overwriteLiveRegister(
   const dot = (vv.dots[self] as number) + 1;
   // If the write needs a new slot, let it use the slot within the cell's own record.
   slots.home = homeOf(cell);
-  cells.setHead(cell, assignEncoded(slots, cells.head(cell), self, dot, bytes, start, end));
+  const head = cells.head(cell);
+  const newHead = assignEncoded(slots, head, self, dot, bytes, start, end);
+  if (newHead !== head) cells.setHead(cell, newHead);
   vv.dots[self] = dot;
   changes.touch(cell);
 }

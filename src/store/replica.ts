@@ -77,6 +77,7 @@ import type { SpendingRecord } from './escrow/spending-record.js';
 import { OrderTrees } from './indexes/order-trees.js';
 import { Pager } from './paging/pager.js';
 import { RecordColumn } from './paging/record-column.js';
+import { Prefetcher } from './prefetcher.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -113,6 +114,7 @@ export class Replica {
   readonly slots: Slots;
   /** Packs idle elements and fields. */
   readonly pager: Pager;
+  readonly prefetcher: Prefetcher;
   /** Covers exactly the operations that are visible here. */
   readonly vv: VersionVector = new VersionVector();
   /** Covers the dots of all ghosts (tombstones) that were dropped, here or at a node that sent a full frame. */
@@ -268,6 +270,7 @@ export class Replica {
       scoreOf: (cell) =>
         this.cells.hasFlag(cell, LIVE) ? this.type(cell).score?.(this.slots, this.cells.head(cell)) : undefined,
     });
+    this.prefetcher = new Prefetcher(this.cells, this.slots);
     this.pager = new Pager(this.cells, this.slots);
     this.pager.onIdleKey = (cell) => this.orderTrees.noteIdle(cell);
     this.keyOrder = new KeyOrder(this.cells, this.orderTrees);
@@ -277,6 +280,7 @@ export class Replica {
     this.expiryIndex = new ExpiryIndex(this, this.moment.now);
     this.beforeImages = new BeforeImages(this);
     this.onDrop.add((dropped) => {
+      if (this.presenceSeenAt.size + this.sessionSums.size === 0) return;
       for (const cell of dropped) {
         this.presenceSeenAt.delete(cell);
         this.sessionSums.delete(cell);
@@ -430,7 +434,7 @@ export class Replica {
       this.orderTrees.update(this.cells.parent(cell), cell, isLive ? type.score(this.slots, head) : undefined);
     // The entries of session sums are register fields of a reserved map.
     if (isChild && this.sessionSums.size > 0 && type.tag === register.tag) this.#updateSessionSum(cell, head, isLive);
-    const createdKey = isLive === wasLive ? NO_CELL : this.#setLive(cell, flags, isLive);
+    const createdKey = isLive === wasLive ? NO_CELL : this.#setLive(cell, type, flags, isLive);
     if ((flags & INTERNAL) !== 0) {
       // The scale of a counter is stored under a reserved key, so this change may begin or end a conflict.
       this.scaleConflicts.note(this.cells, this.slots, cell);
@@ -465,10 +469,10 @@ export class Replica {
    * Records that a cell has appeared or disappeared. Returns the user's key that became visible as a result, or
    * NO_CELL.
    */
-  #setLive(cell: number, flags: number, isLive: boolean): number {
+  #setLive(cell: number, type: Crdt, flags: number, isLive: boolean): number {
     this.cells.setFlag(cell, LIVE, isLive);
     let createdKey = NO_CELL;
-    if ((flags & CHILD) !== 0) createdKey = this.#setChildLive(cell, isLive);
+    if ((flags & CHILD) !== 0) createdKey = this.#setChildLive(cell, type, isLive);
     else if ((flags & INTERNAL) !== 0) this.reservedKeyOrder.noteChange(cell);
     else {
       this.#setKeyLive(cell, isLive);
@@ -481,11 +485,11 @@ export class Replica {
   /**
    * `#setLive` for a child. Also reindexes the parent, which appears with its first child and disappears with its last.
    */
-  #setChildLive(cell: number, isLive: boolean): number {
+  #setChildLive(cell: number, type: Crdt, isLive: boolean): number {
     const parent = this.cells.parent(cell);
     this.containers.setLive(parent, cell, isLive);
     // Starts to track a presence key when its first member appears (handles/presence.ts).
-    if (this.type(cell).dependsOnLiveness === true && !this.presenceSeenAt.has(parent))
+    if (type.dependsOnLiveness === true && !this.presenceSeenAt.has(parent))
       this.presenceSeenAt.set(parent, this.actors.visibilityVersion);
     const staysLive =
       (this.cells.flags(parent) & (LIVE | INTERNAL | EXPIRED)) === LIVE && (isLive || this.containers.live(parent) > 0);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { decodeSpan, spanOf } from '../../src/base/span.js';
+import { decodeSpan, spanOf, viewOf } from '../../src/base/span.js';
 import { idBytesOf, LAST_ID, newSortKey, sortKeyOf } from '../../src/crdt/stream-id.js';
 
 it.each([
@@ -12,7 +12,16 @@ it.each([
   ['1700000000000-18446744073709551615', '1700000000001-0'],
   [LAST_ID, undefined],
 ])('the new identifier after %s is %s', (last, expected) => {
-  const key = newSortKey(spanOf(sortKeyOf(last)), 1_700_000_000_000, 70);
-  expect(key && decodeSpan(key)).toBe(expected && sortKeyOf(expected));
-  expect(key && decodeSpan(idBytesOf(key))).toBe(expected);
+  const span = spanOf(sortKeyOf(last));
+  for (const view of [undefined, viewOf(span.bytes)]) {
+    const key = newSortKey({ ...span, view }, 1_700_000_000_000, 70);
+    expect(key && decodeSpan(key)).toBe(expected && sortKeyOf(expected));
+    expect(key && decodeSpan(idBytesOf(key))).toBe(expected);
+  }
+});
+
+it('writes every group of four digits', () => {
+  const marks = Array.from({ length: 10_000 }, (_, n) => n * 10_001);
+  const written = marks.map((mark) => decodeSpan(newSortKey(spanOf(sortKeyOf('0-0')), 1, mark)!));
+  expect(written).toEqual(marks.map((mark) => sortKeyOf(`1-${mark}`)));
 });

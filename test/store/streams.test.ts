@@ -162,3 +162,17 @@ it.each(['read', 'move'])('a move of a group wins over an earlier %s elsewhere, 
   replicate(b, a);
   for (const group of [here, there]) expect(group.read('cy', 4)).toEqual([{ id: '4-0', value: 4 }]);
 });
+
+it('the largest removed identifier follows merges and rollbacks', () => {
+  const [a, b] = [store('a'), store('b')];
+  const addAndTrim = (db: Engine, id: string): void => {
+    db.stream('s').add('x', { id });
+    db.stream('s').trim(0);
+  };
+  addAndTrim(a, '1-0');
+  addAndTrim(b, '5-0');
+  replicate(b, a);
+  expect(code(() => addAndTrim(a, '4-0'))).toBe('BAD_ARGUMENT');
+  expect(code(() => a.transaction(() => ['9-0', '8-0'].forEach((id) => addAndTrim(a, id))))).toBe('BAD_ARGUMENT');
+  expect([a.stream('s').add('x', { id: '6-0' }), a.stream('s').size()]).toEqual(['6-0', 1]);
+});

@@ -64,8 +64,8 @@ export class TurnShare {
   }
 
   /** Adds the work since `beginWork` to the used time. */
-  endWork(): void {
-    const ms = performance.now() - this.#workBegan;
+  endWork(now: number = performance.now()): void {
+    const ms = now - this.#workBegan;
     this.#usedMs += ms;
     this.#turns.countTime(ms);
   }

@@ -2,12 +2,11 @@
  * Changes the container of an `Elements`. A write creates the key if necessary, and leaves the cursor at its element.
  * Errors: KEY_TOO_LONG, VALUE_TOO_LARGE, OUT_OF_MEMORY, TOO_MANY_KEYS, UNSUPPORTED_VERSION; then nothing has changed.
  */
-import { ANY_BYTES, ANY_STRING, Writer } from '../../base/bytes.js';
+import { Writer } from '../../base/bytes.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
 import { SMALL_VALUE_BYTES } from '../../base/limits.js';
-import { type Span, writeSpan } from '../../base/span.js';
-import { isUtf8 } from '../../base/text.js';
+import type { Span } from '../../base/span.js';
 import { type Storable, toStorable } from '../../base/value.js';
 import { counter } from '../../crdt/counter.js';
 import { positionAtEnd } from '../../crdt/list-position.js';
@@ -22,17 +21,21 @@ import { admitValue } from '../large-items.js';
 import { checkName, type Elements, liveCellsOfField } from './elements.js';
 import type { Access } from '../access.js';
 import { LARGE_ITEMS } from '../../base/protocol-version.js';
-import { NOT_STAGED, stageText } from './short-texts.js';
-import { STAGED_BYTES } from '../../crdt/byte-arena.js';
+import { stageText, stageValue, writeText } from './staged-writes.js';
+import { STAGING } from '../../crdt/byte-arena.js';
+import { overwriteLiveRegister } from '../register-overwrite.js';
 
-/** A value, bytes that are stored as a string if they are valid UTF-8, or a small, valid record of the store's own. */
-type Content = Span | Storable | Tuple;
+/**
+ * A value; bytes that are stored as a string if they are valid UTF-8; or a small, valid value, as a record of the
+ * store's own or encoded in a writer.
+ */
+type Content = Span | Storable | Tuple | Writer;
 type Tuple = (string | number | null)[];
 
 const [MAP, REGISTER, COUNTER] = [map.tag, registers.register.tag, counter.tag];
 /** With its kind and length, such a text is still a small value. */
 const SMALL_TEXT_BYTES = SMALL_VALUE_BYTES - 8;
-const draft = new Writer();
+const tupleWriter = new Writer();
 
 /** Returns 'shared', and changes nothing, if the field has an expiry or a cell of another type. */
 export function setPlainField(
@@ -41,11 +44,28 @@ export function setPlainField(
   content: Content,
   time: number,
 ): 'created' | 'replaced' | 'shared' {
+  if (isSpan(content) && overwriteNextField(fields, name, content, time)) return 'replaced';
   const admitted = admit(fields, content);
   if (!prepareElement(fields, REGISTER, name)) return 'shared';
   const existed = fields.replica.cells.hasFlag(fields.cell, LIVE);
   assign(fields, admitted, time);
   return existed ? 'replaced' : 'created';
+}
+
+/** The usual write of a whole hash: its fields exist in this order, and need no change of any index. */
+function overwriteNextField(fields: Elements, name: Span, text: Span, time: number): boolean {
+  const { access, container, replica } = fields;
+  const { cells } = replica;
+  const isCommandAdmitted = access.guard.admitsAtOnce(Number.POSITIVE_INFINITY);
+  if (!isCommandAdmitted || text.end - text.start > SMALL_TEXT_BYTES) return false;
+  const cell = (fields.cell || container) + 1;
+  if (fields.lookupVersion !== cells.lookupVersion || !cells.isPlainChild(cell, REGISTER, container, name))
+    return false;
+  replica.slots.compact();
+  stageText(time, text);
+  overwriteLiveRegister(replica, access.guard, cell, STAGING.buffer, 0, STAGING.length);
+  fields.cell = cell;
+  return true;
 }
 
 /** Returns the sum; undefined, without a change, unless it is a safe integer and the field has a single cell. */
@@ -174,22 +194,22 @@ export function removeRange(elements: Elements, from: number, to: number): numbe
   return count;
 }
 
-/** Encodes bytes as a value: a string if they are valid UTF-8. */
-export function writeText(w: Writer, text: Span): void {
-  w.byte(isUtf8(text.bytes, text.start, text.end) ? ANY_STRING : ANY_BYTES);
-  writeSpan(w, text);
-}
-
 function isSpan(content: Content): content is Span {
   return typeof content === 'object' && content !== null && 'start' in content;
 }
 
-function admit({ access }: Elements, content: Content): Content {
-  if (Array.isArray(content)) return content;
-  if (isSpan(content) && content.end - content.start <= SMALL_TEXT_BYTES) return content;
+function admit({ access }: Elements, content: Content): Exclude<Content, Tuple> {
+  if (Array.isArray(content)) return encodeTuple(content);
+  if (content instanceof Writer || (isSpan(content) && content.end - content.start <= SMALL_TEXT_BYTES)) return content;
   const value = isSpan(content) ? encodeLongText(content) : content;
   admitValue(access, value);
   return value;
+}
+
+function encodeTuple(tuple: Tuple): Writer {
+  tupleWriter.restart();
+  tupleWriter.any(tuple);
+  return tupleWriter;
 }
 
 function encodeLongText(text: Span): Storable {
@@ -211,10 +231,7 @@ function prepareElement(elements: Elements, tag: number, name: Span | string): b
     elements.lookupVersion = cells.lookupVersion;
   }
   const { container } = elements;
-  const length =
-    typeof name === 'string'
-      ? cells.encode(name, container)
-      : cells.encodePart(name.bytes, name.start, name.end, container);
+  const length = typeof name === 'string' ? cells.encode(name, container) : cells.encodeSpan(name, container);
   // Fields are usually written in the order of their creation, which is that of their cells.
   const found =
     elements.tag === MAP
@@ -225,18 +242,14 @@ function prepareElement(elements: Elements, tag: number, name: Span | string): b
   return true;
 }
 
-function assign({ access, cell, replica }: Elements, content: Content, time: number): void {
+function assign({ access, cell, replica }: Elements, content: Exclude<Content, Tuple>, time: number): void {
   const { cells, self, slots } = replica;
   const dot = access.beginChange(cell);
   let head = cells.head(cell);
-  const staged = isSpan(content) ? stageText(time, content) : NOT_STAGED;
-  if (staged !== NOT_STAGED) head = registers.assignEncoded(slots, head, self, dot, STAGED_BYTES, 0, staged);
-  else if (isSpan(content) || Array.isArray(content)) {
-    draft.restart();
-    draft.uint(time);
-    if (isSpan(content)) writeText(draft, content);
-    else draft.any(content);
-    head = registers.assignEncoded(slots, head, self, dot, draft.buffer, 0, draft.length);
+  if (isSpan(content) || content instanceof Writer) {
+    if (isSpan(content)) stageText(time, content);
+    else stageValue(time, content);
+    head = registers.assignEncoded(slots, head, self, dot, STAGING.buffer, 0, STAGING.length);
   } else head = registers.assign(slots, head, self, dot, time, content);
   if (cells.hasFlag(cell, LIVE)) access.endOverwrite(cell, head, dot);
   else access.endChange(cell, head, dot);

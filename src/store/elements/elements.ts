@@ -99,7 +99,7 @@ export class Elements {
     cells.records.packIfDue();
     this.ordered = undefined;
     if (container === NO_CELL) return false;
-    const length = cells.encodePart(name.bytes, name.start, name.end, container);
+    const length = cells.encodeSpan(name, container);
     const found = cells.find(tag === MAP ? REGISTER : tag, length, container);
     const cell = found === NO_CELL ? cells.rival : found;
     const isShared = cells.hasFlag(cell, CONTESTED) || cells.tag(cell) === expiry.tag;
@@ -125,6 +125,8 @@ export class Elements {
   /** Selects all elements for `next`, and returns their number. A small map has the order of their creation. */
   selectAll(): number {
     const { replica } = this;
+    const { records } = replica.cells;
+    replica.cells.prefetchSink = records.touchColumns(records.addressOf(this.container));
     this.prefetch(this.size);
     // `candidates` returns a copy, which is filtered in place.
     const listed = replica.containers.candidates(this.container) as number[] | Int32Array;

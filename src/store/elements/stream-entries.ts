@@ -8,10 +8,11 @@ import * as registers from '../../crdt/register.js';
 import { FIRST_ID, idOfSortKey, laterOf, newSortKey, sortKeyOf } from '../../crdt/stream-id.js';
 import { putItem, removeRange } from './element-writes.js';
 import type { Elements } from './elements.js';
-import { type Cells, LIVE } from '../cells.js';
+import { METADATA_BYTE } from '../../crdt/stream.js';
+import type { Writer } from '../../base/bytes.js';
 
 /** Begins the names of all cells that are not entries. On its own, it is the name of the trace. */
-export const METADATA_PREFIX = '~';
+export const METADATA_PREFIX: string = String.fromCharCode(METADATA_BYTE);
 const METADATA: Span = spanOf(METADATA_PREFIX);
 
 /** A summary of the entries that were removed from a stream. */
@@ -27,23 +28,16 @@ export interface Trace {
 type StoredTrace = readonly [last: string, deleted: string, removed: number];
 
 const NOTHING_REMOVED: Trace = { last: FIRST_ID, deleted: FIRST_ID, removed: 0 };
-/** The last conversion of a trace's identifier, which many additions repeat. */
-let traced = { id: FIRST_ID, sortKey: spanOf(sortKeyOf(FIRST_ID)) };
+const NO_TRACE = withSortKey(NOTHING_REMOVED);
 
-export function entryCountOf({ container, order, replica: { cells } }: Elements): number {
-  if (order === undefined) return 0;
-  // The landmark is the first cell after the entries, which rarely changes.
-  const { landmark } = order;
-  const isMarked = cells.hasFlag(landmark, LIVE) && cells.parent(landmark) === container && !isEntry(cells, landmark);
-  const guess = isMarked ? (order.rank(landmark) as number) : order.size;
-  if (guess === 0 || isEntry(cells, order.cursorAt(guess - 1).cell)) return guess;
-  const count = order.countNamesBefore(METADATA.bytes, /* orEqual */ false);
-  order.landmark = order.cursorAt(count).cell;
-  return count;
+interface DecodedTrace {
+  readonly trace: Trace;
+  /** The name of an entry with the identifier `last`. */
+  readonly sortKey: Span;
 }
 
-function isEntry(cells: Cells, cell: number): boolean {
-  return (cells.keyWord(cell, 1) & 0xff) < (METADATA.bytes[0] as number);
+export function entryCountOf({ order }: Elements): number {
+  return order === undefined ? 0 : order.size - (order.stream?.metadata ?? 0);
 }
 
 /** Number of entries before a valid identifier. With `orEqual`, that entry counts too. */
@@ -51,8 +45,22 @@ export function rankOfId({ order }: Elements, id: string, orEqual: boolean): num
   return order?.countNamesBefore(spanOf(sortKeyOf(id)).bytes, orEqual) ?? 0;
 }
 
-/** Merges the versions that regions have written concurrently. */
 export function traceOf(stream: Elements): Trace {
+  return decodedTraceOf(stream).trace;
+}
+
+function decodedTraceOf(stream: Elements): DecodedTrace {
+  const summary = stream.order?.stream;
+  if (summary === undefined || summary.metadata === 0) return NO_TRACE;
+  return (summary.trace ??= withSortKey(readTrace(stream))) as DecodedTrace;
+}
+
+function withSortKey(trace: Trace): DecodedTrace {
+  return { trace, sortKey: spanOf(sortKeyOf(trace.last)) };
+}
+
+/** Merges the versions that regions have written concurrently. */
+function readTrace(stream: Elements): Trace {
   if (!stream.find(METADATA)) return NOTHING_REMOVED;
   const { cells, slots } = stream.replica;
   let merged: Trace | undefined;
@@ -74,6 +82,8 @@ function mergeTraces(a: Trace, b: Trace): Trace {
 /** Bypasses the memory check, because removing entries must work on a full node. */
 export function writeTrace(stream: Elements, { last, deleted, removed }: Trace): void {
   stream.access.guard.withoutMemoryCheck(() => putItem(stream, METADATA, [last, deleted, removed]));
+  const summary = stream.order?.stream;
+  if (summary !== undefined) summary.trace = withSortKey({ last, deleted, removed });
 }
 
 /** The largest identifier that the stream has had; `0-0` if it is new. */
@@ -82,12 +92,11 @@ export function largestIdOf(stream: Elements): string {
 }
 
 function largestSortKey(stream: Elements): Span {
-  const { last } = traceOf(stream);
-  if (last !== traced.id) traced = { id: last, sortKey: spanOf(sortKeyOf(last)) };
+  const { sortKey } = decodedTraceOf(stream);
   const count = entryCountOf(stream);
-  if (stream.selectRange(count - 1, count) === 0) return traced.sortKey;
+  if (stream.selectRange(count - 1, count) === 0) return sortKey;
   const { name } = stream.next();
-  return compareSpans(name, traced.sortKey) > 0 ? name : traced.sortKey;
+  return compareSpans(name, sortKey) > 0 ? name : sortKey;
 }
 
 /**
@@ -95,7 +104,7 @@ function largestSortKey(stream: Elements): Span {
  * Errors: those of element-writes.ts, KEY_IN_IMPORT.
  * @param id by default a new one that no other region chooses
  */
-export function addEntry(stream: Elements, value: Storable, id: string | undefined): boolean {
+export function addEntry(stream: Elements, value: Storable | Writer, id: string | undefined): boolean {
   const { clock, keysInImport } = stream.replica;
   // Readers rely on each node writing its entries in ascending order, and an import still has older ones to write.
   if (keysInImport.size > 0) {

@@ -1,7 +1,7 @@
 /**
- * Finds the first children of a container without the hash index (key-index.ts). The fields of a document are usually
+ * Finds the first children of a container without element-index.ts. The fields of a document are usually
  * created right after the document, so their cells have the next numbers. A child whose number is 1 to 15 above that of
- * its parent is *adjacent*. It gets no entry in the hash index, which would cost 6 bytes, and a cache miss for each
+ * its parent is *adjacent*. It gets no entry in the hash index, which would cost 14 bytes, and a cache miss for each
  * look-up.
  *
  * Instead, the parent's *record* (its 64 bytes in the cell table) has one byte for each distance: a *fingerprint* of

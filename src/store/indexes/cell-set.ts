@@ -22,6 +22,8 @@ const BITMAP_RANGE = MAX_LIST * WORD_BITS;
 const MIN_LEAF_SIZE = MAX_LIST / 8;
 /** Minimum capacity of a list that has grown. */
 const MIN_CAPACITY = 16;
+/** Above all cells. Infinity would make V8 keep the bounds of leaves as boxed numbers. */
+const NO_END = 0x3fffffff;
 
 interface Leaf {
   /** The start of the leaf's range. This number itself need not be in the set. */
@@ -149,7 +151,7 @@ export class CellSet {
 }
 
 function newListLeaf(first: number, words: Int32Array): Leaf {
-  return { first, end: Number.POSITIVE_INFINITY, words, isBitmap: false, size: words.length };
+  return { first, end: NO_END, words, isBitmap: false, size: words.length };
 }
 
 function insertIntoList(leaf: Leaf, cell: number): void {

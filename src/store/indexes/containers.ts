@@ -17,6 +17,7 @@
  */
 import { CellSet } from './cell-set.js';
 import { CellTable, type CellValues } from './cell-table.js';
+import { CellMap } from './cell-map.js';
 
 /** Containers up to this size use a circular list. */
 const MAX_SMALL_SIZE = 64;
@@ -48,7 +49,7 @@ export class Containers {
   readonly #last: CellValues;
   /** Element of a small container → the next one. The first one follows the last. */
   readonly #next: CellValues;
-  readonly #large = new Map<number, LargeContainer>();
+  readonly #large = new CellMap<LargeContainer>();
   readonly #isLive: (element: number) => boolean;
 
   /** @param isLive must agree with the calls of `setLive` */
@@ -249,7 +250,7 @@ export class Containers {
 }
 
 function sizeIn(counts: number): number {
-  return Math.trunc(counts / ONE_LISTED);
+  return (counts / ONE_LISTED) | 0;
 }
 
 function liveIn(counts: number): number {

@@ -110,8 +110,6 @@ const KEYS_PER_PREFETCH = 32;
 const splitEntries = new Int32Array(2 * SPLIT_SIZE);
 
 export class KeyIndex {
-  /** `prefetch` stores a meaningless result here, so that the compiler cannot optimize its reads away. */
-  prefetched = 0;
   /** The directory: the table of each place. */
   #directory: Int32Array[] = [];
   /** The number of bits of a hash below those of its place. */
@@ -152,18 +150,20 @@ export class KeyIndex {
     return this.#directory[hash >>> this.#shift] as Int32Array;
   }
 
-  /**
-   * Warms the CPU cache for a batch of lookups, by reading the first entry of each probe sequence. The loop is so short
-   * that the cache misses overlap.
-   */
-  prefetch(hashes: Int32Array, count: number): void {
-    let all = 0;
-    for (let i = 0; i < count; i++) {
-      const hash = hashes[i] as number;
-      const entries = this.table(hash);
-      all ^= entries[KeyIndex.startOf(hash, entries.length)] as number;
+  /** Loads the start of a probe into the CPU cache. The result is meaningless. */
+  touch(hash: number): number {
+    const entries = this.table(hash);
+    return entries[KeyIndex.startOf(hash, entries.length)] as number;
+  }
+
+  /** The first cell with the fingerprint of a hash, or 0. */
+  guess(hash: number): number {
+    const entries = this.table(hash);
+    const fingerprint = KeyIndex.fingerprint(hash);
+    for (let at = KeyIndex.startOf(hash, entries.length); ; at = KeyIndex.after(at, entries.length)) {
+      const entry = entries[at] as number;
+      if (entry === FREE_ENTRY || KeyIndex.matches(entry, fingerprint)) return KeyIndex.cellOf(entry);
     }
-    this.prefetched = all;
   }
 
   /** Where the probe sequence of a hash begins: the hash, scaled to the size of the table. */

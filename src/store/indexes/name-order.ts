@@ -14,10 +14,14 @@ import { PARENT_BYTES } from '../name-buffer.js';
 
 /** Negative if the name of `a` comes first. */
 export function compareNames(cells: Cells, a: number, b: number): number {
+  return cells.compareInRecords(a, b) || compareWhole(cells, a, b);
+}
+
+function compareWhole(cells: Cells, a: number, b: number): number {
   const lengthA = cells.keyLength(a);
   const lengthB = cells.keyLength(b);
   const commonWords = (Math.min(lengthA, lengthB) + 3) >>> 2;
-  for (let i = cells.equalWords(a, b, commonWords); i < commonWords; i++) {
+  for (let i = 0; i < commonWords; i++) {
     const wordA = cells.keyWord(a, i);
     const wordB = cells.keyWord(b, i);
     if (wordA === wordB) continue;

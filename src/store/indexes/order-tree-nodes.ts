@@ -74,11 +74,11 @@ export class OrderTreeNodes {
   #freeLists = new Map<number, number>();
   /** Cell number → leaf. */
   readonly #leaves: CellValues;
-  readonly #hasScores: boolean;
+  readonly hasScores: boolean;
 
   /** @param hasScores false if every score is 0. Leaves then store none, and take a third of the memory */
   constructor(leaves: CellValues, hasScores: boolean) {
-    this.#hasScores = hasScores;
+    this.hasScores = hasScores;
     this.#leaves = leaves;
   }
 
@@ -194,6 +194,18 @@ export class OrderTreeNodes {
     words[at] = (words[at] as number) + n;
   }
 
+  /** Adds to the counts on the path from a node to the root. */
+  addToAncestors(node: number, n: number): void {
+    let words = this.words(node);
+    let header = itemsAt(node) - HEADER_WORDS;
+    for (let parent = words[header + PARENT] as number; parent !== NO_NODE; parent = words[header + PARENT] as number) {
+      const at = countsAt(parent) + (words[header + INDEX_IN_PARENT] as number);
+      words = this.words(parent);
+      words[at] = (words[at] as number) + n;
+      header = itemsAt(parent) - HEADER_WORDS;
+    }
+  }
+
   /** Number of members in the subtree of a node. */
   total(node: number): number {
     const size = this.size(node);
@@ -213,6 +225,9 @@ export class OrderTreeNodes {
   positionOf(leaf: number, cell: number): number {
     const words = this.words(leaf);
     const start = itemsAt(leaf);
+    // Trimming removes from the last member on.
+    const last = (words[start - HEADER_WORDS + SIZE] as number) - 1;
+    if (words[start + last] === cell) return last;
     let at = start;
     while (words[at] !== cell) at++;
     return at - start;
@@ -230,17 +245,18 @@ export class OrderTreeNodes {
 
   /** Inserts a member into a leaf, or a child into an inner node, at index `at`. The node must have room. */
   insert(node: number, at: number, score: number, item: number): void {
-    const size = this.size(node);
-    const capacity = this.capacity(node);
-    this.#setHeader(node, SIZE, size + 1);
     const words = this.words(node);
     const items = itemsAt(node);
+    const size = (words[items - HEADER_WORDS + SIZE] as number)++;
+    const capacity = words[items - HEADER_WORDS + CAPACITY] as number;
     shift(words, items + at, items + size, 1);
     words[items + at] = item;
-    const numbers = this.numbers(node);
-    const scores = scoresAt(node, capacity);
-    if (this.#hasScores) shift(numbers, scores + at, scores + size, 1);
-    numbers[scores + at] = score;
+    if (this.hasScores) {
+      const numbers = this.numbers(node);
+      const scores = scoresAt(node, capacity);
+      shift(numbers, scores + at, scores + size, 1);
+      numbers[scores + at] = score;
+    }
     if (capacity !== INNER_CAPACITY) return;
     const counts = countsAt(node);
     shift(words, counts + at, counts + size, 1);
@@ -249,14 +265,13 @@ export class OrderTreeNodes {
   }
 
   remove(node: number, at: number): void {
-    const size = this.size(node);
-    const capacity = this.capacity(node);
-    this.#setHeader(node, SIZE, size - 1);
     const words = this.words(node);
     const items = itemsAt(node);
+    const size = (words[items - HEADER_WORDS + SIZE] as number)--;
+    const capacity = words[items - HEADER_WORDS + CAPACITY] as number;
     shift(words, items + at + 1, items + size, -1);
     const scores = scoresAt(node, capacity);
-    if (this.#hasScores) shift(this.numbers(node), scores + at + 1, scores + size, -1);
+    if (this.hasScores) shift(this.numbers(node), scores + at + 1, scores + size, -1);
     if (capacity !== INNER_CAPACITY) return;
     const counts = countsAt(node);
     shift(words, counts + at + 1, counts + size, -1);
@@ -319,7 +334,7 @@ export class OrderTreeNodes {
 
   /** Allocates new memory for a node. Skips the rest of a segment if it is too small, because no node may span two. */
   #allocate(capacity: number): number {
-    const memberBytes = this.#hasScores ? MEMBER_BYTES : Int32Array.BYTES_PER_ELEMENT;
+    const memberBytes = this.hasScores ? MEMBER_BYTES : Int32Array.BYTES_PER_ELEMENT;
     // The header takes one unit.
     const units = 1 + (capacity * (capacity === INNER_CAPACITY ? CHILD_BYTES : memberBytes)) / UNIT_BYTES;
     const leftInSegment = SEGMENT_UNITS - (this.#nextUnit & UNIT_MASK);
@@ -329,7 +344,7 @@ export class OrderTreeNodes {
     while (this.#int32Segments.length <= node >>> UNITS_BITS) {
       const memory = new ArrayBuffer(SEGMENT_UNITS * UNIT_BYTES);
       this.#int32Segments.push(new Int32Array(memory));
-      this.#float64Segments.push(this.#hasScores ? new Float64Array(memory) : ZERO_SCORES);
+      this.#float64Segments.push(this.hasScores ? new Float64Array(memory) : ZERO_SCORES);
     }
     return node;
   }

@@ -55,6 +55,13 @@ export interface Bookmark {
   readonly version: number;
 }
 
+export interface StreamSummary {
+  /** The number of members that are no entries. They come last. */
+  metadata: number;
+  /** The decoded trace (elements/stream-entries.ts), until its cell changes. */
+  trace: unknown;
+}
+
 /** The index of one key. */
 export class OrderTree {
   size = 0;
@@ -63,8 +70,11 @@ export class OrderTree {
    * own cell, which is a member of this tree, and `setScore` deletes the bookmark when that member is removed.
    */
   #bookmarks: Map<unknown, Bookmark> | undefined;
-  /** Free for the owner of the tree: a member that saves it a search. The tree does not keep it valid. */
-  landmark = 0;
+  /** Set for the tree of a stream, and maintained by order-trees.ts. */
+  stream: StreamSummary | undefined;
+  /** The outermost leaves; NO_NODE until they are needed after a change of the tree's shape. */
+  #firstLeaf = NO_NODE;
+  #lastLeaf = NO_NODE;
   /** The place of the last insertion, beside which lists and streams usually continue. Reset when a node is freed. */
   #fingerLeaf = NO_NODE;
   #fingerAt = 0;
@@ -130,7 +140,13 @@ export class OrderTree {
       this.#removeAt(leaf, nodes.positionOf(leaf, cell));
       return;
     }
-    if (leaf === NO_NODE && this.#height > 0 && this.#insertAtFinger(cell, score)) return;
+    if (leaf !== NO_NODE || this.#height === 0 || !this.#insertAtFinger(cell, score))
+      this.#placeBySearch(leaf, cell, score);
+  }
+
+  /** @param leaf the member's present leaf, or NO_NODE */
+  #placeBySearch(leaf: number, cell: number, score: number): void {
+    const nodes = this.#nodes;
     if (this.#root === NO_NODE) this.#root = nodes.newLeaf();
     const target = this.#leafFor(score, cell);
     if (leaf === NO_NODE) this.#insert(target, cell, score);
@@ -247,6 +263,19 @@ export class OrderTree {
   /** The position of an existing rank. At each level, it counts from the nearer end of the node. */
   cursorAt(rank: number, isReversed = false): TreeCursor {
     const nodes = this.#nodes;
+    if (this.#height > 0 && rank < LEAF_CAPACITY) {
+      const first = this.#outermostLeaf(false);
+      if (rank < nodes.size(first)) return new TreeCursor(nodes, first, rank, isReversed);
+    } else if (this.#height > 0 && this.size - rank <= LEAF_CAPACITY) {
+      const last = this.#outermostLeaf(true);
+      const at = nodes.size(last) - (this.size - rank);
+      if (at >= 0) return new TreeCursor(nodes, last, at, isReversed);
+    }
+    return this.#descendTo(rank, isReversed);
+  }
+
+  #descendTo(rank: number, isReversed: boolean): TreeCursor {
+    const nodes = this.#nodes;
     let node = this.#root;
     let total = this.size;
     let rankInNode = rank;
@@ -308,21 +337,23 @@ export class OrderTree {
     const fits =
       other >= 0 && other < size
         ? this.#precedes(leaf, other, cell, score) !== isAfter
-        : this.#isOutermost(leaf, isAfter);
+        : leaf === this.#outermostLeaf(isAfter);
     if (fits) this.#insertAt(leaf, isAfter ? other : finger, cell, score);
     return fits;
   }
 
   #precedes(leaf: number, i: number, cell: number, score: number): boolean {
-    const other = this.#nodes.score(leaf, i);
+    const other = this.#nodes.hasScores ? this.#nodes.score(leaf, i) : score;
     return other < score || (other === score && this.#isTieAtOrBefore(leaf, i, cell));
   }
 
-  #isOutermost(leaf: number, isLast: boolean): boolean {
-    const nodes = this.#nodes;
-    for (let node = leaf; node !== this.#root; node = nodes.parent(node))
-      if (nodes.indexInParent(node) !== (isLast ? nodes.size(nodes.parent(node)) - 1 : 0)) return false;
-    return true;
+  /** For a tree with inner nodes. */
+  #outermostLeaf(isLast: boolean): number {
+    if (this.#firstLeaf === NO_NODE) {
+      this.#firstLeaf = this.#descendTo(0, false).leaf;
+      this.#lastLeaf = this.#descendTo(this.size - 1, false).leaf;
+    }
+    return isLast ? this.#lastLeaf : this.#firstLeaf;
   }
 
   #insertAt(leaf: number, at: number, cell: number, score: number): void {
@@ -331,7 +362,8 @@ export class OrderTree {
     this.#fingerAt = at;
     nodes.insert(leaf, at, score, cell);
     nodes.setLeaf(cell, leaf);
-    if (at === 0 && (nodes.size(leaf) === 1 || nodes.score(leaf, 1) !== score)) this.#updateFirstScore(leaf);
+    if (at === 0 && nodes.hasScores && (nodes.size(leaf) === 1 || nodes.score(leaf, 1) !== score))
+      this.#updateFirstScore(leaf);
     this.#addToCounts(leaf, 1);
   }
 
@@ -339,9 +371,10 @@ export class OrderTree {
     const nodes = this.#nodes;
     nodes.remove(leaf, at);
     const size = nodes.size(leaf);
-    if (at === 0 && size > 0) this.#updateFirstScore(leaf);
+    if (at === 0 && size > 0 && nodes.hasScores) this.#updateFirstScore(leaf);
     this.#addToCounts(leaf, -1);
-    if (size < LEAF_CAPACITY / 4) this.#mergeIfSparse(leaf);
+    // Trying at every size would cost more than the few bytes that an earlier merge saves.
+    if (size < LEAF_CAPACITY / 4 && size % 8 === 0) this.#mergeIfSparse(leaf);
   }
 
   /** The leaf in which (score, cell) belongs: the last leaf that begins at or before it, or else the first leaf. */
@@ -436,10 +469,8 @@ export class OrderTree {
 
   /** Counts an added or removed member in the tree's size, and in all ancestors of its leaf. */
   #addToCounts(leaf: number, change: 1 | -1): void {
-    const nodes = this.#nodes;
     this.size += change;
-    for (let node = leaf; nodes.parent(node) !== NO_NODE; node = nodes.parent(node))
-      nodes.addCount(nodes.parent(node), nodes.indexInParent(node), change);
+    this.#nodes.addToAncestors(leaf, change);
   }
 
   /** Replaces a small root leaf with a leaf of twice the capacity. */
@@ -451,11 +482,12 @@ export class OrderTree {
   }
 
   /**
-   * Splits a full node in half. If the next entry belongs at either end, that side gets only an eighth.
+   * Splits a full node in half. If the next entry belongs at either end, that side gets at most an eighth.
    * @param at the position at which the next entry will be inserted
    */
   #split(node: number, at: number): void {
     const nodes = this.#nodes;
+    this.#firstLeaf = NO_NODE;
     // First ensure that the node has a parent with room for the new sibling.
     if (nodes.parent(node) === NO_NODE) {
       this.#root = nodes.newInner();
@@ -466,11 +498,23 @@ export class OrderTree {
     const size = nodes.size(node);
     // `newLeaf(node)` doubles the capacity of `node` only up to LEAF_CAPACITY, so the sibling has the same capacity.
     const sibling = nodes.isInner(node) ? nodes.newInner() : nodes.newLeaf(node);
+    if (at === 0 && !nodes.hasScores && !nodes.isInner(node)) return this.#splitOffFirst(node, sibling);
     const keptEntries = at >= size - 1 ? size - size / 8 : at <= 1 ? size / 8 : size / 2;
     nodes.moveEntries(node, keptEntries, sibling);
     const parent = nodes.parent(node);
     nodes.addCount(parent, nodes.indexInParent(node), -nodes.total(sibling));
     nodes.insert(parent, nodes.indexInParent(node) + 1, nodes.score(sibling, 0), sibling);
+  }
+
+  /** Moves the first member into an empty leaf before its own, for a list that grows at its start. */
+  #splitOffFirst(leaf: number, sibling: number): void {
+    const nodes = this.#nodes;
+    const cell = nodes.item(leaf, 0);
+    nodes.remove(leaf, 0);
+    nodes.insert(sibling, 0, 0, cell);
+    nodes.setLeaf(cell, sibling);
+    nodes.addCount(nodes.parent(leaf), nodes.indexInParent(leaf), -1);
+    nodes.insert(nodes.parent(leaf), nodes.indexInParent(leaf), 0, sibling);
   }
 
   /** Releases an empty root. An inner root with a single child is replaced by that child. */
@@ -504,7 +548,7 @@ export class OrderTree {
     if (emptied === NO_NODE) return;
     const at = nodes.indexInParent(emptied);
     nodes.remove(parent, at);
-    this.#fingerLeaf = NO_NODE;
+    this.#fingerLeaf = this.#firstLeaf = NO_NODE;
     nodes.free(emptied);
     if (at === 0 && nodes.size(parent) > 0) this.#updateFirstScore(parent);
     this.#mergeIfSparse(parent);

@@ -8,7 +8,8 @@ import type { Containers } from './containers.js';
 import { OrderTree } from './order-tree.js';
 import { LEAF_CAPACITY, NO_NODE, OrderTreeNodes } from './order-tree-nodes.js';
 import { list } from '../../crdt/list.js';
-import { stream } from '../../crdt/stream.js';
+import { METADATA_BYTE, stream } from '../../crdt/stream.js';
+import { CellMap } from './cell-map.js';
 
 /** The data from which the tree of a container can be built. */
 interface Members {
@@ -21,7 +22,7 @@ interface Members {
 
 export class OrderTrees {
   /** The cell of a key → the index of its members. Empty indexes are deleted. */
-  #byParent = new Map<number, OrderTree>();
+  #byParent = new CellMap<OrderTree>();
   readonly #cells: Cells | undefined;
   readonly #nodes: OrderTreeNodes;
   /** For lists and streams, which are ordered by name alone. Both kinds of nodes share the table of leaves. */
@@ -48,7 +49,7 @@ export class OrderTrees {
       if (score === undefined || this.#isSmall(parent)) return;
       order = this.#build(parent);
     }
-    order.setScore(cell, score);
+    this.#place(order, cell, score);
     if (order.size === 0) this.#byParent.delete(parent);
   }
 
@@ -74,7 +75,7 @@ export class OrderTrees {
 
   noteIdle(parent: number): void {
     // Without calls of `releaseIdle`, the list would grow for ever.
-    if (this.#idle.length < this.#byParent.size && this.#byParent.has(parent) && this.#isSmall(parent))
+    if (this.#idle.length < this.#byParent.size && this.#byParent.get(parent) !== undefined && this.#isSmall(parent))
       this.#idle.push(parent);
   }
 
@@ -89,6 +90,15 @@ export class OrderTrees {
   /** Memory outside the heap in bytes. */
   get bytes(): number {
     return this.#nodes.bytes + this.#unscoredNodes.bytes;
+  }
+
+  #place(order: OrderTree, cell: number, score: number | undefined): void {
+    const { size } = order;
+    order.setScore(cell, score);
+    if (order.stream === undefined) return;
+    const firstWord = (this.#cells as Cells).keyWord(cell, 1);
+    if ((firstWord & 0xff) >= METADATA_BYTE) order.stream.metadata += order.size - size;
+    if (firstWord === METADATA_BYTE) order.stream.trace = undefined;
   }
 
   /** Numbers up to 0 are no containers (key-order.ts). */
@@ -114,12 +124,13 @@ export class OrderTrees {
       this.#cells,
       tag === list.tag || tag === stream.tag ? this.#unscoredNodes : this.#nodes,
     );
+    if (tag === stream.tag) order.stream = { metadata: 0, trace: undefined };
     this.#byParent.set(parent, order);
     if (!this.#hasMembers(parent)) return order;
     const members = this.#members as Members;
     for (const cell of members.containers.candidates(parent)) {
       this.#nodes.setLeaf(cell, NO_NODE);
-      order.setScore(cell, members.scoreOf(cell));
+      this.#place(order, cell, members.scoreOf(cell));
     }
     return order;
   }

@@ -42,7 +42,8 @@ export function packCell(cells: Cells, slots: Slots, cell: number, w: DeltaWrite
     !isHomeLent(slots, cell, head);
   w.put(lane + HAS_STATE, hasState ? 1 : 0);
   if (hasState) packState(type, slots, head, w);
-  for (let i = hasState ? KEY : HEAD, end = endOfRecord(meta); i < end; i++) w.put(lane + i, words[at + i] as number);
+  const first = hasState ? KEY : HEAD;
+  w.putRun(lane + first, words, at + first, at + endOfRecord(meta));
   const tailWords = packedTailWords(meta);
   if (tailWords > 0) cells.takeTail(cell, TAIL_WORDS);
   for (let i = 0; i < tailWords; i++) w.put(lane + TAIL_LANES + i, TAIL_WORDS[i] as number);

@@ -3,7 +3,7 @@
  *
  *   FEED_ENTRIES   one word per cell
  *   META_INDEXES   one byte per cell: the position of its META among the METAS
- *   INDEXED        one bit per cell: whether it is in the hash index
+ *   INDEXED        one bit per cell: whether it is in the index of keys
  *   SIZES          the number of METAS, and above its 8 bits the length of the block
  *   METAS          the distinct META words, then the hash of each indexed cell
  *   cells          packed-cell.ts
@@ -16,7 +16,7 @@ import { HEADER_WORDS, MAX_BLOCK_BYTES, OFFSET_MASK } from '../../crdt/arena-seg
 import { ByteArena, referenceTo } from '../../crdt/byte-arena.js';
 import type { Relocate } from '../../crdt/relocation.js';
 import type { Slots } from '../../crdt/slots.js';
-import { type Cells, FEED_ENTRY, META } from '../cells.js';
+import { type Cells, CHILD, FEED_ENTRY, META } from '../cells.js';
 import { CellTable } from '../indexes/cell-table.js';
 import { packCell, unpackCell } from './packed-cell.js';
 import { type PackedFields, PAGE_BITS, PAGE_CELLS, PAGE_MASK } from './page-table.js';
@@ -30,8 +30,6 @@ const METAS = SIZES + 1;
 
 const writer = new DeltaWriter(MAX_BLOCK_BYTES);
 const header = new Int32Array(writer.bytes.buffer);
-/** Pairs of a block and the position of a hash in it. */
-const prefetched = new Int32Array(64);
 const reader = new DeltaReader();
 
 export class PackedPages implements PackedFields {
@@ -111,24 +109,6 @@ export class PackedPages implements PackedFields {
     return words[at + METAS + ((words[at + SIZES] as number) & 0xff) + countBits(indexed & (bit - 1))];
   }
 
-  prefetchHashes(cells: Int32Array, from: number, to: number): number {
-    let count = 0;
-    for (let i = from; i < to && count < prefetched.length; i++) {
-      const cell = cells[i] as number;
-      if (!this.#cells.records.isPacked(cell)) continue;
-      prefetched[count++] = this.#blocks.get(cell >>> PAGE_BITS);
-      prefetched[count++] = METAS + 1 + (cell & PAGE_MASK);
-    }
-    // The cache misses overlap only in a short loop. It guesses that all cells of a page are alike and indexed.
-    let sum = 0;
-    for (let i = 0; i < count; i += 2) {
-      const block = prefetched[i] as number;
-      const { words } = this.#arena.segmentOf(block);
-      sum ^= (words[startOf(block) + INDEXED] as number) ^ (words[startOf(block) + (prefetched[i + 1] as number)] ?? 0);
-    }
-    return sum;
-  }
-
   setFeedEntry(cell: number, entry: number): void {
     const block = this.#blocks.get(cell >>> PAGE_BITS);
     this.#arena.segmentOf(block).words[startOf(block) + FEED_ENTRIES + (cell & PAGE_MASK)] = entry;
@@ -147,7 +127,7 @@ export class PackedPages implements PackedFields {
       writer.bytes[4 * META_INDEXES + i] = at - METAS;
       header[FEED_ENTRIES + i] = cells.records.word(first + i, FEED_ENTRY);
       if (meta === 0) this.freeCells++;
-      else if (cells.isIndexed(first + i)) indexed |= 1 << i;
+      else if ((meta & CHILD) === 0) indexed |= 1 << i;
     }
     header[INDEXED] = indexed;
     header[SIZES] = end - METAS;

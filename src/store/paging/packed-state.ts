@@ -49,13 +49,12 @@ export function packState({ content }: Crdt, slots: Slots, head: number, w: Delt
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) CHAIN[count++] = slot;
   for (let lane = 0; count > 0; lane += SLOT_LANES) {
     const slot = CHAIN[--count] as number;
-    const kind = slots.actor(slot);
-    const dot = slots.dot(slot);
-    const form = takeContent(content, slots, slot, kind) | (count === 0 ? IS_HEAD : 0) | (slot >= HOME ? IS_HOME : 0);
+    const { actor: kind, dot, value } = slots.load(slot);
+    const form = takeContent(content, slots, value, kind) | (count === 0 ? IS_HEAD : 0) | (slot >= HOME ? IS_HOME : 0);
     w.put(lane + FORM, form);
     w.put(lane + KIND, ((dot / TWO_32) << 16) | kind);
     w.put(lane + DOT, dot | 0);
-    for (let i = 0, end = wordsOf(form); i < end; i++) w.put(lane + CONTENT + i, WORDS[i] as number);
+    w.putRun(lane + CONTENT, WORDS, 0, wordsOf(form));
   }
   slots.freeChain(head);
 }
@@ -85,9 +84,8 @@ export function skipState(r: DeltaReader): void {
 }
 
 /** Moves the content of a slot to WORDS. Returns its form. */
-function takeContent(content: Crdt['content'], slots: Slots, slot: number, kind: number): number {
+function takeContent(content: Crdt['content'], slots: Slots, value: number, kind: number): number {
   const { arena, pairs } = slots;
-  const value = slots.value(slot);
   if (content === 'bytes per slot' && value >= FIRST_BLOCK && value < (MAX_VALUE_BYTES + 1) * TWO_32) {
     const length = (value / TWO_32) | 0;
     const { words } = arena.segmentOf(value);

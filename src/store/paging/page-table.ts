@@ -19,6 +19,8 @@ const SEGMENT_CELLS = 1 << RECORDS_BITS;
 /** A table that allocates ahead (cell-group.ts) takes a whole segment when it outgrows this capacity. */
 const AHEAD_CELLS = 128;
 
+/** The first pages go through a fault. V8 would otherwise discard all code that uses cells when packing begins. */
+const REHEARSED_PAGES = 8;
 /** Entries besides addresses. An unmapped page has UNMAPPED minus its address. */
 const ABSENT = -1;
 const PACKED = -2;
@@ -30,10 +32,8 @@ export type RecordMemory = new (bytes: number) => ArrayBufferLike;
 export interface PackedFields {
   /** @param field META or FEED_ENTRY */
   word(cell: number, field: number): number;
-  /** Undefined for a cell outside the hash index. */
+  /** Undefined for an element or field. */
   hash(cell: number): number | undefined;
-  /** Loads the hashes of the packed ones of these cells into the CPU cache. The result is meaningless. */
-  prefetchHashes(cells: Int32Array, from: number, to: number): number;
   setFeedEntry(cell: number, entry: number): void;
   /** The number of dropped cells in packed pages. */
   readonly freeCells: number;
@@ -77,6 +77,12 @@ export class PageTable implements CellRecords {
     return first >= 0 ? first | (cell & PAGE_MASK) : this.#fault(cell);
   }
 
+  /** Like `addressOf`, but returns 0 instead of causing a fault. */
+  mappedAddressOf(cell: number): number {
+    const first = this.#entries[cell >>> PAGE_BITS] as number;
+    return first >= 0 ? first | (cell & PAGE_MASK) : 0;
+  }
+
   word(cell: number, field: number): number {
     const address = this.addressOf(cell);
     return (this.words[address >>> RECORDS_BITS] as Int32Array)[recordAt(address) + field] as number;
@@ -92,6 +98,14 @@ export class PageTable implements CellRecords {
   setWord(cell: number, field: number, value: number): void {
     const address = this.addressOf(cell);
     (this.words[address >>> RECORDS_BITS] as Int32Array)[recordAt(address) + field] = value;
+  }
+
+  /** Loads the further words of a record into the CPU cache. The result is meaningless. */
+  touchColumns(address: number): number {
+    const { columns } = this;
+    let sum = 0;
+    for (let i = 0; i < columns.length; i++) sum ^= (columns[i] as CellTable).get(address);
+    return sum;
   }
 
   isPacked(cell: number): boolean {
@@ -116,7 +130,12 @@ export class PageTable implements CellRecords {
     }
     // The first segment grows with the cell numbers, so that a fault never has to copy it.
     if (page * PAGE_CELLS === this.#capacity && this.#capacity < SEGMENT_CELLS) this.#growFirstSegment();
-    this.#recordsAt(this.allocate(page)).fill(0);
+    const address = this.allocate(page);
+    (this.words[address >>> RECORDS_BITS] as Int32Array).fill(0, recordAt(address), recordAt(address) + PAGE_WORDS);
+    if (page === 0 || page > REHEARSED_PAGES) return;
+    this.unmap(page);
+    this.peek(page << PAGE_BITS, 0);
+    this.addressOf(page << PAGE_BITS);
   }
 
   /** Maps a page to memory of any content. Returns its address. */

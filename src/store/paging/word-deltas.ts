@@ -40,6 +40,23 @@ export class DeltaWriter {
     this.#shift += 2;
   }
 
+  /** Like `put`, for consecutive lanes and words. Most are unchanged, and then only advance the shift. */
+  putRun(firstLane: number, words: Int32Array, from: number, to: number): void {
+    const last = this.#last;
+    let shift = this.#shift;
+    for (let at = from, lane = firstLane; at < to; at++, lane++, shift += 2) {
+      if (shift === 8) {
+        shift = 0;
+        this.bytes[(this.#controlAt = this.length++)] = SAME;
+      }
+      const word = words[at] as number;
+      if (word === last[lane]) continue;
+      this.#shift = shift;
+      this.#putChanged(lane, word);
+    }
+    this.#shift = shift;
+  }
+
   #putChanged(lane: number, word: number): void {
     const { bytes } = this;
     const difference = (word - (this.#last[lane] as number)) | 0;

@@ -86,6 +86,7 @@ const BYTES_PER_MEMORY_CHECK = 64 << 10;
 /** Number of cells whose index entries are prefetched together, and the buffer for their hashes. */
 const PREFETCH_GROUP = 32;
 const HASHES = new Int32Array(PREFETCH_GROUP);
+const PARENTS = new Int32Array(HASHES.length);
 
 /**
  * The sender's numbers of the cells for which the current message had a state so far; used to detect duplicates. All
@@ -279,9 +280,10 @@ class CellDecoder {
     const definitions = this.#definitions;
     for (let i = from; i < to; i++) {
       const localParent = this.#toLocal(definitions.parent(i));
+      PARENTS[i - from] = localParent;
       HASHES[i - from] = hashPart(this.#r.source, definitions.keyStart(i), definitions.keyEnd(i), localParent);
     }
-    this.#replica.cells.prefetch(HASHES, to - from);
+    this.#replica.cells.prefetch(HASHES, PARENTS, to - from);
   }
 
   /** Number of defined cells that do not exist yet. */

@@ -37,6 +37,7 @@ import { type PeerNumbers, stageCells } from './cell-decoder.js';
 import { CellEncoder } from './cell-encoder.js';
 import type { CellBitSet } from './cell-bit-set.js';
 import { checkPartition, FRAME, PARTITION } from './message.js';
+import { PREFETCH_BATCH } from '../../store/prefetcher.js';
 
 /** The bit in `flags` that marks a full frame. */
 const FULL = 1;
@@ -45,6 +46,7 @@ const MIN_ENTRY_BYTES = 3;
 
 /** Reused for every frame. A new writer would have to grow ten times for a frame of 50 kB. */
 const sharedWriter = new Writer();
+const BATCH = new Int32Array(PREFETCH_BATCH);
 /** The capacity that it keeps: enough for the frames of a node at full speed. */
 const KEPT_BYTES = 4 << 20;
 
@@ -96,7 +98,11 @@ export function encodeShortFrame(
     if (!isTooLong()) encoder.write(cell, omittedWrites);
   };
   if (header.full) replica.cells.forEach(write);
-  else replica.changes.scan(sender.feedPosition, write);
+  else
+    replica.changes.scanInBatches(sender.feedPosition, BATCH, (count) => {
+      replica.prefetcher.load(BATCH, count);
+      for (let i = 0; i < count; i++) write(BATCH[i] as number);
+    });
   if (isTooLong()) {
     // The encoder has marked cells as defined, but the peer will never receive these definitions. So clear all marks.
     // That is safe, because it only makes later frames repeat some keys.

@@ -177,7 +177,7 @@ function keyCountOf(store: Engine, { database }: Client): number {
  * RANDOMKEY. Scans the hash index from a random cursor until a page has keys, and picks one of them. If the scan
  * reaches the end, it starts again from the beginning.
  *
- * The hash index also contains tombstones and elements, so many pages can be empty. After `MAX_EMPTY_PAGES`, the key is
+ * The hash index also contains tombstones, so many pages can be empty. After `MAX_EMPTY_PAGES`, the key is
  * taken from the sorted index of live keys, `keyOrder`. That is only the fallback, because the first use of `keyOrder`
  * visits every cell.
  */

@@ -92,6 +92,8 @@ function push(end: End, { mustExist }: { readonly mustExist: boolean }): Command
     effects: ['write'],
     mergeNote: INSERTIONS,
     addsItems: true,
+    isQuick: true,
+    wakesClients: true,
     run({ store, reply }, request) {
       const list = store.elements(listType.tag, request.keySpan(1));
       // Check the sizes of all values, from argument 2 on, before the first value is written.

@@ -43,6 +43,8 @@ const { read, write } = commandsOn(sortedType.tag);
  */
 export const SORTED_SETS: Commands = {
   zadd: {
+    isQuick: true,
+    wakesClients: true,
     arity: atLeast(4),
     keys: ONE_KEY,
     effects: ['write'],
@@ -51,6 +53,8 @@ export const SORTED_SETS: Commands = {
     run: zadd,
   },
   zincrby: {
+    isQuick: true,
+    wakesClients: true,
     arity: 4,
     keys: ONE_KEY,
     effects: ['read', 'write'],

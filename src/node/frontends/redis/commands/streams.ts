@@ -48,6 +48,8 @@ const NO_LARGER_ID = 'ERR The stream has exhausted the last possible ID, unable 
 
 export const STREAMS: Commands = {
   xadd: {
+    isQuick: true,
+    wakesClients: true,
     arity: atLeast(5),
     keys: ONE_KEY,
     effects: ['write'],

@@ -46,6 +46,7 @@ import { RefusedLogin } from '../../../service/login.js';
 import { type Movable, Placement } from '../relay/placement.js';
 import type { Session } from '../relay/session.js';
 import type { Request } from '../resp/request.js';
+import { lookAhead } from '../execution/look-ahead.js';
 
 /** The memory budget is checked whenever the unsent messages of a connection have grown by this many bytes. */
 const CHECKED_BYTES = 1 << 20;
@@ -117,6 +118,8 @@ export class RedisConnection implements ClientConnection, Movable {
   readonly #direct: DirectSocket;
   readonly #output: Output;
   #reader = new RequestReader();
+  /** The number of next requests that `lookAhead` has dealt with. */
+  #examinedRequests = 0;
   readonly #context: Context;
   /** Measures how much of its time slice this client has used. */
   readonly #turnShare: TurnShare;
@@ -351,6 +354,7 @@ export class RedisConnection implements ClientConnection, Movable {
    * answers the requests, mostly with a BUSY error.
    */
   answerWhileBusy(): void {
+    this.#host.outputs.flushGroup();
     const { isAuthenticated, replyMode } = this.client;
     const isIdle = !this.#isWorking && !this.#mustWait() && !this.#isPostponed;
     if (!isIdle || !isAuthenticated || replyMode !== 'on' || this.#reader.usedBytes > LARGE_INPUT_BYTES) return;
@@ -395,6 +399,7 @@ export class RedisConnection implements ClientConnection, Movable {
 
   /** Closes the connection and frees its memory. */
   destroy(): void {
+    this.#host.outputs.flushGroup();
     this.#socket.destroy();
   }
 
@@ -503,12 +508,15 @@ export class RedisConnection implements ClientConnection, Movable {
       );
       this.isEnding = true;
     }
-    this.#turnShare.endWork();
+    const ended = performance.now();
+    this.#turnShare.endWork(ended);
     this.#isWorking = false;
     if (this.#blocked === undefined) this.#context.route?.release();
     // Messages can be left if an error has ended the loop.
     this.#sendOwnMessages();
-    this.#sendReplies();
+    const isGrouped = !this.#mustWait() && this.#host.outputs.shouldGroup(this.client.id, replies.size, began, ended);
+    if (isGrouped) this.#output.sendInGroup(replies.take());
+    else this.#sendReplies();
     if (this.#socket.destroyed) this.#cleanUp();
     else if (this.isEnding) this.#endSocket();
     else if (this.#isFinished()) this.end();
@@ -536,6 +544,7 @@ export class RedisConnection implements ClientConnection, Movable {
     this.#replyTurn = undefined;
     const sizeBefore = replies.size;
     if (modeBefore === 'skip') client.replyMode = 'on';
+    if (--this.#examinedRequests < 0) this.#lookAhead();
     const outcome = execute(this.#context, this.#reader.request, isRepeated);
     if (outcome === NOT_READY) return this.#repeatLater(modeBefore);
     const isSilent = isReplySuppressed(client, modeBefore);
@@ -551,6 +560,13 @@ export class RedisConnection implements ClientConnection, Movable {
     this.#sendOwnMessages();
     this.#serveBlockedClients();
     return true;
+  }
+
+  #lookAhead(): void {
+    const { route, store } = this.#context;
+    // With partitions, the keys are in different stores.
+    const isUseful = route === undefined && this.client.isAuthenticated;
+    this.#examinedRequests = isUseful ? lookAhead(store.replica, this.#reader.request) : 0;
   }
 
   /** Backpressure: returns true if the request is a read that must wait until other long replies are sent. */

@@ -4,15 +4,23 @@
  *
  * Example: a pipeline publishes 100 messages to 50 subscribers. The node makes 50 writes for them, not 5,000.
  *
+ * A busy node also collects the short replies of several clients in a *group*, as Redis does.
+ *
  * Invariants: bytes are sent in the order of the calls. A connection buffers less than `BATCH_BYTES`, and all together
- * less than `MAX_COLLECTED_BYTES`. Further bytes are sent at once, so a message to thousands of subscribers does not
- * pile up here.
+ * less than `MAX_COLLECTED_BYTES` besides the group. Further bytes are sent at once, so a message to thousands of
+ * subscribers does not pile up here.
  */
 import { TurnQueue } from '../../../runtime/turn-queue.js';
 
 /** Replies and messages are collected up to this size before they are sent. */
 export const BATCH_BYTES: number = 64 << 10;
 const MAX_COLLECTED_BYTES = 1 << 20;
+/** Requests that follow each other this closely were waiting at the same time. */
+const BACK_TO_BACK_MS = 0.04;
+/** A larger group would leave the node without requests while it writes. */
+const GROUP_SIZE = 16;
+/** Longer replies gain little from a group, and would prevent the reuse of the writer's memory. */
+const MAX_GROUPED_BYTES = 8 << 10;
 
 /** The state that the outputs of all connections share. */
 export class Outputs {
@@ -22,13 +30,46 @@ export class Outputs {
    * them.
    */
   readonly turns: TurnQueue = new TurnQueue();
+  readonly #group: Output[] = [];
+  #isGroupScheduled = false;
+  #lastClient = 0;
+  #lastServedAt = Number.NEGATIVE_INFINITY;
+
+  /**
+   * Decides whether the replies of a batch wait for those of other clients. Consecutive system calls are cheaper than
+   * scattered ones, but a client that is served alone must not wait.
+   */
+  shouldGroup(client: number, bytes: number, began: number, ended: number): boolean {
+    const isBusy =
+      this.#isGroupScheduled || (client !== this.#lastClient && began - this.#lastServedAt < BACK_TO_BACK_MS);
+    this.#lastClient = client;
+    this.#lastServedAt = ended;
+    return isBusy && bytes > 0 && bytes <= MAX_GROUPED_BYTES;
+  }
+
+  /** Flushes an output when the group is full, or after this turn. */
+  addToGroup(output: Output): void {
+    if (this.#group.push(output) === GROUP_SIZE) this.flushGroup();
+    if (this.#isGroupScheduled) return;
+    this.#isGroupScheduled = true;
+    setImmediate(this.#endTurn);
+  }
+
+  flushGroup(): void {
+    for (const output of this.#group.splice(0)) output.flush();
+  }
+
+  readonly #endTurn = (): void => {
+    this.#isGroupScheduled = false;
+    this.flushGroup();
+  };
 }
 
 /** The output buffer of one connection. */
 export class Output {
   readonly #all: Outputs;
   readonly #write: (bytes: Buffer) => boolean;
-  #parts: Buffer[] = [];
+  readonly #parts: Buffer[] = [];
   #collectedBytes = 0;
   #isFlushScheduled = false;
 
@@ -60,6 +101,13 @@ export class Output {
     });
   }
 
+  /** Like `sendSoon`, for short replies (`Outputs.shouldGroup`). */
+  sendInGroup(bytes: Buffer): void {
+    if (this.#collectedBytes > 0) return void this.send(bytes);
+    this.#collect(bytes);
+    this.#all.addToGroup(this);
+  }
+
   /** Sends the collected bytes, followed by `bytes`. Returns whether the caller may reuse the memory of `bytes`. */
   send(bytes: Buffer): boolean {
     if (this.#collectedBytes === 0) return this.#write(bytes);
@@ -75,10 +123,9 @@ export class Output {
   flush(): void {
     if (this.#collectedBytes === 0) return;
     const parts = this.#parts;
-    const bytes = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts, this.#collectedBytes);
+    const bytes = parts.length === 1 ? (parts.pop() as Buffer) : Buffer.concat(parts.splice(0), this.#collectedBytes);
     this.#all.collectedBytes -= this.#collectedBytes;
     this.#collectedBytes = 0;
-    this.#parts = [];
     this.#write(bytes);
   }
 

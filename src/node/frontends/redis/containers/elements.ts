@@ -1,6 +1,6 @@
 /** What the commands for all containers share: they open a key, and copy names and values from it into the reply. */
 import { ESCAPE_LEAD } from '../../../../base/escaped-bytes.js';
-import { decodeSpan, type Span, spanOf } from '../../../../base/span.js';
+import { isAsciiSpan, decodeSpan, type Span, spanOf } from '../../../../base/span.js';
 import { removeCurrent } from '../../../../store/elements/element-writes.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { type Command, type Context, ONE_KEY } from '../execution/command.js';
@@ -17,7 +17,7 @@ interface CommandBuilders {
   readonly write: (arity: number, mergeNote: string, run: Run) => Command;
 }
 
-/** Builds commands whose only key is argument 1, and has the type `tag`. They must qualify for `isQuick`. */
+/** Builds commands whose only key is argument 1, and has the type `tag`. They must be quick, and wake no client. */
 export function commandsOn(tag: number): CommandBuilders {
   return {
     read: (arity, run) => ({
@@ -63,15 +63,7 @@ export function unescapedName(name: Span): Span {
 }
 
 export function replyName(reply: ReplyWriter, name: Span): void {
-  reply.bulkSpan(isAsciiByWords(name) ? name : unescapedName(name));
-}
-
-/** A conservative test, which includes the other bytes of the first and last word. */
-function isAsciiByWords({ start, end, words }: Span): boolean {
-  if (words === undefined) return false;
-  let bits = 0;
-  for (let i = start >>> 2; 4 * i < end; i++) bits |= words[i] as number;
-  return (bits & 0x80808080) === 0;
+  reply.bulkSpan(isAsciiSpan(name) ? name : unescapedName(name));
 }
 
 /** The current value as Redis clients see it: a string or bytes as they are, and any other value as JSON. */

@@ -35,14 +35,21 @@ export function showMonitors({ server, client }: Context, command: Command, requ
  * Must be called before a command. Returns a function to call after it, which tells blocked clients and subscribers
  * which keys have changed. Undefined if there are no such clients, or if the command only reads.
  */
-export function observeChanges(
-  { keyspace }: Context,
+export function observeChanges({ keyspace }: Context, named: NamedCommand, request: Request): (() => void) | undefined {
+  const { command } = named;
+  const { keyEvents, waiting } = keyspace;
+  if (!keyEvents.isEnabled) {
+    if (waiting.count === 0) return undefined;
+    if (command.isQuick === true && command.wakesClients !== true && waiting.neededKeyCount === 0) return undefined;
+  }
+  return observeKeys(keyspace, named, request);
+}
+
+function observeKeys(
+  { keyEvents, waiting }: Context['keyspace'],
   { name, command, isWrite }: NamedCommand,
   request: Request,
 ): (() => void) | undefined {
-  const { keyEvents, waiting } = keyspace;
-  if (!keyEvents.isEnabled && (waiting.count === 0 || (command.isQuick === true && waiting.neededKeyCount === 0)))
-    return undefined;
   if (command.keys === undefined || !isWrite) return undefined;
   const positions = keyPositionsIn(request, command.keys);
   const keys = positions.map((i) => request.key(i));

@@ -86,6 +86,7 @@ function withAllFields(command: Command): Command {
     coversAllKeys: command.coversAllKeys,
     addsItems: command.addsItems,
     isQuick: command.isQuick,
+    wakesClients: command.wakesClients,
     countsLookups: command.countsLookups,
     allowsAnonymous: command.allowsAnonymous,
     isAlwaysServed: command.isAlwaysServed,
@@ -118,20 +119,36 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
 const BY_HASH = new Map<number, NamedCommand>();
 for (const [name, command] of COMMANDS) BY_HASH.set(hashOf(Buffer.from(name), 0, name.length), named(name, command));
 
-/** The result of the last lookup. Clients often repeat a command, which then needs no hash. */
-let lastFound: NamedCommand = named('get', COMMANDS.get('get') as Command);
+/** A direct-mapped cache of short names as clients spell them. */
+const RECENT_BITS = 7;
+const RECENT_NAMES = new Int32Array(3 << RECENT_BITS);
+const RECENT = Array.from<NamedCommand | undefined>({ length: 1 << RECENT_BITS });
 
 /** The command that a request names; undefined if there is none. Creates no string. */
 export function findCommand(request: Request): NamedCommand | undefined {
-  const { bytes, base } = request;
+  const { bytes, base, view } = request;
   const start = base + (request.starts[0] as number);
   const end = base + (request.ends[0] as number);
+  const length = end - start;
+  if (view === undefined || length > 8 || end < 4 || start + 4 > bytes.length) return searchCommand(bytes, start, end);
+  // These two words cover the name.
+  const first = view.getInt32(start, true);
+  const last = view.getInt32(end - 4, true);
+  const place = Math.imul(first ^ (last << 1), 0x9e3779b1) >>> (32 - RECENT_BITS);
+  const at = 3 * place;
+  if (RECENT_NAMES[at] !== first || RECENT_NAMES[at + 1] !== last || RECENT_NAMES[at + 2] !== length) {
+    RECENT_NAMES[at] = first;
+    RECENT_NAMES[at + 1] = last;
+    RECENT_NAMES[at + 2] = length;
+    RECENT[place] = searchCommand(bytes, start, end);
+  }
+  return RECENT[place];
+}
+
+function searchCommand(bytes: Uint8Array, start: number, end: number): NamedCommand | undefined {
   if (end - start > MAX_NAME_BYTES) return undefined;
-  if (isNamed(lastFound.name, bytes, start, end)) return lastFound;
   const found = BY_HASH.get(hashOf(bytes, start, end));
-  if (found === undefined || !isNamed(found.name, bytes, start, end)) return undefined;
-  lastFound = found;
-  return found;
+  return found !== undefined && isNamed(found.name, bytes, start, end) ? found : undefined;
 }
 
 /** The subcommand that the second argument names. */

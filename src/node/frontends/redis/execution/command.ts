@@ -139,8 +139,10 @@ export interface Command {
   readonly coversAllKeys?: true;
   /** Whether the command writes each item among its arguments, as SADD does. It then runs within `addItems`. */
   readonly addsItems?: true;
-  /** Whether the command usually takes under a microsecond, and wakes no blocked client. Few of its calls are timed. */
+  /** Whether the command usually takes about a microsecond. Few of its calls are timed. */
   readonly isQuick?: true;
+  /** Must be set for a quick command that can give a blocked client its element. */
+  readonly wakesClients?: true;
   /** Whether the command counts its hits and misses, which saves looking up its keys again. */
   readonly countsLookups?: true;
   /** Whether a client can use the command before it has authenticated. */

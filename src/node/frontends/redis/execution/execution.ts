@@ -162,7 +162,8 @@ function runObserved(context: Context, named: NamedCommand, request: Request): B
 }
 
 function runAdding(context: Context, command: Command, request: Request): ReturnType<Command['run']> {
-  return addItems(context.store, request.count, request.usedBytes, () => command.run(context, request));
+  const { count, usedBytes } = request;
+  return addItems(context.store, count, usedBytes, () => command.run(context, request), request.ends[count - 1]);
 }
 
 /** Tries to complete a blocked command. Returns whether it has replied, possibly with an error. */

@@ -53,14 +53,15 @@ const [MEMORY_FACTOR, ITEM_BYTES] = [2, 200];
 /**
  * Admits all writes of `work`, or none. Errors: OUT_OF_MEMORY, TOO_MANY_KEYS.
  * @param bytes the total length of the `count` items
+ * @param longest an upper bound of the length of one item
  */
-export function addItems<T>(store: Engine, count: number, bytes: number, work: () => T): T {
+export function addItems<T>(store: Engine, count: number, bytes: number, work: () => T, longest: number = bytes): T {
   if (count === 0) return work();
   checkCapacity(store.replica.cells, count);
   // The estimate can be far too high, so it must not end a transaction that was admitted as a whole.
   if (!store.replica.moment.hasWritten) store.replica.moment.checkRoom(MEMORY_FACTOR * bytes + ITEM_BYTES * count);
   // During an upgrade, the version gate may refuse a large item after others were written.
-  const mayBeRefused = 4 * bytes > SMALL_ELEMENT_BYTES && !store.gate.allows(LARGE_ITEMS);
+  const mayBeRefused = 4 * longest > SMALL_ELEMENT_BYTES && !store.gate.allows(LARGE_ITEMS);
   return store.withCheckedMemory(mayBeRefused ? () => store.transaction(() => ({ result: work() })).result : work);
 }
 

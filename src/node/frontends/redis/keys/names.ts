@@ -20,6 +20,7 @@ import { withoutMark } from '../../../../base/databases.js';
 import { compareUnescaped, EMPTY_NAME, FIRST_ESCAPE, unescaped } from '../../../../base/escaped-bytes.js';
 import { compareUtf16 } from '../../../../base/text-order.js';
 import { fromUtf8, isUtf8, utf8 } from '../../../../base/text.js';
+import { isAsciiSpan, type Span } from '../../../../base/span.js';
 
 /** The first UTF-16 unit of all these private characters. A text without this unit contains none of them. */
 const PRIVATE_SURROGATE = '\udbff';
@@ -51,13 +52,11 @@ export function latin1Of(bytes: Buffer, start: number, end: number): string {
 }
 
 /** A quick test that these bytes need no conversion. It is conservative: false for all non-ASCII names, for example. */
-export function isPlainName(bytes: Uint8Array, start: number, end: number): boolean {
-  const first = bytes[start];
-  let allBits = 0;
-  for (let i = start; i < end; i++) allBits |= bytes[i] as number;
-  const isAscii = allBits < 128;
+export function isPlainName(name: Span): boolean {
+  if (name.start === name.end) return false;
+  const first = name.bytes[name.start];
   const mayBeReserved = first === 0 || first === UNDERSCORE;
-  return isAscii && !mayBeReserved && start < end;
+  return !mayBeReserved && isAsciiSpan(name);
 }
 
 /**

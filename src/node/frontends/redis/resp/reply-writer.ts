@@ -18,7 +18,7 @@ import { isBytes } from '../../../../base/byte-array.js';
 import type { ErrorCounts } from '../server/error-counts.js';
 import { LongReplyError } from './redis-error.js';
 import { charCodeAt } from '../../../../base/text.js';
-import type { Span } from '../../../../base/span.js';
+import { copyShort, type Span } from '../../../../base/span.js';
 
 /** Size of the buffers. */
 const BLOCK_BYTES = 256 << 10;
@@ -99,7 +99,7 @@ export class ReplyWriter {
 
   /** Like `cut`, without a copy. The next reply overwrites the result. */
   cutInPlace(size: number): Span {
-    const removed = { bytes: this.#block, start: this.#start + size, end: this.#end };
+    const removed = { bytes: this.#block, start: this.#start + size, end: this.#end, view: this.#view };
     this.truncate(size);
     return removed;
   }
@@ -179,45 +179,26 @@ export class ReplyWriter {
     this.#endLine();
   }
 
-  /** Like `bulk`, for the bytes in [start, end). */
-  bulkPart(bytes: Uint8Array, start: number, end: number): void {
-    const length = end - start;
-    if (length > SHORT_BYTES) return this.#bulkBytes(bytes.subarray(start, end));
+  bulkSpan(span: Span): void {
+    const length = span.end - span.start;
+    if (length > 99) return this.#bulkBytes(span.bytes.subarray(span.start, span.end));
     this.#reserveWithinLimit(length + NUMBER_BYTES);
-    this.shortBulkPart(bytes, start, end);
+    this.shortBulkSpan(span);
   }
 
-  bulkSpan({ bytes, start, end, words }: Span): void {
-    const length = end - start;
-    if (words === undefined || length > 99) return this.bulkPart(bytes, start, end);
-    this.#reserveWithinLimit(length + NUMBER_BYTES);
+  /** For up to 99 bytes. Never refused, so it can report a write that has happened. */
+  shortBulkSpan(span: Span): void {
+    const length = span.end - span.start;
+    this.#reserve(length + NUMBER_BYTES);
     const view = this.#view;
     const first = this.#end;
     const content = first + (length < 10 ? 4 : 5);
-    // Whole words bring up to three foreign bytes on each side, so the header and the line end are written afterwards.
-    for (let from = start & ~3; from < end; from += 4)
-      view.setInt32(content + from - start, words[from >>> 2] as number, true);
+    copyShort(span, view, content);
+    // With one digit, the next statement overwrites the leading zero.
     view.setInt32(content - 4, (ZERO + ((length / 10) | 0)) | ((ZERO + (length % 10)) << 8) | (CRLF << 16), true);
     view.setUint8(first, BULK);
     view.setUint16(content + length, CRLF, true);
     this.#end = content + length + 2;
-  }
-
-  /** Like `shortBulk`, for at most SHORT_BYTES bytes. */
-  shortBulkPart(bytes: Uint8Array, start: number, end: number): void {
-    const length = end - start;
-    this.#reserve(length + NUMBER_BYTES);
-    const block = this.#block;
-    let at = this.#end;
-    block[at++] = BULK;
-    if (length >= 10) block[at++] = ZERO + ((length / 10) | 0);
-    block[at++] = ZERO + (length % 10);
-    block[at++] = CR;
-    block[at++] = LF;
-    for (let i = start; i < end; i++) block[at++] = bytes[i] as number;
-    block[at] = CR;
-    block[at + 1] = LF;
-    this.#end = at + 2;
   }
 
   #bulkBytes(value: Uint8Array): void {
@@ -288,6 +269,11 @@ export class ReplyWriter {
   /** Writes a line with the first byte `kind` and an integer, without creating a string. */
   #numberLine(kind: number, n: number): void {
     this.#reserve(NUMBER_BYTES);
+    if (n >= 0 && n <= 9) {
+      this.#view.setInt32(this.#end, kind | ((ZERO + n) << 8) | (CRLF << 16), true);
+      this.#end += 4;
+      return;
+    }
     this.#block[this.#end++] = kind;
     if (n < 0) this.#block[this.#end++] = MINUS;
     this.#endWithDigits(Math.abs(n));

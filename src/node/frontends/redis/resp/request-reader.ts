@@ -21,6 +21,7 @@ import { unpooled } from '../../../runtime/unpooled.js';
 import { parseInlineRequest } from './inline-request.js';
 import { Request } from './request.js';
 import { protocolError } from './redis-error.js';
+import { NOT_SHORT, readShortRequest } from './short-request.js';
 
 /** The limit for one request. Large enough for RESTORE with the longest reply of DUMP, a key and options. */
 const MAX_REQUEST_BYTES = 66 << 20;
@@ -47,8 +48,6 @@ const [STAR, DOLLAR, CR, LF, MINUS, ZERO] = [0x2a, 0x24, 0x0d, 0x0a, 0x2d, 0x30]
 const INCOMPLETE = Number.NEGATIVE_INFINITY;
 /** The most digits of a length. */
 const MAX_LENGTH_DIGITS = 15;
-/** The shortest argument is the empty one: `$0 CRLF CRLF`. */
-const MIN_ARGUMENT_BYTES = 6;
 const NOTHING = Buffer.alloc(0);
 
 export class RequestReader {
@@ -122,7 +121,11 @@ export class RequestReader {
     if (this.#pieceBytes > 0 && !this.#tryJoinPieces()) return false;
     while (this.#at < this.#bytes.length) {
       const isNew = this.#missingArguments === undefined;
-      if (isNew && this.#tryReadShort()) return true;
+      const end = isNew ? readShortRequest(this.#bytes, this.#at, this.request) : NOT_SHORT;
+      if (end !== NOT_SHORT) {
+        this.#at = this.#start = end;
+        return true;
+      }
       const isLine = isNew && this.#bytes[this.#at] !== STAR;
       const isComplete = isLine ? this.#readLine() : this.#readArray();
       if (!isComplete) return false;
@@ -172,51 +175,6 @@ export class RequestReader {
     this.#joinBuffer = Buffer.allocUnsafeSlow(this.#pieceBytes + Math.min(this.#pieceBytes, MAX_SPARE_BYTES));
     this.#at -= this.#start;
     this.#start = 0;
-  }
-
-  /**
-   * The fast path: reads a complete array with up to 99 arguments below 100 kB. Returns false for anything else; then `#readArray`
-   * or `#readLine` reads the request and reports its errors.
-   */
-  #tryReadShort(): boolean {
-    const bytes = this.#bytes;
-    const { request } = this;
-    const { starts, ends } = request;
-    const base = this.#at;
-    const size = bytes.length;
-    if (base + 4 + MIN_ARGUMENT_BYTES > size || bytes[base] !== STAR) return false;
-    let count = (bytes[base + 1] as number) - ZERO;
-    if (count < 1 || count > 9) return false;
-    let at = base + 2;
-    const second = (bytes[at] as number) - ZERO;
-    if (second >= 0 && second <= 9) {
-      count = 10 * count + second;
-      at++;
-    }
-    if (!isLineEnd(bytes, at)) return false;
-    at += 2;
-    for (let i = 0; i < count; i++) {
-      // Each argument is `$`, its length, CRLF, the content and CRLF.
-      if (at + MIN_ARGUMENT_BYTES > size || bytes[at] !== DOLLAR) return false;
-      let length = (bytes[at + 1] as number) - ZERO;
-      if (length < 0 || length > 9) return false;
-      for (at += 2; bytes[at] !== CR; at++) {
-        const digit = (bytes[at] as number) - ZERO;
-        if (digit < 0 || digit > 9 || length === 0 || length > 9999 || at + 1 === size) return false;
-        length = length * 10 + digit;
-      }
-      const end = at + 2 + length;
-      if (end + 2 > size || bytes[at + 1] !== LF || !isLineEnd(bytes, end)) return false;
-      starts[i] = at + 2 - base;
-      ends[i] = end - base;
-      at = end + 2;
-    }
-    request.bytes = bytes;
-    request.base = base;
-    request.count = count;
-    this.#at = at;
-    this.#start = at;
-    return true;
   }
 
   /** Reads an array of byte strings, or continues it. Returns false if it is incomplete. */
@@ -308,8 +266,4 @@ export function encodeRequest(words: readonly Buffer[]): Buffer {
   const lineEnd = Buffer.from('\r\n');
   const parts = words.flatMap((word) => [Buffer.from(`$${word.length}\r\n`), word, lineEnd]);
   return Buffer.concat([Buffer.from(`*${words.length}\r\n`), ...parts]);
-}
-
-function isLineEnd(bytes: Uint8Array, at: number): boolean {
-  return bytes[at] === CR && bytes[at + 1] === LF;
 }

@@ -39,8 +39,10 @@ const WORDS: string[] = Array.from({ length: 256 }, () => '');
 const CACHED_WORD = /^[ -~]{1,40}$/;
 
 export class Request {
-  /** The received bytes. The connection's reader sets this field and the next four for each request. */
-  bytes: Buffer = NO_BYTES;
+  /** The received bytes. The connection's reader sets this field and the next five for each request. */
+  #bytes: Buffer = NO_BYTES;
+  /** The memory of `bytes`, if its source provides that. Reset with `bytes`. */
+  view: DataView | undefined = undefined;
   /** The position in `bytes` to which `starts` and `ends` are relative. */
   base = 0;
   /** Number of arguments, with the name of the command. */
@@ -50,6 +52,15 @@ export class Request {
   readonly ends: number[] = [];
   /** The prefix that the store gives the keys of the client's database (base/databases.ts); empty for database 0. */
   keyPrefix = '';
+
+  get bytes(): Buffer {
+    return this.#bytes;
+  }
+
+  set bytes(bytes: Buffer) {
+    this.#bytes = bytes;
+    this.view = undefined;
+  }
 
   /** Approximate memory of a copy, in bytes. */
   get usedBytes(): number {
@@ -65,18 +76,18 @@ export class Request {
   /** The bytes of an argument, not copied. */
   bytesAt(i: number): Buffer {
     this.#checkPresent(i);
-    return this.bytes.subarray(this.start(i), this.end(i));
+    return this.#bytes.subarray(this.start(i), this.end(i));
   }
 
   span(i: number): Span {
     this.#checkPresent(i);
-    return { bytes: this.bytes, start: this.start(i), end: this.end(i) };
+    return { bytes: this.#bytes, start: this.start(i), end: this.end(i), view: this.view };
   }
 
   /** `name(i)` in UTF-8. */
   nameSpan(i: number): Span {
     const span = this.span(i);
-    return isPlainName(span.bytes, span.start, span.end) ? span : spanOf(Buffer.from(this.name(i)));
+    return isPlainName(span) ? span : spanOf(Buffer.from(this.name(i)));
   }
 
   /** `key(i)` in UTF-8. */
@@ -100,7 +111,7 @@ export class Request {
     this.#checkPresent(i);
     const start = this.start(i);
     const end = this.end(i);
-    return decodeShort(this.bytes, start, end) ?? this.bytes.toString('utf8', start, end);
+    return decodeShort(this.#bytes, start, end) ?? this.#bytes.toString('utf8', start, end);
   }
 
   /** An argument that names an option or a subcommand, in lower case; empty if the request has no argument `i`. */
@@ -122,7 +133,7 @@ export class Request {
     const start = this.start(i);
     if (this.end(i) - start !== word.length) return false;
     for (let at = 0; at < word.length; at++) {
-      const byte = this.bytes[start + at] as number;
+      const byte = this.#bytes[start + at] as number;
       const lower = byte >= UPPER_A && byte <= UPPER_Z ? byte | LOWER_CASE_BIT : byte;
       if (lower !== charCodeAt.call(word, at)) return false;
     }
@@ -170,7 +181,7 @@ export class Request {
    */
   name(i: number): string {
     this.#checkPresent(i);
-    return nameOf(this.bytes, this.start(i), this.end(i));
+    return nameOf(this.#bytes, this.start(i), this.end(i));
   }
 
   /** The arguments in [from, to) as names. */
@@ -216,7 +227,7 @@ export class Request {
    */
   subrequest(keptCount: number, from: number, to: number): Request {
     const part = new Request();
-    part.bytes = this.bytes;
+    part.bytes = this.#bytes;
     part.base = this.base;
     part.keyPrefix = this.keyPrefix;
     part.#appendPositions(this, 0, keptCount);
@@ -229,7 +240,7 @@ export class Request {
     const copy = new Request();
     const end = this.ends[this.count - 1] ?? 0;
     copy.bytes = Buffer.allocUnsafe(end);
-    copySpan({ bytes: this.bytes, start: this.base, end: this.base + end }, copy.bytes, 0);
+    copySpan({ bytes: this.#bytes, start: this.base, end: this.base + end, view: undefined }, copy.bytes, 0);
     copy.keyPrefix = this.keyPrefix;
     copy.#appendPositions(this, 0, this.count);
     return copy;

@@ -1,5 +1,5 @@
 /** Builds a request from the arguments of `redis.call`. */
-import { copySpan, type Span, spanOf } from '../../../../base/span.js';
+import { copySpan, type Span, spanOf, viewOf } from '../../../../base/span.js';
 import { RedisError } from '../resp/redis-error.js';
 import { textOfFloat } from '../resp/reply-writer.js';
 import { Request } from '../resp/request.js';
@@ -46,6 +46,7 @@ function requestWithRoom(count: number, length: number): Request {
   }
   if (slabEnd + length > reused.bytes.length) {
     reused.bytes = Buffer.allocUnsafeSlow(SLAB_BYTES);
+    reused.view = viewOf(reused.bytes);
     slabEnd = 0;
   }
   reused.base = slabEnd;

@@ -115,7 +115,7 @@ export class LuaStack {
     const end = start + (words[this.#scratch >> 2] as number);
     // A script may have damaged the memory (lua-module.ts).
     assert(start >= 0 && end <= bytes.length, 'a string lies within the memory of Lua');
-    return { bytes, start, end };
+    return { bytes, start, end, view: undefined };
   }
 
   /** Raises the value at the top as an error of the script. */

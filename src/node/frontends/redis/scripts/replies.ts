@@ -60,7 +60,7 @@ export function pushReply(stack: LuaStack, reply: Uint8Array, at: number): numbe
   const kind = reply[at] as number;
   let lineEnd = at + 1;
   while (lineEnd < reply.length && reply[lineEnd] !== CR) lineEnd++;
-  const line = { bytes: reply, start: at + 1, end: lineEnd };
+  const line = { bytes: reply, start: at + 1, end: lineEnd, view: undefined };
   const next = lineEnd + LINE_END_BYTES;
   if (kind === INTEGER) stack.pushNumber(numberIn(line));
   else if (kind === BULK || kind === ARRAY) {
@@ -68,7 +68,7 @@ export function pushReply(stack: LuaStack, reply: Uint8Array, at: number): numbe
     if (length < 0) stack.pushBoolean(false);
     else if (kind === ARRAY) return pushArray(stack, reply, next, length);
     else {
-      stack.pushSpan({ bytes: reply, start: next, end: next + length });
+      stack.pushSpan({ bytes: reply, start: next, end: next + length, view: undefined });
       return next + length + LINE_END_BYTES;
     }
   } else if (kind === NULL) stack.pushNil();
@@ -137,8 +137,7 @@ export function writeResult(reply: ReplyWriter, stack: LuaStack, isResp3: boolea
     throw new LongReplyError(`ERR the reply would have more than ${stack.maxBytes >> 20} MB; request less at once`);
   const type = stack.type(TOP);
   if (type === STRING) {
-    const { bytes, start, end } = stack.span(TOP);
-    reply.bulkPart(bytes, start, end);
+    reply.bulkSpan(stack.span(TOP));
   } else if (type === NUMBER) reply.integer(integerOf(stack.number(TOP)));
   else if (type === BOOLEAN && isResp3) reply.boolean(stack.boolean(TOP));
   else if (type === BOOLEAN && stack.boolean(TOP)) reply.oneOrZero(true);

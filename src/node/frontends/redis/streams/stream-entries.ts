@@ -15,7 +15,7 @@ import { type Storable, toStorable } from '../../../../base/value.js';
 import { idBytesOf } from '../../../../crdt/stream-id.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { replyName } from '../containers/elements.js';
-import { writeText } from '../../../../store/elements/element-writes.js';
+import { writeText } from '../../../../store/elements/staged-writes.js';
 import { compareSpans, type Span, spanOf, prefixedSpan, writeSpan } from '../../../../base/span.js';
 
 /** An SDK client can add any value to a stream. A value without fields is shown as one field with this name. */
@@ -23,12 +23,14 @@ const VALUE_FIELD = 'value';
 /** Up to this many fields, names are compared in pairs, and their count is encoded in one byte. */
 const FEW_FIELDS = 64;
 const [FIRST_DIGIT, LAST_DIGIT] = [0x30, 0x39];
+/** The size of such an entry needs no check. */
+const SHORT_BYTES = 4096;
 const draft = new Writer();
 
 type Field = readonly [name: string, value: unknown];
 
 /** Reads FIELD VALUE … from argument `from` on. Returns their `valueOfFields`, which is valid until the next call. */
-export function fieldsIn(request: Request, from: number): Storable {
+export function fieldsIn(request: Request, from: number): Storable | Writer {
   if (!areObjectFields(request, from)) {
     const fields: Field[] = [];
     for (let i = from; i < request.count; i += 2) fields.push(fieldIn(request, i));
@@ -40,6 +42,7 @@ export function fieldsIn(request: Request, from: number): Storable {
     writeSpan(draft, request.nameSpan(i));
     writeText(draft, request.span(i + 1));
   }
+  if (draft.length <= SHORT_BYTES) return draft;
   const encoded = draft.buffer.subarray(0, draft.length);
   // Releases the buffer of a large entry.
   draft.restart();
@@ -114,25 +117,24 @@ export function replyCurrentEntry(reply: ReplyWriter, stream: Elements): void {
 }
 
 export function replyCurrentId(reply: ReplyWriter, stream: Elements): void {
-  const { bytes, start, end } = idBytesOf(stream.name);
-  reply.shortBulkPart(bytes, start, end);
+  reply.shortBulkSpan(idBytesOf(stream.name));
 }
 
 /** Writes the fields of an encoded object of strings and bytes. Returns false, without a reply, for other values. */
-function copyFields(reply: ReplyWriter, { bytes, start }: Span): boolean {
+function copyFields(reply: ReplyWriter, { bytes, start, view }: Span): boolean {
   const count = bytes[start + 1] as number;
   if (bytes[start] !== ANY_OBJECT || count > FEW_FIELDS) return false;
   const replyStart = reply.size;
   reply.array(2 * count);
   for (let i = 0, at = start + 2; i < count; i++) {
-    const name = prefixedSpan(bytes, at);
+    const name = prefixedSpan(bytes, at, view);
     if (bytes[name.end] !== ANY_STRING && bytes[name.end] !== ANY_BYTES) {
       reply.truncate(replyStart);
       return false;
     }
-    const text = prefixedSpan(bytes, name.end + 1);
+    const text = prefixedSpan(bytes, name.end + 1, view);
     replyName(reply, name);
-    reply.bulkPart(bytes, text.start, text.end);
+    reply.bulkSpan(text);
     at = text.end;
   }
   return true;

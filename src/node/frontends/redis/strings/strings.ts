@@ -19,7 +19,7 @@ import { bytesOf, type Text, textOf } from './stored-text.js';
 import { contentOf, encodedEdit } from './string-edits.js';
 import { isInteger } from '../../../../crdt/register-sums.js';
 import { isUtf8 } from 'node:buffer';
-import { decodeSpan, type Span, spanOf } from '../../../../base/span.js';
+import { decodeSpan, isAsciiSpan, type Span, spanOf } from '../../../../base/span.js';
 import { NO_CELL } from '../../../../store/cells.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
@@ -57,7 +57,7 @@ export class Strings {
     const { byteKeys, replica } = this.#store;
     const cell = byteKeys.find(request.keySpan(i));
     const value = cell === NO_CELL ? undefined : byteKeys.stringIn(cell);
-    if (value !== undefined) reply.bulkPart(value.bytes, value.start, value.end);
+    if (value !== undefined) reply.bulkSpan(value);
     else if (cell === NO_CELL || (skipsOtherTypes && !isString(replica.type(cell).name))) reply.null();
     else reply.bulk(byteKeys.countIn(cell)?.toString() ?? this.get(request.key(i)));
     return cell !== NO_CELL;
@@ -177,9 +177,8 @@ function valueIn(request: Request, i: number): Span {
   return request.length(i) > SHORT_BYTES ? spanOf(request.bytesAt(i)) : request.span(i);
 }
 
-function isText({ bytes, start, end }: Span): boolean {
+function isText(value: Span): boolean {
+  const { bytes, start, end } = value;
   if (end - start === bytes.length) return isUtf8(bytes);
-  let bits = 0;
-  for (let i = start; i < end; i++) bits |= bytes[i] as number;
-  return bits < 128 || isUtf8(bytes.subarray(start, end));
+  return isAsciiSpan(value) || isUtf8(bytes.subarray(start, end));
 }

@@ -64,8 +64,9 @@ export class DirectSocket {
     if (written === bytes.length) return true;
     const rest = bytes.subarray(written);
     // A queued slice keeps its whole buffer alive, but the memory budget counts only the slice. So copy a small slice
-    // that has to wait behind other bytes.
-    const wastesMemory = this.#socket.writableLength > 0 && rest.length < rest.buffer.byteLength / 2;
+    // that has to wait.
+    const mustWait = this.#socket.writableLength > 0 || (canWriteDirectly && bytes.length < received.length);
+    const wastesMemory = mustWait && rest.length < rest.buffer.byteLength / 2;
     this.#socket.write(wastesMemory ? new Uint8Array(rest) : rest);
     return false;
   }
