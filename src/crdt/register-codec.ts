@@ -17,7 +17,7 @@
  * Example: a plain write consists of its time and its value. A write to a cache that expires after a minute is CACHED,
  * EXPIRES, 60000, time, value.
  */
-import type { Reader, Writer } from '../base/bytes.js';
+import { ANY_STRING, type Reader, type Writer } from '../base/bytes.js';
 import { NEVER } from '../base/expiry-time.js';
 import { FIRST_TIMESTAMP, toMilliseconds } from '../base/hlc.js';
 import { type LazyValue, writeValue } from '../base/value.js';
@@ -110,6 +110,17 @@ export function plainValueAt(bytes: Uint8Array, start: number, view?: DataView):
   if (bytes[at] === EXPIRES) at = endOfNumber(bytes, at + 1);
   // A small number is the code ADDED, COPIED or EXTENDED. Any other is the time, which the value follows.
   return (bytes[at] as number) < FIRST_TIMESTAMP ? NOT_PLAIN : endOfNumber(bytes, at, view);
+}
+
+export const SHORT_STRING_AT = 10;
+
+/** For the usual write, a timestamp of eight bytes and a string below 128 bytes, returns that length. Otherwise -1. */
+export function shortStringLength(block: DataView, start: number): number {
+  // Each test proves that the write extends to the word of the next one.
+  if ((block.getInt32(start, true) & CONTINUATIONS) !== CONTINUATIONS) return -1;
+  if ((block.getInt32(start + 4, true) & CONTINUATIONS) !== CONTINUATIONS >>> 8) return -1;
+  const codeAndLength = block.getUint16(start + 8, true);
+  return (codeAndLength & 0x80ff) === ANY_STRING ? codeAndLength >>> 8 : -1;
 }
 
 /** Skips an extension that only changes the expiry of a value. Returns `start` for any other write. */

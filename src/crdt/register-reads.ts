@@ -25,7 +25,7 @@ import { EncodedValue } from '../base/encoded-value.js';
 import { type LazyValue, readCheckedValue, type Storable, type Value, writeValue } from '../base/value.js';
 import { MAX_BLOCK_BYTES, HEADER_WORDS, OFFSET_MASK } from './arena-segments.js';
 import { REMOVED } from './observed-remove.js';
-import { NOT_PLAIN, plainValueAt, readHeader } from './register-codec.js';
+import { NOT_PLAIN, plainValueAt, SHORT_STRING_AT, shortStringLength, readHeader } from './register-codec.js';
 import { isInteger, mayHaveSums, valueWithSums, countsFor, isIncremented, withSums } from './register-sums.js';
 import { hasValue, headerOf, isLater, readerOf, recentWrite, shownSlot, showsValue } from './register-writes.js';
 import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
@@ -103,9 +103,17 @@ export function storedString(slots: Slots, head: number): Span | undefined {
   const reference = onlyWrite(slots, head);
   if (reference === NO_BLOCK) return undefined;
   if (reference < 0) return stringAt(arena.view(reference), 0, undefined);
-  const address = reference | 0;
+  return stringInBlock(slots, reference | 0);
+}
+
+/** `storedString` for the address of the only write. */
+export function stringInBlock({ arena }: Slots, address: number): Span | undefined {
   const { bytes, view } = arena.segmentOf(address);
-  return stringAt(bytes, 4 * ((address & OFFSET_MASK) + HEADER_WORDS), view);
+  const writeStart = 4 * ((address & OFFSET_MASK) + HEADER_WORDS);
+  const length = shortStringLength(view, writeStart);
+  if (length < 0) return stringAt(bytes, writeStart, view);
+  const start = writeStart + SHORT_STRING_AT;
+  return { bytes, start, end: start + length, view };
 }
 
 function stringAt(bytes: Uint8Array, writeStart: number, view: DataView | undefined): Span | undefined {

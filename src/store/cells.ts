@@ -57,7 +57,7 @@ import {
   RECORDS_BITS,
   VACANT,
 } from '../crdt/slot-layout.js';
-import { NO_SLOT } from '../crdt/slots.js';
+import { FIRST_BLOCK, NO_SLOT } from '../crdt/slots.js';
 import type { CellGroup } from './cell-group.js';
 import type { ChildName } from './child-name.js';
 import { FreeCells } from './free-cells.js';
@@ -570,6 +570,17 @@ export class Cells {
     words[base + HOME_WORD + DOT] = dot | 0;
     words[base + HOME_WORD + ACTOR] = ((dot / 0x1_0000_0000) << 16) | actor;
     return true;
+  }
+
+  /** Like `Slots.soleBlock`, but only the address of the block, or -1; also -1 for a cell of another type. */
+  soleBlockAddress(cell: number, tag: number): number {
+    const address = this.records.addressOf(cell);
+    const words = this.#segments[address >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(address);
+    if (((words[base + META] as number) & TAG_BITS) !== tag << TAG_SHIFT) return -1;
+    if (words[base + HEAD] !== HOME + cell || words[base + HOME_WORD + NEXT] !== NO_SLOT) return -1;
+    const value = (this.#values[address >>> RECORDS_BITS] as Float64Array)[(base >>> 1) + HOME_VALUE] as number;
+    return value >= FIRST_BLOCK ? value | 0 : -1;
   }
 
   /** The first slot of the cell's state; NO_SLOT if the state is empty. */

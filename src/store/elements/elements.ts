@@ -29,6 +29,7 @@ import type { Replica } from '../replica.js';
 import { examineName } from '../same-name.js';
 import { expiry } from '../../crdt/expiry.js';
 import { EncodedValue } from '../../base/encoded-value.js';
+import { stringInBlock } from '../../crdt/register-reads.js';
 
 const [MAP, REGISTER, COUNTER] = [map.tag, registers.register.tag, counters.counter.tag];
 const PREFETCHED_CELLS = 15;
@@ -181,6 +182,12 @@ export class Elements {
 
   /** The content of a string or of bytes; undefined if `value` must be used. */
   get text(): Span | undefined {
+    const { cells, slots } = this.replica;
+    const block = cells.soleBlockAddress(this.cell, this.tag === MAP ? REGISTER : this.tag);
+    return block === -1 ? this.searchText() : stringInBlock(slots, block);
+  }
+
+  private searchText(): Span | undefined {
     const { cells, slots } = this.replica;
     const isRegister = this.tag !== MAP || cells.tag(this.cell) === REGISTER;
     return isRegister ? registers.storedString(slots, cells.head(this.cell)) : undefined;

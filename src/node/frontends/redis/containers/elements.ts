@@ -1,6 +1,6 @@
 /** What the commands for all containers share: they open a key, and copy names and values from it into the reply. */
 import { ESCAPE_LEAD } from '../../../../base/escaped-bytes.js';
-import { isAsciiSpan, decodeSpan, type Span, spanOf } from '../../../../base/span.js';
+import { decodeSpan, type Span, spanOf } from '../../../../base/span.js';
 import { removeCurrent } from '../../../../store/elements/element-writes.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { type Command, type Context, ONE_KEY } from '../execution/command.js';
@@ -63,7 +63,7 @@ export function unescapedName(name: Span): Span {
 }
 
 export function replyName(reply: ReplyWriter, name: Span): void {
-  reply.bulkSpan(isAsciiSpan(name) ? name : unescapedName(name));
+  if (!reply.tryAsciiSpan(name)) reply.bulkSpan(unescapedName(name));
 }
 
 /** The current value as Redis clients see it: a string or bytes as they are, and any other value as JSON. */

@@ -33,6 +33,7 @@ const MAX_REPLY_BYTES = 65 << 20;
 const NUMBER_BYTES = 40;
 /** Bytes up to this length are copied one by one, which is faster than a call of `set`. */
 const SHORT_BYTES = 64;
+const TWO_DIGITS = 99;
 const MAX_INT32 = 0x7fffffff;
 const [CR, LF, ZERO, MINUS, LETTER_O, LETTER_K] = [0x0d, 0x0a, 0x30, 0x2d, 0x4f, 0x4b];
 /** As a little-endian number. */
@@ -181,24 +182,41 @@ export class ReplyWriter {
 
   bulkSpan(span: Span): void {
     const length = span.end - span.start;
-    if (length > 99) return this.#bulkBytes(span.bytes.subarray(span.start, span.end));
+    if (length > TWO_DIGITS) return this.#bulkBytes(span.bytes.subarray(span.start, span.end));
     this.#reserveWithinLimit(length + NUMBER_BYTES);
-    this.shortBulkSpan(span);
+    this.#shortSpan(span);
+  }
+
+  /** Writes a span only if it is short and ASCII. */
+  tryAsciiSpan(span: Span): boolean {
+    const length = span.end - span.start;
+    if (length > TWO_DIGITS) return false;
+    this.#reserveWithinLimit(length + NUMBER_BYTES);
+    const before = this.#end;
+    if (this.#shortSpan(span)) return true;
+    this.#end = before;
+    return false;
   }
 
   /** For up to 99 bytes. Never refused, so it can report a write that has happened. */
   shortBulkSpan(span: Span): void {
+    this.#reserve(TWO_DIGITS + NUMBER_BYTES);
+    this.#shortSpan(span);
+  }
+
+  /** Returns whether all bytes are ASCII. */
+  #shortSpan(span: Span): boolean {
     const length = span.end - span.start;
-    this.#reserve(length + NUMBER_BYTES);
     const view = this.#view;
     const first = this.#end;
     const content = first + (length < 10 ? 4 : 5);
-    copyShort(span, view, content);
+    const isAscii = copyShort(span, view, content);
     // With one digit, the next statement overwrites the leading zero.
     view.setInt32(content - 4, (ZERO + ((length / 10) | 0)) | ((ZERO + (length % 10)) << 8) | (CRLF << 16), true);
     view.setUint8(first, BULK);
     view.setUint16(content + length, CRLF, true);
     this.#end = content + length + 2;
+    return isAscii;
   }
 
   #bulkBytes(value: Uint8Array): void {
@@ -224,7 +242,7 @@ export class ReplyWriter {
   /** A floating-point number. */
   double(n: number): void {
     if (this.respVersion === 3) this.#textLine(DOUBLE, textOfFloat(n));
-    else if (n > 0 && Number.isSafeInteger(n)) {
+    else if ((n > 0 && Number.isSafeInteger(n)) || Object.is(n, 0)) {
       this.#numberLine(BULK, digitCount(n));
       this.#endWithDigits(n);
     } else this.shortBulk(textOfFloat(n));
@@ -358,6 +376,11 @@ export class ReplyWriter {
 
   /** Like `#reserve`, but throws ERR beyond the size limit. Only bulks use it, so an error reply always fits. */
   #reserveWithinLimit(bytes: number): void {
+    const end = this.#end + bytes;
+    if (end > this.#block.length || end > this.#maxBytes) this.#growWithinLimit(bytes);
+  }
+
+  #growWithinLimit(bytes: number): void {
     this.checkRoom(bytes);
     if (this.#block.length - this.#end >= bytes) return;
     if (this.#hasLimit && this.size + bytes > BLOCK_BYTES) this.checkMemory?.(this.size + bytes);
