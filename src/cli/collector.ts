@@ -5,21 +5,22 @@
  * the heap has grown by 10%, and it counts the buffers as growth. With a small heap, that is a full collection every
  * few megabytes, which takes a third of the CPU time.
  *
- * So a small heap is allowed to triple between collections. This does not raise the worst-case memory use, because V8
+ * So a small heap may double or triple between collections. This does not raise the worst-case memory use, because V8
  * itself chooses factors of up to four. A large heap keeps V8's default, because 10% of it is enough headroom.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 const SMALL_HEAP_BYTES = 64 << 20;
-const GROWTH_PERCENT = 200;
 /** The value of `--heap-growing-percent` that lets V8 choose. */
 const AUTOMATIC = 0;
 const CHECK_MS = 1_000;
 
-export function collectSmallHeapLessOften(): void {
+/** @param hasBackingStore streaming objects needs more headroom, which would cost other nodes memory */
+export function collectSmallHeapLessOften(hasBackingStore: boolean): void {
+  const growthPercent = hasBackingStore ? 200 : 100;
   let percent = AUTOMATIC;
   setInterval(() => {
-    const wanted = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES ? GROWTH_PERCENT : AUTOMATIC;
+    const wanted = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES ? growthPercent : AUTOMATIC;
     if (wanted === percent) return;
     percent = wanted;
     setFlagsFromString(`--heap-growing-percent=${percent}`);

@@ -9,7 +9,8 @@ import type { ServerNode } from './server-node.js';
 export async function startDedicated(server: ServerNode, log: NodeLog): Promise<MerganserNode> {
   permitMoreInlining();
   const node = await server.start();
-  collectSmallHeapLessOften();
+  // `uploads` has one entry for each bucket with a backing store.
+  collectSmallHeapLessOften(Object.keys(node.status().objects.uploads).length > 0);
   // Log unhandled rejections instead of crashing. The node can safely continue: the store changes only in synchronous
   // steps, so a rejected promise cannot leave it half changed.
   process.on('unhandledRejection', (error) =>
