@@ -286,13 +286,16 @@ export class BackedBucket {
   async inspect(key: string): Promise<StoredVersion | undefined> {
     const { signal } = this.#closed;
     const replaces = this.#changeOf(key)?.replaces;
-    const stored = await this.#orderedWrites.readMetadata(key, signal);
+    const fail = (error: unknown): never => {
+      throw toBackingError(error);
+    };
+    const stored = await this.#orderedWrites.readMetadata(key, signal).catch(fail);
     if (stored === undefined) return undefined;
     if (!this.hasChange(key) && stored.etag !== '') this.#noteVersion(key, stored);
     return {
       isForeign: timestampIn(stored.headers) === undefined,
       isLaterThan: (timestamp) =>
-        this.#orderedWrites.isOvertaken(key, stored, { timestamp, isOld: true, replaces }, signal),
+        this.#orderedWrites.isOvertaken(key, stored, { timestamp, isOld: true, replaces }, signal).catch(fail),
       read: (maxBytes) => this.cache.readUncached(key, maxBytes),
     };
   }

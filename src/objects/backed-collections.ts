@@ -58,6 +58,7 @@ import {
   completeFrom,
   mayBePartial,
 } from './document-objects.js';
+import { Lookups } from './lookups.js';
 import { OldDocuments } from './old-documents.js';
 import { OldStates } from './old-states.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
@@ -83,6 +84,8 @@ const MAX_UPLOADS = 1000;
 
 /** A delayed document is saved at least this long before it expires. */
 const EXPIRY_MARGIN_MS = 5_000;
+/** An old document with less time left may expire during the lookup of its object. */
+const BACKDATE_MARGIN_MS = 2_000;
 
 /** `Storage.change` calls this when it writes the metadata of a document's object. */
 export interface DocumentSave {
@@ -120,6 +123,17 @@ interface Content {
   readonly expires: number | undefined;
 }
 
+/** A queued document that is partial or old, so that its save must first look up its object. */
+interface Waiting {
+  readonly bucket: string;
+  /** The checksum of its last backdated save. */
+  backdated?: string;
+  /** Set if such a save was refused or overtaken, so that only the document has its writes. */
+  isOnlyCopy?: boolean;
+  /** Set if its deletion may be saved. The saved record cannot tell that. */
+  mayDelete?: boolean;
+}
+
 export class BackedCollections {
   readonly oldStates: OldStates;
   readonly #storage: Storage;
@@ -145,13 +159,9 @@ export class BackedCollections {
   readonly #unloaded: UnloadedDocuments;
   /** The changed documents that wait for further changes, with the time at which they are queued. */
   readonly #delayed = new Map<string, number>();
-  /** The bucket of each partial or old document that this node has queued. */
-  readonly #partial = new Map<string, string>();
-  /** The old documents that may expire before their check. Its failure is reported, so these are not. */
-  readonly #expiring = new UploadQueue(
-    (key) => this.#saveUnchecked(key).catch(() => undefined),
-    () => undefined,
-  );
+  readonly #waiting = new Map<string, Waiting>();
+  /** By bucket. */
+  readonly #lookups = new Map<string, Lookups>();
   /** The running calls of `#writeToBucket` for existing documents. */
   readonly #runningSaves = new Set<Promise<void>>();
   /** Whether a policy may have changed since the last `#updateBuckets`. */
@@ -217,7 +227,6 @@ export class BackedCollections {
 
   stop(): void {
     this.#isStopped = true;
-    this.#expiring.stop();
     for (const queue of this.#queues.values()) queue.stop();
   }
 
@@ -251,6 +260,9 @@ export class BackedCollections {
     const { bucket, backed } = this.#targetOf(collection);
     const saveOne = async (key: string): Promise<void> => {
       const queue = this.#queueOf(bucket);
+      // Outside the queue, which would not wait for a slow store.
+      this.#unloaded.markCreated();
+      if (this.#needsObject(bucket, key)) await this.#lookUp(bucket, backed, key, 'forced save');
       this.#forcedKeys.add(key);
       queue.add(key, Date.now());
       // Jump the queue, which can be long: after a membership change, it has all large documents of the bucket.
@@ -312,7 +324,9 @@ export class BackedCollections {
   /** Replaces an old document whose object has turned out to be newer, unless a silent member may have written that. */
   async reload(bucket: string, objectKey: string): Promise<void> {
     const key = this.#savedDocumentOf(bucket, objectKey);
-    if (key === undefined || this.#storage.store.type(key) === undefined || !(await this.#storage.caughtUp())) return;
+    if (key === undefined || this.#storage.store.type(key) === undefined) return;
+    this.#noteOnlyCopy(key);
+    if (!(await this.#storage.caughtUp())) return;
     await this.#storage.records.reported();
     await this.#loadDocument(...(readDocumentKey(key) as [string, string]));
   }
@@ -510,44 +524,92 @@ export class BackedCollections {
     this.oldStates.publish();
     // The clock dates the data folder, and increments do not advance it.
     if (this.#buckets.size > 0) this.#storage.records.nextTimestamp();
-    this.#rescueExpiring();
+    for (const [key, waiting] of this.#waiting) this.#review(key, waiting);
     await this.#examineChanges();
     this.#queueDelayed(Date.now());
   }
 
   /** Whether a document cannot be saved before the backing store has answered. */
   #needsObject(bucket: string, key: string): boolean {
-    return this.#savedRecords.isPartial(bucket, key) || this.#old.isOld(bucket, key);
+    const { store } = this.#storage;
+    if (store.type(key) === undefined && this.#waiting.get(key)?.mayDelete === true) return false;
+    return (
+      (this.#savedRecords.isPartial(bucket, key) && mayBePartial(store, key)) || this.#old.needsObject(bucket, key)
+    );
   }
 
-  /** Keeps the writes of such documents that have waited since the last call, and are about to expire. */
-  #rescueExpiring(): void {
+  #noteWaiting(bucket: string, key: string): Waiting {
+    if (this.#waiting.get(key)?.bucket !== bucket) this.#waiting.set(key, { bucket });
+    return this.#waiting.get(key) as Waiting;
+  }
+
+  /** Resumes a save that need not wait any more, or postpones the expiry of writes that the bucket cannot take. */
+  #review(key: string, { bucket, isOnlyCopy = false }: Waiting): void {
     const { store, records } = this.#storage;
-    if (store.isFenced) return;
+    if (store.isFenced || this.#delayed.has(key)) return;
+    if (!this.#queueOf(bucket).has(key)) return void this.#waiting.delete(key);
+    if (!this.#needsObject(bucket, key)) return this.#queueOf(bucket).retry(key);
     const soon = records.steadyTime() + EXPIRY_MARGIN_MS;
-    for (const [key, bucket] of this.#partial) {
-      if (!this.#needsObject(bucket, key) || store.type(key) === undefined) this.#partial.delete(key);
-      else if (this.#delayed.has(key) || (store.expiryTime(key) ?? Infinity) >= soon) continue;
-      else if (this.#savedRecords.isPartial(bucket, key) || this.#old.isRestored(bucket, key))
-        records.tryWrite(() => store.changeExpiry(key, { expireAt: soon + EXPIRY_MARGIN_MS }));
-      else this.#expiring.add(key, Date.now());
+    if ((store.expiryTime(key) ?? Infinity) < soon && (isOnlyCopy || !this.#mayBackdate(bucket, key)))
+      records.tryWrite(() => store.changeExpiry(key, { expireAt: soon + EXPIRY_MARGIN_MS }));
+  }
+
+  #noteOnlyCopy(key: string): void {
+    const waiting = this.#waiting.get(key);
+    if (waiting === undefined) return;
+    waiting.isOnlyCopy = true;
+    this.#review(key, waiting);
+  }
+
+  #mayBackdate(bucket: string, key: string): boolean {
+    return !this.#savedRecords.isPartial(bucket, key) && !this.#old.isRestored(bucket, key);
+  }
+
+  async #lookUp(bucket: string, backed: BackedBucket, key: string, purpose: 'save' | 'forced save'): Promise<void> {
+    await this.#complete(bucket, backed, key);
+    await this.#old.check(bucket, key, purpose);
+    if (this.#storage.store.type(key) === undefined) this.#noteWaiting(bucket, key).mayDelete = true;
+  }
+
+  /** If the lookup is slow or fails, a backdated save keeps the writes, because the document may not see the retry. */
+  async #lookUpOrBackdate(bucket: string, backed: BackedBucket, key: string): Promise<void> {
+    const lookups = this.#lookups.get(bucket) ?? new Lookups();
+    this.#lookups.set(bucket, lookups);
+    const waiting = this.#noteWaiting(bucket, key);
+    const backdate = (): Promise<void> =>
+      this.#saveBackdated(backed, key, waiting).catch(() => this.#noteOnlyCopy(key));
+    const { store, records } = this.#storage;
+    if ((store.expiryTime(key) ?? Infinity) < records.steadyTime() + BACKDATE_MARGIN_MS) await backdate();
+    try {
+      await lookups.run(key, () => this.#lookUp(bucket, backed, key, 'save'));
+    } catch (error) {
+      await backdate();
+      if (this.#needsObject(bucket, key)) throw error;
     }
   }
 
-  /** Hands an old document to its bucket as a change of the old state. The document stays old and unsaved. */
-  async #saveUnchecked(key: string): Promise<void> {
-    const { bucket, backed } = this.#targetOf(readDocumentKey(key)?.[0] ?? '');
+  /** Hands a document of a data folder to its bucket as a change of that time, which spares a newer object. */
+  async #saveBackdated(backed: BackedBucket, key: string, waiting: Waiting): Promise<void> {
+    const { bucket } = waiting;
+    if (!this.#mayBackdate(bucket, key)) return;
     const object = await this.#runInTurns(key, objectAtInSteps(this.#storage.store, key));
-    if (object === undefined || object.bytes.length > MAX_DOCUMENT_BYTES) return;
-    if (!this.#savedRecords.isUnsaved(bucket, key, object)) return;
-    const backdate = (): number | undefined => {
-      const timestamp = this.#old.timestampOf(bucket, key);
-      return (backed.timestampOf(objectKeyOf(key)) ?? 0) > (timestamp ?? 0) ? undefined : timestamp;
-    };
-    // Clear the checksum, because the document may return to the content that it names.
-    if (this.#old.isOld(bucket, key) && this.#savedRecords.checksum(bucket, key) !== NO_MD5)
-      this.#old.amendRecord(bucket, key, { md5: NO_MD5 });
-    await this.#storage.change(bucket, objectKeyOf(key), object, { backdate, otherChanges: () => undefined });
+    if (object === undefined || object.bytes.length > MAX_DOCUMENT_BYTES || object.md5 === waiting.backdated) return;
+    const timestamp = this.#old.timestampOf(bucket, key);
+    if (timestamp === undefined || !this.#savedRecords.isUnsaved(bucket, key, object)) return;
+    if (this.#storage.store.type(key) !== undefined) this.#old.noteBackdated(bucket, key, object, timestamp);
+    const isStale = (): boolean =>
+      !this.#old.isOld(bucket, key) || (backed.timestampOf(objectKeyOf(key)) ?? 0) > timestamp;
+    await this.#storage.change(bucket, objectKeyOf(key), object, {
+      backdate: () => (isStale() ? undefined : timestamp),
+      otherChanges: () => void (waiting.backdated = object.md5),
+    });
+  }
+
+  /** A new change does not wait for the backoff of a failed lookup. */
+  #enqueue(bucket: string, key: string): void {
+    const queue = this.#queueOf(bucket);
+    queue.add(key, Date.now());
+    if (this.#waiting.has(key)) queue.retry(key);
   }
 
   #queueDelayed(now: number): void {
@@ -555,16 +617,16 @@ export class BackedCollections {
       if (due > now) continue;
       this.#delayed.delete(key);
       const bucket = this.#cachedBucketOf(key);
-      if (bucket !== undefined) this.#queueOf(bucket).add(key, Date.now());
+      if (bucket !== undefined) this.#enqueue(bucket, key);
     }
   }
 
   /** Queues an existing document, after the delay of its bucket unless it could vanish meanwhile. */
   #queueSave(bucket: string, key: string): void {
     const { store, backed } = this.#storage;
-    if (this.#needsObject(bucket, key)) this.#partial.set(key, bucket);
+    if (this.#needsObject(bucket, key)) this.#noteWaiting(bucket, key);
     const delayMs = backed.get(bucket)?.delayMs ?? 0;
-    if (delayMs === 0 || store.isCached(key)) return this.#queueOf(bucket).add(key, Date.now());
+    if (delayMs === 0 || store.isCached(key)) return this.#enqueue(bucket, key);
     const due = this.#delayed.get(key) ?? Date.now() + delayMs;
     this.#delayed.set(key, Math.min(due, (store.expiryTime(key) ?? Infinity) - EXPIRY_MARGIN_MS));
   }
@@ -718,14 +780,17 @@ export class BackedCollections {
     if (this.#currentBucketOf(key) !== bucket) return;
     const { backed } = this.#targetOf(readDocumentKey(key)?.[0] ?? '');
     this.#unloaded.markCreated();
-    if (this.#savedRecords.isPartial(bucket, key)) await this.#complete(bucket, backed, key);
+    if (this.#savedRecords.isPartial(bucket, key) && this.#needsObject(bucket, key))
+      await this.#lookUpOrBackdate(bucket, backed, key);
     const wasOld = this.#old.isOld(bucket, key);
     let content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
     if (wasOld && (content !== undefined || this.#old.isWritten(bucket, key))) {
-      await this.#old.check(bucket, key, isForced ? 'forced save' : 'save');
+      if (this.#needsObject(bucket, key)) await this.#lookUpOrBackdate(bucket, backed, key);
+      // Without a request, this only renews the saved record.
+      else if (this.#storage.store.type(key) !== undefined) await this.#old.check(bucket, key, 'save');
       content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
     }
-    this.#partial.delete(key);
+    this.#waiting.delete(key);
     if (content === undefined) return;
     const { object, expires } = content;
     if (object !== undefined && object.bytes.length > MAX_DOCUMENT_BYTES)

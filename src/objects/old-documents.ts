@@ -21,7 +21,14 @@ import { namedVector } from '../store/tokens/session-token.js';
 import type { BackedBucket } from './backed-bucket.js';
 import { toBackingError } from './backing/failure.js';
 import type { StoredObject } from './backing/whole-object.js';
-import { addDifferences, MAX_DOCUMENT_BYTES, objectKeyOf, valueAt, withValue } from './document-objects.js';
+import {
+  addDifferences,
+  type DocumentObject,
+  MAX_DOCUMENT_BYTES,
+  objectKeyOf,
+  valueAt,
+  withValue,
+} from './document-objects.js';
 import { hasLaterWrite, isSetSince, mayBeCounterReset, rebase, writesOf } from './later-writes.js';
 import type { OldState, OldStates } from './old-states.js';
 import type { Records, SavedRecord } from './records.js';
@@ -87,7 +94,31 @@ export class OldDocuments {
   /** The latest timestamp of an object that `check` does not take for newer; undefined unless the document is old. */
   timestampOf(bucket: string, key: string): number | undefined {
     const state = this.#statesOf(bucket, key).at(-1);
-    return state && Math.max(state.timestamp, this.#storage.records.saved(bucket, key).get()?.timestamp ?? 0);
+    return state && Math.max(state.timestamp, this.#savedAt(bucket, key));
+  }
+
+  #savedAt(bucket: string, key: string): number {
+    const versions = this.#storage.records.saved(bucket, key).values();
+    return Math.max(0, ...versions.map(({ timestamp = 0 }) => timestamp));
+  }
+
+  /** Call it before an unchecked save, whose object no node may take for newer. The document stays old and unsaved. */
+  noteBackdated(bucket: string, key: string, object: DocumentObject, timestamp: number): void {
+    const { store, records, saved } = this.#storage;
+    const record = records.saved(bucket, key).get();
+    if (record?.md5 === NO_MD5 && record.timestamp === timestamp) return;
+    if (record !== undefined) return this.#amendRecord(bucket, key, { md5: NO_MD5, timestamp });
+    const unsaved = { ...object, md5: NO_MD5, restsOn: this.#statesOf(bucket, key).at(-1)?.writes };
+    records.write(() => saved.write(bucket, key, unsaved, store.expiryTime(key), { timestamp }));
+  }
+
+  /** Whether `check` must ask the backing store: the document is old, and was neither replaced nor deleted since. */
+  needsObject(bucket: string, key: string): boolean {
+    const { store, saved } = this.#storage;
+    const [latest] = this.#statesOf(bucket, key);
+    if (latest === undefined) return false;
+    if (store.type(key) !== undefined) return !isSetSince(store.replica, key, latest.version);
+    return saved.isUnsaved(bucket, key, undefined) && this.#laterWriters(key, latest).length === 0;
   }
 
   /** Whether an old document was written since, even if that has left its content as it was. */
@@ -105,7 +136,7 @@ export class OldDocuments {
   }
 
   /** Changes the saved record of an old document, if it has one. The document stays old. */
-  amendRecord(bucket: string, key: string, fields: SavedRecord): void {
+  #amendRecord(bucket: string, key: string, fields: SavedRecord): void {
     const { records } = this.#storage;
     const register = records.saved(bucket, key);
     const record = register.get();
@@ -116,17 +147,18 @@ export class OldDocuments {
   /** Brings an old document up to date with its object. Errors: those of `fresh`. */
   async check(bucket: string, key: string, purpose: Purpose): Promise<void> {
     const { store, records, saved, catchUp, isOwner } = this.#storage;
-    const { replica } = store;
-    for (let [latest] = this.#statesOf(bucket, key); latest !== undefined; [latest] = this.#statesOf(bucket, key)) {
+    while (this.isOld(bucket, key)) {
       const isGone = store.type(key) === undefined;
-      if (isGone && (!saved.isUnsaved(bucket, key, undefined) || this.#laterWriters(key, latest).length > 0)) return;
-      const successor = isSetSince(replica, key, latest.version)
-        ? undefined
-        : await this.#findSuccessor(bucket, key, purpose);
+      const needsObject = this.needsObject(bucket, key);
+      if (isGone && !needsObject) return;
+      const savedAt = this.#savedAt(bucket, key);
+      const successor = needsObject ? await this.#findSuccessor(bucket, key, purpose) : undefined;
       if (successor === 'changed') continue;
       // A member may have written the object, or have removed the saved record, which a mere read must not bring back.
       const hasAllWrites = (successor === undefined && purpose !== 'read') || (await catchUp());
       if (!this.isOld(bucket, key)) return;
+      // The object may be a backdated save of which this node has just learned.
+      if (successor !== undefined && savedAt !== this.#savedAt(bucket, key)) continue;
       const isOutdated = successor !== undefined && !this.#mayContainLaterWrites(key, successor);
       if (!hasAllWrites && (isOutdated || purpose === 'read'))
         throw toBackingError(new Error(`a member that does not answer may have changed ${key} there`));
@@ -151,7 +183,7 @@ export class OldDocuments {
   async #askOwner(bucket: string, key: string): Promise<void> {
     const { store, saved } = this.#storage;
     // Without a record the document is unsaved, so its owner has queued it.
-    this.amendRecord(bucket, key, { md5: saved.checksum(bucket, key), isOutdated: true });
+    this.#amendRecord(bucket, key, { md5: saved.checksum(bucket, key), isOutdated: true });
     const [deadline, existed] = [performance.now() + OWNER_TIMEOUT_MS, store.type(key) !== undefined];
     while (this.isOld(bucket, key)) {
       // A rebase that leaves nothing keeps the record.
@@ -166,19 +198,17 @@ export class OldDocuments {
     const { records, saved, isUnsaved } = this.#storage;
     const backed = this.#storage.backed.get(bucket) as BackedBucket;
     const states = this.#statesOf(bucket, key);
-    const { timestamp, crc, place } = records.saved(bucket, key).get() ?? {};
+    const { crc, place } = records.saved(bucket, key).get() ?? {};
     // Read before the request, during which a waiting upload may end.
     const wasStored =
       saved.checksum(bucket, key) !== NO_MD5 && place === backed.place && !backed.hasChange(objectKeyOf(key));
-    const stored = await backed
-      .inspect(objectKeyOf(key))
-      .catch((error: unknown) => Promise.reject(toBackingError(error)));
+    const stored = await backed.inspect(objectKeyOf(key));
     if (stored === undefined) {
       // A data folder may be the last copy of what the store has lost. A backup stays, whatever happens here.
       const state = states.find(({ isBackup }) => isBackup);
       return state !== undefined && wasStored && purpose !== 'forced save' ? { state, found: undefined } : undefined;
     }
-    if (!(await stored.isLaterThan(timestamp ?? 0))) return undefined;
+    if (!(await stored.isLaterThan(this.#savedAt(bucket, key)))) return undefined;
     let state: OldState | undefined;
     for (const one of states) if (state === undefined && (await stored.isLaterThan(one.timestamp))) state = one;
     // An object from before the states may lack their last writes. Another program's is taken if none waits.

@@ -12,7 +12,7 @@
  *   state       kept in      next
  *   due         `#due`       in flight, once fewer than MAX_RUNNING writes are running
  *   in flight   `#attempt`   after a success: removed, or due if the key has changed again. After a failure: paused
- *   paused      `#retries`   due, when its timer fires, or through `uploadAndWait` or `hasten`
+ *   paused      `#retries`   due, when its timer fires, or through `retry`, `uploadAndWait` or `hasten`
  *   held        `#held`      due, through `resume`, `add` or `uploadAndWait`
  */
 import { setMaxListeners } from 'node:events';
@@ -160,6 +160,13 @@ export class UploadQueue {
   resume(key: string): void {
     const entry = this.#entries.get(key);
     if (entry !== undefined) this.add(key, entry.unwrittenSince);
+  }
+
+  /** Resets the backoff of a key, because its next attempt has other work to do. */
+  retry(key: string): void {
+    const entry = this.#entries.get(key);
+    if (entry !== undefined) entry.failures = 0;
+    this.#retryNow(key);
   }
 
   get firstKey(): string | undefined {
