@@ -192,6 +192,8 @@ export class Ghosts {
     // new sums in a form that does so.
     if (head !== NO_SLOT && type.cumulative === true) slots.hasDroppedSums = true;
     type.free(slots, head);
+    // The callbacks for later cells of the same drop may read this one.
+    cells.setHead(cell, NO_SLOT);
     changes.remove(cell);
     beforeImages.dropCell(cell);
   }
