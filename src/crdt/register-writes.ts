@@ -246,10 +246,7 @@ export function shownSlot(slots: Slots, head: number): number {
 
 /** Whether there is a `shownSlot`. Faster, because it compares the times of writes only if one was evicted. */
 export function showsValue(slots: Slots, head: number): boolean {
-  if (head !== NO_SLOT) {
-    const { value, next } = slots.load(head);
-    if (next === NO_SLOT) return hasStoredValue(value) && !isBare(slots, head);
-  }
+  if (slots.soleBlock(head) !== NO_BLOCK) return !isBare(slots, head);
   if (!hasAnyValue(slots, head)) return false;
   return !isAnyEvicted(slots, head) || hasValue(slots, winnerOf(slots, head));
 }

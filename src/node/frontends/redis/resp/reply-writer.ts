@@ -376,13 +376,11 @@ export class ReplyWriter {
 
   /** Like `#reserve`, but throws ERR beyond the size limit. Only bulks use it, so an error reply always fits. */
   #reserveWithinLimit(bytes: number): void {
-    const end = this.#end + bytes;
-    if (end > this.#block.length || end > this.#maxBytes) this.#growWithinLimit(bytes);
+    this.checkRoom(bytes);
+    if (this.#block.length - this.#end < bytes) this.#growWithinMemory(bytes);
   }
 
-  #growWithinLimit(bytes: number): void {
-    this.checkRoom(bytes);
-    if (this.#block.length - this.#end >= bytes) return;
+  #growWithinMemory(bytes: number): void {
     if (this.#hasLimit && this.size + bytes > BLOCK_BYTES) this.checkMemory?.(this.size + bytes);
     this.#moveToNewBlock(bytes);
   }
