@@ -62,19 +62,31 @@ export async function onBoth<T>(
   setup: 'alone' | 'replicated',
   measure: (server: Server) => Promise<T>,
 ): Promise<[ours: T, redis: T]> {
+  return [await withServer(startNode, setup, measure), await withServer(startRival, setup, measure)];
+}
+
+/** Runs `measure` while both are up, each with a replica, so that it can alternate between them. */
+export function withBoth<T>(measure: (ours: Server, redis: Server) => Promise<T>): Promise<T> {
+  return withServer(startNode, 'replicated', (ours) =>
+    withServer(startRival, 'replicated', (redis) => measure(ours, redis)),
+  );
+}
+
+async function withServer<T>(
+  start: typeof startNode,
+  setup: 'alone' | 'replicated',
+  measure: (server: Server) => Promise<T>,
+): Promise<T> {
   // Each process adds a listener for the exit of this one.
   process.setMaxListeners(0);
-  const on = async (start: typeof startNode): Promise<T> => {
-    const server = await start();
-    const replica = setup === 'replicated' ? await start(server.port) : undefined;
-    try {
-      await waitForReplication(server.port, (replica ?? server).port);
-      return await measure(server);
-    } finally {
-      await Promise.all([replica?.stop(), server.stop()]);
-    }
-  };
-  return [await on(startNode), await on(startRival)];
+  const server = await start();
+  const replica = setup === 'replicated' ? await start(server.port) : undefined;
+  try {
+    await waitForReplication(server.port, (replica ?? server).port);
+    return await measure(server);
+  } finally {
+    await Promise.all([replica?.stop(), server.stop()]);
+  }
 }
 
 export interface Load {

@@ -5,7 +5,7 @@
 import {
   ifRedisIsInstalled,
   meanRatio,
-  onBoth,
+  withBoth,
   perCpuSecond,
   RANDOM,
   type Server,
@@ -55,19 +55,29 @@ const ROWS: Readonly<Record<string, Row>> = {
   script: { command: ['EVAL', FIXED_WINDOW, '1', `l:${RANDOM}`], count: 50_000 },
 };
 
-async function measure(server: Server, { command, count, pending = 16, after }: Row): Promise<number> {
+/** The servers take turns, because the speed of a shared machine drifts within seconds. */
+async function measure(
+  ours: Server,
+  redis: Server,
+  { command, count, pending = 16, after }: Row,
+): Promise<[number, number]> {
   const load = { command, count: scaled(count), pending, keys: KEYS };
   // Six random writes per key leave one key in 400 empty.
-  if (after !== undefined) await perCpuSecond(server, { ...load, command: after, count: scaled(6 * KEYS) });
-  const rates: number[] = [];
-  while (rates.length < ROUNDS) rates.push(await perCpuSecond(server, load));
-  return median(rates.slice(1));
+  if (after !== undefined)
+    for (const server of [ours, redis])
+      await perCpuSecond(server, { ...load, command: after, count: scaled(6 * KEYS) });
+  const [ourRates, theirRates]: [number[], number[]] = [[], []];
+  while (ourRates.length < ROUNDS) {
+    ourRates.push(await perCpuSecond(ours, load));
+    theirRates.push(await perCpuSecond(redis, load));
+  }
+  return [median(ourRates.slice(1)), median(theirRates.slice(1))];
 }
 
 async function run(): Promise<Figure[]> {
   const figures: Figure[] = [];
   for (const [name, row] of chosenRows(ROWS)) {
-    const [value, Redis] = await onBoth('replicated', (server) => measure(server, row));
+    const [value, Redis] = await withBoth((ours, redis) => measure(ours, redis, row));
     figures.push({ name, value, unit: '/s of CPU time', rivals: { Redis }, atLeast: 0.3 * Redis });
   }
   return [...figures, { ...meanRatio(figures), atLeast: 0.5 }];
