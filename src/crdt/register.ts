@@ -79,8 +79,8 @@ export function assignEncoded(
   start: number,
   end: number,
 ): number {
-  // Fast path: overwrite the register's only write in place. `rewrite` refuses if another actor made that write.
-  if (slots.rewrite(head, actor, dot, bytes, start, end - start)) return head;
+  // Fast path: overwrite the register's only write in place. `rewriteSole` refuses that of another actor.
+  if (slots.rewriteSole(head, actor, dot, bytes, start, end - start)) return head;
   return overwrite(slots, head, actor, dot, slots.storeBytes(bytes, start, end - start), BYTES);
 }
 

@@ -308,6 +308,22 @@ export class Slots {
     this.arena.prefetchBlocks(PREFETCHED, blocks);
   }
 
+  /**
+   * Overwrites a slot that refers to a block: stores the dot, and `length` bytes from `start` as the new value. Returns
+   * false without changing anything if the slot belongs to another actor.
+   */
+  rewrite(slot: number, actor: number, dot: number, bytes: Uint8Array, start: number, length: number): boolean {
+    const words = this.#wordsOf(slot);
+    const at = this.#at;
+    if (((words[at + ACTOR] as number) & KIND_MASK) !== actor) return false;
+    const values = this.#valuesOf(slot);
+    const index = this.#at;
+    values[index] = this.arena.replace(values[index] as number, bytes, start, length, this.owner);
+    words[at + DOT] = dot | 0;
+    words[at + ACTOR] = ((dot / TWO_32) << KIND_BITS) | actor;
+    return true;
+  }
+
   /** The address of the record if the state is only its home slot, written by `actor`, as most are. Otherwise 0. */
   soleHomeOf(head: number, actor: number): number {
     if (head < HOME) return 0;
@@ -330,7 +346,7 @@ export class Slots {
   }
 
   /** Replaces the `soleBlock` of a state, in place if it fits. Returns false if `actor` has no such block. */
-  rewrite(head: number, actor: number, dot: number, bytes: Uint8Array, start: number, length: number): boolean {
+  rewriteSole(head: number, actor: number, dot: number, bytes: Uint8Array, start: number, length: number): boolean {
     const address = this.soleHomeOf(head, actor);
     if (address === 0) return false;
     const values = this.#records.values[address >>> RECORDS_BITS] as Float64Array;
