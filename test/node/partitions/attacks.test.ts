@@ -1,5 +1,5 @@
 /** Partitions under faulty peers, damaged disks, and commands at the wrong moment. */
-import { readdir, rm, writeFile } from 'node:fs/promises';
+import { readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { INITIAL_ACTOR } from '../../../src/base/actor.js';
@@ -119,7 +119,9 @@ describe('a node with partitions', () => {
     const a = await aHolder('a', undefined, { data });
     const copy = partitionsOf(a).local(partitionsOf(a).of('key'))!;
     const folder = join(data, 'partitions', `${copy.partition}`);
-    await rm(folder, { recursive: true });
+    // A rename is atomic, whereas the node may add a file during a recursive removal.
+    await rename(folder, join(data, 'deleted'));
+    await rm(join(data, 'deleted'), { recursive: true, maxRetries: 5 });
     a.storeOf('key').counter('key').increment();
     await expect.poll(() => copy.parts.dataFolder!.journal.save()).toBe(true);
     await expect.poll(() => readdir(folder)).toContain('complete');

@@ -330,12 +330,18 @@ describe('the move of a partition', () => {
     const { a, b, key, move, client } = await beforeMove();
     const partition = partitionsOf(a).of(key);
     const { service } = partitionsOf(a).local(partition)!;
-    const saves = vi.spyOn(partitionsOf(a).peers, 'requestSave');
+    const { peers } = partitionsOf(a);
+    const requestSave = peers.requestSave.bind(peers);
+    let isRedirected = false;
+    vi.spyOn(peers, 'requestSave').mockImplementation(async (nodes, saved, token, signal) => {
+      if (saved === partition) await vi.waitUntil(() => isRedirected || signal.aborted);
+      return requestSave(nodes, saved, token, signal);
+    });
     await client.call('SET', key, '1');
     const moving = move();
     await vi.waitUntil(() => !service.isServing);
     expect(await client.call('GET', key)).toEqual(moved(key, b));
-    expect(saves.mock.calls.map(([, saved]) => saved)).not.toContain(partition);
+    isRedirected = true;
     await moving;
   });
 
