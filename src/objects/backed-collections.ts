@@ -35,7 +35,6 @@ import {
 import { MerganserError } from '../base/error.js';
 import { checkKey } from '../base/key.js';
 import { LATER, type Steps } from '../base/steps.js';
-import type { VersionVector } from '../crdt/version-vector.js';
 import { ChangedKeys } from '../store/changed-keys.js';
 import { POLICY_PREFIX } from '../store/collections/policy.js';
 import type { Engine } from '../store/engine.js';
@@ -60,7 +59,7 @@ import {
 } from './document-objects.js';
 import { Lookups } from './lookups.js';
 import { OldDocuments } from './old-documents.js';
-import { OldStates } from './old-states.js';
+import { OldStates, type Restore } from './old-states.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
 import { isDeletionMarker, NO_MD5, SavedRecords } from './saved-records.js';
 import { StorePlaces, versionOf } from './store-places.js';
@@ -182,8 +181,12 @@ export class BackedCollections {
 
   constructor(storage: Storage) {
     this.#storage = storage;
-    this.#savedRecords = new SavedRecords({ ...storage, restsOn: (bucket, key) => this.#old.restsOn(bucket, key) });
     this.oldStates = new OldStates(storage);
+    this.#savedRecords = new SavedRecords({
+      ...storage,
+      states: this.oldStates,
+      restsOn: (bucket, key) => this.#old.restsOn(bucket, key),
+    });
     this.#old = new OldDocuments({
       ...storage,
       saved: this.#savedRecords,
@@ -459,20 +462,25 @@ export class BackedCollections {
   }
 
   /**
-   * Keeps the content of a restored backup from overwriting newer objects in the backing store.
-   * @param before the writes that the store had without the backup
-   * @param timestamp later than all writes in the backup
+   * Keeps the content of a backup from overwriting newer objects in the backing store. Call the result in the turn of
+   * the merge, with a timestamp that is later than all writes in the backup.
    */
-  noteRestore(before: VersionVector, timestamp: number): void {
-    this.noteOldState(timestamp, before);
-    this.oldStates.publish();
+  async beginRestore(): Promise<(timestamp: number, restore: Restore) => void> {
+    const inUse: (readonly [bucket: string, key: string])[] = [];
+    if (this.#storage.backed.size > 0) for await (const saved of this.#savedKeys('')) inUse.push(saved);
+    return (timestamp, restore) => {
+      const mayHaveMixed = this.noteOldState(timestamp, restore);
+      this.oldStates.publish();
+      // At once, because an increment would build on the old value.
+      if (mayHaveMixed) for (const [bucket, key] of inUse) this.#savedRecords.unmix(bucket, key);
+    };
   }
 
-  /** Like `noteRestore`, but writes nothing yet. Call it with the content of the data folder. */
-  noteOldState(timestamp: number, before?: VersionVector): void {
-    if (this.#storage.backed.size === 0) return;
+  /** Call it with the content of the data folder. Writes nothing yet, and returns the result of `OldStates.add`. */
+  noteOldState(timestamp: number, restore?: Restore): boolean {
+    if (this.#storage.backed.size === 0) return false;
     for (const backed of this.#storage.backed.values()) backed.noteOldState(timestamp);
-    this.oldStates.add(timestamp, before);
+    return this.oldStates.add(timestamp, restore);
   }
 
   /** The current JSON of the document that is saved as `objectKey`; undefined if there is no such document. */
@@ -782,6 +790,7 @@ export class BackedCollections {
     this.#unloaded.markCreated();
     if (this.#savedRecords.isPartial(bucket, key) && this.#needsObject(bucket, key))
       await this.#lookUpOrBackdate(bucket, backed, key);
+    const wasPartial = this.#savedRecords.isPartial(bucket, key);
     const wasOld = this.#old.isOld(bucket, key);
     let content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
     if (wasOld && (content !== undefined || this.#old.isWritten(bucket, key))) {
@@ -800,10 +809,12 @@ export class BackedCollections {
       );
     const origin = (): SavedOrigin => ({ place: backed.place, timestamp: backed.timestampOf(objectKeyOf(key)) });
     const { partition, records } = this.#storage;
-    const writeRecord = (from: SavedOrigin): void =>
-      object === undefined
-        ? this.#savedRecords.writeDeletionMarker(bucket, key)
-        : this.#savedRecords.write(bucket, key, object, expires, from);
+    const writeRecord = (from: SavedOrigin): void => {
+      if (object === undefined) return this.#savedRecords.writeDeletionMarker(bucket, key);
+      // A checksum would make a document that has left the cache meanwhile look deleted, or complete.
+      const hasLeftCache = !wasPartial && this.#savedRecords.isPartial(bucket, key);
+      if (!hasLeftCache) this.#savedRecords.write(bucket, key, object, expires, from);
+    };
     // No transaction spans two stores. So in a partition the saved record comes last: a crash then only repeats a save.
     const postponed: SavedOrigin[] = [];
     try {

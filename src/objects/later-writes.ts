@@ -7,14 +7,14 @@
 import { isPlainObject } from '../base/argument.js';
 import { FIXED_ONE } from '../base/fixed-point.js';
 import { hasDotsBeyond, joinDotsInto } from '../crdt/chain.js';
-import { counter } from '../crdt/counter.js';
+import { counter, shareOf } from '../crdt/counter.js';
 import { expiry } from '../crdt/expiry.js';
 import { map } from '../crdt/map.js';
 import { register } from '../crdt/register.js';
 import { plus, plusDecimal } from '../crdt/register-sums.js';
 import { hasValue, headerOf } from '../crdt/register-writes.js';
 import { hasUnresetSum } from '../crdt/resettable-sums.js';
-import { baseKindOf, isActorKind, NO_SLOT } from '../crdt/slots.js';
+import { isActorKind, NO_SLOT } from '../crdt/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
 import { LIVE } from '../store/cells.js';
 import type { Replica } from '../store/replica.js';
@@ -133,10 +133,8 @@ function addedSince({ cells, slots }: Replica, cell: number, version: VersionVec
     if (!isActorKind(actor)) continue;
     const isLive = isCounter ? hasUnresetSum(slots, head, slot) : hasValue(slots, slot);
     if (slots.dot(slot) <= version.get(actor)) isOldValueLeft = isOldValueLeft === true || isLive;
-    else if (isCounter) {
-      const base = slots.find(head, baseKindOf(actor));
-      sum += BigInt(slots.value(slot) - (base === NO_SLOT ? 0 : slots.value(base))) * FIXED_ONE;
-    } else if (isLive) {
+    else if (isCounter) sum += BigInt(shareOf(slots, head, actor) ?? 0) * FIXED_ONE;
+    else if (isLive) {
       const { isCopy, added, extension } = headerOf(slots, slot);
       if (!isCopy) return undefined;
       sum += BigInt(added) * FIXED_ONE + (extension?.decimal ?? 0n);

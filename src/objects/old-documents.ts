@@ -173,8 +173,10 @@ export class OldDocuments {
 
   /** Must be called when a saved record has changed. After a failure, the node that has asked reports a timeout. */
   noteRecord(bucket: string, key: string): void {
-    const { records, states, backed, isOwner } = this.#storage;
-    if (states.all.length === 0 || !backed.has(bucket)) return;
+    const { records, saved, states, backed, isOwner } = this.#storage;
+    if (!backed.has(bucket)) return;
+    saved.unmix(bucket, key);
+    if (states.all.length === 0) return;
     const versions = records.saved(bucket, key).values();
     if (versions.some(({ isOutdated }) => isOutdated) && isOwner(bucket, key))
       this.check(bucket, key, 'read').catch(() => undefined);

@@ -17,6 +17,12 @@ export interface OldState extends OldStateRecord {
   readonly version: VersionVector;
 }
 
+export interface Restore {
+  /** The writes that the store had without the backup. */
+  readonly before: VersionVector;
+  readonly backup: VersionVector;
+}
+
 interface Storage {
   readonly store: Engine;
   readonly records: Records;
@@ -41,8 +47,9 @@ export class OldStates {
     return this.#outlived === undefined ? this.#ofCluster : [this.#outlived, ...this.#ofCluster];
   }
 
-  /** @param before for a backup: the writes that the store had without it */
-  add(timestamp: number, before?: VersionVector): void {
+  /** Returns whether the state may have mixed documents. @param restore undefined for a data folder */
+  add(timestamp: number, restore?: Restore): boolean {
+    const before = restore?.before;
     const { store, cluster } = this.#storage;
     const { actors, vv, self, clock } = store.replica;
     const version = new VersionVector();
@@ -53,9 +60,24 @@ export class OldStates {
       const isCurrent = isBackup && (actor === self || (running.includes(actor) && before.get(actor) > 0));
       if (dot > 0 && !isCurrent) version.set(actor, dot);
     }
-    if ((before ?? new VersionVector()).covers(version)) return;
-    this.#unrecorded.push({ writes: namedVector(version, actors), timestamp, resumed: clock.wall, isBackup });
+    if ((before ?? new VersionVector()).covers(version)) return false;
+    const state = { writes: namedVector(version, actors), timestamp, resumed: clock.wall, isBackup };
+    const mixes = restore && this.#mixesOf(timestamp, restore);
+    this.#unrecorded.push({ ...state, ...(mixes && { mixes }) });
     this.#read();
+    return mixes !== undefined;
+  }
+
+  /** A backup with a common history is truly concurrent, unless the cluster has skipped its time. */
+  #mixesOf(timestamp: number, { before, backup }: Restore): OldStateRecord['mixes'] {
+    const sharesHistory = backup.dots.some((dot, actor) => dot > 0 && before.get(actor) > 0);
+    const resumedFrom = this.#ofCluster.find(
+      (state) => state.timestamp < timestamp && toMilliseconds(timestamp) < state.resumed,
+    );
+    if (sharesHistory && (resumedFrom === undefined || before.covers(backup))) return undefined;
+    const { actors } = this.#storage.store.replica;
+    const successors = before.map((dot, actor) => ((resumedFrom?.version.get(actor) ?? 0) > 0 ? 0 : dot));
+    return { writes: namedVector(backup, actors), successors: namedVector(successors, actors), sharesHistory };
   }
 
   /** Whether an actor must not be continued: its sums would mix old increments with later ones. */
@@ -110,11 +132,15 @@ export class OldStates {
   }
 
   #withVersion(state: OldStateRecord): OldState {
+    return { ...state, version: this.versionOf(state.writes) };
+  }
+
+  versionOf(writes: OldStateRecord['writes']): VersionVector {
     const { vv, actors } = this.#storage.store.replica;
     const version = new VersionVector();
     for (const [actor, dot] of vv.dots.entries())
-      if (dot > 0) version.set(actor, state.writes[`${actors.get(actor).node}@${actors.get(actor).incarnation}`] ?? 0);
-    return { ...state, version };
+      if (dot > 0) version.set(actor, writes[`${actors.get(actor).node}@${actors.get(actor).incarnation}`] ?? 0);
+    return version;
   }
 }
 

@@ -164,6 +164,14 @@ export interface OldStateRecord {
   /** When the cluster continued from this state, in milliseconds since 1970. */
   readonly resumed: number;
   readonly isBackup: boolean;
+  /** Set for a backup that can mix its writes into newer documents (mixed-documents.ts). */
+  readonly mixes?: {
+    /** The last dot of each actor in the backup. */
+    readonly writes: Readonly<Record<string, number>>;
+    /** The same for the actors that have continued from the backing store. */
+    readonly successors: Readonly<Record<string, number>>;
+    readonly sharesHistory: boolean;
+  };
 }
 
 /** The kinds of records that can be watched. */

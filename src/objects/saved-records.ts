@@ -24,6 +24,8 @@
 import type { Engine } from '../store/engine.js';
 import type { DocumentObject } from './document-objects.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
+import { tryUnmix } from './mixed-documents.js';
+import type { OldStates } from './old-states.js';
 
 /** A checksum that no document has. */
 export const NO_MD5 = '';
@@ -31,6 +33,7 @@ export const NO_MD5 = '';
 interface Storage {
   readonly store: Engine;
   readonly records: Records;
+  readonly states: OldStates;
   restsOn(bucket: string, key: string): SavedRecord['restsOn'];
 }
 
@@ -41,15 +44,33 @@ export class SavedRecords {
     this.#storage = storage;
   }
 
+  /** Repairs a document that a restore has mixed. All other methods do so first, because only the record shows it. */
+  unmix(bucket: string, key: string): void {
+    this.#versions(bucket, key);
+  }
+
+  #versions(bucket: string, key: string): readonly SavedRecord[] {
+    const { store, records, states } = this.#storage;
+    const register = records.saved(bucket, key);
+    const versions = register.values();
+    if (versions.length < 2 || store.isFenced) return versions;
+    if (!tryUnmix(store, states, key, register.key)) {
+      // Partial, so that neither the deletion nor the rest after a concurrent write replaces the object.
+      register.set({ md5: NO_MD5, isPartial: true });
+      store.delete(key);
+    }
+    return register.values();
+  }
+
   /** The checksum on which all versions of a saved record agree; otherwise NO_MD5. */
   checksum(bucket: string, key: string): string {
-    const [first, ...others] = this.#storage.records.saved(bucket, key).values();
+    const [first, ...others] = this.#versions(bucket, key);
     return first !== undefined && others.every(({ md5 }) => md5 === first.md5) ? first.md5 : NO_MD5;
   }
 
   /** Whether a document was created without its object, and no node has loaded that since. */
   isPartial(bucket: string, key: string): boolean {
-    const versions = this.#storage.records.saved(bucket, key).values();
+    const versions = this.#versions(bucket, key);
     return versions.length > 0 && versions.every(({ isPartial }) => isPartial);
   }
 
@@ -83,8 +104,8 @@ export class SavedRecords {
    */
   isUnsaved(bucket: string, key: string, object: DocumentObject | undefined): boolean {
     if (object !== undefined) return object.md5 !== this.checksum(bucket, key);
-    const { store, records } = this.#storage;
-    const versions = records.saved(bucket, key).values();
+    const { store } = this.#storage;
+    const versions = this.#versions(bucket, key);
     // The document is gone. Only a deletion must be saved, not an eviction or an expiry. The wall clock and the expiry
     // clock can differ after a clock jump. To be safe, assume an expiry if either clock has passed the expiry time.
     const now = Math.max(store.replica.clock.wall, store.replica.expiryIndex.clock.now());
@@ -101,8 +122,8 @@ export class SavedRecords {
    * then stays: it counts as deleted if the clock is corrected, and as expired if the new time is adopted.
    */
   isExpiryInDoubt(bucket: string, key: string): boolean {
-    const { store, records } = this.#storage;
-    const versions = records.saved(bucket, key).values();
+    const { store } = this.#storage;
+    const versions = this.#versions(bucket, key);
     return versions.some(({ expires }) => expires !== undefined && store.replica.expiryIndex.isInDoubt(expires));
   }
 
@@ -115,9 +136,9 @@ export class SavedRecords {
    */
   recordExpiry(bucket: string, key: string): boolean {
     const { store, records } = this.#storage;
+    const versions = this.#versions(bucket, key);
     // Read the expiry before the type, because the document can expire between the two reads.
     const expires = store.expiryTime(key);
-    const versions = records.saved(bucket, key).values();
     const isCached = store.isCached(key);
     const type = store.type(key);
     const isCurrent = (record: SavedRecord): boolean =>
@@ -152,10 +173,11 @@ export class SavedRecords {
     origin?: SavedOrigin,
   ): void {
     const register = this.#storage.records.saved(bucket, key);
+    const versions = this.#versions(bucket, key);
     if (object === undefined)
-      return register.values().some(isDeletionMarker) ? this.writeDeletionMarker(bucket, key) : register.delete();
+      return versions.some(isDeletionMarker) ? this.writeDeletionMarker(bucket, key) : register.delete();
     const { md5, isRegister, isCached, isPartial, restsOn } = object;
-    const [latest] = register.values().toSorted((a, b) => (b.timestamp ?? 0) - (a.timestamp ?? 0));
+    const [latest] = versions.toSorted((a, b) => (b.timestamp ?? 0) - (a.timestamp ?? 0));
     const { place, timestamp, crc } = origin ?? latest ?? {};
     register.set({
       md5,
@@ -173,6 +195,7 @@ export class SavedRecords {
   /** Replaces the saved record of a document with a deletion marker. */
   writeDeletionMarker(bucket: string, key: string): void {
     const { records } = this.#storage;
+    this.unmix(bucket, key);
     records.saved(bucket, key).set({ md5: NO_MD5, deleted: records.nextTimestamp() });
   }
 }

@@ -76,6 +76,7 @@ export class UnloadedDocuments {
     const { store, saved } = this.#storage;
     const bucket = this.#bucketOf(key);
     if (bucket === '' || this.#loads.has(key)) return this.#loads.get(key);
+    saved.unmix(bucket, key);
     const isNeeded =
       store.type(key) === undefined ? !saved.isUnsaved(bucket, key, undefined) : saved.isPartial(bucket, key);
     return isNeeded ? this.#track(key, this.#load(key)) : this.update(key);
@@ -83,9 +84,11 @@ export class UnloadedDocuments {
 
   /** Like `load`, for a cached document from a backup. A failure is ignored, because its save checks again. */
   update(key: string): Promise<void> | undefined {
-    const { old } = this.#storage;
+    const { old, saved } = this.#storage;
     const bucket = this.#bucketOf(key);
-    if (bucket === '' || !old.isRestored(bucket, key)) return undefined;
+    if (bucket === '') return undefined;
+    saved.unmix(bucket, key);
+    if (!old.isRestored(bucket, key)) return undefined;
     if (performance.now() - (this.#failedAt.get(bucket) ?? -Infinity) < CHECK_PAUSE_MS) return undefined;
     return this.#loads.get(key) ?? this.#track(key, this.#check(bucket, key));
   }

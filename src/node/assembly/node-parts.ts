@@ -318,10 +318,8 @@ export class NodeParts {
       log,
       connectionMemory: this.connectionMemory,
       slices: () => (this.host === undefined ? this.objects.backups : undefined),
-      onRestored: (before, timestamp) => {
-        this.endUnknownNodes();
-        if (this.role.hasObjectWork) this.objects.collections.noteRestore(before, timestamp);
-      },
+      collections: () => (this.role.hasObjectWork ? this.objects.collections : undefined),
+      onRestored: () => this.endUnknownNodes(),
     });
   }
 

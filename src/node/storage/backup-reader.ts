@@ -18,6 +18,7 @@ import { type Readable, RecordReader } from './records.js';
 import { StreamedFile } from './streamed-file.js';
 import { Turn } from '../../objects/turn.js';
 import type { SliceSink } from '../../objects/backup-slices.js';
+import type { VersionVector } from '../../crdt/version-vector.js';
 
 /** The first byte of JSON records. No message begins with it. */
 const BRACE = 0x7b;
@@ -118,7 +119,7 @@ export async function restoreBackup(
   around = (merge: () => void): void => merge(),
   copy?: JournalReader,
   slices?: SliceSink,
-): Promise<BackupSummary & { readonly deleted: number }> {
+): Promise<BackupSummary & { readonly deleted: number; readonly writes: VersionVector }> {
   const { replica } = store;
   const reader = new JournalReader(replica, { isBackup: true });
   const message = (bytes: Uint8Array): void => {
@@ -134,7 +135,7 @@ export async function restoreBackup(
       { header: (header) => checkPartitions(header, 1), message, slices },
       secret,
     );
-    return { ...summary, deleted: reader.deletedKeys };
+    return { ...summary, deleted: reader.deletedKeys, writes: reader.writes };
   } catch (error) {
     throw explainError(error);
   } finally {

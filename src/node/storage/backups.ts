@@ -1,7 +1,6 @@
 /** Writes backups of a running node, and merges them into it. backup.ts has their format. */
 import { MerganserError } from '../../base/error.js';
 import { toTimestamp } from '../../base/hlc.js';
-import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Engine } from '../../store/engine.js';
 import type { ClusterSecret } from '../access/secret.js';
 import type { NodeLog } from '../runtime/log.js';
@@ -13,6 +12,7 @@ import { DownloadLimit } from './download-limit.js';
 import { StreamedFile } from './streamed-file.js';
 import { Undelete } from './undelete.js';
 import type { BackupSlices } from '../../objects/backup-slices.js';
+import type { BackedCollections } from '../../objects/backed-collections.js';
 
 export interface BackupsOptions {
   readonly store: Engine;
@@ -24,13 +24,10 @@ export interface BackupsOptions {
   readonly connectionMemory: ConnectionMemory;
   /** Undefined in the copy of a partition, which has no objects. */
   readonly slices: () => BackupSlices | undefined;
-  /**
-   * Called in the turn of the event loop in which a backup has been merged. The node then keeps the restored
-   * documents from overwriting newer objects in a backing store.
-   * @param before the writes that the store had when the restore began
-   * @param timestamp a hybrid timestamp just after the time of the backup
-   */
-  readonly onRestored: (before: VersionVector, timestamp: number) => void;
+  /** Undefined if the node saves no documents in backing stores. */
+  readonly collections: () => BackedCollections | undefined;
+  /** Called in the turn of the event loop in which a backup has been merged. */
+  readonly onRestored: () => void;
 }
 
 export class Backups {
@@ -66,7 +63,7 @@ export class Backups {
   async restore(
     backup: AsyncIterable<Uint8Array>,
     { unsigned = false, undelete = false, prefix = '' }: RestoreOptions = {},
-    around?: (merge: () => void) => void,
+    around = (merge: () => void): void => merge(),
   ): Promise<BackupSummary> {
     const { store, secret, log, connectionMemory, onRestored } = this.#options;
     // `connectionMemory` aborts this controller if the node needs the memory of the restore.
@@ -74,21 +71,29 @@ export class Backups {
     const file = new StreamedFile(backup, released.signal);
     const merge = async (): Promise<BackupSummary> => {
       const { replica } = store;
-      const before = replica.vv.clone();
+      const protectObjects = await this.#options.collections()?.beginRestore();
+      // Replication continues while the backup arrives, and only its last message changes the store.
+      let before = replica.vv.clone();
+      const readMessage = (read: () => void): void => {
+        before = replica.vv.clone();
+        around(read);
+      };
       const undeletion = undelete ? new Undelete(store, log) : undefined;
       // Without a secret, `restoreBackup` does not verify the signature.
-      const summary = await restoreBackup(
+      const { writes, ...summary } = await restoreBackup(
         store,
         file,
         unsigned ? undefined : secret,
-        around,
+        readMessage,
         undeletion?.reader,
         this.#options.slices()?.beginRestore(),
       );
       log.info({ ...summary }, 'merged a backup');
+      onRestored();
       // Fall back to the current time if the backup's time is invalid (NaN), or comes from a clock that was ahead.
       const time = Date.parse(summary.time);
-      onRestored(before, time < replica.clock.wall ? toTimestamp(time + 1) : replica.clock.next());
+      const timestamp = time < replica.clock.wall ? toTimestamp(time + 1) : replica.clock.next();
+      protectObjects?.(timestamp, { before, backup: writes });
       const undeleted = (await undeletion?.run(prefix)) ?? 0;
       return { ...summary, deleted: Math.max(0, summary.deleted - undeleted), undeleted };
     };

@@ -66,6 +66,11 @@ export class JournalReader {
     return this.#seq;
   }
 
+  /** The writer's version vector at the last frame. */
+  get writes(): VersionVector {
+    return this.#decoder.top;
+  }
+
   /** The number of keys in a backup that the replica has deleted since. */
   get deletedKeys(): number {
     return this.#deletedKeys?.count ?? 0;
