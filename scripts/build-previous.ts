@@ -1,4 +1,4 @@
-/** Builds the previous release in advance, so that the files of test/release do not each build it. */
-import { buildOf, PREVIOUS } from './previous.js';
+/** Builds the previous releases in advance, so that the files of test/release do not each build them. */
+import { buildOf, OLDEST, PREVIOUS } from './previous.js';
 
-buildOf(PREVIOUS);
+for (const release of [PREVIOUS, OLDEST]) buildOf(release);

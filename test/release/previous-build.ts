@@ -4,11 +4,11 @@ import { buildOf, commandOf, PREVIOUS } from '../../scripts/previous.js';
 import type { connect, Database } from '../../src/client/index.js';
 import { atTheEnd } from '../node/nodes.js';
 
-const BUILD = buildOf(PREVIOUS);
-export const PREVIOUS_PROGRAM: string = commandOf(BUILD);
+export const PREVIOUS_PROGRAM: string = commandOf(buildOf(PREVIOUS));
 
-export async function aPreviousClient(url: string | readonly string[]): Promise<Database> {
-  const sdk = (await import(/* @vite-ignore */ join(BUILD, 'dist/bundle/client.js'))) as { connect: typeof connect };
+export async function aPreviousClient(url: string | readonly string[], release = PREVIOUS): Promise<Database> {
+  const file = join(buildOf(release), 'dist/bundle/client.js');
+  const sdk = (await import(/* @vite-ignore */ file)) as { connect: typeof connect };
   const db = await sdk.connect(url, { connectTimeout: 60_000, timeout: Infinity, durableTimeout: Infinity });
   atTheEnd(() => db.close());
   return db;

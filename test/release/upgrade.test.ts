@@ -4,6 +4,7 @@ import type { Database } from '../../src/client/index.js';
 import { Cluster } from '../../src/testing/real/cluster.js';
 import { freePort } from '../../src/testing/real/free-port.js';
 import { Pace } from '../../scripts/chaos/pace.js';
+import { buildOf, commandOf, OLDEST, PREVIOUS as LATEST } from '../../scripts/previous.js';
 import { RegionProcess } from '../../src/testing/real/region-process.js';
 import { PROGRAM } from '../../src/node/assembly/server-process.js';
 import { waitUntilLinked, waitUntilEqual } from '../../src/testing/real/status.js';
@@ -71,52 +72,58 @@ describe('nodes of the previous release and of the present build', () => {
     expect(seen).toEqual([all, all, all]);
   }, 120_000);
 
-  it('lose no write while the cluster is upgraded under load, one region at a time', async () => {
-    const cluster = await aCluster('rolling', () => PREVIOUS);
-    // Applications are not upgraded together with their servers.
-    const clients = await Promise.all(REGIONS.map((region) => aPreviousClient(cluster.region(region).clientUrl)));
-    const over = new AbortController();
-    const pace = new Pace();
-    const writes = REGIONS.map(() => 0);
-    const write = async (db: Database, at: number): Promise<void> => {
-      while (!over.signal.aborted) {
-        await Promise.all([
-          db.counter('c').increment(1),
-          db.counter(`of ${at}`).increment(1),
-          db.set('s').add(`${at} ${writes[at]}`),
-        ]);
-        writes[at] = (writes[at] as number) + 1;
-        await pace.pause();
+  it.each([LATEST, OLDEST])(
+    'lose no write while a cluster of %s is upgraded under load',
+    async (release) => {
+      const cluster = await aCluster('rolling', () => commandOf(buildOf(release)));
+      // Applications are not upgraded together with their servers.
+      const clients = await Promise.all(
+        REGIONS.map((region) => aPreviousClient(cluster.region(region).clientUrl, release)),
+      );
+      const over = new AbortController();
+      const pace = new Pace();
+      const writes = REGIONS.map(() => 0);
+      const write = async (db: Database, at: number): Promise<void> => {
+        while (!over.signal.aborted) {
+          await Promise.all([
+            db.counter('c').increment(1),
+            db.counter(`of ${at}`).increment(1),
+            db.set('s').add(`${at} ${writes[at]}`),
+          ]);
+          writes[at] = (writes[at] as number) + 1;
+          await pace.pause();
+        }
+      };
+      const writers = clients.map(write);
+      const more = async (): Promise<void> => {
+        const before = [...writes];
+        const least = (): number => Math.min(...writes.map((n, at) => n - (before[at] as number)));
+        await vi.waitFor(() => expect(least()).toBeGreaterThan(10));
+      };
+      for (const region of REGIONS) {
+        const node = cluster.region(region);
+        await pace.atFullSpeed(async () => {
+          await more();
+          await node.stop();
+        });
+        node.program = PROGRAM;
+        await node.start();
+        await waitUntilLinked(cluster);
       }
-    };
-    const writers = clients.map(write);
-    const more = async (): Promise<void> => {
-      const before = [...writes];
-      const least = (): number => Math.min(...writes.map((n, at) => n - (before[at] as number)));
-      await vi.waitFor(() => expect(least()).toBeGreaterThan(10));
-    };
-    for (const region of REGIONS) {
-      const node = cluster.region(region);
-      await pace.atFullSpeed(async () => {
-        await more();
-        await node.stop();
-      });
-      node.program = PROGRAM;
-      await node.start();
-      await waitUntilLinked(cluster);
-    }
-    await more();
-    over.abort();
-    await Promise.all(writers);
-    const total = writes.reduce((sum, n) => sum + n, 0);
-    const seen = await everywhere(cluster, async (db) => [
-      await db.counter('c').value(),
-      await db.set('s').size(),
-      await Promise.all(REGIONS.map((_, at) => db.counter(`of ${at}`).value())),
-    ]);
-    const all = [total, total, writes];
-    expect(seen).toEqual([all, all, all]);
-  }, 300_000);
+      await more();
+      over.abort();
+      await Promise.all(writers);
+      const total = writes.reduce((sum, n) => sum + n, 0);
+      const seen = await everywhere(cluster, async (db) => [
+        await db.counter('c').value(),
+        await db.set('s').size(),
+        await Promise.all(REGIONS.map((_, at) => db.counter(`of ${at}`).value())),
+      ]);
+      const all = [total, total, writes];
+      expect(seen).toEqual([all, all, all]);
+    },
+    300_000,
+  );
 
   it('hand their partitions to each other, and count each write once, in a rolling upgrade', async () => {
     const first = await freePort(new Set());
