@@ -68,12 +68,20 @@ const INTERNAL = [
   'removeRange',
   'nextEntries',
   'writeTrace',
+  'clearExcept',
+  'sample',
+  'forEachCell',
+  'deliver',
+  'late',
+  'settled',
+  'countPending',
+  'deleteConsumer',
   'readable',
   'writable',
 ];
 
 function isInternal(name: string): boolean {
-  return INTERNAL.includes(name) || name.endsWith('InSteps');
+  return INTERNAL.includes(name) || /InSteps$|^(list|lazy)[A-Z]/.test(name);
 }
 
 /** Returns the names of an object's public methods. */

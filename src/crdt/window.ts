@@ -39,7 +39,6 @@
 import { MerganserError } from '../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
 import { DEFAULT_KEEP_MS, WINDOW_GRACE_MS } from '../base/limits.js';
-import { finish, type Steps } from '../base/steps.js';
 import { addObject, cellObject, objectInCell, recordDot } from './cell-object.js';
 import { mergeLatest } from './chain.js';
 import type { Crdt } from './crdt.js';
@@ -65,8 +64,6 @@ export interface ExpiryLimits {
   readonly others: number;
 }
 
-/** Buckets that are read in one step. */
-const BUCKETS_PER_STEP = 1024;
 export const NO_EXPIRY: ExpiryLimits = { own: Number.NEGATIVE_INFINITY, others: Number.NEGATIVE_INFINITY };
 
 /**
@@ -158,15 +155,9 @@ export function keepOf(slots: Slots, head: number): number | undefined {
 
 /** Sums per bucket start in [from, to), unordered, and clamped to the safe integers. */
 export function buckets(slots: Slots, head: number, from: number, to: number): Map<number, number> {
-  return finish(bucketsInSteps(slots, head, from, to));
-}
-
-/** Like `buckets`, but yields to other work between steps. The result may include additions made in between. */
-export function* bucketsInSteps(slots: Slots, head: number, from: number, to: number): Steps<Map<number, number>> {
   const sumsByStart = new Map<number, number>();
   // Keep exact totals for the buckets beyond the safe integers, because another actor's sum may bring them back.
   let exactSums: Map<number, ExactSum> | undefined;
-  let visited = 0;
   for (const { sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? []) {
     for (const [start, { n }] of sums) {
       if (start >= from && start < to) {
@@ -177,7 +168,6 @@ export function* bucketsInSteps(slots: Slots, head: number, from: number, to: nu
         } else exactSums?.delete(start);
         sumsByStart.set(start, clamp(sum));
       }
-      if (++visited % BUCKETS_PER_STEP === 0) yield;
     }
   }
   return sumsByStart;

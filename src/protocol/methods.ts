@@ -31,6 +31,8 @@ export interface Method {
   readonly noExpiry?: true;
   /** The method that the node calls on the key's handle (store/handles/), if its name differs from the SDK's name. */
   readonly handleMethod?: string;
+  /** @internal */
+  readonly servedBy?: string;
   /** The default of the last operand, if it can be omitted. */
   readonly defaultOperand?: unknown;
   /** The names of the operands in errors, if they differ from those of the format. */
@@ -74,7 +76,7 @@ const STORE = {
     stateSum: { code: 22, takes: 'series' },
   },
   reads: {
-    keys: { code: 44, takes: 'page' },
+    keys: { code: 44, takes: 'page', servedBy: 'keysInSteps' },
     /** The version of a key, for use as the condition of a transaction. */
     version: { code: 48, takes: 'text' },
     ttl: { code: 49, takes: 'text' },

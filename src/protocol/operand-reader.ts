@@ -211,8 +211,6 @@ interface Execution {
   readonly shape: ShapeReader;
   /** The method of the store's handle. */
   readonly handleMethod: string;
-  /** Caches the result of `methodFor`. Undefined until the first `perform`, because the lookup needs a handle. */
-  calledMethod: string | undefined;
 }
 
 /** The most arrays, objects and fields that a storable value can have, because each takes at least two bytes. */
@@ -228,7 +226,7 @@ function executionOf(code: number): Execution {
 
 function newExecution(code: number): Execution {
   const { method, name } = entryOf(code);
-  return { shape: READERS[method.takes ?? 'none'], handleMethod: method.handleMethod ?? name, calledMethod: undefined };
+  return { shape: READERS[method.takes ?? 'none'], handleMethod: method.servedBy ?? method.handleMethod ?? name };
 }
 
 /** Reads the operands of the operation's code. Errors: MALFORMED_MESSAGE. */
@@ -236,23 +234,14 @@ export function readOperands(reader: Reader, operation: Operation): void {
   executionOf(operation.code).shape.read(reader, operation);
 }
 
-/**
- * Executes an operation on a handle. Prefers the method's variant with the suffix `InSteps`, such as `valuesInSteps`
- * for `values`. That variant returns a generator, which the caller runs in steps so as not to block the node.
- */
+/** Executes an operation on a handle. */
 export function perform(handle: unknown, operation: Operation): unknown {
   const execution = executionOf(operation.code);
-  execution.calledMethod ??= methodFor(handle as object, execution.handleMethod);
   // Decode the value for a custom type, because only the built-in types accept an `EncodedValue`.
   const isRegisteredType = operation.code >= FIRST_REGISTERED_CODE;
   if (isRegisteredType && EncodedValue.is(operation.value))
     operation.value = decodeLimited(operation.value, MAX_VALUE_PARTS);
-  return execution.shape.call(handle as Handle, execution.calledMethod, operation);
-}
-
-function methodFor(handle: object, name: string): string {
-  const inSteps = `${name}InSteps`;
-  return inSteps in handle ? inSteps : name;
+  return execution.shape.call(handle as Handle, execution.handleMethod, operation);
 }
 
 function readNumber(reader: Reader): number {

@@ -62,7 +62,7 @@ import { VersionGate } from './version-gate.js';
 import { Watch } from './watch.js';
 import { WriteGuard } from './write-guard.js';
 import { admitNames } from './large-items.js';
-import { removeRemains } from './expiry/field-removal.js';
+import { removeRemains } from './elements/cell-writes.js';
 import { isInitial } from '../crdt/register-sums.js';
 import { decodeSpan, type Span } from '../base/span.js';
 import { UniqueNumbers } from './elements/unique-numbers.js';

@@ -35,7 +35,6 @@ import { incrementOnce, stateSum, takeOverSums } from './exactly-once.js';
 import { DefaultExpiry, type DefaultTtls } from './expiry/default-expiry.js';
 import { digest } from './digest.js';
 import { DocCopies } from './yjs/doc-copies.js';
-import { ContainerHandle } from './handles/container.js';
 import type { Counter } from './handles/counter.js';
 import { ReservedLog } from './handles/log.js';
 import { MapHandle } from './handles/map.js';
@@ -71,6 +70,7 @@ import { Numbers } from './numbers.js';
 import type { Span } from '../base/span.js';
 import { removeWrites } from './remove-writes.js';
 import type { VersionVector } from '../crdt/version-vector.js';
+import { clearInSteps } from './elements/container-removal.js';
 
 /** The first character of reserved keys, which applications cannot use. */
 const RESERVED = '\u0000';
@@ -283,9 +283,9 @@ export class Engine extends Store {
 
   // Transactions and collections.
 
-  /** Number of cells that the open transaction has changed. */
-  get uncommittedChanges(): number {
-    return this.#access.guard.uncommittedChanges;
+  /** Refuses the write with which the open transaction would change more than this many cells. */
+  limitTransaction(cells: number): void {
+    this.#access.guard.limitTransaction(cells);
   }
 
   /** Running total of look-ups in the unique indexes of collections. Used to limit the work of a transaction. */
@@ -380,16 +380,16 @@ export class Engine extends Store {
   }
 
   /**
-   * Deletes a key in steps. Elements that are added during the deletion may survive it. If any do, an expiry that was
+   * Deletes a key in steps, for imports. Elements that are added meanwhile may survive. If any do, an expiry that was
    * set during the deletion survives too.
    */
   *deleteInSteps(key: string): Steps<void> {
     const access = this.#access;
     const type = this.type(key);
-    const handle: unknown = type === undefined ? undefined : this.open(type, key);
-    if (!(handle instanceof ContainerHandle)) return void this.delete(key);
+    const crdt = type === undefined ? undefined : dataTypeOf(type).crdt;
+    if (crdt?.hasChildren !== true || type === 'presence') return void this.delete(key);
     const versionBefore = expiryVersion(access, key);
-    yield* handle.clearInSteps();
+    yield* clearInSteps(access, access.readableCell(crdt.tag, key));
     if (expiryVersion(access, key) === versionBefore || this.type(key) === undefined) removeExpiry(access, key);
   }
 

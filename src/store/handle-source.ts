@@ -52,6 +52,9 @@ import { Stream } from './handles/stream.js';
 import { Top, type TopOptions } from './handles/top.js';
 import { Unique } from './handles/unique.js';
 import { Window, type WindowOptions } from './handles/window.js';
+import { addMethodsInSteps } from './handles/deprecated.js';
+// Also without names, so that the declarations of the package include those of the methods.
+import './handles/deprecated.js';
 
 // The package exports these types (node/index.ts).
 export type { Bounded, BoundedOptions, Lost } from './handles/bounded.js';
@@ -253,6 +256,7 @@ const TYPES: { readonly [Name in BuiltIn]: Omit<Required<DataType<Handles[Name]>
   },
 };
 
+addMethodsInSteps();
 // An internal type, without a handle: it contains the expiry of a key.
 addType(expiry);
 // Register the types, so that `dataTypeOf` finds them by name.

@@ -8,7 +8,7 @@
  *
  * Cost: one comparison per write, unless a transaction or a snapshot is open.
  */
-import type { MerganserError } from '../base/error.js';
+import { MerganserError } from '../base/error.js';
 import type { Replica } from './replica.js';
 import type { SnapshotImages } from './snapshots/snapshot-images.js';
 import { UndoLog } from './undo-log.js';
@@ -19,6 +19,7 @@ export class WriteGuard {
   readonly #replica: Replica;
   /** The saved states of the open transaction. */
   #undoLog: UndoLog | undefined;
+  #maxChanges = Number.POSITIVE_INFINITY;
   /** The first error that a nested `atomically` threw after it had written. It forces the transaction to roll back. */
   #nestedFailure: { readonly error: unknown } | undefined;
   /** The *fence*: while this error is set, every write throws it. */
@@ -41,9 +42,9 @@ export class WriteGuard {
     return this.#undoLog !== undefined;
   }
 
-  /** Number of cells that the open transaction has changed. */
-  get uncommittedChanges(): number {
-    return this.#undoLog?.size ?? 0;
+  /** Refuses the write with which the open transaction would change more than this many cells. */
+  limitTransaction(cells: number): void {
+    this.#maxChanges = cells;
   }
 
   /**
@@ -67,6 +68,7 @@ export class WriteGuard {
     } finally {
       this.#replica.moment.resumeClock();
       this.#undoLog = undefined;
+      this.#maxChanges = Number.POSITIVE_INFINITY;
       this.#nestedFailure = undefined;
       this.#updateIsActive();
     }
@@ -215,6 +217,10 @@ export class WriteGuard {
   beforeChange(cell: number): void {
     this.checkWritable();
     this.#undoLog?.save(cell);
+    if (this.#undoLog !== undefined && this.#undoLog.size > this.#maxChanges) {
+      const limit = `a transaction can change ${this.#maxChanges} keys, elements and fields`;
+      throw new MerganserError('BAD_ARGUMENT', `${limit}; divide it, or delete large keys by themselves`);
+    }
     this.#replica.beforeImages.save(cell);
   }
 

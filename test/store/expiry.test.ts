@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import type { BuiltIn } from '../../src/crdt/schema.js';
-import { finish, listAll, type Steps } from '../../src/base/steps.js';
+import { finish, forEachInSteps, listAll, type Steps } from '../../src/base/steps.js';
 import { Access } from '../../src/store/access.js';
 import { Engine } from '../../src/store/engine.js';
 import { readPlainKey } from '../../src/store/export/plain-key.js';
@@ -475,7 +475,8 @@ describe('the expiry of a key that is written in steps', () => {
   it('is set even if the write is given up midway', () => {
     const { db } = timed();
     const map = db.map('m');
-    const steps = db.writeExpiring('map', 'm', { ttl: HOUR }, () => map.assignInSteps(fields))!;
+    const write = (): Steps<void> => forEachInSteps(Object.entries(fields), ([name, value]) => map.set(name, value));
+    const steps = db.writeExpiring('map', 'm', { ttl: HOUR }, write)!;
     while (map.size() === 0) steps.next();
     steps.return();
     expect([map.size() < 300, db.ttl('m')]).toEqual([true, HOUR]);

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { finish, listAll } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
 import { pair } from '../sync/lab.js';
@@ -140,8 +139,8 @@ it.each([1, 300])('pages of %i bytes deliver each entry once, whatever its time 
   lab.run(100);
   const pages: number[][] = [];
   for (let cursor = '', more = true; more && pages.length < 20;) {
-    const page = finish((pages.length % 2 === 0 ? a : b).store.log<number>(KEY).sinceInSteps(cursor, maxBytes));
-    pages.push(listAll(page.entries).map(({ value }) => value));
+    const page = (pages.length % 2 === 0 ? a : b).store.log<number>(KEY).lazySince(cursor, maxBytes);
+    pages.push(page.entries.map(({ value }) => value));
     expect(page.missed).toBe(false);
     [cursor, more] = [page.cursor, page.more === true];
   }
@@ -157,7 +156,7 @@ describe('pages of a log whose cap has dropped a later append than the unread on
     const missed: boolean[] = [];
     for (let more = true; more;) {
       lab.run(100);
-      const page = finish((missed.length % 2 === 0 ? a : b).store.log(KEY).sinceInSteps(cursor, 1));
+      const page = (missed.length % 2 === 0 ? a : b).store.log(KEY).lazySince(cursor, 1);
       if (missed.push(page.missed) === 1) append(a.store, ...later);
       [cursor, more] = [page.cursor, page.more === true];
     }

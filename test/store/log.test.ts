@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { EncodedValue } from '../../src/base/encoded-value.js';
-import { listAll } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
 import type { Log, LogEntry } from '../../src/store/handles/log.js';
 import { Lab, pair } from '../sync/lab.js';
@@ -24,7 +23,7 @@ it('a log keeps large entries encoded, and returns copies of them', () => {
   lab.run(1000);
   for (const { store } of [a, b]) {
     const log = store.log('l');
-    const [kept] = listAll(log.lastInSteps(2));
+    const [kept] = log.listLast(2);
     expect(EncodedValue.is(kept?.value)).toBe(true);
     for (const entries of [log.last(2), log.since().entries]) {
       expect(entries.map(({ value }) => value)).toEqual([large, 'small']);

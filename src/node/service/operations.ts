@@ -1,6 +1,6 @@
 /**
- * Executes the reads, writes and transactions of clients on the store, which validates their operands. A result may be
- * a generator of steps, which the caller runs with pauses for other clients.
+ * Executes the reads, writes and transactions of clients on the store, which validates their operands. A call on one key
+ * takes effect at once. Queries, transactions and Yjs docs return steps, which the caller runs with pauses.
  *
  * An `Operation` is a decoded method call: its `code`, its operands and an optional `expiry`. Its `Target` is the key
  * with its type and options. `target.name` returns the key after validating it, and so can throw.
@@ -25,9 +25,13 @@ import {
   readCollection,
   writeDocument,
 } from './collections.js';
-import { writeAtOnce } from './one-moment.js';
 import { checkType, Target } from './target.js';
 import { isWait } from './replication-waits.js';
+import { joinBytes } from '../../base/byte-array.js';
+import { EncodedValue } from '../../base/encoded-value.js';
+import { totalLength } from '../../protocol/pieces.js';
+import { ValueEncoder } from '../../protocol/value-encoder.js';
+import { Listing } from '../../store/handles/listing.js';
 
 interface Write {
   readonly target: Target;
@@ -52,10 +56,7 @@ export function performWrite(
   const { moment } = store.replica;
   moment.stopClock();
   try {
-    const result = beginWrite(store, target, operation, call);
-    return result !== undefined && isSteps(result)
-      ? writeAtOnce(store, operation.code, result as Steps<unknown>)
-      : result;
+    return beginWrite(store, target, operation, call);
   } finally {
     moment.resumeClock();
   }
@@ -64,7 +65,7 @@ export function performWrite(
 function beginWrite(store: Engine, target: Target, operation: Operation, call: typeof perform): unknown {
   const { code, expiry } = operation;
   if (code === Op.store.expire) return target.expire(store, expiry ?? NO_OPTIONS);
-  if (code === Op.store.delete) return deleteKey(store, target);
+  if (code === Op.store.delete) return target.delete(store);
   if (isDocumentWrite(code)) return writeDocument(store, target.name, operation);
   if (code === Op.store.declareCollection) return declareCollection(store, operation);
   if (code === Op.store.transaction) return performTransaction(store, operation, 'ignore');
@@ -83,16 +84,6 @@ function addContent(store: Engine, target: Target, operation: Operation, call: t
   // A fast path for the most frequent write with an expiry.
   if (code === Op.register.set) return (handle as Register).set(operation.value, expiry);
   return store.writeExpiring(target.type, target.key, expiry, () => call(handle, operation));
-}
-
-/** Returns the steps that delete a key, or false if the key does not exist. */
-function deleteKey(store: Engine, target: Target): unknown {
-  const exists = store.type(target.name) !== undefined;
-  const steps = target.delete(store);
-  if (exists) return steps;
-  // Run the deletion of a missing key right here, so that the result can be false instead of steps.
-  finish(steps);
-  return false;
 }
 
 /**
@@ -144,34 +135,23 @@ function createsKey(operation: Operation): boolean {
 }
 
 /**
- * Executes the writes without a pause, and enforces the size limits of a transaction. A multi-step write is run to
- * completion, and each of its steps counts as ITEMS_PER_STEP changes. Errors: NOT_FOUND; BAD_ARGUMENT if a limit is
- * exceeded.
+ * Executes the writes without a pause, and enforces the size limits of a transaction. Errors: NOT_FOUND; BAD_ARGUMENT
+ * if a limit is exceeded.
  */
 function performWithinLimits(store: Engine, writes: readonly Write[], ifMissing: IfMissing): void {
-  let stepsLeft = MAX_TRANSACTION_CHANGES / ITEMS_PER_STEP;
+  store.limitTransaction(MAX_TRANSACTION_CHANGES);
   // `uniqueLookups` is the store's running total of look-ups in unique indexes.
   const maxLookups = store.uniqueLookups + MAX_UNIQUE_LOOKUPS;
-  const checkSize = (): void => {
+  for (const { target, operation } of writes) {
+    if (ifMissing === 'refuse' && operation.code === Op.store.updateDocument && store.type(target.name) === undefined)
+      throw new MerganserError('NOT_FOUND', `the document ${describeValue(target.key)} does not exist`);
+    const result = beginWrite(store, target, operation, perform);
+    if (isSteps(result)) finish(result as Steps<unknown>);
     if (store.uniqueLookups > maxLookups)
       throw new MerganserError(
         'BAD_ARGUMENT',
         `a transaction can add ${MAX_UNIQUE_LOOKUPS} values to unique indexes; divide it`,
       );
-    if (stepsLeft >= 0 && store.uncommittedChanges <= MAX_TRANSACTION_CHANGES) return;
-    const limit = `a transaction can change ${MAX_TRANSACTION_CHANGES} keys, elements and fields`;
-    throw new MerganserError('BAD_ARGUMENT', `${limit}; divide it, or delete large keys by themselves`);
-  };
-  for (const { target, operation } of writes) {
-    if (ifMissing === 'refuse' && operation.code === Op.store.updateDocument && store.type(target.name) === undefined)
-      throw new MerganserError('NOT_FOUND', `the document ${describeValue(target.key)} does not exist`);
-    const result = beginWrite(store, target, operation, perform);
-    const steps = isSteps(result) ? (result as Steps<unknown>) : [];
-    for (const _ of steps) {
-      stepsLeft--;
-      checkSize();
-    }
-    checkSize();
   }
 }
 
@@ -189,7 +169,15 @@ export function performRead(store: Engine, target: Target, operation: Operation)
   if (concernsSnapshots(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a snapshot has no subscriptions');
   if (isWait(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a wait for replication has no subscriptions');
   if (isCollectionRead(operation.code)) return readCollection(store, operation);
-  return store.replica.moment.run(() => perform(isStoreMethod(operation) ? store : target.handle(store), operation));
+  const { moment } = store.replica;
+  return moment.run(() => {
+    const result = perform(isStoreMethod(operation) ? store : target.handle(store), operation);
+    if (!(result instanceof Listing) && operation.code !== Op.log.since) return result;
+    // A listing ends with the next write, so it is encoded before other clients are served.
+    const pieces = finish(new ValueEncoder().encode(result instanceof Listing ? result.batches() : result));
+    moment.checkRoom(totalLength(pieces));
+    return new EncodedValue(joinBytes(pieces));
+  });
 }
 
 /** Whether the operation is a method of the store itself, such as `delete`, and not of a data type. */

@@ -17,6 +17,7 @@ import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import type { Timers } from '../runtime/timers.js';
 import { readSnapshotCollection } from './collections.js';
 import { Target } from './target.js';
+import { Listing } from '../../store/handles/listing.js';
 
 /** The measured memory of a snapshot, excluding its copies of changed cells, which have a separate budget. */
 const SNAPSHOT_BYTES = 6000;
@@ -91,6 +92,7 @@ export class ClientSnapshots {
     const target = new Target(key.type, key.key, key.options);
     return yield* view.readInSteps(target.name, function* (copyOfKey): Generator<unknown, unknown, undefined> {
       const result = perform(target.open(copyOfKey), operation);
+      if (result instanceof Listing) return yield* result.batches();
       return isSteps(result) ? yield* result : result;
     });
   }

@@ -6,7 +6,6 @@
  * validates the key and the options when the handle is first used.
  */
 import { assert } from '../../base/assert.js';
-import type { Steps } from '../../base/steps.js';
 import { MerganserError } from '../../base/error.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
@@ -67,7 +66,7 @@ export class Target {
    * Deletes the key, regardless of its type. Gauges and presences are refused, because they contain the shares of other
    * clients.
    */
-  delete(store: Engine): Steps<void> {
+  delete(store: Engine): boolean {
     const { name } = this;
     const type = store.type(name);
     if (type !== undefined && dataTypeOf(type).share !== undefined) {
@@ -76,7 +75,7 @@ export class Target {
         `"${name}" is a ${type}: shares belong to their clients; remove your own share instead`,
       );
     }
-    return store.deleteInSteps(name);
+    return store.delete(name);
   }
 
   /** Changes the expiry of the key, regardless of its type. Errors: as `Store.expire`. */

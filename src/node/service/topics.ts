@@ -33,11 +33,10 @@ import { encodeOperands } from '../../protocol/operation-codec.js';
 import type { Operation } from '../../protocol/operands.js';
 import { writeTarget } from '../../protocol/key-target.js';
 import type { InternalErrors } from '../runtime/internal-errors.js';
-import type { Attempt } from '../memory/read-pace.js';
+import { type Attempt, LONG_ANSWER_BYTES } from '../memory/read-pace.js';
 import type { Timers } from '../runtime/timers.js';
 import { CleanupQueue } from '../runtime/cleanup-queue.js';
 import { followCollection, isCollectionRead, readCollection } from './collections.js';
-import { readAtOnce } from './one-moment.js';
 import { performRead } from './operations.js';
 import { Target, targetBytes } from './target.js';
 import { type Subscriber, TopicSubscribers } from './topic-subscribers.js';
@@ -246,8 +245,9 @@ export class Topic {
         ? readCollection(store, this.#operation, this.#ensureLiveQuery())
         : performRead(store, this.#target, this.#operation);
       this.#encoder = new ValueEncoder();
-      const encoding = { steps: this.#encoder.encode(value), bytes: () => this.valueBytes };
-      const encoded = yield* readAtOnce(store, this.#operation.code, value, encoding).steps;
+      const encoded = yield* this.#encoder.encode(value);
+      // Lets `ReadPace` count a long answer before it is sent.
+      if (EncodedValue.is(value) && value.encoded.length >= LONG_ANSWER_BYTES) yield;
       this.#currentDay = dayOfRead(this.#operation, wall);
       return encoded;
     } catch (error) {

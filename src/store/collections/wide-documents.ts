@@ -20,7 +20,7 @@ import { itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_ANSWER_BYTES, MAX_DOCUMENT_CHANGES, MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
-import { forEachInSteps, isSteps, listInSteps, sortInSteps, type Steps } from '../../base/steps.js';
+import { forEachInSteps, listInSteps, sortInSteps, type Steps } from '../../base/steps.js';
 import { objectInSteps } from '../../base/wide-objects.js';
 import { map } from '../../crdt/map.js';
 import { register, shownBytes } from '../../crdt/register.js';
@@ -133,20 +133,13 @@ export function* readWide(access: Access, key: string): Steps<Fields> {
 
 /** All fields of a document in a snapshot's copy, in the order of their names. Large values stay encoded. */
 export function* readCopy(copy: Access, key: string): Steps<Fields> {
-  const entries = yield* listInSteps(new MapHandle(copy, key).entriesInSteps());
+  const entries = yield* listInSteps(new MapHandle(copy, key).listEntries().batches());
   const names: string[] = [];
   const values: unknown[] = [];
-  // The value of a set field is a generator that still has to read the elements. Note its position, and run it below.
-  const setPositions: number[] = [];
   const sorted = yield* sortInSteps(entries, ([a], [b]) => (a < b ? -1 : 1));
   yield* forEachInSteps(sorted, ([name, value]) => {
-    if (isSteps(value)) setPositions.push(values.length);
     names.push(name);
     values.push(value);
   });
-  for (const i of setPositions) {
-    values[i] = yield* values[i] as Steps<unknown>;
-    yield;
-  }
   return (yield* objectInSteps(names, values)) as Fields;
 }

@@ -16,7 +16,7 @@ import { isInteger } from '../../crdt/register-sums.js';
 import * as sets from '../../crdt/set.js';
 import * as sorted from '../../crdt/sorted.js';
 import { CONTESTED, LIVE, NO_CELL } from '../cells.js';
-import { removeContent, removeRemains } from '../expiry/field-removal.js';
+import { removeContent, removeRemains } from './cell-writes.js';
 import { admitValue } from '../large-items.js';
 import { checkName, type Elements, liveCellsOfField } from './elements.js';
 import type { Access } from '../access.js';

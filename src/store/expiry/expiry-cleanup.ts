@@ -37,7 +37,6 @@
 import { MerganserError } from '../../base/error.js';
 import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { bounded } from '../../crdt/bounded.js';
-import type { Crdt } from '../../crdt/crdt.js';
 import { expiry, isPermanent } from '../../crdt/expiry.js';
 import * as registers from '../../crdt/register.js';
 import type { Access } from '../access.js';
@@ -45,12 +44,12 @@ import { EXPIRED, NO_CELL } from '../cells.js';
 import type { Horizon, HorizonScope } from '../cluster-view.js';
 import { dataTypeOf } from '../data-type.js';
 import { usesExpiryCell } from './expiry-index.js';
-import { ContainerHandle } from '../handles/container.js';
 import { removeExpiry } from './key-expiry.js';
 import type { Replica } from '../replica.js';
-import { removeRemains } from './field-removal.js';
+import { removeRemains } from '../elements/cell-writes.js';
 import { hiddenCounter } from '../numbers.js';
 import { reset } from '../../crdt/counter.js';
+import { clearInSteps } from '../elements/container-removal.js';
 
 /**
  * The budget of one call of `removeDueKeys`, in examined keys or removed cells. The removal of a large key has a
@@ -382,13 +381,11 @@ export class ExpiryCleanup {
       .filter((cell) => cells.hasFlag(cell, EXPIRED))
       .map((cell) => this.#replica.type(cell))
       .filter(usesExpiryCell);
-    const open = (type: Crdt): unknown => dataTypeOf(type.name).open(this.#access, key, {});
-    for (const type of types) {
-      const handle = open(type);
-      if (handle instanceof ContainerHandle) yield* handle.clearInSteps();
-    }
+    for (const { hasChildren, tag } of types)
+      if (hasChildren) yield* clearInSteps(this.#access, this.#access.readableCell(tag, key));
     removeExpiry(this.#access, key);
     // An emptied container no longer exists, so only the other types still need to be deleted.
-    for (const type of types) if (!type.hasChildren) dataTypeOf(type.name).remove(open(type));
+    for (const { hasChildren, name } of types)
+      if (!hasChildren) dataTypeOf(name).remove(dataTypeOf(name).open(this.#access, key, {}));
   }
 }

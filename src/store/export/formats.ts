@@ -36,7 +36,7 @@ import { isScore, MAX_SCORE } from '../../crdt/sorted-slots.js';
 import * as uniques from '../../crdt/unique.js';
 import * as windows from '../../crdt/window.js';
 import type { Access } from '../access.js';
-import { listedBytesOf } from '../handles/container.js';
+import { listedBytesOf } from '../handles/listing.js';
 import type { Counter } from '../handles/counter.js';
 import type { Doc } from '../handles/doc.js';
 import type { List } from '../handles/list.js';
@@ -128,7 +128,7 @@ export const counterFormat: KeyFormat<Counter> = {
 };
 
 export const registerFormat: KeyFormat<Register> = wholeValue(
-  (register) => toLazyJson(register.getInSteps()),
+  (register) => toLazyJson(register.lazyGet()),
   (register, value) => register.set(fromJson(value)),
 );
 
@@ -142,7 +142,7 @@ export const setFormat: KeyFormat<SetHandle> = {
 
 export const listFormat: KeyFormat<List> = {
   elements: LIST,
-  read: (list) => ({ value: convertBatches(list.valuesInSteps(), toLazyJson) }),
+  read: (list) => ({ value: convertBatches(list.listValues().batches(), toLazyJson) }),
   write(list, { value }) {
     for (const element of listOf(value)) list.append(fromJson(element));
   },
@@ -173,7 +173,10 @@ export const logFormat: KeyFormat<Log> = {
   },
   read(log, access) {
     const cap = logs.capOf(access.replica.slots, headOf(access, logs.log.tag, log.key)) as number;
-    return { cap, value: convertBatches(log.lastInSteps(log.size()), ({ at, value }) => [at, toLazyJson(value)]) };
+    return {
+      cap,
+      value: convertBatches(log.listLast(log.size()).batches(), ({ at, value }) => [at, toLazyJson(value)]),
+    };
   },
   write({ key }, { value, cap }, access) {
     const log = new ImportedLog(access, key, cap === undefined ? {} : { cap });
@@ -232,7 +235,7 @@ function* inBatches<T>(items: readonly T[]): Batches<T> {
 export const sortedFormat: KeyFormat<Sorted> = {
   elements: LIST,
   read: (sorted) => ({
-    value: convertBatches(sorted.rangeInSteps(0, sorted.size()), ({ member, score }) => [
+    value: convertBatches(sorted.listRange(0, sorted.size()).batches(), ({ member, score }) => [
       member,
       sorted.redisScore(member, score) === score ? exportedScore(score) : score,
     ]),

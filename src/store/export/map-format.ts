@@ -11,7 +11,7 @@ import * as sets from '../../crdt/set.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
-import { listedBytesOf } from '../handles/container.js';
+import { listedBytesOf } from '../handles/listing.js';
 import type { MapHandle } from '../handles/map.js';
 import { compatibleFields } from './element-checks.js';
 import { sortedElements } from './formats.js';
@@ -71,7 +71,7 @@ function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
         if (type === 'set')
           yield* setFieldInParts(name, expiry, sortedElements(access, access.elementCell(sets.set.tag, mapCell, name)));
         else {
-          const value = map.getInSteps(name);
+          const value = map.lazyGet(name);
           access.replica.moment.hold(listedBytesOf([name, value]));
           yield [[name, { [type]: toLazyJson(value), ...expiry }]];
         }

@@ -38,7 +38,7 @@ export const streamFormat: KeyFormat<Stream> = {
 };
 
 function* streamElements(stream: Stream): Batches<unknown> {
-  yield* convertBatches(stream.rangeInSteps(0, stream.size()), ({ id, value }) => [id, toLazyJson(value)]);
+  yield* convertBatches(stream.listRange(0, stream.size()).batches(), ({ id, value }) => [id, toLazyJson(value)]);
   const { last, deleted, removed } = stream.history();
   const isImplied = removed === 0 && deleted === FIRST_ID && last === (stream.last(1)[0]?.id ?? FIRST_ID);
   // Omit the history if the entries imply it. But an empty stream needs it, because an import without any element would
@@ -47,19 +47,19 @@ function* streamElements(stream: Stream): Batches<unknown> {
   for (const name of stream.groups()) {
     const group = stream.group(name);
     // The largest identifier up to which the group has delivered all entries.
-    const after = yield* group.settledInSteps();
+    const after = group.settled();
     const progress = group.progress() as Progress;
     // If the group has delivered nothing yet, keep the count that it was created with. Otherwise count the entries up
     // to and including `after`, plus the removed ones.
     const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, /* orEqual */ true);
     yield [{ group: name, after, ...(read !== undefined && { read }) }];
-    yield* convertBatches(group.consumersInSteps(), ({ name: consumer, seenAt, activeAt }) => ({
+    yield* convertBatches(group.listConsumers().batches(), ({ name: consumer, seenAt, activeAt }) => ({
       group: name,
       consumer,
       seenAt,
       ...(activeAt !== undefined && { activeAt }),
     }));
-    yield* convertBatches(group.pendingInSteps(), (pending) => ({ group: name, ...pending }));
+    yield* convertBatches(group.listPending().batches(), (pending) => ({ group: name, ...pending }));
   }
 }
 

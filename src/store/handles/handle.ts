@@ -3,9 +3,8 @@
  * the key's cell. The store invalidates all these caches by raising `cells.lookupVersion`, for example when it frees a
  * cell. The handle then looks its key up again, so handles are cheap and never become invalid.
  *
- * Subclasses have methods named `…InSteps`, with which a node serves its clients. Each returns the same result as the
- * method without that suffix, but pauses so that other clients are served (base/steps.ts). The result may lack changes
- * made during the pauses. Large values stay encoded (`LazyValue`), because the node only forwards them.
+ * A node serves its clients with the internal methods `lazy…` and `list…` (`servedBy` in crdt/schema.ts). They leave
+ * large values encoded (`LazyValue`), because the node only forwards them.
  */
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';

@@ -5,16 +5,12 @@
  * Each element is a cell, named by its identifier, and the list is sorted by these names. The base class finds cells by
  * identifier (`elementCell`) or by a range of indexes (`cellsIn`), and reads and writes their values. Its method
  * `expiring` runs a write and sets the key's expiry atomically.
- *
- * The node serves clients with the methods that end in `InSteps`. These may leave values encoded (`LazyValue`), and
- * yield long results in batches, between which other clients are served.
  */
 import { checkWhole, describeValue } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { listAll, listInSteps, type Batches, type Steps } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, type Storable, toStorable } from '../../base/value.js';
 import { positionBetween } from '../../crdt/list-position.js';
 import * as type from '../../crdt/list.js';
@@ -22,6 +18,7 @@ import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import { OrderedValues } from './ordered-values.js';
 import { pushItem } from '../elements/element-writes.js';
+import type { Listing } from './listing.js';
 
 export interface ListElement<T = unknown> {
   /** Identifies the element until it is removed, in every region. */
@@ -85,54 +82,38 @@ export class List<T = unknown> extends OrderedValues {
   /** The value of an element, deeply frozen; undefined if the element does not exist. */
   get(id: string, options?: NoOptions): T | undefined {
     refuseOptions(options);
-    return copyForCaller(this.getInSteps(id)) as T | undefined;
+    return copyForCaller(this.lazyGet(id)) as T | undefined;
   }
 
-  /** Like `get`, but the value is not copied, and may be encoded. It needs no pause, and so is not a generator. */
-  getInSteps(id: string): LazyValue | undefined {
+  /** @internal */
+  lazyGet(id: string): LazyValue | undefined {
     return this.valueIn(this.elementCell(id));
   }
 
   /** All values in order. */
   values(options?: NoOptions): T[] {
     refuseOptions(options);
-    return listAll(this.valuesInSteps()).map(copyForCaller) as T[];
+    return this.listValues().toArray().map(copyForCaller) as T[];
   }
 
-  valuesInSteps(): Batches<LazyValue> {
-    return this.mapCellsInSteps(this.cellsIn(0, this.size()), (cell) => this.valueIn(cell));
+  /** @internal */
+  listValues(): Listing<LazyValue> {
+    return this.listCells(this.cellsIn(0, this.size()), (cell) => this.valueIn(cell));
   }
 
   /** The elements with indexes in [from, to), which start at 0. */
   range(from: number, to: number, options?: NoOptions): ListElement<T>[] {
     refuseOptions(options);
-    return listAll(this.rangeInSteps(from, to)).map(({ id, value }) => ({ id, value: copyForCaller(value) as T }));
+    return this.listRange(from, to)
+      .toArray()
+      .map(({ id, value }) => ({ id, value: copyForCaller(value) as T }));
   }
 
-  rangeInSteps(from: number, to: number): Batches<ListElement<LazyValue>> {
-    return this.#elementsIn(this.cellsIn(checkWhole('from', from, 0), checkWhole('to', to, 0)));
-  }
-
-  /** Like `rangeInSteps`, but the last element comes first. */
-  reversedInSteps(from: number, to: number): Batches<ListElement<LazyValue>> {
-    return this.#elementsIn(new Int32Array(this.cellsIn(from, to)).reverse());
-  }
-
-  /** Removes the elements outside the indexes [from, to). Elements that are added meanwhile stay. */
-  *trimInSteps(from: number, to: number): Steps<void> {
-    // Both ends are chosen in the first step, because the indexes can change during a pause.
-    const [before, after] = [this.cellsIn(0, from), this.cellsIn(Math.max(from, to), this.size())];
-    const cells = new Int32Array(before.length + after.length);
-    cells.set(before);
-    cells.set(after, before.length);
-    // The batches are lazy, so `listInSteps` must consume them to remove the elements. Its result is not needed.
-    yield* listInSteps(this.mapCellsInSteps(cells, (cell) => this.removeElement(cell)));
-  }
-
-  /** Lists the elements in these cells, except those that are removed during a pause. */
-  #elementsIn(listed: ArrayLike<number>): Batches<ListElement<LazyValue>> {
+  /** @internal */
+  listRange(from: number, to: number): Listing<ListElement<LazyValue>> {
     const { cells } = this.access.replica;
-    return this.mapCellsInSteps(listed, (cell) => {
+    const listed = this.cellsIn(checkWhole('from', from, 0), checkWhole('to', to, 0));
+    return this.listCells(listed, (cell) => {
       const value = this.valueIn(cell);
       return value === undefined ? undefined : { id: cells.name(cell), value };
     });

@@ -9,12 +9,12 @@
  */
 import type { ActorTable } from '../../base/actor.js';
 import { hashText, mix } from '../../base/hash.js';
-import { type Batches, forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../base/steps.js';
 import { joinDotsInto } from '../../crdt/chain.js';
 import * as crdt from '../../crdt/log.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import { readCursor, writeCursor } from '../tokens/log-cursor.js';
+import { longWork } from '../../base/long-work.js';
 
 export interface LogEntry<T> {
   /** Milliseconds since 1970. */
@@ -36,17 +36,17 @@ export interface LogPage<T> {
   readonly more?: true;
 }
 
-export type PageInBatches<E> = Omit<LogPage<unknown>, 'entries'> & { readonly entries: Batches<E> };
+export type Page<E> = Omit<LogPage<unknown>, 'entries'> & { readonly entries: E[] };
 
 /** Returns one page of the entries that `cursor` does not cover, in order of arrival, and the next cursor. */
-export function* pageSince<E>(
+export function pageSince<E>(
   access: Access,
   key: string,
   head: number,
   cursor: string | undefined,
   convert: (entry: crdt.Entry) => E,
   maxBytes: number = Infinity,
-): Steps<PageInBatches<E>> {
+): Page<E> {
   const { slots, actors } = access.replica;
   // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
   const { covered: received, foreign, knownLoss } = readCursor(cursor, key, actors);
@@ -57,19 +57,16 @@ export function* pageSince<E>(
   const endOfLog = received.clone();
   joinDotsInto(slots, head, endOfLog);
   const nextCursor = writeCursor({ covered: endOfLog, foreign }, key, actors);
-  const { entries, bytes } = yield* unreadEntries(chunks, received);
+  const { entries, bytes } = unreadEntries(chunks, received);
   // Report a loss only once: `knownLoss` is the previous page's `hashOfLoss`, so an equal hash means no new loss.
-  const missed = hasLoss && knownLoss !== (yield* hashOfLoss(entries, received, dropped, actors));
-  if (bytes <= maxBytes) return { entries: inBatches([entries], convert), missed, cursor: nextCursor };
+  const missed = hasLoss && knownLoss !== hashOfLoss(entries, received, dropped, actors);
+  if (bytes <= maxBytes) return { entries: entries.map(convert), missed, cursor: nextCursor };
   // The entries exceed one page. Return the first ones, with a cursor that covers only these.
-  const end = yield* endOfPage(entries, endOfLog, maxBytes);
-  const page: crdt.Entry[] = [];
-  yield* forEachInSteps(entries, (entry) => {
-    if (entry.n <= end.get(entry.actor)) page.push(entry);
-  });
-  const lossAtEnd = yield* hashOfLoss(entries, end, dropped, actors);
+  const end = endOfPage(entries, endOfLog, maxBytes);
+  const page = entries.filter(({ actor, n }) => n <= end.get(actor));
+  const lossAtEnd = hashOfLoss(entries, end, dropped, actors);
   const result = {
-    entries: inBatches([page], convert),
+    entries: page.map(convert),
     missed,
     cursor: writeCursor({ covered: end, foreign, knownLoss: lossAtEnd }, key, actors),
   };
@@ -77,10 +74,10 @@ export function* pageSince<E>(
 }
 
 /** The entries that `received` does not cover, in order of arrival, and their total size. */
-function* unreadEntries(
+function unreadEntries(
   chunks: Iterable<readonly crdt.Entry[]>,
   received: VersionVector,
-): Steps<{ entries: crdt.Entry[]; bytes: number }> {
+): { entries: crdt.Entry[]; bytes: number } {
   const entries: crdt.Entry[] = [];
   let bytes = 0;
   for (const chunk of chunks) {
@@ -89,9 +86,9 @@ function* unreadEntries(
       entries.push(entry);
       bytes += entry.bytes;
     }
-    yield;
+    longWork.noteProgress();
   }
-  yield* sortInSteps(entries, (a, b) => a.arrival - b.arrival);
+  entries.sort((a, b) => a.arrival - b.arrival);
   return { entries, bytes };
 }
 
@@ -107,12 +104,12 @@ function* unreadEntries(
  * therefore includes that dot (us:9) and also the unread entries below it (us:5 to us:8).
  * @param dropped by actor, the highest dot that the cap has dropped
  */
-function* hashOfLoss(
+function hashOfLoss(
   entries: readonly crdt.Entry[],
   covered: VersionVector,
   dropped: readonly number[],
   actors: ActorTable,
-): Steps<number | undefined> {
+): number | undefined {
   let hash: number | undefined;
   // Sum the hashes of the dots, so that their order does not matter.
   const add = (actor: number, n: number): void => {
@@ -120,9 +117,7 @@ function* hashOfLoss(
   };
   dropped.forEach((n, actor) => add(actor, n));
   if (hash === undefined) return undefined;
-  yield* forEachInSteps(entries, ({ actor, n }) => {
-    if (n < (dropped[actor] ?? 0)) add(actor, n);
-  });
+  for (const { actor, n } of entries) if (n < (dropped[actor] ?? 0)) add(actor, n);
   return hash;
 }
 
@@ -132,16 +127,14 @@ function* hashOfLoss(
  * @param entries the unread entries, in order of arrival
  * @param endOfLog a vector that covers all of `entries`
  */
-function* endOfPage(entries: readonly crdt.Entry[], endOfLog: VersionVector, maxBytes: number): Steps<VersionVector> {
+function endOfPage(entries: readonly crdt.Entry[], endOfLog: VersionVector, maxBytes: number): VersionVector {
   /** By actor: a stack of the entries that are not in the page yet, with the lowest dot on top. */
   const rest: (crdt.Entry[] | undefined)[] = [];
-  yield* forEachInSteps(entries, (entry) => (rest[entry.actor] ??= []).push(entry));
-  for (const own of rest) if (own !== undefined) yield* sortInSteps(own.reverse(), (a, b) => b.n - a.n);
+  for (const entry of entries) (rest[entry.actor] ??= []).push(entry);
+  for (const own of rest) own?.sort((a, b) => b.n - a.n);
   // The order of arrival decides which actor is next, and that actor contributes its lowest remaining dot.
   let bytes = 0;
-  yield* forEachInSteps(entries, ({ actor }) => {
-    if (bytes < maxBytes) bytes += rest[actor]?.pop()?.bytes ?? 0;
-  });
+  for (const { actor } of entries) if (bytes < maxBytes) bytes += rest[actor]?.pop()?.bytes ?? 0;
   const end = new VersionVector();
   // For each actor, the page ends just before the first entry that did not fit.
   endOfLog.dots.forEach((dot, actor) => {
@@ -149,14 +142,4 @@ function* endOfPage(entries: readonly crdt.Entry[], endOfLog: VersionVector, max
     end.raise(actor, next === undefined ? dot : next.n - 1);
   });
   return end;
-}
-
-export function* inBatches<E>(
-  parts: readonly (readonly crdt.Entry[])[],
-  convert: (entry: crdt.Entry) => E,
-): Batches<E> {
-  // `Batches` yields at least one array, also for an empty log.
-  yield [];
-  for (const part of parts)
-    for (let i = 0; i < part.length; i += ITEMS_PER_STEP) yield part.slice(i, i + ITEMS_PER_STEP).map(convert);
 }

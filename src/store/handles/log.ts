@@ -2,8 +2,6 @@
  * Capped log: the N entries with the latest times, identical on every replica (crdt/log.ts).
  *
  * Readers follow a log with a cursor (log-pages.ts).
- *
- * Methods that end in `InSteps` can pause, so that a long read for a client does not block the node.
  */
 import { checkAhead, checkWhole, describeValue } from '../../base/argument.js';
 import { checkWellFormed } from '../../base/element.js';
@@ -11,7 +9,6 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_LEAD_MS } from '../../base/hlc.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { DEFAULT_LOG_CAP, MAX_AHEAD_MS } from '../../base/limits.js';
-import { finish, listAll, type Batches, type Steps } from '../../base/steps.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { copyForCaller, toLazyValue, toStorable } from '../../base/value.js';
 import * as crdt from '../../crdt/log.js';
@@ -21,8 +18,9 @@ import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { isReservedName, NO_CELL } from '../cells.js';
 import { Handle } from './handle.js';
-import { inBatches, type LogEntry, type LogPage, type PageInBatches, pageSince } from './log-pages.js';
+import { type LogEntry, type LogPage, type Page, pageSince } from './log-pages.js';
 import { admitValue } from '../large-items.js';
+import { type Listing, listingOf } from './listing.js';
 
 export type { LogEntry, LogPage };
 
@@ -95,12 +93,13 @@ export class Log<T = unknown> extends Handle {
   /** The newest `n` entries by time, the newest last. */
   last(n = 10, options?: NoOptions): LogEntry<T>[] {
     refuseOptions(options);
-    return listAll(this.lastInSteps(n)).map(decoded);
+    return this.listLast(n).toArray().map(decoded);
   }
 
-  lastInSteps(n: number): Batches<LogEntry<T>> {
+  /** @internal */
+  listLast(n: number): Listing<LogEntry<T>> {
     checkWhole('n', n, 0);
-    return inBatches(crdt.newest(this.access.replica.slots, this.head, n), toLogEntry<T>);
+    return listingOf(crdt.newest(this.access.replica.slots, this.head, n).flat()).map(toLogEntry<T>);
   }
 
   /**
@@ -111,14 +110,14 @@ export class Log<T = unknown> extends Handle {
    */
   since(cursor?: string, options?: NoOptions): LogPage<T> {
     refuseOptions(options);
-    const page = finish(this.sinceInSteps(cursor, Infinity));
-    return { ...page, entries: listAll(page.entries).map(decoded) };
+    const page = this.lazySince(cursor, Infinity);
+    return { ...page, entries: page.entries.map(decoded) };
   }
 
-  /** @param maxBytes the page ends with the entry that reaches this size */
-  *sinceInSteps(cursor?: string, maxBytes: number = PAGE_BYTES): Steps<PageInBatches<LogEntry<T>>> {
+  /** @internal The page ends with the entry that reaches `maxBytes`. */
+  lazySince(cursor?: string, maxBytes: number = PAGE_BYTES): LogPage<T> {
     if (cursor !== undefined) checkWellFormed('cursor', cursor);
-    return yield* pageSince(this.access, this.key, this.head, cursor, toLogEntry<T>, maxBytes);
+    return pageSince(this.access, this.key, this.head, cursor, toLogEntry<T>, maxBytes);
   }
 
   size(options?: NoOptions): number {
@@ -150,8 +149,8 @@ export class ReservedLog<T = unknown> extends Log<T> {
   }
 
   /** Like `since`, with the position of each entry. */
-  *positionedSinceInSteps(cursor?: string): Steps<PageInBatches<LogEntry<T> & { readonly position: number }>> {
-    return yield* pageSince(this.access, this.key, this.head, cursor, (entry) => {
+  positionedSince(cursor?: string): Page<LogEntry<T> & { readonly position: number }> {
+    return pageSince(this.access, this.key, this.head, cursor, (entry) => {
       const { at, value } = toLogEntry<T>(entry);
       return { at, value, position: entry.time };
     });

@@ -15,22 +15,11 @@
  *   `access.mutate`    changes a cell. Its callback receives the state (`head`, a position in `slots`) and the write's
  *                      sequence number (`dot`), and returns the new state. `self` is this node's actor
  *   `expiring`         runs a write, and gives the key the expiry in `options`
- *   `…InSteps`         variants for the node, which can pause so that a large map does not block other clients.
- *                      `finish` and `listAll` run them without pauses
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkArray, describeValue, isPlainObject, wrongArgument } from '../../base/argument.js';
 import { checkElement, checkField } from '../../base/element.js';
-import {
-  finish,
-  isSteps,
-  listAll,
-  listInSteps,
-  type Batches,
-  sortInSteps,
-  ITEMS_PER_STEP,
-  type Steps,
-} from '../../base/steps.js';
+import { isSteps, ITEMS_PER_STEP } from '../../base/steps.js';
 import { compareUtf16 } from '../../base/text-order.js';
 import { fieldsOf, itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
@@ -49,24 +38,15 @@ import { expireIfLive, expiryTime } from '../expiry/key-expiry.js';
 import { ContainerHandle } from './container.js';
 import { admitValue } from '../large-items.js';
 import { withHiddenCounter } from '../numbers.js';
-import { removeContent, removeRemains } from '../expiry/field-removal.js';
 import { expireAt, expiry } from '../../crdt/expiry.js';
 import { FIELD_EXPIRY } from '../../base/protocol-version.js';
+import type { Listing } from './listing.js';
+import { longWork } from '../../base/long-work.js';
 
 const REGISTER = registers.register.tag;
 const COUNTER = counters.counter.tag;
 const SET = sets.set.tag;
 const FLAG = flags.flag.tag;
-
-/** Fields that `assignInSteps` changes in one step of a few milliseconds. */
-const FIELDS_PER_STEP = 128;
-
-/** A prepared change of one field, for `assign`. Its value has already been validated. */
-interface FieldChange {
-  readonly apply: () => void;
-  /** The same change with pauses. Present only for a set field with too many elements for one step. */
-  readonly applyInSteps?: () => Steps<void>;
-}
 
 /** The types of fields. */
 export type FieldType = 'register' | 'counter' | 'flag' | 'set';
@@ -76,9 +56,6 @@ export type FieldType = 'register' | 'counter' | 'flag' | 'set';
  * sorted elements of a set.
  */
 export type FieldValue = Value;
-
-/** The value of a field for a client: a value that may still be encoded or, for a set, steps that list its elements. */
-type ValueOrSteps = LazyValue | Steps<FieldValue>;
 
 /** All fields as a plain object. */
 export type Fields = Readonly<Record<string, FieldValue>>;
@@ -167,10 +144,10 @@ export class MapHandle extends ContainerHandle {
     return cell === undefined ? undefined : this.#valueOf(cell);
   }
 
-  /** Like `get`, but a register's value may stay encoded, and a set field returns the steps that list its elements. */
-  getInSteps(field: string): ValueOrSteps | undefined {
+  /** @internal */
+  lazyGet(field: string): LazyValue | undefined {
     const cell = this.#liveCells(field)[0];
-    return cell === undefined ? undefined : this.#valueOrSteps(field, cell);
+    return cell === undefined ? undefined : this.#lazyValueOf(cell);
   }
 
   has(field: string, options?: NoOptions): boolean {
@@ -188,16 +165,7 @@ export class MapHandle extends ContainerHandle {
   /** Removes a field of any type. Concurrent writes survive. */
   delete(field: string, options?: NoOptions): void {
     refuseOptions(options);
-    finish(this.deleteInSteps(field));
-  }
-
-  *deleteInSteps(field: string): Steps<void> {
-    const cells = this.#liveCells(field);
-    // Remove the set last, because only its removal pauses. During a pause, the other cells could be dropped and their
-    // numbers reused for other keys.
-    const setCell = cells.find((cell) => this.#tagOf(cell) === SET);
-    for (const cell of cells) if (cell !== setCell) this.removeElement(cell);
-    if (setCell !== undefined) yield* this.removeElementsInSteps(setCell);
+    for (const cell of this.#liveCells(field)) this.removeElement(cell);
   }
 
   /** Lets a field expire after `ms` milliseconds, if it exists. Errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */
@@ -254,25 +222,24 @@ export class MapHandle extends ContainerHandle {
   /** Field names, sorted. */
   fields(options?: NoOptions): string[] {
     refuseOptions(options);
-    return listAll(this.fieldsInSteps()).sort();
+    return this.listFields().toArray().sort();
   }
 
-  /** In no particular order. */
-  fieldsInSteps(): Batches<string> {
+  /** @internal In no particular order. */
+  listFields(): Listing<string> {
     return this.#listFields((name) => name);
   }
 
   /** Field names and values, sorted by name. */
   entries(options?: NoOptions): [string, FieldValue][] {
     refuseOptions(options);
-    return listAll(this.#listFields((name, cell): [string, FieldValue] => [name, this.#valueOf(cell)])).sort(
-      ([a], [b]) => compareUtf16(a, b),
-    );
+    const entries = this.#listFields((name, cell): [string, FieldValue] => [name, this.#valueOf(cell)]);
+    return entries.toArray().sort(([a], [b]) => compareUtf16(a, b));
   }
 
-  /** In no particular order. Each value is read when its field is reached. */
-  entriesInSteps(): Batches<[string, ValueOrSteps]> {
-    return this.#listFields((name, cell) => [name, this.#valueOrSteps(name, cell)]);
+  /** @internal In no particular order. */
+  listEntries(): Listing<[string, LazyValue]> {
+    return this.#listFields((name, cell) => [name, this.#lazyValueOf(cell)]);
   }
 
   /** All fields as a plain object. JSON.stringify accepts it unless a register contains bytes. */
@@ -285,7 +252,7 @@ export class MapHandle extends ContainerHandle {
     refuseOptions(options);
     const live = super.size();
     // A field that is live as several types has a cell for each, but counts once.
-    return this.#mayHaveConflicts(live) ? listAll(this.fieldsInSteps()).length : live;
+    return this.#mayHaveConflicts(live) ? this.listFields().toArray().length : live;
   }
 
   /**
@@ -309,7 +276,7 @@ export class MapHandle extends ContainerHandle {
   assign(fields: Readonly<Record<string, unknown>>, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.assign(fields));
     if (this.#tryAssignRegisters(fields)) return;
-    const changes = Array.from(entriesOf(fields), ([field, value]) => finish(this.#prepareChange(field, value)));
+    const changes = Array.from(entriesOf(fields), ([field, value]) => this.#prepareChange(field, value));
     this.#applyAtomically(changes);
   }
 
@@ -327,65 +294,33 @@ export class MapHandle extends ContainerHandle {
   }
 
   /** Applies all changes or none. The map keeps its expiry. */
-  #applyAtomically(changes: readonly FieldChange[]): void {
+  #applyAtomically(changes: readonly (() => void)[]): void {
     const { access, key } = this;
     access.guard.atomically(() => {
       const time = this.isLive(this.readableCell()) ? expiryTime(access, 'map', key) : undefined;
-      for (const { apply } of changes) apply();
+      for (const [i, apply] of changes.entries()) {
+        if (i % ITEMS_PER_STEP === 0) longWork.noteProgress();
+        apply();
+      }
       // Replacing the only field empties the map for a moment, so the next write treats it as a new key, and the expiry
       // is lost. Restore the expiry in that case.
       if (time !== undefined && expiryTime(access, 'map', key) !== time) expireIfLive(access, key, maps.map.tag, time);
     });
   }
 
-  /**
-   * `assign` in steps. Validates all values first, and then applies the changes in atomic batches of `FIELDS_PER_STEP`
-   * fields. Large set fields are changed last, over several steps. If another writer changes the type of a field during
-   * a pause, a later batch can fail.
-   */
-  *assignInSteps(fields: Readonly<Record<string, unknown>> | EncodedValue): Steps<void> {
-    const changes: FieldChange[] = [];
-    for (const [field, value] of entriesOf(fields)) {
-      changes.push(yield* this.#prepareChange(field, value));
-      if (changes.length % ITEMS_PER_STEP === 0) yield;
-    }
-    const quickChanges = changes.filter(({ applyInSteps }) => applyInSteps === undefined);
-    for (let from = 0; from < quickChanges.length; from += FIELDS_PER_STEP) {
-      if (from > 0) yield;
-      this.#applyAtomically(quickChanges.slice(from, from + FIELDS_PER_STEP));
-    }
-    for (const { applyInSteps } of changes) if (applyInSteps !== undefined) yield* applyInSteps();
-  }
-
   /** Checks a value for a field, and returns the change that assigns it. Errors: if the field cannot take it. */
-  *#prepareChange(field: string, value: unknown): Steps<FieldChange> {
+  #prepareChange(field: string, given: unknown): () => void {
     const type = this.type(field);
-    if (type === 'set') return yield* this.#prepareSetChange(field, value);
+    if (type === 'set') {
+      // An encoded array is read item by item, through a generator. Any other value must pass `checkSetValue`.
+      const items = EncodedValue.is(given) ? (itemsOf(given) ?? decodeLimited(given)) : given;
+      const elements = new Set<string>();
+      for (const item of isSteps(items) ? items : checkSetValue(field, items)) elements.add(checkElement(item));
+      return () => this.#replaceElements(field, elements);
+    }
     // A register, which is also the type of a new field, stores an encoded value as it is. Other types need it decoded.
     const isRegister = type === undefined || type === 'register';
-    const decoded = !isRegister && EncodedValue.is(value) ? decodeLimited(value) : value;
-    return { apply: this.#prepareScalarChange(type, field, decoded) };
-  }
-
-  /** Checks the elements for a set field, and returns the change that gives the set exactly these elements. */
-  *#prepareSetChange(field: string, value: unknown): Steps<FieldChange> {
-    // An encoded array is read item by item, through a generator. Any other value must pass `checkSetValue`.
-    const items = EncodedValue.is(value) ? (itemsOf(value) ?? decodeLimited(value)) : value;
-    const elements = new Set<string>();
-    let count = 0;
-    for (const item of isSteps(items) ? items : checkSetValue(field, items)) {
-      elements.add(checkElement(item));
-      if (++count % ITEMS_PER_STEP === 0) yield;
-    }
-    const cell = this.#liveCells(field)[0] ?? NO_CELL;
-    const applyInSteps = (): Steps<void> => this.#replaceElements(field, elements);
-    const apply = (): void => finish(applyInSteps());
-    const isLong = Math.max(elements.size, this.access.replica.containers.size(cell)) > FIELDS_PER_STEP;
-    return isLong ? { apply, applyInSteps } : { apply };
-  }
-
-  /** Returns a function that sets the field to the value. Errors: if the field cannot take it. */
-  #prepareScalarChange(type: FieldType | undefined, field: string, value: unknown): () => void {
+    const value = !isRegister && EncodedValue.is(given) ? decodeLimited(given) : given;
     if (type === 'counter') {
       if (!Number.isSafeInteger(value))
         throw wrongArgument(`${describeValue(field)} is a counter: a safe integer`, value);
@@ -401,9 +336,8 @@ export class MapHandle extends ContainerHandle {
     checkField(field);
     const storable = toStorable(value, field);
     return () => {
-      // For a register, `getInSteps` returns the value itself, and leaves a large value encoded.
-      const current = this.getInSteps(field);
-      if (current === undefined || !sameValue(current as LazyValue, storable)) this.#setRegister(field, storable);
+      const current = this.lazyGet(field);
+      if (current === undefined || !sameValue(current, storable)) this.#setRegister(field, storable);
     };
   }
 
@@ -422,19 +356,11 @@ export class MapHandle extends ContainerHandle {
     this.increment(field, n);
   }
 
-  *#replaceElements(field: string, elements: ReadonlySet<string>): Steps<void> {
-    const [cell] = this.#liveCells(field);
-    const current = new Set(cell === undefined ? [] : yield* listInSteps(this.#elementsOf(cell)));
-    let count = 0;
+  #replaceElements(field: string, elements: ReadonlySet<string>): void {
+    const current = new Set(this.get(field) as readonly string[] | undefined);
     // The additions come first, because a map that is empty in between loses its expiry.
-    for (const element of elements) {
-      if (!current.has(element)) this.add(field, element);
-      if (++count % ITEMS_PER_STEP === 0) yield;
-    }
-    for (const element of current) {
-      if (!elements.has(element)) this.remove(field, element);
-      if (++count % ITEMS_PER_STEP === 0) yield;
-    }
+    for (const element of elements) if (!current.has(element)) this.add(field, element);
+    for (const element of current) if (!elements.has(element)) this.remove(field, element);
   }
 
   /** The cell of a field, created if necessary. */
@@ -458,11 +384,11 @@ export class MapHandle extends ContainerHandle {
   }
 
   /** Calls `toItem` with the name and the visible cell of each live field, and lists the results. */
-  #listFields<T>(toItem: (name: string, cell: number) => T): Batches<T> {
+  #listFields<T>(toItem: (name: string, cell: number) => T): Listing<T> {
     const { cells, containers } = this.access.replica;
     // `mergedContainer` is the map's cell, after pending changes from peers are merged. `candidates` lists its live
     // children and some removed ones. The callback returns undefined to skip a cell.
-    return this.mapCellsInSteps(containers.candidates(this.mergedContainer()), (cell) => {
+    return this.listCells(containers.candidates(this.mergedContainer()), (cell) => {
       if (!this.isLive(cell)) return undefined;
       const name = cells.name(cell);
       // CONTESTED: the field has cells of several types. Readers see only the first live one.
@@ -471,30 +397,11 @@ export class MapHandle extends ContainerHandle {
     });
   }
 
-  #valueOrSteps(field: string, cell: number): ValueOrSteps {
+  #lazyValueOf(cell: number): LazyValue {
     const { cells, slots } = this.access.replica;
-    const tag = this.#tagOf(cell);
-    if (tag === SET) return this.#sortedElementsOfField(field);
-    return tag === REGISTER
+    return this.#tagOf(cell) === REGISTER
       ? withHiddenCounter(this.access.replica, cell, registers.lazyValue(slots, cells.head(cell)) as LazyValue)
       : this.#valueOf(cell);
-  }
-
-  /** Finds the field by its name, because the caller may pause before the first step, and cell numbers are reused. */
-  *#sortedElementsOfField(field: string): Steps<readonly string[]> {
-    const setCell = this.#liveCells(field).find((cell) => this.#tagOf(cell) === SET);
-    return setCell === undefined ? [] : yield* this.#sortedElements(setCell);
-  }
-
-  /** The elements of a set field, sorted. */
-  *#sortedElements(setCell: number): Steps<readonly string[]> {
-    return yield* sortInSteps(yield* listInSteps(this.#elementsOf(setCell)), compareUtf16);
-  }
-
-  #elementsOf(setCell: number): Batches<string> {
-    const { cells, containers } = this.access.replica;
-    const elements = containers.candidates(setCell);
-    return this.mapCellsInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
   }
 
   #valueOf(cell: number): FieldValue {
@@ -506,17 +413,11 @@ export class MapHandle extends ContainerHandle {
       case FLAG:
         return true;
       case SET:
-        return Object.freeze(finish(this.#sortedElements(cell)));
+        this.access.replica.resolveTree(cell);
+        return Object.freeze(this.listNames(cell).toArray().sort());
       default:
         return copyForCaller(withHiddenCounter(this.access.replica, cell, registers.value(slots, head))) as FieldValue;
     }
-  }
-
-  /** Removes a field, or an element of a set field. */
-  protected override removeElement(cell: number): void {
-    if (!this.isLive(cell)) return;
-    removeContent(this.access, cell);
-    if (this.access.replica.cells.hasFlag(cell, CONTESTED)) removeRemains(this.access, cell);
   }
 
   #tagOf(cell: number): number {

@@ -14,12 +14,6 @@ import { Elements } from '../elements/elements.js';
 const FEW_CELLS = 128;
 
 export abstract class OrderedValues extends ContainerHandle {
-  protected override removeElement(cell: number): void {
-    if (!this.isLive(cell)) return;
-    const { slots, self } = this.access.replica;
-    this.access.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));
-  }
-
   /** The cells at the positions [from, to). */
   protected cellsIn(from: number, to: number): ArrayLike<number> {
     const index = this.sortedIndex();

@@ -11,7 +11,6 @@ import { utf8 } from '../../base/text.js';
 import { checkWhole, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { listAll, type Batches } from '../../base/steps.js';
 import { MAX_META_BYTES } from '../../base/limits.js';
 import { checkElement } from '../../base/element.js';
 import { EncodedValue } from '../../base/encoded-value.js';
@@ -23,6 +22,7 @@ import { NO_CELL } from '../cells.js';
 import { ContainerHandle } from './container.js';
 import { PresenceShare } from './presence-share.js';
 import type { OrderTrees } from '../indexes/order-trees.js';
+import type { Listing } from './listing.js';
 
 /** A member that is present. */
 export interface Member {
@@ -145,10 +145,11 @@ export class Presence extends ContainerHandle {
    * Up to `limit` members after the one named `after`. Pass undefined for the first page, because '' is a valid name.
    */
   page(after: string | undefined, limit: number): Member[] {
-    return listAll(this.pageInSteps(after, limit));
+    return this.listPage(after, limit).toArray();
   }
 
-  pageInSteps(after: string | undefined, limit: number): Batches<Member> {
+  /** @internal */
+  listPage(after: string | undefined, limit: number): Listing<Member> {
     if (after !== undefined) checkElement(after);
     if (limit !== Number.POSITIVE_INFINITY) checkWhole('limit', limit, 0);
     const order = this.#visibleMembers();
@@ -156,7 +157,7 @@ export class Presence extends ContainerHandle {
     const from = order === undefined || after === undefined ? 0 : order.countNamesBefore(utf8(after), orEqual);
     const members = order?.copy(from, from + limit).cells ?? [];
     const { slots, cells, actors } = this.access.replica;
-    return this.mapCellsInSteps(members, (cell) => {
+    return this.listCells(members, (cell) => {
       const metadata = crdt.metadataOf(slots, cells.head(cell));
       if (metadata === undefined) return undefined;
       return { member: cells.name(cell), meta: copyForCaller(metadata.meta), node: actors.get(metadata.actor).node };

@@ -11,7 +11,6 @@ import { checkSafeInteger, describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { type ExpiryOptions, NEVER } from '../../base/expiry-time.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import type { Batches } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable } from '../../base/value.js';
 import * as registers from '../../crdt/register.js';
 import type { Slots } from '../../crdt/slots.js';
@@ -21,6 +20,7 @@ import { requestedExpiry } from '../expiry/key-expiry.js';
 import { Handle } from './handle.js';
 import { admitValue } from '../large-items.js';
 import { withHiddenCounter } from '../numbers.js';
+import { type Listing, listingOf } from './listing.js';
 
 export class Register<T = unknown> extends Handle {
   constructor(access: Access, key: string) {
@@ -73,8 +73,8 @@ export class Register<T = unknown> extends Handle {
     return copyForCaller(this.#read(registers.value)) as T | undefined;
   }
 
-  /** The form of `get` for remote clients: a large value stays encoded. Despite its name, it never needs to pause. */
-  getInSteps(): LazyValue | undefined {
+  /** @internal */
+  lazyGet(): LazyValue | undefined {
     return this.#read(registers.lazyValue);
   }
 
@@ -84,9 +84,9 @@ export class Register<T = unknown> extends Handle {
     return registers.values(this.access.replica.slots, this.head).map(copyForCaller) as T[];
   }
 
-  /** The form of `values` for remote clients: yields one batch, in which large values stay encoded. */
-  *valuesInSteps(): Batches<LazyValue> {
-    yield registers.lazyValues(this.access.replica.slots, this.head);
+  /** @internal */
+  listValues(): Listing<LazyValue> {
+    return listingOf(registers.lazyValues(this.access.replica.slots, this.head));
   }
 
   /**

@@ -110,11 +110,6 @@ export class SessionSums extends ContainerHandle {
         this.removeElement(cell);
   }
 
-  protected override removeElement(cell: number): void {
-    const { slots, self } = this.access.replica;
-    this.access.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));
-  }
-
   #liveEntryCells(): number[] {
     const container = this.mergedContainer();
     // `candidates` lists all fields of the map, and possibly some deleted ones.

@@ -7,12 +7,12 @@
  */
 import { withoutIndex } from '../../base/deprecated.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { listAll, type Batches } from '../../base/steps.js';
 import * as type from '../../crdt/set.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { NO_CELL } from '../cells.js';
 import { ContainerHandle } from './container.js';
+import type { Listing } from './listing.js';
 
 export class SetHandle extends ContainerHandle {
   constructor(access: Access, key: string) {
@@ -48,21 +48,11 @@ export class SetHandle extends ContainerHandle {
   /** All elements, unordered. */
   values(options?: NoOptions): string[] {
     refuseOptions(options);
-    return listAll(this.valuesInSteps());
+    return this.listValues().toArray();
   }
 
-  /** Like `values`, but yields batches, so that the caller can pause between them. */
-  valuesInSteps(): Batches<string> {
-    const { cells, containers } = this.access.replica;
-    // `mergedContainer` first merges the replicated changes that are still pending. `candidates` can include
-    // tombstones; the callback skips them by returning undefined.
-    const elements = containers.candidates(this.mergedContainer());
-    return this.mapCellsInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
-  }
-
-  protected override removeElement(cell: number): void {
-    if (!this.isLive(cell)) return;
-    const { slots, self } = this.access.replica;
-    this.access.mutate(cell, (head, dot) => type.remove(slots, head, self, dot));
+  /** @internal */
+  listValues(): Listing<string> {
+    return this.listNames(this.mergedContainer());
   }
 }

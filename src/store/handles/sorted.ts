@@ -3,19 +3,19 @@
  * (crdt/sorted.ts). Ranks come from a local index (store/indexes/order-tree.ts). Members with equal scores are ordered
  * by the bytes of their names (store/indexes/name-order.ts).
  *
- * Each member is a cell of its own. Methods that end in `InSteps` return their result in batches, so that a node can
- * pause a long read. `expiring` runs a write together with the change of the key's expiry that its options request.
+ * Each member is a cell of its own. `expiring` runs a write together with the change of the key's expiry that its
+ * options request.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkNumber, checkWhole } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
-import { listAll, type Batches } from '../../base/steps.js';
 import * as type from '../../crdt/sorted.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { NO_CELL } from '../cells.js';
 import { ContainerHandle } from './container.js';
 import { admitScore } from '../elements/element-writes.js';
+import type { Listing } from './listing.js';
 
 export interface Scored {
   readonly member: string;
@@ -110,10 +110,11 @@ export class Sorted extends ContainerHandle {
   /** The `n` members with the highest scores, highest first. */
   top(n = 10, options?: NoOptions): Scored[] {
     refuseOptions(options);
-    return listAll(this.topInSteps(n));
+    return this.listTop(n).toArray();
   }
 
-  topInSteps(n: number): Batches<Scored> {
+  /** @internal */
+  listTop(n: number): Listing<Scored> {
     const size = this.size();
     const isReversed = true;
     return this.#membersByRank(Math.max(0, size - checkWhole('n', n, 0)), size, isReversed);
@@ -122,38 +123,24 @@ export class Sorted extends ContainerHandle {
   /** Members with ranks in [from, to), lowest score first. */
   range(from: number, to: number, options?: NoOptions): Scored[] {
     refuseOptions(options);
-    return listAll(this.rangeInSteps(from, to));
+    return this.listRange(from, to).toArray();
   }
 
-  rangeInSteps(from: number, to: number): Batches<Scored> {
+  /** @internal */
+  listRange(from: number, to: number): Listing<Scored> {
     return this.#membersByRank(checkWhole('from', from, 0), checkWhole('to', to, 0));
   }
 
   /** Members with scores in [from, to], at most `limit`, lowest score first. */
   rangeByScore(from: number, to: number, limit: number = Number.MAX_SAFE_INTEGER, options?: NoOptions): Scored[] {
     refuseOptions(options);
-    return listAll(this.rangeByScoreInSteps(from, to, limit));
+    return this.listByScore(from, to, limit).toArray();
   }
 
-  rangeByScoreInSteps(from: number, to: number, limit: number): Batches<Scored> {
+  /** @internal */
+  listByScore(from: number, to: number, limit: number): Listing<Scored> {
     const [first, end] = this.#rankRange(from, to);
     return this.#membersByRank(first, Math.min(end, first + checkWhole('limit', limit, 0)));
-  }
-
-  /**
-   * Lists the members of several score ranges. Copies all ranges before the first pause, so that they are consistent.
-   */
-  rangesByScoreInSteps(ranges: readonly (readonly [from: number, to: number])[]): Batches<Scored> {
-    const parts = ranges.flatMap(([from, to]) => this.sortedIndex()?.copy(...this.#rankRange(from, to)) ?? []);
-    const count = parts.reduce((sum, { cells }) => sum + cells.length, 0);
-    const all = { cells: new Int32Array(count), scores: new Float64Array(count) };
-    let at = 0;
-    for (const { cells, scores } of parts) {
-      all.cells.set(cells, at);
-      all.scores.set(scores, at);
-      at += cells.length;
-    }
-    return this.#toBatches(all);
   }
 
   /** Number of members with scores in [from, to]. */
@@ -161,12 +148,6 @@ export class Sorted extends ContainerHandle {
     refuseOptions(options);
     const [first, end] = this.#rankRange(from, to);
     return Math.max(0, end - first);
-  }
-
-  protected override removeElement(cell: number): void {
-    if (!this.isLive(cell)) return;
-    const { slots, self } = this.access.replica;
-    this.access.mutate(cell, (head, dot) => type.remove(slots, head, self, dot));
   }
 
   #change(member: string, change: (head: number, dot: number) => number): void {
@@ -198,16 +179,11 @@ export class Sorted extends ContainerHandle {
   }
 
   /** The members with ranks in [from, to). */
-  #membersByRank(from: number, to: number, isReversed = false): Batches<Scored> {
+  #membersByRank(from: number, to: number, isReversed = false): Listing<Scored> {
     const members = this.sortedIndex()?.copy(from, to);
     if (isReversed) for (const list of [members?.cells, members?.scores]) list?.reverse();
-    return this.#toBatches(members);
-  }
-
-  /** Lists a copied range of the index. The scores are those of the copy, even if they change during a pause. */
-  #toBatches(members: { readonly cells: Int32Array; readonly scores: Float64Array } | undefined): Batches<Scored> {
     const { cells } = this.access.replica;
-    return this.mapCellsInSteps(members?.cells ?? [], (cell, i) => ({
+    return this.listCells(members?.cells ?? [], (cell, i) => ({
       member: cells.name(cell),
       score: this.#shown(cell, members?.scores[i] as number),
     }));

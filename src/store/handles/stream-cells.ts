@@ -14,7 +14,7 @@
  */
 import { wrongArgument } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
-import { ITEMS_PER_STEP, listInSteps, type Steps } from '../../base/steps.js';
+import { ITEMS_PER_STEP } from '../../base/steps.js';
 import { temporaryUtf8 } from '../../base/text.js';
 import type { LazyValue, Value } from '../../base/value.js';
 import { REMOVED } from '../../crdt/observed-remove.js';
@@ -29,6 +29,7 @@ import type { Bookmark } from '../indexes/order-tree.js';
 import { OrderedValues } from './ordered-values.js';
 import { entryCountOf, largestIdOf, type Trace, traceOf, writeTrace, rankOfId } from '../elements/stream-entries.js';
 import { compareSpans, decodeSpan, spanOf } from '../../base/span.js';
+import { removeRange } from '../elements/element-writes.js';
 
 /** Larger than every byte of UTF-8. A prefix followed by this byte sorts after all names with that prefix. */
 const AFTER_ALL_BYTES = 0xff;
@@ -105,7 +106,7 @@ export abstract class StreamCells extends OrderedValues {
   }
 
   /**
-   * One step of a read. Examines up to ITEMS_PER_STEP entries from the bookmark on, and returns up to `limit` entries
+   * A portion of a read. Examines up to ITEMS_PER_STEP entries from the bookmark on, and returns up to `limit` entries
    * that the reader has not received. Raises `covered` in place to include them. After delivering the entries, the
    * caller must move the bookmark to the returned `rank`.
    * @param bookmark the rank up to which the reader has examined the entries. When a late entry is inserted before that
@@ -145,11 +146,8 @@ export abstract class StreamCells extends OrderedValues {
   }
 
   /** Removes the cells with ranks in [from, to). */
-  protected *removeRange([from, to]: readonly [from: number, to: number]): Steps<void> {
-    // Use the helpers for long listings, because they pause between batches, and skip cells that are dropped during a
-    // pause. The list that they build is ignored.
-    const batches = this.mapCellsInSteps(this.cellsIn(from, to), (cell) => this.removeElement(cell));
-    yield* listInSteps(batches);
+  protected removeRange([from, to]: readonly [from: number, to: number]): void {
+    removeRange(this.elements, from, to);
   }
 
   /** The largest identifier that the stream has had; `0-0` if it is new. */

@@ -27,7 +27,6 @@ import { checkFinite, checkWhole, describeValue } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { finish, forEachInSteps, listAll, listInSteps, type Batches, type Steps } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable, type Value } from '../../base/value.js';
 import * as registers from '../../crdt/register.js';
 import { FIRST_ID, idOfSortKey, LAST_ID, sortKeyOf, laterOf } from '../../crdt/stream-id.js';
@@ -39,6 +38,7 @@ import { type Progress, progressOf, type StoredProgress, toRecord } from './grou
 import { checkId, isNewEntry, type ReserveRoom, StreamCells, type StreamEntry } from './stream-cells.js';
 import { putItem } from '../elements/element-writes.js';
 import { SMALL_ELEMENT_BYTES } from '../../base/limits.js';
+import type { Listing } from './listing.js';
 
 /** An entry that was delivered and not acknowledged. */
 export interface PendingEntry {
@@ -113,17 +113,11 @@ export class StreamGroup<T = unknown> extends StreamCells {
   }
 
   /** Removes the group, its consumers and pending entries. The entries of the stream stay. */
-  override *clearInSteps(): Steps<void> {
-    // Remove the group's own cell last, so that no other caller can create a group of this name during a pause.
-    if (this.exists()) yield* this.#removeContent();
-    // A second pass, without pauses, removes the cells that consumers have added during the first pass.
-    finish(this.#removeContent());
+  override clear(options?: NoOptions): void {
+    refuseOptions(options);
+    this.removeRange(this.rangeOf(this.#pendingPrefix()));
+    this.removeRange(this.rangeOf(this.#consumerPrefix()));
     this.removeCell(this.#groupCellName());
-  }
-
-  *#removeContent(): Steps<void> {
-    yield* this.removeRange(this.rangeOf(this.#pendingPrefix()));
-    yield* this.removeRange(this.rangeOf(this.#consumerPrefix()));
   }
 
   /**
@@ -134,22 +128,22 @@ export class StreamGroup<T = unknown> extends StreamCells {
     refuseOptions(options);
     checkWhole('limit', limit, 0);
     this.noteConsumer(consumer);
-    return finish(this.readInSteps(consumer, limit)).map(({ id, value }) => ({ id, value: copyForCaller(value) as T }));
+    return this.deliver(consumer, limit).map(({ id, value }) => ({ id, value: copyForCaller(value) as T }));
   }
 
   /**
-   * Like `read`, with pauses. A step can fail, for example because the group was deleted during a pause. If earlier
-   * steps have already marked entries as delivered, these entries are returned instead of the error.
+   * Like `read`. If memory runs out after some entries were marked as delivered, returns these instead of the error.
    * @param needsAck whether the entries become pending until they are acknowledged
    * @param reserve called before each entry is delivered; returns false to end the read
+   * @internal
    */
-  *readInSteps(
+  deliver(
     consumer: string,
     limit: number,
     needsAck = true,
     reserve?: ReserveRoom,
     staysEncoded = false,
-  ): Steps<StreamEntry<LazyValue>[]> {
+  ): StreamEntry<LazyValue>[] {
     const entries: StreamEntry<LazyValue>[] = [];
     checkWhole('limit', limit, 0);
     try {
@@ -162,8 +156,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
           staysEncoded,
         );
         entries.push(...batch);
-        if (isAtEnd || entries.length === limit) break;
-        yield;
+        if (isAtEnd) break;
       }
     } catch (error) {
       if (entries.length === 0 || !(error instanceof MerganserError)) throw error;
@@ -183,31 +176,30 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /** The entries that were delivered and not acknowledged, in the order of their identifiers. */
   pending(options?: NoOptions): PendingEntry[] {
     refuseOptions(options);
-    return listAll(this.pendingInSteps());
+    return this.listPending().toArray();
   }
 
-  /** The pending entries with identifiers in [from, to]. */
-  pendingInSteps(from: string = FIRST_ID, to: string = LAST_ID): Batches<PendingEntry> {
+  /** @internal The pending entries with identifiers in [from, to]. */
+  listPending(from: string = FIRST_ID, to: string = LAST_ID): Listing<PendingEntry> {
     const first = this.countBefore(this.#pendingCellName(from));
     const cells = this.cellsIn(first, this.countBefore(this.#pendingCellName(to), INCLUSIVE));
-    return this.mapCellsInSteps(cells, (cell) => {
+    return this.listCells(cells, (cell) => {
       const sortKey = this.access.replica.cells.name(cell).slice(this.#pendingPrefix().length);
       return this.#decodePending(sortKey, copyForCaller(this.valueIn(cell)));
     });
   }
 
-  /** The number of pending entries of each consumer that has some. Cost: reads all of them, but keeps none. */
-  *countPendingInSteps(): Steps<Map<string, number>> {
+  /** @internal The number of pending entries of each consumer that has some. Cost: reads all of them, but keeps none. */
+  countPending(): Map<string, number> {
     const { cells, slots } = this.access.replica;
     const counts = new Map<string, number>();
-    const count = (cell: number): undefined => {
+    this.forEachCell(this.cellsIn(...this.rangeOf(this.#pendingPrefix())), (cell) => {
       // Use `valueOnce` instead of `valueIn`, so that this scan does not displace the cache of recently used values.
       const value = registers.valueOnce(slots, cells.head(cell));
       if (value === undefined) return;
       const [consumer] = copyForCaller(value) as unknown as StoredPending;
       counts.set(consumer, (counts.get(consumer) ?? 0) + 1);
-    };
-    yield* listInSteps(this.mapCellsInSteps(this.cellsIn(...this.rangeOf(this.#pendingPrefix())), count));
+    });
     return counts;
   }
 
@@ -242,14 +234,13 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /** The consumers, by name. */
   consumers(options?: NoOptions): Consumer[] {
     refuseOptions(options);
-    return listAll(this.consumersInSteps());
+    return this.listConsumers().toArray();
   }
 
-  consumersInSteps(): Batches<Consumer> {
+  /** @internal */
+  listConsumers(): Listing<Consumer> {
     const { cells } = this.access.replica;
-    return this.mapCellsInSteps(this.cellsIn(...this.rangeOf(this.#consumerPrefix())), (cell) => {
-      // The consumer may have been deleted during a pause.
-      if (!this.isLive(cell)) return undefined;
+    return this.listCells(this.cellsIn(...this.rangeOf(this.#consumerPrefix())), (cell) => {
       const [seenAt, activeAt] = copyForCaller(this.valueIn(cell)) as StoredConsumer;
       return { name: cells.name(cell).slice(this.#consumerPrefix().length), seenAt, activeAt: activeAt ?? undefined };
     });
@@ -282,16 +273,14 @@ export class StreamGroup<T = unknown> extends StreamCells {
     putItem(this.elements, cellName, [seenAt, activeAt ?? null]);
   }
 
-  /** Removes a consumer and its pending entries. Returns the number of these entries. */
-  *deleteConsumerInSteps(name: string): Steps<number> {
-    const pending = (yield* listInSteps(this.pendingInSteps())).filter(({ consumer }) => consumer === name);
+  /** @internal Removes a consumer and its pending entries. Returns the number of these entries. */
+  deleteConsumer(name: string): number {
+    const pending = this.listPending()
+      .map(({ id, consumer }) => (consumer === name ? id : undefined))
+      .toArray();
     this.removeCell(this.#consumerCellName(name));
-    let removed = 0;
-    yield* forEachInSteps(pending, ({ id }) => {
-      // Another consumer may have taken over the entry during a pause.
-      if (this.pendingEntry(id)?.consumer === name && this.acknowledge(id)) removed++;
-    });
-    return removed;
+    for (const id of pending) this.acknowledge(id);
+    return pending.length;
   }
 
   /** Which entries were delivered; undefined if the group does not exist. */
@@ -303,8 +292,9 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /**
    * The identifiers of the *late* entries: undelivered entries that sort at or before the largest delivered identifier,
    * because they arrived from another region after the group had read past them.
+   * @internal
    */
-  *lateInSteps(): Steps<string[]> {
+  late(): string[] {
     const { movedAt, start, last, delivered } = this.#requireProgress();
     const { cells, slots } = this.access.replica;
     const end = this.countBefore(sortKeyOf(last), INCLUSIVE);
@@ -315,13 +305,13 @@ export class StreamGroup<T = unknown> extends StreamCells {
       this.isLive(cell) && isNewEntry(slots, cells.head(cell), delivered.covered)
         ? idOfSortKey(cells.name(cell))
         : undefined;
-    return yield* listInSteps(this.mapCellsInSteps(this.cellsIn(from, end), idIfLate));
+    return this.listCells(this.cellsIn(from, end), idIfLate).toArray();
   }
 
-  /** The largest identifier up to which all entries were delivered. */
-  *settledInSteps(): Steps<string> {
+  /** @internal The largest identifier up to which all entries were delivered. */
+  settled(): string {
     const { start, last } = this.#requireProgress();
-    const [late] = yield* this.lateInSteps();
+    const [late] = this.late();
     if (late === undefined) return last;
     // Delivery is complete up to the entry before the first late one.
     const before = this.nameAt(this.countBefore(sortKeyOf(late)) - 1);
@@ -382,7 +372,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
   }
 
   /**
-   * One step of a read: examines a limited number of entries after the bookmark, and delivers up to `limit` new ones.
+   * A portion of a read: examines a limited number of entries after the bookmark, and delivers up to `limit` new ones.
    * `isAtEnd` is true if no entry is left, or if `reserve` has refused the next entry.
    */
   #deliverBatch(

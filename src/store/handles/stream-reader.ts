@@ -8,12 +8,10 @@
  *
  * The reader is local to this process, and is not replicated. Call `end` to remove its bookmark from the index.
  */
-import { SMALL_VALUE_BYTES } from '../../base/limits.js';
-import type { Steps } from '../../base/steps.js';
 import type { LazyValue } from '../../base/value.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
-import { listedBytesOf } from './container.js';
+import { listedBytesOf } from './listing.js';
 import { type Received, StreamCells, type StreamEntry } from './stream-cells.js';
 
 export class StreamReader extends StreamCells {
@@ -27,32 +25,20 @@ export class StreamReader extends StreamCells {
   }
 
   /** Up to `limit` entries that the reader has not received, in the order of their identifiers. */
-  *readInSteps(limit: number, staysEncoded = false): Steps<StreamEntry<LazyValue>[]> {
+  read(limit: number, staysEncoded = false): StreamEntry<LazyValue>[] {
     const entries: StreamEntry<LazyValue>[] = [];
+    const hold = (value: LazyValue): true => {
+      this.access.replica.moment.hold(listedBytesOf(value));
+      return true;
+    };
     for (let isAtEnd = false; !isAtEnd && entries.length < limit;) {
       // An empty stream has no index.
       const bookmark = this.sortedIndex()?.bookmark(this);
       if (bookmark === undefined) break;
-      // Limit the bytes per step: once the callback returns false, `nextEntries` stops before that entry.
-      const step = { bytes: 0, isFull: false };
-      const next = this.nextEntries(
-        bookmark,
-        this.#received,
-        limit - entries.length,
-        (value) => {
-          step.isFull = step.bytes >= SMALL_VALUE_BYTES;
-          if (!step.isFull) step.bytes += listedBytesOf(value);
-          return !step.isFull;
-        },
-        staysEncoded,
-      );
-      // The node measures the memory of a command by this counter.
-      this.access.replica.moment.hold(step.bytes);
+      const next = this.nextEntries(bookmark, this.#received, limit - entries.length, hold, staysEncoded);
       bookmark.rank = next.rank;
-      // `nextEntries` also reports the end if the callback has stopped it. In that case, continue after a pause.
-      isAtEnd = next.isAtEnd && !step.isFull;
+      isAtEnd = next.isAtEnd;
       entries.push(...next.entries);
-      if (!isAtEnd) yield;
     }
     return entries;
   }

@@ -10,23 +10,20 @@
  *   `rangeOf(prefix)`     the positions of the cells whose names have this prefix
  *   `trace`               a stored summary of the removed entries, which prevents the reuse of their identifiers
  *   `largestId`           the largest identifier so far, even if its entry was removed
- *
- * The node serves clients with the methods named `…InSteps`. They may leave values encoded (`LazyValue`), and return
- * long work as a generator, so that it can pause. The plain methods run to the end and decode the values.
  */
 import { checkBoolean, checkWhole, describeValue } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { finish, listAll, type Batches, type Steps } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable } from '../../base/value.js';
 import { idOfSortKey, sortKeyOf, laterOf } from '../../crdt/stream-id.js';
 import { NO_CELL } from '../cells.js';
 import { CONSUMERS, GROUPS, StreamGroup } from './stream-group.js';
 import { StreamReader } from './stream-reader.js';
 import { checkId, StreamCells, type StreamEntry } from './stream-cells.js';
-import { addEntry, type Trace } from '../elements/stream-entries.js';
+import { addEntry, removeOldest, type Trace } from '../elements/stream-entries.js';
+import type { Listing } from './listing.js';
 
 export interface AddOptions {
   /** The identifier of the entry, larger than all before; by default a new one that no other region chooses. */
@@ -59,22 +56,26 @@ export class Stream<T = unknown> extends StreamCells {
   /** The value of an entry, deeply frozen; undefined if it does not exist. */
   get(id: string, options?: NoOptions): T | undefined {
     refuseOptions(options);
-    return copyForCaller(this.getInSteps(id)) as T | undefined;
+    return copyForCaller(this.lazyGet(id)) as T | undefined;
   }
 
-  getInSteps(id: string): LazyValue | undefined {
+  /** @internal */
+  lazyGet(id: string): LazyValue | undefined {
     return this.valueIn(this.elementCell(sortKeyOf(checkId(id))));
   }
 
   /** The newest `n` entries, the newest last. */
   last(n = 10, options?: NoOptions): StreamEntry<T>[] {
     refuseOptions(options);
-    return listAll(this.lastInSteps(n)).map(decoded<T>);
+    return this.listLast(n)
+      .toArray()
+      .map(decoded<T>);
   }
 
-  lastInSteps(n: number): Batches<StreamEntry<LazyValue>> {
+  /** @internal */
+  listLast(n: number): Listing<StreamEntry<LazyValue>> {
     const size = this.entryCount;
-    return this.rangeInSteps(Math.max(0, size - checkWhole('n', n, 0)), size);
+    return this.listRange(Math.max(0, size - checkWhole('n', n, 0)), size);
   }
 
   /**
@@ -83,15 +84,18 @@ export class Stream<T = unknown> extends StreamCells {
    */
   after(id: string, n: number, options?: NoOptions): StreamEntry<T>[] {
     refuseOptions(options);
-    return listAll(this.afterInSteps(id, n)).map(decoded<T>);
+    return this.listAfter(id, n)
+      .toArray()
+      .map(decoded<T>);
   }
 
-  afterInSteps(id: string, n: number): Batches<StreamEntry<LazyValue>> {
+  /** @internal */
+  listAfter(id: string, n: number): Listing<StreamEntry<LazyValue>> {
     checkElement(id);
     checkWhole('n', n, 0);
     const orEqual = true;
     const from = this.rankOf(id, orEqual);
-    return this.rangeInSteps(from, from + n);
+    return this.listRange(from, from + n);
   }
 
   /** Number of entries. */
@@ -114,11 +118,7 @@ export class Stream<T = unknown> extends StreamCells {
   /** Removes the oldest entries until `n` are left. */
   trim(n: number, options?: NoOptions): void {
     refuseOptions(options);
-    finish(this.trimInSteps(n));
-  }
-
-  trimInSteps(n: number): Steps<void> {
-    return this.removeOldestInSteps(this.entryCount - checkWhole('n', n, 0));
+    removeOldest(this.elements, this.entryCount - checkWhole('n', n, 0));
   }
 
   /** Consumers that share the entries: each entry is delivered to one of them. */
@@ -162,29 +162,13 @@ export class Stream<T = unknown> extends StreamCells {
     return this.countBefore(sortKeyOf(checkId(id)), checkBoolean('orEqual', orEqual));
   }
 
-  /** The entries with indexes in [from, to). */
-  rangeInSteps(from: number, to: number): Batches<StreamEntry<LazyValue>> {
+  /** @internal The entries with indexes in [from, to). */
+  listRange(from: number, to: number): Listing<StreamEntry<LazyValue>> {
     const { cells } = this.access.replica;
-    return this.mapCellsInSteps(this.cellsIn(from, Math.min(to, this.entryCount)), (cell) => {
+    return this.listCells(this.cellsIn(from, Math.min(to, this.entryCount)), (cell) => {
       const value = this.valueIn(cell);
       return value === undefined ? undefined : { id: idOfSortKey(cells.name(cell)), value };
     });
-  }
-
-  /** Removes the oldest `n` entries. */
-  *removeOldestInSteps(n: number): Steps<void> {
-    const count = Math.min(n, this.entryCount);
-    if (count <= 0) return;
-    const liveBatches = this.mapCellsInSteps(this.cellsIn(0, count), (cell) => (this.isLive(cell) ? cell : undefined));
-    // Update the count of removed entries batch by batch, not in advance. Another caller may remove some of the entries
-    // during a pause, and they would count twice.
-    for (const batch of liveBatches) {
-      const cells = batch as readonly number[];
-      const { trace } = this;
-      if (cells.length > 0) this.writeTrace({ ...trace, last: this.largestId, removed: trace.removed + cells.length });
-      for (const cell of cells) this.removeElement(cell);
-      yield;
-    }
   }
 }
 

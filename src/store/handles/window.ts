@@ -4,9 +4,7 @@
  * Example: with buckets of one minute, `add(1)` at 10:00:20 and at 10:00:50 give the bucket of 10:00 the sum 2. Buckets
  * that are older than the retention (`keep`) are dropped.
  *
- * Each read has a twin that ends in `InSteps`: a generator that pauses, so that a node can serve other clients
- * meanwhile. The plain method runs its twin to the end (`finish`). The parameter `step` is unrelated: it is the time
- * between two points of a chart. Sums are added without rounding, and then clamped to the safe integers.
+ * Sums are added without rounding, and then clamped to the safe integers.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import {
@@ -22,7 +20,6 @@ import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
 import { DEFAULT_BUCKET_MS, DEFAULT_KEEP_MS, MAX_BUCKETS, MAX_DAYS } from '../../base/limits.js';
-import { finish, type Steps } from '../../base/steps.js';
 import { checkBuckets, spansIn } from '../../crdt/settings.js';
 import * as crdt from '../../crdt/window.js';
 import type { Access } from '../access.js';
@@ -30,9 +27,6 @@ import { DAY_MS, days, type Span } from '../calendar.js';
 import { LIVE, NO_CELL } from '../cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
-
-/** Computing the start and end of this many days in a time zone takes a few milliseconds. */
-const DAYS_PER_BATCH = 32;
 
 export interface WindowOptions {
   /** Width of a bucket in milliseconds; one minute by default. */
@@ -97,22 +91,14 @@ export class Window extends Handle {
   /** The sum of the buckets that start in [from, to), in milliseconds since 1970. */
   sum(from: number, to: number, options?: NoOptions): number {
     refuseOptions(options);
-    return finish(this.sumInSteps(from, to));
-  }
-
-  *sumInSteps(from: number, to: number): Steps<number> {
     let sum: ExactSum = 0;
-    for (const n of (yield* this.#readBuckets(from, to)).values()) sum = addExactly(sum, n);
+    for (const n of this.#readBuckets(from, to).values()) sum = addExactly(sum, n);
     return clamp(sum);
   }
 
   /** One sum per `step` milliseconds from `from` to `to`, for a chart. */
   series(from: number, to: number, step: number, options?: NoOptions): number[] {
     refuseOptions(options);
-    return finish(this.seriesInSteps(from, to, step));
-  }
-
-  *seriesInSteps(from: number, to: number, step: number): Steps<number[]> {
     const start = checkTime('from', from);
     const length = Math.ceil((checkTime('to', to) - start) / checkStepWidth(step));
     if (!(length >= 0 && length <= MAX_BUCKETS)) {
@@ -122,7 +108,7 @@ export class Window extends Handle {
       );
     }
     const series = Array.from({ length }, (): ExactSum => 0);
-    for (const [bucketStart, n] of yield* this.#readBuckets(from, to)) {
+    for (const [bucketStart, n] of this.#readBuckets(from, to)) {
       const i = Math.floor((bucketStart - from) / step);
       series[i] = addExactly(series[i] ?? 0, n);
     }
@@ -135,15 +121,11 @@ export class Window extends Handle {
    */
   recent(span: number, step: number, options?: NoOptions): Series {
     refuseOptions(options);
-    return finish(this.recentInSteps(span, step));
-  }
-
-  *recentInSteps(span: number, step: number): Steps<Series> {
     checkFinite('span', span);
     const width = checkStepWidth(step);
     const to = Math.floor(this.access.replica.clock.wall / width) * width + width;
     const from = to - Math.ceil(span / width) * width;
-    return { from, step, sums: yield* this.seriesInSteps(from, to, width) };
+    return { from, step, sums: this.series(from, to, width) };
   }
 
   /**
@@ -152,32 +134,19 @@ export class Window extends Handle {
    */
   today(timeZone: string, options?: NoOptions): number {
     refuseOptions(options);
-    return finish(this.todayInSteps(timeZone));
-  }
-
-  *todayInSteps(timeZone: string): Steps<number> {
-    return ((yield* this.daysInSteps(timeZone, 1))[0] as Day).sum;
+    return (this.days(timeZone, 1)[0] as Day).sum;
   }
 
   /** The sums of the last `count` days, with today as the last one, for a chart. Errors: those of `today`. */
   days(timeZone: string, count: number, options?: NoOptions): Day[] {
     refuseOptions(options);
-    return finish(this.daysInSteps(timeZone, count));
-  }
-
-  *daysInSteps(timeZone: string, count: number): Steps<Day[]> {
     checkElement(timeZone, 'timeZone');
     checkWhole('count', count, 1, MAX_DAYS);
-    // Compute the days in batches, backwards from today. Each batch ends just before the earliest day so far.
-    const spans = days(timeZone, this.access.replica.clock.wall, Math.min(count, DAYS_PER_BATCH));
-    while (spans.length < count) {
-      yield;
-      spans.unshift(...days(timeZone, (spans[0] as Span).from - 1, Math.min(count - spans.length, DAYS_PER_BATCH)));
-    }
+    const spans = days(timeZone, this.access.replica.clock.wall, count);
     this.#checkDays(timeZone, spans);
     const sums = spans.map((): ExactSum => 0);
     const first = (spans[0] as Span).from;
-    for (const [start, n] of yield* this.#readBuckets(first, (spans.at(-1) as Span).to)) {
+    for (const [start, n] of this.#readBuckets(first, (spans.at(-1) as Span).to)) {
       const i = indexOfDay(spans, start);
       sums[i] = addExactly(sums[i] as ExactSum, n);
     }
@@ -225,8 +194,8 @@ export class Window extends Handle {
   }
 
   /** Start of a bucket → its sum, for the buckets that start in [from, to). */
-  #readBuckets(from: number, to: number): Steps<Map<number, number>> {
-    return crdt.bucketsInSteps(this.access.replica.slots, this.head, checkTime('from', from), checkTime('to', to));
+  #readBuckets(from: number, to: number): Map<number, number> {
+    return crdt.buckets(this.access.replica.slots, this.head, checkTime('from', from), checkTime('to', to));
   }
 }
 

@@ -7,7 +7,6 @@
  * model therefore takes the changed cells from the store. It checks that they replicate correctly; whether they are the
  * right changes is tested in test/store/streams.test.ts.
  */
-import { finish } from '../../base/steps.js';
 import type { Value } from '../../base/value.js';
 import * as registers from '../../crdt/register.js';
 import { NO_SLOT } from '../../crdt/slots.js';
@@ -67,7 +66,7 @@ function changeAtRandom({ store, random, allows, unique }: Scene, key: string): 
   // The remaining methods add cells, so skip them once the stream has reached the simulator's size limit.
   if (isFull(store, type.stream, key)) return;
   if (dice < 45 && allows('group')) group.startAfter(ids.length > 0 ? random.pick(ids) : undefined);
-  else if (dice < 65 && group.exists() && allows('read')) finish(group.readInSteps(CONSUMER, ENTRIES_PER_READ));
+  else if (dice < 65 && group.exists() && allows('read')) group.deliver(CONSUMER, ENTRIES_PER_READ);
   else if (allows('append')) stream.append(unique());
 }
 

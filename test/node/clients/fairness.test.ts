@@ -84,7 +84,7 @@ it.each<[string, (url: string) => Promise<() => Promise<unknown>>]>([
   const reads = await Promise.all(Array.from({ length: 20 }, () => open(urlOf(node))));
   let [now, count, most] = [performance.now(), 0, 0];
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
-  const slow = vi.spyOn(Register.prototype, 'getInSteps').mockImplementation(() => {
+  const slow = vi.spyOn(Register.prototype, 'lazyGet').mockImplementation(() => {
     now += 4;
     most = Math.max(most, ++count);
     setImmediate(() => (count = 0));

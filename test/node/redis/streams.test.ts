@@ -264,7 +264,7 @@ it('XGROUP CREATE accepts its options in any order', async () => {
 it('creating a consumer and reading for it does not list the others, also with keyspace notifications', async () => {
   const { call } = await twoPendingEntries();
   await call('CONFIG SET notify-keyspace-events KA');
-  const lists = (['consumers', 'consumersInSteps'] as const).map((name) => vi.spyOn(StreamGroup.prototype, name));
+  const lists = (['consumers', 'listConsumers'] as const).map((name) => vi.spyOn(StreamGroup.prototype, name));
   onTestFinished(() => lists.forEach((list) => list.mockRestore()));
   expect([await call('XGROUP CREATECONSUMER s g bob'), await call('XGROUP CREATECONSUMER s g bob')]).toEqual([1, 0]);
   await call('XREADGROUP GROUP g eve STREAMS s >');

@@ -9,7 +9,7 @@
 import { isBytes } from '../../../base/byte-array.js';
 import { Writer } from '../../../base/bytes.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
-import { isSteps, LATER, type Batches, type Steps } from '../../../base/steps.js';
+import { isSteps, type Batches, type Steps } from '../../../base/steps.js';
 import { namesOf } from '../../../base/wide-objects.js';
 import { type Pieces, PIECE_BYTES, PieceWriter } from '../../../protocol/pieces.js';
 import { checkAnswer } from '../../../protocol/value-encoder.js';
@@ -17,6 +17,7 @@ import { jsonPieces, stringify } from '../../../store/export/json-text.js';
 import { isAmbiguous, OBJECT, toJson } from '../../../store/export/json-value.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { type Attempt, knownBytes } from '../../memory/read-pace.js';
+import { itemsOf, openValue } from '../../../base/encoded-items.js';
 
 /** The approximate number of characters that are encoded in one step. */
 const STEP_CHARACTERS = 16 << 10;
@@ -55,7 +56,7 @@ function roomAfter(value: unknown, room: number): number {
 /**
  * Encodes any result in steps. Errors: OVER_BUDGET, VALUE_TOO_LARGE, and those of the value's own steps.
  * @param value a value, or a generator that computes a value (`Steps`) or a list (`Batches`)
- * @param isMap whether the value is batches of names and values, which become one object
+ * @param isMap whether the value is encoded, and if it is a list, has names and values that become one object
  */
 export function encodeJson(memory: ConnectionMemory, value: unknown, isMap = false): Steps<Pieces> {
   return jsonAttempt(memory, value, isMap).steps;
@@ -65,7 +66,8 @@ export function encodeJson(memory: ConnectionMemory, value: unknown, isMap = fal
 export function jsonAttempt(memory: ConnectionMemory, value: unknown, isMap = false): Attempt<Pieces> {
   const encoder = new JsonEncoder();
   const lowerBoundBytes = knownBytes(value);
-  const steps = isMap ? encoder.encodeFields(value as never) : encoder.encode(value);
+  const fields = isMap ? itemsOf(value as EncodedValue) : undefined;
+  const steps = fields === undefined ? encoder.encode(value) : encoder.encodeFields(fields);
   return {
     steps: memory.countSteps('an HTTP answer', () => encoder.size, steps),
     bytes: () => Math.max(lowerBoundBytes, encoder.size),
@@ -89,25 +91,18 @@ class JsonEncoder {
   }
 
   /** Encodes names and values as one object. Errors: as `encode`. */
-  *encodeFields(fields: Batches<readonly [string, unknown]>): Steps<Pieces> {
+  *encodeFields(pairs: Iterable<unknown>): Steps<Pieces> {
     let isFirst = true;
     // An object is ambiguous if `$bytes` or `$object` is its only field. So hold back a first field with such a name.
     // If a second field follows, both are written normally. Otherwise `#writeObject` escapes the object at the end.
     let ambiguousFirst: readonly [string, unknown] | undefined;
-    try {
-      for (const part of fields) {
-        // `fields` yields arrays of fields, and other values to request a pause.
-        for (const field of Array.isArray(part) ? part : []) {
-          if (ambiguousFirst !== undefined) yield* this.#writeField('{', ambiguousFirst);
-          ambiguousFirst = isFirst && isAmbiguous([field[0]]) ? field : undefined;
-          if (ambiguousFirst === undefined) yield* this.#writeField(isFirst ? '{' : ',', field);
-          isFirst = false;
-        }
-        // Pause after each part. Pass LATER on, which tells the scheduler that `fields` is waiting for other work.
-        yield part === LATER ? LATER : undefined;
-      }
-    } finally {
-      fields.return();
+    for (const pair of pairs) {
+      const [name, value] = openValue(pair) as readonly unknown[];
+      const field = [openValue(name) as string, value] as const;
+      if (ambiguousFirst !== undefined) yield* this.#writeField('{', ambiguousFirst);
+      ambiguousFirst = isFirst && isAmbiguous([field[0]]) ? field : undefined;
+      if (ambiguousFirst === undefined) yield* this.#writeField(isFirst ? '{' : ',', field);
+      isFirst = false;
     }
     if (ambiguousFirst !== undefined) yield* this.#writeObject(Object.fromEntries([ambiguousFirst]));
     else this.#addText(isFirst ? '{}' : '}');

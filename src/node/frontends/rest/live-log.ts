@@ -2,11 +2,10 @@
  * The source of server-sent events (event-stream.ts) for the read `since` of a log. Its events are pages of new
  * entries, and their ids are cursors. So a client that reconnects receives each entry once, at any node.
  */
-import { listInSteps, type Batches, type Steps } from '../../../base/steps.js';
+import type { Steps } from '../../../base/steps.js';
 import type { Operation } from '../../../protocol/operands.js';
 import type { Engine } from '../../../store/engine.js';
-import type { LogEntry, LogPage } from '../../../store/handles/log.js';
-import { performRead } from '../../service/operations.js';
+import type { Log } from '../../../store/handles/log.js';
 import type { Target } from '../../service/target.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import type { LiveEvent, LiveSource } from './event-stream.js';
@@ -43,17 +42,13 @@ export class LiveLog implements LiveSource {
 
   /** Returns the next page as an event, and advances the cursor; undefined if there is nothing new. */
   *next(): Steps<LiveEvent | undefined> {
-    const read = performRead(this.#store, this.#target, this.#operation) as Steps<
-      Omit<LogPage<unknown>, 'entries'> & { readonly entries: Batches<LogEntry<unknown>> }
-    >;
-    const page = yield* read;
-    const entries = yield* listInSteps(page.entries);
+    const page = (this.#target.handle(this.#store) as Log).lazySince(this.#operation.value as string | undefined);
     // An empty page is sent only to report `missed`: the log's cap has dropped entries before the client received them.
-    if (entries.length === 0 && !page.missed) return undefined;
+    if (page.entries.length === 0 && !page.missed) return undefined;
     this.#operation.value = page.cursor;
     // Schedule another event for the entries that did not fit into this page.
     if (page.more === true) this.#changed();
-    return { id: page.cursor, json: yield* encodeJson(this.#memory, { ...page, entries }) };
+    return { id: page.cursor, json: yield* encodeJson(this.#memory, page) };
   }
 
   end(): void {

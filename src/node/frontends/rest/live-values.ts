@@ -7,10 +7,9 @@
  */
 import { createHash } from 'node:crypto';
 import { joinBytes } from '../../../base/byte-array.js';
-import { itemsOf, openValue } from '../../../base/encoded-items.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { MerganserError } from '../../../base/error.js';
-import type { Batches, Steps } from '../../../base/steps.js';
+import type { Steps } from '../../../base/steps.js';
 import { Op } from '../../../protocol/methods.js';
 import { totalLength, type Pieces } from '../../../protocol/pieces.js';
 import type { Topic, Topics } from '../../service/topics.js';
@@ -122,16 +121,6 @@ function* eventOf(memory: ConnectionMemory, value: Pieces, isMap: boolean): Step
     yield;
   }
   const encoded = new EncodedValue(joinBytes(value));
-  const fields = isMap ? itemsOf(encoded) : undefined;
-  const hasFields = fields !== undefined;
-  const json = yield* encodeJson(memory, hasFields ? namesAndValues(fields) : encoded, hasFields);
+  const json = yield* encodeJson(memory, encoded, isMap);
   return { id: hash.digest('base64url').slice(0, ID_CHARACTERS), json };
-}
-
-/** Decodes the fields of a map into batches of one `[name, value]` pair each. Long values stay encoded. */
-function* namesAndValues(fields: Generator<unknown, void>): Batches<unknown> {
-  for (const field of fields) {
-    const [name, value] = openValue(field) as readonly unknown[];
-    yield [[openValue(name), value]];
-  }
 }

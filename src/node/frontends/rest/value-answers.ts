@@ -18,7 +18,6 @@ import type { Steps } from '../../../base/steps.js';
 import { Op, typeOf } from '../../../protocol/methods.js';
 import { totalLength, type Pieces } from '../../../protocol/pieces.js';
 import type { Engine } from '../../../store/engine.js';
-import { readAtOnce } from '../../service/one-moment.js';
 import { performRead } from '../../service/operations.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { type Attempt, LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
@@ -107,14 +106,10 @@ export class ValueAnswers {
     }
     if (value === undefined) throw new MerganserError('NOT_FOUND', `nothing exists at ${url}`);
     if (isBinary && form === '-bytes') return sendOrPrepareBytes(response, value, headers);
-    // The entries of a map arrive as batches of pairs, which only the stepwise encoder turns into a JSON object.
+    // The entries of a map arrive as encoded pairs, which only the stepwise encoder turns into a JSON object.
     const isMap = customRead === undefined && operation.code === Op.map.entries;
     const json = isMap ? undefined : shortJson(value);
-    if (json === undefined) {
-      const encoding = jsonAttempt(this.#memory, value, isMap);
-      const attempt = customRead === undefined ? readAtOnce(this.#store, operation.code, value, encoding) : encoding;
-      return prepareLongJson(response, attempt, headers);
-    }
+    if (json === undefined) return prepareLongJson(response, jsonAttempt(this.#memory, value, isMap), headers);
     const body = `${json}\n`;
     send(response, body, JSON_TYPE, headers);
     if (stamp !== undefined) remember(urlRead, { stamp, headers, body });

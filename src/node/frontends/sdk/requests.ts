@@ -28,7 +28,6 @@ import { checkOperation } from '../../access/operations.js';
 import { NO_PERMISSIONS, type Permissions } from '../../access/permissions.js';
 import { type Attempt, knownBytes, LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
 import { isCollectionRead, restorePolicy } from '../../service/collections.js';
-import { readAtOnce } from '../../service/one-moment.js';
 import { concernsSnapshots, performRead } from '../../service/operations.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { isWait, ReplicationWaits } from '../../service/replication-waits.js';
@@ -312,7 +311,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
         isSteps(value) ||
         (Array.isArray(value) && value.length > ITEMS_PER_STEP) ||
         knownBytes(value) >= LONG_ANSWER_BYTES;
-      if (isLong) this.#readInSteps(id, value, target, { ...operation });
+      if (isLong) this.#readInSteps(id, value, target, { ...operation }, began);
       else answers.readDone(id, value);
     } catch (error) {
       const { code, message } = internalErrors.report(error);
@@ -331,10 +330,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#loadingReads++;
     try {
       await loading;
-      const read = (): Attempt<Pieces> => {
-        const value = this.#executeRead(target, operation);
-        return readAtOnce(this.#service.store, operation.code, value, encodingOf(value, new ValueEncoder()));
-      };
+      const read = (): Attempt<Pieces> => encodingOf(this.#executeRead(target, operation), new ValueEncoder());
       const pieces = await new Turn().run(this.#service.connectionMemory.readPace.run(read(), read));
       // A later session on this connection may have other permissions.
       if (writes === this.#writes) answers.encodedReadDone(id, pieces);
@@ -369,14 +365,12 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * Reads and encodes a large value in steps. If long answers already take too much memory, `readPace` discards this
    * first attempt, waits, and executes the read again.
    */
-  #readInSteps(id: number, value: unknown, target: Target, operation: Operation): void {
+  #readInSteps(id: number, value: unknown, target: Target, operation: Operation, began: number): void {
     const { answers, address } = this.#connection;
     const { slowLog } = this.#service;
     const { readPace } = this.#service.connectionMemory;
     const encoder = new ValueEncoder();
-    const encode = (result: unknown): Attempt<Pieces> =>
-      readAtOnce(this.#service.store, operation.code, result, encodingOf(result, encoder));
-    const began = performance.now();
+    const encode = (result: unknown): Attempt<Pieces> => encodingOf(result, encoder);
     this.#connection.runInSteps({
       steps: readPace.run(encode(value), () => encode(this.#executeRead(target, operation))),
       done: (pieces) => answers.encodedReadDone(id, pieces as Pieces),

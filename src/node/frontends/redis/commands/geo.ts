@@ -6,7 +6,6 @@
  *
  * Cost of a search: proportional to the members in and near its area.
  */
-import { itemsOfBatches } from '../../../../base/steps.js';
 import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../execution/command.js';
 import {
@@ -303,6 +302,10 @@ function radiusCommand({ isFromMember, isReadOnly }: { isFromMember: boolean; is
   };
 }
 
+function* membersIn(sorted: Sorted, ranges: readonly (readonly [number, number])[]): Iterable<Scored> {
+  for (const [from, to] of ranges) yield* sorted.listByScore(from, to, Number.MAX_SAFE_INTEGER);
+}
+
 /**
  * Runs a search. Reads the ranges of scores that cover the bounding box of the area, and keeps the candidates that
  * really lie in the area. Then sorts them and applies COUNT.
@@ -311,7 +314,7 @@ function find({ sorted, centre, radius = 0, box, order, count, stopsAtCount }: S
   const found: Found[] = [];
   const from = centre as Position;
   const [width, height] = box ?? [2 * radius, 2 * radius];
-  for (const { member, score } of itemsOfBatches(sorted.rangesByScoreInSteps(scoresAround(from, width, height)))) {
+  for (const { member, score } of membersIn(sorted, scoresAround(from, width, height))) {
     const position = positionOf(score);
     const metres = distance(from, position);
     const isInArea = box === undefined ? metres <= radius : isInBox(from, position, box);

@@ -136,7 +136,7 @@ function setCommand(answer: (reply: ReplyWriter, created: number) => void): Comm
 }
 
 export function textOfField(store: Engine, map: MapHandle, field: string): Text | undefined {
-  const value = map.getInSteps(field);
+  const value = map.lazyGet(field);
   return typeof value === 'number' ? textOfCount(value, store, map.key, field) : textOf(value);
 }
 

@@ -11,7 +11,6 @@
  * The comment of each handler begins with the syntax of its arguments. Argument 0 is the command, and 1 is the key.
  */
 import type { MerganserError } from '../../../../base/error.js';
-import { finish, listAll } from '../../../../base/steps.js';
 import { Bounded } from '../../../../store/handles/bounded.js';
 import type { PresenceShare } from '../../../../store/handles/presence-share.js';
 import { atLeast, type Blocked, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
@@ -133,7 +132,7 @@ function members({ store, reply }: Context, request: Request): void {
     else if (word === 'count') count = request.clamped(i + 1);
     else throw syntaxError();
   }
-  const page = listAll(store.presence(request.key(1)).pageInSteps(after, count));
+  const page = store.presence(request.key(1)).listPage(after, count).toArray();
   reply.map(page.length);
   for (const { member, meta } of page) {
     reply.bulk(bytesOfName(member));
@@ -196,7 +195,7 @@ function addToWindow({ store, reply }: Context, request: Request): void {
 /** KEY ms. Replies with the sum of the buckets that began in the last `ms` milliseconds. */
 function sumOfWindow({ store, reply }: Context, request: Request): void {
   const now = store.replica.clock.wall;
-  reply.integer(finish(store.window(request.key(1)).sumInSteps(now - request.integer(2), now + 1)));
+  reply.integer(store.window(request.key(1)).sum(now - request.integer(2), now + 1));
 }
 
 /** Reads KEY [n] [OPTION n] …. The amount `n` is 1 if absent. Errors: ERR. */

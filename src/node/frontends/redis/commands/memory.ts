@@ -1,5 +1,4 @@
 /** MEMORY STATS and MEMORY USAGE, which tools use to find large keys. */
-import { listAll } from '../../../../base/steps.js';
 import { dataTypeOf } from '../../../../store/data-type.js';
 import type { TypeName } from '../../../../crdt/crdt.js';
 import type { Engine } from '../../../../store/engine.js';
@@ -73,7 +72,7 @@ function bytesOfKey({ store, strings }: Context, key: string, samples: number): 
     const name = names[i] ?? '';
     // The sample of a map has only the field names, so read each value here. Its size is the length of its text in
     // Redis.
-    const value = type === 'map' ? store.map(key).getInSteps(name) : values[i];
+    const value = type === 'map' ? store.map(key).lazyGet(name) : values[i];
     const length = Buffer.byteLength(textOf(value) ?? '');
     sampleBytes += Buffer.byteLength(name) + length;
   }
@@ -90,8 +89,8 @@ function sampleOf(
 ): { readonly names?: readonly string[]; readonly values?: readonly unknown[] } {
   if (type === 'list' || type === 'stream') {
     const values = type === 'list' ? store.list(key) : store.stream(key);
-    const found = values.rangeInSteps(0, Math.min(samples, values.size()));
-    return { values: listAll(found).map(({ value }) => value) };
+    const found = values.listRange(0, Math.min(samples, values.size()));
+    return { values: found.toArray().map(({ value }) => value) };
   }
   return scanElements(store, dataTypeOf(type).crdt.tag, key, { ...FIRST_PAGE, count: samples });
 }

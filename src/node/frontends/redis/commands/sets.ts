@@ -1,5 +1,4 @@
 /** Commands for sets. */
-import { finish, itemsOfBatches } from '../../../../base/steps.js';
 import { set as setType } from '../../../../crdt/set.js';
 import {
   ALL_KEYS,
@@ -132,7 +131,7 @@ function popRandom(context: Context, request: Request): void {
   }
   const set = store.set(request.key(1));
   const count = popCount(request);
-  const chosen = finish(set.sampleInSteps(count, /* mayRepeat */ false, Math.random));
+  const chosen = set.sample(count, /* mayRepeat */ false, Math.random);
   reply.set(chosen.length);
   for (const element of chosen) reply.bulk(bytesOfName(element));
   for (const element of chosen) set.delete(element);
@@ -144,7 +143,7 @@ type Combine = (context: Context, keys: readonly string[]) => Pick<ReadonlySet<s
 function unionOfKeys({ store }: Context, keys: readonly string[]): ReturnType<Combine> {
   const all = new Set<string>();
   for (const key of new Set(keys))
-    for (const element of itemsOfBatches(store.set(key).valuesInSteps())) {
+    for (const element of store.set(key).listValues()) {
       all.add(element);
     }
   return all;

@@ -46,6 +46,6 @@ function readPattern({ store, strings, client, route }: Context, pattern: Buffer
   const type = store.type(key);
   if (!hasField) return isString(type) ? strings.bytes(key) : undefined;
   if (type !== 'map') return undefined;
-  const value = textOf(store.map(key).getInSteps(nameOf(pattern, arrow + FIELD.length, pattern.length)));
+  const value = textOf(store.map(key).lazyGet(nameOf(pattern, arrow + FIELD.length, pattern.length)));
   return value === undefined ? undefined : bytesOf(value);
 }

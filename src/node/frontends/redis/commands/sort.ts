@@ -10,7 +10,6 @@
  * Cost: all elements are in memory together, with the value by which each is sorted.
  */
 import { compareBytes } from '../../../../base/byte-array.js';
-import { listAll } from '../../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { storeItems } from '../execution/full-memory.js';
 import { bytesOfName, nameOf } from '../keys/names.js';
@@ -149,7 +148,10 @@ function elementsOf({ store }: Context, key: string, [from, to]: Ranks, isRevers
   const type = store.type(key);
   if (type === undefined) return [];
   if (type === 'set')
-    return listAll(store.set(key).valuesInSteps())
+    return store
+      .set(key)
+      .listValues()
+      .toArray()
       .map((name) => bytesOf(bytesOfName(name)))
       .slice(from, to);
   // Converts [from, to) into positions that count from the start, clamped to `size`.
@@ -158,11 +160,14 @@ function elementsOf({ store }: Context, key: string, [from, to]: Ranks, isRevers
   let elements: Buffer[];
   if (type === 'list') {
     const list = store.list(key);
-    elements = listAll(list.rangeInSteps(...ranksAmong(list.size()))).map(({ value }) => bytesOf(textOf(value) ?? ''));
+    elements = list
+      .listRange(...ranksAmong(list.size()))
+      .toArray()
+      .map(({ value }) => bytesOf(textOf(value) ?? ''));
   } else if (type === 'sorted') {
     const sortedSet = store.sorted(key);
-    const members = sortedSet.rangeInSteps(...ranksAmong(sortedSet.size()));
-    elements = listAll(members).map(({ member }) => bytesOf(bytesOfName(member)));
+    const members = sortedSet.listRange(...ranksAmong(sortedSet.size()));
+    elements = members.toArray().map(({ member }) => bytesOf(bytesOfName(member)));
   } else throw wrongType();
   return isReversed ? elements.reverse() : elements;
 }

@@ -4,7 +4,6 @@
  * `parseAndCombine` does the work: it opens each key as an `Input` (its members with weighted scores), applies an
  * `Operation`, and sorts the result.
  */
-import { itemsOfBatches } from '../../../../base/steps.js';
 import type { Scored } from '../../../../store/handles/sorted.js';
 import {
   atLeast,
@@ -76,7 +75,7 @@ export const SORTED_SET_ALGEBRA: Commands = {
 function union(inputs: readonly Input[], aggregate: Aggregate): Scores {
   const all = new Map<string, number>();
   for (const input of inputs)
-    for (const { member, score } of itemsOfBatches(input.members())) {
+    for (const { member, score } of input.members()) {
       const before = all.get(member);
       all.set(member, before === undefined ? score : aggregate(before, score));
     }

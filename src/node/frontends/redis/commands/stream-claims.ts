@@ -92,8 +92,8 @@ function claimable({ group, now, minIdle, isForced }: Claim, id: string): Pendin
  * @param otherBytes the length of the earlier items, which counts towards the size limit of the reply
  */
 function prepare(reply: ReplyWriter, claim: Claim, id: string, otherBytes: number): Candidate | undefined {
-  // `getInSteps` looks the entry up at once. Only the value that it returns is read lazily.
-  const value = claim.stream.getInSteps(id);
+  // `lazyGet` looks the entry up at once. Only the value that it returns is read lazily.
+  const value = claim.stream.lazyGet(id);
   const isRemoved = value === undefined;
   // An entry that was removed from the stream leaves the pending list regardless of its idle time.
   const pending = isRemoved ? claim.group.pendingEntry(id) : claimable(claim, id);
@@ -238,7 +238,7 @@ function preparePending(
   const isWanted = ({ id }: PendingEntry): boolean => !(start.isExcluded && id === start.id);
   const maxExamined = limit * EXAMINED_PER_CLAIM;
   // Fetch one extra entry, so that its ID can be the cursor for the next call.
-  const pending = firstPending(claim.group.pendingInSteps(start.id), isWanted, maxExamined + 1);
+  const pending = firstPending(claim.group.listPending(start.id), isWanted, maxExamined + 1);
   const candidates: Candidate[] = [];
   let examined = 0;
   let bytes = 0;

@@ -11,7 +11,6 @@
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
  */
 import { DEFAULT_MAX_SKEW_MS } from '../../../../base/limits.js';
-import { finish } from '../../../../base/steps.js';
 import type { PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';
 import type { Stream } from '../../../../store/handles/stream.js';
 import {
@@ -96,7 +95,7 @@ const XGROUP: Commands = {
     const group = stream.group(request.name(3));
     const exists = group.exists();
     const { last, deleted } = stream.history();
-    finish(group.clearInSteps());
+    group.clear();
     // In Redis, an empty stream outlives its last group. Here the key can vanish with the group, so write the stream's
     // metadata (`history`) to keep the key in existence.
     const removedEntries = 0;
@@ -111,10 +110,10 @@ const XGROUP: Commands = {
     context.reply.oneOrZero(isNew);
   }),
   delconsumer: xgroupSubcommand(5, (context, stream, request) => {
-    const removal = groupOf(context, stream, request).deleteConsumerInSteps(request.name(4));
+    const group = groupOf(context, stream, request);
     // The removal needs memory to list the pending entries. Skip the memory check, so that it works on a full node.
     context.store.replica.moment.neverRefuse();
-    context.reply.integer(finish(removal));
+    context.reply.integer(group.deleteConsumer(request.name(4)));
   }),
 };
 
@@ -183,7 +182,7 @@ function xpending(context: Context, request: Request): void {
     idleTime(entry, now) >= minIdle &&
     !(from.isExcluded && entry.id === from.id) &&
     !(to.isExcluded && entry.id === to.id);
-  const pending = groupOfCommand(context, request).pendingInSteps(from.id, to.id);
+  const pending = groupOfCommand(context, request).listPending(from.id, to.id);
   const found = firstPending(pending, isWanted, limit);
   reply.array(found.length);
   for (const entry of found) {
@@ -198,7 +197,7 @@ function xpending(context: Context, request: Request): void {
 /** Replies with the number of pending entries, their first and last ID, and the number that each consumer has. */
 function summarize(group: StreamGroup, reply: ReplyWriter): void {
   const bounds = group.pendingBounds();
-  const counts = finish(group.countPendingInSteps());
+  const counts = group.countPending();
   let total = 0;
   const byName: [name: string, count: number][] = [];
   for (const entry of counts) {

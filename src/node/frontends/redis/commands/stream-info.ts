@@ -3,7 +3,6 @@
  *
  * `reply.map(n)` announces n pairs of a name and a value, and the following calls must write exactly that many.
  */
-import { finish, listAll } from '../../../../base/steps.js';
 import { FIRST_ID } from '../../../../crdt/stream-id.js';
 import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
 import type { Progress } from '../../../../store/handles/group-progress.js';
@@ -51,8 +50,8 @@ const XINFO: Commands = {
   consumers: xinfoSubcommand(4, (stream, request, context) => {
     const { reply, store } = context;
     const group = groupOf(context, stream, request);
-    const consumers = listAll(group.consumersInSteps());
-    const counts = finish(group.countPendingInSteps());
+    const consumers = group.listConsumers().toArray();
+    const counts = group.countPending();
     const now = store.replica.clock.wall;
     reply.array(consumers.length);
     for (const { name, seenAt, activeAt } of consumers) {
@@ -94,8 +93,8 @@ function mapGroups<T>(stream: Stream, describe: (stream: Stream, group: StreamGr
 /** Describes a group for XINFO STREAM FULL. */
 function describeGroup(stream: Stream, group: StreamGroup): GroupDescription {
   const summary = summarizeGroup(stream, group);
-  const consumers = listAll(group.consumersInSteps());
-  const pending = listAll(group.pendingInSteps());
+  const consumers = group.listConsumers().toArray();
+  const pending = group.listPending().toArray();
   const pendingOf = new Map<string, PendingEntry[]>();
   for (const entry of pending) {
     const own = pendingOf.get(entry.consumer);
@@ -110,7 +109,7 @@ function describeGroup(stream: Stream, group: StreamGroup): GroupDescription {
  * counted, not listed. The group must exist at the start.
  */
 function summarizeGroup(stream: Stream, group: StreamGroup): GroupSummary {
-  const late = finish(group.lateInSteps());
+  const late = group.late();
   const { start, last, read } = group.progress() as Progress;
   // The lag includes the entries after `last`, and undelivered earlier ones that arrived late from other regions.
   const lag = stream.size() - countUpTo(stream, last) + late.length;
@@ -175,7 +174,7 @@ function writeSummary(reply: ReplyWriter, stream: Stream): void {
 }
 
 function writeFull(reply: ReplyWriter, stream: Stream, limit: number): void {
-  const entries = listAll(stream.rangeInSteps(0, limit));
+  const entries = stream.listRange(0, limit).toArray();
   const groups = mapGroups(stream, describeGroup);
   beginStreamInfo(reply, stream, /* furtherPairs */ 2);
   reply.bulk('entries');

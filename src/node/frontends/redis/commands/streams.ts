@@ -12,7 +12,6 @@
  *   effects     the permissions that the client needs for these keys
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
  */
-import { finish } from '../../../../base/steps.js';
 import { FIRST_ID, isAfter, isNumber, nextId } from '../../../../crdt/stream-id.js';
 import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
 import type { Stream } from '../../../../store/handles/stream.js';
@@ -256,7 +255,7 @@ function readStreams(
     if (store.type(key) !== 'stream') continue;
     const start = starts[i] as string;
     const reader = streamReaders.open(store.stream(key), start);
-    const entries = finish(reader.readInSteps(limit, /* staysEncoded */ true));
+    const entries = reader.read(limit, /* staysEncoded */ true);
     const noteSent = (): void => streamReaders.noteSent(reader, entries.at(-1)?.id ?? start);
     if (entries.length > 0) found.push({ key, entries, noteSent });
     else noteSent();

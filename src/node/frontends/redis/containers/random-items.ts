@@ -1,5 +1,4 @@
 /** Replies with random fields, elements or members, for HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. */
-import { finish } from '../../../../base/steps.js';
 import type { ContainerHandle } from '../../../../store/handles/container.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
@@ -34,7 +33,7 @@ export function randomItems(
   if (request.count > 4 || (hasOption && request.word(3) !== valueOption?.option)) throw syntaxError();
   if (-count > MAX_REPEATED_ITEMS) throw new RedisError('ERR value is out of range');
   const mayRepeat = count < 0;
-  const names = finish(container.sampleInSteps(Math.abs(count), mayRepeat, Math.random));
+  const names = container.sample(Math.abs(count), mayRepeat, Math.random);
   const [first] = names;
   if (!hasCount) return reply.bulk(first === undefined ? undefined : bytesOfName(first));
   const withValues = hasOption ? valueOption : undefined;

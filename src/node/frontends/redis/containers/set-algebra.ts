@@ -5,7 +5,6 @@
  *
  * Cost: the number of inputs times the members of the smallest (intersection), or at most of the first (difference).
  */
-import { type Batches, convertBatches, itemsOfBatches } from '../../../../base/steps.js';
 import type { SetHandle } from '../../../../store/handles/set.js';
 import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
 
@@ -18,7 +17,7 @@ export type Aggregate = (a: number, b: number) => number;
 export interface Input {
   /** The number of members when the command began. */
   readonly size: number;
-  members(): Batches<Scored>;
+  members(): Iterable<Scored>;
   /** Undefined if the key lacks the member. */
   scoreOf(member: string): number | undefined;
 }
@@ -27,7 +26,7 @@ export interface Input {
 export function inputOfSet(set: SetHandle, weight = 1): Input {
   return {
     size: set.size(),
-    members: () => convertBatches(set.valuesInSteps(), (member) => ({ member, score: weight })),
+    members: () => set.listValues().map((member) => ({ member, score: weight })),
     scoreOf: (member) => (set.has(member) ? weight : undefined),
   };
 }
@@ -37,7 +36,7 @@ export function inputOfSorted(sorted: Sorted, weight = 1): Input {
   return {
     size: sorted.size(),
     members: () =>
-      convertBatches(sorted.rangeInSteps(0, sorted.size()), (stored) => ({
+      sorted.listRange(0, sorted.size()).map((stored) => ({
         member: stored.member,
         score: zeroIfNaN(sorted.redisScore(stored.member, stored.score) * weight),
       })),
@@ -67,7 +66,7 @@ export function intersection(inputs: readonly Input[], aggregate: Aggregate, lim
     }
     return total;
   }
-  for (const item of smallest === undefined ? [] : itemsOfBatches(smallest.members())) {
+  for (const item of smallest === undefined ? [] : smallest.members()) {
     const total = totalOf(item);
     if (total !== undefined) common.set(item.member, total);
     if (common.size === limit) break;
@@ -78,11 +77,11 @@ export function intersection(inputs: readonly Input[], aggregate: Aggregate, lim
 /** The members of the first input that no other input has, with their scores. */
 export function difference([first, ...others]: readonly Input[]): Scores {
   const rest = new Map<string, number>();
-  if (first !== undefined) for (const { member, score } of itemsOfBatches(first.members())) rest.set(member, score);
+  if (first !== undefined) for (const { member, score } of first.members()) rest.set(member, score);
   for (const other of others) {
     if (rest.size === 0) break;
     // Iterate over the smaller of the two sides.
-    if (other.size < rest.size) for (const { member } of itemsOfBatches(other.members())) rest.delete(member);
+    if (other.size < rest.size) for (const { member } of other.members()) rest.delete(member);
     else
       for (const member of rest.keys()) {
         if (other.scoreOf(member) !== undefined) rest.delete(member);

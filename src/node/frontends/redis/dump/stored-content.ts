@@ -4,7 +4,6 @@
  *
  * Redis has bytes where the store has names and values: `redisName` and `redisValue` convert them.
  */
-import { finish, listAll } from '../../../../base/steps.js';
 import { decodeRegisters } from '../../../../crdt/unique.js';
 import { bytesIn } from '../../../../store/export/json-value.js';
 import type { PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';
@@ -27,15 +26,15 @@ export function readContent(context: Context, key: string): Content | undefined 
   if (isString(type)) return { type: 'string', value: strings.bytes(key) };
   if (type === 'list') {
     const items: Buffer[] = [];
-    for (const value of listAll(store.list(key).valuesInSteps())) items.push(redisValue(value));
+    for (const value of store.list(key).listValues().toArray()) items.push(redisValue(value));
     return { type: 'list', items };
   }
   if (type === 'set') {
-    return { type: 'set', items: listAll(store.set(key).valuesInSteps()).map(redisName) };
+    return { type: 'set', items: store.set(key).listValues().toArray().map(redisName) };
   }
   if (type === 'map') {
     const fields: [Buffer, Buffer][] = [];
-    for (const [name, value] of listAll(store.map(key).entriesInSteps()))
+    for (const [name, value] of store.map(key).listEntries().toArray())
       fields.push([redisName(name), redisValue(value)]);
     return { type: 'hash', fields };
   }
@@ -47,15 +46,16 @@ export function readContent(context: Context, key: string): Content | undefined 
   }
   if (type !== 'sorted') throw new RedisError(`ERR Redis has no form for a ${type}`);
   const sorted = store.sorted(key);
-  const members = listAll(sorted.rangeInSteps(0, sorted.size())).map(
-    (scored) => [redisName(scored.member), sorted.redisScore(scored.member, scored.score)] as const,
-  );
+  const members = sorted
+    .listRange(0, sorted.size())
+    .toArray()
+    .map((scored) => [redisName(scored.member), sorted.redisScore(scored.member, scored.score)] as const);
   return { type: 'zset', members };
 }
 
 function readStream(stream: Stream): StreamContent {
   const entries: (readonly [string, readonly Buffer[]])[] = [];
-  for (const { id, value } of listAll(stream.rangeInSteps(0, stream.size()))) {
+  for (const { id, value } of stream.listRange(0, stream.size()).toArray()) {
     entries.push([id, textsOf(value).map((text) => bytesOf(text ?? ''))]);
   }
   const groups: GroupContent[] = [];
@@ -70,11 +70,11 @@ function readStream(stream: Stream): StreamContent {
 function readGroup(group: StreamGroup): GroupContent {
   // Redis has a single position per group, but here entries can arrive late, and be delivered out of order. Use the ID
   // up to which all entries were delivered, so that the restored group skips none.
-  const after = finish(group.settledInSteps());
+  const after = group.settled();
   const byName = new Map<string, { readonly seenAt: number; readonly pending: PendingEntry[] }>();
-  const known = listAll(group.consumersInSteps());
+  const known = group.listConsumers().toArray();
   for (const { name, seenAt } of known) byName.set(name, { seenAt, pending: [] });
-  for (const entry of listAll(group.pendingInSteps())) {
+  for (const entry of group.listPending().toArray()) {
     // An entry can name a consumer that the group does not list.
     const consumer = byName.get(entry.consumer) ?? { seenAt: entry.deliveredAt, pending: [] };
     byName.set(entry.consumer, consumer);

@@ -12,7 +12,7 @@
  */
 import { EncodedValue } from '../../../../base/encoded-value.js';
 import { MerganserError } from '../../../../base/error.js';
-import { finish, listInSteps, sortInSteps, type Steps } from '../../../../base/steps.js';
+import { sortInSteps, type Steps } from '../../../../base/steps.js';
 import { runInTurns, type TurnQueue } from '../../../runtime/turn-queue.js';
 import { bytesOfMessage, type Message, MESSAGE_BYTES, type MessageLogs, RECEIPT_BYTES } from './message-logs.js';
 
@@ -71,7 +71,7 @@ export class MessageInbox {
       if (node === store.replica.node) continue;
       const log = logs.logOf(node);
       // Skip the existing entries: query the whole log, and keep only the cursor after its end.
-      const endCursor = finish(log.sinceInSteps(undefined, Infinity)).cursor;
+      const endCursor = log.lazySince(undefined, Infinity).cursor;
       const reader = { node, cursor: endCursor, unreportedBytes: 0 };
       readers.set(node, reader);
       // Acknowledge the skipped entries, so that the publisher does not wait for their delivery.
@@ -147,9 +147,9 @@ export class MessageInbox {
     for (const node of nodes) {
       const reader = readers.get(node) ?? { node, cursor: undefined, unreportedBytes: 0 };
       readers.set(node, reader);
-      const { entries, cursor } = yield* this.#logs.logOf(node).positionedSinceInSteps(reader.cursor);
+      const { entries, cursor } = this.#logs.logOf(node).positionedSince(reader.cursor);
       reader.cursor = cursor;
-      for (const { at, position, value } of yield* listInSteps(entries)) arrivals.push({ reader, at, position, value });
+      for (const { at, position, value } of entries) arrivals.push({ reader, at, position, value });
       this.#logs.clearWhenIdle(node);
     }
     if (nodes.length > 1) yield* sortInSteps(arrivals, (a, b) => a.at - b.at);

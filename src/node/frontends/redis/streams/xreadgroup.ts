@@ -2,7 +2,6 @@
  * XREADGROUP: delivers new entries of streams to a consumer of a group, or repeats its *pending* entries, which it has
  * received but not acknowledged.
  */
-import { type Batches, finish, itemsOfBatches } from '../../../../base/steps.js';
 import { type LazyValue, toStorable } from '../../../../base/value.js';
 import { entryBytes } from '../../../../crdt/log-codec.js';
 import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
@@ -129,7 +128,7 @@ function deliverNew(context: Context, read: GroupRead, groups: readonly StreamGr
       if (read.ids[i] !== UNDELIVERED) continue;
       const group = groups[i] as StreamGroup;
       const needsAck = !read.needsNoAcknowledgement;
-      const entries = finish(group.readInSteps(read.consumer, read.limit, needsAck, reserve, /* staysEncoded */ true));
+      const entries = group.deliver(read.consumer, read.limit, needsAck, reserve, /* staysEncoded */ true);
       if (entries.length > 0) found.push({ key, entries, isDelivered: true });
     }
   });
@@ -157,10 +156,10 @@ function ownPendingEntries(
   after: string,
   limit: number,
 ): StreamEntry[] {
-  // `pendingInSteps` includes the entry `after` itself, so filter it out.
+  // `listPending` includes the entry `after` itself, so filter it out.
   const isWanted = ({ id, consumer: owner }: PendingEntry): boolean => owner === consumer && id !== after;
-  const pending = firstPending(group.pendingInSteps(after), isWanted, limit);
-  return pending.map(({ id }) => ({ id, value: stream.getInSteps(id) }));
+  const pending = firstPending(group.listPending(after), isWanted, limit);
+  return pending.map(({ id }) => ({ id, value: stream.lazyGet(id) }));
 }
 
 /**
@@ -183,12 +182,12 @@ export function oneMoreDelivery({ deliveries }: PendingEntry): number {
 
 /** The first `limit` of these pending entries for which `isWanted` is true. */
 export function firstPending(
-  all: Batches<PendingEntry>,
+  all: Iterable<PendingEntry>,
   isWanted: (entry: PendingEntry) => boolean,
   limit: number,
 ): PendingEntry[] {
   const found: PendingEntry[] = [];
-  for (const entry of itemsOfBatches(all)) {
+  for (const entry of all) {
     if (found.length >= limit) break;
     if (isWanted(entry)) found.push(entry);
   }

@@ -1,17 +1,15 @@
 /**
  * Converts between the strings of Redis (`Text`) and the values in the store, for keys, fields and items alike.
  *
- * A stored value (`unknown`) has one of three forms:
+ * A stored value (`unknown`) has one of two forms:
  *
  *   a plain value       a string, bytes, or another JSON value
- *   an `EncodedValue`   not decoded yet, as `getInSteps` may return it. Only arrays and objects (`isNested`) are slow
+ *   an `EncodedValue`   not decoded yet, as `lazyGet` may return it. Only arrays and objects (`isNested`) are slow
  *                       to convert
- *   a generator         lists the elements of a set
  */
 import { isUtf8 } from 'node:buffer';
 import { EncodedValue } from '../../../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
-import { finish, isSteps, type Steps } from '../../../../base/steps.js';
 import { decodeShort } from '../../../../base/text.js';
 import { checkSize as checkEncodedSize } from '../../../../base/value.js';
 import { jsonPieces } from '../../../../store/export/json-text.js';
@@ -51,7 +49,7 @@ export function textOf(value: unknown): Text | undefined {
   if (value === undefined || typeof value === 'string' || value instanceof Uint8Array) return value;
   if (EncodedValue.is(value))
     return value.isNested ? Buffer.concat([...jsonPieces(value)]).toString() : textOf(value.decode());
-  return JSON.stringify(toJson(isSteps(value) ? finish(value as Steps<unknown>) : value));
+  return JSON.stringify(toJson(value));
 }
 
 export function bytesOf(text: Text): Buffer {

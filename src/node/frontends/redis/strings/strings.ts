@@ -44,7 +44,7 @@ export class Strings {
   get(key: string): Text | undefined {
     const type = this.#store.type(key);
     if (type === undefined) return undefined;
-    if (type === 'register') return textOf(this.#store.register(key).getInSteps());
+    if (type === 'register') return textOf(this.#store.register(key).lazyGet());
     if (type === 'counter') return textOfCount(this.#store.counter(key).value(), this.#store, key);
     throw wrongType();
   }
@@ -65,7 +65,7 @@ export class Strings {
 
   /** Like `get`, but a long value stays encoded; `textOf` converts it. */
   lazyValue(key: string): unknown {
-    return this.#store.type(key) === 'register' ? this.#store.register(key).getInSteps() : this.get(key);
+    return this.#store.type(key) === 'register' ? this.#store.register(key).lazyGet() : this.get(key);
   }
 
   /** The value of a key as bytes, which must not be changed; empty if the key does not exist. Errors: WRONGTYPE. */
