@@ -8,6 +8,7 @@ import { Engine } from '../../src/store/engine.js';
 import { PlainFields } from '../../src/store/plain-fields.js';
 import { Lab } from '../../test/sync/lab.js';
 import { extent, runs } from '../runs.js';
+import { RegisterFields } from '../../src/store/register-fields.js';
 
 /** Times of one, four, five, seven and eight bytes. The first ones lie within seconds after the start of 2020. */
 const TIMES = [0, 1_577_836_810_000, 1_577_836_900_000, 1_700_000_000_000, 1_800_000_000_000];
@@ -99,7 +100,7 @@ class Subject {
 
 test('set has the same results with and without its fast path', () => {
   const overwrite = vi.spyOn(PlainFields.prototype, 'overwrite');
-  const create = vi.spyOn(PlainFields.prototype, 'create');
+  const create = vi.spyOn(RegisterFields.prototype, 'prepare');
   const run = (now: number, steps: readonly Step[]): unknown[] => {
     const subject = new Subject(now);
     return steps.map((each) => subject.run(each));

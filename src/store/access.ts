@@ -26,8 +26,8 @@
  * A `tag` is the number of a data type. While `replica.overlay` is defined, a large frame from a peer is only partly
  * merged, and its changes to a cell must be merged before the cell is used (frames/overlay.ts).
  *
- * Invariants: `mutate` validates everything before it changes anything; a write that is refused here leaves no cell
- * behind.
+ * Invariants: only this file allocates dots; `mutate` validates everything before it changes anything; a write that is
+ * refused here leaves no cell behind.
  * Cost: finding a key is one hash and one lookup; `incrementCell` only writes to typed arrays.
  */
 import { checkFunction, checkSafeInteger, describeValue } from '../base/argument.js';
@@ -115,8 +115,8 @@ export class Access {
     this.replica = replica;
     this.guard = new WriteGuard(replica);
     this.rights = new Rights(replica, this);
-    this.registerFields = new RegisterFields(replica, this.guard, this);
-    this.plainFields = new PlainFields(replica, this.guard);
+    this.registerFields = new RegisterFields(this);
+    this.plainFields = new PlainFields(this);
     this.uniqueNumbers = new UniqueNumbers(replica);
     this.#watch = new Watch(replica);
   }
@@ -376,6 +376,15 @@ export class Access {
     changes.touch(cell);
   }
 
+  /** @internal For a state that was overwritten in place while the guard is inactive. Returns the dot to store in it. */
+  recordOverwrite(cell: number): number {
+    const { changes, self, vv } = this.replica;
+    const dot = (vv.dots[self] as number) + 1;
+    vv.dots[self] = dot;
+    changes.touch(cell);
+    return dot;
+  }
+
   /** `endOverwrite` for a write that changes nothing for readers. As in Redis, WATCH and key events ignore it. */
   endRepetition(cell: number, head: number, dot: number): void {
     this.repetitions++;
@@ -389,10 +398,13 @@ export class Access {
 
   /** The second half of `mutate`. @param head the new state */
   endChange(cell: number, head: number, dot: number): void {
-    const { replica } = this;
     this.endOverwrite(cell, head, dot);
-    // `reindex` updates the flags and indexes. It returns the cell of the key if this change has created the key.
-    const createdKey = replica.reindex(cell);
+    this.reindex(cell);
+  }
+
+  /** @internal Updates the flags and indexes after a local change, and gives a key that it has created its expiry. */
+  reindex(cell: number): void {
+    const createdKey = this.replica.reindex(cell);
     // `showsExpired` means that this change is part of the removal of an expired key.
     if (createdKey !== NO_CELL && this.defaultExpiry !== undefined && !this.showsExpired)
       this.#expireByDefault(createdKey);

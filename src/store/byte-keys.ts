@@ -18,7 +18,6 @@ import type { Access } from './access.js';
 import { CONTESTED, EXPIRED, EXPIRES, LIVE, NO_CELL, NO_PARENT } from './cells.js';
 import { checkMemoryForExpiry, setExpiry, setRegisterExpiry, timeLeftIn } from './expiry/key-expiry.js';
 import { admitValueOfSize } from './large-items.js';
-import { overwriteLiveRegister } from './register-overwrite.js';
 import { examineName, shownKey } from './same-name.js';
 import { STAGING } from '../crdt/byte-arena.js';
 
@@ -117,7 +116,7 @@ export class ByteKeys {
    */
   set(key: Span, value: Span, isText: boolean, options?: ExpiryOptions): boolean {
     const access = this.#access;
-    const { guard, replica } = access;
+    const { replica } = access;
     const { caches, cells, slots } = replica;
     const requested = options === undefined ? undefined : expiryTimeOf(options, replica.expiryIndex.nowForWrite());
     const size = encodedSize(value.end - value.start);
@@ -137,8 +136,8 @@ export class ByteKeys {
     const flags = cells.flags(cell);
     if ((flags & (LIVE | CONTESTED)) === LIVE) {
       // Only the index of expiries changes, unless the time has passed.
-      slots.compact();
-      overwriteLiveRegister(replica, guard, cell, STAGING.buffer, 0, STAGING.length);
+      const dot = access.beginChange(cell);
+      access.endOverwrite(cell, this.#assignWrite(cells.head(cell), dot), dot);
       if (until !== NEVER || (flags & EXPIRES) !== 0) replica.expiryIndex.update(cell, until);
       if (until !== NEVER && cells.hasFlag(cell, EXPIRED)) replica.reindex(cell);
     } else access.mutate(cell, this.#assignWrite);

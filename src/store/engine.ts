@@ -250,9 +250,6 @@ export class Engine extends Store {
    * never be removed or replaced.
    */
   fence(error: MerganserError, { isTemporary = false }: { isTemporary?: boolean } = {}): void {
-    // First finish the keys that an import is replacing. No frame is encoded while a key is half replaced, so the other
-    // writes would never reach the disk or the peers.
-    this.replica.finishReplacements();
     this.#access.guard.setFence(error, !isTemporary);
   }
 
@@ -584,7 +581,6 @@ export class Engine extends Store {
     this.returnRequestedDocuments();
     // `resign` covers the documents that are still in flight to this node, which could not return them after the fence.
     if (!this.isFenced) catalogOf(this.#access).homes.resign();
-    this.replica.finishReplacements();
     if (!this.isFenced) lastWrite?.();
     this.fence(error);
   }

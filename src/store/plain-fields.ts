@@ -1,8 +1,8 @@
 /**
- * Creates a map with its fields, or overwrites them in place: the fast path of `set` in a collection. It applies if
- * each value has at most 1,000 bytes, and the map is new or all its fields are *plain*. A plain field is a register
- * with a single write, which this node has made, without an expiry or increments. All other writes go through
- * register-fields.ts, with the same result; a test compares both.
+ * Overwrites the fields of a map in place: the fast path of `set` in a collection. It applies if each value has at most
+ * 1,000 bytes, and all fields are *plain*. A plain field is a register with a single write, which this node has made,
+ * without an expiry or increments. All other writes go through register-fields.ts, with the same result; a test
+ * compares both. Without this path, replacing a document takes about 40 % longer, and 15 % through the SDK.
  *
  * This file accesses memory directly, because that takes half as many instructions as the methods of cells and slots.
  * Each cell has a fixed-size *record* in a *segment*, a typed array with many records. A plain field has one slot,
@@ -10,7 +10,7 @@
  *
  *   words[at + META]                            the cell's flags
  *   words[at + HEAD]                            the number of its first slot; HOME + cell is the home slot
- *   words[at + HOME_WORD + DOT, ACTOR or NEXT]  the home slot's dot, its actor, and the number of the next slot
+ *   words[at + HOME_WORD + ACTOR or NEXT]       the home slot's actor, and the number of the next slot
  *   values[(at >>> 1) + HOME_VALUE]             the home slot's value; `values` views the segment as Float64
  *
  * The slot's value is a reference to a block in the arena of encoded values (crdt/byte-arena.ts):
@@ -28,28 +28,23 @@
  * The fast path keeps no copies for a rollback or a snapshot. So it requires `admitsAtOnce`, which confirms that no
  * transaction or snapshot is open, that the store accepts writes, and that the memory limit allows all fields.
  *
- * Invariant: nothing changes before `#overwriteChanged` or `#createFields`, which cannot fail.
+ * Invariant: nothing changes before `#overwriteChanged`, which cannot fail.
  * Cost: about 0.2 microseconds per field, without cache misses.
  */
 import { NOT_WRITTEN, writeShortPrimitive } from '../base/encoded-primitive.js';
 import { Writer } from '../base/bytes.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { HEADER_WORDS, OFFSET_MASK } from '../crdt/arena-segments.js';
-import { map } from '../crdt/map.js';
 import { register } from '../crdt/register.js';
-import { ACTOR, DOT, HEAD, HOME, HOME_VALUE, HOME_WORD, NEXT, recordAt, RECORDS_BITS } from '../crdt/slot-layout.js';
+import { ACTOR, HEAD, HOME, HOME_VALUE, HOME_WORD, NEXT, recordAt, RECORDS_BITS } from '../crdt/slot-layout.js';
 import { NO_SLOT } from '../crdt/slots.js';
-import { CONTESTED, LIVE, META, NO_CELL, NO_PARENT } from './cells.js';
+import { CONTESTED, LIVE, META, NO_CELL } from './cells.js';
 import { type ChildName, childName } from './child-name.js';
-import { OTHER_CELLS } from './register-fields.js';
 import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
-import { SMALL_KEY_BYTES } from '../base/limits.js';
-import { fitsInBytes } from '../base/text.js';
+import type { Access } from './access.js';
 
-const MAP = map.tag;
 const REGISTER = register.tag;
-const NO_FLAGS = 0;
 const MAX_FIELDS = 64;
 const TWO_32 = 2 ** 32;
 /** A timestamp takes up to two words. */
@@ -90,41 +85,21 @@ const TEXT = new Writer();
 export class PlainFields {
   /** Never used. `#prefetch` stores its result here, so that V8 cannot remove its reads. */
   prefetched = 0;
+  readonly #access: Access;
   readonly #replica: Replica;
   readonly #guard: WriteGuard;
   /** The names of the fields in the last call. */
   readonly #names: ChildName[] = [];
 
-  constructor(replica: Replica, guard: WriteGuard) {
-    this.#replica = replica;
-    this.#guard = guard;
+  constructor(access: Access) {
+    this.#access = access;
+    this.#replica = access.replica;
+    this.#guard = access.guard;
   }
 
-  /**
-   * Creates a map with at least one field. Returns false, and changes nothing, if the fast path does not apply: for
-   * example for an invalid name, a long value, or during a transaction or snapshot (`admitsAtOnce`).
-   * @param key a valid key that is not in use by a cell of any type
-   */
-  create(key: string, names: readonly string[], values: readonly unknown[]): boolean {
-    const count = names.length;
-    const replica = this.#replica;
-    const { cells } = replica;
-    replica.scope?.check(key);
-    if (!fitsInBytes(key, SMALL_KEY_BYTES)) return false;
-    // `cells.room` is the number of cells that can still be created. OTHER_CELLS includes the map and its expiry.
-    if (count > MAX_FIELDS || cells.room < count + OTHER_CELLS || !this.#guard.admitsAtOnce(count)) return false;
-    for (let i = 0; i < count; i++) if (!this.#nameAt(i, names[i] as string).isValid) return false;
-    TIME.restart();
-    TIME.uint(replica.clock.next());
-    if (!this.#encode(values, TIME.length)) return false;
-    replica.slots.compact();
-    const mapCell = cells.create(MAP, cells.encode(key, NO_PARENT), NO_PARENT, NO_FLAGS);
-    replica.keyBirths.note(mapCell);
-    this.#createFields(mapCell, count);
-    // List the fields as the map's children, then update the map's LIVE flag and the key counts.
-    replica.containers.fill(mapCell, CELLS, count);
-    replica.reindex(mapCell);
-    return true;
+  /** @deprecated Declines every write. Use `Access.registerFields`. */
+  create(_key: string, _names: readonly string[], _values: readonly unknown[]): boolean {
+    return false;
   }
 
   /**
@@ -274,43 +249,10 @@ export class PlainFields {
         const oldReference = values[referenceAt] as number;
         values[referenceAt] = arena.replace(oldReference, BYTES, start * 4, length, cell);
       }
-      this.#commit(cell);
+      // This only counts the write, because `admitsAtOnce` has confirmed the allowance for all fields.
+      this.#guard.checkMemory();
+      slots.setDot(HOME + cell, this.#access.recordOverwrite(cell));
     }
-  }
-
-  /** Creates the cell of each field, with the write in its home slot. */
-  #createFields(mapCell: number, count: number): void {
-    const { cells, slots } = this.#replica;
-    for (let i = 0; i < count; i++) {
-      const cell = cells.create(REGISTER, cells.encodeChild(this.#names[i] as ChildName, mapCell), mapCell, LIVE);
-      const reference = slots.arena.storeWords(WORDS, i * WRITE_WORDS, NEW_LENGTHS[i] as number, cell);
-      const record = cells.records.addressOf(cell);
-      const words = cells.records.words[record >>> RECORDS_BITS] as Int32Array;
-      const at = recordAt(record);
-      words[at + HEAD] = HOME + cell;
-      words[at + HOME_WORD + NEXT] = NO_SLOT;
-      (cells.records.values[record >>> RECORDS_BITS] as Float64Array)[(at >>> 1) + HOME_VALUE] = reference;
-      CELLS[i] = cell;
-      this.#replica.keyBirths.note(cell);
-      this.#commit(cell);
-    }
-  }
-
-  /** Gives the write in the home slot of a cell a new dot, and records the change. */
-  #commit(cell: number): void {
-    const { cells, changes, self, vv } = this.#replica;
-    // This call only counts the write. It cannot throw, because `admitsAtOnce` has confirmed the allowance for all
-    // fields.
-    this.#guard.checkMemory();
-    const dot = (vv.dots[self] as number) + 1;
-    vv.dots[self] = dot;
-    const record = cells.records.addressOf(cell);
-    const words = cells.records.words[record >>> RECORDS_BITS] as Int32Array;
-    const at = recordAt(record);
-    // A dot has 48 bits: 32 in a word of their own, and 16 above the actor.
-    words[at + HOME_WORD + DOT] = dot | 0;
-    words[at + HOME_WORD + ACTOR] = ((dot * (1 / TWO_32)) << 16) | self;
-    changes.touch(cell);
   }
 }
 

@@ -12,27 +12,30 @@
  * Cost: a tenth of a microsecond per field that stays the same, and three times as much for one that changes.
  */
 import { Writer } from '../base/bytes.js';
-import { checkField } from '../base/element.js';
 import { toStorable, writeValue } from '../base/value.js';
 import * as registers from '../crdt/register.js';
 import { NO_BLOCK } from '../crdt/slots.js';
-import type { CellWriter } from './cell-writer.js';
 import { CONTESTED, LIVE, NO_CELL } from './cells.js';
-import { childName } from './child-name.js';
-import { overwriteLiveRegister } from './register-overwrite.js';
+import { type ChildName, childName } from './child-name.js';
 import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
-import { SMALL_ELEMENT_BYTES } from '../base/limits.js';
-import { fitsInBytes } from '../base/text.js';
 import { isLargeValue } from './large-items.js';
+import type { Access } from './access.js';
+import { assignEncoded } from './elements/cell-writes.js';
+import { NOT_WRITTEN, writeShortPrimitive } from '../base/encoded-primitive.js';
+import { SMALL_KEY_BYTES } from '../base/limits.js';
 
 const REGISTER = registers.register.tag;
 /** Cells that a write can need besides the cells of the fields: the map, its expiry, and one that must stay free. */
-export const OTHER_CELLS = 3;
+const OTHER_CELLS = 3;
+/** Room for a timestamp and any result of `writeShortPrimitive`. */
+const SHORT_WRITE_BYTES = 144;
+/** The cells of a new map, as many as `Containers.fill` takes. */
+const NEW_CELLS = new Int32Array(64);
 
 /** A field in `prepare` and `write`. These objects are reused, so that a write allocates little. */
 interface PreparedField {
-  name: string;
+  name: ChildName;
   /** Its cell; NO_CELL if it must be created. */
   cell: number;
   /** The range of `#encoded` with the write: its time, then its value. Empty if the field stays as it is. */
@@ -43,16 +46,16 @@ interface PreparedField {
 export class RegisterFields {
   readonly #replica: Replica;
   readonly #guard: WriteGuard;
-  readonly #writer: CellWriter;
+  readonly #access: Access;
   readonly #encoded = new Writer();
   readonly #fields: PreparedField[] = [];
   /** The number of `#fields` that are in use. */
   #count = 0;
 
-  constructor(replica: Replica, guard: WriteGuard, writer: CellWriter) {
-    this.#replica = replica;
-    this.#guard = guard;
-    this.#writer = writer;
+  constructor(access: Access) {
+    this.#access = access;
+    this.#replica = access.replica;
+    this.#guard = access.guard;
   }
 
   /**
@@ -61,28 +64,40 @@ export class RegisterFields {
    * Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, KEY_TOO_LONG, OUT_OF_MEMORY. Also throws if the store refuses all
    * writes, for example because the node is stopping.
    * @param mapCell the cell of the map, or NO_CELL if it must be created
-   * @param given the value of each field, at the index of its name
+   * @param values the value of each field, at the index of its name. They are replaced by storable ones
    */
-  prepare(mapCell: number, names: readonly string[], given: readonly unknown[]): boolean {
+  prepare(mapCell: number, names: readonly string[], values: unknown[]): boolean {
     const replica = this.#replica;
     const { cells, slots } = replica;
     if (replica.overlay !== undefined || cells.room < names.length + OTHER_CELLS) return false;
 
-    // Convert all values first. A value can have a getter that writes to the store, which would overwrite `#fields` and
+    // Convert objects first. One can have a getter that writes to the store, which would overwrite `#fields` and
     // `#encoded` while they are in use.
-    const values = names.map((name, i) => toStorable(given[i], name));
-    if (values.some(isLargeValue)) return false;
+    for (let i = 0; i < names.length; i++)
+      if (typeof values[i] === 'object') values[i] = toStorable(values[i], names[i]);
     this.#guard.checkWritable();
     if (!this.#findCells(mapCell, names)) return false;
     const encoded = this.#encoded;
     encoded.restart();
-    const time = replica.clock.next();
+    encoded.uint(replica.clock.next());
+    const timeBytes = encoded.length;
+    const timeLow = encoded.view.getInt32(0, true);
+    const timeHigh = encoded.view.getInt32(4, true);
     for (let i = 0; i < names.length; i++) {
       const field = this.#fields[i] as PreparedField;
-      field.start = encoded.length;
-      encoded.uint(time);
-      const valueStart = encoded.length;
-      writeValue(encoded, values[i] as never);
+      field.start = encoded.extend(SHORT_WRITE_BYTES);
+      const valueStart = field.start + timeBytes;
+      const { view } = encoded;
+      view.setInt32(field.start, timeLow, true);
+      view.setInt32(field.start + 4, timeHigh, true);
+      const end = writeShortPrimitive(view, valueStart, values[i]);
+      // Gives back the unused room.
+      encoded.extend((end === NOT_WRITTEN ? valueStart : end) - encoded.length);
+      if (end === NOT_WRITTEN) {
+        const value = toStorable(values[i], names[i]);
+        if (isLargeValue(value)) return false;
+        writeValue(encoded, value);
+      }
       const isUnchanged =
         field.cell !== NO_CELL &&
         registers.showsEncoded(slots, cells.head(field.cell), encoded.buffer, valueStart, encoded.length);
@@ -99,19 +114,18 @@ export class RegisterFields {
     this.#count = names.length;
     let previousCell = mapCell;
     for (let i = 0; i < names.length; i++) {
-      const name = names[i] as string;
-      if (!fitsInBytes(name, SMALL_ELEMENT_BYTES)) return false;
+      const text = names[i] as string;
+      const field = (this.#fields[i] ??= { name: childName(text), cell: NO_CELL, start: 0, end: 0 });
+      if (field.name.text !== text) field.name = childName(text);
+      const { name } = field;
+      if (!name.isValid) return false;
       // Try `previousCell + 1` first, because fields that were created together usually have consecutive cell numbers.
-      const cell =
-        mapCell === NO_CELL ? NO_CELL : cells.findChild(previousCell + 1, REGISTER, childName(name), mapCell);
-      if (cell === NO_CELL) checkField(name);
-      else previousCell = cell;
+      const cell = mapCell === NO_CELL ? NO_CELL : cells.findChild(previousCell + 1, REGISTER, name, mapCell);
+      if (cell !== NO_CELL) previousCell = cell;
       // `findChild` sets `rival` if it meets a cell of another type with this name. The flag CONTESTED means that
       // regions have created the field with different types.
       const hasOtherType = mapCell !== NO_CELL && (cells.rival !== NO_CELL || cells.hasFlag(cell, CONTESTED));
       if (hasOtherType) return false;
-      const field = (this.#fields[i] ??= { name, cell, start: 0, end: 0 });
-      field.name = name;
       field.cell = cell;
     }
     // Prefetch the stored values, which `prepare` compares next. In a separate tight loop, the cache misses overlap.
@@ -125,24 +139,30 @@ export class RegisterFields {
   /** Writes the fields that `prepare` has found to differ. @param mapCell the cell of the map */
   write(mapCell: number): void {
     const replica = this.#replica;
-    const { buffer } = this.#encoded;
-    // Reclaim the memory of released values now. Compaction moves values, so it must not run during a change.
-    replica.slots.compact();
+    const { cells, containers } = replica;
+    // A transaction would not undo `#fill`, and a long key can still be refused at its first write.
+    const canFill =
+      !this.#guard.isActive && containers.size(mapCell) === 0 && cells.keyLength(mapCell) <= SMALL_KEY_BYTES;
+    if (canFill && this.#count <= NEW_CELLS.length) return this.#fill(mapCell);
     for (let i = 0; i < this.#count; i++) {
-      const field = this.#fields[i] as PreparedField;
-      const { cell, start, end } = field;
+      const { name, cell, start, end } = this.#fields[i] as PreparedField;
       if (start === end) continue;
-      if (replica.cells.hasFlag(cell, LIVE)) overwriteLiveRegister(replica, this.#guard, cell, buffer, start, end);
-      else this.#writeAbsent(mapCell, field);
+      const field = cell === NO_CELL ? replica.findOrCreate(REGISTER, cells.encodeChild(name, mapCell), mapCell) : cell;
+      assignEncoded(this.#access, field, this.#encoded.buffer, start, end);
     }
   }
 
-  /** Writes a field that is new or was removed. */
-  #writeAbsent(mapCell: number, { name, cell, start, end }: PreparedField): void {
-    const replica = this.#replica;
-    const { cells, self, slots } = replica;
-    const { buffer } = this.#encoded;
-    const fieldCell = cell === NO_CELL ? replica.findOrCreate(REGISTER, cells.encode(name, mapCell), mapCell) : cell;
-    this.#writer.mutate(fieldCell, (head, dot) => registers.assignEncoded(slots, head, self, dot, buffer, start, end));
+  /** Writes the fields of a new map, and updates the indexes once for all of them. */
+  #fill(mapCell: number): void {
+    const { cells, containers, keyBirths } = this.#replica;
+    for (let i = 0; i < this.#count; i++) {
+      const { name, start, end } = this.#fields[i] as PreparedField;
+      const cell = cells.create(REGISTER, cells.encodeChild(name, mapCell), mapCell, LIVE);
+      keyBirths.note(cell);
+      assignEncoded(this.#access, cell, this.#encoded.buffer, start, end);
+      NEW_CELLS[i] = cell;
+    }
+    containers.fill(mapCell, NEW_CELLS, this.#count);
+    this.#access.reindex(mapCell);
   }
 }

@@ -297,17 +297,6 @@ function refuse(): never {
   throw new MerganserError('OUT_OF_MEMORY', 'full');
 }
 
-it('a pinned snapshot builds a document within the last room, also if it has copied the key before', () => {
-  const store = storeWithDocs();
-  store.replica.checkRoomForCommand = refuse;
-  const view = store.snapshotView();
-  const copy = view.accessTo('long');
-  view.pin();
-  expect(() => new Doc(copy, 'long').toJSON()).not.toThrow();
-  store.replica.checkLastRoomForCommand = refuse;
-  expect(() => new Doc(copy, 'long').toJSON()).toThrow('full');
-});
-
 it.each([false, true])('a snapshot builds a document that it has refused earlier (full node: %s)', (isFull) => {
   let [now, hasRoom] = [1_795_000_000_000, false];
   const store = new Engine({ node: 'a', incarnation: 1, clock: () => now });

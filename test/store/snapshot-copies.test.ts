@@ -117,12 +117,6 @@ it('a full node closes a snapshot that keeps deleted data, even while it copies 
   expect(code(() => finish(steps))).toBe('SNAPSHOT_CLOSED');
 });
 
-it('a pinned snapshot copies a key however short memory is', () => {
-  const view = storeWithRoom(0).snapshotView();
-  view.pin();
-  expect(view.accessTo('large').typeOf('large')).toBe('set');
-});
-
 it('a read fails if its snapshot is closed while it copies', () => {
   const db = storeWithRoom(10 * MB);
   const steps = db.snapshotView().accessInSteps('large');

@@ -225,31 +225,28 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const isNew = plain === UNUSED_NAME;
     let found = isNew ? NO_CELL : plain;
     if (plain === NO_CELL) found = access.readableCell(map.tag, key);
-    // Three paths follow, fastest first. The first two cannot fail halfway, and so need no transaction.
-    // Path 1: short values, in a new document or in fields that only this node has written.
-    const isWritten = isNew
-      ? access.plainFields.create(key, names, values)
-      : found !== NO_CELL && access.plainFields.overwrite(found, names, values);
-    if (isWritten) {
+    // If all given fields are registers, the write cannot fail halfway, and so needs no transaction.
+    const isOverwritten = found !== NO_CELL && access.plainFields.overwrite(found, names, values);
+    if (isOverwritten || this.#setRegisters(key, found, names, values)) {
       const mayHaveOldExpiry = plain === NO_CELL;
       if (mayHaveOldExpiry || time !== undefined) this.#replaceExpiry(key, time);
       return;
     }
-    // Path 2: all given fields are registers.
-    const isPrepared = access.registerFields.prepare(found, names, values);
-    if (isPrepared) {
-      const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
-      access.registerFields.write(document);
-      const hasOtherFields = access.replica.containers.live(document) > names.length;
-      if (hasOtherFields) this.#removeOtherFields(key, names);
-      return this.#replaceExpiry(key, time);
-    }
-    // Path 3: the general case.
     access.guard.atomically(() => {
       new MapHandle(access, key).assign(withoutUndefined(fields));
       this.#removeOtherFields(key, names);
       this.#replaceExpiry(key, time);
     });
+  }
+
+  /** Returns false, and changes nothing, if a field needs the general path. */
+  #setRegisters(key: string, found: number, names: readonly string[], values: unknown[]): boolean {
+    const access = this.#access;
+    if (!access.registerFields.prepare(found, names, values)) return false;
+    const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
+    access.registerFields.write(document);
+    if (access.replica.containers.live(document) > names.length) this.#removeOtherFields(key, names);
+    return true;
   }
 
   /**

@@ -13,17 +13,22 @@ import { positionAtEnd } from '../../crdt/list-position.js';
 import { map } from '../../crdt/map.js';
 import * as registers from '../../crdt/register.js';
 import { isInteger } from '../../crdt/register-sums.js';
-import * as sets from '../../crdt/set.js';
 import * as sorted from '../../crdt/sorted.js';
 import { CONTESTED, LIVE, NO_CELL } from '../cells.js';
-import { removeContent, removeRemains } from './cell-writes.js';
+import {
+  addToScore,
+  addToSet,
+  admitScore,
+  assignEncoded,
+  assignScore,
+  assignValue,
+  incrementValue,
+  removeElement,
+} from './cell-writes.js';
 import { admitValue } from '../large-items.js';
 import { checkName, type Elements, liveCellsOfField } from './elements.js';
-import type { Access } from '../access.js';
-import { LARGE_ITEMS } from '../../base/protocol-version.js';
 import { stageText, stageValue, writeText } from './staged-writes.js';
 import { STAGING } from '../../crdt/byte-arena.js';
-import { overwriteLiveRegister } from '../register-overwrite.js';
 
 /**
  * A value; bytes that are stored as a string if they are valid UTF-8; or a small, valid value, as a record of the
@@ -44,26 +49,20 @@ export function setPlainField(
   content: Content,
   time: number,
 ): 'created' | 'replaced' | 'shared' {
-  if (isSpan(content) && overwriteNextField(fields, name, content, time)) return 'replaced';
   const admitted = admit(fields, content);
-  if (!prepareElement(fields, REGISTER, name)) return 'shared';
+  if (!moveToNextField(fields, name) && !prepareElement(fields, REGISTER, name)) return 'shared';
   const existed = fields.replica.cells.hasFlag(fields.cell, LIVE);
   assign(fields, admitted, time);
   return existed ? 'replaced' : 'created';
 }
 
-/** The usual write of a whole hash: its fields exist in this order, and need no change of any index. */
-function overwriteNextField(fields: Elements, name: Span, text: Span, time: number): boolean {
-  const { access, container, replica } = fields;
-  const { cells } = replica;
-  const isCommandAdmitted = access.guard.admitsAtOnce(Number.POSITIVE_INFINITY);
-  if (!isCommandAdmitted || text.end - text.start > SMALL_TEXT_BYTES) return false;
+/** A shortcut of `prepareElement` for the usual write of a whole hash: its fields exist in this order. */
+function moveToNextField(fields: Elements, name: Span): boolean {
+  const { access, container, lookupVersion } = fields;
+  const { cells } = fields.replica;
   const cell = (fields.cell || container) + 1;
-  if (fields.lookupVersion !== cells.lookupVersion || !cells.isPlainChild(cell, REGISTER, container, name))
-    return false;
-  replica.slots.compact();
-  stageText(time, text);
-  overwriteLiveRegister(replica, access.guard, cell, STAGING.buffer, 0, STAGING.length);
+  const isAdmitted = access.guard.admitsAtOnce(Number.POSITIVE_INFINITY) && lookupVersion === cells.lookupVersion;
+  if (!isAdmitted || !cells.isPlainChild(cell, REGISTER, container, name)) return false;
   fields.cell = cell;
   return true;
 }
@@ -71,7 +70,7 @@ function overwriteNextField(fields: Elements, name: Span, text: Span, time: numb
 /** Returns the sum; undefined, without a change, unless it is a safe integer and the field has a single cell. */
 export function incrementPlainField(fields: Elements, name: Span, n: number): number | undefined {
   const { access } = fields;
-  const { cells, self, slots } = fields.replica;
+  const { cells } = fields.replica;
   const exists = fields.find(name);
   const value = exists ? fields.value : 0;
   if ((typeof value !== 'number' && typeof value !== 'string') || !isInteger(value)) return undefined;
@@ -79,7 +78,7 @@ export function incrementPlainField(fields: Elements, name: Span, n: number): nu
   if (!Number.isSafeInteger(before) || !Number.isSafeInteger(before + n)) return undefined;
   try {
     if (exists && cells.tag(fields.cell) === REGISTER && !cells.hasFlag(fields.cell, CONTESTED))
-      access.mutate(fields.cell, (head, dot) => registers.increment(slots, head, self, dot, n));
+      incrementValue(access, fields.cell, n);
     else if (prepareElement(fields, COUNTER, name)) access.incrementCell(fields.cell, n);
     else return undefined;
   } catch (error) {
@@ -90,50 +89,18 @@ export function incrementPlainField(fields: Elements, name: Span, n: number): nu
   return before + n;
 }
 
-/** Adds to a set, and returns whether the element is new. If not, it is written again to survive a concurrent removal. */
+/** Returns whether the element is new. */
 export function addElement(set: Elements, name: Span): boolean {
   prepareElement(set, set.tag, name);
-  const { access, cell } = set;
-  const { cells, self, slots } = set.replica;
-  const isNew = !cells.hasFlag(cell, LIVE);
-  const dot = access.beginChange(cell);
-  const head = sets.add(slots, cells.head(cell), self, dot);
-  if (isNew) access.endChange(cell, head, dot);
-  else access.endRepetition(cell, head, dot);
-  return isNew;
+  return addToSet(set.access, set.cell);
 }
 
-/** Returns the previous score. The same score is written again, to win over an earlier change in another region. */
+/** Returns the previous score. */
 export function setScore(members: Elements, name: Span, score: number): number | undefined {
-  const { access } = members;
-  const { cells, clock, self, slots } = members.replica;
   // Adding 0 turns −0 into 0.
-  const admitted = admitScore(access, score + 0);
+  const admitted = admitScore(members.access, score + 0);
   prepareElement(members, members.tag, name);
-  const { cell } = members;
-  const before = cells.hasFlag(cell, LIVE) ? sorted.score(slots, cells.head(cell)) : undefined;
-  const dot = access.beginChange(cell);
-  const head = sorted.assign(
-    slots,
-    cells.head(cell),
-    self,
-    dot,
-    clock.next(),
-    admitted,
-    /* isLimit */ admitted !== score,
-  );
-  if (before === admitted) access.endRepetition(cell, head, dot);
-  else access.endChange(cell, head, dot);
-  return before;
-}
-
-/** The score to store. Errors: UNSUPPORTED_VERSION. */
-export function admitScore({ gate }: Access, score: number): number {
-  if (Math.abs(score) < sorted.MAX_SCORE || !Number.isFinite(score)) return score;
-  // Protocol 1 has one form for this number and for infinity.
-  if (Math.abs(score) === sorted.MAX_SCORE && !gate.allows(LARGE_ITEMS)) return score * Number.POSITIVE_INFINITY;
-  gate.use(LARGE_ITEMS, 'a score beyond ±2^53');
-  return score;
+  return assignScore(members.access, members.cell, admitted, /* isLimit */ admitted !== score);
 }
 
 /** Returns the new score. If that is NaN, nothing has changed. */
@@ -146,9 +113,7 @@ export function incrementScore(members: Elements, name: Span, n: number): number
   if (Number.isFinite(n) && !Number.isFinite(sum) && sorted.hasLimitScore(slots, cells.head(members.cell))) return sum;
   if (sorted.canAdd(slots, cells.head(members.cell), self, n)) {
     prepareElement(members, members.tag, name);
-    const { cell } = members;
-    const dot = access.beginChange(cell);
-    access.endChange(cell, sorted.add(slots, cells.head(cell), self, dot, n + 0, slots.hasDroppedSums), dot);
+    addToScore(access, members.cell, n + 0);
   } else setScore(members, name, sum);
   return members.score;
 }
@@ -171,16 +136,9 @@ export function putItem(
 }
 
 /** Removes the current element, which must exist. */
-export function removeCurrent({ access, cell, replica, tag }: Elements): void {
-  const { cells, self, slots } = replica;
-  if (tag !== MAP) {
-    const remove = tag === sets.set.tag ? sets.remove : tag === sorted.sorted.tag ? sorted.remove : registers.clear;
-    const dot = access.beginChange(cell);
-    access.endChange(cell, remove(slots, cells.head(cell), self, dot), dot);
-  } else if (cells.hasFlag(cell, CONTESTED)) {
-    for (const each of liveCellsOfField(replica, cell)) removeContent(access, each);
-    removeRemains(access, cell);
-  } else removeContent(access, cell);
+export function removeCurrent({ access, cell, replica }: Elements): void {
+  if (!replica.cells.hasFlag(cell, CONTESTED)) removeElement(access, cell);
+  else for (const each of liveCellsOfField(replica, cell)) removeElement(access, each);
 }
 
 /** Removes the existing ones of the ranks [from, to), and returns their number. */
@@ -242,15 +200,9 @@ function prepareElement(elements: Elements, tag: number, name: Span | string): b
   return true;
 }
 
-function assign({ access, cell, replica }: Elements, content: Exclude<Content, Tuple>, time: number): void {
-  const { cells, self, slots } = replica;
-  const dot = access.beginChange(cell);
-  let head = cells.head(cell);
-  if (isSpan(content) || content instanceof Writer) {
-    if (isSpan(content)) stageText(time, content);
-    else stageValue(time, content);
-    head = registers.assignEncoded(slots, head, self, dot, STAGING.buffer, 0, STAGING.length);
-  } else head = registers.assign(slots, head, self, dot, time, content);
-  if (cells.hasFlag(cell, LIVE)) access.endOverwrite(cell, head, dot);
-  else access.endChange(cell, head, dot);
+function assign({ access, cell }: Elements, content: Exclude<Content, Tuple>, time: number): void {
+  if (isSpan(content)) stageText(time, content);
+  else if (content instanceof Writer) stageValue(time, content);
+  else return assignValue(access, cell, content, time);
+  return assignEncoded(access, cell, STAGING.buffer, 0, STAGING.length);
 }

@@ -2,8 +2,7 @@
  * Checks the constraints that span several elements of an imported key, such as ascending ids in a stream.
  *
  * A large key is imported in parts. key-import.ts validates each part alone, by a trial write that it rolls back, and
- * so cannot see conflicts between parts. Without these checks, an import that replaces a key would hit such a conflict
- * only after it has deleted the old content.
+ * so cannot see conflicts between parts. Without these checks, a dry run would miss such a conflict.
  *
  * Each function returns a stateful check, which must receive all elements of one key in order. The check ignores
  * malformed elements, because the write refuses them. The format of each type describes its elements.

@@ -11,7 +11,7 @@
  *   `elements`          splits a large value into parts: `parse` turns the value into elements, `show` is the inverse,
  *                       and `writesFor` gives the cost of an element
  *   … `newCheck`        validates elements across parts. Some checks run only if the import replaces a key
- *                       (`isReplacement`), because errors must then be found before the old content is deleted
+ *                       (`isReplacement`), so that a dry run finds what would refuse the replacement
  *   `setting`           the name of a field that is exported besides the value, such as the `cap` of a log
  *   `hasOtherSetting`   detects an import that would change the setting, which is not allowed
  *   `presentSetting`    the stored setting, which a replacement inherits if it has none
@@ -308,13 +308,6 @@ export const docFormat: KeyFormat<Doc> = {
 function storedUpdates(access: Access, key: string): Uint8Array[] {
   const stored = docs.logs(access.replica.slots, headOf(access, docs.doc.tag, key));
   return [...stored.values()].flat().map(({ bytes }) => bytes);
-}
-
-/** Restores a deleted doc by copying its stored updates from a snapshot. Needs no memory for a Yjs document. */
-export function restoreDoc(snapshot: Access, access: Access, key: string): void {
-  const { slots, self } = access.replica;
-  for (const update of storedUpdates(snapshot, key))
-    access.mutate(access.writableCell(docs.doc.tag, key), (head, dot) => docs.append(slots, head, self, dot, update));
 }
 
 /** Whether the node's memory limit or V8 has refused an allocation. V8's error has no code, so match its message. */

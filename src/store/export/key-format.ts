@@ -69,8 +69,8 @@ export interface ElementFormat {
   /**
    * Creates a check of the constraints that span several elements (element-checks.ts); undefined if none is needed.
    * @param first the first object of the key
-   * @param isReplacement whether the import replaces an existing key. A replacement must find errors before it deletes
-   *   the old content. A new key needs fewer checks, because a write that fails later destroys nothing
+   * @param isReplacement whether the import replaces an existing key. It gets more checks, so that a dry run
+   *   finds their errors
    */
   newCheck?(first: PlainKey, isReplacement: boolean, access: Access): ElementCheck | undefined;
 }

@@ -5,15 +5,13 @@
  *
  *   a new key         each object is written when it arrives, so readers see the key grow. If the rest does not arrive,
  *                     `abandon` removes the key
- *   an existing key   the objects are checked and kept in memory. The last one replaces the key. Until then, other
- *                     nodes and the disk have the old content. If a write fails after all, the old content is written
- *                     again (key-replacement.ts)
+ *   an existing key   the objects are checked and kept in memory. The last one replaces the key, in one
+ *                     transaction (whole-key.ts)
  *
  * Invariant: each key is created completely, or not at all, or carries a replicated *incomplete mark*. A later import
  * treats a marked key as missing, and writes it anew. A new key is marked from its first write to its last, because the
- * process may crash in between. A failed import leaves a marked key behind in two cases. Either *others* (clients or
- * other regions) have written to the new content, so that deleting it would lose their writes. Or a replacement has
- * failed, and restoring the old content has failed too.
+ * process may crash in between. A failed import leaves a marked key behind if *others* (clients or other
+ * regions) have written to the new content, so that deleting it would lose their writes.
  *
  * Call `add` for each object, and `finish` at the end. After an error, call `abandon`.
  *
@@ -28,7 +26,6 @@ import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { dataTypeOf } from '../data-type.js';
 import { isIncomplete, markIncomplete } from '../expiry/key-expiry.js';
-import { KeyReplacement } from './key-replacement.js';
 import { OtherWrites } from './other-writes.js';
 import {
   deleteUnlessWritten,
@@ -40,6 +37,8 @@ import {
 import { checkSetting, isImportable, newCheckOfParts, plainWrites } from './plain-key.js';
 import type { PlainKey } from './key-format.js';
 import { scaleName } from '../scale-conflicts.js';
+import { MAX_TRANSACTION_CHANGES } from '../../base/limits.js';
+import { writeWholeKey } from './whole-key.js';
 
 /**
  * The outcome for a key: created, or left as it is because it exists, has expired, or has a type that cannot be
@@ -52,6 +51,11 @@ export type ImportSummary = Readonly<Record<Outcome, number>>;
 
 /** Thrown to roll back a write that was only made to check the data. */
 const END_OF_TRIAL = new Error('a trial changes nothing');
+
+/** The old and new elements of a replaced key. Its undo log is a `Map`, which V8 limits to 2^24 entries. */
+const MAX_REPLACED_ELEMENTS = 10_000_000;
+/** The heap that an entry of the undo log can take, while its table grows. */
+const UNDO_BYTES = 80;
 
 export class KeyImport {
   readonly summary: Record<Outcome, number> = { imported: 0, existing: 0, expired: 0, omitted: 0 };
@@ -172,7 +176,24 @@ export class KeyImport {
     if (plain.more !== true) this.#bufferedObjects = this.#checkConsistency = undefined;
     if (this.#isDryRun) return;
     if (replacement === undefined) yield* this.#writeToNewKey(plain);
-    else if (plain.more !== true) yield* new KeyReplacement(this.#store, this.#access).replace(replacement);
+    else if (plain.more !== true) yield* this.#replace(plain.key, replacement);
+  }
+
+  /** Errors: VALUE_TOO_LARGE, OUT_OF_MEMORY if the transaction would be too large; those of `writeWholeKey`. */
+  *#replace(key: string, objects: readonly PlainKey[]): Steps<void> {
+    // The old key may have expired while the objects arrived.
+    yield* this.#store.removeBeforeCreation([key]) ?? [];
+    yield* waitForOtherImports(this.#access, key);
+    const { cells, containers, checkRoomFor } = this.#access.replica;
+    let changes = 0;
+    for (const cell of cells.cellsOfKey(key)) changes += containers.live(cell);
+    for (const { type, value } of objects) changes += dataTypeOf(type).format?.elements?.parse(value).length ?? 1;
+    if (changes > MAX_REPLACED_ELEMENTS) {
+      const cause = `${describeValue(key)} and its replacement have more than ${MAX_REPLACED_ELEMENTS} elements`;
+      throw new MerganserError('VALUE_TOO_LARGE', `${cause}; delete the key first`);
+    }
+    if (changes > MAX_TRANSACTION_CHANGES) checkRoomFor(changes * UNDO_BYTES);
+    writeWholeKey(this.#store, this.#access, key, objects);
   }
 
   /** Validates an object by writing it under an unused name, in transactions that are rolled back. */

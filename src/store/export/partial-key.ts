@@ -1,6 +1,6 @@
 /**
  * Operations on a key that an import has written only in part: waiting for it, setting and removing its incomplete
- * mark, and deleting it. Shared by new keys (key-import.ts) and replaced ones (key-replacement.ts).
+ * mark, and deleting it.
  */
 import { NEVER } from '../../base/expiry-time.js';
 import { LATER, type Steps } from '../../base/steps.js';
@@ -16,9 +16,9 @@ export interface StoreWithSteps extends WatchedStore {
   removeBeforeCreation(keys: readonly string[]): Steps<void> | undefined;
 }
 
-/** Waits until no other import is writing any of the keys. */
-export function* waitForOtherImports(access: Access, ...keys: readonly string[]): Steps<void> {
-  while (keys.some((key) => access.replica.keysInImport.has(key))) yield LATER;
+/** Waits until no other import is writing the key. */
+export function* waitForOtherImports(access: Access, key: string): Steps<void> {
+  while (access.replica.keysInImport.has(key)) yield LATER;
 }
 
 /** Marks a key as incomplete, if it exists, has elements, and still has the type that the import gave it. */

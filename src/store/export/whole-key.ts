@@ -7,6 +7,7 @@ import { expiryTime } from '../expiry/key-expiry.js';
 import type { PlainKey } from './key-format.js';
 import { markComplete, type StoreWithSteps } from './partial-key.js';
 import { checkSetting, newCheckOfParts, plainWrites, readPlainKey, withPresentSetting } from './plain-key.js';
+import { longWork } from '../../base/long-work.js';
 
 /** The content of a key, in parts if it is large; none if the key does not exist. */
 export function readWholeKey(store: StoreWithSteps, access: Access, key: string): PlainKey[] {
@@ -31,7 +32,11 @@ export function writeWholeKey(store: StoreWithSteps, access: Access, key: string
   access.guard.atomically(() => {
     // Regions may have created the key as several types. Each deletion uncovers the next one.
     for (let deleted: string | undefined; store.type(key) !== deleted; store.delete(key)) deleted = store.type(key);
-    for (const part of parts) for (const write of plainWrites(store, access, part)) write();
-    if (first !== undefined) markComplete(store, access, first);
+    for (const part of parts)
+      for (const write of plainWrites(store, access, part)) {
+        write();
+        longWork.noteProgress();
+      }
+    if (first !== undefined) markComplete(store, access, parts.at(-1) as PlainKey);
   });
 }

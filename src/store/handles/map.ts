@@ -12,8 +12,6 @@
  * The methods share these conventions:
  *
  *   `readableCell()`   the map's cell, or NO_CELL. `writableCell()` creates it if necessary
- *   `access.mutate`    changes a cell. Its callback receives the state (`head`, a position in `slots`) and the write's
- *                      sequence number (`dot`), and returns the new state. `self` is this node's actor
  *   `expiring`         runs a write, and gives the key the expiry in `options`
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
@@ -42,6 +40,7 @@ import { expireAt, expiry } from '../../crdt/expiry.js';
 import { FIELD_EXPIRY } from '../../base/protocol-version.js';
 import type { Listing } from './listing.js';
 import { longWork } from '../../base/long-work.js';
+import { addToSet, assignValue, enableFlag, incrementValue } from '../elements/cell-writes.js';
 
 const REGISTER = registers.register.tag;
 const COUNTER = counters.counter.tag;
@@ -85,8 +84,7 @@ export class MapHandle extends ContainerHandle {
     checkCount(n);
     const register = this.#integerRegisterCell(field);
     if (register === NO_CELL) return this.access.incrementCell(this.#writableFieldCell(COUNTER, field), n);
-    const { slots, self } = this.access.replica;
-    return this.access.mutate(register, (head, dot) => registers.increment(slots, head, self, dot, n));
+    return incrementValue(this.access, register, n);
   }
 
   /** The cell of a field that is a register with an integer, or NO_CELL. */
@@ -102,9 +100,7 @@ export class MapHandle extends ContainerHandle {
   /** Switches a flag field on. Errors: BAD_ARGUMENT, KEY_TOO_LONG, TYPE_CONFLICT; then nothing has changed. */
   enable(field: string, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.enable(field));
-    const { slots, self } = this.access.replica;
-    const cell = this.#writableFieldCell(FLAG, field);
-    this.access.mutate(cell, (head, dot) => flags.enable(slots, head, self, dot));
+    enableFlag(this.access, this.#writableFieldCell(FLAG, field));
   }
 
   /**
@@ -122,10 +118,7 @@ export class MapHandle extends ContainerHandle {
     if (options !== undefined) return this.expiring(options, () => this.add(field, element));
     if (typeof field !== 'string') checkElement(field);
     checkElement(element);
-    const { slots, self } = this.access.replica;
-    const setCell = this.#writableFieldCell(SET, field);
-    const cell = this.access.writableElementCell(SET, setCell, element);
-    this.access.mutate(cell, (head, dot) => sets.add(slots, head, self, dot));
+    addToSet(this.access, this.access.writableElementCell(SET, this.#writableFieldCell(SET, field), element));
   }
 
   /** Removes a string from a set field. Concurrent adds survive. Errors: BAD_ARGUMENT, KEY_TOO_LONG. */
@@ -343,9 +336,8 @@ export class MapHandle extends ContainerHandle {
 
   #setRegister(field: string, value: Storable): void {
     admitValue(this.access, value);
-    const { slots, self, clock } = this.access.replica;
     const cell = this.#writableFieldCell(REGISTER, field);
-    this.access.mutate(cell, (head, dot) => registers.assign(slots, head, self, dot, clock.next(), value));
+    assignValue(this.access, cell, value, this.access.replica.clock.next());
     if (this.access.replica.cells.hasFlag(cell, CONTESTED)) this.#setExpiry(field, NEVER, cell);
   }
 

@@ -9,6 +9,7 @@ import { NO_CELL } from '../cells.js';
 import { ContainerHandle } from './container.js';
 import { admitValue } from '../large-items.js';
 import { Elements } from '../elements/elements.js';
+import { assignValue } from '../elements/cell-writes.js';
 
 /** For up to so many cells, a plain array is faster than the typed arrays of `OrderTree.copy`. */
 const FEW_CELLS = 128;
@@ -41,10 +42,7 @@ export abstract class OrderedValues extends ContainerHandle {
    */
   protected writeValue(name: string, value: Storable, time: number = this.access.replica.clock.next()): void {
     admitValue(this.access, value);
-    const { slots, self } = this.access.replica;
-    this.access.mutate(this.writableElementCell(name), (head, dot) =>
-      registers.assign(slots, head, self, dot, time, value),
-    );
+    assignValue(this.access, this.writableElementCell(name), value, time);
   }
 
   /** A 48-bit number for the identifier of a new value, unique with high probability. */

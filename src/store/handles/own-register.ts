@@ -37,7 +37,7 @@ export class OwnRegister<T extends object> extends Register<T> {
    * Returns false, and changes nothing, if the caller must use `write`.
    */
   rewrite(values: readonly number[]): boolean {
-    const { changes, self, slots, vv } = this.access.replica;
+    const { self, slots } = this.access.replica;
     if (this.access.guard.isActive || self !== this.#actor) return false;
     const { head } = this;
     if (!this.#isLastRecord(head)) return false;
@@ -55,9 +55,8 @@ export class OwnRegister<T extends object> extends Register<T> {
     const { buffer } = draft;
     for (let i = 0; i < bounds.length; i += 2)
       for (let at = bounds[i]!; at < bounds[i + 1]!; at++) stored[start + at] = buffer[at]!;
-    this.#dot = vv.dots[self] = vv.get(self) + 1;
+    this.#dot = this.access.recordOverwrite(this.lastCell);
     slots.setDot(head, this.#dot);
-    changes.touch(this.lastCell);
     return true;
   }
 

@@ -28,6 +28,7 @@ import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import { contributionOf, entryText, readEntry, type SessionEntry, sumsName } from '../session-entries.js';
 import { ContainerHandle } from './container.js';
+import { assignValue } from '../elements/cell-writes.js';
 
 export class SessionSums extends ContainerHandle {
   constructor(access: Access, counter: string) {
@@ -132,8 +133,6 @@ export class SessionSums extends ContainerHandle {
   }
 
   #writeEntry(cell: number, entry: SessionEntry): void {
-    const { slots, self, clock } = this.access.replica;
-    const text = entryText(entry);
-    this.access.mutate(cell, (head, dot) => registers.assign(slots, head, self, dot, clock.next(), text));
+    assignValue(this.access, cell, entryText(entry), this.access.replica.clock.next());
   }
 }

@@ -2,8 +2,7 @@
  * The API of a set of strings. An add wins over a concurrent removal of the same element (crdt/set.ts).
  *
  * The key is a *container* cell, and each element is a cell of its own. The cell of a removed element can remain as a
- * tombstone, so reads check `isLive`. `access.mutate` changes a cell: its callback receives the CRDT state (`head`) and
- * the sequence number of the write (`dot`), and returns the new state.
+ * tombstone, so reads check `isLive`.
  */
 import { withoutIndex } from '../../base/deprecated.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
@@ -13,6 +12,7 @@ import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { NO_CELL } from '../cells.js';
 import { ContainerHandle } from './container.js';
 import type { Listing } from './listing.js';
+import { addToSet } from '../elements/cell-writes.js';
 
 export class SetHandle extends ContainerHandle {
   constructor(access: Access, key: string) {
@@ -27,9 +27,7 @@ export class SetHandle extends ContainerHandle {
     // `expiring` runs the plain add and sets the key's expiry, atomically.
     const expiry = withoutIndex(options);
     if (expiry !== undefined) return this.expiring(expiry, () => this.add(element));
-    const { slots, self } = this.access.replica;
-    const cell = this.writableElementCell(element);
-    this.access.mutate(cell, (head, dot) => type.add(slots, head, self, dot));
+    addToSet(this.access, this.writableElementCell(element));
   }
 
   /** Removes an element. A concurrent add that this replica has not seen survives. */

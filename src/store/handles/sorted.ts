@@ -14,7 +14,7 @@ import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { NO_CELL } from '../cells.js';
 import { ContainerHandle } from './container.js';
-import { admitScore } from '../elements/element-writes.js';
+import { addToScore, admitScore, assignScore } from '../elements/cell-writes.js';
 import type { Listing } from './listing.js';
 
 export interface Scored {
@@ -33,23 +33,17 @@ export class Sorted extends ContainerHandle {
    */
   set(member: string, score: number, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.set(member, score));
-    const { slots, self, clock } = this.access.replica;
-    // Throw for a member that is not a string. Strings are validated when `#change` looks up the member's cell.
+    // Throw for a member that is not a string. Strings are validated by the look-up of the member's cell.
     if (typeof member !== 'string') checkElement(member);
     const checked = admitScore(this.access, checkScore('score', score));
-    this.#change(member, (head, dot) =>
-      type.assign(slots, head, self, dot, clock.next(), checked, /* isLimit */ checked !== score),
-    );
+    assignScore(this.access, this.writableElementCell(member), checked, /* isLimit */ checked !== score);
   }
 
   /** For imports: sets the limit score (crdt/sorted-slots.ts) with the sign of `score`. */
   setLimitScore(member: string, score: number): void {
-    const { slots, self, clock } = this.access.replica;
     checkElement(member);
     const infinite = checkScore('score', score) < 0 ? -Infinity : Infinity;
-    this.#change(member, (head, dot) =>
-      type.assign(slots, head, self, dot, clock.next(), infinite, /* isLimit */ true),
-    );
+    assignScore(this.access, this.writableElementCell(member), infinite, /* isLimit */ true);
   }
 
   /** Converts a score that this handle has returned for Redis clients, to whom a limit score is infinite. */
@@ -72,9 +66,7 @@ export class Sorted extends ContainerHandle {
     const checked = checkScore('n', n);
     if (!type.canAdd(slots, this.access.replica.cells.head(this.elementCell(member)), self, checked))
       return this.set(member, (this.score(member) ?? 0) + checked);
-    // `hasDroppedSums` means that this replica may have discarded the member's tombstone, while other replicas still
-    // have it. `add` then records that this actor's sum of increments starts again from zero.
-    this.#change(member, (head, dot) => type.add(slots, head, self, dot, checked, slots.hasDroppedSums));
+    addToScore(this.access, this.writableElementCell(member), checked);
   }
 
   /** Removes a member. Concurrent changes of its score survive. Errors: BAD_ARGUMENT, KEY_TOO_LONG, TYPE_CONFLICT. */
@@ -148,10 +140,6 @@ export class Sorted extends ContainerHandle {
     refuseOptions(options);
     const [first, end] = this.#rankRange(from, to);
     return Math.max(0, end - first);
-  }
-
-  #change(member: string, change: (head: number, dot: number) => number): void {
-    this.access.mutate(this.writableElementCell(member), change);
   }
 
   /** The ranks [first, end) of the members with scores in [from, to]. */

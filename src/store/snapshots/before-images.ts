@@ -84,9 +84,9 @@ export class BeforeImages {
     this.#closed.push(images);
   }
 
-  /** Frees memory by closing the largest snapshot. Pinned snapshots (`isPinned`) are exempt. */
+  /** Frees memory by closing the largest snapshot. */
   closeLargest(sizeOf = ({ bytes }: SnapshotImages): number => bytes): void {
-    const [first, ...others] = this.#openInGroup.filter(({ isPinned }) => !isPinned);
+    const [first, ...others] = this.#openInGroup;
     if (first === undefined) return;
     const largest = others.reduce((max, images) => (sizeOf(images) > sizeOf(max) ? images : max), first);
     largest.isForcedClosed = true;
@@ -96,12 +96,11 @@ export class BeforeImages {
 
   /**
    * Closes the largest snapshot if all snapshots together exceed `maxBytes`, counting their images and the deleted
-   * data that they keep in memory. Pinned snapshots are exempt. So are brief snapshots, which close after copying one
+   * data that they keep in memory. Exempt are brief snapshots, which close after copying one
    * key, so that commands such as PFCOUNT work on a full node.
    */
   limitKeptBytes(maxBytes: number): void {
-    const sizeOf = ({ bytes, keptBytes, isPinned, isBrief }: SnapshotImages): number =>
-      isPinned || isBrief ? 0 : bytes + keptBytes;
+    const sizeOf = ({ bytes, keptBytes, isBrief }: SnapshotImages): number => (isBrief ? 0 : bytes + keptBytes);
     if (this.#openInGroup.reduce((sum, images) => sum + sizeOf(images), 0) > maxBytes) this.closeLargest(sizeOf);
   }
 

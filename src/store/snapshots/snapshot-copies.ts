@@ -123,8 +123,6 @@ export class SnapshotCopies {
 /** The snapshot to which a copy belongs. */
 export interface Owner {
   readonly isClosed: boolean;
-  /** Whether the snapshot must survive a memory shortage, for example because it is needed to undo a failed write. */
-  readonly isPinned: boolean;
 }
 
 /** What the memory limit needs of a `SnapshotCopy`. */

@@ -99,9 +99,7 @@ export class SnapshotCopy<Content extends object> implements Releasable {
       throw new MerganserError('OUT_OF_MEMORY', `the node has no memory for a copy of the key that is read; ${remedy}`);
     }
     const step = steps.next();
-    // Do not register the copy of a pinned snapshot, because it must not be released for lack of memory. The node
-    // counts it as ordinary data.
-    if (!this.owner.isPinned) this.#copies.updateSizeAndMakeRoom(this, this.#bytesOf(this.#content as Content));
+    this.#copies.updateSizeAndMakeRoom(this, this.#bytesOf(this.#content as Content));
     return step;
   }
 }

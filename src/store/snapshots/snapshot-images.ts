@@ -84,8 +84,6 @@ export class SnapshotImages {
   isClosed = false;
   /** Whether the node has closed the snapshot because it took too much memory. */
   isForcedClosed = false;
-  /** Whether the snapshot stays open although memory is short. */
-  isPinned = false;
   /** Whether the snapshot only serves to copy one key. It is then exempt from the limit on `keptBytes`. */
   isBrief = false;
   /** Called when a cell is dropped, after which its number may be reused. */

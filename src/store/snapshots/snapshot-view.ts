@@ -90,11 +90,6 @@ export class SnapshotView {
     return this.#images.time;
   }
 
-  /** Keeps the view open although memory is short. Only for brief work that would otherwise lose data. */
-  pin(): void {
-    this.#images.isPinned = true;
-  }
-
   /** Releases the memory. Copied keys remain readable through `Access` objects that were handed out. */
   close(): void {
     this.present.guard.closeSnapshot(this.#images);
@@ -281,12 +276,11 @@ export class SnapshotView {
 
   /**
    * Gives a copy the memory checks of the live replica. Reading a key of the type `doc` builds a Yjs document, which
-   * takes far more memory than `ownBytesOf` shows. A pinned view is refused only once the process exceeds its limit.
+   * takes far more memory than `ownBytesOf` shows.
    */
   #inheritMemoryChecks(copy: Replica): void {
     const { replica } = this.present;
-    copy.checkRoomForCommand = (held, needed) =>
-      this.#images.isPinned ? replica.checkLastRoomForCommand(held, needed) : replica.checkRoomForCommand(held, needed);
+    copy.checkRoomForCommand = (held, needed) => replica.checkRoomForCommand(held, needed);
     // Only check for room. The real `makeRoomFor` releases copies, and could release this one in the middle of a step.
     copy.makeRoomFor = replica.checkRoomFor;
     copy.docMemory.limit = replica.docMemory.limit;

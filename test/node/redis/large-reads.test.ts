@@ -133,8 +133,8 @@ it.each([
   ['LPOP numbers 1500', 0, 1],
 ])('%s is completed once it has begun to write', async (command, ...sizes) => {
   for (let i = 0; i < 1500; i++) engine.list('numbers').append(`${i}`);
-  const { dot, replica } = engine;
-  refuseIf(() => engine.dot !== dot || replica.replacements.size > 0);
+  const { dot } = engine;
+  refuseIf(() => engine.dot !== dot);
   expect(await call(command)).not.toBeInstanceOf(Error);
   expect([engine.list('numbers').size(), engine.list('target').size()]).toEqual(sizes);
 });

@@ -315,19 +315,6 @@ it('while a key is replaced, other nodes and the disk have the old content', asy
   }
 });
 
-it('a replacement that has begun is completed although the memory is full and writes are refused from then on', async () => {
-  const db = store();
-  for (let i = 0; i < 2500; i++) db.set('k').add(`${i}`);
-  const steps = db.importKeys(true, false).add({ key: 'k', type: 'set', value: ['new'] });
-  while (db.set('k').size() === 2500) steps.next();
-  db.admitWrites = () => {
-    throw new MerganserError('OUT_OF_MEMORY', 'full');
-  };
-  db.fence(new MerganserError('EVICTED', 'refused'));
-  expect([db.set('k').values(), db.replica.unmergedCells]).toEqual([['new'], 0]);
-  expect(steps.next().done).toBe(true);
-});
-
 /** A store whose key `k` is a set that takes several steps to delete. */
 function withLargeSet(): Engine {
   const db = store();
@@ -335,17 +322,25 @@ function withLargeSet(): Engine {
   return db;
 }
 
-it('a replacement succeeds although clients and other regions write the old key meanwhile', () => {
-  const [db, other] = [withLargeSet(), store('b')];
+it('a replacement takes one step, and also removes what clients have written while its lines arrived', () => {
+  const db = withLargeSet();
   const members = Array.from({ length: 1200 }, (_, i) => [`${i}`, i]);
-  const steps = db.importKeys(true, false).add({ key: 'k', type: 'sorted', value: members });
-  while (db.set('k').size() === 1200) steps.next();
-  db.set('k').add('of a client');
-  while (db.type('k') !== 'sorted') steps.next();
-  other.counter('k').increment();
-  replicate(other, db);
-  finish(steps);
-  expect([db.sorted('k').size(), db.conflicts.size]).toEqual([1200, 0]);
+  const seen = new Set<unknown>();
+  for (const _ of db.importKeys(true, false).add({ key: 'k', type: 'sorted', value: members })) {
+    db.set('k').add('of a client');
+    seen.add(db.set('k').size());
+  }
+  expect([[...seen], db.sorted('k').size(), db.conflicts.size]).toEqual([[1201], 1200, 0]);
+});
+
+it('a replacement is refused if the heap has no room to undo it', () => {
+  const db = store();
+  for (let i = 0; i < 11_000; i++) db.set('k').add(`${i}`);
+  db.replica.checkRoomFor = () => {
+    throw new MerganserError('OUT_OF_MEMORY', 'full');
+  };
+  expect(() => finish(db.importKeys(true, false).add({ key: 'k', type: 'set', value: ['new'] }))).toThrow('full');
+  expect(db.set('k').size()).toBe(11_000);
 });
 
 /** Each part of this log has less than 200 kB, but all together have more. */
@@ -358,34 +353,19 @@ const LARGE_LOG = {
 
 /** Replaces the key `k` with a log that fails halfway, because the size limit falls after the checks. */
 function* failingReplacement(db: Engine): Steps<void> {
-  for (const step of db.importKeys(true, false).add(LARGE_LOG)) {
-    if (db.replica.replacements.size > 0) db.replica.maxCellBytes = 50_000;
-    yield step;
-  }
-}
-
-/** Does what a node does when its memory is full. */
-function fillMemory(db: Engine): void {
-  db.replica.beforeImages.closeLargest();
-  db.admitWrites = () => {
-    throw new MerganserError('OUT_OF_MEMORY', 'full');
-  };
+  const keys = db.importKeys(true, false);
+  yield* keys.add({ ...LARGE_LOG, more: true });
+  db.replica.maxCellBytes = 50_000;
+  yield* keys.add({ ...LARGE_LOG, value: [] });
 }
 
 const TOO_LARGE = expect.objectContaining({ code: 'VALUE_TOO_LARGE' }) as Error;
 
-it.each<[string, (db: Engine) => void]>([
-  ['nothing else happens', () => undefined],
-  ['writes are refused', (db) => db.fence(new MerganserError('EVICTED', 'refused'))],
-  ['the memory is full', fillMemory],
-])('the old key returns if its replacement fails halfway, and %s', async (_, interfere) => {
+it('the old key returns if its replacement fails halfway', async () => {
   const db = withLargeSet();
   db.expire('k', 5000);
   const before = await exported(db);
-  const steps = failingReplacement(db);
-  while (db.type('k') !== 'log') steps.next();
-  interfere(db);
-  expect(() => finish(steps)).toThrow(TOO_LARGE);
+  expect(() => finish(failingReplacement(db))).toThrow(TOO_LARGE);
   expect([await exported(db), db.replica.unmergedCells, db.replica.beforeImages.open]).toEqual([before, 0, []]);
 });
 
@@ -446,18 +426,6 @@ it('a log that is too large is refused before it replaces a key, so the writes o
   expect([writes > 0, db.set('k').size()]).toEqual([true, 1200 + writes]);
 });
 
-it('a replacement that fails after a client has written to the new content keeps that write', async () => {
-  const db = withLargeSet();
-  const steps = failingReplacement(db);
-  while (db.type('k') !== 'log') steps.next();
-  db.replica.maxCellBytes = Number.POSITIVE_INFINITY;
-  db.log('k').append('of a client', { at: NOW + 1 });
-  db.replica.maxCellBytes = 50_000;
-  expect(() => finish(steps)).toThrow('others have already written to the new content');
-  expect([db.log('k').last(1)[0]?.value, db.replica.changes.onChange]).toEqual(['of a client', undefined]);
-  expect(await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a"]}'), MERGE)).toMatchObject({ imported: 1 });
-});
-
 it.each(['between its parts', 'after its last part', 'during its removal'])(
   'a new key that is given up keeps what another region writes to it %s',
   (moment) => {
@@ -482,29 +450,6 @@ it.each(['between its parts', 'after its last part', 'during its removal'])(
     expect([db.replica.keysInImport.size, db.replica.changes.onChange]).toEqual([0, undefined]);
   },
 );
-
-/** Replaces the key `k` with a set of 2,500 members. Runs until its last write has failed. */
-function failedAtLastWrite(db: Engine): Steps<void> {
-  const value = Array.from({ length: 2500 }, (_, i) => `new ${i}`);
-  const expireAt = vi.spyOn(db, 'expireAt').mockImplementationOnce(() => {
-    throw new MerganserError('VALUE_TOO_LARGE', 'failed');
-  });
-  const steps = db.importKeys(true, false).add({ key: 'k', type: 'set', value, expireAt: NOW + 5000 });
-  while (expireAt.mock.calls.length === 0) steps.next();
-  return steps;
-}
-
-it('a failed replacement is removed in steps, and keeps what a client writes meanwhile', async () => {
-  const db = withLargeSet();
-  const steps = failedAtLastWrite(db);
-  const size = db.set('k').size();
-  while (db.set('k').size() === size) steps.next();
-  expect(db.set('k').has('0')).toBe(false);
-  db.set('k').add('of a client');
-  expect(() => finish(steps)).toThrow('others have already written to the new content');
-  expect(db.set('k').has('of a client')).toBe(true);
-  expect(await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a"]}'), MERGE)).toMatchObject({ imported: 1 });
-});
 
 it('a part that stays because a client has set its expiry is written anew by the next import', async () => {
   const db = store();
@@ -546,15 +491,6 @@ it('an incomplete key is still incomplete after a failed replacement', async () 
   expect(() => finish(failingReplacement(db))).toThrow(TOO_LARGE);
   await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a","b"]}'), MERGE);
   expect(db.set('k').size()).toBe(2);
-});
-
-it('a key is incomplete if its old content fails as well, and the error says so', async () => {
-  const db = store();
-  const log = db.log('k', { cap: 5000 });
-  for (let i = 0; i < 2000; i++) log.append('y'.repeat(100));
-  expect(() => finish(failingReplacement(db))).toThrow('the key is now incomplete or missing');
-  const summary = await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a"]}'), MERGE);
-  expect([summary.imported, db.set('k').values()]).toEqual([1, ['a']]);
 });
 
 it('a large map remains if its replacement would overflow the sum that a field had before', async () => {
@@ -610,18 +546,6 @@ it('an export shows one moment and can be limited to a prefix', async () => {
     true,
     [],
   ]);
-});
-
-it('a replacement is completed although the client leaves that has caused it', () => {
-  const db = store();
-  const values = Array.from({ length: 3000 }, (_, i) => `new ${i}`);
-  for (let i = 0; i < 3000; i++) db.set('k').add(`old ${i}`);
-  const adding = db.importKeys(true, false).add({ key: 'k', type: 'set', value: values });
-  while (db.replica.unmergedCells === 0 && adding.next().done !== true);
-  adding.next();
-  adding.return();
-  // While there are unmerged cells, the node sends nothing and writes nothing to the disk.
-  expect([db.replica.unmergedCells, db.set('k').values().toSorted()]).toEqual([0, values.toSorted()]);
 });
 
 it('a gauge with shares of other nodes is not replaced, and the node continues', async () => {
@@ -800,10 +724,9 @@ it('a gauge keeps its own share if the shares of other nodes prevent its replace
   expect(db.gauge('k').value()).toBe(3);
 });
 
-it.each([false, true])('a stream refuses the entries of clients while it is imported (replaced: %s)', (isReplaced) => {
+it('a new stream refuses the entries of clients while it is imported', () => {
   const db = store();
   const stream = db.stream('k');
-  if (isReplaced) stream.add('old');
   const steps = db.importKeys(true, false).add({ key: 'k', type: 'stream', value: [...ENTRIES, ['5000-0', 'last']] });
   while (stream.size() < ENTRIES.length) steps.next();
   expect(() => stream.add('refused')).toThrow(expect.objectContaining({ code: 'KEY_IN_IMPORT' }));
@@ -828,16 +751,11 @@ it('an import refuses a later line that omits the setting of the first', () => {
   expect(() => finish(keyImport.add({ key: 'k', type: 'window', value: [[NOW, 7]] }))).toThrow('differ in "keep"');
 });
 
-it('an export waits for a key that is being replaced, and omits a new key that is being imported', async () => {
+it('an export omits a new key that is being imported', async () => {
   const db = store();
-  for (let i = 0; i < 2500; i++) db.set('k').add(`${i}`);
+  db.set('k').add('a');
   finish(db.importKeys(false, false).add({ key: 'new', type: 'set', value: ['first'], more: true }));
-  const replacement = { key: 'k', type: 'set', value: ['new'] };
-  const steps = db.importKeys(true, false).add(replacement);
-  while (db.set('k').size() === 2500) steps.next();
-  const exporting = exported(db);
-  finish(steps);
-  expect(await exporting).toBe(`${JSON.stringify(replacement)}\n`);
+  expect(await exported(db)).toBe('{"key":"k","type":"set","value":["a"]}\n');
 });
 
 it.each(['before', 'during'])('an import removes a large key in steps that expires %s it', (time) => {
@@ -957,11 +875,6 @@ it.each([new MerganserError('OUT_OF_MEMORY', 'the heap is full'), new RangeError
       throw error;
     };
     await expect(exported(db)).rejects.toThrow(error.message);
-    // A copy within a transaction may still use the last room.
-    const view = db.snapshotView();
-    view.pin();
-    expect([...readPlainKey(view.accessTo('k'), 'k')].at(-1)).toMatchObject([{ value: expect.any(String) as string }]);
-    view.close();
   },
 );
 
