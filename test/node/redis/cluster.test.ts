@@ -116,10 +116,11 @@ describe('a node with partitions', () => {
     }
   });
 
-  it('lists each key at one master, although two copies serve it', async () => {
+  it('grants and lists each key at one master, although both nodes have all keys', async () => {
     const clients = await Promise.all((await aRegion(['a', 'b'], { copies: 2 })).map(clientOf));
     const atAll = async (line: string) => (await Promise.all(clients.map((one) => send(one, line)))).flat(2);
-    await send(clients[0]!, ...KEYS.map((key) => `SET ${key} 1`));
+    for (const key of KEYS)
+      expect(await atAll(`SET ${key} 1 NX`)).toEqual(expect.arrayContaining(['OK', expect.any(Error)]));
     await expect.poll(async () => ((await atAll('KEYS *')) as string[]).sort()).toEqual(KEYS);
     for (const client of clients) {
       const scanned: string[] = [];
@@ -294,7 +295,7 @@ describe('the move of a partition', () => {
     while (await count(client));
     await counted;
     expect(new Set(counts).size).toBe(counts.length);
-    expect(await count(await clientOf(a))).toBe(copies === 2);
+    expect(await count(await clientOf(a))).toBe(false);
   });
 
   it('leaves the role with the previous master for as long as the next one lacks its writes', async () => {

@@ -9,7 +9,7 @@
  * cut off is ignored.
  *
  * Other copies redirect their clients to the master. They *stand in* for it only if no node claims the partition for
- * MAX_PAUSE_MS, or if each node of the region holds all keys, so that clients without a cluster mode can work.
+ * MAX_PAUSE_MS.
  *
  * The claims are a presence, so they end with their process: neither a restart nor a backup brings them back.
  */
@@ -94,7 +94,7 @@ export class MasterChanges {
    * @param couldServe whether this node's copy would stand in otherwise
    */
   awaitsMaster(partition: number, couldServe: boolean): boolean {
-    if (!this.#servesOnlyAtMasters || (!couldServe && !this.#vacantSince.has(partition))) return false;
+    if (!couldServe && !this.#vacantSince.has(partition)) return false;
     if (this.claimantOf(partition) !== undefined || this.#neighbours(partition).length === 0) {
       this.#vacantSince.delete(partition);
       return false;
@@ -106,21 +106,16 @@ export class MasterChanges {
 
   /** Returns whether a copy that is not the master may execute a command. */
   tryToStandIn(partition: number, keyspace: Keyspace): boolean {
-    if (!this.#servesOnlyAtMasters || this.claimantOf(partition) === undefined) this.#standIns.set(partition, keyspace);
+    if (this.claimantOf(partition) === undefined) this.#standIns.set(partition, keyspace);
     // A stand-in serves until `#noteOtherMaster` has ended its watches.
     return this.#standIns.has(partition);
-  }
-
-  get #servesOnlyAtMasters(): boolean {
-    const { ownRegion, settings } = this.#partitions.map;
-    return ownRegion.length > settings.copies;
   }
 
   /** If another node claims the partition, ends the wait for that, and the watches and blocked commands of a stand-in. */
   #noteOtherMaster(partition: number): void {
     const standIn = this.#standIns.get(partition);
     if (standIn === undefined && !this.#vacantSince.has(partition)) return;
-    if (!this.#servesOnlyAtMasters || this.claimantOf(partition) === undefined) return;
+    if (this.claimantOf(partition) === undefined) return;
     this.#vacantSince.delete(partition);
     this.#standIns.delete(partition);
     if (standIn !== undefined) this.#redirect(partition, standIn);
