@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 const GROUPS: Readonly<Record<string, string>> = {
   'Name and addresses:': 'region node former-node cluster listen join advertise redis-port s3-port',
   'Queues and locks:': 'global-redis-port primary-region no-redis-primary',
-  'Memory and disk:': 'data fsync accept-damage max-memory spill ttl cache',
+  'Memory and disk:': 'data fsync accept-damage max-memory spill ttl cache maxmemory-policy redis-maxmemory',
   'Security:': 'secret-file tls-cert tls-key tls-ca no-tls insecure allow-origin allow-host',
   'Partitions:': 'partitions copies threads weight machine repair-after move-rate',
   'Objects:': 'objects objects-memory objects-disk',

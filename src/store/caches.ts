@@ -10,7 +10,8 @@
  * the key had been removed, so evicted keys take no memory in the end. Digests leave out cached values, because
  * replicas may differ in them.
  *
- * Only registers are evicted. Keys of other types, and keys with watchers, stay.
+ * Only registers are evicted in this way, and keys with watchers stay. Under `maxmemory-policy`, the order also has keys
+ * of other types, which key-eviction.ts deletes.
  *
  * Invariant: a replica shows either no value of a cached key, or a value that no visible write has replaced.
  * Cost: about 9 bytes per cell for the eviction order (S3-FIFO, eviction-order.ts).
@@ -26,6 +27,7 @@ import type { ClusterView } from './cluster-view.js';
 import { EvictionOrder } from './eviction-order.js';
 import { hashBytes } from './indexes/key-index.js';
 import type { Overlay } from './frames/overlay.js';
+import { isUserKey, KeyCursor } from './key-cursor.js';
 
 /** The parts of the replica that this file uses. */
 interface ReplicaParts {
@@ -48,11 +50,18 @@ const SAMPLE_CELLS = 1000;
 /** Estimated memory of an entry besides its key and value: the cell's record, its index entries, and overhead. */
 const ENTRY_BYTES = 90;
 
+/** The types that Redis has. The others belong to connected clients, or are never a cache. */
+const REDIS_TYPES: ReadonlySet<string> = new Set('register counter map set sorted list stream unique'.split(' '));
+/** Keys from before the scope are listed in portions of about this size. */
+const OLD_KEYS_AT_ONCE = 64;
+
 /** The keys that may be evicted besides those with a declared prefix. */
 export type EvictionScope = 'none' | 'expiring' | 'all';
 
 export class Caches {
-  scope: EvictionScope = 'none';
+  #scope: EvictionScope = 'none';
+  /** Finds the keys from before the scope. Those that no command has used since are evicted first. */
+  #oldKeys: { readonly cursor: KeyCursor; readonly found: number[] } | undefined;
   /** Number of values evicted so far. */
   evicted = 0;
   /** Number of reads that found a value, and that found none. */
@@ -88,6 +97,14 @@ export class Caches {
     this.#order = new EvictionOrder(hashOf, isUnacknowledged);
   }
 
+  setScope(scope: EvictionScope): void {
+    if (scope === this.#scope) return;
+    if (scope === 'none') this.#oldKeys = undefined;
+    else if (this.#scope === 'none') this.#oldKeys = { cursor: new KeyCursor(this.#replica.cells), found: [] };
+    this.#scope = scope;
+    this.#failedRetries = 0;
+  }
+
   /** Number of values in caches. */
   get size(): number {
     return this.#order.size;
@@ -95,26 +112,26 @@ export class Caches {
 
   /** Approximate memory of the caches, from a sample. */
   get bytes(): number {
-    const { cells, slots } = this.#replica;
+    const { cells } = this.#replica;
     let [entries, bytes] = [0, 0];
     for (let i = 0; i < SAMPLE_CELLS; i++) {
       // Sample evenly over all cell numbers, which begin at 1.
       const cell = 1 + Math.floor((i * (cells.end - 1)) / SAMPLE_CELLS);
       if (!this.#order.has(cell)) continue;
       entries++;
-      bytes += ENTRY_BYTES + cells.keyLength(cell) + slots.valueBytes(cells.head(cell));
+      bytes += ENTRY_BYTES + cells.keyLength(cell) + this.#valueBytes(cell);
     }
     return entries === 0 ? 0 : Math.round((bytes / entries) * this.size);
   }
 
   /** Whether a key belongs to a cache. Reserved keys never do. */
   isCacheKey(key: string): boolean {
-    return !isReservedName(key) && (this.scope !== 'none' || this.hasPrefix(key));
+    return !isReservedName(key) && (this.#scope !== 'none' || this.hasPrefix(key));
   }
 
   /** Whether a write makes its value evictable. Such values are left out when replicas are compared. */
   marksWrite(key: string, expires: boolean): boolean {
-    return this.isCacheKey(key) && (expires || this.scope === 'all' || this.hasPrefix(key));
+    return this.isCacheKey(key) && (expires || this.#scope === 'all' || this.hasPrefix(key));
   }
 
   hasPrefix(key: string): boolean {
@@ -124,8 +141,8 @@ export class Caches {
   #isInScope(cell: number): boolean {
     const { cells } = this.#replica;
     return (
-      this.scope === 'all' ||
-      (this.scope === 'expiring' && cells.hasFlag(cell, EXPIRES)) ||
+      this.#scope === 'all' ||
+      (this.#scope === 'expiring' && cells.hasFlag(cell, EXPIRES)) ||
       this.hasPrefix(cells.name(cell))
     );
   }
@@ -135,8 +152,22 @@ export class Caches {
    */
   note(cell: number, isLive: boolean): void {
     if (!isLive) this.#order.remove(cell);
-    else if (this.#replica.type(cell).cache !== undefined && this.isCacheKey(this.#replica.cells.name(cell)))
-      this.#order.add(cell);
+    else if (this.#belongsInOrder(cell)) this.#order.add(cell);
+  }
+
+  #belongsInOrder(cell: number): boolean {
+    const { cache, name } = this.#replica.type(cell);
+    if (this.#scope !== 'none') return REDIS_TYPES.has(name);
+    return cache !== undefined && this.hasPrefix(this.#replica.cells.name(cell));
+  }
+
+  /** Must be called before a Redis command with a live key. */
+  noteCommand(cell: number): void {
+    // A key that could not be evicted may be about to get an expiry.
+    if (this.#order.isKept(cell)) this.#order.remove(cell);
+    if (!this.#order.has(cell)) this.note(cell, /* isLive */ true);
+    // Registers report their reads and writes themselves.
+    if (this.#replica.type(cell).cache === undefined) this.#order.noteUse(cell);
   }
 
   /** Must be called when a user reads a key of a cache. */
@@ -157,35 +188,71 @@ export class Caches {
    * Evicts values until this much memory was released, beginning with those that are least likely to be used again.
    * Returns false if nothing more can be evicted: the caches are empty, or each value in them was tried in vain.
    */
-  evict(bytes = 1, evictedKeys?: string[]): boolean {
-    const { cells, cluster, slots, vv } = this.#replica;
-    this.#acknowledged = cluster.acknowledged(vv);
+  evict(bytes = 1): boolean {
+    this.#acknowledged = this.#replica.cluster.acknowledged(this.#replica.vv);
     for (let remaining = bytes; remaining > 0;) {
       const cell = this.#order.take();
       if (cell === NO_CELL) return false;
       // Values that cannot be evicted count as well, so that the loop ends.
-      remaining -= ENTRY_BYTES + slots.valueBytes(cells.head(cell));
-      const isEvicted = this.#tryEvict(cell);
-      if (isEvicted) evictedKeys?.push(cells.name(cell));
-      if (isEvicted) this.evicted++;
-      // Put the key back for a later retry. Check first, because `#tryEvict` may have merged a frame that deleted the
-      // key, or that deleted and recreated it, which has queued it again.
-      else if (cells.hasFlag(cell, LIVE) && !this.#order.has(cell)) this.#order.keep(cell);
-      const isFailedRetry = !isEvicted && this.#order.hasOnlyKept;
-      this.#failedRetries = isFailedRetry ? this.#failedRetries + 1 : 0;
+      remaining -= ENTRY_BYTES + this.#valueBytes(cell);
+      this.#tryEvict(cell, (one) => this.evictValue(one));
     }
-    const haveAllFailed = this.#failedRetries > 0 && this.#failedRetries >= this.size;
-    return !haveAllFailed;
+    return !this.#haveAllFailed;
   }
 
-  /** Evicts the value of one key. Returns false if that is impossible. */
-  #tryEvict(cell: number): boolean {
-    const { beforeImages, cells, overlay, slots } = this.#replica;
+  /**
+   * Passes the next key to `evict`, which returns whether it has evicted it. Returns false if nothing more can be.
+   * @param preferred the cell of a key to try instead, or NO_CELL
+   */
+  evictWith(evict: (cell: number) => boolean, preferred: number): boolean {
+    this.#acknowledged = this.#replica.cluster.acknowledged(this.#replica.vv);
+    if (preferred !== NO_CELL && this.#belongsInOrder(preferred) && this.#tryEvict(preferred, evict)) return true;
+    const isOld = this.#oldKeys !== undefined;
+    const cell = isOld ? this.#nextOldKey() : this.#order.take();
+    if (cell === NO_CELL) return isOld;
+    this.#tryEvict(cell, evict);
+    if (isOld) this.#failedRetries = 0;
+    return !this.#haveAllFailed;
+  }
+
+  /** NO_CELL if the present portion has no more. */
+  #nextOldKey(): number {
+    const { cursor, found } = this.#oldKeys as { cursor: KeyCursor; found: number[] };
+    if (found.length === 0 && cursor.isDone) this.#oldKeys = undefined;
+    else if (found.length === 0) found.push(...cursor.next(OLD_KEYS_AT_ONCE));
+    for (let cell = found.pop(); cell !== undefined; cell = found.pop())
+      // The cell may have been dropped and reused since it was found.
+      if (isUserKey(this.#replica.cells, cell) && !this.#order.has(cell) && this.#belongsInOrder(cell)) return cell;
+    return NO_CELL;
+  }
+
+  get #haveAllFailed(): boolean {
+    return this.#failedRetries > 0 && this.#failedRetries >= this.size;
+  }
+
+  #valueBytes(cell: number): number {
+    const { cells, slots } = this.#replica;
+    return this.#replica.type(cell).cache === undefined ? 0 : slots.valueBytes(cells.head(cell));
+  }
+
+  #tryEvict(cell: number, evict: (cell: number) => boolean): boolean {
+    const { cells, overlay } = this.#replica;
     // Bring the cell up to date, if a large frame has changes for it that are not merged yet.
     overlay?.resolve(cell);
+    const isEvicted = !cells.hasFlag(cell, WATCHED) && this.#isInScope(cell) && evict(cell);
+    if (isEvicted) this.evicted++;
+    // Put the key back for a later retry. Check first, because the merge may have deleted the key, or deleted and
+    // recreated it, which has queued it again.
+    else if (cells.hasFlag(cell, LIVE) && !this.#order.has(cell)) this.#order.keep(cell);
+    this.#failedRetries = !isEvicted && this.#order.hasOnlyKept ? this.#failedRetries + 1 : 0;
+    return isEvicted;
+  }
+
+  /** Evicts the value of a register at this replica. Returns false unless it was written as a cache entry. */
+  evictValue(cell: number): boolean {
+    const { beforeImages, cells, slots } = this.#replica;
     const { cache } = this.#replica.type(cell);
-    if (cells.hasFlag(cell, WATCHED) || !this.#isInScope(cell) || !isEvictable(cache, slots, cells.head(cell)))
-      return false;
+    if (!isEvictable(cache, slots, cells.head(cell))) return false;
     // Open snapshots must keep seeing the value.
     beforeImages.save(cell);
     cache?.evict(slots, cells.head(cell));

@@ -781,6 +781,11 @@ export class Cells {
     return this.recordBytes + this.#tails.bytes + this.#longNames.bytes + this.#index.bytes + this.#elementIndex.bytes;
   }
 
+  /** The part of `bytes` that holds the long names of the present cells. */
+  get nameBytes(): number {
+    return this.#tails.bytes - this.#tails.freeBytes + this.#longNames.bytes;
+  }
+
   /** Memory of the records in bytes, which V8 does not count as external memory if it is shared. */
   get recordBytes(): number {
     return this.records.bytes;

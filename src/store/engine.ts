@@ -71,6 +71,7 @@ import type { Span } from '../base/span.js';
 import { removeWrites } from './remove-writes.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 import { clearInSteps } from './elements/container-removal.js';
+import { KeyEviction } from './key-eviction.js';
 
 /** The first character of reserved keys, which applications cannot use. */
 const RESERVED = '\u0000';
@@ -93,6 +94,7 @@ export class Engine extends Store {
   /** Fast paths for Redis commands, which pass keys as bytes. */
   readonly byteKeys: ByteKeys;
   readonly numbers: Numbers;
+  readonly eviction: KeyEviction;
   /** Detects writes to keys, for the Redis command WATCH. */
   readonly keyWatches: KeyWatches;
   readonly #access: Access;
@@ -109,6 +111,7 @@ export class Engine extends Store {
     this.replica = access.replica;
     this.rights = access.rights;
     this.byteKeys = new ByteKeys(access);
+    this.eviction = new KeyEviction(access, this.byteKeys);
     this.numbers = new Numbers(this.#access, (key) => void this.delete(key));
     this.keyWatches = new KeyWatches(access);
     this.publicStore = new Store(access);
@@ -283,6 +286,11 @@ export class Engine extends Store {
   /** Refuses the write with which the open transaction would change more than this many cells. */
   limitTransaction(cells: number): void {
     this.#access.guard.limitTransaction(cells);
+  }
+
+  /** Like `transaction`, but joins one that is open. If `work` throws after a write, that one is undone too. */
+  atomically<T>(work: () => T): T {
+    return this.#access.guard.atomically(work);
   }
 
   /** Running total of look-ups in the unique indexes of collections. Used to limit the work of a transaction. */
@@ -519,6 +527,7 @@ export class Engine extends Store {
     (now) => this.rights.run(now),
     (now) => this.#presenceCleanup.run(now),
     () => this.#scaleCleanup.run(),
+    () => this.eviction.flushes.run(),
     (now) => this.removeExpiredKeys(now),
     (now) => catalogOf(this.#access).homes.run(now),
     () => this.updateIndexes(),

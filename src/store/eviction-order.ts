@@ -111,6 +111,10 @@ export class EvictionOrder {
     return (this.#segments[cell >>> SEGMENT_BITS]?.states[cell & OFFSET_MASK] ?? NOT_QUEUED) !== NOT_QUEUED;
   }
 
+  isKept(cell: number): boolean {
+    return ((this.#segments[cell >>> SEGMENT_BITS]?.states[cell & OFFSET_MASK] ?? NOT_QUEUED) & KEPT) !== 0;
+  }
+
   /** Notes a use of an entry. Does nothing for other cells. */
   noteUse(entry: number): void {
     const states = this.#segments[entry >>> SEGMENT_BITS]?.states;

@@ -65,9 +65,14 @@ export interface Exemptions {
   readonly settled?: ReadonlyMap<number, VersionVector> | undefined;
 }
 
+/** About this much of a name fits into its record. */
+const SHORT_NAME_BYTES = 24;
+
 export class Ghosts {
   /** A ghost stays while one of these returns true for it. They must not write. */
   readonly pins: Set<(cell: number) => boolean> = new Set();
+  /** The length of the ghosts' long names, which are outside their records. */
+  nameBytes = 0;
   readonly #replica: ReplicaParts;
   /**
    * The ghosts form a FIFO queue: `#front` from the index `#next` on, then `#back`. The oldest are examined first,
@@ -90,7 +95,16 @@ export class Ghosts {
   addIfGhost(cell: number): void {
     if (!this.#isUnwatchedGhost(cell)) return;
     this.#replica.cells.setFlag(cell, GHOST, true);
+    this.#enqueue(cell);
+  }
+
+  #enqueue(cell: number): void {
     this.#back.push(cell);
+    this.nameBytes += this.#longNameBytes(cell);
+  }
+
+  #longNameBytes(cell: number): number {
+    return Math.max(0, this.#replica.cells.keyLength(cell) - SHORT_NAME_BYTES);
   }
 
   /**
@@ -119,7 +133,7 @@ export class Ghosts {
       // A cell that was written again or is now watched leaves the queue. A ghost that is still needed is requeued.
       if (!this.#isUnwatchedGhost(cell)) cells.setFlag(cell, GHOST, false);
       else if (this.#isObsolete(cell, seen, stable, exemptions) && !this.#isReferenced(cell)) dropped.add(cell);
-      else this.#back.push(cell);
+      else this.#enqueue(cell);
     }
     if (dropped.size > 0) this.#drop(dropped);
     return dropped.size;
@@ -136,6 +150,7 @@ export class Ghosts {
       this.#front = [];
       this.#next = 0;
     }
+    this.nameBytes -= this.#longNameBytes(cell);
     return cell;
   }
 

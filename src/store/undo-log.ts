@@ -11,6 +11,13 @@
 import { NO_SLOT } from '../crdt/slots.js';
 import { homeOf } from './cells.js';
 import type { Replica } from './replica.js';
+import { MerganserError } from '../base/error.js';
+
+/** The memory of a saved state besides its values. */
+const SAVED_BYTES = 80;
+const CHECK_INTERVAL_BYTES = 256 << 10;
+/** The capacity of a `Map` in V8. */
+const MAX_SAVED = 2 ** 24;
 
 export class UndoLog {
   #replica: Replica;
@@ -18,6 +25,8 @@ export class UndoLog {
   #dotAtStart: number;
   /** Cell → the first slot of the copy of its state; NO_SLOT if the state was empty. */
   #saved = new Map<number, number>();
+  #bytes = 0;
+  #checkedBytes = 0;
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -29,15 +38,25 @@ export class UndoLog {
     return this.#saved.size;
   }
 
-  /** Must be called before the cell's state changes. */
+  /** Must be called before the cell's state changes. Errors: OUT_OF_MEMORY. */
   save(cell: number): void {
     if (this.#saved.has(cell)) return;
     const { cells, slots } = this.#replica;
     const head = cells.head(cell);
+    this.#reserve(SAVED_BYTES + (this.#replica.type(cell).content === 'bytes per slot' ? slots.valueBytes(head) : 0));
     // `clone` allocates from `slots.home` first, the slot within a cell's own record. Turn that off, because the copy
     // may outlive the state of that cell.
     slots.home = NO_SLOT;
     this.#saved.set(cell, head === NO_SLOT ? NO_SLOT : this.#replica.type(cell).clone(slots, head));
+  }
+
+  #reserve(bytes: number): void {
+    if (this.#saved.size === MAX_SAVED)
+      throw new MerganserError('OUT_OF_MEMORY', 'the transaction changes too many elements to be undone; divide it');
+    this.#bytes += bytes;
+    if (this.#bytes - this.#checkedBytes < CHECK_INTERVAL_BYTES) return;
+    this.#checkedBytes = this.#bytes;
+    this.#replica.checkLastRoomForCommand(this.#bytes);
   }
 
   /** Keeps the changes: discards the saved copies and the rollback callbacks. */

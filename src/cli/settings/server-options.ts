@@ -47,6 +47,7 @@ import {
   prefixIn,
 } from './option-values.js';
 import { DEFAULT_SPILL, SPILL_KINDS } from '../../node/memory/spill-store.js';
+import { EVICTION_POLICIES } from '../../node/memory/eviction-policy.js';
 
 /** The options of the node, plus those of the process that runs it. */
 export interface ServerOptions extends NodeOptions {
@@ -380,6 +381,21 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     details: 'See [caches.md](../build/caches.md)',
     withoutValue: 'no values are evicted',
     read: (prefixes) => ({ cache: prefixes.map(prefixIn) }),
+  },
+  {
+    name: 'maxmemory-policy',
+    value: '<policy>',
+    help: 'which keys to evict when memory is short, as in Redis: allkeys-lru, volatile-lru and others',
+    details: 'See [redis.md](../build/redis.md#caches)',
+    withoutValue: 'noeviction',
+    read: ([text]) => ({ maxmemoryPolicy: oneOf(text, EVICTION_POLICIES) }),
+  },
+  {
+    name: 'redis-maxmemory',
+    value: '<bytes>',
+    help: 'maxmemory of Redis: the size of the data from which keys are evicted, or Redis writes refused',
+    withoutValue: 'only --max-memory applies',
+    read: ([amount]) => ({ redisMaxmemory: bytesIn(amount, 'an amount of memory; it looks like 512mb or 2gb') }),
   },
   {
     name: 'allow-origin',

@@ -100,6 +100,7 @@ export function optionsOfFirst(server: ListeningOptions, count: number): Listeni
     ...(maxBandwidth !== undefined && { maxBandwidth: share(maxBandwidth, MIN_BANDWIDTH) }),
     ...(weight !== undefined && { weight: Math.max(MIN_WEIGHT, weight / count) }),
     ...(maxMemory !== undefined && { maxMemory: share(maxMemory) }),
+    ...(server.redisMaxmemory !== undefined && { redisMaxmemory: share(server.redisMaxmemory) }),
     ...(objectsMemory !== undefined && { objectsMemory: share(objectsMemory) }),
     ...(objectsDisk !== undefined && { objectsDisk: share(objectsDisk) }),
   };

@@ -187,7 +187,7 @@ export class Endpoints implements Transport {
     const transport = await this.#loadTransport();
     const ofStore = await this.openStore(source);
     const service = this.service as Service;
-    const redis = new RedisClients(service, connectionMemory, options.maxMemory, primaries);
+    const redis = new RedisClients(service, connectionMemory, options, primaries);
     this.redis = redis;
     service.frontends.add(redis);
     return {

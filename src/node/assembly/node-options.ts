@@ -39,6 +39,7 @@ import {
   ADDRESS,
   BYTES,
   COUNT,
+  EVICTION,
   FSYNC,
   SPILL,
   FUNCTION,
@@ -57,6 +58,7 @@ import {
   TTLS,
 } from './option-kinds.js';
 import { DEFAULT_SPILL, type SpillKind } from '../memory/spill-store.js';
+import type { EvictionPolicy } from '../memory/eviction-policy.js';
 
 export interface NodeOptions {
   /** The region of the node. `durable` counts regions. */
@@ -83,6 +85,10 @@ export interface NodeOptions {
   readonly globalRedisPort?: number;
   /** The region that serves `globalRedisPort` until the first failover. The same at all nodes. */
   readonly primaryRegion?: string;
+  /** The setting `maxmemory` of Redis, in bytes: the size of the data from which `maxmemoryPolicy` applies. */
+  readonly redisMaxmemory?: number;
+  /** The setting `maxmemory-policy` of Redis, such as `allkeys-lru`. `noeviction` by default. Needs `listen`. */
+  readonly maxmemoryPolicy?: EvictionPolicy;
   /** A further port, on the host of `listen`, for S3 clients only. They can also use the port of `listen`. */
   readonly s3Port?: number;
   /**
@@ -250,6 +256,8 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   redisPrimary: SWITCH,
   globalRedisPort: PORT,
   primaryRegion: TEXT,
+  redisMaxmemory: BYTES,
+  maxmemoryPolicy: EVICTION,
   s3Port: PORT,
   join: TEXTS,
   data: TEXT,
@@ -379,6 +387,8 @@ export function resolveOptions(options: NodeOptions): ResolvedOptions {
   for (const port of ['redisPort', 'globalRedisPort', 's3Port'] as const)
     if (defined[port] !== undefined && defined.listen === undefined)
       throw new MerganserError('BAD_CONFIG', `${port} needs \`listen\`, whose host it uses`);
+  if ((defined.redisMaxmemory ?? defined.maxmemoryPolicy) !== undefined && defined.listen === undefined)
+    throw new MerganserError('BAD_CONFIG', 'redisMaxmemory and maxmemoryPolicy need `listen`; without it, use `cache`');
   if (defined.primaryRegion !== undefined) checkName(defined.primaryRegion);
   else if (defined.globalRedisPort !== undefined)
     throw new MerganserError(

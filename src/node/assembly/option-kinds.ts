@@ -4,6 +4,7 @@ import { silentLog } from '../runtime/log.js';
 import { FSYNC_POLICIES } from '../runtime/fsync-policy.js';
 import { SPILL_KINDS } from '../memory/spill-store.js';
 import { parseDuration } from '../../base/units.js';
+import { EVICTION_POLICIES } from '../memory/eviction-policy.js';
 
 /** The expected type of an option's value, with its validator. */
 export interface Kind {
@@ -52,6 +53,7 @@ export const LOG: Kind = {
     Object.keys(silentLog).every((method) => typeof Reflect.get(value as object, method) === 'function'),
 };
 export const FSYNC: Kind = oneOf(FSYNC_POLICIES);
+export const EVICTION: Kind = oneOf(EVICTION_POLICIES);
 export const SPILL: Kind = oneOf(SPILL_KINDS);
 export const TTLS: Kind = {
   description: "an object like { 'session:': 1_800_000 }, in milliseconds",

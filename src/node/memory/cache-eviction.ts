@@ -25,6 +25,8 @@ import type { MemoryUse } from './process-memory.js';
 
 /** The distance between the memory use at which evictions begin and their target, as a share of the limit. */
 const MARGIN = 0.05;
+/** `maxmemory-policy` evicts keys of all types. It begins earlier by this share, so that its order decides. */
+const POLICY_LEAD = 0.01;
 /** Bytes to release before the time is checked again. */
 const BATCH_BYTES = 32 << 10;
 /** Time that evictions may take during a write, and between two turns of the event loop, in milliseconds. */
@@ -65,7 +67,11 @@ export class CacheEviction {
     const hasCaches = this.#engine.replica.caches !== undefined || this.#largestCache() !== undefined;
     if (!hasCaches) return;
     const { use } = this.#memory;
-    if (use !== this.#lastMeasurement) this.#updateAllowance(use);
+    if (use !== this.#lastMeasurement) {
+      this.#updateAllowance(use);
+      const spareBytes = sumOver(this.#engines, (one) => one.usedBytes - one.eviction.dataBytes);
+      this.#engine.eviction.allowedBytes = this.#allowedBytes - spareBytes - POLICY_LEAD * use.limitBytes;
+    }
     if (this.#allowedBytes === Number.POSITIVE_INFINITY) return;
     const end = performance.now() + ms;
     const exhausted: Caches[] = [];

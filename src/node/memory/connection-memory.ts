@@ -4,7 +4,7 @@
  * exceeded, the largest consumers are released with OVER_BUDGET, which usually closes their connections. Example: three
  * clients use 60, 30 and 20 MB, and the budget is 100 MB. The first client is disconnected.
  *
- * release-order.ts has the exceptions to this order.
+ * release-order.ts has the exceptions to this order, and deliveries.ts the answers that are exempt.
  *
  * Sizes are polled, so a consumer need not report each change. `check` runs ten times per second and measures the
  * consumers round-robin, at least a tenth of them each time. Measuring 50,000 at once would delay all clients.
@@ -23,6 +23,7 @@ import { ReadPace } from './read-pace.js';
 import { RecentTraffic } from './recent-traffic.js';
 import { inOrderOfRelease, type Ranked, type Sized } from './release-order.js';
 import type { ConnectionMemoryStatus, Purpose } from './connection-status.js';
+import { Deliveries } from './deliveries.js';
 
 export interface Consumer extends Ranked {
   /** The category under which the node's status reports this memory. */
@@ -85,6 +86,7 @@ const UNREACHABLE = false;
 export class ConnectionMemory {
   /** Applies backpressure to large reads, so that their answers stay within the budget without any release. */
   readonly readPace: ReadPace = new ReadPace(() => this.#lastBudget);
+  readonly deliveries: Deliveries = new Deliveries(() => this.#lastBudget);
   readonly #budget: () => number;
   readonly #log: NodeLog;
   readonly #limit: ConnectionLimit | undefined;
@@ -135,7 +137,8 @@ export class ConnectionMemory {
   /** All memory by purpose, in bytes, as last measured. */
   get parts(): Readonly<Record<Purpose, number>> {
     const parts = { clients: 0, documents: 0, peers: 0 };
-    for (const [{ purpose, exempt }, bytes] of this.#consumers) parts[purpose] += bytes + (exempt?.() ?? 0);
+    for (const [{ purpose, exempt, connection }, bytes] of this.#consumers)
+      parts[purpose] += bytes + (exempt?.() ?? 0) + this.deliveries.exemptBytes(connection);
     return parts;
   }
 
@@ -285,6 +288,7 @@ export class ConnectionMemory {
   check(now: number): void {
     if (now - this.#checkedAt < CHECK_MS) return;
     this.#checkedAt = now;
+    this.deliveries.prune();
     this.#measureNext(Math.max(MIN_MEASURED_PER_CHECK, this.#consumers.size / 10));
     this.#lastBudget = this.#budget();
     this.readPace.measure();
@@ -345,7 +349,8 @@ export class ConnectionMemory {
     return this.#unmeasured.next().value as Consumer;
   }
 
-  #setSize(consumer: Consumer, bytes: number): void {
+  #setSize(consumer: Consumer, usedBytes: number): void {
+    const bytes = Math.max(0, usedBytes - this.deliveries.exemptBytes(consumer.connection));
     this.#totalBytes += bytes - (this.#consumers.get(consumer) ?? 0);
     this.#consumers.set(consumer, bytes);
   }

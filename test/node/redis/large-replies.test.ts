@@ -31,7 +31,7 @@ it('a short request cannot make the node write a reply of any size', async () =>
   expect(await client.call('PING')).toBe('PONG');
 });
 
-it('all replies of a transaction together are limited; no write follows a refusal', async () => {
+it('all replies of a transaction together are limited; a refusal undoes its writes', async () => {
   store.set('set').add('x'.repeat(4000));
   await client.call('MULTI');
   for (const command of [
@@ -40,11 +40,8 @@ it('all replies of a transaction together are limited; no write follows a refusa
     ['INCR', 'n'],
   ])
     await client.call(...command);
-  expect(await client.call('EXEC')).toEqual([
-    1,
-    TOO_LARGE,
-    expect.objectContaining({ message: expect.stringMatching('not executed') }),
-  ]);
+  expect(String(await client.call('EXEC'))).toMatch(/EXECABORT .* too long a reply/);
+  expect(await client.call('GET', 'n')).toBeNull();
 });
 
 it('a transaction removes nothing that it cannot return', async () => {

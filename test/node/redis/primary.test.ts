@@ -161,12 +161,12 @@ describe('a region', () => {
     expect(await db.info()).toContain('run_id:us-2');
   });
 
-  it('sets the limit for eviction at the node that the client has reached', async () => {
+  it('sets the limit for eviction for the region', async () => {
     const [first, second] = await aPair();
     const [direct, relayed] = [await clientAt(first), await clientAt(second)];
     await relayed.call('ping');
     await relayed.call('config', 'set', 'maxmemory', '1g');
-    expect(await direct.call('config', 'get', 'maxmemory')).toEqual(['maxmemory', '0']);
+    expect(await direct.call('config', 'get', 'maxmemory')).toEqual(['maxmemory', '1000000000']);
     expect(await relayed.call('config', 'get', 'maxmemory')).toEqual(['maxmemory', '1000000000']);
   });
 

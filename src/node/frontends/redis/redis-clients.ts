@@ -10,8 +10,7 @@ import { type ConnectionHost, RedisConnection } from './connections/connection.j
 import { Outputs } from './connections/output.js';
 import { textOfError } from './resp/redis-error.js';
 import { ReplyWriter } from './resp/reply-writer.js';
-import { applyEvictionScope } from './server/eviction.js';
-import { Server } from './server/server.js';
+import { type RedisOptions, Server } from './server/server.js';
 import type { Service } from '../../service/service.js';
 import type { Frontend } from '../../service/frontend.js';
 import { Connections } from '../../service/connections.js';
@@ -39,10 +38,10 @@ export class RedisClients implements Frontend {
   /**
    * @param service the store, the access control and the other services that the clients of this node share
    * @param memory the budget for the number and the memory of all connections
-   * @param maxMemory the node's memory limit, from which the budgets for scripts and notifications are derived
+   * @param options of the node. The budgets for scripts and notifications are derived from its memory limit
    */
-  constructor(service: Service, memory: ConnectionMemory, maxMemory: number, primaries: Primaries) {
-    this.#server = new Server(service, memory, maxMemory, primaries);
+  constructor(service: Service, memory: ConnectionMemory, options: RedisOptions, primaries: Primaries) {
+    this.#server = new Server(service, memory, options, primaries);
     // Let the writer count its error replies in the server's statistics.
     this.#replies.errorCounts = this.#server.errorCounts;
     this.#memory = memory;
@@ -116,14 +115,14 @@ export class RedisClients implements Frontend {
     if (session !== undefined) connection.placement?.adopt(session);
   }
 
-  /** Extends the Redis settings to the partitions that have arrived. */
+  /** Extends the Redis settings to the partitions that have arrived, and evicts. */
   push(): void {
-    const { cluster, settings, tracking } = this.#server;
-    if (tracking.clientCount === 0 && settings.evictionScope === 'none') return;
-    for (const keyspace of cluster?.served() ?? []) {
-      applyEvictionScope(keyspace.store, settings.evictionScope);
-      if (tracking.clientCount > 0) tracking.report(keyspace);
+    const { cluster, eviction, settings, tracking } = this.#server;
+    if (settings.memory.scope !== 'none') {
+      eviction.applyScope();
+      eviction.makeRoom();
     }
+    if (tracking.clientCount > 0) for (const keyspace of cluster?.served() ?? []) tracking.report(keyspace);
   }
 
   disconnect(): void {

@@ -52,6 +52,7 @@ import { recordTransfer } from '../../http/record-transfer.js';
 import { Op } from '../../../protocol/methods.js';
 import type { Durability } from '../../../protocol/request.js';
 import { NotLoaded, requireDocuments } from './document-loads.js';
+import { LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
 
 export interface DataHost {
   /** The services that all client protocols share: the store, access control and scheduling. */
@@ -401,6 +402,9 @@ export class DataRequests implements Frontend {
       }
       const headers = location === undefined ? [] : ['location', location];
       send(exchange.response, body, JSON_TYPE, headers, status);
+      if (body.length < LONG_ANSWER_BYTES) return;
+      const { socket } = exchange.request;
+      this.#host.connectionMemory.deliveries.add(socket, () => (socket.destroyed ? 0 : socket.writableLength));
     } catch (error) {
       // The write has happened, so always report TIMEOUT. Any other code would imply that nothing was written, and many
       // clients automatically retry after a 503.

@@ -22,7 +22,7 @@ import type { IncomingMessage } from 'node:http';
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { MerganserError } from '../../../base/error.js';
 import { checkKnown } from '../../../base/known-options.js';
-import { isSteps, type Steps, wrapEachStep } from '../../../base/steps.js';
+import { finish, isSteps, type Steps, wrapEachStep } from '../../../base/steps.js';
 import { compareUtf16 } from '../../../base/text-order.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import { isShare, Op } from '../../../protocol/methods.js';
@@ -45,6 +45,8 @@ import { translateWrite, transactionOf, transactionCommand } from './store-comma
 import type { Service } from '../../service/service.js';
 import { RIGHTS_MS } from '../../cluster/rights-retry.js';
 import { requireDocuments } from './document-loads.js';
+import { totalLength } from '../../../protocol/pieces.js';
+import { encodeJson } from './json-answer.js';
 
 /** The answer to a write. */
 export interface Reply {
@@ -222,6 +224,7 @@ export class WriteRequest {
   #take(operation: Operation, session: ClientSession | undefined): Steps<Reply> {
     const keep = (json: object | undefined, prefix: string): Reply => {
       if (json === undefined) return DONE;
+      this.#checkDeliverable(json);
       const reply: Reply = { status: 200, json };
       // `prefix` is the key prefix of the collection. A retry gets the document only if it may still read these keys.
       session?.results.keep(ONLY_WRITE, reply, prefix);
@@ -230,6 +233,14 @@ export class WriteRequest {
     // Another node may first have to hand the document over. The request waits for that for at most RIGHTS_MS.
     const waiter = { id: this.#request, timeoutMs: RIGHTS_MS };
     return takeDocument(this.#service.store, operation, keep, waiter);
+  }
+
+  /** Errors: OUT_OF_MEMORY if the node could not hold the answer until it is sent. */
+  #checkDeliverable(json: object): void {
+    const memory = this.#service.connectionMemory;
+    const { roomBytes } = memory.deliveries;
+    if (roomBytes < Number.POSITIVE_INFINITY && totalLength(finish(encodeJson(memory, json))) > roomBytes)
+      throw new MerganserError('OUT_OF_MEMORY', 'other clients are still receiving large documents; try again');
   }
 
   /** The value of the body, or the steps that read it. Errors: those of the body; MethodRefused; NOT_ALLOWED. */

@@ -88,7 +88,7 @@ function swapDatabases({ store }: Context, [first, second]: readonly [string, st
     forEachKey(store, databaseOf(mark), mark, (key) => {
       if (hasOwnContent(store, key)) names.add(key.slice(mark.length));
     });
-  store.transaction(() => {
+  store.atomically(() => {
     for (const name of names) {
       const [ofFirst, ofSecond] = [sourceOf(store, first + name), sourceOf(store, second + name)];
       store.writeWholeKey(second + name, ofFirst);

@@ -181,7 +181,7 @@ export function setField(store: Engine, map: MapHandle, field: string, value: Ui
   const type = map.type(field);
   if (type === undefined || type === 'register') return map.set(field, storedValueOf(value));
   // A field of another type must be deleted first. The transaction undoes the deletion if the new value is refused.
-  return store.transaction(() => {
+  return store.atomically(() => {
     const expiry = expiryToRestore(store, map);
     map.delete(field);
     map.set(field, storedValueOf(value), expiry);

@@ -266,10 +266,12 @@ function move(context: Context, from: string, to: string): void {
 function flush(context: Context, request: Request, databases: readonly number[]): void {
   if (!request.endsWithOptional(1, 'sync', 'async')) throw syntaxError();
   for (const { store, strings } of keyspacesOf(context))
-    for (const database of databases)
+    for (const database of databases) {
       forEachKey(store, database, markOf(database), (key) => {
         if (hasOwnContent(store, key)) strings.delete(key);
       });
+      store.eviction.flushes.flush(database);
+    }
   context.server.tracking.invalidateAll();
   context.reply.ok();
 }

@@ -21,6 +21,7 @@ import { flagsOf } from '../scripts/first-line.js';
 import type { ScriptCall } from '../scripts/interpreter.js';
 import type { ScriptRun } from '../scripts/scripts.js';
 import type { Span } from '../../../../base/span.js';
+import { undoIfOutOfRoom, withDeliverableReply } from '../execution/rollback.js';
 
 /** A `mergeNote`: the text in docs/build/redis.md about the use of a command in several regions. */
 const RUNS_IN_ONE_REGION =
@@ -122,12 +123,12 @@ export function scriptCommand(
       if (flags !== undefined && !mustOnlyRead && !allowsOom) checkMaxMemory(context);
       const execute = commandCallerFor(context, mustOnlyRead);
       client.ignoresMaxMemory = allowsOom;
+      if (!client.isInExec) client.hasLackedRoom = false;
+      const call = { hash: script.hash, functionName: script.functionName, keys, parameters, execute };
+      const run = (): void => server.scripts.run(client.credential, call, reply);
       try {
-        server.scripts.run(
-          client.credential,
-          { hash: script.hash, functionName: script.functionName, keys, parameters, execute },
-          reply,
-        );
+        if (mustOnlyRead) run();
+        else withDeliverableReply(context, () => undoIfOutOfRoom(context, run));
       } finally {
         // SELECT in a script applies to the script only.
         client.select(database);

@@ -14,7 +14,6 @@ import {
   KEY_OF_SUBCOMMAND,
   withSubcommands,
 } from '../execution/command.js';
-import { applyEvictionScope, evictDownTo } from '../server/eviction.js';
 import { infoText } from '../server/info.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -140,7 +139,7 @@ const CONFIG: Commands = {
   set: {
     arity: atLeast(4),
     isAdministrative: true,
-    run({ server, reply }, request) {
+    run({ client, server, reply }, request) {
       if (request.count % 2 !== 0) throw new RedisError("ERR wrong number of arguments for 'config|set' command");
       const wanted = new Map<string, string>();
       for (let i = 2; i < request.count; i += 2) {
@@ -151,10 +150,8 @@ const CONFIG: Commands = {
         wanted.set(request.word(i), request.text(i + 1));
       }
       server.settings.change(wanted);
-      for (const { store } of server.keyspaces) applyEvictionScope(store, server.settings.evictionScope);
       reply.ok();
-      const { evictionScope, maxMemory } = server.settings;
-      if (evictionScope !== 'none' && maxMemory > 0) evictDownTo(server.keyspaces, maxMemory);
+      if (!client.isInExec && !client.isInScript) server.eviction.makeRoom();
     },
   },
   resetstat: {

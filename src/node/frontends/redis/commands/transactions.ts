@@ -1,6 +1,7 @@
 /**
  * MULTI, EXEC and WATCH. EXEC executes the queued requests in one turn of the event loop, so other clients see all of
- * their effects or none, in every region. As in Redis, a request that fails does not undo the others.
+ * their effects or none, in every region. As in Redis, a request that fails does not undo the others, unless it has
+ * lacked memory.
  */
 import { checkKey } from '../../../../base/key.js';
 import { atLeast, type Commands, type Context, isMerged } from '../execution/command.js';
@@ -9,7 +10,10 @@ import { mayWrite } from '../execution/request-keys.js';
 import { RedisError } from '../resp/redis-error.js';
 import { checkKeyCount } from '../execution/request-limits.js';
 import type { Request } from '../resp/request.js';
+import { needsUndoLog, undoIfOutOfRoom, withDeliverableReply } from '../execution/rollback.js';
 const NOT_EXECUTED = 'OOM not executed, because an earlier command of the transaction needed too much memory';
+const UNDONE =
+  'EXECABORT Transaction discarded because of: OOM a command needed too much memory, or had too long a reply; request less at once';
 
 /**
  * `isNeverQueued` makes a command run at once even after MULTI. `mergeNote` is text for docs/build/redis.md on
@@ -75,10 +79,11 @@ function exec(context: Context): void {
   const { client, reply, server } = context;
   const { queue, watched, hasQueueFailed } = client;
   if (queue === undefined) throw new RedisError('ERR EXEC without MULTI');
+  const writes = queue.some((request) => mayWrite(context, request));
   try {
     if (hasQueueFailed) throw new RedisError('EXECABORT Transaction discarded because of previous errors.');
     if (server.refusal !== undefined) throw server.refusal;
-    context.store.replica.moment.usesLastRoom = queue.some((request) => mayWrite(context, request));
+    context.store.replica.moment.usesLastRoom = writes;
     checkMemoryFor(context, queue);
     for (const watch of watched.values()) if (watch.hasChanged()) return reply.nullArray();
   } finally {
@@ -87,17 +92,27 @@ function exec(context: Context): void {
   client.isInExec = true;
   client.hasLackedRoom = false;
   try {
-    reply.array(queue.length);
-    for (const request of queue) {
-      // After a refused LRANGE, a DEL would remove a list that no client has received.
-      if (client.hasLackedRoom && mayWrite(context, request)) reply.error(NOT_EXECUTED);
-      else context.call(request);
-    }
+    const canUndo = needsUndoLog(context, queue);
+    const run = (): void => runQueue(context, queue, canUndo);
+    if (!writes) run();
+    else withDeliverableReply(context, canUndo ? () => undoIfOutOfRoom(context, run) : run);
   } finally {
     client.isInExec = false;
     client.lastCommand = 'exec';
     // Monitors see EXEC after the commands of the transaction, as in Redis.
     server.monitors.showText(client, '"EXEC"');
+  }
+}
+
+function runQueue(context: Context, queue: readonly Request[], canUndo: boolean): void {
+  const { client, reply, store } = context;
+  const { dot } = store;
+  reply.array(queue.length);
+  for (const request of queue) {
+    // After a refused LRANGE, a DEL would remove a list that no client has received.
+    if (client.hasLackedRoom && mayWrite(context, request)) reply.error(NOT_EXECUTED);
+    else context.call(request);
+    if (canUndo && client.hasLackedRoom && store.dot !== dot) throw new RedisError(UNDONE);
   }
 }
 

@@ -134,11 +134,13 @@ export class Client {
   hasQueueFailed = false;
   /** The keys of WATCH. */
   readonly watched: Map<string, KeyWatch> = new Map();
-  /** Whether a command since EXEC has failed for lack of memory, or of room in its reply. */
+  /** Whether a command of the present transaction or script has failed for lack of memory, or of room in its reply. */
   hasLackedRoom = false;
 
   // The current command.
 
+  /** Whether the present request has changed data. */
+  hasWritten = false;
   /** Whether EXEC executes the present command. */
   isInExec = false;
   /** Whether a script executes the present command. */

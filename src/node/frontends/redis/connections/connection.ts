@@ -545,13 +545,17 @@ export class RedisConnection implements ClientConnection, Movable {
     const sizeBefore = replies.size;
     if (modeBefore === 'skip') client.replyMode = 'on';
     if (--this.#examinedRequests < 0) this.#lookAhead();
+    client.hasWritten = false;
     const outcome = execute(this.#context, this.#reader.request, isRepeated);
     if (outcome === NOT_READY) return this.#repeatLater(modeBefore);
     const isSilent = isReplySuppressed(client, modeBefore);
     if (isSilent) replies.truncate(sizeBefore);
-    if (replies.size - sizeBefore >= LONG_ANSWER_BYTES && !isRepeated && this.#queueIfNoRoom()) {
-      replies.truncate(sizeBefore);
-      return this.#repeatLater(modeBefore);
+    if (replies.size - sizeBefore >= LONG_ANSWER_BYTES) {
+      if (!isRepeated && this.#queueIfNoRoom()) {
+        replies.truncate(sizeBefore);
+        return this.#repeatLater(modeBefore);
+      }
+      if (client.hasWritten) this.#deliver();
     }
     server.commandCount++;
     client.hasCachingException &&= client.queue !== undefined || client.lastCommand.startsWith('client|');
@@ -640,6 +644,7 @@ export class RedisConnection implements ClientConnection, Movable {
       if (giveUp === undefined && !attempt(this.#context, command)) return false;
       const reply = replies.take();
       if (!isSilent) this.#output.send(reply);
+      if (reply.length >= LONG_ANSWER_BYTES) this.#exemptUnsent();
       unblock();
       return true;
     };
@@ -719,6 +724,18 @@ export class RedisConnection implements ClientConnection, Movable {
     const isSent = this.#output.send(replies.take());
     if (isSent) replies.reuse(size);
     else if (size >= LONG_ANSWER_BYTES) server.connectionMemory.readPace.noteUnsentIn(this.#socket);
+  }
+
+  /** Sends the long reply of a write. */
+  #deliver(): void {
+    this.#sendReplies();
+    this.#host.server.clock.read();
+    this.#exemptUnsent();
+  }
+
+  #exemptUnsent(): void {
+    const socket = this.#socket;
+    this.#host.server.connectionMemory.deliveries.add(socket, () => (socket.destroyed ? 0 : socket.writableLength));
   }
 
   /**

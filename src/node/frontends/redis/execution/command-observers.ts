@@ -8,6 +8,7 @@ import type { Request } from '../resp/request.js';
 import { keyPositionsIn } from './request-keys.js';
 
 const FIRST_ARGUMENT: readonly number[] = [1];
+const ONLY_INSPECT: ReadonlySet<string> = new Set(['exists', 'type', 'ttl', 'pttl', 'del', 'unlink', 'memory|usage']);
 
 /** Counts a command for the metrics. A queued one is counted when EXEC runs it. */
 export function countCommand(
@@ -90,6 +91,13 @@ export function noteDuration(
   const keyPosition = command.keys?.first ?? 0;
   const hasKey = keyPosition > 0 && keyPosition < request.count;
   slowLog.note(code, hasKey ? request.key(keyPosition) : '', ms, client.connection.address);
+}
+
+/** Must be called before a command while keys may be evicted. */
+export function noteUses({ store }: Context, { name, command }: NamedCommand, request: Request): void {
+  if (command.keys === undefined || command.effects === undefined || ONLY_INSPECT.has(name)) return;
+  for (const i of hasOneKey(command) ? FIRST_ARGUMENT : keyPositionsIn(request, command.keys))
+    store.eviction.noteUse(request.keySpan(i));
 }
 
 /** Counts the keys of a read as hits or misses, and remembers them for a client that caches them. */

@@ -12,6 +12,7 @@ import {
   countCommand,
   noteDuration,
   noteReads,
+  noteUses,
   observeChanges,
   showMonitors,
   withObservedChanges,
@@ -23,6 +24,7 @@ import { isLackOfRoom, RedisError, textOfError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { checkPermissions } from './request-keys.js';
 import type { Client } from '../connections/client.js';
+import { withDeliverableReply } from './rollback.js';
 
 /** An error reply quotes at most this many characters of the request. */
 const MAX_QUOTED_CHARACTERS = 128;
@@ -130,12 +132,14 @@ function runTimed(context: Context, named: NamedCommand, request: Request): Bloc
   const outer = replica.moment.begin(clock.wallTime);
   clock.isCurrent = false;
   try {
-    return runObserved(context, named, request);
+    const isLimited = !server.connectionMemory.deliveries.isEmpty && named.isWrite;
+    return isLimited ? runLimited(context, named, request) : runObserved(context, named, request);
   } finally {
     const time = replica.moment.end(outer);
     // The time of a long script is stale, even if its last command has just read the monotonic clock.
     clock.wallTime = named.command.isReady === undefined ? time : 0;
     if (isTracked) tracking.report(keyspace, client);
+    if (store.dot !== dot) client.hasWritten = true;
     if (isTimed || reply.size - replyStart > QUICK_BYTES || store.dot - dot > QUICK_WRITES) {
       const ms = clock.read() - began;
       outcomes.ms += ms + outcomes.untimed * Math.min(ms, MAX_QUICK_MS);
@@ -145,9 +149,14 @@ function runTimed(context: Context, named: NamedCommand, request: Request): Bloc
   }
 }
 
+function runLimited(context: Context, named: NamedCommand, request: Request): Blocked | undefined {
+  return withDeliverableReply(context, () => runObserved(context, named, request));
+}
+
 /** Runs a command, and reports its reads, its changes and its audit entry. */
 function runObserved(context: Context, named: NamedCommand, request: Request): Blocked | undefined {
   const { command } = named;
+  if (context.server.settings.memory.scope !== 'none') noteUses(context, named, request);
   const noteChanges = observeChanges(context, named, request);
   const blocked = command.addsItems === true ? runAdding(context, command, request) : command.run(context, request);
   if (named.readsKeys) noteReads(context, command, request);
@@ -170,7 +179,7 @@ function runAdding(context: Context, command: Command, request: Request): Return
 export function attempt(context: Context, command: Blocked): boolean {
   const replyStart = context.reply.size;
   try {
-    return context.store.replica.moment.run(() => command.attempt());
+    return context.store.replica.moment.run(() => withDeliverableReply(context, () => command.attempt()));
   } catch (error) {
     context.reply.truncate(replyStart);
     replyError(context, error);

@@ -8,8 +8,9 @@
  * - A command that adds several items, such as `RPUSH list a b c`, is checked once, before its first item.
  * - A transaction is refused as a whole, unless it only reads and removes.
  * - The commands of a script are not known in advance. Once a script has written, it may use the headroom.
+ * - A transaction or script that runs out of memory nevertheless is undone (rollback.ts).
  *
- * The setting `maxmemory` is a second limit, only for the Redis clients of this node. It is checked before a command.
+ * The setting `maxmemory` is a second limit, only for Redis clients. It is checked before a command.
  * The two limits treat the commands of a transaction differently:
  *
  *                                   above `maxmemory`   node is full
@@ -20,9 +21,7 @@
 import { MerganserError } from '../../../../base/error.js';
 import { checkCapacity } from '../../../../store/capacity.js';
 import type { Engine } from '../../../../store/engine.js';
-import { evictDownTo } from '../server/eviction.js';
 import { type Context, subcommandOf } from './command.js';
-import { sumOver } from '../keys/keyspace.js';
 import { RedisError, textOfError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { SMALL_ELEMENT_BYTES } from '../../../../base/limits.js';
@@ -62,7 +61,7 @@ export function addItems<T>(store: Engine, count: number, bytes: number, work: (
   if (!store.replica.moment.hasWritten) store.replica.moment.checkRoom(MEMORY_FACTOR * bytes + ITEM_BYTES * count);
   // During an upgrade, the version gate may refuse a large item after others were written.
   const mayBeRefused = 4 * longest > SMALL_ELEMENT_BYTES && !store.gate.allows(LARGE_ITEMS);
-  return store.withCheckedMemory(mayBeRefused ? () => store.transaction(() => ({ result: work() })).result : work);
+  return store.withCheckedMemory(mayBeRefused ? () => store.atomically(work) : work);
 }
 
 /** Replaces a key of any type with the items that `add` writes, and replies with their number. */
@@ -90,7 +89,7 @@ export function checkMemoryFor(context: Context, queue: readonly Request[]): voi
   const runsScript = (request: Request): boolean => ['eval', 'evalsha', 'fcall'].includes(request.word(0));
   const anyRequest = (test: typeof writesBeyondRemovals): boolean =>
     queue.some((request) => test(context, request) || runsScript(request));
-  if (isAboveMaxMemory(context) && anyRequest(addsData)) throw execAbort(ABOVE_MAX_MEMORY);
+  if (context.server.eviction.refusesWrites && anyRequest(addsData)) throw execAbort(ABOVE_MAX_MEMORY);
   const refusal = refusalIfFull(context.store, queue);
   if (refusal !== undefined && anyRequest(writesBeyondRemovals)) throw execAbort(refusal);
 }
@@ -105,23 +104,14 @@ function execAbort(refusal: string): RedisError {
  * @param request if given, it is refused only if it adds data
  */
 export function checkMaxMemory(context: Context, request?: Request): void {
-  if (!isAboveMaxMemory(context)) return;
   const { client, server } = context;
+  const { maxMemory, scope } = server.settings.memory;
+  if (maxMemory === 0 && scope === 'none') return;
   if (client.isInExec || client.ignoresMaxMemory || server.scripts.hasWritten) return;
   // No key may vanish within a script.
-  if (server.settings.evictionScope !== 'none' && !client.isInScript) {
-    evictDownTo(server.keyspaces, server.settings.maxMemory);
-    server.clock.read();
-    if (!isAboveMaxMemory(context)) return;
-  }
-  if (request === undefined || addsData(context, request)) throw new RedisError(ABOVE_MAX_MEMORY);
-}
-
-function isAboveMaxMemory({ server, store }: Context): boolean {
-  const { maxMemory } = server.settings;
-  if (maxMemory === 0) return false;
-  if (server.cluster === undefined) return store.usedBytes > maxMemory;
-  return sumOver(server.keyspaces, (keyspace) => keyspace.store.usedBytes) > maxMemory;
+  if (!client.isInScript) server.eviction.makeRoom();
+  if (server.eviction.refusesWrites && (request === undefined || addsData(context, request)))
+    throw new RedisError(ABOVE_MAX_MEMORY);
 }
 
 /** The error reply with which the store refuses writes for lack of memory, if it does. */

@@ -198,18 +198,12 @@ export class Placement {
 
   #runsAtHome(request: Request | undefined): boolean {
     const { client, server } = this.#context;
-    if (request === undefined || !(client.readsLocally || isMemorySetting(request))) return false;
+    if (request === undefined || !client.readsLocally) return false;
     const isBound = client.queue !== undefined || client.watched.size > 0 || client.isSubscribed;
     const named = findCommand(request);
     if (named === undefined || isBound || this.#hasLocalState() || server.monitors.has(client)) return false;
     const { name, command } = findSubcommand(named, request) ?? named;
     const isRead = command.effects?.includes('read') === true && !changesData(command) && !NO_READS.test(name);
-    return isRead || isMemorySetting(request) || ALSO_READS.test(name);
+    return isRead || ALSO_READS.test(name);
   }
-}
-
-/** Each node evicts by itself, so these settings must reach the node that the client has chosen. */
-function isMemorySetting(request: Request): boolean {
-  if (findCommand(request)?.name !== 'config') return false;
-  return request.hasWord('maxmemory', 2) || request.hasWord('maxmemory-policy', 2);
 }

@@ -350,11 +350,11 @@ export class ReplyWriter {
   }
 
   /** Calls `write` with a lower limit, so that it can add at most this many bytes. */
-  withLimit(bytes: number, write: () => void): void {
+  withLimit<T>(bytes: number, write: () => T): T {
     const before = this.#maxBytes;
     this.#maxBytes = Math.min(before, this.size + bytes);
     try {
-      write();
+      return write();
     } finally {
       this.#maxBytes = before;
     }

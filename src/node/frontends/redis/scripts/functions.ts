@@ -118,7 +118,7 @@ export class Functions {
   /** Makes the stored map match `libraries`: deletes the fields of all other libraries, and writes only `added`. */
   #write(libraries: ReadonlyMap<string, Library>, added: readonly Library[] = []): void {
     const map = this.#store.reservedMap(LIBRARIES);
-    this.#store.transaction(() => {
+    this.#store.atomically(() => {
       for (const field of map.fields()) if (!libraries.has(field.slice(FIELD_PREFIX.length))) map.delete(field);
       for (const { name, source } of added) map.set(FIELD_PREFIX + name, storedValueOf(source));
     });

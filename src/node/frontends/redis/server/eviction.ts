@@ -1,20 +1,91 @@
-/** Applies `maxmemory-policy` to the caches of the store (store/caches.ts), which choose the values to evict. */
-import { Caches, type EvictionScope } from '../../../../store/caches.js';
-import type { Engine } from '../../../../store/engine.js';
+/**
+ * Applies `maxmemory` and `maxmemory-policy` (store/key-eviction.ts chooses the keys). As in Redis, the primary
+ * evicts, and the other nodes receive the deletions. If there are other regions,
+ * each node evicts cached strings by itself instead, so that a small region does not empty the cache of a large one.
+ */
+import type { EvictionRules } from '../../../../store/key-eviction.js';
 import { type Keyspace, sumOver } from '../keys/keyspace.js';
+import type { Server } from './server.js';
 
-export function applyEvictionScope({ replica }: Engine, scope: EvictionScope): void {
-  if (scope !== 'none') replica.caches ??= new Caches(replica, []);
-  if (replica.caches !== undefined) replica.caches.scope = scope;
-}
+/** After this time, the command runs, and the eviction continues in the background. */
+const MAX_PAUSE_MS = 5;
+/** Only the master of a partition sees which keys are used, so its copy evicts this many times as much. */
+const MASTER_WEIGHT = 4;
+/** The store that evicts is chosen anew after this many keys. */
+const BATCH_KEYS = 16;
 
-/** Evicts values until the stores use at most `maxBytes`, or none is left to evict. */
-export function evictDownTo(keyspaces: readonly Keyspace[], maxBytes: number): void {
-  const sizeOf = ({ store }: Keyspace): number => store.replica.caches?.size ?? 0;
-  const excess = (): number => sumOver(keyspaces, ({ store }) => store.usedBytes) - maxBytes;
-  for (const { store, keyEvents } of keyspaces.toSorted((a, b) => sizeOf(b) - sizeOf(a))) {
-    const keys: string[] | undefined = keyEvents.isEnabled ? [] : undefined;
-    for (let hasMore = true; hasMore && excess() > 0;) hasMore = store.replica.caches?.evict(excess(), keys) === true;
-    for (const key of keys ?? []) keyEvents.noteEvicted(key);
+export class Eviction {
+  readonly #server: Server;
+  /** Whether the last attempt has found nothing more to evict. */
+  #isExhausted = false;
+
+  constructor(server: Server) {
+    this.#server = server;
+  }
+
+  /** Whether the stores exceed `maxmemory`, and evictions will not end that. */
+  get refusesWrites(): boolean {
+    const { maxMemory, scope } = this.#server.settings.memory;
+    return maxMemory > 0 && (scope === 'none' || this.#isExhausted) && this.#dataBytes > maxMemory;
+  }
+
+  get #dataBytes(): number {
+    const { cluster, keyspace } = this.#server;
+    if (cluster === undefined) return keyspace.store.eviction.dataBytes;
+    return sumOver(this.#server.keyspaces, ({ store }) => store.eviction.dataBytes);
+  }
+
+  /** Whether keys must be evicted, because of `maxmemory` or because the process runs short. */
+  get #isDue(): boolean {
+    const { keyspace, settings } = this.#server;
+    const { maxMemory, scope } = settings.memory;
+    if (scope === 'none') return false;
+    const limit = Math.min(maxMemory || Number.POSITIVE_INFINITY, keyspace.store.eviction.allowedBytes);
+    return limit < Number.POSITIVE_INFINITY && this.#dataBytes > limit;
+  }
+
+  /** Extends the policy to all stores, including partitions that have just arrived. */
+  applyScope(): void {
+    for (const { store } of this.#server.keyspaces) store.eviction.setScope(this.#server.settings.memory.scope);
+  }
+
+  /** Called before each command and in each step of the driver, because the writes of other nodes take memory too. */
+  makeRoom(): void {
+    if (!this.#isDue) return void (this.#isExhausted = false);
+    const { clock, primaries, service } = this.#server;
+    const mayDelete = primaries.regional === 'here';
+    if (mayDelete || service.durability.copies.otherRegions.length > 0)
+      this.#isExhausted = this.#evict(mayDelete) === 'exhausted';
+    clock.read();
+  }
+
+  #evict(mayDelete: boolean): 'done' | 'paused' | 'exhausted' {
+    const end = performance.now() + MAX_PAUSE_MS;
+    const keyspaces = this.#server.keyspaces.filter(({ service }) => service.isServing);
+    const weightOf = ({ store, isMaster }: Keyspace): number =>
+      store.eviction.dataBytes * (isMaster ? MASTER_WEIGHT : 1);
+    while (keyspaces.length > 0) {
+      const largest = keyspaces.reduce((a, b) => (weightOf(b) > weightOf(a) ? b : a));
+      const rules = this.#rulesFor(largest, mayDelete);
+      for (let i = 0; i < BATCH_KEYS; i++) {
+        const outcome = largest.store.eviction.evictNext(rules);
+        if (typeof outcome === 'string') largest.keyEvents.noteEvicted(outcome);
+        if (!this.#isDue) return 'done';
+        if (outcome !== false) continue;
+        keyspaces.splice(keyspaces.indexOf(largest), 1);
+        break;
+      }
+      if (keyspaces.length > 0 && performance.now() > end) return 'paused';
+    }
+    return 'exhausted';
+  }
+
+  #rulesFor({ store, strings }: Keyspace, mayDelete: boolean): EvictionRules {
+    const { service, settings } = this.#server;
+    return {
+      isLocal: service.durability.copies.otherRegions.length > 0,
+      remove: mayDelete ? (key) => store.withoutMemoryCheck(() => strings.delete(key)) : undefined,
+      prefersExpiring: settings.memory.policy === 'volatile-ttl',
+    };
   }
 }

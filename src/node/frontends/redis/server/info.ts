@@ -33,12 +33,12 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
   Memory: ({ keyspaces, scripts, settings }) => ({
     ...sizeFields(
       'used_memory',
-      sumOver(keyspaces, ({ store }) => store.usedBytes),
+      sumOver(keyspaces, ({ store }) => store.eviction.dataBytes),
     ),
     ...sizeFields('used_memory_rss', process.memoryUsage.rss()),
     number_of_cached_scripts: scripts.size,
-    ...sizeFields('maxmemory', settings.maxMemory),
-    maxmemory_policy: settings.evictionPolicy,
+    ...sizeFields('maxmemory', settings.memory.maxMemory),
+    maxmemory_policy: settings.memory.policy,
   }),
   Persistence: ({ cluster, refusal, keyspace, keyspaces, savedAt }) => ({
     // `refusal` is set while the node serves no clients, for any reason.

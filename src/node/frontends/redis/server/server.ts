@@ -20,6 +20,10 @@ import { Sentinel } from './sentinel.js';
 import { Statistics } from './statistics.js';
 import { Tracking } from './tracking.js';
 import { CommandClock } from '../execution/command-clock.js';
+import { Eviction } from './eviction.js';
+import { type MemoryOptions, MemorySettings } from './memory-settings.js';
+
+export type RedisOptions = MemoryOptions & { readonly maxMemory: number };
 
 export class Server {
   /** Gives access to the rest of the node: the store, access control, scheduling and logs. */
@@ -40,6 +44,7 @@ export class Server {
   readonly keyEvents: KeyEvents;
   /** CONFIG GET and CONFIG SET. */
   readonly settings: Settings;
+  readonly eviction: Eviction = new Eviction(this);
   /** The connected clients, by number. */
   readonly clients: Map<number, Client> = new Map();
   readonly startedAt: number = Date.now();
@@ -64,7 +69,8 @@ export class Server {
   commandRate: CommandRate = new CommandRate(performance.now());
   readonly errorCounts: ErrorCounts = new ErrorCounts();
 
-  constructor(service: Service, connectionMemory: ConnectionMemory, maxMemory: number, primaries: Primaries) {
+  constructor(service: Service, connectionMemory: ConnectionMemory, options: RedisOptions, primaries: Primaries) {
+    const { maxMemory } = options;
     this.primaries = primaries;
     this.sentinel = new Sentinel(primaries);
     this.service = service;
@@ -80,7 +86,9 @@ export class Server {
     );
     this.keyEvents = new KeyEvents(service.store, this.channels);
     this.keyspace = new Keyspace(service, this.keyEvents);
-    this.settings = new Settings(this.keyEvents, service.slowLog);
+    this.settings = new Settings(this.keyEvents, service.slowLog, new MemorySettings(service.store, options));
+    this.settings.memory.onChange = () => this.eviction.applyScope();
+    this.eviction.applyScope();
     this.scripts = new Scripts(service.log, scriptBudget(maxMemory));
     this.functions = new Functions(service.store, this.scripts);
   }

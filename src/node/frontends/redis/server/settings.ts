@@ -3,17 +3,19 @@
  * node also accepts settings that mean nothing here. There are these kinds; all other names are refused:
  *
  * - `NOTIFICATIONS` applies to all nodes.
- * - `#numbers` and `POLICY` apply to this node until it stops.
+ * - `maxmemory` and `POLICY` apply to the region (memory-settings.ts).
+ * - The other `#numbers` apply to this node until it stops.
  * - `WITHOUT_EFFECT` concern Redis' memory layout and background work. They are stored, but change nothing.
  * - `FIXED` describe how every node behaves. Only the present value is accepted.
  */
 import { DATABASES } from '../../../../base/databases.js';
-import type { EvictionScope } from '../../../../store/caches.js';
 import { MAX_COMMANDS, type SlowLog } from '../../../service/slow-log.js';
 import { Glob } from '../keys/glob.js';
 import type { KeyEvents } from '../pubsub/key-events.js';
 import { RedisError } from '../resp/redis-error.js';
 import { integerIn } from '../resp/request.js';
+import { EVICTION_POLICIES, type EvictionPolicy } from '../../../memory/eviction-policy.js';
+import type { MemorySettings } from './memory-settings.js';
 
 /** Settings without effect, with the defaults of Redis. */
 const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
@@ -57,7 +59,6 @@ const FIXED: Readonly<Record<string, string>> = {
 };
 
 const POLICY = 'maxmemory-policy';
-const POLICIES = /^(?:noeviction|volatile-ttl|(?:allkeys|volatile)-(?:lru|lfu|lrm|random))$/i;
 
 /** Selects the messages about changed keys. */
 const NOTIFICATIONS = 'notify-keyspace-events';
@@ -75,15 +76,15 @@ interface NumberSetting {
 }
 
 export class Settings {
-  /** Redis clients cannot add data while the store uses more bytes than this; 0: no limit. */
-  maxMemory = 0;
+  readonly memory: MemorySettings;
   /** Other clients receive BUSY after a script has run for this long; 0: never. */
   busyAfterMs = 5000;
-  readonly #values = new Map(Object.entries({ ...FIXED, ...WITHOUT_EFFECT, [POLICY]: 'noeviction' }));
+  readonly #values = new Map(Object.entries({ ...FIXED, ...WITHOUT_EFFECT }));
   readonly #numbers: ReadonlyMap<string, NumberSetting>;
   readonly #keyEvents: KeyEvents;
 
-  constructor(keyEvents: KeyEvents, slowLog: SlowLog) {
+  constructor(keyEvents: KeyEvents, slowLog: SlowLog, memory: MemorySettings) {
+    this.memory = memory;
     this.#keyEvents = keyEvents;
     const busyAfter: NumberSetting = {
       form: 'a number of milliseconds, 0 or more',
@@ -97,8 +98,8 @@ export class Settings {
       maxmemory: {
         form: 'a memory value',
         parse: bytesIn,
-        get: () => this.maxMemory,
-        set: (bytes) => (this.maxMemory = bytes),
+        get: () => memory.maxMemory,
+        set: (bytes) => memory.change('redisMaxmemory', bytes),
       },
       'slowlog-log-slower-than': {
         form: 'a number of microseconds, 0 or more',
@@ -110,21 +111,13 @@ export class Settings {
     this.#numbers = new Map(Object.entries(numbers));
   }
 
-  get evictionPolicy(): string {
-    return (this.#values.get(POLICY) as string).toLowerCase();
-  }
-
-  get evictionScope(): EvictionScope {
-    if (this.evictionPolicy === 'noeviction') return 'none';
-    return this.evictionPolicy.startsWith('allkeys') ? 'all' : 'expiring';
-  }
-
   /** The settings whose names match a pattern. */
   matching(pattern: string): (readonly [name: string, value: string])[] {
     const glob = new Glob(pattern);
     const notifications = [NOTIFICATIONS, this.#keyEvents.setting] as const;
     const numbers = Array.from(this.#numbers, ([name, { get }]) => [name, `${get()}`] as const);
-    return [...this.#values, notifications, ...numbers].filter(([name]) => glob.matches(name));
+    const policy = [POLICY, this.memory.policy] as const;
+    return [...this.#values, policy, notifications, ...numbers].filter(([name]) => glob.matches(name));
   }
 
   /** Changes all of these settings, or none. Errors: ERR. */
@@ -136,14 +129,15 @@ export class Settings {
     for (const [name, value] of wanted) {
       const number = this.#numbers.get(name);
       if (number !== undefined) number.set(number.parse(value) as number);
+      else if (name === POLICY) this.memory.change('maxmemoryPolicy', policyIn(value) as EvictionPolicy);
       else if (name !== NOTIFICATIONS) this.#values.set(name, value);
     }
   }
 
   /** Errors: ERR. */
   #check(name: string, value: string): void {
-    if (name === NOTIFICATIONS) return;
-    if (name === POLICY && !POLICIES.test(value))
+    if (name === NOTIFICATIONS || (name === POLICY && policyIn(value) !== undefined)) return;
+    if (name === POLICY)
       throw refusal(name, 'argument must be a policy such as noeviction, allkeys-lru or volatile-lru');
     const number = this.#numbers.get(name);
     if (number !== undefined) {
@@ -159,6 +153,10 @@ export class Settings {
         'a node has no such setting that can change while it runs; see the options of merganser start',
       );
   }
+}
+
+function policyIn(text: string): EvictionPolicy | undefined {
+  return EVICTION_POLICIES.find((policy) => policy === text.toLowerCase());
 }
 
 function countIn(text: string): number | undefined {

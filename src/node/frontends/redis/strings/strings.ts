@@ -97,7 +97,7 @@ export class Strings {
   }
 
   #replaceAtomically(key: Span, value: Span, expiry: ExpiryOptions | undefined): void {
-    this.#store.withCheckedMemory(() => this.#store.transaction(() => this.#replace(key, value, expiry)));
+    this.#store.withCheckedMemory(() => this.#store.atomically(() => this.#replace(key, value, expiry)));
   }
 
   #replace(key: Span, value: Span, expiry?: ExpiryOptions): void {
@@ -118,7 +118,7 @@ export class Strings {
     const write = (): void => {
       for (let i = 1; i < request.count; i += 2) this.#replace(request.keySpan(i), valueIn(request, i + 1));
     };
-    if (mayFail) this.#store.transaction(write);
+    if (mayFail) this.#store.atomically(write);
     else write();
   }
 
