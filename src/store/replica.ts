@@ -34,7 +34,6 @@
  *     The exception is a cell that was dropped; then `ghostFloor` covers the change;
  *   - after `reindex`, the LIVE flag of a cell, the live count of its parent and the number of keys agree.
  */
-import { finish, type Steps } from '../base/steps.js';
 import { ActorTable, INITIAL_ACTOR } from '../base/actor.js';
 import { assert } from '../base/assert.js';
 import { NEVER } from '../base/expiry-time.js';
@@ -204,11 +203,6 @@ export class Replica {
   onKeyCreated: ((cell: number) => void) | undefined;
   /** Called when a key is deleted, expires or is evicted. It must not use the store. */
   onKeyVanished: ((cell: number) => void) | undefined;
-  /**
-   * The remaining steps for each key whose content an import is replacing. No frame is encoded meanwhile, so that other
-   * replicas receive either the old content or the new one.
-   */
-  readonly replacements: Set<Steps<void>> = new Set();
   /** The clock and the temporary memory of the running command. */
   readonly moment: Moment;
   /** True while `repair` runs. If it remains true after an exception, the state is inconsistent. */
@@ -552,17 +546,11 @@ export class Replica {
   }
 
   /**
-   * Upper limit of the number of cells from applied large frames that are not yet merged, plus the keys that are being
-   * replaced. Frames may only be encoded when it is 0.
+   * Upper limit of the number of cells from applied large frames that are not yet merged. Frames may only be
+   * encoded when it is 0.
    */
   get unmergedCells(): number {
-    return (this.overlay?.pending ?? 0) + this.replacements.size;
-  }
-
-  /** Runs the remaining steps of all `replacements` at once. */
-  finishReplacements(): void {
-    for (const steps of this.replacements) finish(steps);
-    this.replacements.clear();
+    return this.overlay?.pending ?? 0;
   }
 
   /**

@@ -64,8 +64,6 @@ export async function* exportKeys(
   { read = readPlainKey, only }: { readonly read?: typeof readPlainKey; readonly only?: readonly string[] } = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const turn = new Turn();
-  // Wait until no import is replacing a key, because such a key has neither its old content nor its new content.
-  while (store.replica.replacements.size > 0) await turn.next();
   const incomplete = new Set(store.replica.keysInImport);
   const view = store.snapshotView();
   const encoder = new TextEncoder();

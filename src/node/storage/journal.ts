@@ -211,7 +211,7 @@ export class Journal implements DiskPort {
 
   /**
    * Whether the replica is in the middle of an atomic change that takes many steps: merging a large batch of changes
-   * (frame) from a peer, or replacing a key in an import. Nothing can be encoded until that change is complete.
+   * (frame) from a peer. Nothing can be encoded until that change is complete.
    */
   get #cannotEncode(): boolean {
     return this.#replica.unmergedCells > 0;
@@ -286,10 +286,8 @@ export class Journal implements DiskPort {
     // Cancel the backoff, in order to try once more even if the disk has just failed.
     this.#retryAt = Number.NEGATIVE_INFINITY;
     while (!isSaved() && !this.#isBackingOff && !this.#isClosed) {
-      // Finish merging large frames and replacing imported keys, because both block encoding (`#cannotEncode`). Do so
-      // in every iteration, because either can begin again during a run.
+      // Finish merging large frames, because they block encoding (`#cannotEncode`). Another one can arrive during a run.
       this.#replica.finishMerging();
-      this.#replica.finishReplacements();
       this.#beginSync();
       await this.#activeRun;
     }
