@@ -103,6 +103,8 @@ export interface ReadinessOptions extends PeerProgress {
   readonly untriedMembers: () => readonly string[];
   /** Whether to wait because this node may soon reuse the actor of an earlier run. Becomes false after a timeout. */
   readonly awaitsActorReuse: () => boolean;
+  /** Describes other work that must precede the first client. The first call may begin it. */
+  readonly preparation?: () => string | undefined;
   /** Whether the indexes of collections are not complete: queries would fail or wait. */
   readonly buildsIndexes: () => boolean;
   /** Describes this node's lack of memory. Undefined if it has memory for writes, or if another member is full too. */
@@ -373,6 +375,8 @@ export class Readiness {
     if (joining.length > 0) return `waiting for ${joining.join(', ')}, which may still find a member that has data`;
     // Wait 6: the preparations of this node.
     if (awaitsActorReuse()) return 'waiting for the other nodes to confirm the end of an earlier incarnation';
+    const preparation = this.#options.preparation?.();
+    if (preparation !== undefined) return preparation;
     return buildsIndexes() ? 'building the indexes of collections' : this.#memoryBlocker();
   }
 
