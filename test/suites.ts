@@ -98,7 +98,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/node/takes.test',
     'test/node/yjs/large.test',
     'test/objects/objects.test',
-    'test/objects/restart-outage.test',
+    'test/objects/folder-check.test',
     'test/package/projects.test',
     'test/store/collections/collection.test',
     'test/store/collections/long-steps.test',

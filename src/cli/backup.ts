@@ -2,6 +2,7 @@
  * `merganser backup` and `merganser restore`. A backup is checked while it is received, so a file that the command
  * reports as complete has all its records, without damage.
  */
+import { printable } from '../base/printable.js';
 import { MerganserError } from '../base/error.js';
 import { readBackup } from '../node/storage/backup-reader.js';
 import type { BackupSummary } from '../node/storage/backup-summary.js';
@@ -76,6 +77,7 @@ export async function restore(
     const lines = [`merged ${nameOf(file)}: ${summaryOf(summary)}`, ...describeDeletions(summary, undelete, prefix)];
     report(process.stdout, json, { file, ...summary }, lines.join('\n'));
     warnOfObjects(summary);
+    warnOfDocuments(summary);
   } finally {
     progress.clear();
   }
@@ -89,6 +91,19 @@ function describeDeletions({ deleted = 0, undeleted }: BackupSummary, undelete: 
     ? `${failure} (see the log of the node)`
     : '--undelete writes them anew, all or with --prefix';
   return [...written, `${deleted} keys stay deleted: ${reason}`];
+}
+
+function warnOfDocuments({ skippedDocuments = 0, skippedKeys = [], unstoredCollections = [] }: BackupSummary): void {
+  if (skippedDocuments > 0) {
+    const keys =
+      skippedKeys.map(printable).join(', ') + (skippedDocuments > skippedKeys.length ? ', … (see the log)' : '');
+    const cause = 'the cluster or the backing store has later versions';
+    process.stderr.write(
+      `! left out the unsaved changes of ${skippedDocuments} documents, because ${cause}: ${keys}\n`,
+    );
+  }
+  for (const name of unstoredCollections.map(printable))
+    process.stderr.write(`! the backing store has no document of ${name}; refill it with merganser save ${name}\n`);
 }
 
 /** Warns if object storage has content that is neither in the backup nor in an external backing store. */

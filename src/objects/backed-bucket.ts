@@ -45,14 +45,7 @@ import { Tombstones, type TombstoneStorage } from './tombstones.js';
 import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
 import { within } from './within.js';
-import {
-  timestampIn,
-  withoutTimestamp,
-  withTimestamp,
-  WriteOrder,
-  type OrderedChange,
-  type Stored,
-} from './write-order.js';
+import { withoutTimestamp, withTimestamp, WriteOrder, type OrderedChange, type Stored } from './write-order.js';
 import { ChangeOrder } from './change-order.js';
 import { ReplacedChanges } from './replaced-changes.js';
 import { isNamedBlob } from './named-blobs.js';
@@ -75,13 +68,6 @@ export interface DirectWrite {
   send(write: BackedWrite): Promise<string>;
   /** Called after `send`: the record to cache. */
   record(): ObjectRecord | undefined;
-}
-
-export interface StoredVersion {
-  /** Whether another program has written it. */
-  readonly isForeign: boolean;
-  isLaterThan(timestamp: number): Promise<boolean>;
-  read(maxBytes: number): Promise<StoredObject | undefined | 'changed'>;
 }
 
 export interface BackedBucketOptions extends BackedCacheOptions {
@@ -113,8 +99,6 @@ interface NodeServices extends CacheStorage, TombstoneStorage {
   /** All buckets of this node that have a backing store. */
   readonly buckets: () => Iterable<BackedBucket>;
   releaseUnused(this: void, bucket: string, key: string, blobs: readonly Blob[]): void;
-  /** Reports that the store has kept a newer object than a change from a backup or a data folder. */
-  overtaken(this: void, bucket: string, key: string): void;
   uploadFailed(this: void, bucket: string, key: string, error: MerganserError): void;
   /** Warns that a request goes to the store without the condition that keeps it from overwriting a later change. */
   orderUnprotected(this: void, bucket: string, key: string, cause: string): void;
@@ -282,22 +266,13 @@ export class BackedBucket {
     return this.#changeOf(key) !== undefined;
   }
 
-  /** Asks the store for the version of an object, whatever change waits; undefined if it has none. */
-  async inspect(key: string): Promise<StoredVersion | undefined> {
-    const { signal } = this.#closed;
-    const replaces = this.#changeOf(key)?.replaces;
-    const fail = (error: unknown): never => {
+  /** Whether an object in the store was written after a state from a backup or a data folder. */
+  async isLaterThan(key: string, found: Partial<Stored>, timestamp: number): Promise<boolean> {
+    const stored = { etag: '', headers: {}, modified: 0, ...found };
+    const change = { timestamp, isOld: true, replaces: this.#changeOf(key)?.replaces };
+    return this.#orderedWrites.isOvertaken(key, stored, change, this.#closed.signal).catch((error: unknown) => {
       throw toBackingError(error);
-    };
-    const stored = await this.#orderedWrites.readMetadata(key, signal).catch(fail);
-    if (stored === undefined) return undefined;
-    if (!this.hasChange(key) && stored.etag !== '') this.#noteVersion(key, stored);
-    return {
-      isForeign: timestampIn(stored.headers) === undefined,
-      isLaterThan: (timestamp) =>
-        this.#orderedWrites.isOvertaken(key, stored, { timestamp, isOld: true, replaces }, signal).catch(fail),
-      read: (maxBytes) => this.cache.readUncached(key, maxBytes),
-    };
+    });
   }
 
   /** Like `readStored`, but returns the content of a waiting change, unless it is old and will be dropped. */
@@ -305,10 +280,11 @@ export class BackedBucket {
     const change = this.#changeOf(key);
     if (change === undefined) return this.readStored(key, maxBytes);
     if (isDeletion(change)) return undefined;
-    const stored = this.#isOld(change) ? await this.inspect(key) : undefined;
-    const isOvertaken = stored !== undefined && (await stored.isLaterThan(change.timestamp ?? 0));
+    const stored = this.#isOld(change) ? await this.cache.readUncached(key, maxBytes) : undefined;
+    if (stored === 'changed') return stored;
+    const isOvertaken = stored !== undefined && (await this.isLaterThan(key, stored, change.timestamp ?? 0));
     if (!isDeepStrictEqual(change, this.#changeOf(key))) return 'changed';
-    if (isOvertaken) return stored.read(maxBytes);
+    if (isOvertaken) return stored;
     if (change.size > maxBytes)
       throw new MerganserError('VALUE_TOO_LARGE', `the object ${key} has more than ${maxBytes} bytes`);
     const parts = await Promise.all(this.partsOf(change, this.#closed.signal).map(({ read }) => buffer(read())));
@@ -350,12 +326,12 @@ export class BackedBucket {
    * The uploader and the timestamp for the next change record of an object. If an earlier change still waits and its
    * uploader is up, that node stays the uploader, so that the two uploads do not overlap. Otherwise it is this node.
    */
-  planUpload(key: string, began: number, isDocument: boolean, backdated?: number): UploadPlan {
+  planUpload(key: string, began: number, isDocument: boolean): UploadPlan {
     const { cluster } = this.#node;
     const previous = this.#changeOf(key)?.uploader;
     const staysUploader = previous !== undefined && otherUploaders(cluster, this.#options.bucket).includes(previous);
-    const timestamp = backdated ?? this.nextTimestamp(key);
-    const replaces = backdated === undefined ? this.cache.recordOf(key)?.backedEtag : undefined;
+    const timestamp = this.nextTimestamp(key);
+    const replaces = this.cache.recordOf(key)?.backedEtag;
     return {
       uploader: staysUploader ? previous : cluster.self,
       timestamp,
@@ -371,10 +347,7 @@ export class BackedBucket {
     const { records } = this.#node;
     const previous = this.#changeOf(key);
     // A change that waits for nothing is sent next. Two earlier ones keep the key's place: one may be in flight.
-    const isNeeded =
-      previous?.isAwaited !== true &&
-      previous?.timestamp !== change.timestamp &&
-      (change.began !== 0 || this.replaced.of(key).length < 2);
+    const isNeeded = previous?.isAwaited !== true && (change.began !== 0 || this.replaced.of(key).length < 2);
     const replacedId = records.write(() => {
       const id = previous !== undefined && isNeeded ? this.replaced.write(key, previous) : undefined;
       records.object(this.#options.bucket, key).set(change);
@@ -531,7 +504,6 @@ export class BackedBucket {
       upload.signal.throwIfAborted();
       this.#finishChange(key, change, stored);
       this.#failedChanges.delete(key);
-      if (stored === undefined && this.#isOld(change)) this.#node.overtaken(this.#options.bucket, key);
       return change.timestamp === present.timestamp ? undefined : this.#hold(key);
     } catch (error) {
       this.#failedChanges.set(key, change);

@@ -36,7 +36,6 @@ import { MerganserError } from '../base/error.js';
 import { checkKey } from '../base/key.js';
 import { LATER, type Steps } from '../base/steps.js';
 import { ChangedKeys } from '../store/changed-keys.js';
-import { POLICY_PREFIX } from '../store/collections/policy.js';
 import type { Engine } from '../store/engine.js';
 import type { BackedBucket } from './backed-bucket.js';
 import type { StoredObject } from './backing/whole-object.js';
@@ -58,8 +57,10 @@ import {
   mayBePartial,
 } from './document-objects.js';
 import { Lookups } from './lookups.js';
-import { OldDocuments } from './old-documents.js';
-import { OldStates, type Restore } from './old-states.js';
+import type { Documents } from './documents/comparison.js';
+import { documentKeys, inParallel, POLICIES, savedKeys, storedPages } from './documents/document-keys.js';
+import { DocumentRestore, type RestoredDocuments } from './documents/document-restore.js';
+import { FolderCheck } from './documents/folder-check.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
 import { isDeletionMarker, NO_MD5, SavedRecords } from './saved-records.js';
 import { StorePlaces, versionOf } from './store-places.js';
@@ -68,30 +69,18 @@ import { type QueueState, UploadQueue } from './upload-queue.js';
 import { UnloadedDocuments } from './unloaded-documents.js';
 import { toTimestamp } from '../base/hlc.js';
 
-/**
- * The name prefix of the internal keys that hold collection policies, without the character that marks them internal.
- */
-const POLICIES = POLICY_PREFIX.slice(1);
 /** `watchReservedNames` selects names by this many characters. */
 const WATCHED_CHARACTERS = 3;
-/** The number of keys or objects that are listed at once. */
-const PAGE_SIZE = 1000;
-/** The number of documents that `save` and `load` transfer at the same time. */
-const CONCURRENCY = 16;
 /** Backpressure: while a bucket has more pending uploads, each save waits for its upload, to bound the memory. */
 const MAX_UPLOADS = 1000;
 
 /** A delayed document is saved at least this long before it expires. */
 const EXPIRY_MARGIN_MS = 5_000;
-/** An old document with less time left may expire during the lookup of its object. */
-const BACKDATE_MARGIN_MS = 2_000;
 
 /** `Storage.change` calls this when it writes the metadata of a document's object. */
 export interface DocumentSave {
   /** Runs in the same transaction as the write of the metadata, or after a direct write to the backing store. */
   readonly otherChanges: () => void;
-  /** Gives the change a timestamp, so that it spares later objects. The result undefined cancels it. */
-  readonly backdate?: () => number | undefined;
 }
 
 /** The parts of the object storage that collections use. */
@@ -111,6 +100,7 @@ interface Storage extends Replication {
   /** Like `caughtUp`, for the records of the buckets. */
   catchUpBuckets(): Promise<unknown>;
   failed(this: void, error: unknown): void;
+  dropped(this: void, key: string): void;
   uploadFailed(bucket: string, key: string, error: MerganserError): void;
   /** Writes an object, or deletes it if `object` is undefined. */
   change(bucket: string, key: string, object: StoredObject | undefined, save: DocumentSave): Promise<void>;
@@ -122,19 +112,9 @@ interface Content {
   readonly expires: number | undefined;
 }
 
-/** A queued document that is partial or old, so that its save must first look up its object. */
-interface Waiting {
-  readonly bucket: string;
-  /** The checksum of its last backdated save. */
-  backdated?: string;
-  /** Set if such a save was refused or overtaken, so that only the document has its writes. */
-  isOnlyCopy?: boolean;
-  /** Set if its deletion may be saved. The saved record cannot tell that. */
-  mayDelete?: boolean;
-}
-
 export class BackedCollections {
-  readonly oldStates: OldStates;
+  readonly unloaded: UnloadedDocuments;
+  readonly folderCheck: FolderCheck;
   readonly #storage: Storage;
   readonly #savedRecords: SavedRecords;
   /** The bucket of each collection that has one. */
@@ -154,11 +134,11 @@ export class BackedCollections {
   readonly #toExamine = new Set<string>();
   /** The deletion markers of this node's documents. They wait here until all members have received them. */
   readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
-  readonly #old: OldDocuments;
-  readonly #unloaded: UnloadedDocuments;
+  readonly #documents: Documents;
   /** The changed documents that wait for further changes, with the time at which they are queued. */
   readonly #delayed = new Map<string, number>();
-  readonly #waiting = new Map<string, Waiting>();
+  /** The queued documents that are partial or unchecked, so that their saves must first read their objects. */
+  readonly #waiting = new Map<string, string>();
   /** By bucket. */
   readonly #lookups = new Map<string, Lookups>();
   /** The running calls of `#writeToBucket` for existing documents. */
@@ -181,27 +161,18 @@ export class BackedCollections {
 
   constructor(storage: Storage) {
     this.#storage = storage;
-    this.oldStates = new OldStates(storage);
-    this.#savedRecords = new SavedRecords({
-      ...storage,
-      states: this.oldStates,
-      restsOn: (bucket, key) => this.#old.restsOn(bucket, key),
-    });
-    this.#old = new OldDocuments({
+    this.#savedRecords = new SavedRecords(storage);
+    this.#documents = {
       ...storage,
       saved: this.#savedRecords,
-      states: this.oldStates,
-      catchUp: async () => !storage.hasMembers() || storage.caughtUp(),
-      // Not `#isOwner`, whose nodes may be a second out of date.
-      isOwner: (bucket, key) =>
-        chooseNode(key, [storage.cluster.self, ...otherUploaders(storage.cluster, bucket)]) === storage.cluster.self,
-      isUnsaved: (bucket, key) => this.#isUnsaved(bucket, key),
+      catchUp: () => this.#catchUp(),
       replace: (bucket, key, found) => this.#replaceDocument(bucket, key, found),
-    });
-    this.#unloaded = new UnloadedDocuments({
+    };
+    this.folderCheck = new FolderCheck({ ...storage, ...this.#documents });
+    this.unloaded = new UnloadedDocuments({
       ...storage,
       saved: this.#savedRecords,
-      old: this.#old,
+      folder: this.folderCheck,
       load: (key) => this.#loadFresh(...(readDocumentKey(key) as [string, string])),
     });
     this.#markers = new Deliveries(storage);
@@ -210,7 +181,7 @@ export class BackedCollections {
     storage.store.watchReservedNames(POLICIES.slice(0, WATCHED_CHARACTERS), (name) => {
       if (!name.startsWith(POLICIES)) return;
       this.#hasNewPolicy = true;
-      this.#unloaded.notePolicy();
+      this.unloaded.notePolicy();
     });
   }
 
@@ -225,7 +196,7 @@ export class BackedCollections {
   }
 
   start(): void {
-    this.#unloaded.start();
+    this.unloaded.start();
   }
 
   stop(): void {
@@ -259,13 +230,13 @@ export class BackedCollections {
    * and those of writing an object.
    */
   async save(collection: string, id: string | undefined, signal?: AbortSignal): Promise<void> {
-    const { store } = this.#storage;
+    const { store, records } = this.#storage;
     const { bucket, backed } = this.#targetOf(collection);
     const saveOne = async (key: string): Promise<void> => {
       const queue = this.#queueOf(bucket);
       // Outside the queue, which would not wait for a slow store.
-      this.#unloaded.markCreated();
-      if (this.#needsObject(bucket, key)) await this.#lookUp(bucket, backed, key, 'forced save');
+      this.unloaded.markCreated();
+      await this.#lookUp(bucket, backed, key);
       this.#forcedKeys.add(key);
       queue.add(key, Date.now());
       // Jump the queue, which can be long: after a membership change, it has all large documents of the bucket.
@@ -279,9 +250,9 @@ export class BackedCollections {
       backed.checkKey(objectKeyOf(key));
       return saveOne(key);
     }
-    for await (const keys of this.#keysOf(collection)) await inParallel(keys, saveOne, signal);
+    for await (const keys of documentKeys(store, collection)) await inParallel(keys, saveOne, signal);
     // Save the deletions too. A deleted document has no key, so it is found only by its saved record.
-    for await (const [savedIn, key] of this.#savedKeys(`${bucket}/${documentPrefix(collection)}`))
+    for await (const [savedIn, key] of savedKeys(records, `${bucket}/${documentPrefix(collection)}`))
       if (!isLarge(store, key) && this.#savedRecords.isUnsaved(savedIn, key, objectAt(store, key)))
         await inParallel([key], saveOne, signal);
     // Wait for the objects that the bucket has received earlier but not yet uploaded.
@@ -298,20 +269,23 @@ export class BackedCollections {
 
   /** Other nodes may have acknowledged writes that neither this node nor the backing store has yet. */
   async #loadFresh(collection: string, id: string, signal?: AbortSignal): Promise<string> {
-    if (this.#storage.hasMembers() || this.#storage.partition !== undefined) {
-      await this.#storage.caughtUp();
-      if (this.#storage.partition !== undefined) await this.#storage.catchUpBuckets();
-    }
+    if (this.#storage.hasMembers() || this.#storage.partition !== undefined) await this.#catchUp();
     return this.#loadDocument(collection, id, signal);
+  }
+
+  /** Returns false if a member does not answer, even one that only the data folder names. */
+  async #catchUp(): Promise<boolean> {
+    const { caughtUp, partition } = this.#storage;
+    const hasAllWrites = await caughtUp();
+    if (partition !== undefined) await this.#storage.catchUpBuckets();
+    return hasAllWrites;
   }
 
   /** Adds the content of its object to a partial document. */
   async #complete(bucket: string, backed: BackedBucket, key: string): Promise<void> {
     const { store, records, hasMembers, caughtUp } = this.#storage;
-    this.#unloaded.markCreated();
+    this.unloaded.markCreated();
     const isPartial = (): boolean => this.#savedRecords.isPartial(bucket, key) && mayBePartial(store, key);
-    // A newer object may contain an old document already.
-    if (isPartial()) await this.#old.check(bucket, key, 'save');
     while (isPartial()) {
       const found = await backed.readLatest(objectKeyOf(key), MAX_DOCUMENT_BYTES);
       // The object may be this very document, which another node has completed and saved.
@@ -324,21 +298,6 @@ export class BackedCollections {
     }
   }
 
-  /** Replaces an old document whose object has turned out to be newer, unless a silent member may have written that. */
-  async reload(bucket: string, objectKey: string): Promise<void> {
-    const key = this.#savedDocumentOf(bucket, objectKey);
-    if (key === undefined || this.#storage.store.type(key) === undefined) return;
-    this.#noteOnlyCopy(key);
-    if (!(await this.#storage.caughtUp())) return;
-    await this.#storage.records.reported();
-    await this.#loadDocument(...(readDocumentKey(key) as [string, string]));
-  }
-
-  async #isUnsaved(bucket: string, key: string): Promise<boolean> {
-    const object = await this.#runInTurns(key, objectAtInSteps(this.#storage.store, key));
-    return this.#savedRecords.isUnsaved(bucket, key, object);
-  }
-
   /** Like `fresh`, but returns the key of the document. */
   async #loadDocument(collection: string, id: string, signal?: AbortSignal): Promise<string> {
     const { store } = this.#storage;
@@ -346,14 +305,7 @@ export class BackedCollections {
     const key = keyOf(collection, id);
     const places = this.#places.get(bucket);
     let arePlacesChecked = false;
-    const needsCheck =
-      this.#old.isOld(bucket, key) &&
-      (this.#old.isRestored(bucket, key) ||
-        this.#old.isWritten(bucket, key) ||
-        backed.hasChange(objectKeyOf(key)) ||
-        (await this.#isUnsaved(bucket, key)));
-    // After a failure, an unsaved document is kept, and the read of any other reports the error.
-    if (needsCheck) await this.#old.check(bucket, key, 'read').catch(() => undefined);
+    await this.folderCheck.check(key);
     // Each iteration is one attempt to load. Stop as soon as the document has an unsaved change, which must be kept.
     for (;;) {
       await this.#complete(bucket, backed, key);
@@ -429,14 +381,10 @@ export class BackedCollections {
     const { backed } = this.#targetOf(collection);
     const idStart = documentPrefix(collection).length;
     let count = 0;
-    for (let after: string | undefined = ''; after !== undefined;) {
-      const page = await backed.cache.list({ prefix: folderOf(collection), delimiter: '', after, limit: PAGE_SIZE });
-      const keys = page.objects
-        .flatMap(({ key }) => documentKeyOf(collection, key) ?? [])
-        .filter((key) => this.#storage.partition?.hasKey(key) !== false);
+    for await (const page of storedPages(backed, collection)) {
+      const keys = [...page.keys()].filter((key) => this.#storage.partition?.hasKey(key) !== false);
       await inParallel(keys, (key) => this.#loadDocument(collection, key.slice(idStart)), signal);
       count += keys.length;
-      after = page.next;
     }
     return count;
   }
@@ -456,45 +404,39 @@ export class BackedCollections {
   // Saving in the background.
 
   /** Must be called when the saved record of a document has changed. */
-  noteRecord(bucket: string, key: string): void {
-    this.#old.noteRecord(bucket, key);
+  noteRecord(key: string): void {
     if (this.#changes !== undefined) this.#toExamine.add(key);
   }
 
-  /**
-   * Keeps the content of a backup from overwriting newer objects in the backing store. Call the result in the turn of
-   * the merge, with a timestamp that is later than all writes in the backup.
-   */
-  async beginRestore(): Promise<(timestamp: number, restore: Restore) => void> {
-    const inUse: (readonly [bucket: string, key: string])[] = [];
-    if (this.#storage.backed.size > 0) for await (const saved of this.#savedKeys('')) inUse.push(saved);
-    return (timestamp, restore) => {
-      const mayHaveMixed = this.noteOldState(timestamp, restore);
-      this.oldStates.publish();
-      // At once, because an increment would build on the old value.
-      if (mayHaveMixed) for (const [bucket, key] of inUse) this.#savedRecords.unmix(bucket, key);
-    };
+  /** Whether this node has a backing store, so that a restore must call `restore`. */
+  get hasStores(): boolean {
+    return this.#storage.backed.size > 0;
   }
 
-  /** Call it with the content of the data folder. Writes nothing yet, and returns the result of `OldStates.add`. */
-  noteOldState(timestamp: number, restore?: Restore): boolean {
-    if (this.#storage.backed.size === 0) return false;
+  /**
+   * Takes the documents of backed collections out of a backup, before that is merged. Errors: those of `fresh`.
+   * @param timestamp later than all writes in the backup
+   */
+  async restore(backup: Engine, timestamp: number, signal: AbortSignal): Promise<RestoredDocuments> {
     for (const backed of this.#storage.backed.values()) backed.noteOldState(timestamp);
-    return this.oldStates.add(timestamp, restore);
+    const restore = new DocumentRestore(this.#documents, backup, timestamp);
+    await restore.run(signal);
+    return restore.result;
+  }
+
+  /** Call it when the data folder was read. @param timestamp later than all writes in the folder */
+  noteFolder(timestamp: number): void {
+    for (const backed of this.#storage.backed.values()) backed.noteOldState(timestamp);
+    if (this.hasStores) this.folderCheck.noteFolder(timestamp);
   }
 
   /** The current JSON of the document that is saved as `objectKey`; undefined if there is no such document. */
   async bytesOf(bucket: string, objectKey: string): Promise<Buffer | undefined> {
-    const key = this.#savedDocumentOf(bucket, objectKey);
-    return key === undefined
-      ? undefined
-      : (await this.#runInTurns(key, objectAtInSteps(this.#storage.store, key)))?.bytes;
-  }
-
-  #savedDocumentOf(bucket: string, objectKey: string): string | undefined {
+    const { store, records } = this.#storage;
     // The first folder of the object's key is the URL-encoded name of the collection.
     const key = documentKeyOf(unescape(objectKey.split('/')[0] ?? ''), objectKey);
-    return key === undefined || this.#storage.records.saved(bucket, key).get() === undefined ? undefined : key;
+    if (key === undefined || records.saved(bucket, key).get() === undefined) return undefined;
+    return (await this.#runInTurns(key, objectAtInSteps(store, key)))?.bytes;
   }
 
   /** Begins to save the documents that have changed. Call it every second while this node has its cluster's data. */
@@ -529,88 +471,35 @@ export class BackedCollections {
   }
 
   async #examine(): Promise<void> {
-    this.oldStates.publish();
+    // Each save reports the failure for its own document.
+    this.folderCheck.checkAll().catch(() => undefined);
     // The clock dates the data folder, and increments do not advance it.
     if (this.#buckets.size > 0) this.#storage.records.nextTimestamp();
-    for (const [key, waiting] of this.#waiting) this.#review(key, waiting);
+    for (const [key, bucket] of this.#waiting) this.#review(bucket, key);
     await this.#examineChanges();
     this.#queueDelayed(Date.now());
   }
 
   /** Whether a document cannot be saved before the backing store has answered. */
   #needsObject(bucket: string, key: string): boolean {
-    const { store } = this.#storage;
-    if (store.type(key) === undefined && this.#waiting.get(key)?.mayDelete === true) return false;
-    return (
-      (this.#savedRecords.isPartial(bucket, key) && mayBePartial(store, key)) || this.#old.needsObject(bucket, key)
-    );
-  }
-
-  #noteWaiting(bucket: string, key: string): Waiting {
-    if (this.#waiting.get(key)?.bucket !== bucket) this.#waiting.set(key, { bucket });
-    return this.#waiting.get(key) as Waiting;
+    const isPartial = this.#savedRecords.isPartial(bucket, key) && mayBePartial(this.#storage.store, key);
+    return isPartial || this.folderCheck.has(key);
   }
 
   /** Resumes a save that need not wait any more, or postpones the expiry of writes that the bucket cannot take. */
-  #review(key: string, { bucket, isOnlyCopy = false }: Waiting): void {
+  #review(bucket: string, key: string): void {
     const { store, records } = this.#storage;
     if (store.isFenced || this.#delayed.has(key)) return;
     if (!this.#queueOf(bucket).has(key)) return void this.#waiting.delete(key);
     if (!this.#needsObject(bucket, key)) return this.#queueOf(bucket).retry(key);
     const soon = records.steadyTime() + EXPIRY_MARGIN_MS;
-    if ((store.expiryTime(key) ?? Infinity) < soon && (isOnlyCopy || !this.#mayBackdate(bucket, key)))
+    if ((store.expiryTime(key) ?? Infinity) < soon)
       records.tryWrite(() => store.changeExpiry(key, { expireAt: soon + EXPIRY_MARGIN_MS }));
   }
 
-  #noteOnlyCopy(key: string): void {
-    const waiting = this.#waiting.get(key);
-    if (waiting === undefined) return;
-    waiting.isOnlyCopy = true;
-    this.#review(key, waiting);
-  }
-
-  #mayBackdate(bucket: string, key: string): boolean {
-    return !this.#savedRecords.isPartial(bucket, key) && !this.#old.isRestored(bucket, key);
-  }
-
-  async #lookUp(bucket: string, backed: BackedBucket, key: string, purpose: 'save' | 'forced save'): Promise<void> {
+  async #lookUp(bucket: string, backed: BackedBucket, key: string): Promise<void> {
+    await this.folderCheck.check(key);
     await this.#complete(bucket, backed, key);
-    await this.#old.check(bucket, key, purpose);
-    if (this.#storage.store.type(key) === undefined) this.#noteWaiting(bucket, key).mayDelete = true;
-  }
-
-  /** If the lookup is slow or fails, a backdated save keeps the writes, because the document may not see the retry. */
-  async #lookUpOrBackdate(bucket: string, backed: BackedBucket, key: string): Promise<void> {
-    const lookups = this.#lookups.get(bucket) ?? new Lookups();
-    this.#lookups.set(bucket, lookups);
-    const waiting = this.#noteWaiting(bucket, key);
-    const backdate = (): Promise<void> =>
-      this.#saveBackdated(backed, key, waiting).catch(() => this.#noteOnlyCopy(key));
-    const { store, records } = this.#storage;
-    if ((store.expiryTime(key) ?? Infinity) < records.steadyTime() + BACKDATE_MARGIN_MS) await backdate();
-    try {
-      await lookups.run(key, () => this.#lookUp(bucket, backed, key, 'save'));
-    } catch (error) {
-      await backdate();
-      if (this.#needsObject(bucket, key)) throw error;
-    }
-  }
-
-  /** Hands a document of a data folder to its bucket as a change of that time, which spares a newer object. */
-  async #saveBackdated(backed: BackedBucket, key: string, waiting: Waiting): Promise<void> {
-    const { bucket } = waiting;
-    if (!this.#mayBackdate(bucket, key)) return;
-    const object = await this.#runInTurns(key, objectAtInSteps(this.#storage.store, key));
-    if (object === undefined || object.bytes.length > MAX_DOCUMENT_BYTES || object.md5 === waiting.backdated) return;
-    const timestamp = this.#old.timestampOf(bucket, key);
-    if (timestamp === undefined || !this.#savedRecords.isUnsaved(bucket, key, object)) return;
-    if (this.#storage.store.type(key) !== undefined) this.#old.noteBackdated(bucket, key, object, timestamp);
-    const isStale = (): boolean =>
-      !this.#old.isOld(bucket, key) || (backed.timestampOf(objectKeyOf(key)) ?? 0) > timestamp;
-    await this.#storage.change(bucket, objectKeyOf(key), object, {
-      backdate: () => (isStale() ? undefined : timestamp),
-      otherChanges: () => void (waiting.backdated = object.md5),
-    });
   }
 
   /** A new change does not wait for the backoff of a failed lookup. */
@@ -632,7 +521,7 @@ export class BackedCollections {
   /** Queues an existing document, after the delay of its bucket unless it could vanish meanwhile. */
   #queueSave(bucket: string, key: string): void {
     const { store, backed } = this.#storage;
-    if (this.#needsObject(bucket, key)) this.#noteWaiting(bucket, key);
+    if (this.#needsObject(bucket, key)) this.#waiting.set(key, bucket);
     const delayMs = backed.get(bucket)?.delayMs ?? 0;
     if (delayMs === 0 || store.isCached(key)) return this.#enqueue(bucket, key);
     const due = this.#delayed.get(key) ?? Date.now() + delayMs;
@@ -705,8 +594,8 @@ export class BackedCollections {
   async #examineAll(): Promise<void> {
     const { records, store } = this.#storage;
     for (const collection of this.#buckets.keys())
-      for await (const keys of this.#keysOf(collection)) await this.#examineKeys(keys);
-    for await (const [bucket, key] of this.#savedKeys('')) {
+      for await (const keys of documentKeys(store, collection)) await this.#examineKeys(keys);
+    for await (const [bucket, key] of savedKeys(records, '')) {
       if (bucket === this.#currentBucketOf(key)) await this.#examineKeys([key]);
       else if (this.#isOwner(bucket, key) && !store.isFenced) records.saved(bucket, key).delete();
     }
@@ -735,12 +624,7 @@ export class BackedCollections {
       const isExpiryRecorded = this.#savedRecords.recordExpiry(bucket, key);
       // Queue a large document unchecked; `#prepareSave` compares it later. Hashing it here would delay `recordExpiry`
       // for the other keys.
-      if (
-        !isExpiryRecorded ||
-        isLarge(store, key) ||
-        this.#savedRecords.isUnsaved(bucket, key, objectAt(store, key)) ||
-        this.#old.isWritten(bucket, key)
-      ) {
+      if (!isExpiryRecorded || isLarge(store, key) || this.#savedRecords.isUnsaved(bucket, key, objectAt(store, key))) {
         if (store.type(key) === undefined) gone.push([bucket, key]);
         else this.#queueSave(bucket, key);
       }
@@ -787,18 +671,15 @@ export class BackedCollections {
     const isForced = this.#forcedKeys.delete(key);
     if (this.#currentBucketOf(key) !== bucket) return;
     const { backed } = this.#targetOf(readDocumentKey(key)?.[0] ?? '');
-    this.#unloaded.markCreated();
-    if (this.#savedRecords.isPartial(bucket, key) && this.#needsObject(bucket, key))
-      await this.#lookUpOrBackdate(bucket, backed, key);
-    const wasPartial = this.#savedRecords.isPartial(bucket, key);
-    const wasOld = this.#old.isOld(bucket, key);
-    let content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
-    if (wasOld && (content !== undefined || this.#old.isWritten(bucket, key))) {
-      if (this.#needsObject(bucket, key)) await this.#lookUpOrBackdate(bucket, backed, key);
-      // Without a request, this only renews the saved record.
-      else if (this.#storage.store.type(key) !== undefined) await this.#old.check(bucket, key, 'save');
-      content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
+    this.unloaded.markCreated();
+    if (this.#needsObject(bucket, key)) {
+      const lookups = this.#lookups.get(bucket) ?? new Lookups();
+      this.#lookups.set(bucket, lookups);
+      this.#waiting.set(key, bucket);
+      await lookups.run(key, () => this.#lookUp(bucket, backed, key));
     }
+    const wasPartial = this.#savedRecords.isPartial(bucket, key);
+    const content = await this.#runInTurns(key, this.#prepareSave(bucket, key, isForced));
     this.#waiting.delete(key);
     if (content === undefined) return;
     const { object, expires } = content;
@@ -861,12 +742,7 @@ export class BackedCollections {
       // document again, so an unconditional write would loop forever.
       const versions = records.saved(bucket, key).values();
       if (object === undefined || versions.some((record) => record.expires !== expires))
-        this.#savedRecords.write(
-          bucket,
-          key,
-          object && { ...object, restsOn: this.#old.restsOn(bucket, key) },
-          expires,
-        );
+        this.#savedRecords.write(bucket, key, object, expires);
       return undefined;
     }
   }
@@ -883,30 +759,6 @@ export class BackedCollections {
     this.#lastLargeWork = Promise.allSettled([result]).then(() => undefined);
     return result;
   }
-
-  /** The keys of a collection, in pages. */
-  async *#keysOf(collection: string): AsyncGenerator<readonly string[], void, undefined> {
-    const prefix = documentPrefix(collection);
-    for (let after: string | undefined = prefix; after !== undefined;) {
-      const keys: string[] = await new Turn().run(this.#storage.store.keysInSteps(prefix, after, PAGE_SIZE));
-      yield keys;
-      after = keys.length < PAGE_SIZE ? undefined : keys[PAGE_SIZE - 1];
-      await new Turn().next();
-    }
-  }
-
-  /** The documents that have a saved record. @param prefix the beginning of `BUCKET/KEY` */
-  async *#savedKeys(prefix: string): AsyncGenerator<readonly [bucket: string, key: string], void, undefined> {
-    const turn = new Turn();
-    for (let after: string | undefined = ''; after !== undefined;) {
-      const names: string[] = await this.#storage.records.savedNames(prefix, after, PAGE_SIZE);
-      for (const name of names) {
-        if (turn.isOver) await turn.next();
-        yield [name.slice(0, name.indexOf('/')), name.slice(name.indexOf('/') + 1)];
-      }
-      after = names.length < PAGE_SIZE ? undefined : names[PAGE_SIZE - 1];
-    }
-  }
 }
 
 /** When an object was written. The CRC tells apart the versions that another program has written in one second. */
@@ -918,20 +770,4 @@ function timestampOf(found: StoredObject): number {
 /** Errors: BAD_KEY, KEY_TOO_LONG. */
 function keyOf(collection: string, id: string): string {
   return checkKey(documentKey(documentPrefix(checkCollectionName(collection)), id));
-}
-
-/** Calls `work` for CONCURRENCY keys at a time. After an error or an abort, it rejects and begins no further keys. */
-async function inParallel(
-  keys: readonly string[],
-  work: (key: string) => Promise<unknown>,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  const rest = keys.toReversed();
-  const run = async (): Promise<void> => {
-    for (let key = rest.pop(); key !== undefined; key = rest.pop()) {
-      signal?.throwIfAborted();
-      await work(key);
-    }
-  };
-  await Promise.all(Array.from({ length: CONCURRENCY }, run)).finally(() => (rest.length = 0));
 }

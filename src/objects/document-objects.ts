@@ -9,9 +9,7 @@ import { unescape } from 'node:querystring';
 import { isPlainObject } from '../base/argument.js';
 import { documentPrefix, readDocumentKey } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
-import { parseFixed } from '../base/fixed-point.js';
 import { isSteps, joinInSteps, sortInSteps, type Steps } from '../base/steps.js';
-import type { Value } from '../base/value.js';
 import { namesOf } from '../base/wide-objects.js';
 import { AS_COPY } from '../store/collections/collection.js';
 import type { Engine } from '../store/engine.js';
@@ -22,7 +20,7 @@ import type { StoredObject } from './backing/whole-object.js';
 import type { StoredHeaders } from './object-store.js';
 import { FIRST_TIMESTAMP } from '../base/hlc.js';
 import { register } from '../crdt/register.js';
-import { isInteger, mayHaveSums, plus } from '../crdt/register-sums.js';
+import { isInteger, plus } from '../crdt/register-sums.js';
 import { headerOf, shownSlot } from '../crdt/register-writes.js';
 import { NO_SLOT } from '../crdt/slots.js';
 
@@ -30,8 +28,6 @@ import { NO_SLOT } from '../crdt/slots.js';
 export const MAX_DOCUMENT_BYTES: number = 16 << 20;
 /** A larger document is converted in steps, and in pieces of about this size. */
 const STEP_BYTES = 32 << 10;
-/** Larger numbers are assigned, because an increment could overflow. */
-const MAX_DIFFERENCE = 2 ** 52;
 const SUFFIX = '.json';
 const JSON_HEADERS: StoredHeaders = { 'content-type': 'application/json' };
 /** Marks the object of a register, whose JSON could otherwise be taken for a document. */
@@ -170,7 +166,7 @@ function restoreTypes(store: Engine, key: string, headers: StoredHeaders): void 
   }
 }
 
-export function isTexts(value: unknown): value is string[] {
+function isTexts(value: unknown): value is string[] {
   return Array.isArray(value) && value.every((item) => typeof item === 'string');
 }
 
@@ -223,36 +219,6 @@ export function completeFrom(store: Engine, key: string, { bytes, headers }: Sto
     }
   }
   restoreTypes(store, key, headers);
-}
-
-/** An object for the present type of a key, whose value `change` derives from that of `found`. Errors: BAD_VALUE. */
-export function withValue(
-  store: Engine,
-  key: string,
-  found: StoredObject | undefined,
-  change: (stored: unknown) => unknown,
-): StoredObject | undefined {
-  const value = change(found && fromJson(parse(store, key, found.bytes)));
-  if (value === undefined) return undefined;
-  const headers = { ...found?.headers, [TYPE_HEADER]: store.type(key) ?? '' };
-  return { ...found, headers, bytes: Buffer.from(stringify(toJson(value))) };
-}
-
-/** Increments the numbers of a key to those of an object, so that loading it keeps concurrent increments. */
-export function addDifferences(store: Engine, key: string, { bytes }: StoredObject): void {
-  const add = (field: string | undefined, own: Value = null, wanted: Value = null): void => {
-    if (own === wanted || typeof own !== typeof wanted || !mayHaveSums(own) || !mayHaveSums(wanted)) return;
-    const [from, to] = [parseFixed(`${own}`), parseFixed(`${wanted}`)];
-    if (from === undefined || to === undefined) return;
-    if (Math.abs(Number(own)) + Math.abs(Number(wanted)) > MAX_DIFFERENCE) return;
-    if (!isInteger(own) || !isInteger(wanted)) store.numbers.add(key, field, from, to - from);
-    else if (field === undefined) store.register(key).increment(Number(wanted) - Number(own));
-    else store.map(key).increment(field, Number(wanted) - Number(own));
-  };
-  const value = fromJson(parse(store, key, bytes));
-  if (store.type(key) === 'register') add(undefined, store.register(key).get() as Value, value as Value);
-  else if (store.type(key) === 'map' && isPlainObject(value))
-    for (const [field, own] of store.map(key).entries()) add(field, own, value[field] as Value);
 }
 
 /** A sort key for JavaScript's property order: array indexes come first, ascending, and all other names tie. */

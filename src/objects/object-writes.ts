@@ -247,8 +247,7 @@ export class ObjectWrites {
       began = this.#node.records.nextTimestamp(),
       isDocument = false,
       otherChanges = () => undefined,
-      backdate,
-    }: WriteOptions & Pick<DocumentSave, 'backdate'>,
+    }: WriteOptions,
   ): Promise<ObjectInfo> {
     const backed = this.#node.backed.get(bucket);
     const register = this.#node.records.object(bucket, key);
@@ -257,9 +256,6 @@ export class ObjectWrites {
     const areBytesAtRisk = areBytesUnsaved && backed?.mustAwaitStore(isDocument) === true;
     const mustWriteDirectly =
       backed !== undefined && (areBytesAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record));
-    const timestamp = backdate?.();
-    if (backdate !== undefined && (timestamp === undefined || mustWriteDirectly))
-      throw new MerganserError('VERSION_CHANGED', `${key} may have a newer version`);
     if (mustWriteDirectly) {
       // Bypass the upload queue in three cases. If the bytes are only in this node's memory, a crash would leave a
       // record without bytes. If the write has a condition, only the backing store can decide it for all regions. If
@@ -273,7 +269,7 @@ export class ObjectWrites {
       if (backed === undefined) this.#checkCondition(bucket, key, condition);
       // The plan names the node that will upload the change, and the `timestamp` that orders the change.
       if (backed !== undefined)
-        backed.record(key, { ...record, ...backed.planUpload(key, began, isDocument, timestamp) }, otherChanges);
+        backed.record(key, { ...record, ...backed.planUpload(key, began, isDocument) }, otherChanges);
       else
         this.#node.records.write(() => {
           register.set(record);

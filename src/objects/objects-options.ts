@@ -46,6 +46,8 @@ export interface ObjectsOptions {
   readonly recordFailed: (error: unknown) => void;
   /** Receives the changes that could not be written to a backing store. Called at most once a second per queue. */
   readonly uploadFailed?: (bucket: string, key: string, error: MerganserError) => void;
+  /** Receives the documents of a data folder whose unsaved changes have given way to newer objects. */
+  readonly changeDropped?: (key: string) => void;
   /**
    * Warns that a change goes to a backing store unconditionally, and so could overwrite a later change. The same
    * warning is repeated at most every ten minutes (write-order.ts).

@@ -135,6 +135,7 @@ export class Objects implements ObjectStore {
       store: options.store,
       backed: this.#host.#backed,
       failed: options.recordFailed,
+      dropped: options.changeDropped ?? (() => undefined),
       catchUpBuckets: () => this.#host.#options.caughtUp(),
       change: (bucket, key, object, save) => this.#host.#changeDocument(bucket, key, object, save),
       ...(host && { partition: { hasKey: host.hasKey, awaitBucket: () => this.#awaitHost() } }),
@@ -201,8 +202,6 @@ export class Objects implements ObjectStore {
       buckets: () => this.#backed.values(),
       releaseUnused: (bucket: string, key: string, blobs: readonly Blob[]) =>
         this.#keeper.releaseUnused(bucket, key, blobs),
-      overtaken: (bucket: string, key: string) =>
-        this.#allCollections.forEach((one) => void one.reload(bucket, key).catch(() => undefined)),
       hasMembers: options.hasMembers,
       caughtUp: options.caughtUp,
       trackDelivery: options.trackDelivery,
@@ -320,7 +319,6 @@ export class Objects implements ObjectStore {
    * @param areAllMembersUp if not, records may still be missing
    */
   async resume(areAllMembersUp: boolean): Promise<void> {
-    this.collections.oldStates.publish();
     await this.#takeOverUploads();
     // Blobs that an earlier process left on disk start as kept. Release those to which no record refers.
     if (areAllMembersUp) await this.#garbage.releaseInherited((note) => this.#records.eachBlobThenAwaitWatcher(note));
@@ -334,8 +332,7 @@ export class Objects implements ObjectStore {
   /** Called after this node or another one has written or deleted a record. */
   #recordChanged(kind: RecordKind, bucket: string, key: string): void {
     const backed = this.#backed.get(bucket);
-    if (kind === 'saved') return this.collections.noteRecord(bucket, key);
-    if (kind === 'restored') return this.collections.oldStates.refresh();
+    if (kind === 'saved') return this.collections.noteRecord(key);
     if (kind === 'part') {
       const [id = '', number] = key.split('/');
       const part = this.#records.part(bucket, id, Number(number)).get();

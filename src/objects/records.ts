@@ -10,7 +10,6 @@
  *   obj/object/BUCKET/KEY          the present version of an object. In a bucket with a backing store: a change that
  *                                  has not been uploaded there yet
  *   obj/replaced/BUCKET/ID         a change that was replaced before its upload (replaced-changes.ts)
- *   obj/restored/old/states        the backups and data folders from which the cluster has continued (old-states.ts)
  *   obj/backed/BUCKET/KEY          an object as it is in the backing store
  *   obj/tombstone/BUCKET/KEY       the timestamp of a write that was deleted from the backing store (tombstones.ts)
  *   obj/upload/BUCKET/ID           an object that is being uploaded in parts
@@ -150,32 +149,10 @@ export interface SavedRecord extends SavedOrigin {
   readonly deleted?: number;
   /** Set if the document was created without loading its object, whose fields it may lack (unloaded-documents.ts). */
   readonly isPartial?: true;
-  /** The dots of the record that this one has replaced, while the document is still old (old-documents.ts). */
-  readonly restsOn?: Readonly<Record<string, number>> | undefined;
-  /** Asks the owner of an old document to rebase it. */
-  readonly isOutdated?: true;
-}
-
-export interface OldStateRecord {
-  /** The last dot of each actor. */
-  readonly writes: Readonly<Record<string, number>>;
-  /** Later than all of these writes. */
-  readonly timestamp: number;
-  /** When the cluster continued from this state, in milliseconds since 1970. */
-  readonly resumed: number;
-  readonly isBackup: boolean;
-  /** Set for a backup that can mix its writes into newer documents (mixed-documents.ts). */
-  readonly mixes?: {
-    /** The last dot of each actor in the backup. */
-    readonly writes: Readonly<Record<string, number>>;
-    /** The same for the actors that have continued from the backing store. */
-    readonly successors: Readonly<Record<string, number>>;
-    readonly sharesHistory: boolean;
-  };
 }
 
 /** The kinds of records that can be watched. */
-export type RecordKind = 'object' | 'backed' | 'tombstone' | 'upload' | 'part' | 'saved' | 'replaced' | 'restored';
+export type RecordKind = 'object' | 'backed' | 'tombstone' | 'upload' | 'part' | 'saved' | 'replaced';
 
 /** The fields of all records that a search for blobs reads. */
 export type AnyRecord = Partial<
@@ -236,10 +213,6 @@ export class Records {
     return this.#register(`replaced/${bucket}/${id}`);
   }
 
-  oldStates(): Register<readonly OldStateRecord[]> {
-    return this.#register('restored/old/states');
-  }
-
   tombstone(bucket: string, key: string): Register<number> {
     return this.#register(`tombstone/${bucket}/${checkObjectKey(key)}`);
   }
@@ -264,7 +237,8 @@ export class Records {
   watchObjects(changed: (kind: RecordKind, bucket: string, key: string) => void, signal: AbortSignal): void {
     const report = (name: string): void => {
       const [, kind = '', bucket = '', ...keyParts] = name.split('/');
-      if (kind !== 'bucket') changed(kind as RecordKind, bucket, keyParts.join('/'));
+      // Release 0.3 has a record of the kind `restored`.
+      if (kind !== 'bucket' && kind !== 'restored') changed(kind as RecordKind, bucket, keyParts.join('/'));
     };
     this.#changes.watch(ROOT, report, signal);
   }
@@ -422,7 +396,7 @@ export class Records {
 }
 
 /** Errors: BAD_KEY, KEY_TOO_LONG. */
-function checkObjectKey(key: string): string {
+export function checkObjectKey(key: string): string {
   if (key === '') throw new MerganserError('BAD_KEY', 'the key of an object is empty');
   if (!isWellFormed(key)) throw new MerganserError('BAD_KEY', 'the key of an object contains a lone surrogate');
   if (!fitsInBytes(key, MAX_OBJECT_KEY_BYTES))

@@ -24,8 +24,6 @@
 import type { Engine } from '../store/engine.js';
 import type { DocumentObject } from './document-objects.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
-import { tryUnmix } from './mixed-documents.js';
-import type { OldStates } from './old-states.js';
 
 /** A checksum that no document has. */
 export const NO_MD5 = '';
@@ -33,8 +31,6 @@ export const NO_MD5 = '';
 interface Storage {
   readonly store: Engine;
   readonly records: Records;
-  readonly states: OldStates;
-  restsOn(bucket: string, key: string): SavedRecord['restsOn'];
 }
 
 export class SavedRecords {
@@ -44,22 +40,8 @@ export class SavedRecords {
     this.#storage = storage;
   }
 
-  /** Repairs a document that a restore has mixed. All other methods do so first, because only the record shows it. */
-  unmix(bucket: string, key: string): void {
-    this.#versions(bucket, key);
-  }
-
   #versions(bucket: string, key: string): readonly SavedRecord[] {
-    const { store, records, states } = this.#storage;
-    const register = records.saved(bucket, key);
-    const versions = register.values();
-    if (versions.length < 2 || store.isFenced) return versions;
-    if (!tryUnmix(store, states, key, register.key)) {
-      // Partial, so that neither the deletion nor the rest after a concurrent write replaces the object.
-      register.set({ md5: NO_MD5, isPartial: true });
-      store.delete(key);
-    }
-    return register.values();
+    return this.#storage.records.saved(bucket, key).values();
   }
 
   /** The checksum on which all versions of a saved record agree; otherwise NO_MD5. */
@@ -76,26 +58,9 @@ export class SavedRecords {
 
   /** Marks an existing document as unsaved. */
   writeUnsaved(bucket: string, key: string, isPartial: boolean): void {
-    this.#writeExisting(bucket, key, NO_MD5, isPartial);
-  }
-
-  /** Writes the record of an existing document again, so that the document is no longer old (old-documents.ts). */
-  renew(bucket: string, key: string): void {
-    this.#writeExisting(bucket, key, this.checksum(bucket, key), this.isPartial(bucket, key));
-  }
-
-  #writeExisting(bucket: string, key: string, md5: string, isPartial: boolean): void {
-    this.write(
-      bucket,
-      key,
-      {
-        md5,
-        isRegister: this.#storage.store.type(key) === 'register',
-        isCached: this.#storage.store.isCached(key),
-        isPartial,
-      },
-      this.#storage.store.expiryTime(key),
-    );
+    const { store } = this.#storage;
+    const [isRegister, isCached] = [store.type(key) === 'register', store.isCached(key)];
+    this.write(bucket, key, { md5: NO_MD5, isRegister, isCached, isPartial }, store.expiryTime(key));
   }
 
   /**
@@ -152,7 +117,6 @@ export class SavedRecords {
       isRegister: type === 'register',
       isCached,
       isPartial: this.isPartial(bucket, key),
-      restsOn: this.#storage.restsOn(bucket, key),
     };
     return records.tryWrite(() => this.write(bucket, key, saved, expires));
   }
@@ -165,10 +129,7 @@ export class SavedRecords {
   write(
     bucket: string,
     key: string,
-    object:
-      | (Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> &
-          Pick<SavedRecord, 'restsOn'> & { readonly isPartial?: boolean })
-      | undefined,
+    object: (Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> & { readonly isPartial?: boolean }) | undefined,
     expires: number | undefined,
     origin?: SavedOrigin,
   ): void {
@@ -176,7 +137,7 @@ export class SavedRecords {
     const versions = this.#versions(bucket, key);
     if (object === undefined)
       return versions.some(isDeletionMarker) ? this.writeDeletionMarker(bucket, key) : register.delete();
-    const { md5, isRegister, isCached, isPartial, restsOn } = object;
+    const { md5, isRegister, isCached, isPartial } = object;
     const [latest] = versions.toSorted((a, b) => (b.timestamp ?? 0) - (a.timestamp ?? 0));
     const { place, timestamp, crc } = origin ?? latest ?? {};
     register.set({
@@ -184,7 +145,6 @@ export class SavedRecords {
       ...(isRegister && { isRegister }),
       ...(isCached && { isCached }),
       ...(isPartial && { isPartial }),
-      ...(restsOn && { restsOn }),
       ...(expires !== undefined && { expires }),
       ...(place !== undefined && { place }),
       ...(timestamp !== undefined && { timestamp }),
@@ -195,7 +155,6 @@ export class SavedRecords {
   /** Replaces the saved record of a document with a deletion marker. */
   writeDeletionMarker(bucket: string, key: string): void {
     const { records } = this.#storage;
-    this.unmix(bucket, key);
     records.saved(bucket, key).set({ md5: NO_MD5, deleted: records.nextTimestamp() });
   }
 }

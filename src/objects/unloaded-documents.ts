@@ -7,8 +7,8 @@
 import { readDocumentKey, checkCollectionName } from '../base/collection-name.js';
 import type { Engine } from '../store/engine.js';
 import { toBackingError } from './backing/failure.js';
-import { hasLaterWrite } from './later-writes.js';
-import type { OldDocuments } from './old-documents.js';
+import { hasWriteBeyond } from './documents/document-dots.js';
+import type { FolderCheck } from './documents/folder-check.js';
 import type { Records } from './records.js';
 import { isDeletionMarker, type SavedRecords } from './saved-records.js';
 import { within } from './within.js';
@@ -18,16 +18,13 @@ import { mayBePartial } from './document-objects.js';
 const LOAD_TIMEOUT_MS = 5_000;
 /** A document that is created so soon after its object was found missing needs no second look. */
 const ABSENT_MS = 1_000;
-/** A restored document is served as it is after this time, and all others of its bucket for CHECK_PAUSE_MS. */
-const CHECK_TIMEOUT_MS = 1_000;
-const CHECK_PAUSE_MS = 10_000;
 const MAX_REMEMBERED = 10_000;
 
 interface Storage {
   readonly store: Engine;
   readonly records: Records;
   readonly saved: SavedRecords;
-  readonly old: OldDocuments;
+  readonly folder: FolderCheck;
   readonly backed: ReadonlyMap<string, unknown>;
   load(key: string): Promise<unknown>;
   failed(error: unknown): void;
@@ -46,8 +43,6 @@ export class UnloadedDocuments {
   readonly #buckets = new Map<string, string>();
   readonly #loads = new Map<string, Promise<void>>();
   readonly #absentAt = new Map<string, number>();
-  /** By bucket: when a check of an old document has last failed. */
-  readonly #failedAt = new Map<string, number>();
   /** The keys that have appeared since `markCreated`, and a dot of this node that precedes them all. */
   readonly #created = new Set<string>();
   #dotBefore = 0;
@@ -71,33 +66,18 @@ export class UnloadedDocuments {
     return this.#loads.get(key);
   }
 
-  /** Loads a document that the cache lacks; undefined if there is nothing to wait for. Errors: those of `fresh`. */
-  load(key: string): Promise<void> | undefined {
-    const { store, saved } = this.#storage;
-    const bucket = this.#bucketOf(key);
-    if (bucket === '' || this.#loads.has(key)) return this.#loads.get(key);
-    saved.unmix(bucket, key);
-    const isNeeded =
-      store.type(key) === undefined ? !saved.isUnsaved(bucket, key, undefined) : saved.isPartial(bucket, key);
-    return isNeeded ? this.#track(key, this.#load(key)) : this.update(key);
-  }
-
-  /** Like `load`, for a cached document from a backup. A failure is ignored, because its save checks again. */
-  update(key: string): Promise<void> | undefined {
-    const { old, saved } = this.#storage;
+  /**
+   * Loads a document that the cache lacks; undefined if there is nothing to wait for. Errors: those of `fresh`.
+   * @param isRead whether a document may be served that the failing store has left unchecked (folder-check.ts)
+   */
+  load(key: string, isRead = false): Promise<void> | undefined {
+    const { store, saved, folder } = this.#storage;
     const bucket = this.#bucketOf(key);
     if (bucket === '') return undefined;
-    saved.unmix(bucket, key);
-    if (!old.isRestored(bucket, key)) return undefined;
-    if (performance.now() - (this.#failedAt.get(bucket) ?? -Infinity) < CHECK_PAUSE_MS) return undefined;
-    return this.#loads.get(key) ?? this.#track(key, this.#check(bucket, key));
-  }
-
-  async #check(bucket: string, key: string): Promise<void> {
-    const checked = this.#storage.old.check(bucket, key, 'read').catch((error: unknown) => toBackingError(error).code);
-    const outcome = await within(CHECK_TIMEOUT_MS, checked);
-    if (outcome === 'timeout' || outcome === 'BACKING_STORE_FAILED' || outcome === 'OUT_OF_MEMORY')
-      this.#failedAt.set(bucket, performance.now());
+    const isMissing =
+      store.type(key) === undefined ? !saved.isUnsaved(bucket, key, undefined) : saved.isPartial(bucket, key);
+    if (!isMissing && isRead && folder.has(key)) return undefined;
+    return this.#loads.get(key) ?? (isMissing || folder.has(key) ? this.#track(key, this.#load(key)) : undefined);
   }
 
   #track(key: string, work: Promise<void>): Promise<void> {
@@ -117,16 +97,17 @@ export class UnloadedDocuments {
 
   /** Call it after a client has replaced a document as a whole, so that the content of its object does not matter. */
   noteReplaced(key: string): void {
-    const { store, saved, old } = this.#storage;
+    const { store, saved, folder } = this.#storage;
     const bucket = this.#bucketOf(key);
-    if (bucket !== '' && store.type(key) === 'map' && (!this.#isKnown(bucket, key) || old.isOld(bucket, key)))
+    if (bucket !== '' && store.type(key) === 'map' && (!this.#isKnown(bucket, key) || folder.has(key)))
       saved.writeUnsaved(bucket, key, false);
+    folder.forget(key);
   }
 
-  /** Marks the documents that this node has created without their objects, or in the place of old ones. */
+  /** Marks the documents that this node has created without their objects. */
   markCreated(): void {
     if (this.#created.size === 0) return;
-    const { store, saved, old } = this.#storage;
+    const { store, saved } = this.#storage;
     const { replica } = store;
     const keys = [...this.#created];
     this.#created.clear();
@@ -135,13 +116,10 @@ export class UnloadedDocuments {
     before.set(replica.self, this.#dotBefore);
     for (const key of keys) {
       const bucket = this.#bucketOf(key);
-      if (bucket === '' || !mayBePartial(store, key)) continue;
-      const isKnown = this.#isKnown(bucket, key);
-      if (isKnown && !old.isRecreated(bucket, key)) continue;
-      const isOwn = replica.cells.cellsOfKey(key).some((cell) => hasLaterWrite(replica, cell, before));
+      if (bucket === '' || !mayBePartial(store, key) || this.#isKnown(bucket, key)) continue;
       const isAbsent = performance.now() - (this.#absentAt.get(key) ?? -Infinity) < ABSENT_MS;
       this.#absentAt.delete(key);
-      if (isOwn) saved.writeUnsaved(bucket, key, !isKnown && !isAbsent);
+      if (hasWriteBeyond(replica, key, before)) saved.writeUnsaved(bucket, key, !isAbsent);
     }
   }
 

@@ -90,6 +90,11 @@ export function createObjects(parts: Parts, options: ResolvedOptions, storage: O
       recordFailed: (error) => parts.internalErrors.reportTask(error),
       uploadFailed: (bucket, key, { code, message }) =>
         log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
+      changeDropped: (key) =>
+        log.warn(
+          { key },
+          'the data folder has an unsaved change of a document whose object is newer; the object stays',
+        ),
       orderUnprotected: (bucket, key, cause) =>
         log.warn(
           { bucket, key, cause },

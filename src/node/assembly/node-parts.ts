@@ -275,8 +275,6 @@ export class NodeParts {
       memory: this.memory.limit,
       ...(this.dataFolder && { disk: this.dataFolder.journal }),
       ...ofRole,
-      isReusable: (actor) =>
-        ofRole.isReusable?.(actor) !== false && this.#objects?.collections.oldStates.hasActor(actor) !== true,
     });
   }
 
@@ -358,6 +356,7 @@ export class NodeParts {
       predatesData: (member) => this.#predatesData(member),
       // After a restart, the node may wait briefly in order to continue writing as the actor of its previous run.
       awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
+      preparation: () => this.#documentCheck(),
       buildsIndexes: () => this.engine.hasIndexWork,
       transfer: () => describeTransfer(this.#supplies(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),
@@ -369,6 +368,18 @@ export class NodeParts {
       },
       ...this.role.readinessOptions(),
     });
+  }
+
+  #documentCheck(): string | undefined {
+    const isAwaited = this.#objects?.collections.folderCheck.isAwaited((error) => {
+      if (error !== undefined && !this.engine.isFenced)
+        this.#options.log.warn(
+          { cause: (error as Error).message },
+          'some documents of the data folder are not compared with their objects yet, and cannot be changed until then',
+        );
+      this.driver.wake();
+    });
+    return isAwaited === true ? 'comparing the documents of the data folder with their backing store' : undefined;
   }
 
   /**

@@ -502,7 +502,7 @@ export class MerganserNode {
       const isOutOfMemory = error instanceof MerganserError && error.code === 'OUT_OF_MEMORY';
       throw isOutOfMemory ? folderTooLarge(dataFolder.status.folder, memory.limit.use) : error;
     });
-    if (this.#parts.role.hasObjectWork) this.#parts.objects.collections.noteOldState(engine.replica.clock.last + 1);
+    if (this.#parts.role.hasObjectWork) this.#parts.objects.collections.noteFolder(engine.replica.clock.last + 1);
     // A node that starts with intact data (`hasOwnData`) waits less for other members before it becomes ready.
     const isIntact = dataFolder.status.damage === undefined;
     this.#parts.hasOwnData = isIntact && engine.replica.vv.dots.some((writeCount) => writeCount > 0);

@@ -1,7 +1,7 @@
 /** Finds the documents that an operation needs from a backing store (objects/unloaded-documents.ts). */
 import { finish } from '../../base/steps.js';
 import type { UnloadedDocuments } from '../../objects/unloaded-documents.js';
-import { Op, typeOf } from '../../protocol/methods.js';
+import { isWrite, Op, typeOf } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { readTransaction } from '../../protocol/transaction.js';
 
@@ -18,7 +18,7 @@ export function loadFor(
   const { code, value } = operation;
   const load = (name: unknown): Promise<void> | undefined => {
     if (typeof name !== 'string' || loaded?.has(name) === true) return undefined;
-    const loading = documents.load(name);
+    const loading = documents.load(name, !isWrite(code) && code !== Op.store.transaction);
     if (loading !== undefined) loaded?.add(name);
     return loading;
   };

@@ -18,7 +18,6 @@ import { type Readable, RecordReader } from './records.js';
 import { StreamedFile } from './streamed-file.js';
 import { Turn } from '../../objects/turn.js';
 import type { SliceSink } from '../../objects/backup-slices.js';
-import type { VersionVector } from '../../crdt/version-vector.js';
 
 /** The first byte of JSON records. No message begins with it. */
 const BRACE = 0x7b;
@@ -29,6 +28,8 @@ export interface BackupVisitor {
   progress?(share: number): void;
   /** Called with each message. */
   message?(bytes: Uint8Array): void;
+  /** Replaces `message` for the last one. */
+  lastMessage?(bytes: Uint8Array, end: BackupEnd): Promise<void>;
   readonly slices?: SliceSink | undefined;
 }
 
@@ -82,7 +83,8 @@ async function readRecords(records: BackupDecoder, visitor: BackupVisitor): Prom
     }
     // A JSON record without `progress` is the end record.
     const end = endOf(fields);
-    if (heldBack !== undefined) visitor.message?.(heldBack);
+    if (heldBack !== undefined && visitor.lastMessage === undefined) visitor.message?.(heldBack);
+    if (heldBack !== undefined) await visitor.lastMessage?.(heldBack, end);
     return { ...header, ...end };
   }
 }
@@ -105,37 +107,50 @@ export function checkPartitions({ partitions = 1 }: BackupHeader, count: number)
   throw new MerganserError('BAD_BACKUP', `${cause}; ${remedy}`);
 }
 
+interface RestoreSteps {
+  /** Runs each step that can change the store. */
+  readonly around?: (merge: () => void) => void;
+  /** They also receive the backup. */
+  readonly copies?: readonly JournalReader[];
+  readonly slices?: SliceSink | undefined;
+  /** Runs once the backup is checked and the copies have it. Its result runs in the turn of the merge. */
+  readonly beforeMerge?: (end: BackupEnd) => Promise<() => void>;
+}
+
 /**
  * Merges a backup into a store, completely or not at all. Errors: BAD_BACKUP, OUT_OF_MEMORY. Also fails if the store
  * refuses writes, as on a stopping node, because the restored data might never reach the peers.
  * @param secret must have signed the backup; undefined accepts every backup
- * @param around runs each step that can change the store
- * @param copy also receives the backup
  */
 export async function restoreBackup(
   store: Engine,
   file: StreamedFile,
   secret: ClusterSecret | undefined,
-  around = (merge: () => void): void => merge(),
-  copy?: JournalReader,
-  slices?: SliceSink,
-): Promise<BackupSummary & { readonly deleted: number; readonly writes: VersionVector }> {
+  { around = (merge) => merge(), copies = [], slices, beforeMerge }: RestoreSteps = {},
+): Promise<BackupSummary & { readonly deleted: number }> {
   const { replica } = store;
   const reader = new JournalReader(replica, { isBackup: true });
-  const message = (bytes: Uint8Array): void => {
+  const read = (bytes: Uint8Array, readers: readonly JournalReader[]): void => {
     file.signal?.throwIfAborted();
     store.checkWritable();
     replica.checkMemoryForFrame();
-    copy?.read(bytes);
-    around(() => reader.read(bytes));
+    for (const one of readers) one.read(bytes);
+  };
+  const visitor: BackupVisitor = {
+    header: (header) => checkPartitions(header, 1),
+    message: (bytes) => around(() => read(bytes, [...copies, reader])),
+    async lastMessage(bytes, end) {
+      read(bytes, copies);
+      const afterMerge = await beforeMerge?.(end);
+      around(() => {
+        read(bytes, [reader]);
+        afterMerge?.();
+      });
+    },
+    slices,
   };
   try {
-    const summary = await readAndClose(
-      file,
-      { header: (header) => checkPartitions(header, 1), message, slices },
-      secret,
-    );
-    return { ...summary, deleted: reader.deletedKeys, writes: reader.writes };
+    return { ...(await readAndClose(file, visitor, secret)), deleted: reader.deletedKeys };
   } catch (error) {
     throw explainError(error);
   } finally {

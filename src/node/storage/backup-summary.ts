@@ -33,7 +33,28 @@ export interface Deletions {
   readonly undeleted: number;
 }
 
-export type BackupSummary = BackupHeader & BackupEnd & Partial<Deletions>;
+/** What a restore has found in the backing stores of collections. Each field is absent if there is nothing to tell. */
+interface DocumentReport {
+  /** The number of documents whose unsaved changes were left out, because the cluster or the store has later ones. */
+  readonly skippedDocuments?: number;
+  /** The keys of the first hundred of them. The node's log has all. */
+  readonly skippedKeys?: readonly string[];
+  /** The collections whose backing store has none of the restored documents, until `save` writes them. */
+  readonly unstoredCollections?: readonly string[];
+}
+
+export type BackupSummary = BackupHeader & BackupEnd & Partial<Deletions> & DocumentReport;
+
+/** @internal */
+export function joinDocumentReports(reports: readonly DocumentReport[]): DocumentReport {
+  const skippedDocuments = reports.reduce((sum, report) => sum + (report.skippedDocuments ?? 0), 0);
+  const skippedKeys = reports.flatMap((report) => report.skippedKeys ?? []).slice(0, 100);
+  const unstoredCollections = [...new Set(reports.flatMap((report) => report.unstoredCollections ?? []))];
+  return {
+    ...(skippedDocuments > 0 && { skippedDocuments, skippedKeys }),
+    ...(unstoredCollections.length > 0 && { unstoredCollections }),
+  };
+}
 
 export interface RestoreOptions {
   /** Accepts a backup that the secret of this cluster has not signed. Its author can set all data and permissions. */

@@ -7,12 +7,14 @@ import type { NodeLog } from '../runtime/log.js';
 import type { ConnectionMemory } from '../memory/connection-memory.js';
 import { restoreBackup } from './backup-reader.js';
 import { writeBackup } from './backup.js';
-import type { BackupSummary, RestoreOptions } from './backup-summary.js';
+import { type BackupEnd, type BackupSummary, joinDocumentReports, type RestoreOptions } from './backup-summary.js';
+import { DocumentFilter } from './document-filter.js';
 import { DownloadLimit } from './download-limit.js';
 import { StreamedFile } from './streamed-file.js';
 import { Undelete } from './undelete.js';
 import type { BackupSlices } from '../../objects/backup-slices.js';
 import type { BackedCollections } from '../../objects/backed-collections.js';
+import type { RestoredDocuments } from '../../objects/documents/document-restore.js';
 
 export interface BackupsOptions {
   readonly store: Engine;
@@ -59,7 +61,7 @@ export class Backups {
     }
   }
 
-  /** Merges a backup, completely or not at all. Errors: OVER_BUDGET, and those of `restoreBackup`. */
+  /** Merges a backup, completely or not at all. Errors: OVER_BUDGET, BACKING_STORE_FAILED, and those of `restoreBackup`. */
   async restore(
     backup: AsyncIterable<Uint8Array>,
     { unsigned = false, undelete = false, prefix = '' }: RestoreOptions = {},
@@ -70,33 +72,43 @@ export class Backups {
     const released = new AbortController();
     const file = new StreamedFile(backup, released.signal);
     const merge = async (): Promise<BackupSummary> => {
-      const { replica } = store;
-      const protectObjects = await this.#options.collections()?.beginRestore();
-      // Replication continues while the backup arrives, and only its last message changes the store.
-      let before = replica.vv.clone();
-      const readMessage = (read: () => void): void => {
-        before = replica.vv.clone();
-        around(read);
+      const collections = this.#options.collections();
+      const filter = collections?.hasStores === true ? new DocumentFilter(store) : undefined;
+      const undeletion = undelete ? new Undelete(store, log, filter && collections?.unloaded) : undefined;
+      let documents: RestoredDocuments | undefined;
+      const beforeMerge = async ({ time }: BackupEnd): Promise<() => void> => {
+        await filter?.prepare(async (copy) => {
+          documents = await collections?.restore(copy, this.#timestampAfter(time), released.signal);
+        });
+        return () => filter?.apply();
       };
-      const undeletion = undelete ? new Undelete(store, log) : undefined;
       // Without a secret, `restoreBackup` does not verify the signature.
-      const { writes, ...summary } = await restoreBackup(
-        store,
-        file,
-        unsigned ? undefined : secret,
-        readMessage,
-        undeletion?.reader,
-        this.#options.slices()?.beginRestore(),
-      );
+      const summary = await restoreBackup(store, file, unsigned ? undefined : secret, {
+        around,
+        copies: [filter?.reader, undeletion?.reader].filter((reader) => reader !== undefined),
+        slices: this.#options.slices()?.beginRestore(),
+        beforeMerge,
+      }).finally(() => filter?.close());
       log.info({ ...summary }, 'merged a backup');
       onRestored();
-      // Fall back to the current time if the backup's time is invalid (NaN), or comes from a clock that was ahead.
-      const time = Date.parse(summary.time);
-      const timestamp = time < replica.clock.wall ? toTimestamp(time + 1) : replica.clock.next();
-      protectObjects?.(timestamp, { before, backup: writes });
+      const { skipped = [], deleted = 0, unstored = [] } = documents ?? {};
+      for (const key of skipped) log.warn({ key }, 'left out an unsaved change of the backup; a later version stays');
       const undeleted = (await undeletion?.run(prefix)) ?? 0;
-      return { ...summary, deleted: Math.max(0, summary.deleted - undeleted), undeleted };
+      return {
+        ...summary,
+        deleted: Math.max(0, summary.deleted + deleted - undeleted),
+        undeleted,
+        ...joinDocumentReports([
+          { skippedDocuments: skipped.length, skippedKeys: skipped, unstoredCollections: [...unstored] },
+        ]),
+      };
     };
     return connectionMemory.countDuring('a restore', () => file.bufferedBytes, merge(), released);
+  }
+
+  /** Falls back to the current time if the backup's time is invalid (NaN), or comes from a clock that was ahead. */
+  #timestampAfter(time: string): number {
+    const { clock } = this.#options.store.replica;
+    return Date.parse(time) < clock.wall ? toTimestamp(Date.parse(time) + 1) : clock.next();
   }
 }

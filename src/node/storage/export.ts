@@ -114,7 +114,7 @@ export async function importKeys(
       makeRoomForJson(store.replica, line);
       const plain = line.trim() === '' ? undefined : parseLine(line);
       // A document that only the backing store has exists too.
-      const loading = plain && unloadedDocumentsOf(store)?.[replace ? 'update' : 'load'](plain.key);
+      const loading = plain && !replace ? unloadedDocumentsOf(store)?.load(plain.key) : undefined;
       if (loading !== undefined) await loading;
       if (plain?.type === DELETED) {
         importer.finish();

@@ -16,6 +16,8 @@ import { readPlainKey } from '../../store/export/plain-key.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { NodeLog } from '../runtime/log.js';
+import { inParallel } from '../../objects/documents/document-keys.js';
+import type { UnloadedDocuments } from '../../objects/unloaded-documents.js';
 import { Turn } from '../../objects/turn.js';
 
 const KEYS_AT_ONCE = 1000;
@@ -30,11 +32,13 @@ export class Undelete {
   readonly #store: Engine;
   readonly #backup: Engine;
   readonly #log: NodeLog;
+  readonly #documents: UnloadedDocuments | undefined;
   #written = 0;
   #refused = 0;
   #lackingRights: string[] = [];
 
-  constructor(store: Engine, log: NodeLog) {
+  constructor(store: Engine, log: NodeLog, documents: UnloadedDocuments | undefined) {
+    this.#documents = documents;
     this.#store = store;
     this.#log = log;
     const clock = (): number => store.replica.clock.wall;
@@ -55,6 +59,9 @@ export class Undelete {
     let keys: readonly string[] = [];
     do {
       keys = await turn.run(view.keysInSteps(prefix, keys.at(-1) ?? '', KEYS_AT_ONCE));
+      // A document that only its backing store has is not deleted.
+      const documents = this.#documents;
+      if (documents !== undefined) await inParallel(keys, async (key) => documents.load(key));
       await turn.run(this.#writeKeys(view, keys));
     } while (keys.length === KEYS_AT_ONCE);
     for (let idleMs = 0; this.#lackingRights.length > 0 && idleMs < RIGHTS_MS;) {

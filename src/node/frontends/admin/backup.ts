@@ -39,6 +39,7 @@ export interface BackupSource {
 
 /** Errors that are caused by the state of the node, not by the request. They are answered with 503. */
 const UNAVAILABLE: ReadonlySet<string> = new Set([
+  'BACKING_STORE_FAILED',
   'DISK_FAILED',
   'OUT_OF_MEMORY',
   'OVER_BUDGET',

@@ -11,7 +11,13 @@
 import { MerganserError } from '../../../base/error.js';
 import { BackupEncoder, FORMAT, PARTITIONED_FORMAT } from '../../storage/backup.js';
 import { BackupDecoder, checkPartitions, endOf, fieldsOf } from '../../storage/backup-reader.js';
-import type { BackupEnd, BackupHeader, BackupSummary, RestoreOptions } from '../../storage/backup-summary.js';
+import {
+  type BackupEnd,
+  type BackupHeader,
+  type BackupSummary,
+  joinDocumentReports,
+  type RestoreOptions,
+} from '../../storage/backup-summary.js';
 import { StreamedFile } from '../../storage/streamed-file.js';
 import type { Partitions } from '../partitions.js';
 import type { Bytes, Download, Parts } from './parts.js';
@@ -63,15 +69,23 @@ export async function restoreRegionBackup(
     const all = parts.all();
     await host.backups.restore(nextPart(header), {}, (merge) => reports.keepDuring(merge));
     let [merged, deleted, undeleted] = [0, 0, 0];
+    const summaries: BackupSummary[] = [];
     try {
       for (; merged < all.length; merged++) {
         const part = await parts.run<BackupSummary>(merged, { action: 'restore', ...options }, nextPart(header));
         if (options.undelete === true && part.undeleted === undefined)
           throw new MerganserError('BAD_ARGUMENT', `the node of partition ${merged} cannot undelete; upgrade it first`);
+        summaries.push(part);
         deleted += part.deleted ?? 0;
         undeleted += part.undeleted ?? 0;
       }
-      return { ...header, ...endOf(fieldsOf(await input.next()) ?? {}), deleted, undeleted };
+      return {
+        ...header,
+        ...endOf(fieldsOf(await input.next()) ?? {}),
+        deleted,
+        undeleted,
+        ...joinDocumentReports(summaries),
+      };
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
       const state = `${merged} of ${count} partitions are restored, and it is safe to repeat the restore`;

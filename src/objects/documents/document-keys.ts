@@ -1,0 +1,88 @@
+/** Lists collections, their documents and their objects in pages, and works on many documents side by side. */
+import { documentPrefix } from '../../base/collection-name.js';
+import { finish } from '../../base/steps.js';
+import { POLICY_PREFIX } from '../../store/collections/policy.js';
+import type { Engine } from '../../store/engine.js';
+import type { BackedBucket } from '../backed-bucket.js';
+import { documentKeyOf, folderOf } from '../document-objects.js';
+import type { ObjectInfo } from '../object-store.js';
+import type { Records } from '../records.js';
+import { Turn } from '../turn.js';
+
+/** The beginning of the reserved names of policies. */
+export const POLICIES: string = POLICY_PREFIX.slice(1);
+const PAGE_SIZE = 1000;
+/** The number of documents that are transferred at the same time. */
+const CONCURRENCY = 64;
+
+/** The names of the collections that have a policy. */
+export function collectionsOf(store: Engine): string[] {
+  return finish(store.reservedNamesInSteps(POLICIES, '', Infinity)).map((name) => name.slice(POLICIES.length));
+}
+
+export async function* documentKeys(store: Engine, collection: string): AsyncGenerator<readonly string[], void> {
+  const prefix = documentPrefix(collection);
+  for (let after: string | undefined = prefix; after !== undefined;) {
+    const keys: string[] = await new Turn().run(store.keysInSteps(prefix, after, PAGE_SIZE));
+    yield keys;
+    after = keys[PAGE_SIZE - 1];
+    await new Turn().next();
+  }
+}
+
+/** The documents that have a saved record. @param prefix the beginning of `BUCKET/KEY` */
+export async function* savedKeys(
+  records: Records,
+  prefix: string,
+): AsyncGenerator<readonly [bucket: string, key: string], void> {
+  const turn = new Turn();
+  for (let after: string | undefined = ''; after !== undefined;) {
+    const names: string[] = await records.savedNames(prefix, after, PAGE_SIZE);
+    for (const name of names) {
+      if (turn.isOver) await turn.next();
+      yield [name.slice(0, name.indexOf('/')), name.slice(name.indexOf('/') + 1)];
+    }
+    after = names[PAGE_SIZE - 1];
+  }
+}
+
+/** The documents of a collection, and the deleted ones that still have a saved record. */
+export async function knownKeys(store: Engine, records: Records, bucket: string, name: string): Promise<Set<string>> {
+  const keys = new Set<string>();
+  for await (const page of documentKeys(store, name))
+    for (const key of page) if (['map', 'register'].includes(store.type(key) ?? '')) keys.add(key);
+  for await (const [, key] of savedKeys(records, `${bucket}/${documentPrefix(name)}`)) keys.add(key);
+  return keys;
+}
+
+/** The objects of a collection in its backing store, by the keys of their documents. Errors: BACKING_STORE_FAILED. */
+export async function* storedPages(
+  backed: BackedBucket,
+  collection: string,
+): AsyncGenerator<ReadonlyMap<string, ObjectInfo>, void> {
+  for (let after: string | undefined = ''; after !== undefined;) {
+    const page = await backed.cache.list({ prefix: folderOf(collection), delimiter: '', after, limit: PAGE_SIZE });
+    const entries = page.objects.map((info) => [documentKeyOf(collection, info.key), info] as const);
+    yield new Map(entries.filter((entry): entry is [string, ObjectInfo] => entry[0] !== undefined));
+    after = page.next;
+  }
+}
+
+/** After an error or an abort, it begins no further keys, and rejects once the running ones have ended. */
+export async function inParallel(
+  keys: Iterable<string>,
+  work: (key: string) => Promise<unknown>,
+  signal?: AbortSignal,
+): Promise<void> {
+  const [rest, errors, turn] = [[...keys].toReversed(), [] as unknown[], new Turn()];
+  const run = async (): Promise<void> => {
+    for (let key = rest.pop(); key !== undefined && errors.length === 0; key = rest.pop()) {
+      signal?.throwIfAborted();
+      await work(key);
+      if (turn.isOver) await turn.next();
+    }
+  };
+  const lanes = Math.min(CONCURRENCY, rest.length);
+  await Promise.all(Array.from({ length: lanes }, () => run().catch((error: unknown) => errors.push(error))));
+  if (errors.length > 0) throw errors[0];
+}

@@ -1,0 +1,202 @@
+/**
+ * Compares the documents of a data folder with their objects before the node serves, because a node cannot tell an old
+ * copy of its folder from the current one. A document is replaced if its object is newer, and dropped if it was saved
+ * and its object is gone.
+ *
+ * If the store fails, or a silent member may have written a newer object, the node serves anyway. The remaining
+ * documents are then *unchecked*: they are not saved, and the SDK and HTTP do not change them, until `check` succeeds.
+ *
+ * Cost: one request for 1,000 objects of a collection, and one for each document that differs from its object.
+ */
+import { hash } from 'node:crypto';
+import { toMilliseconds } from '../../base/hlc.js';
+import { MerganserError } from '../../base/error.js';
+import type { BackedBucket } from '../backed-bucket.js';
+import { toBackingError } from '../backing/failure.js';
+import type { StoredObject } from '../backing/whole-object.js';
+import type { Cluster } from '../copies.js';
+import { MAX_DOCUMENT_BYTES, objectAt, objectKeyOf } from '../document-objects.js';
+import { Turn } from '../turn.js';
+import { within } from '../within.js';
+import { type Documents, hasValidKey, isEmptied, isNewer, isUnfit, namesObject } from './comparison.js';
+import { collectionsOf, inParallel, knownKeys, storedPages } from './document-keys.js';
+
+/** The node stops waiting for a store that has not answered for this time. */
+const SILENCE_MS = 3_000;
+/** A page of a listing takes about as long as this many reads, which run side by side. */
+const READS_PER_PAGE = 16;
+
+interface Node extends Documents {
+  readonly cluster: Cluster;
+  /** Reports a document whose unsaved change has given way to a newer object. */
+  dropped(this: void, key: string): void;
+}
+
+interface Collection {
+  readonly name: string;
+  readonly bucket: string;
+  readonly backed: BackedBucket;
+  isListed?: true;
+  isEmptied?: boolean;
+}
+
+export class FolderCheck {
+  readonly #node: Node;
+  readonly #unchecked = new Map<string, Collection>();
+  /** Later than all writes in the folder. */
+  #timestamp = 0;
+  #state: 'due' | 'awaited' | 'over' = 'over';
+  #round: Promise<void> | undefined;
+  #answers = 0;
+
+  constructor(node: Node) {
+    this.#node = node;
+  }
+
+  noteFolder(timestamp: number): void {
+    this.#timestamp = timestamp;
+    this.#state = 'due';
+  }
+
+  has(key: string): boolean {
+    return this.#unchecked.has(key);
+  }
+
+  /** Call it when a document no longer depends on the folder. */
+  forget(key: string): void {
+    this.#unchecked.delete(key);
+  }
+
+  /** Whether the node must still wait. Call it once it has the data of the members; the first call begins the check. */
+  isAwaited(onEnd: (error?: unknown) => void): boolean {
+    if (this.#state !== 'due') return this.#state === 'awaited';
+    const { store, backed, cluster } = this.#node;
+    // A member that has run since before the end of the folder has supplied the current documents.
+    const hasSurvivor = cluster
+      .others()
+      .some(({ incarnation = Infinity }) => incarnation < toMilliseconds(this.#timestamp));
+    const collections = (hasSurvivor ? [] : collectionsOf(store)).flatMap((name) => {
+      const { backing: bucket = '' } = store.collection(name).policy();
+      return backed.has(bucket) ? [{ name, bucket, backed: backed.get(bucket) as BackedBucket }] : [];
+    });
+    this.#state = collections.length === 0 ? 'over' : 'awaited';
+    const end = (error?: unknown): void => {
+      this.#state = 'over';
+      onEnd(error);
+    };
+    if (collections.length > 0) this.#begin(collections).then(() => end(), end);
+    return collections.length > 0;
+  }
+
+  async #begin(collections: readonly Collection[]): Promise<void> {
+    const { store, records } = this.#node;
+    for (const collection of collections)
+      for (const key of await knownKeys(store, records, collection.bucket, collection.name))
+        this.#unchecked.set(key, collection);
+    for (let answers = -1; answers < this.#answers;) {
+      answers = this.#answers;
+      if ((await within(SILENCE_MS, this.checkAll())) !== 'timeout') return;
+    }
+    throw toBackingError(new Error(`it has not answered for ${SILENCE_MS} ms`));
+  }
+
+  /** Errors: those of `check`. */
+  checkAll(): Promise<void> {
+    return (this.#round ??= this.#checkAll().finally(() => (this.#round = undefined)));
+  }
+
+  async #checkAll(): Promise<void> {
+    for (const collection of new Set(this.#unchecked.values())) if (!collection.isListed) await this.#list(collection);
+    // One unreadable object must not keep the other documents unchecked, but an outage ends the round.
+    const failures: unknown[] = [];
+    await inParallel(this.#unchecked.keys(), async (key) => {
+      const answers = this.#answers;
+      await this.check(key).catch((error: unknown) => {
+        if (failures.push(error) > READS_PER_PAGE && answers === this.#answers) throw error;
+      });
+    });
+    if (failures.length > 0) throw failures[0];
+  }
+
+  /** Accepts the documents whose objects have their MD5 as the ETag. Gives up if the bucket has far more objects. */
+  async #list(collection: Collection): Promise<void> {
+    const turn = new Turn();
+    let pages = 0;
+    for await (const page of storedPages(collection.backed, collection.name)) {
+      this.#answers++;
+      for (const [key, { etag }] of page) {
+        if (turn.isOver) await turn.next();
+        const bytes = this.has(key) ? objectAt(this.#node.store, key)?.bytes : undefined;
+        if (bytes !== undefined && hash('md5', bytes) === etag) this.forget(key);
+      }
+      if (++pages * READS_PER_PAGE > this.#unchecked.size) break;
+    }
+    collection.isListed = true;
+  }
+
+  /** Does nothing unless the document is unchecked. Errors: BACKING_STORE_FAILED, and those of writes. */
+  async check(key: string): Promise<void> {
+    const collection = this.#unchecked.get(key);
+    if (collection === undefined) return;
+    try {
+      while (this.has(key) && hasValidKey(collection.backed, key) && !(await this.#tryCheck(collection, key)));
+    } catch (error) {
+      if (!isUnfit(error)) throw error;
+    }
+    this.forget(key);
+  }
+
+  /** Returns false if the object or its record has changed meanwhile. */
+  async #tryCheck(collection: Collection, key: string): Promise<boolean> {
+    const { store, records, saved, catchUp, replace, dropped } = this.#node;
+    const { bucket, backed } = collection;
+    const describe = (): string => JSON.stringify(records.saved(bucket, key).values());
+    const before = describe();
+    const isWaiting = backed.hasChange(objectKeyOf(key));
+    const isUnsaved = (): boolean => isWaiting || saved.isUnsaved(bucket, key, objectAt(store, key));
+    if (store.type(key) === undefined && !isUnsaved()) return true;
+    const wasUnsaved = isUnsaved();
+    const found = await backed.cache.readUncached(objectKeyOf(key), MAX_DOCUMENT_BYTES);
+    this.#answers++;
+    if (found === 'changed') return false;
+    if (!(await this.#isOutdated(collection, key, found, wasUnsaved))) {
+      // The bucket will drop a waiting upload that another program has overtaken, so the document is saved again.
+      const isOvertaken =
+        isWaiting && found !== undefined && (await isNewer(backed, key, found, records.saved(bucket, key).get(), 0));
+      if (isOvertaken && store.type(key) !== undefined) records.write(() => saved.writeUnsaved(bucket, key, false));
+      return true;
+    }
+    // The writes of a member's folder would be added to an object that contains them.
+    if (!(await catchUp()))
+      throw new MerganserError(
+        'BACKING_STORE_FAILED',
+        `a member that does not answer may have changed ${key} in the backing store; start that member, or evict it`,
+      );
+    if (!this.has(key) || before !== describe() || wasUnsaved !== isUnsaved()) return false;
+    records.write(() => {
+      store.delete(key);
+      replace(bucket, key, found);
+    });
+    if (wasUnsaved) dropped(key);
+    return true;
+  }
+
+  async #isOutdated(
+    collection: Collection,
+    key: string,
+    found: StoredObject | undefined,
+    isUnsaved: boolean,
+  ): Promise<boolean> {
+    const { store, records } = this.#node;
+    const { bucket, backed, name } = collection;
+    const record = records.saved(bucket, key).get();
+    if (found !== undefined) {
+      const isSame = objectAt(store, key)?.bytes.equals(found.bytes) === true;
+      return !isSame && isNewer(backed, key, found, record, isUnsaved ? this.#timestamp : 0);
+    }
+    if (isUnsaved || !namesObject(record) || record?.place !== backed.place) return false;
+    const wasStored = (other: string): boolean => namesObject(records.saved(bucket, other).get());
+    collection.isEmptied ??= await isEmptied(this.#node, backed, name, wasStored);
+    return !collection.isEmptied;
+  }
+}
