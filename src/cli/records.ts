@@ -3,6 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { describeValue } from '../base/argument.js';
 import { checkCollectionName, documentPrefix } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
+import { ColumnSummary, parseType } from '../client/records/column-summary.js';
 import { csvLine } from '../client/records/csv.js';
 import { readRecords } from '../client/records/read-records.js';
 import { DEFAULT_ID, type FileRecord, type RecordOptions } from '../client/records/record-format.js';
@@ -12,10 +13,12 @@ import type { PlainKey } from '../store/export/key-format.js';
 import type { ImportSummary } from '../store/export/key-import.js';
 import { type ExportFlags, exportKeys, type ImportFlags, importPath, readExport, summaryOf } from './export.js';
 import { ProgressLine } from './progress-line.js';
-import { DEFAULT_ADDRESS, get } from './request.js';
+import { DEFAULT_ADDRESS, get, post } from './request.js';
 import { contentOf, nameOf, uploadText } from './upload.js';
 
-export interface RecordFlags extends Omit<RecordOptions, 'onNote'> {
+export interface RecordFlags extends Omit<RecordOptions, 'onNote' | 'onHeader' | 'types'> {
+  readonly type?: readonly string[];
+  readonly text?: readonly string[];
   readonly collection: string;
   readonly format?: 'csv' | 'jsonl';
 }
@@ -28,6 +31,9 @@ const CHUNK_CHARACTERS = 1 << 16;
 /** Errors: BAD_ARGUMENT, which names the line; those of `contentOf` and of requests. */
 export async function importRecords(file: string, flags: ImportFlags & RecordFlags): Promise<void> {
   const { at = DEFAULT_ADDRESS, collection, dryRun = false, json = false } = flags;
+  if (flags.id !== undefined && flags.generateIds === true)
+    throw new MerganserError('BAD_ARGUMENT', '--id and --generate-ids exclude each other; omit one');
+  const types = new Map([...(flags.text ?? []).map((name) => `${name}=text`), ...(flags.type ?? [])].map(parseType));
   // Otherwise V8 lets the garbage of a long file grow to several times the live data.
   setFlagsFromString('--heap-growing-percent=30');
   const path = `/v1/collections/${encodeURIComponent(checkCollectionName(collection))}?policy`;
@@ -39,9 +45,12 @@ export async function importRecords(file: string, flags: ImportFlags & RecordFla
   };
   if (unique !== undefined) onNote('an import does not check the unique indexes of the collection');
   const summary = { imported: 0, existing: 0, expired: 0, omitted: 0 };
-  const content = contentOf(file, (done) => progress.show(`${done}, ${summary.imported} records`));
+  const content = contentOf(file, (done) => progress.show(`${done}, ${summary.imported} records`), true);
+  const columns = new ColumnSummary();
   try {
-    for await (const records of readRecords(content, { ...flags, onNote })) {
+    const onHeader = (names: readonly string[]): void => columns.addHeader(names);
+    for await (const records of readRecords(content, { ...flags, types, onNote, onHeader })) {
+      columns.add(records);
       const part = await sendRecords(records, flags, ttl);
       for (const outcome of ['imported', 'existing', 'expired'] as const) summary[outcome] += part[outcome];
     }
@@ -52,7 +61,24 @@ export async function importRecords(file: string, flags: ImportFlags & RecordFla
   } finally {
     progress.clear();
   }
-  process.stdout.write(`${json ? JSON.stringify(summary, null, 2) : summaryOf(summary, dryRun, 'records')}\n`);
+  const names = columns.columns.map(({ name }) => name);
+  if (!dryRun && names.length > 0) await noteColumns(at, collection, names);
+  const lines = [
+    summaryOf(summary, dryRun, 'records'),
+    ...(names.length > 0 ? [`columns: ${columns.toString()}`] : []),
+  ];
+  process.stdout.write(
+    `${json ? JSON.stringify({ ...summary, columns: columns.columns }, null, 2) : lines.join('\n')}\n`,
+  );
+}
+
+/** The order of the columns is a nicety, and a node of release 0.3 does not keep it. So failures are ignored. */
+async function noteColumns(node: string, collection: string, names: readonly string[]): Promise<void> {
+  await post(node, columnsPath(collection), names).catch(() => undefined);
+}
+
+function columnsPath(collection: string): string {
+  return `/console/columns?collection=${encodeURIComponent(collection)}`;
 }
 
 async function sendRecords(
@@ -80,9 +106,13 @@ export async function exportRecords(file: string, flags: ExportFlags & RecordFla
   const prefix = documentPrefix(checkCollectionName(flags.collection));
   // The header needs the fields of all documents, so a table takes two passes.
   const columns = new Set([id]);
-  if (format === 'csv')
+  if (format === 'csv') {
+    const found = new Set<string>();
     for await (const fields of documentsIn(await readExport(at, prefix), prefix, id))
-      for (const name of fields.keys()) columns.add(name);
+      for (const name of fields.keys()) found.add(name);
+    const order = await get<string[]>(at, columnsPath(flags.collection)).catch(() => []);
+    for (const name of [...order.filter((one) => found.has(one)), ...found]) columns.add(name);
+  }
   await exportKeys(file, { ...flags, prefix }, async function* (content) {
     // Without a byte order mark, Excel does not read UTF-8.
     let text = format === 'csv' ? `\uFEFF${csvLine([...columns])}` : '';

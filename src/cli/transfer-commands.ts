@@ -14,7 +14,20 @@ const KINDS = {
   keys: { name: 'a file of keys', options: ['dryRun', 'prefix', 'force', 'json', 'encoding'] },
   records: {
     name: 'a file with --collection',
-    options: ['dryRun', 'force', 'json', 'collection', 'id', 'format', 'text', 'decimal', 'encoding'],
+    options: [
+      'dryRun',
+      'force',
+      'json',
+      'collection',
+      'id',
+      'generateIds',
+      'columns',
+      'format',
+      'type',
+      'text',
+      'decimal',
+      'encoding',
+    ],
   },
   redis: { name: 'a Redis server', options: ['once', 'functions'] },
   rdb: { name: 'a dump of Redis', options: ['dryRun', 'functions'] },
@@ -47,9 +60,18 @@ export function addTransferCommands(program: Command): Command[] {
       .command('import')
       .description('load records from CSV or JSON, or keys from an export, from Redis or from another cluster')
       .argument('<source>', 'a file, - for standard input, redis://HOST:PORT, or http://HOST:PORT of another cluster')
-      .option('--collection <name>', 'read CSV, TSV, a JSON array or JSON lines into this collection')
-      .option(...ID)
-      .option('--text <column>', 'keep this column of a table as text, although it has numbers; repeatable', collect)
+      .option('--collection <name>', 'read CSV, TSV, a JSON array or JSON lines, also with gzip, into this collection')
+      .option(
+        '--id <fields>',
+        'with --collection: the field with the ids, or several, as in a,b (default: id or _id, else generated)',
+        (text, earlier?: string) => (earlier === undefined ? text : `${earlier},${text}`),
+      )
+      .option('--generate-ids', 'number the records, even if they have a field id')
+      .option('--columns <names>', 'the names of the columns, as in a,b, if the table has no header', (text) =>
+        text.split(',').map((name) => name.trim()),
+      )
+      .option('--type <column=type>', 'read this column as text, number, boolean or json; repeatable', collect)
+      .option('--text <column>', 'short for --type COLUMN=text', collect)
       .option('--decimal <mark>', 'point or comma, if the numbers of a table leave it open', (text) =>
         oneOf(text, ['point', 'comma']),
       )

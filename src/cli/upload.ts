@@ -8,7 +8,12 @@ import { requestStream, requestWhole } from './request.js';
 import { bytes } from './table.js';
 
 /** The magic number of a compressed format, in hexadecimal → the program that decompresses it. */
-const DECOMPRESSORS: Readonly<Record<string, string>> = { '1f8b': 'gunzip', '28b52ffd': 'unzstd', fd377a58: 'unxz' };
+const DECOMPRESSORS: Readonly<Record<string, string>> = {
+  '1f8b': 'gunzip',
+  '28b52ffd': 'unzstd',
+  fd377a58: 'unxz',
+  '425a6839': 'bunzip2',
+};
 
 /**
  * Sends a file or standard input to a node, and returns the JSON response. Errors: those of `contentOf` and
@@ -60,8 +65,13 @@ export async function uploadText<T>(node: string, path: string, text: string): P
 /**
  * Reads a file or standard input. Errors: NOT_FOUND; BAD_ARGUMENT if it cannot be read or is compressed.
  * @param showProgress receives a text that shows the progress
+ * @param readsGzip whether the caller decompresses gzip itself
  */
-export async function* contentOf(file: string, showProgress: (text: string) => void): AsyncGenerator<Uint8Array> {
+export async function* contentOf(
+  file: string,
+  showProgress: (text: string) => void,
+  readsGzip = false,
+): AsyncGenerator<Uint8Array> {
   let source: FileHandle | undefined;
   let readBytes = 0;
   try {
@@ -71,7 +81,8 @@ export async function* contentOf(file: string, showProgress: (text: string) => v
     const size = stats?.isFile() === true ? stats.size : undefined;
     const chunks = source?.createReadStream({ highWaterMark: 1 << 18, autoClose: false }) ?? process.stdin;
     for await (const chunk of chunks as AsyncIterable<Buffer>) {
-      if (readBytes === 0) refuseOtherFormats(nameOf(file), chunk);
+      if (readBytes === 0 && !(readsGzip && chunk.toString('hex', 0, 2) === '1f8b'))
+        refuseOtherFormats(nameOf(file), chunk);
       readBytes += chunk.length;
       showProgress(size === undefined ? bytes(readBytes) : `${bar(readBytes / size)} ${bytes(readBytes)}`);
       yield chunk;

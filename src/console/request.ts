@@ -1,5 +1,4 @@
 /** Requests to the node that served the page, with the access token. Errors have the node's explanation. */
-import { h } from './dom.js';
 import { accessToken } from './status.js';
 
 /** Sends a GET, or a POST if there is a body. */
@@ -31,9 +30,13 @@ export async function send(method: string, path: string, json?: string): Promise
 /** Saves an answer as a file, and returns its size. A plain link could not send the access token. */
 export async function download(path: string, name: string): Promise<number> {
   const content = await (await request(path)).blob();
-  const link = h('a', { href: URL.createObjectURL(content), download: name });
+  saveFile(content, name);
+  return content.size;
+}
+
+export function saveFile(content: Blob, name: string): void {
+  const link = Object.assign(document.createElement('a'), { href: URL.createObjectURL(content), download: name });
   link.click();
   // The download needs the URL for a while after the click.
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
-  return content.size;
 }

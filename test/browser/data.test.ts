@@ -1,3 +1,5 @@
+import { readFile } from 'node:fs/promises';
+import { gzipSync } from 'node:zlib';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type Database } from '../../src/client/index.js';
@@ -81,6 +83,26 @@ it('imports a CSV file, filters it, edits a row, and shows the change in the oth
   await other.close();
   await importFile('people.csv', CSV);
   await page.getByText('4 existed and were kept').waitFor();
+});
+
+it('previews a file with its types, keeps the order of its columns, and exports the table', async () => {
+  await page.goto(`${us.urls[0]}/#/collections`);
+  await click('Import a file');
+  const buffer = gzipSync('zone,Trunk.Width,code\nb,.5,7\na,NA,8\n');
+  await page.locator('[type=file]').setInputFiles({ name: 'trees.csv.gz', mimeType: 'application/gzip', buffer });
+  expect(await page.getByLabel('type of Trunk.Width').inputValue()).toBe('number');
+  await page.getByText('the ids are generated').waitFor();
+  await page.getByLabel('type of code').selectOption('text');
+  await fill('Id fields (--id)', 'zone');
+  await click('Import');
+  await page.getByText('Columns: zone (text), Trunk.Width (number), code (text).').waitFor();
+  await expect.poll(() => page.locator('.browser th').allTextContents()).toEqual(['zone', 'Trunk.Width', 'code', '']);
+  await page.locator('[data-id="a"]').getByText('Edit').click();
+  await fill('Trunk.Width', '2');
+  await click('Save');
+  await expect.poll(() => db.collection('trees').count({ 'Trunk.Width': { gt: 1 } })).toBe(1);
+  const [download] = await Promise.all([page.waitForEvent('download'), click('Export CSV')]);
+  expect(await readFile(await download.path(), 'utf8')).toBe('\uFEFFzone,Trunk.Width,code\r\na,2,8\r\nb,0.5,7\r\n');
 });
 
 it('imports nothing of a malformed file', async () => {

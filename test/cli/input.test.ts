@@ -1,4 +1,5 @@
 /** Users' files and settings, as they are saved and typed. */
+import { gzipSync } from 'node:zlib';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -30,14 +31,37 @@ it('records go into a collection and out again', async () => {
   const file = await aFile(utf16('id;note;age\r\n01;=1+1;7\r\n'));
   expect((await command('import', file, '--dry-run')).out).toContain('would create 1 records');
   expect(people.get('01')).toBeUndefined();
-  expect(await command('import', file)).toEqual({ code: 0, out: '1 records imported\n', err: '' });
+  expect(await command('import', file)).toEqual({
+    code: 0,
+    out: '1 records imported\ncolumns: id (text), note (text), age (number)\n',
+    err: '',
+  });
   expect(node.store.ttl('people:01')).toBeLessThanOrEqual(3_601_000);
   people.set('2', { tags: ['a'] });
   expect((await command('export')).out).toBe('{"id":"01","age":7,"note":"=1+1"}\n{"id":"2","tags":["a"]}\n');
   expect((await command('export', '--format', 'CSV')).out).toBe(
-    `\uFEFFid,age,note,tags\r\n01,7,'=1+1,\r\n2,,,"[""a""]"\r\n`,
+    `\uFEFFid,note,age,tags\r\n01,'=1+1,7,\r\n2,,,"[""a""]"\r\n`,
   );
   expect((await command('import', await aFile(`id\n\n${'x'.repeat(270_000)}`))).err).toContain('KEY_TOO_LONG line 3:');
+});
+
+it('a compressed table without ids is imported, and found by its dotted columns', async () => {
+  const node = await aNode();
+  const command = (...words: string[]) => run([...words, '--at', urlOf(node)]);
+  const rows = Array.from({ length: 10_100 }, (_, i) => `${i},0${i % 2}\n`);
+  const file = await aFile(gzipSync(`Trunk.Width,No.\n${rows.join('')}`));
+  const { out, err } = await command('import', file, '--collection', 'trees', '--type', 'No.=number');
+  expect(out).toBe('10100 records imported\ncolumns: Trunk.Width (number), No. (number)\n');
+  expect(err).toContain('the ids are generated');
+  const find = ['find', 'trees', 'Trunk.Width:lt=10', 'No.=1', '--count'];
+  expect((await command(...find)).err).toMatch(
+    /with "New index" on the page Collections of the console, or allow the query with --scan/,
+  );
+  expect((await command(...find, '--scan')).out).toBe('5\n');
+  const problem = await (await fetch(`${urlOf(node)}/v1/collections/trees?Trunk.Width=1`)).json();
+  expect(problem).toMatchObject({
+    detail: expect.stringMatching(/Width. with PUT \?policy, or allow the query with the parameter scan$/),
+  });
 });
 
 it.each([

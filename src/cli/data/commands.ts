@@ -36,6 +36,7 @@ function readingCommands(program: Command): Command[] {
       .argument('[conditions...]', 'like state=queued or at:gte=5; order=FIELD and limit=N are options')
       .option('--limit <n>', 'the maximum number of documents')
       .option('--unique', 'print the one document with these values in a unique index')
+      .option('--scan', 'read all documents if no index fits')
       .option('--count', 'print only their number')
       .option('--watch', 'print them again after every change')
       .option(...JSON_OUTPUT)

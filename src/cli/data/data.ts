@@ -7,6 +7,7 @@
  * `write`.
  */
 import { MerganserError } from '../../base/error.js';
+import { rewordRemedy } from '../../base/index-remedy.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
 import { methodsOf } from '../../protocol/methods.js';
 import { stringify } from '../../store/export/json-text.js';
@@ -38,6 +39,7 @@ export interface DataFlags {
   readonly watch?: boolean;
   readonly count?: boolean;
   readonly unique?: boolean;
+  readonly scan?: boolean;
   /** The bucket to make the collection's backing store before `save` (`--to`) or `load` (`--from`). */
   readonly to?: string;
   readonly from?: string;
@@ -119,6 +121,7 @@ export async function watch(key: string, element: string | undefined, flags: Dat
 export async function find(collection: string, conditions: readonly string[], flags: DataFlags): Promise<void> {
   const query = new URLSearchParams(flags.count === true ? { count: '' } : {});
   if (flags.unique === true) query.append('unique', '');
+  if (flags.scan === true) query.append('scan', '');
   if (flags.limit !== undefined) query.append('limit', flags.limit);
   for (const condition of conditions) {
     const [name, value] = parameterIn(condition, 'a condition', 'state=queued');
@@ -130,7 +133,11 @@ export async function find(collection: string, conditions: readonly string[], fl
     query.append(name, value);
   }
   const read = { method: 'GET', path: `/v1/collections/${encodeName(collection)}?${query.toString()}` } as const;
-  await (flags.watch === true ? follow(read, flags) : show(read, flags));
+  await (flags.watch === true ? follow(read, flags) : show(read, flags)).catch((error: unknown) => {
+    if (!(error instanceof MerganserError) || error.code !== 'MISSING_INDEX') throw error;
+    const words = { declare: 'with "New index" on the page Collections of the console', scan: 'with --scan' };
+    throw new MerganserError(error.code, rewordRemedy(error.message, words));
+  });
 }
 
 /** Writes one document, or all documents, to the collection's backing store (such as S3) now. */

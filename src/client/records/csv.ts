@@ -1,6 +1,8 @@
-/** Splits CSV into rows, and writes rows so that a spreadsheet runs none of their texts as a formula. */
+/**
+ * Splits CSV into rows, and writes rows so that a spreadsheet runs none of their texts as a formula. Papa Parse only
+ * writes: it reads neither a space before a quoted cell nor mixed line ends.
+ */
 import papa from 'papaparse';
-import { lineBreaksIn } from '../../base/file-decoder.js';
 
 export interface Row {
   readonly line: number;
@@ -12,23 +14,45 @@ export interface Row {
 
 /** Also matches after apostrophes, so that the escape can be reversed. A sign before digits alone is harmless. */
 const FORMULA = /^'*(?:[=@\t\r]|[+-](?![\d.]*$))/;
+const LINE_END = /\r\n?|\n/g;
 
 /** If more text follows, the last row is incomplete. */
-export function rowsIn(text: string, delimiter: string, firstLine: number): Row[] {
+export function rowsIn(text: string, delimiter: string, firstLine: number, limit: number = Infinity): Row[] {
   const rows: Row[] = [];
-  // Papa Parse does not count a byte order mark, as between concatenated files.
-  const offset = text.startsWith('\uFEFF') ? 1 : 0;
-  let [line, start] = [firstLine, offset];
-  papa.parse(text, {
-    delimiter,
-    newline: '\n',
-    step({ data, errors, meta }) {
-      rows.push({ line, start, cells: data, hasWrongQuotes: errors.length > 0 });
-      line += lineBreaksIn(text.slice(start, offset + meta.cursor));
-      start = offset + meta.cursor;
-    },
-  });
+  const cellEnd = new RegExp(`[${delimiter}\\r\\n]|$`, 'g');
+  const endFrom = (from: number): number => ((cellEnd.lastIndex = from), cellEnd.exec(text)?.index ?? text.length);
+  for (let [at, line] = [0, firstLine]; at <= text.length && rows.length < limit; line++) {
+    const row = { line, start: at, cells: [] as string[], hasWrongQuotes: false };
+    // Concatenated files have a byte order mark within.
+    if (text[at] === '\uFEFF') at++;
+    do {
+      let open = at;
+      while (text[open] === ' ') open++;
+      const close = text[open] === '"' ? closingQuote(text, open) : undefined;
+      const end = endFrom(close ?? at);
+      const isQuoted = close !== undefined && close < text.length && text.slice(close + 1, end).trim() === '';
+      // After a space, quotes can also be a part of the text, as in `1, "Bob" said`.
+      if (close === undefined || (!isQuoted && open > at && close < text.length)) {
+        row.cells.push(text.slice(at, (at = endFrom(at))));
+        continue;
+      }
+      const cell = text.slice(open + 1, close).replaceAll('""', '"');
+      line += cell.match(LINE_END)?.length ?? 0;
+      row.cells.push(cell);
+      row.hasWrongQuotes ||= !isQuoted;
+      at = end;
+    } while (text[at++] === delimiter);
+    if (text[at - 1] === '\r' && text[at] === '\n') at++;
+    rows.push(row);
+  }
   return rows;
+}
+
+/** The length of the text if there is none. */
+function closingQuote(text: string, open: number): number {
+  let at = text.indexOf('"', open + 1);
+  while (at !== -1 && text[at + 1] === '"') at = text.indexOf('"', at + 2);
+  return at === -1 ? text.length : at;
 }
 
 /** Objects and arrays become JSON. */

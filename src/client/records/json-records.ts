@@ -4,13 +4,11 @@ import { describeValue, isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { lineError } from '../../base/file-decoder.js';
 import { printable } from '../../base/printable.js';
-import {
-  DEFAULT_ID,
-  type FileRecord,
-  MAX_RECORD_CHARACTERS,
-  type RecordFormat,
-  type RecordOptions,
-} from './record-format.js';
+import { fromExtendedJson, withType } from './json-values.js';
+import { type FileRecord, MAX_RECORD_CHARACTERS, type RecordFormat, type RecordOptions } from './record-format.js';
+import { checkTypedNames, generatedIds, ID_REMEDY, ID_SEPARATOR, idNamesIn, listNames } from './record-ids.js';
+
+type Parsed = Omit<FileRecord, 'id'>;
 
 /** Keeps a number that JavaScript cannot hold, such as a 64-bit id, as text. */
 class ExactTokenizer extends Tokenizer {
@@ -23,17 +21,23 @@ class ExactTokenizer extends Tokenizer {
 
 export class JsonRecords implements RecordFormat {
   readonly #tokens = new ExactTokenizer();
-  readonly #idField: string;
-  readonly #records: FileRecord[] = [];
+  readonly #options: RecordOptions;
+  readonly #isArray: boolean;
+  readonly #parsed: Parsed[] = [];
+  /** Chosen by the first records. */
+  #idOf: ((record: Parsed) => string) | undefined;
+  /** Whether the file has had a `$`, with which the keys of Extended JSON begin. */
+  #mayBeExtended = false;
   #line = 1;
   /** The line in which the open record began. */
   #start: number | undefined;
   #characters = 0;
   #depth = 0;
 
-  constructor(sample: string, { id = DEFAULT_ID }: RecordOptions) {
-    this.#idField = id;
-    const paths = [sample.trimStart().startsWith('[') ? '$.*' : '$'];
+  constructor(sample: string, options: RecordOptions) {
+    this.#options = options;
+    this.#isArray = sample.trimStart().startsWith('[');
+    const paths = [this.#isArray ? '$.*' : '$'];
     const parser = new TokenParser({ paths, keepStack: false, separator: '' });
     parser.onValue = ({ value }) => this.#add(value);
     this.#tokens.onToken = (found) => {
@@ -46,11 +50,12 @@ export class JsonRecords implements RecordFormat {
   }
 
   read(text: string, isLast: boolean): FileRecord[] {
+    this.#mayBeExtended ||= text.includes('$');
     try {
-      for (const line of text.split(/(?<=\n)/)) {
+      for (const line of text.split(/(?<=\n|\r(?!\n))/)) {
         this.#characters += line.length;
         this.#tokens.write(line);
-        if (line.endsWith('\n')) this.#line++;
+        if (line.endsWith('\n') || line.endsWith('\r')) this.#line++;
       }
       if (this.#characters > MAX_RECORD_CHARACTERS)
         throw this.#error(
@@ -66,19 +71,56 @@ export class JsonRecords implements RecordFormat {
       const start = (this.#start ?? this.#line) < this.#line ? ` in the record of line ${this.#start}` : '';
       throw lineError(this.#line, `invalid JSON${start}: ${cause}`);
     }
-    return this.#records.splice(0);
+    // A single object may be the envelope of the records.
+    const isOnlyOne = this.#idOf === undefined && !this.#isArray && this.#parsed.length === 1;
+    if (this.#parsed.length === 0 || (isOnlyOne && !isLast)) return [];
+    const parsed = isOnlyOne ? this.#unwrap(this.#parsed.pop() as Parsed) : this.#parsed.splice(0);
+    const idOf = (this.#idOf ??= this.#chooseIds(parsed));
+    return parsed.map((record) => ({ line: record.line, id: idOf(record), doc: this.#typed(record.doc) }));
   }
 
-  #add(doc: unknown): void {
+  /** The records in the only array of objects, as in GeoJSON or `{"data": […]}`, unless the object has an id itself. */
+  #unwrap({ line, doc }: Parsed): Parsed[] {
+    const isList = (value: unknown): boolean => Array.isArray(value) && value.length > 0 && value.every(isPlainObject);
+    const [name, other] = Object.keys(doc).filter((key) => isList(doc[key]));
+    const hasId = (idNamesIn(Object.keys(doc), { id: this.#options.id }) ?? []).length > 0;
+    if (name === undefined || other !== undefined || hasId) return [{ line, doc }];
+    this.#options.onNote?.(`the records are those in ${describeValue(name)}; the rest of the file is skipped`);
+    return (doc[name] as Parsed['doc'][]).map((one) => ({ line, doc: one }));
+  }
+
+  /** Errors: BAD_ARGUMENT. */
+  #chooseIds(sample: readonly Parsed[]): (record: Parsed) => string {
+    const [{ line, doc: first }] = sample as [Parsed];
+    checkTypedNames([...new Set(sample.flatMap(({ doc }) => Object.keys(doc)))], line, this.#options);
+    const lacking = (name: string | undefined, { line: at, doc }: Parsed): MerganserError =>
+      lineError(at, `the record has no field "${name}"; ${ID_REMEDY}. Its fields are ${listNames(Object.keys(doc))}`);
+    const names = idNamesIn(Object.keys(first), this.#options);
+    if (names === undefined) throw lacking(this.#options.id, { line, doc: first });
+    if (names.length === 0) return generatedIds(JSON.stringify(sample.map(({ doc }) => doc)), this.#options);
+    const partOf = (name: string, record: Parsed): string => {
+      const id = record.doc[name];
+      if (id === undefined) throw lacking(name, record);
+      if ((typeof id === 'string' && id !== '') || typeof id === 'number') return String(id);
+      throw lineError(record.line, `the id must be a text or a number, not ${describeValue(id)}; ${ID_REMEDY}`);
+    };
+    return (record) => names.map((name) => partOf(name, record)).join(ID_SEPARATOR);
+  }
+
+  #typed(doc: Parsed['doc']): Parsed['doc'] {
+    const { types, decimal } = this.#options;
+    if (types === undefined || types.size === 0) return doc;
+    const convert = ([name, value]: [string, unknown]): unknown[] => {
+      const type = types.get(name);
+      return [name, type === undefined ? value : withType(value, type, decimal)];
+    };
+    return Object.fromEntries(Object.entries(doc).map(convert)) as Parsed['doc'];
+  }
+
+  #add(value: unknown): void {
+    const doc = this.#mayBeExtended ? fromExtendedJson(value) : value;
     if (!isPlainObject(doc)) throw this.#error(`a record must be an object, not ${describeValue(doc)}`);
-    const id = doc[this.#idField];
-    if (id === undefined) {
-      const fields = Object.keys(doc).slice(0, 20).map(describeValue).join(', ');
-      throw this.#error(`the record has no field "${this.#idField}"; name one of its fields with --id: ${fields}`);
-    }
-    if ((typeof id !== 'string' && typeof id !== 'number') || id === '')
-      throw this.#error(`the id must be a text or a number, not ${describeValue(id)}`);
-    this.#records.push({ line: this.#start ?? this.#line, id: String(id), doc });
+    this.#parsed.push({ line: this.#start ?? this.#line, doc });
     this.#start = undefined;
     this.#characters = 0;
   }

@@ -1,5 +1,5 @@
 /**
- * Reads the records of a file: CSV, TSV, a JSON array or JSON lines. The content decides the format, not the name.
+ * Reads the records of a file: CSV, TSV, a JSON array or JSON lines, also with gzip. The content decides the format, not the name.
  * Cost: the memory does not depend on the length of the file.
  */
 import { describeValue } from '../../base/argument.js';
@@ -7,6 +7,7 @@ import { MerganserError } from '../../base/error.js';
 import { FileDecoder, lineError } from '../../base/file-decoder.js';
 import { JsonRecords } from './json-records.js';
 import type { FileRecord, RecordFormat, RecordOptions } from './record-format.js';
+import { ID_REMEDY } from './record-ids.js';
 import { TableRecords } from './table-records.js';
 
 /** The format, the header and the types of the columns are inferred from this much text. */
@@ -24,14 +25,14 @@ export async function* readRecords(
 ): AsyncGenerator<readonly FileRecord[], void, undefined> {
   let format: RecordFormat | undefined;
   const lineOfId = new Map<string, number>();
-  for await (const [text, isLast] of textsIn(bytes, options.encoding)) {
+  for await (const [text, isLast] of textsIn(decompressed(bytes), options.encoding)) {
     const isJson = /^\s*(?:\{|\[\s*(?:[[\]{"\d]|$))/.test(text);
     format ??= isJson ? new JsonRecords(text, options) : new TableRecords(text, options);
     const records = format.read(text, isLast);
     for (const { id, line } of records) {
       const first = lineOfId.get(id);
       if (first !== undefined)
-        throw lineError(line, `the id ${describeValue(id)} is also in line ${first}; name a unique field with --id`);
+        throw lineError(line, `the id ${describeValue(id)} is also in line ${first}; ${ID_REMEDY}`);
       if (lineOfId.size === REMEMBERED_IDS) lineOfId.clear();
       lineOfId.set(id, line);
     }
@@ -48,22 +49,54 @@ async function* textsIn(
     encoding,
     remedy: 'save it as UTF-8, or name its encoding, as in --encoding windows-1252',
   });
-  let [text, length, endsInReturn] = ['', SAMPLE_CHARACTERS, false];
+  let [text, length] = ['', SAMPLE_CHARACTERS];
   let isFirst = true;
-  const append = (part: string): void => {
-    text += part.slice(endsInReturn && part.startsWith('\n') ? 1 : 0).replaceAll(/\r\n?/g, '\n');
-    if (part !== '') endsInReturn = part.endsWith('\r');
-  };
   for await (const chunk of bytes) {
     if (isFirst && WORKBOOKS.includes(chunk.subarray(0, 4).join()))
       throw new MerganserError('BAD_ARGUMENT', 'the file is a workbook or an archive; save the table as CSV');
     isFirst = false;
-    append(decoder.decode(chunk, false));
+    text += decoder.decode(chunk, false);
     for (; text.length > length; length = SAMPLE_CHARACTERS / 8) {
-      yield [text.slice(0, length), false];
-      text = text.slice(length);
+      // A piece does not end within CRLF.
+      const end = text.startsWith('\r\n', length - 1) ? length + 1 : length;
+      yield [text.slice(0, end), false];
+      text = text.slice(end);
     }
   }
-  append(decoder.decode(new Uint8Array(), true));
-  yield [text, true];
+  yield [text + decoder.decode(new Uint8Array(), true), true];
+}
+
+async function* decompressed(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const source = bytes[Symbol.asyncIterator]();
+  try {
+    let next = await source.next();
+    if (next.done === true || next.value[0] !== 0x1f || next.value[1] !== 0x8b) {
+      for (; next.done !== true; next = await source.next()) yield next.value;
+      return;
+    }
+    const { writable, readable } = new DecompressionStream('gzip');
+    const [writer, reader] = [writable.getWriter(), readable.getReader()];
+    const feed = async (): Promise<void> => {
+      for (; next.done !== true; next = await source.next()) await writer.write(next.value.slice());
+      await writer.close();
+    };
+    let readError: unknown;
+    // The reader learns of other errors by itself.
+    feed().catch(async (error: unknown) => {
+      if (!(error instanceof MerganserError)) return;
+      readError = error;
+      await reader.cancel().catch(() => undefined);
+    });
+    const damaged = (): never => {
+      throw readError ?? new MerganserError('BAD_ARGUMENT', 'the gzip file is damaged or incomplete; fetch it again');
+    };
+    try {
+      for (let part; !(part = await reader.read().catch(damaged)).done;) yield part.value as Uint8Array;
+      if (readError !== undefined) damaged();
+    } finally {
+      await reader.cancel().catch(() => undefined);
+    }
+  } finally {
+    await source.return?.();
+  }
 }

@@ -1,28 +1,37 @@
 /** What the readers of tables and of JSON have in common. */
 
+export const FIELD_TYPES = ['text', 'number', 'boolean', 'json'] as const;
+export type FieldType = (typeof FIELD_TYPES)[number];
+
 export interface RecordOptions {
-  /** The field with the id of a record; `id` by default. */
+  /** The field with the id of a record, or several with commas. By default `id` or `_id`, if there is one. */
   readonly id?: string | undefined;
+  /** Whether records are numbered even if they have a field `id`. */
+  readonly generateIds?: boolean | undefined;
+  /** The names of the columns, for a table without a header. */
+  readonly columns?: readonly string[] | undefined;
   /** The encoding of a file that is neither UTF-8 nor UTF-16, such as `windows-1252`. */
   readonly encoding?: string | undefined;
   /** The decimal mark of a table; by default, its numbers show it. */
   readonly decimal?: 'point' | 'comma' | undefined;
-  /** Columns of a table that stay text, although they look like numbers. */
-  readonly text?: readonly string[] | undefined;
+  /** Replaces the inferred types of these columns. */
+  readonly types?: ReadonlyMap<string, FieldType> | undefined;
   /** Receives what the user should know, such as the lines that were skipped as a title. */
   readonly onNote?: ((note: string) => void) | undefined;
+  /** Receives the names of the columns of a table, before its first record. */
+  readonly onHeader?: ((names: readonly string[]) => void) | undefined;
 }
 
 export interface FileRecord {
   /** The line of the file in which the record begins. */
   readonly line: number;
   readonly id: string;
-  /** All fields, also that of the id, as JSON data. */
+  /** All fields, also those of the id, as JSON data. */
   readonly doc: Readonly<Record<string, unknown>>;
 }
 
 export interface RecordFormat {
-  /** Takes the next text, in which lines end with LF, and returns further records. Errors: BAD_ARGUMENT. */
+  /** Takes the next text, and returns further records. Errors: BAD_ARGUMENT. */
   read(text: string, isLast: boolean): FileRecord[];
 }
 

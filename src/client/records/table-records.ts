@@ -1,7 +1,7 @@
-/** Reads records from CSV or TSV. The name of the id column identifies the header, and with it the delimiter. */
+/** Reads records from CSV or TSV. */
 import { describeValue } from '../../base/argument.js';
 import { lineError } from '../../base/file-decoder.js';
-import { type ColumnType, columnTypes, strayCell, valueAs } from './column-types.js';
+import { type Column, columnsOf, isMissing, strayCell, valueOf } from './column-types.js';
 import { cellText, type Row, rowsIn } from './csv.js';
 import {
   DEFAULT_ID,
@@ -10,16 +10,19 @@ import {
   type RecordFormat,
   type RecordOptions,
 } from './record-format.js';
+import { checkTypedNames, generatedIds, ID_REMEDY, ID_SEPARATOR, idNamesIn, listNames } from './record-ids.js';
+import { findHeader, type Header, widthOf } from './table-header.js';
 
-const DELIMITERS: readonly string[] = [',', ';', '\t', '|'];
-/** The header is among the first lines. */
-const HEAD_LINES = 100;
 const WRONG_QUOTES = 'a cell begins with a quote, but does not end with one; within quotes, write a quote as ""';
+/** The name of an unnamed first column that is not the id. */
+const INDEX = 'index';
 
-interface Header extends Row {
-  readonly delimiter: string;
+/** What the first rows show. */
+interface Layout {
   readonly names: readonly string[];
-  readonly idColumn: number;
+  readonly columns: readonly Column[];
+  readonly idColumns: readonly number[];
+  readonly nextId: (() => string) | undefined;
 }
 
 export class TableRecords implements RecordFormat {
@@ -28,20 +31,17 @@ export class TableRecords implements RecordFormat {
   /** Whether spaces follow the delimiters, as in `id, name`. */
   readonly #isPadded: boolean;
   readonly #noted = new Set<string>();
-  #types: readonly ColumnType[] | undefined;
+  #layout: Layout | undefined;
   /** The incomplete last row, and its line. */
   #rest = '';
   #line = 1;
 
   constructor(sample: string, options: RecordOptions) {
     this.#options = options;
-    this.#header = findHeader(sample, options.id ?? DEFAULT_ID);
-    const { names, cells, line, start } = this.#header;
-    this.#isPadded = cells.slice(1).every((cell) => cell !== cell.trim());
-    const repeated = names.find((name, i) => name !== '' && names.indexOf(name) < i);
-    if (repeated !== undefined) throw lineError(line, `two columns are called ${describeValue(repeated)}; rename one`);
-    const unknown = options.text?.find((name) => !names.includes(name));
-    if (unknown !== undefined) throw lineError(line, `there is no column "${unknown}", which --text names`);
+    this.#header = findHeader(sample, options);
+    const { delimiter, line, start } = this.#header;
+    const [, ...later] = (/.*/.exec(sample.slice(start))?.[0] ?? '').split(delimiter);
+    this.#isPadded = later.every((cell) => cell !== cell.trim());
     if (sample.slice(0, start).trim() !== '') this.#note(line, 'this is the header; the lines above it are skipped');
   }
 
@@ -53,7 +53,7 @@ export class TableRecords implements RecordFormat {
     if (this.#rest.length > MAX_RECORD_CHARACTERS)
       throw lineError(this.#line, `the row is longer than ${MAX_RECORD_CHARACTERS >> 20} MB; is a quote missing?`);
     const data = rows.filter((row) => this.#isData(row));
-    return data.map((row) => this.#recordOf(row, (this.#types ??= this.#inferTypes(data))));
+    return data.map((row) => this.#recordOf(row, (this.#layout ??= this.#layoutOf(data))));
   }
 
   #isData(row: Row): boolean {
@@ -65,27 +65,49 @@ export class TableRecords implements RecordFormat {
     return !isHeader;
   }
 
-  #inferTypes(rows: readonly Row[]): ColumnType[] {
-    const { names, idColumn, delimiter } = this.#header;
-    const isText = names.map((name, i) => i === idColumn || this.#options.text?.includes(name) === true);
-    const columns = names.map((_, i) =>
-      (isText[i] ? [] : rows)
-        .map(({ line, cells }) => ({ line, text: cells[i]?.trim() ?? '' }))
+  #layoutOf(rows: readonly Row[]): Layout {
+    const { line, delimiter } = this.#header;
+    const options = this.#options;
+    const names = this.#namesFor(rows);
+    const idNames = idNamesIn(names, options);
+    if (idNames === undefined)
+      throw lineError(line, `there is no column "${options.id}"; choose from ${listNames(names)}`);
+    checkTypedNames(names, line, options);
+    options.onHeader?.(names.filter((name) => name !== ''));
+    const samples = names.map((name, i) => ({
+      name,
+      // Only an id of its own is text. The parts of a combined one keep their types.
+      type: options.types?.get(name) ?? (idNames.length === 1 && idNames[0] === name ? 'text' : undefined),
+      cells: rows
+        .map((row) => ({ line: row.line, text: row.cells[i]?.trim() ?? '' }))
         .filter(({ text }) => text !== ''),
-    );
-    return columnTypes(columns, delimiter, this.#options.decimal).map((type, i) => {
-      const stray = type === 'text' ? strayCell(columns[i] ?? []) : undefined;
-      if (stray !== undefined)
-        this.#note(
-          stray.line,
-          `${describeValue(stray.text)} is no number, so the column ${describeValue(names[i])} is text`,
-        );
-      return isText[i] ? 'text' : type;
-    });
+    }));
+    const columns = columnsOf(samples, delimiter, options.decimal);
+    for (const [i, { name, type, cells }] of samples.entries()) {
+      const stray = type === undefined && columns[i]?.type === 'text' ? strayCell(cells) : undefined;
+      const effect = `so the column ${describeValue(name)} is text; --type COLUMN=number reads its numbers`;
+      if (stray !== undefined) this.#note(stray.line, `${describeValue(stray.text)} is no number, ${effect}`);
+    }
+    const content = (): string => rows.map(({ cells }) => cells.map((cell) => cell.trim()).join()).join();
+    const nextId = idNames.length === 0 ? generatedIds(content(), options) : undefined;
+    return { names, columns, idColumns: idNames.map((name) => names.indexOf(name)), nextId };
   }
 
-  #recordOf({ line, cells }: Row, types: readonly ColumnType[]): FileRecord {
-    const { names, idColumn, delimiter } = this.#header;
+  /** Names an unnamed first column. It is the id if the table has no other, and it is unique. */
+  #namesFor(rows: readonly Row[]): readonly string[] {
+    const { names, line } = this.#header;
+    const values = new Set(rows.map(({ cells }) => cells[0]?.trim()));
+    if (names[0] !== '' || (values.size === 1 && values.has(''))) return names;
+    const { id, generateIds } = this.#options;
+    const mayBeId = id === undefined && generateIds !== true && idNamesIn(names, {})?.length === 0;
+    let name = mayBeId && values.size === rows.length && !values.has('') ? DEFAULT_ID : INDEX;
+    while (names.includes(name)) name = `_${name}`;
+    this.#note(line, `the first column has no name, and becomes ${describeValue(name)}`);
+    return names.with(0, name);
+  }
+
+  #recordOf({ line, cells }: Row, { names, columns, idColumns, nextId }: Layout): FileRecord {
+    const { delimiter } = this.#header;
     if (cells.length === 1 && names.length > 1)
       throw lineError(
         line,
@@ -93,24 +115,32 @@ export class TableRecords implements RecordFormat {
       );
     if (cells.length < names.length)
       this.#note(line, 'the row is shorter than the header; its last fields are left out');
-    const id = cellText(cells[idColumn]?.trim() ?? '');
-    if (id === '')
-      throw lineError(line, `the column "${names[idColumn]}" is empty; fill it, or name another with --id`);
-    if (/^(?:(?:grand |sub)?total|sum):?$/i.test(id))
+    const parts = idColumns.map((i) => cellText(cells[i]?.trim() ?? ''));
+    if (nextId === undefined && parts.every((part) => part === ''))
+      throw lineError(line, `the column "${names[idColumns[0] ?? 0]}" is empty; fill it, or ${ID_REMEDY}`);
+    const id = nextId?.() ?? parts.join(ID_SEPARATOR);
+    if (/^(?:(?:grand |sub)?total|sum):?$/i.test(parts[0] ?? cells[0]?.trim() ?? ''))
       this.#note(line, 'this looks like a sum, but is read as a record');
     const fields: [string, unknown][] = [];
     for (const [i, cell] of cells.entries()) {
-      const [name = '', type = 'text', trimmed] = [names[i], types[i], cell.trim()];
+      const [name = '', column, trimmed] = [names[i], columns[i], cell.trim()];
       if (trimmed === '') continue;
-      if (name === '') {
+      if (name === '' || column === undefined) {
         const remedy = `name it in the header, or put quotes around a cell with ${JSON.stringify(delimiter)}`;
         throw lineError(line, `${describeValue(cell)} is in column ${i + 1}, which has no name; ${remedy}`);
       }
-      const value = i === idColumn ? id : valueAs(type, trimmed);
-      if (value === undefined && type !== 'text')
-        this.#note(line, `the column ${describeValue(name)} has its first text; --text keeps all its cells as text`);
-      fields.push([name, value ?? cellText(this.#isPadded ? trimmed : cell)]);
+      const value = valueOf(column, trimmed);
+      if (value === undefined && column.hasMarks && isMissing(trimmed)) continue;
+      if (value === undefined && column.type !== 'text' && !isMissing(trimmed))
+        this.#note(
+          line,
+          `the column ${describeValue(name)} has its first text; --type COLUMN=text keeps all its cells as text`,
+        );
+      const isTrimmed = this.#isPadded || (idColumns.length === 1 && idColumns[0] === i);
+      fields.push([name, value === undefined ? cellText(isTrimmed ? trimmed : cell) : value]);
     }
+    // A document needs a field.
+    if (fields.length === 0) fields.push([names.find((name) => name !== '') ?? '', null]);
     return { line, id, doc: Object.fromEntries(fields) };
   }
 
@@ -119,35 +149,4 @@ export class TableRecords implements RecordFormat {
     if (!this.#noted.has(text)) this.#options.onNote?.(`line ${line}: ${text}`);
     this.#noted.add(text);
   }
-}
-
-function widthOf({ cells }: Row): number {
-  return cells.filter((cell) => cell.trim() !== '').length;
-}
-
-/**
- * A row can be the header if it is wider than the rows above it, or the first after a title and an empty row.
- * Otherwise, a record with the value "ID" could pass for it. Errors: BAD_ARGUMENT.
- */
-function findHeader(sample: string, id: string): Header {
-  const head = sample.split('\n', HEAD_LINES).join('\n');
-  const candidates: Header[] = [];
-  for (const delimiter of DELIMITERS) {
-    let widest = 0;
-    for (const row of rowsIn(head, delimiter, 1)) {
-      const width = widthOf(row);
-      const names = row.cells.map((cell) => cellText(cell.trim()));
-      const alike = names.findIndex((name) => name.toLowerCase() === id.toLowerCase());
-      const idColumn = names.includes(id) ? names.indexOf(id) : alike;
-      if (width > widest) candidates.push({ ...row, delimiter, names, idColumn });
-      widest = width === 0 && widest <= 2 ? 0 : Math.max(widest, width);
-    }
-  }
-  candidates.sort((a, b) => widthOf(b) - widthOf(a));
-  const header = candidates.find(({ idColumn }) => idColumn >= 0);
-  if (header !== undefined) return header;
-  const [likely] = candidates;
-  if (likely === undefined) throw lineError(1, 'the file is empty');
-  const columns = likely.names.slice(0, 20).map(describeValue).join(', ');
-  throw lineError(likely.line, `the header has no column "${id}"; name one of its columns with --id: ${columns}`);
 }

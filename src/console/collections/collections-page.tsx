@@ -5,7 +5,7 @@ import { prefixesIn, rootsOf } from '../data/prefixes.js';
 import { type Form, useForm } from '../ui/form.js';
 import { useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
-import { Problem } from '../ui/widgets.js';
+import { Loading, Problem } from '../ui/widgets.js';
 import { Documents } from './documents.js';
 import { ImportDialog } from './import-dialog.js';
 
@@ -49,6 +49,7 @@ export function CollectionsPage({ params }: { readonly params: Params }): ReactN
             </li>
           )}
         </ul>
+        {list === undefined && error === undefined && <Loading />}
         <Problem error={error} />
         <div className="buttons">
           {permissions.allowsAny(['write']) && (

@@ -1,28 +1,43 @@
 /** The forms that change a collection. */
 import type { Collection } from '../../client/collection.js';
+import type { Database } from '../../client/index.js';
 import type { AnyDocument, Entry } from '../../store/collections/collection.js';
 import type { Form, Input } from '../ui/form.js';
 
 /** The fields of the documents shown, each with one of its values. */
 export type Columns = ReadonlyMap<string, unknown>;
 
-export function columnsOf(entries: readonly Entry<AnyDocument>[]): Columns {
+/** @param order of the first columns. The others follow by name */
+export function columnsOf(entries: readonly Entry<AnyDocument>[], order: readonly string[]): Columns {
   const columns = new Map<string, unknown>();
   for (const { doc } of entries)
     for (const [field, value] of Object.entries(doc)) columns.set(field, columns.get(field) ?? value);
-  return new Map([...columns].sort(([a], [b]) => a.localeCompare(b)));
+  const names = [
+    ...order.filter((name) => columns.has(name)),
+    ...[...columns.keys()].sort((a, b) => a.localeCompare(b)),
+  ];
+  return new Map(names.map((name) => [name, columns.get(name)]));
 }
 
-export function fieldOf(doc: AnyDocument, field: string): unknown {
+export function fieldOf(doc: Readonly<Record<string, unknown>>, field: string): unknown {
   return Object.hasOwn(doc, field) ? doc[field] : undefined;
 }
 
 /** Writes only the fields that were touched, so that concurrent changes of the others stay. */
-export function editForm(collection: Collection, columns: Columns, { id, doc }: Entry<AnyDocument>): Form {
+export function editForm(db: Database, name: string, columns: Columns, { id, doc }: Entry<AnyDocument>): Form {
   const inputs = inputsFor(columns, doc);
   const submit = async (values: readonly unknown[]): Promise<void> => {
-    if (!(await collection.update(id, changesIn(inputs, values))))
+    const changes = Object.entries(changesIn(inputs, values));
+    // `update` takes a name with a dot for a path.
+    const isDotted = ([field]: [string, unknown]): boolean => field.includes('.') && columns.has(field);
+    if (!(await db.collection(name).update(id, Object.fromEntries(changes.filter((one) => !isDotted(one))))))
       throw new Error('the document was deleted meanwhile');
+    const map = db.map(`${name}:${id}`);
+    await Promise.all(
+      changes
+        .filter(isDotted)
+        .map(async ([field, value]) => (value === undefined ? map.delete(field) : map.set(field, value))),
+    );
   };
   return { title: `Edit ${id}`, inputs, submit };
 }

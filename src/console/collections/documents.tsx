@@ -1,14 +1,17 @@
 /** The documents of a collection as a live table. */
 import { type ReactNode, useState } from 'react';
+import { rewordRemedy } from '../../base/index-remedy.js';
 import type { Collection } from '../../client/collection.js';
 import { MerganserError } from '../../client/index.js';
 import type { AnyDocument, Entry } from '../../store/collections/collection.js';
 import { PAGE_ROWS } from '../data/contents.js';
 import { brief } from '../format.js';
+import { saveFile } from '../request.js';
 import { type Form, useForm } from '../ui/form.js';
-import { useClient, useLive } from '../ui/hooks.js';
+import { useAction, useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
-import { Grid, Pager, Problem } from '../ui/widgets.js';
+import { Grid, Loading, Pager, Problem } from '../ui/widgets.js';
+import { readColumnOrder } from './column-order.js';
 import { columnsOf, creationForm, editForm, fieldOf, indexForm } from './document-forms.js';
 import { conditionsIn, filtersIn, withNextDirection } from './filters.js';
 import { Plan, QueryBar } from './query-bar.js';
@@ -22,6 +25,7 @@ interface Props {
 
 /** Hashes of Redis can have thousands of fields. The page of the key shows all. */
 const MAX_COLUMNS = 100;
+const INDEX_WORDS = { declare: 'with "New index"', scan: 'with "Read all documents"' };
 
 export function Documents({ name, params }: Props): ReactNode {
   const { db, permissions } = useClient();
@@ -32,8 +36,10 @@ export function Documents({ name, params }: Props): ReactNode {
     if (query === undefined) return pageByIds(db.collection(name), cursors.at(-1)?.id ?? '');
     return (await db.collection(name).find(query)).slice(query.limit - PAGE_ROWS - 1);
   }, [name, params, cursors]);
-  const rows = found?.slice(0, PAGE_ROWS) ?? [];
-  const columns = new Map([...columnsOf(rows)].slice(0, MAX_COLUMNS));
+  const { value: order } = useLive(() => readColumnOrder(name), [name], 10_000);
+  const rows = (order && found?.slice(0, PAGE_ROWS)) ?? [];
+  const lacksIndex = error instanceof MerganserError && error.code === 'MISSING_INDEX';
+  const columns = new Map([...columnsOf(rows, order ?? [])].slice(0, MAX_COLUMNS));
   const mayWrite = permissions.allows('write', `${name}:`) && !name.includes(':');
   const filtered = filtersIn(params)
     .filter(({ comparison }) => comparison !== 'ne')
@@ -47,15 +53,15 @@ export function Documents({ name, params }: Props): ReactNode {
         {mayWrite && permissions.allows('delete', `${name}:`) && (
           <button onClick={() => open(indexForm(db.collection(name), [...suggested]))}>New index</button>
         )}
+        {rows.length > 0 && <ExportButton name={name} params={params} order={order ?? []} />}
       </div>
       <QueryBar
         params={params}
         fields={Array.from(columns, ([field, value]) => (Array.isArray(value) ? `${field}[]` : field))}
       />
-      <Problem error={error} />
-      {error instanceof MerganserError && error.code === 'MISSING_INDEX' && (
-        <button onClick={() => go('collections', { ...params, scan: 'true' })}>Read all documents</button>
-      )}
+      <Problem error={lacksIndex ? rewordRemedy(error.message, INDEX_WORDS) : error} />
+      {error === undefined && (found === undefined || order === undefined) && <Loading />}
+      {lacksIndex && <button onClick={() => go('collections', { ...params, scan: 'true' })}>Read all documents</button>}
       {found && <Plan name={name} params={params} query={query} />}
       {rows.length > 0 && (
         <Table
@@ -64,12 +70,35 @@ export function Documents({ name, params }: Props): ReactNode {
           rows={rows}
           fields={[...columns.keys()]}
           open={open}
-          edit={(row) => open(editForm(db.collection(name), columns, row))}
+          edit={(row) => open(editForm(db, name, columns, row))}
         />
       )}
       <Pager cursors={cursors} turn={turn} next={(found?.length ?? 0) > PAGE_ROWS ? rows.at(-1) : undefined} />
       {dialog}
     </section>
+  );
+}
+
+/** Saves all pages of the table, with its filters and order. */
+function ExportButton({ name, params, order }: Props & { readonly order: readonly string[] }): ReactNode {
+  const { db } = useClient();
+  const { run, isBusy, error } = useAction();
+  const save = async (): Promise<void> => {
+    const { exportFile } = await import('./export-file.js');
+    const query = queryOf(params, []) && {
+      where: conditionsIn(params),
+      scan: true,
+      ...(params['order'] && { order: params['order'] }),
+    };
+    saveFile(await exportFile(db.collection(name), query, order), `${name}.csv`);
+  };
+  return (
+    <>
+      <button disabled={isBusy} onClick={() => run(save)}>
+        {isBusy ? 'Exporting …' : 'Export CSV'}
+      </button>
+      <Problem error={error} />
+    </>
   );
 }
 

@@ -1,51 +1,57 @@
-/** Asks for a file and how to read it. The labels name the flags of `merganser import`, as the reader's errors do. */
+/**
+ * Asks for a file and how to read it, and shows its first records with their types. The labels name the flags of
+ * `merganser import`, as the reader's errors do.
+ */
 import { type ReactNode, useState } from 'react';
-import { FormDialog, type Input } from '../ui/form.js';
-import { useClient } from '../ui/hooks.js';
+import { FIELD_TYPES, type FieldType, type RecordOptions } from '../../client/records/record-format.js';
+import { brief } from '../format.js';
+import { FormDialog } from '../ui/form.js';
+import { useClient, useLive } from '../ui/hooks.js';
+import { Grid, Loading, Problem } from '../ui/widgets.js';
+import { fieldOf } from './document-forms.js';
 
 interface Props {
   readonly done: (collection: string, summary: string) => void;
   readonly close: () => void;
 }
 
+const SETTINGS = [
+  ['id', 'Id fields (--id)', 'id, or generated; or several, as in a,b'],
+  ['columns', 'Columns (--columns)', 'from the header; or a,b if there is none'],
+  ['decimal', 'Decimal mark (--decimal)', 'detected; or point, comma'],
+  ['encoding', 'Encoding (--encoding)', 'detected; or windows-1252'],
+] as const;
+/** A file does not change, so its preview is read again only for other settings. */
+const NEVER_MS = 2 ** 30;
+
+type Settings = Partial<Record<(typeof SETTINGS)[number][0], string>> & {
+  readonly generateIds?: boolean;
+  readonly types?: readonly (readonly [string, FieldType])[];
+};
+
 export function ImportDialog({ done, close }: Props): ReactNode {
   const { db } = useClient();
   const [file, setFile] = useState<File>();
+  const [settings, setSettings] = useState<Settings>({});
   const [replaces, setReplaces] = useState(false);
   const [share, onProgress] = useState<number>();
   const [abort] = useState(() => new AbortController());
-  const inputs: Input[] = [
-    { label: 'Collection', kind: 'line', initial: file?.name.replace(/\.\w+$/, '') ?? '' },
-    { label: 'Id field (--id)', kind: 'line', hint: 'id' },
-    { label: 'Keep as text (--text)', kind: 'line', hint: 'columns, such as zip, code' },
-    { label: 'Decimal mark (--decimal)', kind: 'line', hint: 'detected; or point, comma' },
-    { label: 'Encoding (--encoding)', kind: 'line', hint: 'detected; or windows-1252' },
-  ];
-  const submit = async (values: readonly unknown[]): Promise<void> => {
-    const [name = '', id, columns, decimal, encoding] = (values as string[]).map((value) => value.trim() || undefined);
-    if (decimal !== undefined && decimal !== 'point' && decimal !== 'comma')
-      throw new TypeError('the decimal mark is point or comma');
+  const submit = async ([given]: readonly unknown[]): Promise<void> => {
+    const name = (given as string).trim();
     const { importFile } = await import('./import-file.js');
-    const text = columns?.split(',').map((column) => column.trim());
+    const options = { ...optionsOf(settings), replaces, onProgress, signal: abort.signal };
     onProgress(0);
-    done(
-      name,
-      await importFile(db.collection(name), file as File, {
-        id,
-        text,
-        decimal,
-        encoding,
-        replaces,
-        onProgress,
-        signal: abort.signal,
-      }),
-    );
+    done(name, await importFile(db.collection(name), file as File, options));
+  };
+  const choose = (chosen: File | undefined): void => {
+    setFile(chosen);
+    setSettings({ ...settings, types: [] });
   };
   return (
     <FormDialog
       title="Import a file"
       action="Import"
-      inputs={inputs}
+      inputs={[{ label: 'Collection', kind: 'line', initial: file?.name.replace(/\.\w+(?:\.gz)?$/, '') ?? '' }]}
       submit={submit}
       close={() => {
         abort.abort();
@@ -54,8 +60,10 @@ export function ImportDialog({ done, close }: Props): ReactNode {
     >
       <label className="field">
         <span>CSV, TSV or JSON</span>
-        <input type="file" required onChange={({ target }) => setFile(target.files?.[0])} />
+        <input type="file" required onChange={({ target }) => choose(target.files?.[0])} />
       </label>
+      {file && <Preview file={file} settings={settings} change={setSettings} />}
+      <SettingFields settings={settings} change={setSettings} />
       <label className="field">
         <span>Existing documents</span>
         <select onChange={({ target }) => setReplaces(target.value === 'replace')}>
@@ -66,4 +74,95 @@ export function ImportDialog({ done, close }: Props): ReactNode {
       {share !== undefined && <progress value={share} />}
     </FormDialog>
   );
+}
+
+interface SettingProps {
+  readonly settings: Settings;
+  readonly change: (settings: Settings) => void;
+}
+
+function SettingFields({ settings, change }: SettingProps): ReactNode {
+  return (
+    <>
+      {SETTINGS.map(([name, label, hint]) => (
+        <label key={name} className="field">
+          <span>{label}</span>
+          <input
+            placeholder={hint}
+            autoCapitalize="off"
+            spellCheck={false}
+            value={settings[name] ?? ''}
+            onChange={({ target }) => change({ ...settings, [name]: target.value })}
+          />
+        </label>
+      ))}
+      <label className="field">
+        <span>Ids (--generate-ids)</span>
+        <select onChange={({ target }) => change({ ...settings, generateIds: target.selectedIndex === 1 })}>
+          <option>from the file, if it has some</option>
+          <option>always generated</option>
+        </select>
+      </label>
+    </>
+  );
+}
+
+function Preview({ file, settings, change }: SettingProps & { readonly file: File }): ReactNode {
+  const read = async () => (await import('./import-file.js')).previewOf(file, optionsOf(settings));
+  const { value, error } = useLive(read, [file.name, file.size, file.lastModified, settings], NEVER_MS);
+  // The form's own alert follows an attempt to import.
+  if (value === undefined) return error === undefined ? <Loading /> : <Problem error={error} role="status" />;
+  const title = ({ name, type }: { name: string; type: string }): ReactNode => (
+    <>
+      {name}
+      <select
+        aria-label={`type of ${name}`}
+        value={new Map(settings.types).get(name) ?? type}
+        onChange={({ target }) =>
+          change({ ...settings, types: [...(settings.types ?? []), [name, target.value as FieldType]] })
+        }
+      >
+        {[...new Set([type, ...FIELD_TYPES])].map((one) => (
+          <option key={one} disabled={!FIELD_TYPES.includes(one as FieldType)}>
+            {one}
+          </option>
+        ))}
+      </select>
+    </>
+  );
+  return (
+    <div className="preview">
+      <Grid titles={['document', ...value.columns.map(title)]}>
+        {value.records.map(({ id, doc }) => (
+          <tr key={id}>
+            <td>{brief(id)}</td>
+            {value.columns.map(({ name }) => (
+              <td key={name} data-kind={typeof fieldOf(doc, name)}>
+                {brief(fieldOf(doc, name))}
+              </td>
+            ))}
+          </tr>
+        ))}
+      </Grid>
+      {value.notes.map((note) => (
+        <p key={note} className="note">
+          {note}
+        </p>
+      ))}
+    </div>
+  );
+}
+
+function optionsOf({ generateIds, types, ...texts }: Settings): RecordOptions {
+  const [id, columns, decimal, encoding] = SETTINGS.map(([name]) => texts[name]?.trim() || undefined);
+  if (decimal !== undefined && decimal !== 'point' && decimal !== 'comma')
+    throw new TypeError('the decimal mark is point or comma');
+  return {
+    id,
+    generateIds,
+    columns: columns?.split(',').map((name) => name.trim()),
+    decimal,
+    encoding,
+    types: new Map(types),
+  };
 }

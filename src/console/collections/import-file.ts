@@ -1,12 +1,16 @@
 /** Imports a file into a collection. It is read twice, so that a malformed file writes nothing. */
 import type { Collection } from '../../client/collection.js';
+import { ColumnSummary } from '../../client/records/column-summary.js';
 import { readRecords } from '../../client/records/read-records.js';
 import type { FileRecord, RecordOptions } from '../../client/records/record-format.js';
 import type { AnyDocument } from '../../store/collections/collection.js';
 import { fromJson } from '../../store/export/json-value.js';
 import { count, reasonOf } from '../format.js';
+import { noteColumnOrder } from './column-order.js';
 
 const CHUNK_BYTES = 1 << 18;
+const PREVIEW_RECORDS = 5;
+const PREVIEW_COLUMNS = 100;
 
 interface ImportOptions extends RecordOptions {
   readonly replaces: boolean;
@@ -14,14 +18,40 @@ interface ImportOptions extends RecordOptions {
   readonly onProgress: (share: number) => void;
 }
 
-/** Returns a summary for the user. */
-export async function importFile(collection: Collection, file: Blob, options: ImportOptions): Promise<string> {
-  const notes: string[] = [];
-  let [total, imported, existing] = [0, 0, 0];
+interface Preview {
+  readonly columns: ColumnSummary['columns'];
+  readonly records: readonly FileRecord[];
+  readonly notes: readonly string[];
+}
+
+export async function previewOf(file: Blob, options: RecordOptions): Promise<Preview> {
+  const [columns, notes] = [new ColumnSummary(), [] as string[]];
+  let first: readonly FileRecord[] = [];
+  for await (first of recordsIn(file, options, columns, notes)) break;
+  return { columns: columns.columns.slice(0, PREVIEW_COLUMNS), records: first.slice(0, PREVIEW_RECORDS), notes };
+}
+
+async function* recordsIn(
+  file: Blob,
+  options: RecordOptions,
+  columns: ColumnSummary,
+  notes: string[],
+): AsyncGenerator<readonly FileRecord[]> {
   for await (const records of readRecords(chunksOf(file), {
     ...options,
     onNote: (note) => notes.push(`Note: ${note}.`),
+    onHeader: (names) => columns.addHeader(names),
   })) {
+    columns.add(records);
+    yield records;
+  }
+}
+
+/** Returns a summary for the user. */
+export async function importFile(collection: Collection, file: Blob, options: ImportOptions): Promise<string> {
+  const [columns, notes] = [new ColumnSummary(), [] as string[]];
+  let [total, imported, existing] = [0, 0, 0];
+  for await (const records of recordsIn(file, options, columns, notes)) {
     options.signal.throwIfAborted();
     total += records.length;
   }
@@ -39,8 +69,16 @@ export async function importFile(collection: Collection, file: Blob, options: Im
         );
     options.onProgress((imported + existing) / total);
   }
+  await noteColumnOrder(
+    collection.name,
+    columns.columns.map(({ name }) => name),
+  );
   const kept = existing === 0 ? '' : `; ${count(existing)} existed and were kept`;
-  return [`Imported ${count(imported)} of ${count(total)} records${kept}.`, ...notes].join(' ');
+  return [
+    `Imported ${count(imported)} of ${count(total)} records${kept}.`,
+    `Columns: ${columns.toString()}.`,
+    ...notes,
+  ].join(' ');
 }
 
 async function* chunksOf(file: Blob): AsyncGenerator<Uint8Array> {

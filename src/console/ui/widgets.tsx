@@ -2,10 +2,24 @@
 import type { ReactNode } from 'react';
 import { reasonOf } from '../format.js';
 
-export function Problem({ error }: { readonly error: unknown }): ReactNode {
+export function Loading(): ReactNode {
+  return (
+    <p className="note loading" aria-busy="true">
+      Loading …
+    </p>
+  );
+}
+
+export function Problem({
+  error,
+  role = 'alert',
+}: {
+  readonly error: unknown;
+  readonly role?: 'alert' | 'status';
+}): ReactNode {
   return (
     error !== undefined && (
-      <p className="problem" role="alert">
+      <p className="problem" role={role}>
         {reasonOf(error)}
       </p>
     )

@@ -542,6 +542,7 @@ export class MerganserNode {
       digest: () => this.digest(),
       history: () => this.#parts.role.shared.history.report(),
       vv: () => engine.vv(),
+      columnOrder: (collection) => engine.reservedRegister(`columns/${collection}`),
       verify: (repair) => (region ?? waits).verify(repair, {}),
       bootstrap: () => this.#bootstrap(),
       frozenRights: (prefix, recovers) =>

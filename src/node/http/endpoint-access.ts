@@ -23,6 +23,7 @@ const MONITORED: ReadonlySet<string> = new Set([
 /** These routes check the permissions themselves (console-routes.ts). */
 const FOR_ALL_TOKENS: ReadonlySet<string> = new Set([
   '/console/permissions',
+  '/console/columns',
   '/console/buckets',
   '/console/objects',
   '/console/object',

@@ -1,6 +1,9 @@
 /** Problem documents (RFC 9457): HTTP error responses with a code. */
 import type { ServerResponse } from 'node:http';
 import { type ErrorCode, ERRORS, type MerganserError } from '../../base/error.js';
+import { rewordRemedy } from '../../base/index-remedy.js';
+
+const INDEX_WORDS = { declare: 'with PUT ?policy', scan: 'with the parameter scan' };
 
 /** The HTTP status of each error code in the data API. Codes that are not listed get 400. */
 const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
@@ -56,7 +59,7 @@ export function problem(code: ErrorCode, status: number, detail: string): Respon
 }
 
 export function problemText(code: ErrorCode, status: number, detail: string): string {
-  return `${JSON.stringify({ type: 'about:blank', title: ERRORS[code], status, code, detail })}\n`;
+  return `${JSON.stringify({ type: 'about:blank', title: ERRORS[code], status, code, detail: code === 'MISSING_INDEX' ? rewordRemedy(detail, INDEX_WORDS) : detail })}\n`;
 }
 
 /** A problem document as a server-sent event. */

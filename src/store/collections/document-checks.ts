@@ -41,7 +41,7 @@ export function listFields(fields: Readonly<Record<string, unknown>>): { names: 
 
 /**
  * Validates the changes of an update, and returns those that are not undefined. Refuses a path such as `customer.city`:
- * it would create a field with that literal name, which no query can find.
+ * it would create a field with that literal name, beside the object.
  */
 export function changedFieldsOf(changes: object): Readonly<Record<string, unknown>> {
   const names = Object.keys(checkDocument(changes));

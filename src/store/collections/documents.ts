@@ -221,7 +221,9 @@ export class Documents {
         ? this.#readAnyField(document, name)
         : this.#chargeForSize(registers.valueOnce(slots, cells.head(cell)));
     // `valueWithin` follows the rest of a path, such as `city` in `customer.city`.
-    return field.path.length === 1 && typeof value !== 'object' ? value : valueWithin(field, value);
+    if (field.path.length === 1 && typeof value !== 'object') return value;
+    const found = valueWithin(field, value);
+    return found === undefined && field.dotted !== undefined ? this.valueOf(document, field.dotted) : found;
   }
 
   /** Like `valueOf`, but a short string stays encoded. The result is then valid only until the next call. */

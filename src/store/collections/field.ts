@@ -1,6 +1,7 @@
 /**
  * The fields of documents, as indexes and queries name them: `state` is a field, `customer.city` a field of the object
- * in a field, and `skills[]` stands for each element of an array or set.
+ * in a field, and `skills[]` stands for each element of an array or set. If a path finds nothing, the name means a
+ * field with dots in its name, as tables have them.
  *
  * `parseField` parses such a name, and `valueWithin` extracts the named part from a stored value. A stored value is
  * either plain JavaScript or an `EncodedValue`: bytes that are decoded only on demand.
@@ -20,6 +21,8 @@ export interface Field {
   readonly path: readonly [field: string, ...within: string[]];
   /** `path[0]`, encoded in advance for looking up the field's cell among the children of a document. */
   readonly cellName: ChildName;
+  /** For a path: the field whose name is the whole path. */
+  readonly dotted: Field | undefined;
   /** Whether the name ends in `[]`. */
   readonly isList: boolean;
   /**
@@ -80,7 +83,9 @@ export function isPath(name: string): boolean {
 
 function parse(name: string): Field {
   const isList = name.endsWith(LIST);
-  const [field = '', ...within] = (isList ? name.slice(0, -LIST.length) : name).split('.');
+  const whole = isList ? name.slice(0, -LIST.length) : name;
+  // No path ends with a dot, but the name of a column can, such as `No.`.
+  const [field = '', ...within] = /[^.]\.$/.test(whole) ? [whole] : whole.split('.');
   if (field === '' || within.includes('') || field === '__proto__')
     throw new MerganserError('BAD_ARGUMENT', `${describeValue(name)} is not the name of a field`);
   if (name.includes(`${LIST}.`))
@@ -88,7 +93,15 @@ function parse(name: string): Field {
       'BAD_ARGUMENT',
       `${describeValue(name)} leads into the elements of an array, which queries cannot; keep these values in an array of their own`,
     );
-  return { name, path: [field, ...within], cellName: childName(field), isList, distance: 1 };
+  const fieldAt = (path: Field['path'], dotted?: Field): Field => ({
+    name,
+    path,
+    cellName: childName(path[0]),
+    dotted,
+    isList,
+    distance: 1,
+  });
+  return fieldAt([field, ...within], within.length > 0 ? fieldAt([whole]) : undefined);
 }
 
 /**
@@ -107,6 +120,18 @@ export function valueWithin({ path, isList }: Field, value: LazyValue | undefine
   if (!EncodedValue.is(found)) return found as Value | undefined;
   const items = isList ? itemsOf(found) : undefined;
   return items === undefined ? comparable(found) : Array.from(items, comparable);
+}
+
+/** Like `valueWithin`, in a document whose fields are properties. @param convert prepares the value of a property */
+export function valueIn(
+  fields: object,
+  field: Field,
+  convert?: (value: unknown, name: string) => LazyValue,
+): Value | undefined {
+  const [name] = field.path;
+  const value: unknown = Object.hasOwn(fields, name) ? Reflect.get(fields, name) : undefined;
+  const found = value === undefined ? undefined : valueWithin(field, convert?.(value, name) ?? (value as LazyValue));
+  return found === undefined && field.dotted !== undefined ? valueIn(fields, field.dotted, convert) : found;
 }
 
 /** Returns the property `name` of a decoded or encoded value; undefined if the value has no such property. */

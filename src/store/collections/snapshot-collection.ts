@@ -24,7 +24,7 @@ import { catalogOf } from './catalog.js';
 import type { AnyDocument, Entry } from './collection.js';
 import type { Fields } from './document-cache.js';
 import { Documents, type Form } from './documents.js';
-import { type Field, valueWithin } from './field.js';
+import { valueIn } from './field.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
 import { type CheckedQuery, checkCountQuery, checkQuery, isMatch, type Query } from './query.js';
 import { compareSortKeys, type Order, type SortKey, sortKeyOf } from './sort-order.js';
@@ -176,7 +176,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
         form === 'for a client' && isWide(access, document)
           ? yield* readCopy(access, key)
           : reader.read(document, form);
-      if (!filters.every((filter) => isMatch(filter, valueOf(fields, filter.field)))) continue;
+      if (!filters.every((filter) => isMatch(filter, valueIn(fields, filter.field)))) continue;
       const isOnEarlierPage = order && after && compareSortKeys(order, this.#sortKeyOf(order, key, fields), after) <= 0;
       if (isOnEarlierPage !== true) found.set(key, fields);
     }
@@ -193,7 +193,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
       const sign = order.isDescending ? -1 : 1;
       yield* sortInSteps(
         found,
-        ([, a], [, b]) => sign * compareValues(valueOf(a, order.field), valueOf(b, order.field)),
+        ([, a], [, b]) => sign * compareValues(valueIn(a, order.field), valueIn(b, order.field)),
       );
     }
     return found
@@ -235,10 +235,4 @@ export class SnapshotCollection<T extends object = AnyDocument> {
 
 function refuseWrite(): never {
   throw new MerganserError('READ_ONLY', 'a snapshot is read-only');
-}
-
-/** The value of a possibly nested field, such as `caller.name`; undefined if the document lacks it. */
-function valueOf(fields: Fields, field: Field): Fields[string] | undefined {
-  const [name] = field.path;
-  return valueWithin(field, Object.hasOwn(fields, name) ? fields[name] : undefined);
 }

@@ -3,7 +3,7 @@ import { isArray, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { compareUtf8 } from '../../base/text-order.js';
 import type { Value } from '../../base/value.js';
-import { type Field, parseField, valueWithin } from './field.js';
+import { type Field, parseField, valueIn } from './field.js';
 import { compareValues } from './value-order.js';
 
 interface SortField {
@@ -53,10 +53,7 @@ function checkSortField(name: string): SortField {
 }
 
 export function sortKeyOf(order: Order, id: string, doc: object): SortKey {
-  const valueOf = ({ field }: SortField): Value | undefined => {
-    const [name] = field.path;
-    return valueWithin(field, Object.hasOwn(doc, name) ? (doc as Record<string, Value>)[name] : undefined);
-  };
+  const valueOf = ({ field }: SortField): Value | undefined => valueIn(doc, field);
   return { id, value: valueOf(order), further: order.further?.map(valueOf) };
 }
 

@@ -19,7 +19,7 @@ import { isWellFormed } from '../../base/text.js';
 import { toStorable, type Value } from '../../base/value.js';
 import { NO_CELL } from '../cells.js';
 import type { Catalog } from './catalog.js';
-import { type Field, parseField, valueWithin } from './field.js';
+import { type Field, parseField, valueIn } from './field.js';
 import { asDeclared, type StoredPolicy } from './policy.js';
 import { type CheckedQuery, checkQuery, type Conditions, type Filter, type Scalar } from './query.js';
 import { MAX_COMPARED_CHARACTERS } from './value-order.js';
@@ -66,7 +66,7 @@ export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], w
     const fields = names.map(parseField);
     if (!fields.some(isWritten)) continue;
     const before = fields.map((field) => (document === NO_CELL ? undefined : documents.valueOf(document, field)));
-    const after = fields.map((field, i) => (isWritten(field) ? valueIn(written, field) : before[i]));
+    const after = fields.map((field, i) => (isWritten(field) ? valueIn(written, field, toStorable) : before[i]));
     for (const key of addedKeys(fields, before, after)) {
       catalog.uniqueLookups++;
       if (catalog.uniqueLookups > maxLookups)
@@ -94,15 +94,6 @@ function isKeyTaken(
   const isHarmless = (other: number): boolean => other === document || !catalog.documents.isShown(other);
   const areAllHarmless = index.visit(key, NO_RANGE, IN_ASCENDING_ORDER, isHarmless);
   return !areAllHarmless;
-}
-
-/**
- * The value of `field` among the written fields, converted as it will be stored. Errors: BAD_VALUE, VALUE_TOO_LARGE.
- */
-function valueIn(fields: object, field: Field): Value | undefined {
-  const [name] = field.path;
-  const value: unknown = Object.hasOwn(fields, name) ? Reflect.get(fields, name) : undefined;
-  return value === undefined ? undefined : valueWithin(field, toStorable(value, name));
 }
 
 /**

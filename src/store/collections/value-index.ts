@@ -100,6 +100,8 @@ export class ValueIndex {
 
   /** The first four bytes of each field's name, as one 32-bit word, for `firstFieldWith`. */
   readonly #nameStarts: readonly number[];
+  /** The same for the names that have dots (`Field.dotted`). */
+  readonly #dottedStarts: readonly number[];
   readonly #places = new ValuePlaces();
   /** The posting lists: the documents at each place of the last field. */
   readonly #documents = new DocumentsByPlace();
@@ -132,6 +134,7 @@ export class ValueIndex {
   constructor(fields: readonly Field[]) {
     this.fields = fields;
     this.#nameStarts = fields.map(({ cellName }) => cellName.words[0] as number);
+    this.#dottedStarts = fields.map((field) => (field.dotted ?? field).cellName.words[0] as number);
     if (fields.some(({ isList }) => isList)) this.#listPlaces = new Map();
   }
 
@@ -169,7 +172,8 @@ export class ValueIndex {
    */
   firstFieldWith(nameStart: number): number {
     const nameStarts = this.#nameStarts;
-    for (let i = 0; i < nameStarts.length; i++) if (nameStarts[i] === nameStart) return i;
+    for (let i = 0; i < nameStarts.length; i++)
+      if (nameStarts[i] === nameStart || this.#dottedStarts[i] === nameStart) return i;
     return NO_FIELD;
   }
 

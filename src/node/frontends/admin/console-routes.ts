@@ -1,10 +1,12 @@
 /**
  * What the console cannot get from the SDK. These routes are no public API. Apart from `/activity`, every valid token
- * reaches them (endpoint-access.ts), so each checks the same permission as its counterpart in S3.
+ * reaches them (endpoint-access.ts), so each checks the same permission as its counterpart in S3 or
+ * the SDK. Only administrators reach a POST.
  */
 import type { HttpBindings } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { Hono } from 'hono';
+import { checkCollectionName, documentPrefix } from '../../../base/collection-name.js';
 import { MerganserError } from '../../../base/error.js';
 import type { ObjectStore } from '../../../objects/object-store.js';
 import type { AccessControl } from '../../access/access-control.js';
@@ -13,10 +15,13 @@ import type { Permissions } from '../../access/permissions.js';
 import { safeHeaders, sendObject } from '../../http/objects/object-answer.js';
 import { problem, statusOf } from '../../http/problem.js';
 import type { Activity } from '../../service/activity.js';
+import { sameOrigin } from './admin.js';
 
 export interface ConsoleSource {
   readonly access: AccessControl;
   readonly objectStore: ObjectStore;
+  /** The order of the columns in the files from which a collection was imported. */
+  columnOrder(collection: string): { get(): readonly string[] | undefined; set(names: readonly string[]): void };
   activity(): Activity;
   /** The reason why no client can be served now. */
   unavailable(): MerganserError | undefined;
@@ -24,6 +29,21 @@ export interface ConsoleSource {
 }
 
 const PAGE_OBJECTS = 50;
+const MAX_COLUMNS = 1000;
+const MAX_COLUMN_BYTES = 256 << 10;
+
+/** Errors: BAD_ARGUMENT. */
+async function namesIn(body: AsyncIterable<Buffer>): Promise<{ text: string; list: string[] }> {
+  const refusal = new MerganserError(
+    'BAD_ARGUMENT',
+    `the body must be a JSON array of names, of at most ${MAX_COLUMN_BYTES} bytes`,
+  );
+  let bytes = Buffer.alloc(0);
+  for await (const chunk of body) if ((bytes = Buffer.concat([bytes, chunk])).length > MAX_COLUMN_BYTES) throw refusal;
+  const list: unknown = await new Response(bytes).json().catch(() => undefined);
+  if (!Array.isArray(list) || !list.every((name) => typeof name === 'string')) throw refusal;
+  return { text: bytes.toString(), list };
+}
 
 export function consoleRoutes(source: ConsoleSource): Hono<{ Bindings: HttpBindings }> {
   const app = new Hono<{ Bindings: HttpBindings }>();
@@ -35,6 +55,19 @@ export function consoleRoutes(source: ConsoleSource): Hono<{ Bindings: HttpBindi
   };
   app.get('/permissions', (c) => c.json(permissionsOf(c.env).granted));
   app.get('/activity', (c) => c.json(source.activity()));
+  app.get('/columns', (c) => {
+    const name = checkCollectionName(c.req.query('collection') ?? '');
+    permissionsOf(c.env).checkAll('read', documentPrefix(name));
+    return c.json(source.columnOrder(name).get() ?? []);
+  });
+  app.post('/columns', sameOrigin, async (c) => {
+    const order = source.columnOrder(checkCollectionName(c.req.query('collection') ?? ''));
+    const names = await namesIn(c.env.incoming);
+    source.access.recheckRequest(c.env.incoming, names.text);
+    store();
+    order.set([...new Set([...names.list, ...(order.get() ?? [])])].slice(0, MAX_COLUMNS));
+    return c.json({});
+  });
   app.get('/buckets', async (c) => {
     const permissions = permissionsOf(c.env);
     const names = (await store().buckets.list()).map(({ name }) => name);

@@ -1,0 +1,29 @@
+/** Converts the values of JSON records: the Extended JSON of MongoDB's export, and the types that the user has chosen. */
+import { isPlainObject } from '../../base/argument.js';
+import { bareNumber, booleanWord, isMissing, valueAs, valueOf } from './column-types.js';
+import type { FieldType } from './record-format.js';
+
+const NUMBER_KEYS: readonly string[] = ['$numberInt', '$numberLong', '$numberDouble', '$numberDecimal'];
+
+/** An ObjectId becomes text, a date its text in ISO 8601, and a number stays text only if a double cannot hold it. */
+export function fromExtendedJson(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(fromExtendedJson);
+  if (!isPlainObject(value)) return value;
+  const entries = Object.entries(value).map(([name, part]) => [name, fromExtendedJson(part)] as const);
+  const [[key, part] = []] = entries.length === 1 ? entries : [];
+  if (key === '$date' && (typeof part === 'number' || typeof part === 'string'))
+    return (new Date(part).toJSON() as string | null) ?? part;
+  if (typeof part === 'string' && (key === '$oid' || key === '$uuid')) return part;
+  if (typeof part === 'string' && NUMBER_KEYS.includes(key ?? '')) return valueAs('point', part) ?? part;
+  return Object.fromEntries(entries);
+}
+
+/** Leaves a value as it is if it does not have the form of the type. A mark of a missing value becomes null. */
+export function withType(value: unknown, type: FieldType, decimal: 'point' | 'comma' = 'point'): unknown {
+  if (value === null) return value;
+  const text = typeof value === 'string' ? value : JSON.stringify(value);
+  if (type === 'text') return text;
+  if (isMissing(text.trim())) return null;
+  const plain = type === 'number' ? bareNumber : booleanWord;
+  return valueOf({ type: type === 'number' ? decimal : type, hasMarks: true, plain }, text.trim()) ?? value;
+}
