@@ -80,6 +80,10 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: 'objects in memory, from an S3 server 50 ms away, and written to two nodes (needs minio)',
     load: async () => (await import('./objects.js')).objects,
   },
+  uploads: {
+    summary: 'whether a bucket 100 ms away keeps up with small objects, in both orders (needs minio)',
+    load: async () => (await import('./uploads.js')).uploads,
+  },
   'small-objects': {
     summary: 'a million small objects on two nodes: memory, pauses, a restart (only if named)',
     load: async () => (await import('./small-objects.js')).smallObjects,

@@ -127,6 +127,9 @@ export async function* failOnDisconnect(content: AsyncIterable<Uint8Array>): Asy
     yield* content;
   } catch (error) {
     if (error instanceof MerganserError) throw error;
-    throw new MerganserError('CONNECT_FAILED', 'the connection broke before the end of the export');
+    throw new MerganserError(
+      'CONNECT_FAILED',
+      'the connection broke before the end of the export; the log of the node may name the cause',
+    );
   }
 }

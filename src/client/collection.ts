@@ -60,6 +60,11 @@ const RANDOM_CHARACTERS = 16;
 /** The timestamp of the last id that `add` has created. It keeps ids ascending, even within one millisecond. */
 let lastTimestamp = 0;
 
+/** Leaves invalid options as they are, for their error. */
+function withLongTimeout(options: CallOptions = {}): CallOptions {
+  return isPlainObject(options) && options.timeout === undefined ? { ...options, timeout: 3_600_000 } : options;
+}
+
 /** The write methods of a collection. They form a class of their own, because a transaction offers only these. */
 export class CollectionWrites<T extends object> {
   readonly name: string;
@@ -289,9 +294,16 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     return this.#read(Op.store.explain, () => ({ query: toSentQuery(query) }), options);
   }
 
-  /** Writes a document to the backing store now, or deletes it there. Without an id, it does so for all documents. */
+  /**
+   * Writes a document to the backing store now, or deletes it there. Without an id, it does so for all documents, and
+   * the default timeout is an hour.
+   */
   save(id?: string, options?: CallOptions): Promise<void> {
-    return this.#read(Op.store.backing, () => withoutUndefined({ method: 'save', id }), options);
+    return this.#read(
+      Op.store.backing,
+      () => withoutUndefined({ method: 'save', id }),
+      id === undefined ? withLongTimeout(options) : options,
+    );
   }
 
   /** Loads a document from the backing store, unless the document has an unsaved change. Resolves with the document. */
@@ -299,9 +311,12 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     return this.#read(Op.store.backing, () => ({ method: 'fresh', id }), options);
   }
 
-  /** Loads all documents of the backing store, each as `fresh` does. Resolves with their number. */
+  /**
+   * Loads all documents of the backing store, each as `fresh` does. Resolves with their number. The default
+   * timeout is an hour.
+   */
   load(options?: CallOptions): Promise<number> {
-    return this.#read(Op.store.backing, () => ({ method: 'load' }), options);
+    return this.#read(Op.store.backing, () => ({ method: 'load' }), withLongTimeout(options));
   }
 
   /** The indexes, the expiry and the backing store of the collection, in all regions. */

@@ -46,6 +46,8 @@ import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
 import { within } from './within.js';
 import { withoutTimestamp, withTimestamp, WriteOrder, type OrderedChange, type Stored } from './write-order.js';
+import { WorkQueue } from './work-queue.js';
+import { Backpressure } from './buckets/backpressure.js';
 import { ChangeOrder } from './change-order.js';
 import { ReplacedChanges } from './replaced-changes.js';
 import { isNamedBlob } from './named-blobs.js';
@@ -54,8 +56,11 @@ import type { QueueStatus } from './status.js';
 /** How long a client waits for another node to upload a change. */
 const OTHER_UPLOADER_TIMEOUT_MS = 30_000;
 
-/** An older save of a document reads the stored timestamp first, because some stores ignore conditions. */
+/** While a member is missing, an older change reads the stored timestamp first, because some stores ignore conditions. */
 const MAX_GUESS_AGE_MS = 5_000;
+/** A larger upload is not sent on a guess, and fewer of them run at once, because each holds some slices in memory. */
+const SMALL_BYTES = 1 << 20;
+const MAX_LARGE_UPLOADS = 16;
 const MAX_LOADED_VERSIONS = 10_000;
 
 /** A write that bypasses the upload queue. */
@@ -81,6 +86,10 @@ export interface BackedBucketOptions extends BackedCacheOptions {
   readonly minVerifiedRange?: number;
   /** How long a changed document waits for further changes, in milliseconds. */
   readonly delayMs?: number;
+  /** With 'deletions', a write waits for no change of another key. */
+  readonly order?: 'strict' | 'deletions';
+  /** Writers are slowed while uploads are later than this, in milliseconds. */
+  readonly backlogMs?: number;
   /** The address at which this node reaches the store, if it is known. */
   readonly place?: () => string | undefined;
 }
@@ -96,6 +105,7 @@ interface NodeServices extends CacheStorage, TombstoneStorage {
   readDocument(this: void, bucket: string, key: string): Promise<Buffer | undefined>;
   /** Whether the node has received the records of its cluster since its start. */
   readonly isReady: () => boolean;
+  readonly isMemberMissing: () => boolean;
   /** All buckets of this node that have a backing store. */
   readonly buckets: () => Iterable<BackedBucket>;
   releaseUnused(this: void, bucket: string, key: string, blobs: readonly Blob[]): void;
@@ -112,6 +122,7 @@ export class BackedBucket {
   readonly backing: BackingStore;
   readonly replaced: ReplacedChanges;
   readonly cache: BackedCache;
+  readonly backpressure: Backpressure;
   /** Remembers deletions, to protect them against the late upload of an older write by a disconnected node. */
   readonly tombstones: Tombstones;
   readonly #options: BackedBucketOptions;
@@ -126,8 +137,11 @@ export class BackedBucket {
   #caughtUpTo = 0;
   /** Earlier changes may come from an old data folder or a backup. */
   #oldBefore = 0;
-  /** By key: the version from which a document was loaded. */
-  readonly #loadedVersions = new Map<string, Stored>();
+  /** By key: the version from which a document was loaded, or that a held change has read ahead. */
+  readonly #loadedVersions = new Map<string, Stored | undefined>();
+  /** Whether the last write of an uncached key has replaced an object, so that the next one is likely to do so too. */
+  #isReplacing = false;
+  readonly #largeUploads = new WorkQueue(MAX_LARGE_UPLOADS);
   /** By key: aborts the running upload. */
   readonly #runningUploads = new Map<string, AbortController>();
   /** By key: the change whose last upload has failed. Only this change may be discarded. */
@@ -158,6 +172,7 @@ export class BackedBucket {
       (key, signal) => this.#attemptUpload(key, signal),
       (key, error) => node.uploadFailed(bucket, key, error),
     );
+    this.backpressure = new Backpressure(this.#queue, options.backlogMs ?? Infinity);
     // Removes the limit on listeners, because each request to the store adds one.
     setMaxListeners(0, this.#closed.signal);
   }
@@ -257,7 +272,7 @@ export class BackedBucket {
     return found;
   }
 
-  #noteVersion(key: string, version: Stored): void {
+  #noteVersion(key: string, version: Stored | undefined): void {
     if (this.#loadedVersions.size >= MAX_LOADED_VERSIONS) this.#loadedVersions.clear();
     this.#loadedVersions.set(key, version);
   }
@@ -340,6 +355,11 @@ export class BackedBucket {
       ...(isDocument && { isDocument }),
       ...(replaces !== undefined && { replaces }),
     };
+  }
+
+  /** The `began` of a write. With 0, it waits for no other key. */
+  beginningOfWrite(began: number): number {
+    return this.#options.order === 'deletions' ? 0 : began;
   }
 
   /** Writes a change record in one transaction with `otherChanges`, and keeps the change that it replaces. */
@@ -491,7 +511,10 @@ export class BackedBucket {
     const next = this.#nextToSend(key);
     // The predecessors of a version that has arrived during the wait may still be unknown.
     const change = next === undefined || beginningOf(next) <= known || next.isAwaited ? next : this.#oldestOf(key);
-    if (change === undefined || this.#blockerOf(key, change) !== undefined) return this.#hold(key);
+    if (change === undefined || this.#blockerOf(key, change) !== undefined) {
+      await this.#readAhead(key, present, stopped);
+      return this.#hold(key);
+    }
     // A fenced (evicted or stopping) node accepts no writes. It could not delete the change record, and would repeat
     // the upload forever.
     if (this.#node.records.isFenced)
@@ -500,8 +523,10 @@ export class BackedBucket {
     const removeAbortListener = onAbort(stopped, () => upload.abort(stopped.reason));
     this.#runningUploads.set(key, upload);
     try {
-      const stored = await this.#sendChange(key, change, upload.signal);
+      const send = (): Promise<BackedRecord | undefined> => this.#sendChange(key, change, upload.signal);
+      const stored = await (isSmall(change) ? send() : this.#largeUploads.run(1, upload.signal, send));
       upload.signal.throwIfAborted();
+      this.backpressure.noteUpload();
       this.#finishChange(key, change, stored);
       this.#failedChanges.delete(key);
       return change.timestamp === present.timestamp ? undefined : this.#hold(key);
@@ -533,17 +558,33 @@ export class BackedBucket {
     return timestamp < this.#oldBefore;
   }
 
-  /** The version that a new save of a document is likely to replace. */
+  #mayGuess(key: string, change: ChangeRecord): boolean {
+    const isRecent = !this.#node.isMemberMissing() || Date.now() - change.modified <= MAX_GUESS_AGE_MS;
+    return isRecent && isSmall(change) && !this.#isOld(change) && !isNamedBlob(this.#options.bucket, key);
+  }
+
+  /** Reads the stored version while a change waits for others, unless it can be guessed. Its turn then takes one request. */
+  async #readAhead(key: string, change: ChangeRecord, signal: AbortSignal): Promise<void> {
+    const isKnown = this.#loadedVersions.has(key) || this.cache.recordOf(key) !== undefined;
+    const isFutile = this.#queue.problems.size > 0 || this.#loadedVersions.size >= MAX_LOADED_VERSIONS;
+    if (isKnown || isFutile || !this.#mayGuess(key, change) || !(isDeletion(change) || this.#isReplacing)) return;
+    await this.backing.info(key, signal).then(
+      (stored) => this.#noteVersion(key, stored),
+      () => undefined,
+    );
+  }
+
+  /** The version that a change is likely to replace. */
   #guessStored(key: string, change: ChangeRecord): OrderedChange['guess'] {
     const loaded = this.#loadedVersions.get(key);
-    this.#loadedVersions.delete(key);
-    if (!change.isDocument || this.#isOld(change) || Date.now() - change.modified > MAX_GUESS_AGE_MS) return undefined;
+    const isLoaded = this.#loadedVersions.delete(key);
+    if (!this.#mayGuess(key, change)) return undefined;
     const cached = this.cache.recordOf(key);
-    return {
-      stored:
-        loaded ??
-        (cached && { etag: cached.backedEtag, headers: withTimestamp({}, cached.timestamp ?? 0), modified: 0 }),
-    };
+    if (isLoaded && cached === undefined) this.#isReplacing = loaded !== undefined;
+    if (isLoaded) return { stored: loaded };
+    if (cached === undefined) return this.#isReplacing ? undefined : { stored: undefined };
+    const headers = cached.timestamp === undefined ? {} : withTimestamp({}, cached.timestamp);
+    return { stored: { etag: cached.backedEtag, headers, modified: 0 } };
   }
 
   /**
@@ -575,7 +616,10 @@ export class BackedBucket {
   ): Promise<string | undefined> {
     const { size, etag, headers } = change;
     const send = (parts: readonly BackedPart[]): Promise<string | undefined> =>
-      this.#orderedWrites.write(key, headers, order, signal, (write, stored) => this.#write(key, parts, write, stored));
+      this.#orderedWrites.write(key, headers, order, signal, (write, stored) => {
+        if (order.guess?.stored === undefined) this.#isReplacing = stored !== undefined;
+        return this.#write(key, parts, write, stored);
+      });
     try {
       return await send(this.partsOf(change, signal));
     } catch (error) {
@@ -711,7 +755,7 @@ export class BackedBucket {
 
   /** Like `writeDirectly`, with any request that creates the object. */
   async sendDirectly(key: string, direct: DirectWrite): Promise<void> {
-    const { condition, began } = direct;
+    const [{ condition }, began] = [direct, this.beginningOfWrite(direct.began)];
     await this.#learnChangesBefore(began);
     await this.uploadAndWait(key);
     for (let first = this.#order.before(began); first !== undefined; first = this.#order.before(began))
@@ -720,7 +764,8 @@ export class BackedBucket {
     const cached = this.cache.recordOf(key);
     const timestamp = this.nextTimestamp(key);
     const headers = withTimestamp(direct.headers, timestamp, 'direct');
-    const write = { ...withBackedEtags(condition, cached), headers, signal };
+    const required = Object.keys(condition).length > 0 && { isConditionRequired: true };
+    const write = { ...withBackedEtags(condition, cached), ...required, headers, signal };
     const running = { key, isOvertaken: false };
     this.#directWrites.add(running);
     try {
@@ -738,6 +783,10 @@ export class BackedBucket {
       this.#directWrites.delete(running);
     }
   }
+}
+
+function isSmall(change: ChangeRecord): boolean {
+  return isDeletion(change) || change.size <= SMALL_BYTES;
 }
 
 function beginningOf({ began = Infinity, timestamp = 0 }: ChangeRecord): number {

@@ -61,6 +61,7 @@ import type { Documents } from './documents/comparison.js';
 import { documentKeys, inParallel, POLICIES, savedKeys, storedPages } from './documents/document-keys.js';
 import { DocumentRestore, type RestoredDocuments } from './documents/document-restore.js';
 import { FolderCheck } from './documents/folder-check.js';
+import { readStored } from './documents/stored-documents.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
 import { isDeletionMarker, NO_MD5, SavedRecords } from './saved-records.js';
 import { StorePlaces, versionOf } from './store-places.js';
@@ -387,6 +388,15 @@ export class BackedCollections {
       count += keys.length;
     }
     return count;
+  }
+
+  /** The stored documents with a prefix, which stay out of the cache. Errors: those of `fresh`. */
+  readStored(prefix: string, isWanted: (key: string) => boolean): ReturnType<typeof readStored> {
+    return readStored(
+      this.#documents,
+      prefix,
+      (key) => this.#storage.partition?.hasKey(key) !== false && isWanted(key),
+    );
   }
 
   /** The bucket that the policy of a collection names. Errors: BAD_KEY, BAD_CONFIG. */

@@ -14,10 +14,11 @@
  *   3. `finishChange` waits until the record is safe, and queues the upload. The client gets its answer.
  *   4. After the upload, a 'backed' record replaces the 'object' record, and the slices are released.
  */
-import type { BackedBucket } from './backed-bucket.js';
+import type { BackedBucket, DirectWrite } from './backed-bucket.js';
 import type { DocumentSave } from './backed-collections.js';
 import type { BlobKeeper } from './blob-keeper.js';
 import { storeBody } from './body.js';
+import { withSpooled } from './buckets/spooled-upload.js';
 import type { BucketDirectory } from './bucket-directory.js';
 import type { Cluster, Copies } from './copies.js';
 import { checkCondition } from './condition.js';
@@ -96,31 +97,54 @@ export class ObjectWrites {
     });
     const backed = this.#node.backed.get(bucket);
     let bypass: Bypass<ObjectInfo> | undefined;
-    if (backed !== undefined && typeof key === 'string' && save === undefined)
-      bypass = async (part, arrived) => {
-        let record!: ObjectRecord;
-        await backed.sendDirectly(key, {
-          headers,
-          condition,
-          began,
-          send: (write) => backed.backing.write(key, [part], write),
-          record: () => (record = recordOf(arrived())),
+    const sendDirectly = async (
+      name: string,
+      arrived: () => SentBlob,
+      send: DirectWrite['send'],
+    ): Promise<ObjectInfo> => {
+      let record!: ObjectRecord;
+      await backed?.sendDirectly(name, {
+        headers,
+        condition,
+        began,
+        send,
+        record: () => (record = recordOf(arrived())),
+      });
+      return infoOf(name, record);
+    };
+    const isSpooled = typeof key !== 'string' || bodyOptions.size === undefined;
+    if (backed !== undefined && save === undefined && !isSpooled)
+      bypass = (part, arrived) => sendDirectly(key, arrived, (write) => backed.backing.write(key, [part], write));
+    else if (backed?.backing.uploads !== undefined && save === undefined)
+      bypass = (part, arrived) =>
+        withSpooled(backed.backing, part.read(), bodyOptions.signal, (create) => {
+          const name = typeof key === 'string' ? key : key();
+          return sendDirectly(name, arrived, (write) => create(name, arrived(), write));
         });
-        return infoOf(key, record);
-      };
-    return this.storeBody(bucket, checked, { ...bodyOptions, headers, bypass }, async (blob, areBytesUnsaved) => {
-      const record = recordOf(blob);
-      const name = typeof key === 'string' ? key : key();
-      const isDocument = save !== undefined;
-      try {
-        return await this.writeObject(bucket, name, record, { condition, areBytesUnsaved, isDocument, began, ...save });
-      } catch (error) {
-        // The error may have occurred after the record was written. In that case the record still needs the blob.
-        const isRecorded = this.#node.records.writtenObject(bucket, name)?.blobs[0]?.id === blob.id;
-        if (!isRecorded && backed?.replaced.uses(blob) !== true) this.#node.keeper.abandon(blob);
-        throw error;
-      }
-    });
+    return this.storeBody(
+      bucket,
+      checked,
+      { ...bodyOptions, headers, bypass, isSpooled },
+      async (blob, areBytesUnsaved) => {
+        const record = recordOf(blob);
+        const name = typeof key === 'string' ? key : key();
+        const isDocument = save !== undefined;
+        try {
+          return await this.writeObject(bucket, name, record, {
+            condition,
+            areBytesUnsaved,
+            isDocument,
+            began,
+            ...save,
+          });
+        } catch (error) {
+          // The error may have occurred after the record was written. In that case the record still needs the blob.
+          const isRecorded = this.#node.records.writtenObject(bucket, name)?.blobs[0]?.id === blob.id;
+          if (!isRecorded && backed?.replaced.uses(blob) !== true) this.#node.keeper.abandon(blob);
+          throw error;
+        }
+      },
+    );
   }
 
   /**
@@ -131,7 +155,7 @@ export class ObjectWrites {
   async storeBody<T>(
     bucket: string,
     body: AsyncIterable<Uint8Array>,
-    options: BodyOptions & { readonly bypass?: Bypass<T> | undefined },
+    options: BodyOptions & { readonly bypass?: Bypass<T> | undefined; readonly isSpooled?: boolean },
     writeRecord: (blob: SentBlob, areBytesUnsaved: boolean) => Promise<T>,
   ): Promise<T> {
     const blob = { id: newBlobId(), size: 0, node: this.#node.cluster.self };
@@ -147,7 +171,7 @@ export class ObjectWrites {
       store: async (name: string, bytes: Buffer) => {
         if (backed !== undefined) crcs.push(crcOf(name, bytes));
         if (passing !== undefined) return passing.add(bytes);
-        const canPass = bypass !== undefined && size !== undefined;
+        const canPass = bypass !== undefined && (size !== undefined || options.isSpooled === true);
         try {
           const awaitRoom = backed && (() => this.#awaitRoom(options, canPass));
           if (await this.#storeSlice(blob, name, bytes, awaitRoom)) return;
@@ -155,7 +179,11 @@ export class ObjectWrites {
           if (!canPass) throw error;
           options.signal.throwIfAborted();
           const send = async (part: BackedPart): Promise<void> => void (result = await bypass(part, () => arrived));
-          passing = new PassingBlob(size, this.#takeSlices({ ...blob, size: (crcs.length - 1) * SLICE_BYTES }), send);
+          passing = new PassingBlob(
+            size ?? 0,
+            this.#takeSlices({ ...blob, size: (crcs.length - 1) * SLICE_BYTES }),
+            send,
+          );
           return passing.add(bytes);
         }
         // The slice is only in this node's memory. Its second copy goes to the backing store, or to another region.
@@ -175,7 +203,7 @@ export class ObjectWrites {
       arrived = hasCrcs ? { ...stored, crcs } : stored;
       if (passing === undefined) return await writeRecord(arrived, areBytesUnsaved);
       try {
-        if (stored.size !== size)
+        if (stored.size !== (size ?? stored.size))
           throw new MerganserError('BAD_ARGUMENT', `the body has ${stored.size} bytes, not ${size}`);
         await passing.finish(stored.md5);
         return result;
@@ -251,6 +279,7 @@ export class ObjectWrites {
   ): Promise<ObjectInfo> {
     const backed = this.#node.backed.get(bucket);
     const register = this.#node.records.object(bucket, key);
+    if (!isDocument && backed?.backpressure.isLate === true) await backed.backpressure.wait();
     this.#node.directory.checkTarget(bucket, key);
     // `mustAwaitStore` is false only in a cluster of one node: for documents, and if the bucket is set to be unsafe.
     const areBytesAtRisk = areBytesUnsaved && backed?.mustAwaitStore(isDocument) === true;
@@ -269,7 +298,11 @@ export class ObjectWrites {
       if (backed === undefined) this.#checkCondition(bucket, key, condition);
       // The plan names the node that will upload the change, and the `timestamp` that orders the change.
       if (backed !== undefined)
-        backed.record(key, { ...record, ...backed.planUpload(key, began, isDocument) }, otherChanges);
+        backed.record(
+          key,
+          { ...record, ...backed.planUpload(key, backed.beginningOfWrite(began), isDocument) },
+          otherChanges,
+        );
       else
         this.#node.records.write(() => {
           register.set(record);
@@ -284,8 +317,9 @@ export class ObjectWrites {
   async delete(bucket: string, key: string, save?: DocumentSave): Promise<void> {
     this.#node.directory.checkTarget(bucket, key);
     const register = this.#node.records.object(bucket, key);
-    const record = register.get();
     const backed = this.#node.backed.get(bucket);
+    if (save === undefined && backed?.backpressure.isLate === true) await backed.backpressure.wait();
+    const record = register.get();
     if (backed === undefined) register.delete();
     else {
       // A record marks the deletion until it is uploaded.

@@ -31,6 +31,8 @@ export interface ObjectsOptions {
   readonly saved: (urgency?: 'background') => Promise<boolean>;
   /** Whether the cluster has other nodes, including those that are down. */
   readonly hasMembers: () => boolean;
+  /** Whether a member is down or has no link. By default, any member may be. */
+  readonly isMemberMissing?: () => boolean;
   /** Whether the node has received the records of its cluster since its start. */
   readonly isReady: () => boolean;
   /**

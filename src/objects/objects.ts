@@ -203,6 +203,7 @@ export class Objects implements ObjectStore {
       releaseUnused: (bucket: string, key: string, blobs: readonly Blob[]) =>
         this.#keeper.releaseUnused(bucket, key, blobs),
       hasMembers: options.hasMembers,
+      isMemberMissing: options.isMemberMissing ?? options.hasMembers,
       caughtUp: options.caughtUp,
       trackDelivery: options.trackDelivery,
       uploadFailed,

@@ -61,6 +61,10 @@ export class UnloadedDocuments {
     this.#buckets.clear();
   }
 
+  isBacked(key: string): boolean {
+    return this.#bucketOf(key) !== '';
+  }
+
   /** The load in flight. A later write waits for it, so as not to overtake the reads that do. */
   loading(key: string): Promise<void> | undefined {
     return this.#loads.get(key);

@@ -21,8 +21,8 @@ import { toBackingError } from './backing/failure.js';
 import type { QueueStatus } from './status.js';
 import { backoff } from '../base/backoff.js';
 
-/** The most writes in flight. Not all of them transfer bytes: each begins with a HEAD request (write-order.ts). */
-const MAX_RUNNING = 16;
+/** The most writes in flight: 640 a second, if the store is 100 ms away. */
+const MAX_RUNNING = 64;
 /**
  * The delay before a new key is written. The client is still waiting for another node or the disk to confirm its
  * change, and preparing the upload at once would delay that answer by milliseconds.
@@ -171,6 +171,11 @@ export class UploadQueue {
 
   get firstKey(): string | undefined {
     return this.#entries.keys().next().value;
+  }
+
+  /** When the change that has waited longest was made, in milliseconds since 1970. */
+  get firstSince(): number | undefined {
+    return this.#entries.values().next().value?.unwrittenSince;
   }
 
   has(key: string): boolean {

@@ -18,7 +18,7 @@
  *   a deleted object                 leaves no timestamp, so a stale upload can resurrect it (`deleteUpTo`)
  *   a store without conditions       can lose a write made between the read and the request (`#compareAndSwap`)
  *
- * Cost: one more request (HEAD) for each change, unless the caller can guess the stored version.
+ * Cost: one request for a change if the caller guesses the stored version, and otherwise a HEAD before it.
  */
 import { MerganserError } from '../base/error.js';
 import type { BackedInfo, BackingStore, BackedWrite } from './backing/backing-store.js';
@@ -116,13 +116,18 @@ export class WriteOrder {
     signal: AbortSignal,
     beforeRequest: (deleted: number) => void,
   ): Promise<void> {
-    return this.#deleteIf(key, signal, async (stored) => {
-      if (await this.isOvertaken(key, stored, change, signal)) return false;
-      signal.throwIfAborted();
-      const deleted = timestampIn(stored.headers);
-      if (deleted !== undefined) beforeRequest(deleted);
-      return true;
-    });
+    return this.#deleteIf(
+      key,
+      signal,
+      async (stored) => {
+        if (await this.isOvertaken(key, stored, change, signal)) return false;
+        signal.throwIfAborted();
+        const deleted = timestampIn(stored.headers);
+        if (deleted !== undefined) beforeRequest(deleted);
+        return true;
+      },
+      change.guess,
+    );
   }
 
   /**
@@ -143,10 +148,12 @@ export class WriteOrder {
     key: string,
     signal: AbortSignal,
     isWanted: (stored: Stored) => boolean | Promise<boolean>,
+    guess?: OrderedChange['guess'],
   ): Promise<void> {
     try {
       await this.#compareAndSwap(key, signal, {
         kind: 'delete',
+        guess,
         isWanted: (stored) => stored !== undefined && isWanted(stored),
         send: ({ ifMatch }) => this.#options.backing.delete(key, signal, ifMatch?.[0]),
       });
@@ -202,12 +209,14 @@ export class WriteOrder {
    */
   async #compareAndSwap<T>(key: string, signal: AbortSignal, request: Replacement<T>): Promise<T | undefined> {
     const { guess } = request;
-    const refusesConditions = this.#hasRecentFault('write ifMatch') || this.#hasRecentFault('write ifNoneMatch');
+    const refusesConditions = ['ifMatch', 'ifNoneMatch'].some((name) =>
+      this.#hasRecentFault(`${request.kind} ${name}`),
+    );
     if (guess !== undefined && !refusesConditions && (await request.isWanted(guess.stored))) {
       try {
         return await request.send(conditionFor(guess.stored));
       } catch (error) {
-        if (!mayBeRefusedCondition(error)) throw error;
+        if (!mayBeRefusedCondition(error) && !(error instanceof UnreadableObjectError)) throw error;
       }
     }
     const versionsSeen = new Set<string>();

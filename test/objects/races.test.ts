@@ -109,6 +109,8 @@ describe('an upload', () => {
   it('ends when the change of another node has replaced its own', async () => {
     const backing = await aStore();
     const [objects, records] = await started({ cluster: WITH_B }, backing);
+    // The upload first takes the key for new, and then reads its version.
+    await backing.put('k', 'x');
     const holding = backing.holdNext('info');
     await put(objects, 'k', 'slow');
     const resume = await holding;
@@ -116,7 +118,7 @@ describe('an upload', () => {
     await reported();
     resume();
     await uploaded(objects);
-    expect(await backing.info('k')).toBeUndefined();
+    expect(await backing.info('k')).toMatchObject({ size: 1 });
     expect(records.object('box', 'k').get()).toMatchObject({ uploader: 'b' });
   });
 

@@ -144,9 +144,11 @@ describe('a backing store in S3', () => {
   it('takes a 404 for HEAD as a missing object only if it comes from S3, or a read confirms it', async () => {
     const server = await aServer();
     const unknown = answerWith(404, {});
-    server.answers = [MISSING];
+    // The first answer shows that the bucket exists.
+    server.answers = [OBJECT, MISSING];
+    await server.store.info('a', never);
     expect(await server.store.info('a', never)).toBeUndefined();
-    expect(server.requests).toHaveLength(1);
+    expect(server.requests).toHaveLength(2);
     server.answers = [unknown];
     await expect(server.store.info('a', never)).rejects.toBeInstanceOf(Error);
     server.answers = [unknown, NO_SUCH_KEY];
@@ -309,4 +311,63 @@ it('requests go through HTTPS_PROXY', async () => {
   });
   await expect(store.info('a', never)).rejects.toBeInstanceOf(Error);
   expect([...targets]).toEqual([host]);
+});
+
+describe('another store', () => {
+  const part = { size: 1, md5: md5(Buffer.from('x')), read: () => inChunks(Buffer.from('x')) };
+  const required = { headers: {}, signal: never, isConditionRequired: true };
+
+  it('receives no write whose condition is false, because it may ignore that', async () => {
+    const server = await aServer();
+    for (const condition of [{ ifNoneMatch: ['*'] }, { ifMatch: ['other'] }])
+      await expect(server.store.write('a', [part], { ...required, ...condition })).rejects.toMatchObject({
+        code: 'VERSION_CHANGED',
+      });
+    await server.store.write('a', [part], { ...required, ifMatch: ['abc-2'] });
+    expect(server.requests.map(({ method }) => method)).toEqual(['HEAD', 'HEAD', 'HEAD', 'PUT']);
+  });
+
+  it('refuses a conditional write if it is known to ignore conditions', async () => {
+    const server = await aServer();
+    server.answers = [answerWith(200, { etag, server: 'UploadServer' })];
+    await expect(server.store.write('a', [part], { ...required, ifMatch: ['abc-2'] })).rejects.toMatchObject({
+      storeCode: 'NotImplemented',
+    });
+  });
+
+  it('must take unequal parts before they are confirmed', async () => {
+    const server = await aServer();
+    const mayRefuse = (...sizes: number[]) =>
+      server.store.mayRefuse(
+        'a',
+        {},
+        sizes.map((size) => size << 20),
+      );
+    expect([mayRefuse(5, 5, 1), mayRefuse(5, 6, 1), mayRefuse(6, 5, 1), mayRefuse(5, 6)]).toEqual([
+      false,
+      true,
+      true,
+      true,
+    ]);
+    server.answers = [answerWith(200, { etag, server: 'MinIO' })];
+    await server.store.info('a', never);
+    expect(mayRefuse(5, 6, 1)).toBe(false);
+  });
+
+  it('does not pass a missing bucket for a missing object', async () => {
+    const server = await aServer();
+    server.answers = [MISSING, answerWith(404, {}, '<Error><Code>NoSuchBucket</Code></Error>')];
+    await expect(server.store.info('a', never)).rejects.toMatchObject({ name: 'NoSuchBucket' });
+  });
+
+  it.each([
+    answerWith(301, { 'x-amz-bucket-region': 'eu-west-3' }, '<Error><Code>PermanentRedirect</Code></Error>'),
+    answerWith(400, {}, '<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-3</Region></Error>'),
+  ])('names the right region (%#)', async (answer) => {
+    const server = await aServer();
+    server.answers = [answer];
+    expect(((await server.read().catch(toBackingError)) as Error).message).toContain(
+      'set region=eu-west-3 in --objects',
+    );
+  });
 });

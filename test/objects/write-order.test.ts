@@ -340,9 +340,10 @@ describe('an object whose description cannot be read', () => {
 
   it('stays as it is if the store may only have failed for a moment', async () => {
     const store = await aFolder();
+    await change(await cutOff(store), 'old');
     const objects = await cutOff(viewOf(store, { info: () => Promise.reject(new Error('timeout')) }));
     await expect(change(objects, 'new')).rejects.toThrow('timeout');
-    expect(await textIn(store)).toBeUndefined();
+    expect(await textIn(store)).toBe('old');
   });
 });
 

@@ -15,7 +15,7 @@ export async function exportFile(
   order: readonly string[],
 ): Promise<Blob> {
   // Queries read only the cache.
-  if ((await collection.policy()).backing !== undefined) await collection.load(PATIENT);
+  if ((await collection.policy()).backing !== undefined) await collection.load();
   const rows = query === undefined ? await allOf(collection) : await collection.find({ ...query }, PATIENT);
   const fields = [...columnsOf(rows, order).keys()];
   const hasIds = fields.some((field) => rows.every(({ id, doc }) => fieldOf(doc, field) === id));

@@ -10,6 +10,8 @@
  *
  *   write    `behind` acknowledges a write before its upload, `through` after it. `unsafe` is like `behind`, and also
  *            lets a cluster of one node acknowledge writes that are only in its memory
+ *   order    `strict` uploads changes in the order of their answers. With `deletions`, only deletions wait
+ *   backlog  how late uploads may be before writers are slowed
  *   fresh    how long a cached object is served without revalidation
  *   verify   the largest object that is read completely in order to verify a range of it
  *   delay    how long a changed document waits for further changes before it is saved
@@ -29,6 +31,7 @@ import { parseBytes, parseDuration } from '../../base/units.js';
 import type { NodeOptions } from './node-options.js';
 
 const DEFAULT_FRESH = '60s';
+const DEFAULT_BACKLOG = '10s';
 /** About as much as S3 sends over one connection in a second. */
 const DEFAULT_VERIFY = '64mb';
 /** Without `verify`, a shorter range fetches only its slices. The clients of AWS download whole objects in such ranges. */
@@ -91,6 +94,8 @@ async function openBackingStore(
     fresh = DEFAULT_FRESH,
     verify = DEFAULT_VERIFY,
     delay = '0s',
+    order: orderText = 'strict',
+    backlog = DEFAULT_BACKLOG,
     ...settings
   } = Object.fromEntries(url.searchParams);
   const write = writeText.toLowerCase();
@@ -99,6 +104,11 @@ async function openBackingStore(
   if (!['behind', 'through', 'unsafe'].includes(write))
     throw addressError(address, 'write is behind, through or unsafe');
   if (freshMs === undefined || freshMs === 0) throw addressError(address, 'fresh is a time like 60s');
+  const order = orderText.toLowerCase();
+  if (order !== 'strict' && order !== 'deletions') throw addressError(address, 'order is strict or deletions');
+  const backlogMs = backlog.toLowerCase() === 'unlimited' ? Infinity : parseDuration(backlog);
+  if (backlogMs === undefined || backlogMs === 0)
+    throw addressError(address, 'backlog is a time like 10s, or unlimited');
   const delayMs = parseDuration(delay);
   if (delayMs === undefined) throw addressError(address, 'delay is a time like 10s');
   if (maxVerifiedBytes === undefined) throw addressError(address, 'verify is a size like 64mb, or all');
@@ -115,6 +125,8 @@ async function openBackingStore(
     maxVerifiedBytes,
     minVerifiedRange: url.searchParams.has('verify') ? 0 : MIN_VERIFIED_RANGE,
     delayMs,
+    order,
+    backlogMs,
     ...store,
     bucket: name ?? store.bucket,
   };

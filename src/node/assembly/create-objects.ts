@@ -78,6 +78,8 @@ export function createObjects(parts: Parts, options: ResolvedOptions, storage: O
       now: Date.now,
       saved: (urgency) => waitUntilSaved(parts, region, urgency === 'background'),
       hasMembers: () => [...parts.replicator.membership.members.others()].length > 0,
+      isMemberMissing: () =>
+        [...parts.replicator.membership.members.others()].some(({ down, linkId }) => down || linkId === undefined),
       isReady: () => parts.readiness.isReady,
       // Both wait in the same way. A member without a link makes `caughtUp` false, but not `caughtUpWithLinked`.
       caughtUp: async () => (await freshWait.wait()).unreachable.length === 0,

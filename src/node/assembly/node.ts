@@ -53,7 +53,8 @@ import { partProblems } from './status-problems.js';
 import { nodeStatus } from './status-report.js';
 import type { BackupSummary, RestoreOptions } from '../storage/backup-summary.js';
 import { DownloadLimit } from '../storage/download-limit.js';
-import { exportKeys, ImportMemory, type ImportOptions, importKeys } from '../storage/export.js';
+import { ImportMemory, type ImportOptions, importKeys } from '../storage/export.js';
+import { exportWithStored } from '../storage/export-stored.js';
 import { membersOf } from '../storage/member-file.js';
 import { keepAlive } from '../runtime/timers.js';
 import {
@@ -552,7 +553,7 @@ export class MerganserNode {
       restore: (backup, options) => this.#restore(backup, options),
       evict: (node, force) => this.#evict(node, force),
       partitionAdmin: () => this.#partitionAdmin(),
-      exportKeys: (prefix) => exportLimit.admit(region?.exportKeys(prefix) ?? exportKeys(engine, prefix)),
+      exportKeys: (prefix) => exportLimit.admit(region?.exportKeys(prefix) ?? this.#export(prefix)),
       ...(region === undefined && { exportChanges: () => exportLimit.admit(exportChanges(engine)) }),
       importKeys: (lines, options) => region?.importKeys(lines, options) ?? this.#importKeys(lines, options),
       ...(region && { servePart: region.servePart.bind(region) }),
@@ -632,6 +633,17 @@ export class MerganserNode {
     const summary = await (this.#wholeRegion ?? this.#parts.backups).restore(backup, options);
     await this.#waitForDisk();
     return summary;
+  }
+
+  async *#export(prefix: string): AsyncGenerator<Uint8Array, void, undefined> {
+    const { engine, objects, role } = this.#parts;
+    try {
+      yield* exportWithStored(engine, prefix, role.hasObjectWork ? objects.collections : undefined);
+    } catch (error) {
+      // A download that has begun can no longer report the reason to its client.
+      if (error instanceof MerganserError) this.#log.warn({ code: error.code }, `ended an export: ${error.message}`);
+      throw error;
+    }
   }
 
   async #importKeys(lines: AsyncIterable<Uint8Array>, options: ImportOptions): Promise<ImportSummary> {

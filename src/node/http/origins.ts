@@ -56,9 +56,13 @@ export class Origins {
   embeddingRefusal(headers: IncomingHttpHeaders): MerganserError | undefined {
     const isEmbedded = headers['sec-fetch-site'] === 'cross-site' && headers['sec-fetch-mode'] === 'no-cors';
     if (!isEmbedded || headers.origin !== undefined || this.#allowed.has('*')) return undefined;
+    // A page can withhold its address, but cannot name another one.
+    const { referer = '', host } = headers;
+    if (/^https?:/.test(referer) && URL.canParse(referer) && this.#allows(new URL(referer).origin, host))
+      return undefined;
     return new MerganserError(
       'ORIGIN_REFUSED',
-      'pages of other sites may not embed content of this node; allow them with --allow-origin, and add the attribute crossorigin to the element',
+      'pages of other sites may not embed content of this node; allow them with --allow-origin. If a page sends no Referer, also add the attribute crossorigin to the element',
     );
   }
 

@@ -27,6 +27,13 @@ const CHUNK_CHARACTERS = 1 << 16;
 /** The type in the line of a key that no longer exists. An import with `replace` deletes the key. */
 export const DELETED = 'none';
 
+interface ExportOptions {
+  readonly read?: typeof readPlainKey;
+  readonly only?: readonly string[];
+  /** Receives each exported key. */
+  readonly note?: (key: string) => void;
+}
+
 export interface ImportOptions {
   /** Whether keys that exist are replaced. */
   readonly replace: boolean;
@@ -61,7 +68,7 @@ export class ImportMemory {
 export async function* exportKeys(
   store: Engine,
   prefix: string,
-  { read = readPlainKey, only }: { readonly read?: typeof readPlainKey; readonly only?: readonly string[] } = {},
+  { read = readPlainKey, only, note }: ExportOptions = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const turn = new Turn();
   const incomplete = new Set(store.replica.keysInImport);
@@ -75,6 +82,7 @@ export async function* exportKeys(
       keys = only ?? (await turn.run(view.keysInSteps(prefix, lastKey, KEYS_AT_ONCE)));
       for (const key of keys) {
         if (incomplete.has(key)) continue;
+        note?.(key);
         for (const parts of view.listInSteps(key, read)) {
           // A step yields LATER if it must wait for other work. Otherwise each part of the key becomes one line.
           if (parts === LATER) await turn.next();

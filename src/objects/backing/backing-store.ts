@@ -79,6 +79,8 @@ export interface BackedTags {
 export interface BackedWrite extends Condition {
   readonly headers: StoredHeaders;
   readonly signal: AbortSignal;
+  /** Set if a client relies on the condition. A store that cannot check it must then refuse the write. */
+  readonly isConditionRequired?: boolean;
 }
 
 export interface BackingStore {

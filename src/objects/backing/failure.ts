@@ -34,20 +34,27 @@ const NOT_PERMANENT =
 interface StoreError extends Error {
   readonly code?: string;
   /** Set by the SDK for S3. */
+  readonly $response?: { readonly headers?: Readonly<Record<string, string>> };
+  /** Set with AuthorizationHeaderMalformed. */
+  readonly Region?: string;
   readonly $metadata?: { readonly httpStatusCode?: number };
 }
 
 /** Wraps any error as BACKING_STORE_FAILED. Returns a `MerganserError` unchanged. */
 export function toBackingError(error: unknown): MerganserError {
   if (error instanceof MerganserError) return error;
-  const { name, message, code, $metadata } = error as StoreError;
+  const { name, message, code, $metadata, $response, Region } = error as StoreError;
   const isMessageUseless = message === '' || message === 'UnknownError';
   const reason = isMessageUseless ? (code ?? name) : message;
   const status = $metadata?.httpStatusCode === undefined ? '' : ` (HTTP status ${$metadata.httpStatusCode})`;
   const { httpStatusCode = 0 } = $metadata ?? {};
   if ([301, 400, 403, 404, 405].includes(httpStatusCode) && !NOT_PERMANENT.test(name)) {
-    const remedy = /^(?:PermanentRedirect|AuthorizationHeaderMalformed)$/.test(name)
-      ? '; check the region in --objects'
+    const region = $response?.headers?.['x-amz-bucket-region'] ?? Region ?? '';
+    const advice = /^[\w-]{1,40}$/.test(region)
+      ? `; set region=${region} in --objects`
+      : '; check the region in --objects';
+    const remedy = /^(?:PermanentRedirect|AuthorizationHeaderMalformed|IllegalLocationConstraintException)$/.test(name)
+      ? advice
       : '';
     // A client would follow a redirection, although it is the node that has the wrong address.
     return new StoreRefusal(

@@ -32,6 +32,8 @@ import { Agent, type IncomingHttpHeaders, type IncomingMessage } from 'node:http
 import { Agent as HttpsAgent } from 'node:https';
 import { Readable } from 'node:stream';
 import { MerganserError } from '../../base/error.js';
+import { checkCondition } from '../condition.js';
+import { InOrder } from '../in-order.js';
 import { etagOfParts } from '../etag.js';
 import { MIN_PART_BYTES } from '../expected-checksum.js';
 import { compareUtf8 } from '../../base/text-order.js';
@@ -49,7 +51,7 @@ import type {
   BackedUploads,
   NumberedPart,
 } from './backing-store.js';
-import { UnreadableObjectError } from './failure.js';
+import { StoreRefusal, UnreadableObjectError } from './failure.js';
 import {
   conditionOf,
   encodedWord,
@@ -89,6 +91,8 @@ const PARTS_AT_ONCE = 4;
 /** The SDK does not retry a request with a stream, so this class does. */
 const STREAM_ATTEMPTS = 5;
 const MAX_ACCEPTED_OPTIONS = 1000;
+/** The bucket counts as existing for this long after an answer that shows it. */
+const BUCKET_SEEN_MS = 60_000;
 /** Without this header, a server or proxy may compress its answer (RFC 9110, section 12.5.3). */
 const AS_STORED = { 'accept-encoding': 'identity' } as const;
 /** Without this header, S3 omits the checksum of an object. */
@@ -131,6 +135,10 @@ export class S3Backing implements BackingStore {
   readonly #endpoint: string | undefined;
   /** The results of `optionsIn` with which a write has succeeded. */
   readonly #acceptedOptions = new Set(['']);
+  /** The header `Server` of the last answer. */
+  #server = '';
+  #bucketSeenAt = -Infinity;
+  readonly #conditionalWrites = new InOrder();
   readonly hasStorageOptions = true;
 
   readonly uploads: BackedUploads = {
@@ -155,7 +163,8 @@ export class S3Backing implements BackingStore {
       const request = new UploadPartCopyCommand({ ...this.#upload(upload), PartNumber, ...from, CopySourceRange });
       return etagOf((await withKnownErrors(() => this.#client.send(request, { abortSignal }))).CopyPartResult ?? {});
     },
-    complete: (upload, parts, write) => withKnownErrors(() => this.#complete(upload, parts, write)),
+    complete: (upload, parts, write) =>
+      this.#ifConditionHolds(upload.key, write, () => withKnownErrors(() => this.#complete(upload, parts, write))),
     abort: async (upload) => void (await this.#client.send(new AbortMultipartUploadCommand(this.#upload(upload)))),
   };
 
@@ -219,7 +228,11 @@ export class S3Backing implements BackingStore {
         async (args) => {
           // Forbid compression. The header is added after signing, because proxies change it.
           Object.assign((args.request as HttpExchange).headers, AS_STORED);
-          let result = await next(args);
+          let result = await next(args).catch((error: S3ServiceException) => {
+            this.#noteAnswer(error.$response?.headers, error.name === 'NoSuchKey');
+            throw error;
+          });
+          this.#noteAnswer((result.response as HttpExchange).headers, true);
           const isRead = commandName === 'GetObjectCommand' || commandName === 'HeadObjectCommand';
           if (isRead && isDecompressed((result.response as HttpExchange).headers)) {
             (result.output as { Body?: Readable }).Body?.destroy();
@@ -232,6 +245,33 @@ export class S3Backing implements BackingStore {
         },
       { step: 'deserialize', priority: 'high' },
     );
+  }
+
+  #noteAnswer(headers: IncomingHttpHeaders | undefined, showsBucket: boolean): void {
+    this.#server = String(headers?.['server'] ?? this.#server);
+    if (showsBucket) this.#bucketSeenAt = performance.now();
+  }
+
+  /** Whether the server is known to obey the conditions of a write, and to take parts of any sizes. */
+  get #isLikeAmazon(): boolean {
+    return this.#endpoint === undefined || this.#server === 'AmazonS3' || this.#server.startsWith('MinIO');
+  }
+
+  /**
+   * Other servers may ignore the condition of a client, so it is checked first. That cannot decide a race between
+   * nodes, so the write is refused at Google's, which is known to ignore it, and takes no condition of its own beside
+   * the headers of S3. Errors: VERSION_CHANGED, BACKING_STORE_FAILED.
+   */
+  #ifConditionHolds(key: string, write: BackedWrite, send: () => Promise<string>): Promise<string> {
+    const isConditional = (write.ifMatch ?? write.ifNoneMatch) !== undefined;
+    if (!isConditional || write.isConditionRequired !== true || this.#isLikeAmazon) return send();
+    return this.#conditionalWrites.run(key, async () => {
+      checkCondition(key, await this.info(key, write.signal), write);
+      if (this.#server !== 'UploadServer') return send();
+      const message =
+        'the backing store, Google Cloud Storage, ignores the conditions of a write; omit If-Match and If-None-Match';
+      throw new StoreRefusal('NotImplemented', 501, message);
+    });
   }
 
   /** Installs a middleware that runs before signing, and sets headers that save the SDK from hashing bodies. */
@@ -267,6 +307,7 @@ export class S3Backing implements BackingStore {
    */
   mayRefuse(key: string, headers: StoredHeaders, partSizes: readonly number[]): boolean {
     if (!this.#acceptedOptions.has(optionsIn(headers))) return true;
+    const [first = 0] = partSizes;
     let headerBytes = 0;
     for (const [name, value] of Object.entries(headers)) {
       // Some servers refuse unusual characters in the name of a header.
@@ -278,6 +319,9 @@ export class S3Backing implements BackingStore {
       headerBytes > MAX_HEADER_BYTES ||
       UNUSUAL_KEY.test(key) ||
       key.split('/').some((part) => Buffer.byteLength(part) > MAX_FILE_NAME_BYTES) ||
+      // R2 takes only parts of one size, and a last one that is not larger.
+      (!this.#isLikeAmazon &&
+        partSizes.some((size, i) => size > first || (size < first && i < partSizes.length - 1))) ||
       partSizes.some((size, i) => size > MAX_PART_BYTES || (size < MIN_PART_BYTES && i < partSizes.length - 1))
     );
   }
@@ -325,7 +369,9 @@ export class S3Backing implements BackingStore {
     } catch (error) {
       const { statusCode, headers } = (error as S3ServiceException).$response ?? {};
       // Trust a 404 only if it has a request id, which shows that it comes from S3 and not from a proxy.
-      if (statusCode === 404 && headers?.['x-amz-request-id'] !== undefined) return undefined;
+      // A missing bucket causes the same answer.
+      const hasBucket = performance.now() - this.#bucketSeenAt < BUCKET_SEEN_MS;
+      if (statusCode === 404 && headers?.['x-amz-request-id'] !== undefined && hasBucket) return undefined;
       if (![301, 400, 403, 404].includes(statusCode ?? 0)) throw error;
     }
     // The answer to HEAD has no body with an error name. So send a GET to learn the cause, and discard its bytes.
@@ -393,8 +439,11 @@ export class S3Backing implements BackingStore {
     const isConditional = (write.ifMatch ?? write.ifNoneMatch) !== undefined;
 
     // If the object does not exist, S3 refuses a condition with NoSuchKey.
-    const etag = await ignoringErrors(isConditional ? ['NoSuchKey'] : [], send);
-    if (etag === undefined) throw versionChanged();
+    const etag = await this.#ifConditionHolds(
+      key,
+      write,
+      async () => (await ignoringErrors(isConditional ? ['NoSuchKey'] : [], send)) ?? Promise.reject(versionChanged()),
+    );
     if (this.#acceptedOptions.size < MAX_ACCEPTED_OPTIONS) this.#acceptedOptions.add(optionsIn(write.headers));
     return etag;
   }
