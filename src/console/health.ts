@@ -1,11 +1,6 @@
-/**
- * Answers the first question of an operator: is the cluster healthy? One sentence, then the problems that the node
- * reports, each with a link to its remedy.
- */
+/** Answers the first question of an operator: is the cluster healthy? */
 import type { DemoState } from '../cli/demo/demo-state.js';
-import { setAttributes, h, setText } from './dom.js';
 import { count } from './format.js';
-import { remedyOf } from './remedies.js';
 import type { Status } from './status.js';
 
 interface Verdict {
@@ -15,59 +10,6 @@ interface Verdict {
 
 /** If a peer lags by more than this, the cluster is shown as catching up. */
 const BEHIND_MS = 1_000;
-
-export class Health {
-  readonly element: HTMLElement;
-  readonly #sentence: HTMLElement = h('p', {}, 'Connecting to the node …');
-  readonly #problems: HTMLElement = h('ul', { 'data-list': 'problems', hidden: true });
-  /** The last status; undefined while the node does not answer. */
-  #status: Status | undefined;
-  /** Whether the node is slow to answer status requests. */
-  #isSlow = false;
-  /** The state of `merganser demo`; undefined if this node is not part of a demo. */
-  #demo: DemoState | undefined;
-
-  constructor() {
-    this.element = h('section', { class: 'health', role: 'status' }, this.#sentence, this.#problems);
-  }
-
-  /** @param status undefined if the node does not answer */
-  show(status: Status | undefined, isSlow: boolean): void {
-    this.#status = status;
-    this.#isSlow = isSlow;
-    this.#update();
-  }
-
-  /** Called while a status request is overdue. Keeps the last status, and adds that the node is slow. */
-  showDelay(): void {
-    this.show(this.#status, true);
-  }
-
-  showDemo(demo: DemoState | undefined): void {
-    this.#demo = demo;
-    this.#update();
-  }
-
-  #update(): void {
-    const verdict = verdictOn(this.#status, this.#demo);
-    const { mood, text } = this.#isSlow && this.#status !== undefined ? withDelay(verdict) : verdict;
-    setAttributes(this.element, { class: `health ${mood}`, 'data-mood': mood });
-    setText(this.#sentence, text);
-    this.#showProblems(this.#status?.problems ?? []);
-  }
-
-  /** Replaces the list only if it has changed, because replacing a link during a click would lose the click. */
-  #showProblems(problems: readonly string[]): void {
-    const shown = [...this.#problems.children].map((item) => item.getAttribute('data-problem'));
-    if (shown.length === problems.length && problems.every((problem, at) => problem === shown[at])) return;
-    setAttributes(this.#problems, { hidden: problems.length === 0 });
-    this.#problems.replaceChildren(
-      ...problems.map((problem) =>
-        h('li', { 'data-problem': problem }, problem, ' ', h('a', { href: remedyOf(problem) }, 'What to do')),
-      ),
-    );
-  }
-}
 
 /** Chooses the sentence. Trouble of this node takes precedence over the state of the cluster. */
 export function verdictOn(status: Status | undefined, demo: DemoState | undefined): Verdict {
@@ -83,7 +25,7 @@ export function verdictOn(status: Status | undefined, demo: DemoState | undefine
   return demo === undefined ? clusterVerdict(status) : demoVerdict(demo, status);
 }
 
-function withDelay({ mood, text }: Verdict): Verdict {
+export function withDelay({ mood, text }: Verdict): Verdict {
   return { mood: mood === 'good' ? 'warn' : mood, text: `This node answers slowly. Its last report: ${text}` };
 }
 

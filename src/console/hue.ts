@@ -10,9 +10,3 @@ export function hueOf(region: string): number {
   for (const character of region) hash = (hash * 31 + (character.codePointAt(0) as number)) % 360;
   return hash;
 }
-
-/** Colours an element and its content in the region's hue. */
-export function colour(element: HTMLElement | SVGElement, region: string): void {
-  element.dataset['hue'] = region;
-  element.style.setProperty('--hue', String(hueOf(region)));
-}

@@ -1,4 +1,4 @@
-/** Positions the regions in the demo's picture (regions-card.ts): three form a triangle, other numbers an ellipse. */
+/** Positions the regions in the demo's picture (regions-card.tsx): three form a triangle, other numbers an ellipse. */
 
 export interface Place {
   readonly x: number;

@@ -1,22 +1,22 @@
 /**
  * The console: the web pages that every node serves at `/`. It is an ordinary client of the SDK, connected to the node
- * that served it. Pages with forms are React components; status-cards.ts adds the cards that follow `/status`.
+ * that served it.
  */
-import type { ReactNode } from 'react';
+import { type ReactNode, useSyncExternalStore } from 'react';
 import { createRoot } from 'react-dom/client';
 import { randomId } from '../client/connect-options.js';
 import { createClient } from '../client/index.js';
+import type { Permissions } from '../node/access/permissions.js';
 import { CONSOLE_SESSION } from '../node/service/activity.js';
 import { ActivityTiles } from './activity-tiles.js';
 import { CollectionsPage } from './collections/collections-page.js';
 import { DataPage } from './data/data-page.js';
-import { h, setAttributes } from './dom.js';
-import { logIn } from './login.js';
+import { fetchPermissions, Login } from './login.js';
 import { ObjectsPage } from './objects-page.js';
 import { PromptPage } from './prompt-page.js';
-import { StatusCards } from './status-cards.js';
+import { MonitoredPage } from './status/monitored-page.js';
 import { accessToken, forgetToken } from './status.js';
-import { ClientContext } from './ui/hooks.js';
+import { ClientContext, useClient } from './ui/hooks.js';
 import { currentRoute, hrefOf, type Params } from './ui/route.js';
 
 interface Page {
@@ -35,32 +35,67 @@ const PAGES: readonly Page[] = [
   { name: 'prompt', title: 'Prompt', Content: PromptPage },
 ];
 
-async function start(root: Element): Promise<void> {
-  const permissions = await logIn(root);
+function onNavigation(listener: () => void): () => void {
+  addEventListener('hashchange', listener);
+  return () => removeEventListener('hashchange', listener);
+}
+
+function logOut(): void {
+  forgetToken();
+  location.reload();
+}
+
+function Console(): ReactNode {
+  const { permissions } = useClient();
+  useSyncExternalStore(onNavigation, () => location.hash);
+  const { page: wanted, params } = currentRoute();
+  const pages = PAGES.filter(({ needsMonitor }) => permissions.mayMonitor || needsMonitor !== true);
+  const { name: page, Content } = (pages.find(({ name }) => name === wanted) ?? pages[0]) as Page;
+  const nav = (
+    <nav>
+      {pages.map(({ name, title }) => (
+        <a key={name} href={hrefOf(name)} aria-current={name === page ? 'page' : undefined}>
+          {title}
+        </a>
+      ))}
+      <a href="./docs/" className="manual">
+        Manual
+      </a>
+      {accessToken() !== undefined && (
+        <button className="link" onClick={logOut}>
+          Use another token
+        </button>
+      )}
+    </nav>
+  );
+  const content = <div className="content">{Content && <Content params={params} />}</div>;
+  if (permissions.mayMonitor)
+    return (
+      <MonitoredPage page={page} nav={nav}>
+        {content}
+      </MonitoredPage>
+    );
+  return (
+    <>
+      {nav}
+      <div className="body">{content}</div>
+    </>
+  );
+}
+
+const root = createRoot(document.querySelector('#page') as Element);
+
+function open(permissions: Permissions): void {
   const session = CONSOLE_SESSION + randomId();
   const db = createClient(new URL('client', location.href).href, { token: accessToken(), session });
   db.on('error', (error) => console.warn(error.message));
-  const pages = PAGES.filter(({ needsMonitor }) => permissions.mayMonitor || needsMonitor !== true);
-  const links = pages.map(({ name, title }) => h('a', { href: hrefOf(name) }, title));
-  const logOut = h('button', { class: 'link', hidden: accessToken() === undefined }, 'Use another token');
-  logOut.addEventListener('click', () => {
-    forgetToken();
-    location.reload();
-  });
-  const content = h('div', { class: 'content' });
-  const body = h('div', { class: 'body' }, content);
-  root.append(h('nav', {}, ...links, h('a', { href: './docs/', class: 'manual' }, 'Manual'), logOut), body);
-  const cards = permissions.mayMonitor ? new StatusCards(root, body, db, permissions) : undefined;
-  const view = createRoot(content);
-  const show = (): void => {
-    const { page: wanted, params } = currentRoute();
-    const { name, Content } = (pages.find((page) => page.name === wanted) ?? pages[0]) as Page;
-    for (const link of links) setAttributes(link, { 'aria-current': link.hash === hrefOf(name) && 'page' });
-    cards?.showPage(name);
-    view.render(<ClientContext value={{ db, permissions }}>{Content && <Content params={params} />}</ClientContext>);
-  };
-  addEventListener('hashchange', show);
-  show();
+  root.render(
+    <ClientContext value={{ db, permissions }}>
+      <Console />
+    </ClientContext>,
+  );
 }
 
-void start(document.querySelector('#page') as Element);
+void fetchPermissions().then((permissions) =>
+  permissions === undefined ? root.render(<Login done={open} />) : open(permissions),
+);

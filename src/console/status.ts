@@ -139,7 +139,7 @@ export function follow<T>(ms: number, url: () => string, follower: Follower<T>):
 }
 
 /** Calls `read` again and again, with pauses of `ms`, and passes the results to `show`. */
-export function poll<T>(ms: number, read: () => Promise<T>, show: (result: T) => void): void {
+function poll<T>(ms: number, read: () => Promise<T>, show: (result: T) => void): void {
   const repeat = async (): Promise<void> => {
     try {
       show(await read());

@@ -1,6 +1,5 @@
 /** One key, live, with the changes that its type and the permissions allow. */
 import { type ReactNode, useState } from 'react';
-import { confirm } from '../confirm.js';
 import { asJson, brief, count, duration, reasonOf } from '../format.js';
 import { type Form, useForm } from '../ui/form.js';
 import { useAction, useClient, useLive } from '../ui/hooks.js';
@@ -108,11 +107,15 @@ function KeyActions({
     inputs: [{ label: 'Expires in', kind: 'line', hint: '30min, 1h30m or 7d; empty for never' }],
     submit: ([text]) => expire((text as string).trim()),
   };
-  const remove = async (): Promise<void> => {
-    const consequence = 'The key and its value are removed in all regions. This cannot be undone.';
-    if (!(await confirm({ title: `Delete ${name}`, consequence, action: 'Delete' }))) return;
-    await db.delete(name);
-    location.hash = back;
+  const removal: Form = {
+    title: `Delete ${name}`,
+    note: 'The key and its value are removed in all regions. This cannot be undone.',
+    action: 'Delete',
+    inputs: [],
+    async submit() {
+      await db.delete(name);
+      location.hash = back;
+    },
   };
   return (
     <>
@@ -125,7 +128,7 @@ function KeyActions({
           ))}
         {mayDelete && <button onClick={() => open(expiry)}>Expire</button>}
         {mayDelete && (
-          <button className="danger" onClick={() => run(remove)}>
+          <button className="danger" onClick={() => open(removal)}>
             Delete key
           </button>
         )}

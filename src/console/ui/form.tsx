@@ -16,6 +16,7 @@ export interface Input {
 
 export interface Form {
   readonly title: string;
+  readonly note?: string;
   readonly action?: string;
   readonly inputs: readonly Input[];
   /** An input that was not touched yields its initial value itself. */
@@ -24,7 +25,7 @@ export interface Form {
 
 type Props = Form & { readonly close: () => void; readonly children?: ReactNode };
 
-export function FormDialog({ title, action = 'Save', inputs, submit, close, children }: Props): ReactNode {
+export function FormDialog({ title, note, action = 'Save', inputs, submit, close, children }: Props): ReactNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const [drafts, setDrafts] = useState<Readonly<Record<string, Draft>>>({});
   const { run, isBusy, error } = useAction();
@@ -42,6 +43,7 @@ export function FormDialog({ title, action = 'Save', inputs, submit, close, chil
         }}
       >
         <h2>{title}</h2>
+        {note && <p>{note}</p>}
         {children}
         {inputs.map((input, i) => (
           <Field

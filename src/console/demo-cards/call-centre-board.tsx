@@ -1,0 +1,265 @@
+/**
+ * The dashboard for the call-centre example, with the data of this region. Most figures are updated by subscriptions.
+ * The calls per minute are polled, and so are lists of keys, which cannot be subscribed to.
+ */
+import { memo, type ReactNode, useEffect, useState } from 'react';
+import type { Database } from '../../client/index.js';
+import { TYPE_PREFIX } from '../call-centre.js';
+import { count, money, weekdayAndTime } from '../format.js';
+import { Bar, Card } from '../ui/cards.js';
+import { useClient, useLive } from '../ui/hooks.js';
+
+const OUTCOME_PREFIX = 'calls/outcome/';
+const REVENUE_PREFIX = 'cents/day/';
+/** The time series (type `window`) of calls per minute: its key, and its bucket width and retention in milliseconds. */
+const MINUTES = { key: 'calls/per_minute', bucket: 60_000, keep: 6 * 3_600_000 } as const;
+/** How many minutes, calls and agents the page shows. */
+const SHOWN_MINUTES = 60;
+const LAST_CALLS = 9;
+const BUSIEST_AGENTS = 9;
+/** The capacity of the log `calls/last`, as the example sets it. */
+const LAST_CALLS_CAP = 100;
+/** The settings of the bounded counter `trunk`, which counts the telephone circuits in use. */
+const TRUNK = { max: 480 } as const;
+/** The quantiles of the waiting time that are shown. */
+const WAIT_QUANTILES = [0.5, 0.9, 0.99] as const;
+/** Interval of the requests for the calls per minute. */
+const SERIES_MS = 500;
+const KEYS_MS = 2_000;
+
+/** The labels for the codes of call types, which follow TYPE_PREFIX in the keys. */
+const TYPE_NAMES: Readonly<Record<string, string>> = {
+  PS: 'regular',
+  PE: 'regular, English',
+  IN: 'internet',
+  NE: 'stock exchange',
+  NW: 'new customer',
+  TT: 'call back',
+};
+const OUTCOME_NAMES: Readonly<Record<string, string>> = { AGENT: 'served', HANG: 'hung up' };
+
+type Subscribe<T> = (db: Database, listener: (value: T) => void) => () => void;
+
+/** The subscription is renewed when `id` changes. */
+function useSubscription<T>(subscribe: Subscribe<T>, id = ''): T | undefined {
+  const { db } = useClient();
+  const [value, setValue] = useState<T>();
+  useEffect(() => subscribe(db, setValue), [db, id]);
+  return value;
+}
+
+/** Memoised, because its parent renders with each status. */
+export const CallCentreBoard = memo(function CallCentreBoard(): ReactNode {
+  const calls = useSubscription<readonly { readonly at: number; readonly value: string }[]>((db, listener) =>
+    db.log<string>('calls/last', { cap: LAST_CALLS_CAP }).subscribe(listener, LAST_CALLS),
+  );
+  // The time of the newest call serves as the simulated clock.
+  const now = calls?.at(-1)?.at;
+  return (
+    <div className="board">
+      <Tiles now={now} />
+      <CallsPerMinute now={now} />
+      <Card title="Reasons for calls" className="">
+        <CounterBars prefix={TYPE_PREFIX} labels={TYPE_NAMES} />
+      </Card>
+      <Card title="How calls ended" className="">
+        <CounterBars prefix={OUTCOME_PREFIX} labels={OUTCOME_NAMES} />
+        <h2 className="second">How long callers waited</h2>
+        <WaitingTimes />
+      </Card>
+      <Card title="Last calls" className="">
+        <table className="calls" data-list="calls">
+          <tbody>
+            {calls?.toReversed().map(({ value }, at) => (
+              <CallRow key={at} stamp={value} />
+            ))}
+          </tbody>
+        </table>
+      </Card>
+      <Card title="Agents who talked most" className="">
+        <BusiestAgents />
+      </Card>
+    </div>
+  );
+});
+
+function Tiles({ now = 0 }: { readonly now: number | undefined }): ReactNode {
+  // The keys of the revenue end with the day as YYMMDD.
+  const revenue = REVENUE_PREFIX + new Date(now).toISOString().slice(2, 10).replaceAll('-', '');
+  return (
+    <div className="tiles wide">
+      <Tile name="calls" label="calls" subscribe={(db, to) => db.counter('calls').subscribe(to)} />
+      <Tile name="queue" label="in queue" subscribe={(db, to) => db.gauge('queue/now').subscribe(to)} />
+      <Tile name="busy" label="agents busy" subscribe={(db, to) => db.gauge('agents/busy').subscribe(to)} />
+      <Tile
+        name="money"
+        label="revenue today"
+        id={revenue}
+        format={money}
+        subscribe={(db, to) => db.counter(revenue).subscribe(to)}
+      />
+      <Tile name="customers" label="customers" subscribe={(db, to) => db.set('customers').subscribeSize(to)} />
+      <Tile
+        name="there"
+        label="agents logged in"
+        subscribe={(db, to) => db.presence('agents/present').subscribeCount(to)}
+      />
+      <Tile
+        name="circuits"
+        label={`circuits in use, of ${TRUNK.max}`}
+        subscribe={(db, to) => db.bounded('trunk', TRUNK).subscribe(to)}
+      />
+      <Tile
+        name="free"
+        label="circuits left for this region"
+        subscribe={(db, to) => db.bounded('trunk', TRUNK).subscribeAvailableUp(to)}
+      />
+    </div>
+  );
+}
+
+interface TileProps {
+  readonly name: string;
+  readonly label: string;
+  readonly subscribe: Subscribe<number>;
+  readonly id?: string;
+  readonly format?: (n: number) => string;
+}
+
+function Tile({ name, label, subscribe, id, format = count }: TileProps): ReactNode {
+  const value = useSubscription(subscribe, id) ?? 0;
+  return (
+    <div className="tile">
+      <span>{label}</span>
+      <output data-figure={name} aria-live="off">
+        {format(value)}
+      </output>
+    </div>
+  );
+}
+
+const CHART = { width: 600, height: 96, gap: 2 };
+
+function CallsPerMinute({ now }: { readonly now: number | undefined }): ReactNode {
+  const { db } = useClient();
+  const { key, bucket, keep } = MINUTES;
+  const to = now && Math.floor(now / bucket + 1) * bucket;
+  // The series stays while the next one is read.
+  const [values, setValues] = useState<readonly number[]>([]);
+  useLive(
+    async () => to && setValues(await db.window(key, { bucket, keep }).series(to - SHOWN_MINUTES * bucket, to, bucket)),
+    [to],
+    SERIES_MS,
+  );
+  const [highest, barWidth] = [Math.max(1, ...values), CHART.width / SHOWN_MINUTES];
+  return (
+    <Card title="Calls per minute">
+      <p className="rate">
+        <strong>{count(values.at(-1) ?? 0)}</strong> this minute
+        <span className="clock">{now && weekdayAndTime(now)}</span>
+      </p>
+      <svg
+        viewBox={`0 0 ${CHART.width} ${CHART.height}`}
+        preserveAspectRatio="none"
+        className="sparkline"
+        role="img"
+        aria-label="calls per minute"
+      >
+        {values.map((value, at) => {
+          // A small value must be distinguishable from 0.
+          const height = Math.max(value === 0 ? 1 : 3, (value / highest) * CHART.height);
+          const place = { x: at * barWidth + CHART.gap / 2, y: CHART.height - height, width: barWidth - CHART.gap };
+          return (
+            <rect
+              key={at}
+              {...place}
+              height={height}
+              rx={1.5}
+              className={at === values.length - 1 ? 'now' : undefined}
+            />
+          );
+        })}
+      </svg>
+    </Card>
+  );
+}
+
+/** All counters with a prefix, sorted by value. `labels` has the texts for the rest of their keys. */
+function CounterBars({ prefix, labels }: { prefix: string; labels: Readonly<Record<string, string>> }): ReactNode {
+  const { db } = useClient();
+  const { value: keys } = useLive(() => db.keys(prefix), [prefix], KEYS_MS);
+  const [values, setValues] = useState<ReadonlyMap<string, number>>(new Map());
+  useEffect(() => {
+    const stops = (keys ?? []).map((key) =>
+      db.counter(key).subscribe((n) => setValues((before) => new Map(before).set(key.slice(prefix.length), n))),
+    );
+    return () => stops.forEach((stop) => stop());
+  }, [db, keys?.join()]);
+  const highest = Math.max(1, ...values.values());
+  return (
+    <ul className="bars">
+      {[...values]
+        .sort(([, a], [, b]) => b - a)
+        .map(([name, n]) => (
+          <Bar
+            key={name}
+            name={name}
+            label={new Map(Object.entries(labels)).get(name) ?? name}
+            part={n / highest}
+            figure={count(n)}
+          />
+        ))}
+    </ul>
+  );
+}
+
+function WaitingTimes(): ReactNode {
+  const waits = useSubscription<readonly number[] | undefined>((db, listener) =>
+    db.quantiles('queue/waits').subscribe(listener, WAIT_QUANTILES),
+  );
+  return (
+    <table className="figures">
+      <tbody>
+        {WAIT_QUANTILES.map((share, at) => (
+          <tr key={share}>
+            <td>{100 * share} % waited at most</td>
+            <td>
+              <output data-figure={`wait-${100 * share}`} aria-live="off">
+                {waits?.[at] === undefined ? '–' : `${count(Math.round(waits[at]))} s`}
+              </output>
+            </td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+function BusiestAgents(): ReactNode {
+  const items = useSubscription<readonly { readonly item: string; readonly count: number }[]>((db, listener) =>
+    db.top('agents/busiest').subscribe(listener, BUSIEST_AGENTS),
+  );
+  return (
+    <table className="figures" data-list="talkers">
+      <tbody>
+        {items?.map(({ item, count: seconds }) => (
+          <tr key={item}>
+            <td>{item}</td>
+            <td>{count(Math.round(seconds / 60))} min</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+/** @param stamp an entry of the log, of the form `YYMMDD HH:MM:SS id` */
+function CallRow({ stamp }: { readonly stamp: string }): ReactNode {
+  const [, time = stamp, id = ''] = stamp.split(' ');
+  return (
+    <tr>
+      <td>{time}</td>
+      <td>{id === '' ? '' : `call ${id}`}</td>
+    </tr>
+  );
+}

@@ -1,0 +1,53 @@
+/** The login form, for a node that requires an access token. The browser stores the token until the tab is closed. */
+import { type ReactNode, useState } from 'react';
+import { Permissions, UNLIMITED } from '../node/access/permissions.js';
+import { request } from './request.js';
+import { accessToken, keepToken } from './status.js';
+
+export function Login({ done }: { readonly done: (permissions: Permissions) => void }): ReactNode {
+  const [token, setToken] = useState('');
+  const [refusal, setRefusal] = useState(accessToken() === undefined ? '' : 'The node does not accept the token.');
+  const tryToken = async (): Promise<void> => {
+    keepToken(token.trim());
+    const permissions = await fetchPermissions();
+    if (permissions === undefined) setRefusal('The node does not accept this token.');
+    else done(permissions);
+  };
+  return (
+    <form
+      className="card"
+      onSubmit={(event) => {
+        event.preventDefault();
+        void tryToken();
+      }}
+    >
+      <h2>Access token</h2>
+      <p>This page needs an access token. One for operators is created with this command:</p>
+      <pre>
+        <code>merganser token create console --allow admin</code>
+      </pre>
+      <p>A token with other permissions shows the keys that it may read.</p>
+      <input
+        type="password"
+        autoComplete="off"
+        aria-label="access token"
+        required
+        autoFocus
+        value={token}
+        onChange={({ target }) => setToken(target.value)}
+      />{' '}
+      <button type="submit">Open</button>
+      <p role="status">{refusal}</p>
+    </form>
+  );
+}
+
+/** Returns undefined if the node requires another token. */
+export async function fetchPermissions(): Promise<Permissions | undefined> {
+  try {
+    return new Permissions('this token', (await (await request('./console/permissions')).json()) as string[]);
+  } catch (error) {
+    // If the node is unreachable, offer all pages, because they report that to the user.
+    return (error as Error).cause === 401 ? undefined : UNLIMITED;
+  }
+}
