@@ -57,8 +57,8 @@ describe.each(['backup', 'data folder'])('a %s', (source) => {
     const { store, resume } = await oldState(async (node) => {
       for (const id of ['a', 'b', 'new', 'taken']) node.store.map(`users:${id}`).increment('visits');
       for (const id of ['c', 'd']) node.store.delete(`users:${id}`);
-      if (isWaiting)
-        for (const id of [...IDS, 'new', 'taken']) await expect(node.backing('users').save(id)).rejects.toThrow();
+      for (const id of isWaiting ? [...IDS, 'new', 'taken'] : [])
+        await expect(node.backing('users').save(id)).rejects.toThrow('backing store');
     });
     await moveOn(store, ['b', 'd', 'taken']);
     const node = await resume();
@@ -243,15 +243,15 @@ it.each(Array.from({ length: extent(3, 20) }, (_, run) => run))(
     const second = await inFrontOf(store, { region: 'eu', data: await testFolder(), join: [urlOf(first)] });
     const clients = [await clientOf(first), await clientOf(second)];
     const visits = ids.map((_, i) => (i < 30 ? 8 : 5));
-    let isRestored = false;
+    const restore = { isOver: false };
     const writers = [0, 1, 2, 3].map(async (writer) => {
-      for (let count = 0; !isRestored || count < ids.length; count++) {
+      for (let count = 0; !restore.isOver || count < ids.length; count++) {
         const i = (count * 7 + writer * (run + 1)) % ids.length;
         await clients[writer % 2]!.db.map(`users:${ids[i]}`).increment('visits');
         visits[i]!++;
       }
     });
-    await first.restore(backup()).finally(() => (isRestored = true));
+    await first.restore(backup()).finally(() => (restore.isOver = true));
     await Promise.all(writers);
     await Promise.all([first.fresh(), second.fresh()]);
     await first.backing('users').save();

@@ -4,7 +4,7 @@ import type { MerganserNode } from '../../src/node/index.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { engineOf } from '../../src/store/engine.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';
-import { inFrontOf, optionsFor, Store, uploaded } from './a-backing-store.js';
+import { optionsFor, Store, uploaded } from './a-backing-store.js';
 import { md5, testFolder } from './an-object-store.js';
 import { anOldState, HOUR, moveOn, NEWER, OLD, outage, writeOld } from './an-old-state.js';
 
@@ -63,8 +63,7 @@ it.each([false, true])('a node serves while the store fails, but refuses changes
   const db = await aClient(urlOf(node));
   const users = db.collection('users');
   expect(await users.get('b')).toEqual(OLD);
-  if (!isSilent)
-    await expect(db.map('users:a').increment('visits')).rejects.toMatchObject({ code: 'BACKING_STORE_FAILED' });
+  await expect(db.map('users:a').increment('visits')).rejects.toMatchObject({ code: 'BACKING_STORE_FAILED' });
   await users.set('c', { n: 1 });
   await expectInBucket(node, 'c', { n: 1 });
   recover();

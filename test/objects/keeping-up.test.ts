@@ -137,5 +137,5 @@ it.each([{}, { partitions: 2 }])('an export has the documents that only the stor
     expect(await exported(prefix)).toEqual(['users:cached 1', 'users:changed 2', 'users:stored 1']);
   expect([await exported('users:s'), await users.count()]).toEqual([['users:stored 1'], 2]);
   vi.spyOn(store, 'list').mockRejectedValue(new Error('down'));
-  await expect(exported('users:')).rejects.toThrow();
+  await expect(exported('users:')).rejects.toBeInstanceOf(Error);
 });

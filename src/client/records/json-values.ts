@@ -12,7 +12,7 @@ export function fromExtendedJson(value: unknown): unknown {
   const entries = Object.entries(value).map(([name, part]) => [name, fromExtendedJson(part)] as const);
   const [[key, part] = []] = entries.length === 1 ? entries : [];
   if (key === '$date' && (typeof part === 'number' || typeof part === 'string'))
-    return (new Date(part).toJSON() as string | null) ?? part;
+    return Number.isNaN(new Date(part).getTime()) ? part : new Date(part).toISOString();
   if (typeof part === 'string' && (key === '$oid' || key === '$uuid')) return part;
   if (typeof part === 'string' && NUMBER_KEYS.includes(key ?? '')) return valueAs('point', part) ?? part;
   return Object.fromEntries(entries);

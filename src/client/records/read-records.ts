@@ -80,7 +80,7 @@ async function* decompressed(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<U
       for (; next.done !== true; next = await source.next()) await writer.write(next.value.slice());
       await writer.close();
     };
-    let readError: unknown;
+    let readError: MerganserError | undefined;
     // The reader learns of other errors by itself.
     feed().catch(async (error: unknown) => {
       if (!(error instanceof MerganserError)) return;
@@ -91,7 +91,7 @@ async function* decompressed(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<U
       throw readError ?? new MerganserError('BAD_ARGUMENT', 'the gzip file is damaged or incomplete; fetch it again');
     };
     try {
-      for (let part; !(part = await reader.read().catch(damaged)).done;) yield part.value as Uint8Array;
+      for (let part; !(part = await reader.read().catch(damaged)).done;) yield part.value;
       if (readError !== undefined) damaged();
     } finally {
       await reader.cancel().catch(() => undefined);

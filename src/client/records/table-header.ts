@@ -28,10 +28,10 @@ export function widthOf({ cells }: Row): number {
 export function findHeader(sample: string, options: RecordOptions): Header {
   const tables = DELIMITERS.map((delimiter) => tableOf(sample, delimiter));
   // Decimal commas split the rows of a table with semicolons evenly too, so the comma loses a tie.
-  const [best] = tables.toSorted(
+  const best = tables.toSorted(
     (a, b) => b.score - a.score || Number(a.delimiter === ',') - Number(b.delimiter === ','),
-  );
-  const { delimiter, rows, length } = best as Table;
+  )[0] as Table;
+  const { delimiter, rows, length } = best;
   if (options.columns !== undefined) return { delimiter, line: 0, start: 0, names: options.columns };
   const named = tables
     .flatMap((table) => candidatesIn(table.rows).map((row) => ({ table, row })))
@@ -42,7 +42,7 @@ export function findHeader(sample: string, options: RecordOptions): Header {
     );
   const row = named?.row ?? likelyHeader(rows, length);
   if (row === undefined) throw lineError(1, 'the file is empty');
-  const table = named?.table ?? (best as Table);
+  const table = named?.table ?? best;
   const below = table.rows.filter((other) => other.line > row.line && widthOf(other) > 0).slice(0, HEAD_ROWS - 2);
   // R's write.table gives its row names no cell in the header.
   const hasRowNames =
