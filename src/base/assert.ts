@@ -7,3 +7,6 @@
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new Error(`invariant broken: ${message}`);
 }
+
+/** Whether new replicas also make the checks that are too costly for production (store/verification.ts). */
+export const verifying = { isOn: false };

@@ -384,6 +384,11 @@ export class Slots {
     }
   }
 
+  /** @internal `freeChain` for a state that was packed. The verifying mode poisons its slots instead. */
+  freePacked(head: number): void {
+    this.freeChain(head);
+  }
+
   // Encoded values, as in registers. The parameter `value` below is the number in a slot. Its range tells its meaning:
   //
   //   below 0          a reference to bytes that are long or on disk (byte-arena.ts)

@@ -30,6 +30,7 @@
  * refused here leaves no cell behind.
  * Cost: finding a key is one hash and one lookup; `incrementCell` only writes to typed arrays.
  */
+import { assert } from '../base/assert.js';
 import { checkFunction, checkSafeInteger, describeValue } from '../base/argument.js';
 import { utf8 } from '../base/text.js';
 import { checkElement } from '../base/element.js';
@@ -356,6 +357,7 @@ export class Access {
   beginChange(cell: number): number {
     const { replica } = this;
     if (replica.cells.longestName > SMALL_KEY_BYTES && replica.cells.head(cell) === NO_SLOT) admitNames(this, cell);
+    assert(replica.overlay?.isUnresolved(cell) !== true, 'a cell is resolved before it is changed');
     // Compaction moves encoded values, so it must run before `change` holds references to them.
     replica.slots.compact();
     if (this.guard.isActive) this.guard.beforeChange(cell);

@@ -35,7 +35,7 @@
  *   - after `reindex`, the LIVE flag of a cell, the live count of its parent and the number of keys agree.
  */
 import { ActorTable, INITIAL_ACTOR } from '../base/actor.js';
-import { assert } from '../base/assert.js';
+import { assert, verifying } from '../base/assert.js';
 import { NEVER } from '../base/expiry-time.js';
 import { HybridClock } from '../base/hlc.js';
 import { type Crdt, FIRST_REGISTERED_TAG } from '../crdt/crdt.js';
@@ -77,6 +77,7 @@ import { OrderTrees } from './indexes/order-trees.js';
 import { Pager } from './paging/pager.js';
 import { RecordColumn } from './paging/record-column.js';
 import { Prefetcher } from './prefetcher.js';
+import { VerifyingCells, VerifyingSlots } from './verification.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -93,6 +94,8 @@ export interface ReplicaOptions {
   readonly recordMemory?: ArrayBufferConstructor;
   /** Set for the copy of a partition. */
   readonly cellGroup?: CellGroup | undefined;
+  /** @internal Turns on the verifying mode (verification.ts). */
+  readonly verifies?: boolean;
 }
 
 export class Replica {
@@ -100,6 +103,8 @@ export class Replica {
   /** The actor under which this process writes: INITIAL_ACTOR, or the reused actor of an earlier process. */
   self: number = INITIAL_ACTOR;
   readonly clock: HybridClock;
+  /** Whether the assertions that are too costly for production are checked too. */
+  readonly verifies: boolean;
   /** The keys that may be created here; undefined without partitions. */
   scope: KeyScope | undefined;
 
@@ -253,8 +258,14 @@ export class Replica {
   constructor(options: ReplicaOptions) {
     this.node = options.node;
     this.actors = options.actors ?? new ActorTable();
-    this.cells = new Cells(options.maxCells, options.recordMemory, options.cellGroup);
-    this.slots = new Slots(this.actors, this.cells.records);
+    this.verifies = options.verifies ?? verifying.isOn;
+    this.cells = new (this.verifies ? VerifyingCells : Cells)(
+      options.maxCells,
+      options.recordMemory,
+      options.cellGroup,
+    );
+    this.slots = new (this.verifies ? VerifyingSlots : Slots)(this.actors, this.cells.records);
+    if (this.cells instanceof VerifyingCells) this.cells.verifyResolution(this);
     this.changes = new Changes(this.cells, options.cellGroup?.feedEntries);
     const newColumn = (): RecordColumn => new RecordColumn(this.cells.records);
     this.containers = new Containers((cell) => this.cells.hasFlag(cell, LIVE), newColumn);

@@ -22,6 +22,7 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import { RaisedContexts } from './causal-contexts.js';
 import type { DecodedFrame } from './decoded-frame.js';
 import { SEGMENT_CELLS, type StagingArea, UNLISTED_COST } from './staging-area.js';
+import { NO_CELL } from '../cells.js';
 
 /** The functions of the replica into which the frames are merged. */
 export interface MergeTarget {
@@ -67,6 +68,8 @@ export class Overlay {
   #unmerged = 0;
   /** The next cell number for the background merge (`advance`). All lower numbers are resolved. */
   #cursor = 0;
+  /** The cell that is being merged. */
+  #resolving = NO_CELL;
   /** Containers whose children are all resolved. */
   readonly #resolvedContainers = new Set<number>();
 
@@ -101,6 +104,12 @@ export class Overlay {
   /** Merges the frames' states of the cell, unless this has been done. */
   resolve(cell: number): void {
     if (cell >= this.#cursor && cell < this.#end) this.#mergeLayers(cell);
+  }
+
+  /** Whether `resolve` could still change the cell. */
+  isUnresolved(cell: number): boolean {
+    if (cell < this.#cursor || cell >= this.#end || cell === this.#resolving || cell === NO_CELL) return false;
+    return this.#layers.some(({ area, frame }) => area.has(cell) || (frame.removesOmitted && !area.refersTo(cell)));
   }
 
   /** Resolves all children of a container. Cost: visits each child once. */
@@ -139,6 +148,7 @@ export class Overlay {
   #mergeLayers(cell: number): boolean {
     let context = this.#previousVector;
     let hasMerged = false;
+    this.#resolving = cell;
     for (const { frame, area, contexts } of this.#layers) {
       const isListed = area.has(cell);
       if (isListed) {
@@ -156,6 +166,7 @@ export class Overlay {
       const raisesContext = frame.removesOmitted || (isListed && this.#target.isCausal(cell));
       if (raisesContext) context = contexts.raise(context);
     }
+    this.#resolving = NO_CELL;
     return hasMerged;
   }
 

@@ -41,6 +41,7 @@ import { type Cells, homeOf } from '../cells.js';
 import { isPackable } from '../paging/packed-state.js';
 import type { Pager } from '../paging/pager.js';
 import { PackedStates } from './packed-states.js';
+import { HEAD } from '../../crdt/slot-layout.js';
 
 const SEGMENT_BITS = 12;
 const MASK = (1 << SEGMENT_BITS) - 1;
@@ -196,7 +197,7 @@ export class StagingArea {
     // The slot can go to its final place only if a merge into an empty cell would keep it unchanged.
     if (this.#replica.type(cell).isSlotKept?.(value) !== true) return entryOfState(head);
     cells.records.packIfDue();
-    const isHomeFree = cells.head(cell) === NO_SLOT && replicaSlots.next(homeOf(cell)) === VACANT;
+    const isHomeFree = cells.records.word(cell, HEAD) === NO_SLOT && replicaSlots.next(homeOf(cell)) === VACANT;
     if (!isHomeFree) return entryOfState(head);
     // Setting `home` makes `push` allocate exactly that slot.
     replicaSlots.home = homeOf(cell);

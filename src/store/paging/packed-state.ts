@@ -14,6 +14,7 @@ import type { DeltaReader, DeltaWriter } from './word-deltas.js';
 
 const MAX_SLOTS = 4;
 const MAX_VALUE_BYTES = 64;
+const POISON = -1;
 const TWO_32 = 2 ** 32;
 
 /** The lanes of a slot. */
@@ -56,7 +57,7 @@ export function packState({ content }: Crdt, slots: Slots, head: number, w: Delt
     w.put(lane + DOT, dot | 0);
     w.putRun(lane + CONTENT, WORDS, 0, wordsOf(form));
   }
-  slots.freeChain(head);
+  slots.freePacked(head);
 }
 
 /** Returns the head of the state. @param owner its cell, whose home slot must be vacant; or NO_OWNER */
@@ -94,6 +95,8 @@ function takeContent(content: Crdt['content'], slots: Slots, value: number, kind
     for (let i = 0; i < last; i++) WORDS[i] = words[at + i] as number;
     // Stale bytes after the value would compress badly.
     WORDS[last] = (words[at + last] as number) & (-1 >>> (-length * 8));
+    // A span of the value that was held across the safe point must not look intact.
+    words[at] = POISON;
     arena.release(value);
     return length << LENGTH_SHIFT;
   }

@@ -19,6 +19,7 @@
  *     version vector when it encoded the chunk. The reference covers the chunk's writes, so `finish` only has to check
  *     that `top` covers all references.
  */
+import { assert } from '../../base/assert.js';
 import type { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
@@ -31,7 +32,7 @@ import { stageCells } from '../wire/cell-decoder.js';
 import type { FrameVectors } from '../wire/frame.js';
 import { checkOwnWrites } from '../replication/diverged-writes.js';
 import type { ActorNumbers } from '../wire/actor-numbers.js';
-import type { Slots } from '../../crdt/slots.js';
+import { isActorKind, NO_SLOT, type Slots } from '../../crdt/slots.js';
 
 /**
  * How often a transfer may repeat each cell, on average. The sender repeats the cells that change during the transfer,
@@ -185,6 +186,7 @@ export class BulkReceive {
     for (const cell of staged.containers) this.#staging.pin(cell);
     // `heads[i]` locates the decoded state of `cells[i]` in `slots`.
     staged.cells.forEach((cell, i) => {
+      if (this.#replica.verifies) assertCovered(slots, staged.heads[i] as number, top);
       this.observer?.note(cell, slots, staged.heads[i] as number);
       this.#staging.add(cell, staged.heads[i] as number);
     });
@@ -208,4 +210,10 @@ export class BulkReceive {
     const stillExpected = Math.max(0, this.expected - this.#receivedCount);
     this.#replica.cells.reserve(Math.min(stillExpected, this.#enlargeAtCount));
   }
+}
+
+function assertCovered(slots: Slots, head: number, top: VersionVector): void {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (isActorKind(slots.actor(slot)))
+      assert(slots.dot(slot) <= top.get(slots.actor(slot)), 'the reference of a chunk covers its writes');
 }

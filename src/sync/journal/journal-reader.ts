@@ -12,6 +12,7 @@
  * Invariant: a frame is applied completely or not at all, so the replica always has a state that the writer had.
  * Cost: as for frames of a peer.
  */
+import { assert } from '../../base/assert.js';
 import { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { Slots } from '../../crdt/slots.js';
@@ -144,6 +145,7 @@ export class JournalReader {
     staged.cells.forEach((cell, i) => this.#deletedKeys?.note(cell, staged.slots, staged.heads[i] as number));
     const isLarge = transfer !== undefined;
     this.#replica.apply([staged], isLarge);
+    assert(vv.covers(staged.top), 'a frame of a journal is applied completely');
     clock.observe(start.hlc);
     this.#decoder.top = vectors.top;
     this.#seq++;

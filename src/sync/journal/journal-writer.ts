@@ -29,6 +29,7 @@
  * Invariant: after `next` has returned undefined, the messages returned so far reproduce the state at `top`.
  * Cost: one bit per cell, and per frame the same as one more peer.
  */
+import { assert } from '../../base/assert.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import { BulkSend, type FramePosition } from '../bulk/bulk-send.js';
@@ -322,6 +323,8 @@ export class JournalWriter {
 
   /** Records that a frame is complete, so that the journal reaches the present state of the replica. */
   #completeFrame(feedPosition: number): void {
+    assert(this.#replica.unmergedCells === 0, 'a frame of a journal has all writes that its version vector covers');
+    assert(this.#transfer === undefined, 'no frame of a journal overtakes a large one');
     this.#feedPosition = feedPosition;
     this.#seq++;
     this.#top = this.#replica.vv.clone();

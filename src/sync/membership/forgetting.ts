@@ -31,6 +31,7 @@
  * member is away, the rows stay until it returns or is evicted.
  * Cost: each node changes its row twice per round; a round removes at least as many rows as are kept.
  */
+import { assert } from '../../base/assert.js';
 import {
   compareRows,
   hasLeftOrWasEvicted,
@@ -177,6 +178,11 @@ export class Forgetting {
   }
 
   #dropEnded(upTo: number): void {
+    for (const row of this.#table.all())
+      assert(
+        excludedUpTo(row) >= upTo || hasLeftOrWasEvicted(row) || row.announced === 'joining',
+        'nothing is forgotten without the agreement of every member',
+      );
     const ended = [...this.#table.all()].filter((row) => hasLeftOrWasEvicted(row) && row.incarnation <= upTo);
     for (const row of ended) this.#table.drop(row);
     const nodes = ended.map(({ node }) => node);

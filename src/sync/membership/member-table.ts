@@ -21,10 +21,11 @@
  * unmarked one everywhere. When it reaches `eu`, that node issues version 5, which replaces both.
  *
  * Invariants: rows only ascend in that total order, so merging is commutative, associative and idempotent; equal tables
- * have equal hashes. Only forgetting.ts removes rows.
+ * have equal hashes. Only forgetting.ts and saved-members.ts remove rows.
  * Cost: some 300 bytes per row; at most `capacity` rows, plus `MAX_CLOSED_MEMBERS` of nodes that have left.
  * Source: SWIM (Das, Gupta, Motivala 2002). Its incarnation number corresponds to the pair (`incarnation`, `version`).
  */
+import { assert } from '../../base/assert.js';
 import { MerganserError } from '../../base/error.js';
 import { hashText } from '../../base/hash.js';
 import { MAX_CLOSED_MEMBERS, MAX_MEMBERS } from '../../base/limits.js';
@@ -224,6 +225,7 @@ export class MemberTable {
   put(row: MemberRow, now: number): boolean {
     const before = this.#rows.get(row.node);
     if (before !== undefined && compareRows(row, before) <= 0) return false;
+    assert(before === undefined || compareRows(before, row) < 0, 'rows ascend in a total order');
     if (!this.hasRoomFor([row])) throw this.#tooManyMembers(row);
     this.#rows.set(row.node, row);
     if (before !== undefined) this.#updateTotals(before, -1);

@@ -9,6 +9,7 @@
  * Invariants: a link has at most one channel per partition; items keep their order; the number of a channel is never
  * used again on the same link, so late messages of a closed channel are ignored.
  */
+import { assert } from '../../base/assert.js';
 import { Reader, Writer } from '../../base/bytes.js';
 import { DEFAULTS } from '../options.js';
 import { readHeartbeat, type Report, writeHeartbeat } from '../wire/heartbeat-message.js';
@@ -173,6 +174,8 @@ export class Channels {
   }
 
   #begin(number: number, partition: number, end: ChannelEnd): void {
+    assert(!this.#byPartition.has(partition), 'a link has one channel per partition');
+    assert(number === this.#lastNumber && !this.#byNumber.has(number), 'the number of a channel is new');
     const channel = { channels: this, number, partition, end, sent: undefined, received: undefined };
     this.#byNumber.set(number, channel);
     this.#byPartition.set(partition, channel);

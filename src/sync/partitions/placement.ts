@@ -11,6 +11,7 @@
  * Cost: sorting nodes × partitions pairs.
  * Source: Thaler, Ravishankar 1998 (rendezvous hashing); Mirrokni, Thorup, Zadimoghaddam 2018 (bounded loads).
  */
+import { assert } from '../../base/assert.js';
 import { hashText, mix } from '../../base/hash.js';
 import { compareUtf16 } from '../../base/text-order.js';
 
@@ -42,6 +43,8 @@ export function place(candidates: readonly Candidate[], partitions: number, copi
   for (const { load, list } of pairs.sort((a, b) => a.rank - b.rank))
     if (list.length < wanted && load.held < load.quota && fits(load, list)) add(load, list);
   for (const list of holders) while (list.length < wanted) fill(list, loads, holders);
+  for (const list of holders)
+    assert(new Set(list.map(({ machine }) => machine)).size === wanted, 'the copies are on different machines');
   return holders.map((list) => list.map(({ node }) => node));
 }
 

@@ -17,6 +17,7 @@
  * full frame for a large store. Merging it in one step would block the node. It becomes visible at once like any frame,
  * but each of its cells is merged only before its next use, or in the background (store/frames/overlay.ts).
  */
+import { assert } from '../../base/assert.js';
 import { asMerganserError, type MerganserError } from '../../base/error.js';
 import { Reader } from '../../base/bytes.js';
 import { Slots } from '../../crdt/slots.js';
@@ -203,6 +204,7 @@ export class FrameApplier {
   /** Stage 4: merges the frames into the replica atomically, and records an outcome for each. */
   #merge(ready: readonly ReadyFrame[], isLarge: boolean): void {
     const frames = ready.map(({ decoded }) => decoded);
+    assert(!isLarge || this.#replica.unmergedCells === 0, 'a large frame waits until the previous one is merged');
     this.#replica.apply(frames, isLarge);
     if (isLarge) this.#awaitsSendStep = this.#replica.unmergedCells > 0;
     this.#hasNoJointFrames = false;

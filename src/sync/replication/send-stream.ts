@@ -11,6 +11,7 @@
  * Invariant: once the peer has applied every frame of this epoch, it has all changes in `sent`. The next frame can
  * therefore omit them, without waiting for an acknowledgement.
  */
+import { assert } from '../../base/assert.js';
 import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { CellBitSet } from '../wire/cell-bit-set.js';
@@ -100,6 +101,8 @@ export class SendStream implements EncoderState {
    * @param top the version vector up to which it contains them
    */
   noteSent(isIncluded: ActorFilter, top: VersionVector, bytes: number, now: number): void {
+    assert(!this.full || this.seq === 0, 'a full frame is the first of its epoch');
+    assert((this.unacked.at(-1)?.seq ?? this.seq - 1) === this.seq - 1, 'the frames in flight have no gap');
     if (this.unacked.length === 0) this.progressAt = now;
     this.unacked.push({ seq: this.seq, bytes, at: now });
     this.unackedBytes += bytes;

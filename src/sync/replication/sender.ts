@@ -26,6 +26,7 @@
  *   WANT                      `receiveWant`: the peer selects whose changes are eager
  *   RESUME                    `receiveResume`: the peer reports how much of a bulk transfer it has
  */
+import { assert } from '../../base/assert.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import { SendScheduler } from '../bulk/send-scheduler.js';
@@ -202,6 +203,7 @@ export class Sender {
     // The next tick closes a link that is too old for the data.
     if (link === undefined || !link.canCarry(this.#replica)) return;
     const stream = this.#stream(link);
+    assert(this.#replica.unmergedCells === 0, 'no chunk is encoded while a large frame is merged');
     const result = this.#bulk.step(link, stream, now);
     if (result === 'must restart') this.#beginEpochAtFeedStart(link, stream, now);
   }

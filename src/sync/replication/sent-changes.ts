@@ -14,6 +14,7 @@
  * Invariant: when a frame includes an actor that earlier frames omitted, the scan of the feed begins before the first
  * omitted change that the peer still lacks.
  */
+import { assert } from '../../base/assert.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { FeedCheckpoints } from './feed-checkpoints.js';
 
@@ -78,6 +79,11 @@ export class SentChanges {
    */
   scanFrom(lastScan: number, isIncluded: ActorFilter, base: VersionVector, checkpoints: FeedCheckpoints): number {
     const includesOmitted = this.#omitted.dots.some((dot, actor) => dot > this.#vv.get(actor) && isIncluded(actor));
-    return includesOmitted ? Math.min(lastScan, checkpoints.positionFor(base)) : lastScan;
+    if (!includesOmitted) return lastScan;
+    assert(
+      base.dots.every((dot, actor) => dot <= this.#vv.get(actor) || !isIncluded(actor)),
+      'the scan begins before the first omitted change that the peer lacks',
+    );
+    return Math.min(lastScan, checkpoints.positionFor(base));
   }
 }

@@ -35,6 +35,7 @@
  * Invariants: the replica does not change before a difference was found; each side processes at most one cut at a time.
  * Source: two-level hash buckets as in Dynamo's anti-entropy, compared at a version vector instead of at rest.
  */
+import { assert } from '../../base/assert.js';
 import { MerganserError } from '../../base/error.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Digest } from '../../store/digest.js';
@@ -166,6 +167,7 @@ export abstract class Comparison {
    * @param bits log2 of the number of buckets
    */
   protected startWalk(cut: VersionVector, seed: number, bits: number): void {
+    assert(this.walk === undefined, 'a comparison has one cut');
     // The ghost floor covers all removals whose tombstones were dropped. Fail if one of them is newer than the cut: its
     // cell existed at the cut but has left no trace here, so it would be reported as lost.
     if (cut.covers(this.replica.ghostFloor)) this.walk = new DigestWalk(this.replica, cut, seed, bits);
@@ -194,6 +196,7 @@ export abstract class Comparison {
    * @param compared the digest of this side's cell in the comparison; ABSENT if this side did not have the cell
    */
   protected repair({ path, state, mayGuess }: CellState, compared: Digest): void {
+    assert(this.walk?.done === true, 'the replica does not change before a difference was found');
     if (state === undefined || !this.#isUnchanged(path, compared)) return;
     if (mergeForRepair(this.replica, this.link, path, state, mayGuess)) this.#repaired++;
   }

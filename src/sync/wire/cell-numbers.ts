@@ -22,6 +22,7 @@
  * Cost: about 6 bytes per cell; a drop costs time proportional to the dropped cells. After a drop, the first definition
  * in each page cleans that page.
  */
+import { assert } from '../../base/assert.js';
 import { NO_CELL } from '../../store/cells.js';
 import { CellBitSet } from './cell-bit-set.js';
 
@@ -164,6 +165,8 @@ export class CellNumbers {
 
   /** Forgets the cells that were dropped before the pass began, because no page refers to them any more. */
   #endPass(): void {
+    for (const { cleanedAtDrop } of this.#pages.values())
+      assert(cleanedAtDrop >= this.#dropAtPassStart, 'a drop is remembered until every page has processed it');
     for (const [cell, drop] of this.#dropOf) {
       if (drop > this.#dropAtPassStart) break;
       this.#dropOf.delete(cell);

@@ -62,7 +62,7 @@ export function releaseFor(random: Random, older: Release | undefined, lastRun: 
 
 export const CURRENT: Release = {
   store(options) {
-    const store = new Engine(options);
+    const store = new Engine({ ...options, verifies: true });
     // A world has too few cells to exceed the usual budget.
     store.replica.pager.setLeastBudget(1);
     store.replica.pager.step(0, /* maxBytes */ 0);
