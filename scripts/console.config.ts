@@ -3,12 +3,16 @@
  * its own version, without access to the internet.
  */
 import { readdirSync, readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { defineConfig, type Plugin } from 'vite';
 import { apiPage } from './api-page.js';
-import { pageOf, servedPath } from './docs-page.js';
+import { pageOf, sectionsOf, servedPath } from './docs-page.js';
 
 const documentation: Plugin = {
   name: 'documentation',
+  buildStart() {
+    this.emitFile({ type: 'chunk', id: resolve('src/console/docs-search.ts'), fileName: 'docs/search.js' });
+  },
   generateBundle() {
     const files = readdirSync('docs', { recursive: true, encoding: 'utf8' }).map((path) => `docs/${path}`);
     for (const file of ['README.md', ...files]) {
@@ -18,6 +22,9 @@ const documentation: Plugin = {
       else if (/\.(svg|png|json|yml)$/.test(file))
         this.emitFile({ type: 'asset', fileName, source: readFileSync(file) });
     }
+    const pages = ['README.md', ...files].filter((file) => file.endsWith('.md'));
+    const sections = pages.flatMap((file) => sectionsOf(file, readFileSync(file, 'utf8')));
+    this.emitFile({ type: 'asset', fileName: 'docs/search.json', source: JSON.stringify(sections) });
     const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string };
     this.emitFile({ type: 'asset', fileName: 'docs/api.html', source: apiPage(version) });
     for (const name of ['docs.css', 'icon.svg'])

@@ -8,6 +8,7 @@ import { Marked } from 'marked';
 
 /** The folders of docs/, in the order of the sidebar. */
 const PARTS: readonly string[] = ['start', 'build', 'operate', 'reference', 'internals'];
+const README = readFileSync('README.md', 'utf8');
 
 /** @param file the path of the Markdown file in the repository */
 export function pageOf(file: string, markdown: string): string {
@@ -26,6 +27,7 @@ export function pageAround(path: string, title: string, content: string): string
     <title>${title} · Merganser</title>
     <link rel="icon" type="image/svg+xml" href="${link('docs/icon.svg')}" />
     <link rel="stylesheet" href="${link('docs/docs.css')}" />
+    <script type="module" src="${link('docs/search.js')}"></script>
   </head>
   <body>
     <nav>
@@ -35,6 +37,8 @@ export function pageAround(path: string, title: string, content: string): string
       <a href="${link('docs/reference/errors.html')}">Error codes</a>
       <a href="${link('docs/api.html')}">HTTP</a>
       <a href="#contents">Contents</a>
+      <input id="search" type="search" placeholder="Search" aria-label="Search the manual" data-index="${link('docs/search.json')}" />
+      <div id="results" aria-live="polite"></div>
     </nav>
     <main>
 ${content}    </main>
@@ -49,9 +53,36 @@ function titleOf(file: string, markdown: string = readFileSync(file, 'utf8')): s
   return /^# (.*)$/m.exec(markdown)?.[1]?.replaceAll('`', '') ?? file;
 }
 
+/** The place of a page in the README's table of the manual. Pages that it omits come last. */
+function rankOf(file: string): number {
+  const at = README.lastIndexOf(`(${file})`);
+  return at === -1 ? README.length : at;
+}
+
+/** The sections of a page for the search (src/console/docs-search.ts): address, title and plain text. */
+export function sectionsOf(file: string, markdown: string): [address: string, title: string, text: string][] {
+  const [page, title] = [posix.relative('docs', servedPath(file) ?? ''), titleOf(file, markdown)];
+  const sections: ReturnType<typeof sectionsOf> = [];
+  const plain = (text: string): string =>
+    text
+      .replaceAll(/!?\[([^\]]*)\]\([^)]*\)/g, '$1')
+      .replaceAll(/```\w*|`|\*\*/g, '')
+      .replaceAll(/(\|-{3,}|[|\s])+/g, ' ');
+  for (const token of new Marked().lexer(markdown)) {
+    const last = sections.at(-1);
+    if (token.type === 'heading') {
+      const heading = String(token.text);
+      sections.push(last ? [`${page}#${anchorOf(heading)}`, `${title} › ${plain(heading)}`, ''] : [page, title, '']);
+    } else if (last) last[2] = `${last[2]} ${plain(token.raw)}`.trim();
+  }
+  return sections;
+}
+
 /** The sidebar's section for a folder. It is open on the pages of that folder; the first page opens the five parts. */
 function contentsOf(folder: string, current: string, link: (target: string) => string): string {
-  const items = readdirSync(folder, { withFileTypes: true }).map((entry) => {
+  const entries = readdirSync(folder, { withFileTypes: true });
+  entries.sort((a, b) => rankOf(`${folder}/${a.name}`) - rankOf(`${folder}/${b.name}`));
+  const items = entries.map((entry) => {
     const file = `${folder}/${entry.name}`;
     if (entry.isDirectory()) return contentsOf(file, current, link);
     if (!file.endsWith('.md')) return '';

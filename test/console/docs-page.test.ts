@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { pageOf, servedPath } from '../../scripts/docs-page.js';
 
@@ -25,4 +26,10 @@ it('has a sidebar with the five parts, which marks the page and opens its folder
   expect(page.match(/(?<= open><summary>)\w+/g)).toEqual(['reference', 'types']);
   expect(page).toContain('<a href="set.html" aria-current="page">');
   expect(page).toContain('<a href="../limits.html">Limits</a>');
+});
+
+it('lists the pages in the order of the README', () => {
+  const pages = pageOf('README.md', '').match(/(?<=href=")(start|build)\/[\w-]+(?=\.html)/g);
+  const [, manual = ''] = readFileSync('README.md', 'utf8').split('| part | pages |');
+  expect(pages).toEqual(manual.match(/(?<=\(docs\/)(start|build)\/[\w-]+(?=\.md\))/g));
 });

@@ -24,7 +24,8 @@ describe('a slot that is held across packIfDue', () => {
     cells.records.isPackingDue = true;
     for (let i = 0; i < 100; i++) cells.records.packIfDue();
     expect(cells.records.isPacked(cell)).toBe(true);
-    db.map('m').entries();
+    pager.setLeastBudget(1000);
+    for (let i = 0; i < 400; i++) db.map('m').get(`${(i + 200) % 400}`);
     return [before, slots.value(held)];
   }
 

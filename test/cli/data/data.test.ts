@@ -16,7 +16,7 @@ it.each([
   ['a node with a secret', { secret: SECRET }],
 ])('docs/start/command-line.md shows commands that print what it says, at %s', async (_, options) => {
   const url = new URL(urlOf(await aNode(options)));
-  const merganser = `merganser() { "${process.execPath}" "${COMMAND}" "$@" --at ${url.host}; }\n`;
+  const merganser = `npx() { shift; "${process.execPath}" "${COMMAND}" "$@" --at ${url.host}; }\n`;
   const env = { ...process.env, ...('secret' in options && { MERGANSER_SECRET: options.secret }) };
   const outputs: string[] = [];
   for (const code of blocksOf('docs/start/command-line.md', 'sh'))

@@ -1,29 +1,35 @@
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { SCHEMA, TYPE_NAMES } from '../../../../src/crdt/schema.js';
 import { concernsElement } from '../../../../src/node/frontends/rest/operand-kinds.js';
 import { RESOURCES, type Verbs } from '../../../../src/node/frontends/rest/resources.js';
 import type { Method } from '../../../../src/protocol/methods.js';
-import { blocksOf } from '../../../example-code.js';
+import { promisify } from 'node:util';
+import { commandOf } from '../../../../scripts/previous.js';
+import { blocksOf, root } from '../../../example-code.js';
 import { aCluster, urlOf } from '../../nodes.js';
 
-it('docs/build/http.md shows commands that print what it says', async () => {
-  const urls = (await aCluster('us', 'eu', 'ap')).map(urlOf);
-  const examples = blocksOf('docs/build/http.md', 'sh').map((code) =>
-    code.replaceAll(/http:\/\/127.0.0.1:740(\d)/g, (_, region: string) => urls[Number(region)] as string),
-  );
-  const outputs: string[] = [];
-  for (const code of examples) {
-    const { stdout } = await promisify(execFile)('sh', [
-      '-c',
-      code.replaceAll('curl ', 'curl --silent --noproxy "*" '),
-    ]);
-    outputs.push(stdout);
+it('the tour, the command line and the page on HTTP print what they say, in reading order', async () => {
+  const nodes = await aCluster('us', 'eu', 'ap');
+  const urls = nodes.map(urlOf);
+  // The README and the tour have written these.
+  nodes[0]?.store.counter('calls').increment(4);
+  nodes[0]?.store.counter('visits').increment(2);
+  const setUp = `npx() { shift; "${process.execPath}" "${commandOf(root)}" "$@" --at ${urls[0]}; }\n`;
+  async function run(code: string): Promise<string> {
+    const here = code
+      .replaceAll(/http:\/\/127.0.0.1:740(\d)/g, (_, region: string) => urls[Number(region)] as string)
+      .replaceAll('curl ', 'curl --silent --noproxy "*" ');
+    return (await promisify(execFile)('sh', ['-c', setUp + here])).stdout;
   }
-  expect(outputs).toEqual(blocksOf('docs/build/http.md', 'text'));
+  expect(await run(blocksOf('docs/start/tour.md', 'sh').find((code) => code.startsWith('curl')) as string)).toBe('5\n');
+  for (const page of ['docs/start/command-line.md', 'docs/build/http.md']) {
+    const outputs: string[] = [];
+    for (const code of blocksOf(page, 'sh')) outputs.push(await run(code));
+    expect(outputs).toEqual(blocksOf(page, 'text'));
+  }
 });
 
 /** The table of all addresses: a row for the keys of each type, and one for its elements. */
