@@ -28,6 +28,7 @@ import { EvictionOrder } from './eviction-order.js';
 import { hashBytes } from './indexes/key-index.js';
 import type { Overlay } from './frames/overlay.js';
 import { isUserKey, KeyCursor } from './key-cursor.js';
+import { headIn } from '../crdt/slot-layout.js';
 
 /** The parts of the replica that this file uses. */
 interface ReplicaParts {
@@ -93,7 +94,8 @@ export class Caches {
       const name = cells.keyBytes(cell);
       return hashBytes(name, 0, name.length, SEED);
     };
-    const isUnacknowledged = (cell: number): boolean => hasDotsBeyond(slots, cells.head(cell), this.#acknowledged);
+    const isUnacknowledged = (cell: number): boolean =>
+      hasDotsBeyond(slots, headIn(cells.records, cell), this.#acknowledged);
     this.#order = new EvictionOrder(hashOf, isUnacknowledged);
   }
 
@@ -230,9 +232,10 @@ export class Caches {
     return this.#failedRetries > 0 && this.#failedRetries >= this.size;
   }
 
+  /** An estimate, so the cell need not be resolved. */
   #valueBytes(cell: number): number {
     const { cells, slots } = this.#replica;
-    return this.#replica.type(cell).cache === undefined ? 0 : slots.valueBytes(cells.head(cell));
+    return this.#replica.type(cell).cache === undefined ? 0 : slots.valueBytes(headIn(cells.records, cell));
   }
 
   #tryEvict(cell: number, evict: (cell: number) => boolean): boolean {

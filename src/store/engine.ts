@@ -72,6 +72,7 @@ import { removeWrites } from './remove-writes.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 import { clearInSteps } from './elements/container-removal.js';
 import { KeyEviction } from './key-eviction.js';
+import { CommandApi } from './command-api.js';
 
 /** The first character of reserved keys, which applications cannot use. */
 const RESERVED = '\u0000';
@@ -93,6 +94,8 @@ export class Engine extends Store {
   readonly rights: Rights;
   /** Fast paths for Redis commands, which pass keys as bytes. */
   readonly byteKeys: ByteKeys;
+  /** What front ends use in place of `replica`. */
+  readonly commands: CommandApi;
   readonly numbers: Numbers;
   readonly eviction: KeyEviction;
   /** Detects writes to keys, for the Redis command WATCH. */
@@ -111,6 +114,7 @@ export class Engine extends Store {
     this.replica = access.replica;
     this.rights = access.rights;
     this.byteKeys = new ByteKeys(access);
+    this.commands = new CommandApi(this.replica);
     this.eviction = new KeyEviction(access, this.byteKeys);
     this.numbers = new Numbers(this.#access, (key) => void this.delete(key));
     this.keyWatches = new KeyWatches(access);

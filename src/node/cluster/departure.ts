@@ -120,6 +120,7 @@ export class Departure {
     const confirmed = new VersionVector();
     for (const { acknowledged } of others) confirmed.join(acknowledged);
     if (!others.some(expectsData) || confirmed.covers(replica.vv)) return false;
+    replica.finishMerging();
     let isFound = false;
     cells.forEach((cell) => {
       if (isFound || !hasDotsBeyond(slots, cells.head(cell), confirmed)) return;

@@ -33,7 +33,6 @@ import type { Permissions } from '../../access/permissions.js';
 import { takeDocument } from '../../service/collections.js';
 import { performTransaction, performWrite } from '../../service/operations.js';
 import type { ClientSession } from '../../service/session.js';
-import { VersionReader } from '../../../store/key-version.js';
 import { type Address, addressIn } from '../../http/address.js';
 import { refuseTtl, ttlIn } from './cache-control.js';
 import { refuseNestedMerge } from './collections.js';
@@ -276,7 +275,7 @@ export class WriteRequest {
   #translate(value: unknown): Command {
     const { method = '', headers } = this.#request;
     const { store } = this.#service;
-    const versions = new VersionReader(store.replica);
+    const versions = store.commands.newVersionReader();
     const read = (key: string): string => {
       requireDocuments(store, this.#request, key, { code: Op.store.version, value: key });
       return versions.read(key);

@@ -22,7 +22,6 @@ import { blankOperation, type Operation } from '../../../protocol/operands.js';
 import type { ClientHello, ClientMessageHandler } from '../../../protocol/request.js';
 import type { Pieces } from '../../../protocol/pieces.js';
 import { ValueEncoder } from '../../../protocol/value-encoder.js';
-import { writeToken } from '../../../store/tokens/session-token.js';
 import type { Identity } from '../../access/access-control.js';
 import { checkOperation } from '../../access/operations.js';
 import { NO_PERMISSIONS, type Permissions } from '../../access/permissions.js';
@@ -97,7 +96,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#service = service;
     this.#unloaded = unloadedDocumentsOf(service.store);
     this.#connection = connection;
-    this.#isAtCopy = service.store.replica.scope !== undefined;
+    this.#isAtCopy = service.store.commands.isPartition;
     this.#waits = new ReplicationWaits(service.waits, service.store);
     this.#subscriptions = new Subscriptions(service.topics, connection.answers, () => connection.requestPush());
   }
@@ -176,9 +175,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    */
   addSessionToken(): void {
     if (!this.#wantsSessionTokens) return;
-    // Avoid `store.token`, which throws once this node is evicted. Answers from before the eviction still need a token.
-    const { vv, actors } = this.#service.store.replica;
-    const token = writeToken(vv, actors);
+    const token = this.#service.store.commands.sessionToken();
     if (token !== this.#lastSessionToken) this.#connection.answers.sessionToken(token);
     this.#lastSessionToken = token;
   }

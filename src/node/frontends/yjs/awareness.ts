@@ -311,7 +311,7 @@ export class RoomAwareness {
    * refuses the write, because `meta` is too large or the node is leaving the cluster.
    */
   #tryWritePresence(name: number | string, meta: ClientState | string | undefined): boolean {
-    const member = `${name}@${this.#options.store.replica.node}`;
+    const member = `${name}@${this.#options.store.commands.node}`;
     try {
       if (meta === undefined) this.#presenceWriter?.leave(member);
       else this.#presenceWriter?.join(member, meta);
@@ -334,7 +334,7 @@ export class RoomAwareness {
   /** Reads the states of other nodes from the presence, and broadcasts the differences to the editors at this node. */
   #applyRemote(): void {
     const members = (this.#presence?.members({ limit: MAX_READ_MEMBERS }) ?? []).filter(
-      ({ node }) => node !== this.#options.store.replica.node,
+      ({ node }) => node !== this.#options.store.commands.node,
     );
     this.#handleRemotePrompts(members);
     const before = this.#remoteStates;

@@ -134,7 +134,7 @@ function listKeys(context: Context, request: Request): void {
   forEachKeyOfHashSlot(context, request, (key) => {
     if (keys.length === limit) return;
     keys.push(key);
-    context.store.replica.moment.hold(key.length);
+    context.store.commands.moment.hold(key.length);
   });
   context.reply.bulks(keys.map(bytesOfName));
 }

@@ -35,12 +35,12 @@ export const DUMP: Commands = {
     run(context, request) {
       const { store, strings, reply } = context;
       const key = request.key(1);
-      const now = (): number => store.replica.expiryIndex.nowForWrite();
+      const now = (): number => store.commands.nowForWrite();
       const { replaces, expireAt } = optionsIn(request, now);
       if (!replaces && store.type(key) !== undefined) throw new RedisError(BUSY_KEY);
       refuseKeyInImport(store, key);
       // Decode the payload, and convert it to the store's import format. Both stages count the memory that they take.
-      const countBytes = store.replica.moment.hold;
+      const countBytes = store.commands.moment.hold;
       const content = contentIn(request.bytesAt(3), countBytes);
       const parts = plainPartsOf(key, content, countBytes);
       const expiringParts = expireAt === undefined ? parts : parts.map((part) => ({ ...part, expireAt }));

@@ -98,7 +98,7 @@ function expire(unit: TimeUnit) {
 
 function violates(conditions: ReadonlySet<string>, store: Context['store'], key: string, expiry: Expiry): boolean {
   const currentExpiry = store.expiryTime(key) ?? NEVER;
-  const now = store.replica.expiryIndex.nowForWrite();
+  const now = store.commands.nowForWrite();
   const newExpiry = expiry === PAST ? 0 : (expiry.expireAt ?? now + (expiry.ttl as number));
   return (
     (conditions.has('nx') && currentExpiry !== NEVER) ||

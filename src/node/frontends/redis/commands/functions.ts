@@ -48,7 +48,7 @@ const SUBCOMMANDS: Commands = {
     // The payload can be compressed, so check the free memory while it is unpacked.
     const countMemory = (bytes: number): void => {
       heldBytes += bytes;
-      store.replica.checkRoomForCommand(heldBytes);
+      store.commands.checkRoom(heldBytes);
     };
     const sources = librariesIn(Buffer.from(request.bytesAt(2)), countMemory);
     server.functions.add(sources, { replaces: policy === 'replace', removesOthers: policy === 'flush' });

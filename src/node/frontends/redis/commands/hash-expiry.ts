@@ -152,7 +152,7 @@ function replyForEach(
 }
 
 function isPast(store: Engine, time: number): boolean {
-  return time <= Math.ceil(store.replica.expiryIndex.nowForWrite());
+  return time <= Math.ceil(store.commands.nowForWrite());
 }
 
 function expireOrDelete(store: Engine, map: MapHandle, field: string, time: number): number {
@@ -168,7 +168,7 @@ function expireOrDelete(store: Engine, map: MapHandle, field: string, time: numb
 function timeIn(store: Engine, request: Request, i: number, { ms, isAbsolute }: TimeUnit): number {
   const given = Number(request.bigint(i));
   if (given < 0) throw new RedisError('ERR invalid expire time, must be >= 0');
-  const time = given * ms + (isAbsolute ? 0 : Math.ceil(store.replica.expiryIndex.nowForWrite()));
+  const time = given * ms + (isAbsolute ? 0 : Math.ceil(store.commands.nowForWrite()));
   if (time > MAX_TIME_MS) throw new RedisError(`ERR invalid expire time in '${request.word(0)}' command`);
   return time;
 }

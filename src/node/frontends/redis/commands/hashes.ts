@@ -71,7 +71,7 @@ export const HASHES: Commands = {
     reply.integer(text === undefined ? 0 : text.end - text.start);
   }),
   hlen: read(2, (fields, request, { store, reply }) =>
-    reply.integer(store.replica.conflicts.size === 0 ? fields.size : store.map(request.key(1)).size()),
+    reply.integer(store.commands.hasTypeConflicts ? store.map(request.key(1)).size() : fields.size),
   ),
   hkeys: read(2, (fields, _, { reply }) => {
     const count = fields.selectAll();
@@ -158,7 +158,7 @@ function setFields(store: Engine, request: Request): number {
   checkFields(request);
   const fields = store.elements(mapType.tag, request.keySpan(1));
   fields.prefetch((request.count - 2) >>> 1);
-  const time = store.replica.clock.next();
+  const time = store.commands.nextTimestamp();
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
     const outcome = setPlainField(fields, request.nameSpan(i), request.span(i + 1), time);

@@ -12,8 +12,7 @@
  *   effects     the permissions that the client needs for these keys
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
  */
-import { databaseOfWord, DATABASES, markOf } from '../../../../base/databases.js';
-import { finish } from '../../../../base/steps.js';
+import { DATABASES, markOf } from '../../../../base/databases.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { Client } from '../connections/client.js';
 import { scanPartitions } from '../keys/scan-partitions.js';
@@ -148,7 +147,7 @@ function scan({ keyspace, route, reply, client }: Context, request: Request): vo
   function scanOne({ store }: Keyspace, cursor: number): Page {
     const isWanted = (cell: number): boolean =>
       isInDatabase(store, client, cell) &&
-      (options.type === undefined || redisTypeOf(store.replica.type(cell).name) === options.type);
+      (options.type === undefined || redisTypeOf(store.commands.typeOf(cell)) === options.type);
     const isEmpty = keyCountOf(store, client) === 0;
     return isEmpty ? { next: NO_CURSOR, names: [] } : scanKeys(store, { ...options, cursor }, isWanted);
   }
@@ -170,7 +169,7 @@ function randomStore(context: Context): Engine | undefined {
 /** The number of keys in the client's database. */
 function keyCountOf(store: Engine, { database }: Client): number {
   // Reading `size` first merges all pending data of other nodes, which `keyCounts` would not include yet.
-  return store.size === 0 ? 0 : (store.replica.keyCounts.ofDatabase[database] as number);
+  return store.size === 0 ? 0 : store.commands.keyCount(database);
 }
 
 /**
@@ -195,7 +194,7 @@ function randomKey(context: Context): void {
   for (let cursor of [randomCursor, NO_CURSOR])
     do {
       if (emptyPages === MAX_EMPTY_PAGES) {
-        const key = finish(store.replica.keyOrder.keyAt(client.database, Math.random()));
+        const key = store.commands.keyAt(client.database, Math.random());
         return key === undefined ? reply.null() : reply.bulk(bytesOfName(key));
       }
       // Count the page as empty in advance. `isWanted` resets the count if the scan meets any key.
@@ -237,7 +236,7 @@ function remove({ store, strings, reply }: Context, request: Request): void {
   for (let i = 1; i < request.count; i++) {
     if (!store.byteKeys.has(request.keySpan(i))) {
       // A value that was evicted here can still exist in other regions.
-      if (store.replica.caches !== undefined) store.withoutMemoryCheck(() => store.delete(request.key(i)));
+      if (store.commands.hasCaches) store.withoutMemoryCheck(() => store.delete(request.key(i)));
       continue;
     }
     count++;
@@ -280,8 +279,8 @@ function flush(context: Context, request: Request, databases: readonly number[])
  * Whether the key of a cell is in the client's database. The database is encoded in a prefix of the key, so this reads
  * only the first four bytes and creates no string.
  */
-function isInDatabase({ replica }: Engine, { database }: Client, cell: number): boolean {
-  return databaseOfWord(replica.cells.keyWord(cell, 0)) === database;
+function isInDatabase({ commands }: Engine, { database }: Client, cell: number): boolean {
+  return commands.databaseOf(cell) === database;
 }
 
 /** KEYS PATTERN */
@@ -294,7 +293,7 @@ function listKeys(context: Context, request: Request): void {
     forEachKey(store, client.database, pattern.prefix, (key) => {
       if (pattern.matches(key)) {
         found.push(key);
-        context.store.replica.moment.hold(key.length);
+        context.store.commands.moment.hold(key.length);
       }
     });
   reply.bulks(found.map(bytesOfName));

@@ -194,7 +194,7 @@ function addToWindow({ store, reply }: Context, request: Request): void {
 
 /** KEY ms. Replies with the sum of the buckets that began in the last `ms` milliseconds. */
 function sumOfWindow({ store, reply }: Context, request: Request): void {
-  const now = store.replica.clock.wall;
+  const now = store.commands.wallTime;
   reply.integer(store.window(request.key(1)).sum(now - request.integer(2), now + 1));
 }
 

@@ -25,7 +25,7 @@ const SUBCOMMANDS: Commands = {
     run({ server: { keyspaces }, client: { permissions }, reply }) {
       permissions.checkMonitor();
       const bytes = sumOver(keyspaces, ({ store }) => store.bytes);
-      const keys = sumOver(keyspaces, ({ store }) => store.replica.keyCounts.total);
+      const keys = sumOver(keyspaces, ({ store }) => store.commands.keyCount());
       const values = {
         'total.allocated': process.memoryUsage.rss(),
         'keys.count': keys,

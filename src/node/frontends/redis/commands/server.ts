@@ -43,7 +43,7 @@ export const SERVER: Commands = {
   time: {
     arity: 1,
     run({ store, reply }) {
-      const now = Math.floor(store.replica.clock.wall);
+      const now = Math.floor(store.commands.wallTime);
       const seconds = Math.floor(now / 1000);
       const microseconds = (now % 1000) * 1000;
       reply.bulks([`${seconds}`, `${microseconds}`]);

@@ -25,7 +25,7 @@ export function limitedReader(context: Context): PatternReader {
     const value = readPattern(context, pattern, element);
     const valueBytes = VALUE_OVERHEAD_BYTES + (value?.length ?? 0);
     // Also charge the bytes to the client. This throws OUT_OF_MEMORY if the node runs short.
-    context.store.replica.moment.hold(valueBytes);
+    context.store.commands.moment.hold(valueBytes);
     bytes += valueBytes;
     if (bytes <= MAX_READ_BYTES) return value;
     throw new RedisError(`ERR the values of BY and GET take more than ${MAX_READ_BYTES} bytes; sort fewer elements`);

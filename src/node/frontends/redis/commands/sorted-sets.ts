@@ -97,7 +97,7 @@ export const SORTED_SETS: Commands = {
       const { sorted, count } = selectBetween(context, request, 2, options);
       const members = Array.from({ length: count }, (): Scored => {
         const member = decodeSpan(sorted.next().name);
-        context.store.replica.moment.hold(MEMBER_BYTES + member.length);
+        context.store.commands.moment.hold(MEMBER_BYTES + member.length);
         return { member, score: sorted.score };
       });
       return replaceMembers(context, request.key(1), members);

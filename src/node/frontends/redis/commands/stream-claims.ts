@@ -181,7 +181,7 @@ function xclaim(context: Context, request: Request): void {
   const minIdle = Math.max(0, request.clamped(4, 'ERR Invalid min-idle-time argument for XCLAIM'));
   // At least one ID is required. Parsing the argument in its place throws the error for an invalid ID.
   if (ids.length === 0) parseId(request.text(end));
-  const now = store.replica.clock.wall;
+  const now = store.commands.wallTime;
   const stream = store.stream(request.key(1));
   const claim: Claim = { stream, group, now, consumer: request.name(3), minIdle, ...claimOptions(request, end, now) };
   const candidates: Candidate[] = [];
@@ -202,7 +202,7 @@ function xautoclaim(context: Context, request: Request): void {
   const start = lowerBound(request.text(5));
   const { limit, isJustId } = autoclaimOptions(request);
   const group = groupOfCommand(context, request);
-  const now = store.replica.clock.wall;
+  const now = store.commands.wallTime;
   const [stream, consumer] = [store.stream(request.key(1)), request.name(3)];
   const claim: Claim = { stream, group, now, consumer, minIdle, deliveredAt: now, isJustId, isForced: false };
   const { candidates, firstUnexamined } = preparePending(reply, claim, start, limit);

@@ -112,7 +112,7 @@ const XGROUP: Commands = {
   delconsumer: xgroupSubcommand(5, (context, stream, request) => {
     const group = groupOf(context, stream, request);
     // The removal needs memory to list the pending entries. Skip the memory check, so that it works on a full node.
-    context.store.replica.moment.neverRefuse();
+    context.store.commands.moment.neverRefuse();
     context.reply.integer(group.deleteConsumer(request.name(4)));
   }),
 };
@@ -176,7 +176,7 @@ function xpending(context: Context, request: Request): void {
   const [from, to] = [lowerBound(request.text(start)), upperBound(request.text(start + 1))];
   const limit = Math.max(0, request.clamped(start + 2));
   const consumer = hasConsumer ? request.name(start + 3) : undefined;
-  const now = store.replica.clock.wall;
+  const now = store.commands.wallTime;
   const isWanted = (entry: PendingEntry): boolean =>
     (consumer === undefined || entry.consumer === consumer) &&
     idleTime(entry, now) >= minIdle &&

@@ -52,7 +52,7 @@ const XINFO: Commands = {
     const group = groupOf(context, stream, request);
     const consumers = group.listConsumers().toArray();
     const counts = group.countPending();
-    const now = store.replica.clock.wall;
+    const now = store.commands.wallTime;
     reply.array(consumers.length);
     for (const { name, seenAt, activeAt } of consumers) {
       reply.map(4);

@@ -83,7 +83,7 @@ function exec(context: Context): void {
   try {
     if (hasQueueFailed) throw new RedisError('EXECABORT Transaction discarded because of previous errors.');
     if (server.refusal !== undefined) throw server.refusal;
-    context.store.replica.moment.usesLastRoom = writes;
+    context.store.commands.moment.usesLastRoom = writes;
     checkMemoryFor(context, queue);
     for (const watch of watched.values()) if (watch.hasChanged()) return reply.nullArray();
   } finally {

@@ -132,7 +132,7 @@ export class RedisConnection implements ClientConnection, Movable {
         'OUT_OF_MEMORY',
         'the reply is too long for this node; read the key in parts, or give Node.js a larger heap',
       );
-    this.#context.store.replica.moment.checkRoom(bytes);
+    this.#context.store.commands.moment.checkRoom(bytes);
   };
   #blocked: BlockedState | undefined;
   /** Whether the connection waits for a later turn, or for `#pauseForMs`. */
@@ -570,7 +570,7 @@ export class RedisConnection implements ClientConnection, Movable {
     const { route, store } = this.#context;
     // With partitions, the keys are in different stores.
     const isUseful = route === undefined && this.client.isAuthenticated;
-    this.#examinedRequests = isUseful ? lookAhead(store.replica, this.#reader.request) : 0;
+    this.#examinedRequests = isUseful ? lookAhead(store.commands, this.#reader.request) : 0;
   }
 
   /** Backpressure: returns true if the request is a read that must wait until other long replies are sent. */

@@ -228,5 +228,5 @@ export function withSubcommands(table: () => Commands, mergeNote?: string): Comm
 
 /** Whether all large transfers from other nodes are merged. With partitions, a command uses two stores. */
 export function isMerged({ server, store }: Context): boolean {
-  return (store.replica.overlay ?? server.keyspace.store.replica.overlay) === undefined;
+  return !store.commands.isMerging && !server.keyspace.store.commands.isMerging;
 }

@@ -96,7 +96,7 @@ export function executeNested(context: Context, request: Request): void {
   // The time since the last command belongs to the script.
   if (context.client.isInScript) server.clock.isCurrent = false;
   // After a write, a refusal would leave the work half done, so it may use the headroom (full-memory.ts).
-  const outcome = store.replica.moment.hasWritten
+  const outcome = store.commands.moment.hasWritten
     ? store.withReplicationMemoryLimit(() => execute(context, request))
     : execute(context, request);
   assert(outcome !== NOT_READY, 'a transaction or script begins when all its commands are ready');
@@ -115,7 +115,7 @@ function isAlwaysAllowed({ permissions, database }: Client, { command, mayDelete
 function runTimed(context: Context, named: NamedCommand, request: Request): Blocked | undefined {
   const { client, keyspace, server, store, reply } = context;
   const { clock, tracking } = server;
-  const { replica } = store;
+  const { commands } = store;
   const isTracked = tracking.clientCount > 0 && named.command.effects !== undefined;
   if (isTracked) tracking.report(keyspace);
   const outcomes = server.statistics.of(named);
@@ -124,18 +124,18 @@ function runTimed(context: Context, named: NamedCommand, request: Request): Bloc
     outcomes.untimed >= SAMPLED_CALLS - 1 ||
     server.service.slowLog.timesSmallWrites ||
     request.usedBytes > QUICK_BYTES ||
-    replica.overlay !== undefined ||
-    replica.diskBytes > 0;
+    commands.isMerging ||
+    commands.hasValuesOnDisk;
   const began = isTimed && !clock.isCurrent ? clock.read() : clock.last;
   const replyStart = reply.size;
   const { dot } = store;
-  const outer = replica.moment.begin(clock.wallTime);
+  const outer = commands.moment.begin(clock.wallTime);
   clock.isCurrent = false;
   try {
     const isLimited = !server.connectionMemory.deliveries.isEmpty && named.isWrite;
     return isLimited ? runLimited(context, named, request) : runObserved(context, named, request);
   } finally {
-    const time = replica.moment.end(outer);
+    const time = commands.moment.end(outer);
     // The time of a long script is stale, even if its last command has just read the monotonic clock.
     clock.wallTime = named.command.isReady === undefined ? time : 0;
     if (isTracked) tracking.report(keyspace, client);
@@ -179,7 +179,7 @@ function runAdding(context: Context, command: Command, request: Request): Return
 export function attempt(context: Context, command: Blocked): boolean {
   const replyStart = context.reply.size;
   try {
-    return context.store.replica.moment.run(() => withDeliverableReply(context, () => command.attempt()));
+    return context.store.commands.moment.run(() => withDeliverableReply(context, () => command.attempt()));
   } catch (error) {
     context.reply.truncate(replyStart);
     replyError(context, error);

@@ -19,7 +19,6 @@
  *   other writes (`addsData`)       refused             refused
  */
 import { MerganserError } from '../../../../base/error.js';
-import { checkCapacity } from '../../../../store/capacity.js';
 import type { Engine } from '../../../../store/engine.js';
 import { type Context, subcommandOf } from './command.js';
 import { RedisError, textOfError } from '../resp/redis-error.js';
@@ -56,9 +55,9 @@ const [MEMORY_FACTOR, ITEM_BYTES] = [2, 200];
  */
 export function addItems<T>(store: Engine, count: number, bytes: number, work: () => T, longest: number = bytes): T {
   if (count === 0) return work();
-  checkCapacity(store.replica.cells, count);
+  store.commands.checkCapacity(count);
   // The estimate can be far too high, so it must not end a transaction that was admitted as a whole.
-  if (!store.replica.moment.hasWritten) store.replica.moment.checkRoom(MEMORY_FACTOR * bytes + ITEM_BYTES * count);
+  if (!store.commands.moment.hasWritten) store.commands.moment.checkRoom(MEMORY_FACTOR * bytes + ITEM_BYTES * count);
   // During an upgrade, the version gate may refuse a large item after others were written.
   const mayBeRefused = 4 * longest > SMALL_ELEMENT_BYTES && !store.gate.allows(LARGE_ITEMS);
   return store.withCheckedMemory(mayBeRefused ? () => store.atomically(work) : work);
@@ -73,7 +72,7 @@ export function storeItems<T>(
   add: (item: T) => void,
 ): void {
   const bytes = items.reduce((sum, item) => sum + lengthOf(item), 0);
-  store.replica.moment.checkRoom(bytes);
+  store.commands.moment.checkRoom(bytes);
   addItems(store, items.length, bytes, () => {
     strings.delete(key);
     for (const item of items) add(item);
@@ -118,7 +117,7 @@ export function checkMaxMemory(context: Context, request?: Request): void {
 function refusalIfFull(store: Engine, queue: readonly Request[]): string | undefined {
   try {
     store.checkMemory();
-    store.replica.moment.checkRoom(
+    store.commands.moment.checkRoom(
       queue.reduce((sum, { count, usedBytes }) => sum + usedBytes + ITEM_BYTES * count, 0),
     );
     return undefined;

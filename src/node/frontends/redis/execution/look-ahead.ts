@@ -2,12 +2,11 @@
  * Prefetches the keys that the next requests of a pipeline name (store/prefetcher.ts). The requests are
  * not validated yet, and a wrong guess only costs time.
  */
-import { type Cells, NO_PARENT } from '../../../../store/cells.js';
 import { PREFETCH_BATCH } from '../../../../store/prefetcher.js';
-import type { Replica } from '../../../../store/replica.js';
 import { Request } from '../resp/request.js';
 import { NOT_SHORT, readShortRequest } from '../resp/short-request.js';
 import { findCommand } from './command-table.js';
+import type { CommandApi } from '../../../../store/command-api.js';
 
 /** Fewer keys mostly stay in the CPU cache, and do not repay parsing each request twice. */
 const MIN_KEYS = 32_768;
@@ -20,10 +19,10 @@ const NO_BYTES = upcoming.bytes;
 const KEYS = new Int32Array(PREFETCH_BATCH);
 
 /** Examines a request and those behind it. Returns the number of later requests that need no further call. */
-export function lookAhead({ cells, prefetcher }: Replica, first: Request): number {
-  if (cells.keyCount < MIN_KEYS) return PREFETCH_BATCH;
+export function lookAhead(commands: CommandApi, first: Request): number {
+  if (commands.indexedKeys < MIN_KEYS) return PREFETCH_BATCH;
   const { bytes, view } = first;
-  let keys = noteKeys(cells, first, 0);
+  let keys = noteKeys(commands, first, 0);
   let requests = 0;
   upcoming.bytes = bytes;
   upcoming.view = view;
@@ -31,23 +30,23 @@ export function lookAhead({ cells, prefetcher }: Replica, first: Request): numbe
   for (let at = first.end(first.count - 1) + 2; Math.max(keys, requests) < PREFETCH_BATCH; requests++) {
     at = readShortRequest(bytes, at, upcoming);
     if (at === NOT_SHORT) break;
-    keys = noteKeys(cells, upcoming, keys);
+    keys = noteKeys(commands, upcoming, keys);
   }
   upcoming.bytes = NO_BYTES;
   if (!hasSeveralNames(keys)) return requests + (requests + 1) * SKIPPED_BATCHES;
-  prefetcher.loadKeys(KEYS, keys);
+  commands.prefetch(KEYS, keys);
   return requests;
 }
 
 /** Appends the hashes of a request's keys to the `noted` ones, and returns the new number. */
-function noteKeys(cells: Cells, request: Request, noted: number): number {
+function noteKeys(commands: CommandApi, request: Request, noted: number): number {
   const keys = findCommand(request)?.command.keys;
   if (keys === undefined) return noted;
   const first = keys.first > 0 ? keys.first : (keys.countAt ?? request.count) + 1;
   const last = Math.min(keys.last < 0 ? request.count : Math.max(first, keys.last), request.count - 1);
   let count = noted;
   for (let i = first; i <= last && count < PREFETCH_BATCH && request.length(i) <= MAX_NAME_BYTES; i += keys.step ?? 1) {
-    KEYS[count++] = cells.hashOfName(request.keyPrefix === '' ? request.span(i) : request.keySpan(i), NO_PARENT);
+    KEYS[count++] = commands.hashOfKey(request.keyPrefix === '' ? request.span(i) : request.keySpan(i));
   }
   return count;
 }

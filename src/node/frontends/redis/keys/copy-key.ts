@@ -32,6 +32,6 @@ export function sourceOf(store: Engine, key: string): PlainKey[] {
 
 /** A command fails rather than waits for an import, because the upload can be arbitrarily slow. */
 export function refuseKeyInImport(store: Engine, key: string): void {
-  if (store.replica.keysInImport.has(key))
+  if (store.commands.isInImport(key))
     throw new MerganserError('KEY_IN_IMPORT', `${describeValue(key)} is being imported; try again`);
 }

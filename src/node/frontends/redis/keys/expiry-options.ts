@@ -64,5 +64,5 @@ function invalidTime(request: Request): RedisError {
 function expiryOf(time: number, unit: TimeUnit, store: Engine): Expiry {
   if (!unit.isAbsolute) return time <= 0 ? PAST : { ttl: time };
   // `nowForWrite` is the current Unix time in milliseconds, as the store uses it for new expiries.
-  return time <= store.replica.expiryIndex.nowForWrite() ? PAST : { expireAt: time };
+  return time <= store.commands.nowForWrite() ? PAST : { expireAt: time };
 }

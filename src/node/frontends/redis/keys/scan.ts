@@ -12,7 +12,6 @@
  *
  * Cost: a page visits a limited number of cells, so it can be empty although more pages follow.
  */
-import { type Cells, CHILD, INTERNAL, LIVE } from '../../../../store/cells.js';
 import type { Engine } from '../../../../store/engine.js';
 import { HASHES } from '../../../../store/indexes/key-index.js';
 import { Glob } from './glob.js';
@@ -36,8 +35,6 @@ const VISITED_PER_MATCH = 8;
  * at a cursor, because only larger keys keep their elements sorted by cell number.
  */
 const SMALL_KEY_ELEMENTS = 64;
-/** Cell numbers begin with 1. In a lookup, this means no cell, or no parent. */
-const NO_CELL = 0;
 /** The cursor with which a scan begins and ends. */
 export const NO_CURSOR = 0;
 
@@ -103,29 +100,19 @@ export function scanOptions(request: Request, from: number, noValuesOption?: str
  * A page of the elements of a key. A small key returns all its elements at once, in the order of their creation.
  * @param tag type of the key
  */
-export function scanElements({ replica }: Engine, tag: number, key: string, options: ScanOptions): Page {
-  const { cells, containers } = replica;
-  // The container is the cell of the key itself. It has no parent, and the elements are its children.
-  const container = cells.find(tag, cells.encode(key, NO_CELL), NO_CELL);
-  // Large frames from other nodes are merged lazily, so bring this key up to date first.
-  replica.resolveTree(container);
+export function scanElements({ commands }: Engine, tag: number, key: string, options: ScanOptions): Page {
   const count = Math.max(options.count, SMALL_KEY_ELEMENTS);
   const maxVisited = Math.min(MAX_VISITED_ELEMENTS, options.pattern === undefined ? count : count * VISITED_PER_MATCH);
-  // Fetch one extra cell, which becomes the cursor of the next page. The list can include tombstones (not LIVE).
-  const elements = container === NO_CELL ? [] : containers.candidatesFrom(container, options.cursor, maxVisited + 1);
-  const candidates: Candidate[] = [];
-  for (const cell of elements.slice(0, maxVisited))
-    if ((cells.flags(cell) & LIVE) !== 0) candidates.push({ position: cell, name: cells.name(cell) });
-  return pageOf(candidates, elements[maxVisited] ?? NO_CURSOR, { ...options, count });
+  const { cells, next = NO_CURSOR } = commands.elementsFrom(tag, key, options.cursor, maxVisited);
+  const candidates = cells.map((cell) => ({ position: cell, name: commands.nameOf(cell) }));
+  return pageOf(candidates, next, { ...options, count });
 }
 
 /**
  * A page of the keys of all databases.
  * @param accepts whether to list the key with this cell
  */
-export function scanKeys({ replica }: Engine, options: ScanOptions, accepts: (cell: number) => boolean): Page {
-  replica.finishMerging();
-  const { cells } = replica;
+export function scanKeys({ commands }: Engine, options: ScanOptions, accepts: (cell: number) => boolean): Page {
   const candidates: Candidate[] = [];
   // With a pattern, it is unknown how many keys `pageOf` needs for `count` matches.
   const wanted = options.pattern === undefined ? options.count : Number.POSITIVE_INFINITY;
@@ -133,9 +120,9 @@ export function scanKeys({ replica }: Engine, options: ScanOptions, accepts: (ce
   let rangeSize = FIRST_RANGE;
   // Hashes run from 0 to HASHES − 1, so the scan is complete when `next` reaches HASHES.
   for (let visited = 0; next < HASHES && visited < MAX_VISITED_KEYS && candidates.length <= wanted;) {
-    const range = cells.hashRange(next, rangeSize);
+    const range = commands.keysByHash(next, rangeSize);
     for (const { cell, hash } of range.cells)
-      if (isShownKey(cells, cell) && accepts(cell)) candidates.push({ position: hash, name: cells.name(cell) });
+      if (accepts(cell)) candidates.push({ position: hash, name: commands.nameOf(cell) });
     next = range.end;
     visited += range.visited;
     rangeSize = Math.min(2 * rangeSize, LARGEST_RANGE);
@@ -180,9 +167,4 @@ function pageOf(candidates: readonly Candidate[], next: number, { pattern, count
     }
   }
   return { next, names };
-}
-
-/** Whether a cell is an existing key of a client: neither an element nor internal data of the store. */
-function isShownKey(cells: Cells, cell: number): boolean {
-  return (cells.flags(cell) & (LIVE | CHILD | INTERNAL)) === LIVE;
 }

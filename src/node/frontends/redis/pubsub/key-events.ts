@@ -111,7 +111,7 @@ export class KeyEvents {
   /** Puts the stored setting into effect. Called at the start, and whenever any node changes the setting. */
   #applySetting(): void {
     this.#letters = (this.#copy?.ofNode ?? this).setting.replace('A', ALL_CLASSES);
-    this.#store.replica.expiryIndex.onExpired = this.#hasLetter(EXPIRED) ? (key) => this.#queueExpired(key) : undefined;
+    this.#store.commands.onExpired = this.#hasLetter(EXPIRED) ? (key) => this.#queueExpired(key) : undefined;
     for (const events of this.#ofCopies) events.#applySetting();
   }
 

@@ -65,10 +65,10 @@ export class MessageInbox {
     if (this.#readers !== undefined) return;
     const logs = this.#logs;
     const { store } = logs;
-    store.withReplicationMemoryLimit(() => logs.subscribers.join(store.replica.node));
+    store.withReplicationMemoryLimit(() => logs.subscribers.join(store.commands.node));
     const readers = new Map<string, Reader>();
     for (const node of logs.publishers()) {
-      if (node === store.replica.node) continue;
+      if (node === store.commands.node) continue;
       const log = logs.logOf(node);
       // Skip the existing entries: query the whole log, and keep only the cursor after its end.
       const endCursor = log.lazySince(undefined, Infinity).cursor;
@@ -99,7 +99,7 @@ export class MessageInbox {
     const { store, subscribers } = this.#logs;
     if (!this.#mustLeave || store.isFenced) return;
     this.#mustLeave = false;
-    subscribers.leave(store.replica.node);
+    subscribers.leave(store.commands.node);
   }
 
   /**
@@ -107,7 +107,7 @@ export class MessageInbox {
    */
   #noteChange(node: string): void {
     if (this.#mustLeave) this.#turns.add(() => this.#leave());
-    if (this.#readers === undefined || node === this.#logs.store.replica.node) return;
+    if (this.#readers === undefined || node === this.#logs.store.commands.node) return;
     this.#changed.add(node);
     if (this.#isReceiving) return;
     this.#isReceiving = true;
@@ -168,7 +168,7 @@ export class MessageInbox {
   #sendReceipt(reader: Reader, position: number): void {
     const { store } = this.#logs;
     try {
-      store.withReplicationMemoryLimit(() => this.#logs.receiptsOf(reader.node).join(store.replica.node, position));
+      store.withReplicationMemoryLimit(() => this.#logs.receiptsOf(reader.node).join(store.commands.node, position));
       reader.unreportedBytes = 0;
     } catch (error) {
       // The store refuses writes. The next message retries the receipt, and publishers stop waiting after a timeout.

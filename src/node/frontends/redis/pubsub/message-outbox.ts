@@ -57,7 +57,7 @@ export class MessageOutbox {
 
   constructor(logs: MessageLogs) {
     this.#logs = logs;
-    this.#node = logs.store.replica.node;
+    this.#node = logs.store.commands.node;
     this.#log = logs.logOf(this.#node);
   }
 
@@ -103,7 +103,7 @@ export class MessageOutbox {
   #trim(): void {
     if (this.#log.size() === 0) return this.#resetAfterClear();
     const deliveredUpTo = this.#pollReceipts();
-    const { maxCellBytes } = this.#logs.store.replica;
+    const { maxCellBytes } = this.#logs.store.commands;
     const before = this.#bytes;
     for (let oldest = this.#batches[0]; oldest !== undefined && this.#bytes > KEPT_BYTES; oldest = this.#batches[0]) {
       const isUnacknowledged = oldest.endsAt > deliveredUpTo;

@@ -56,8 +56,8 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     total_connections_received: connectionCount,
     total_commands_processed: commandCount,
     instantaneous_ops_per_sec: commandRate.perSecond(commandCount, performance.now()),
-    expired_keys: sumOver(keyspaces, ({ store }) => store.replica.expiryIndex.expired),
-    evicted_keys: sumOver(keyspaces, ({ store }) => store.replica.caches?.evicted ?? 0),
+    expired_keys: sumOver(keyspaces, ({ store }) => store.commands.statistics.expired),
+    evicted_keys: sumOver(keyspaces, ({ store }) => store.commands.statistics.evicted),
     keyspace_hits: statistics.hits,
     keyspace_misses: statistics.misses,
     total_net_input_bytes: statistics.inputBytes,
@@ -77,11 +77,11 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
   Cluster: ({ cluster }) => ({ cluster_enabled: cluster === undefined ? 0 : 1 }),
   Keyspace({ cluster, keyspace }): Section {
     const listed = cluster === undefined ? [keyspace] : [...cluster.mastered().values()];
-    const expiring = sumOver(listed, ({ store }) => store.replica.expiryIndex.count);
+    const expiring = sumOver(listed, ({ store }) => store.commands.statistics.expiring);
     // The store counts the keys with an expiry only for all databases together, so database 0 reports them.
     const section: Record<string, string> = {};
     for (let database = 0; database < DATABASES; database++) {
-      const keys = sumOver(listed, ({ store }) => store.replica.keyCounts.ofDatabase[database] as number);
+      const keys = sumOver(listed, ({ store }) => store.commands.keyCount(database));
       const expires = database === 0 ? Math.min(keys, expiring) : 0;
       if (keys !== 0) section[`db${database}`] = `keys=${keys},expires=${expires},avg_ttl=0`;
     }

@@ -3,7 +3,7 @@
  * the writes of other protocols and regions. Cost: nothing while no client tracks.
  */
 import { withoutMark } from '../../../../base/databases.js';
-import { EXPIRED, isReservedName } from '../../../../store/cells.js';
+import { isReservedName } from '../../../../store/cells.js';
 import type { Frontend } from '../../../service/frontend.js';
 import type { Client } from '../connections/client.js';
 import type { Keyspace } from '../keys/keyspace.js';
@@ -88,18 +88,13 @@ export class Tracking {
   report(keyspace: Keyspace, writer?: Client): void {
     const feed = this.#feeds.get(keyspace);
     if (feed === undefined) return this.#follow(keyspace);
-    const { replica } = keyspace.store;
+    const { commands } = keyspace.store;
     const from = feed.position;
-    feed.position = replica.changes.seal();
+    feed.position = commands.sealFeed();
     if (feed.position === from && feed.vanished.size === 0) return;
-    const cells = new Set<number>();
-    replica.changes.scan(from, (cell) => {
-      replica.cells.records.packIfDue();
-      cells.add(replica.keyCellOf(cell));
-    });
     // A command can merge parts of a large frame, which are not its own writes.
-    const author = replica.overlay === undefined ? writer : undefined;
-    this.#reportKeys(new Set(Array.from(cells, (cell) => replica.cells.name(cell))), author);
+    const author = commands.isMerging ? undefined : writer;
+    this.#reportKeys(commands.keysChangedAfter(from), author);
     this.#reportKeys(feed.vanished);
     feed.vanished.clear();
   }
@@ -108,7 +103,7 @@ export class Tracking {
   invalidateAll(): void {
     this.#readers.clear();
     this.#bytes = 0;
-    for (const [{ store }, feed] of this.#feeds) feed.position = store.replica.changes.seal();
+    for (const [{ store }, feed] of this.#feeds) feed.position = store.commands.sealFeed();
     for (const id of this.#trackers.keys()) this.#send(id, undefined);
   }
 
@@ -118,7 +113,7 @@ export class Tracking {
     const end = (): void => {
       this.#feeds.delete(keyspace);
       service.frontends.delete(frontend);
-      store.replica.onKeyVanished = undefined;
+      store.commands.onVanished = undefined;
     };
     // This node learns nothing more about the keys of a partition that has left.
     const leave = (): void => {
@@ -127,12 +122,8 @@ export class Tracking {
     };
     const frontend: Frontend = { push: () => this.report(keyspace), disconnect: leave, close: leave };
     service.frontends.add(frontend);
-    store.replica.onKeyVanished = (cell) => {
-      // The feed lacks expiries and evictions, which are no writes.
-      const { caches, cells } = store.replica;
-      if (cells.hasFlag(cell, EXPIRED) || caches !== undefined) vanished.add(cells.name(cell));
-    };
-    this.#feeds.set(keyspace, { position: store.replica.changes.seal(), vanished, end });
+    store.commands.onVanished = (key) => vanished.add(key);
+    this.#feeds.set(keyspace, { position: store.commands.sealFeed(), vanished, end });
   }
 
   #reportKeys(changed: ReadonlySet<string>, writer?: Client): void {

@@ -54,11 +54,11 @@ export class Strings {
    * @param skipsOtherTypes whether to reply with null instead of that error
    */
   reply(reply: ReplyWriter, request: Request, i: number, skipsOtherTypes = false): boolean {
-    const { byteKeys, replica } = this.#store;
+    const { byteKeys, commands } = this.#store;
     const cell = byteKeys.find(request.keySpan(i));
     const value = cell === NO_CELL ? undefined : byteKeys.stringIn(cell);
     if (value !== undefined) reply.bulkSpan(value);
-    else if (cell === NO_CELL || (skipsOtherTypes && !isString(replica.type(cell).name))) reply.null();
+    else if (cell === NO_CELL || (skipsOtherTypes && !isString(commands.typeOf(cell)))) reply.null();
     else reply.bulk(byteKeys.countIn(cell)?.toString() ?? this.get(request.key(i)));
     return cell !== NO_CELL;
   }
