@@ -57,8 +57,8 @@ export class Origins {
     const isEmbedded = headers['sec-fetch-site'] === 'cross-site' && headers['sec-fetch-mode'] === 'no-cors';
     if (!isEmbedded || headers.origin !== undefined || this.#allowed.has('*')) return undefined;
     // A page can withhold its address, but cannot name another one.
-    const { referer = '', host } = headers;
-    if (/^https?:/.test(referer) && URL.canParse(referer) && this.#allows(new URL(referer).origin, host))
+    const { referer = '' } = headers;
+    if (/^https?:/.test(referer) && URL.canParse(referer) && this.#allowed.has(new URL(referer).origin))
       return undefined;
     return new MerganserError(
       'ORIGIN_REFUSED',
