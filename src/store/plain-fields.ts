@@ -42,7 +42,7 @@ import { CONTESTED, LIVE, META, NO_CELL } from './cells.js';
 import { type ChildName, childName } from './child-name.js';
 import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
-import type { Access } from './access.js';
+import type { Access } from './elements/cell-writes.js';
 
 const REGISTER = register.tag;
 const MAX_FIELDS = 64;

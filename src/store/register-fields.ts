@@ -20,8 +20,7 @@ import { type ChildName, childName } from './child-name.js';
 import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
 import { isLargeValue } from './large-items.js';
-import type { Access } from './access.js';
-import { assignEncoded } from './elements/cell-writes.js';
+import { type Access, assignEncoded } from './elements/cell-writes.js';
 import { NOT_WRITTEN, writeShortPrimitive } from '../base/encoded-primitive.js';
 import { SMALL_KEY_BYTES } from '../base/limits.js';
 

@@ -11,7 +11,23 @@ import * as sorted from '../../crdt/sorted.js';
 import { CONTESTED, LIVE } from '../cells.js';
 import { LARGE_ITEMS } from '../../base/protocol-version.js';
 import type { Storable } from '../../base/value.js';
-import type { Access } from '../access.js';
+import type { CellWriter } from '../cell-writer.js';
+import type { Replica } from '../replica.js';
+import type { VersionGate } from '../version-gate.js';
+import type { WriteGuard } from '../write-guard.js';
+
+/** The part of store/access.ts that writes need. */
+export interface Access extends CellWriter {
+  readonly replica: Replica;
+  readonly guard: WriteGuard;
+  readonly gate: VersionGate;
+  beginChange(cell: number): number;
+  endChange(cell: number, head: number, dot: number): void;
+  endOverwrite(cell: number, head: number, dot: number): void;
+  endRepetition(cell: number, head: number, dot: number): void;
+  recordOverwrite(cell: number): number;
+  reindex(cell: number): void;
+}
 
 const EXPIRY = expiries.expiry.tag;
 

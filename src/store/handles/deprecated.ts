@@ -116,8 +116,8 @@ declare module './window.js' {
   }
 }
 
-// oxlint-disable-next-line require-yield
 function* step<T>(work: () => T): Steps<T> {
+  yield* [];
   return work();
 }
 
