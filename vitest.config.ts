@@ -129,7 +129,7 @@ function projectsFor(mode: string): TestProjectInlineConfiguration[] {
 export default defineConfig(({ mode }) => ({
   test: {
     allowOnly: false,
-    setupFiles: ['test/patient-waits.ts'],
+    setupFiles: ['test/patient-waits.ts', 'test/verifying.ts'],
     // As in test/patient-waits.ts.
     expect: { poll: { timeout: 60_000 } },
     pool: 'forks',

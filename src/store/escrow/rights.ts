@@ -246,6 +246,7 @@ export class Rights {
 
   /** Returns a counter's entry in `#unsettled`. Creates it if there is none, or if the counter was deleted since. */
   #ensureUnsettled(cell: number): UnsettledCounter {
+    this.#replica.overlay?.resolve(cell);
     const { cells, slots } = this.#replica;
     const generation = generationOf(slots, cells.head(cell));
     const known = this.#unsettled.get(cell);

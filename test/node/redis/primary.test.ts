@@ -66,7 +66,11 @@ describe('a region', () => {
     ['stop of a node that relays', 1, 'close'],
   ] as const)('neither loses nor repeats a write at the %s', async (_, i, exit) => {
     const pair = await aPair();
-    const clients = await Promise.all([...pair, await aServer('us-3', pair[0])].map(clientAt));
+    const nodes = [...pair, await aServer('us-3', pair[0])];
+    // Seniority decides only among candidates that have met.
+    for (const { parts } of nodes)
+      await vi.waitFor(() => expect(parts.primaries.election.candidates()).toHaveLength(2));
+    const clients = await Promise.all(nodes.map(clientAt));
     await expectUniqueIds(clients, () => pair[i][exit]());
     expect(await serverOf(clients[2] as RawClient)).toBe(pair[1 - i]?.name);
   });
