@@ -101,20 +101,6 @@ export function reset(slots: Slots, head: number, actor: number, dot: number): n
   return newHead;
 }
 
-/** Resets the sums that `version` covers, and that of `actor`, whose new base makes peers receive the whole state. */
-export function resetCovered(slots: Slots, head: number, actor: number, dot: number, version: VersionVector): number {
-  const covered = version.clone();
-  covered.set(actor, dot);
-  return resetRemoved(slots, increment(slots, head, actor, dot, 0, false), slots, NO_SLOT, covered, setBase);
-}
-
-/** The sum of an actor's increments that no reset has observed; undefined if there are none. */
-export function shareOf(slots: Slots, head: number, actor: number): number | undefined {
-  const [sum, base] = [slots.find(head, actor), slots.find(head, baseKindOf(actor))];
-  if (sum === NO_SLOT || !hasUnresetSum(slots, head, sum)) return undefined;
-  return slots.value(sum) - (base === NO_SLOT ? 0 : slots.value(base));
-}
-
 /** Stores that the actor's sum up to this dot was reset. */
 function setBase(slots: Slots, head: number, actor: number, dot: number, sum: number): number {
   const base = slots.find(head, baseKindOf(actor));

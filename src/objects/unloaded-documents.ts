@@ -30,13 +30,6 @@ interface Storage {
   failed(error: unknown): void;
 }
 
-const ofStores = new WeakMap<Engine, UnloadedDocuments>();
-
-/** Undefined if the node has no backing store. */
-export function unloadedDocumentsOf(store: Engine): UnloadedDocuments | undefined {
-  return ofStores.get(store);
-}
-
 export class UnloadedDocuments {
   readonly #storage: Storage;
   /** By collection: its bucket, or '' if it has none at this node. */
@@ -49,7 +42,7 @@ export class UnloadedDocuments {
 
   constructor(storage: Storage) {
     this.#storage = storage;
-    if (storage.backed.size > 0) ofStores.set(storage.store, this);
+    if (storage.backed.size > 0) storage.store.keyWatches.onReplacement = (key) => this.#noteReplaced(key);
   }
 
   start(): void {
@@ -99,8 +92,8 @@ export class UnloadedDocuments {
     if (this.#storage.store.type(key) === undefined) this.#absentAt.set(key, performance.now());
   }
 
-  /** Call it after a client has replaced a document as a whole, so that the content of its object does not matter. */
-  noteReplaced(key: string): void {
+  /** The content of the object does not matter any more. */
+  #noteReplaced(key: string): void {
     const { store, saved, folder } = this.#storage;
     const bucket = this.#bucketOf(key);
     if (bucket !== '' && store.type(key) === 'map' && (!this.#isKnown(bucket, key) || folder.has(key)))

@@ -68,8 +68,6 @@ import { TokenCoverage } from './tokens/token-coverage.js';
 import { Store } from './store.js';
 import { Numbers } from './numbers.js';
 import type { Span } from '../base/span.js';
-import { removeWrites } from './remove-writes.js';
-import type { VersionVector } from '../crdt/version-vector.js';
 import { clearInSteps } from './elements/container-removal.js';
 import { KeyEviction } from './key-eviction.js';
 import { CommandApi } from './command-api.js';
@@ -137,11 +135,6 @@ export class Engine extends Store {
   }
 
   // Reserved keys, which hold data of Merganser itself and are hidden from applications.
-
-  /** Removes the writes that `version` covers from a map or register, which may be reserved. */
-  removeWrites(key: string, version: VersionVector): void {
-    removeWrites(this.#access, key, version);
-  }
 
   /** A register under a reserved name. */
   reservedRegister<T = unknown>(name: string): Register<T> {

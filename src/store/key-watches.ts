@@ -49,6 +49,8 @@ export class KeyWatches {
    * The watchers by the hash of their key. A write to an unwatched key can thus be skipped without decoding its name.
    */
   readonly #watchers = new Map<number, Set<Watcher>>();
+  /** The service calls it after a client has replaced a document as a whole. */
+  onReplacement: ((key: string) => void) | undefined;
   #onCreation: ((cell: number) => void) | undefined;
 
   constructor(access: Access) {

@@ -69,6 +69,7 @@ export interface EndpointsHost extends SharedParts {
 export interface EndpointsSource
   extends
     Omit<HttpSource, 'metrics' | 'slowCommands' | 'openApi' | 'activity' | 'objectStore' | 'unavailable'>,
+    Pick<ServiceOptions, 'documents'>,
     Pick<DataHost, 'waitForCopies' | 'fresh'> {
   readonly waits: NodeWaits;
   readonly durability: DurabilityQueue;
@@ -218,7 +219,7 @@ export class Endpoints implements Transport {
     };
   }
 
-  #serviceOptions({ waits, durability }: EndpointsSource): ServiceOptions {
+  #serviceOptions({ waits, durability, documents }: EndpointsSource): ServiceOptions {
     const { store, log, internalErrors, options, connectionMemory, access, readyForMs } = this.#host;
     const { region, graceMs, retentionMs } = options;
     return {
@@ -229,6 +230,7 @@ export class Endpoints implements Transport {
       log,
       internalErrors,
       durability,
+      documents,
       waits,
       isReady: () => readyForMs() >= 0,
       connectionMemory,

@@ -486,6 +486,12 @@ export class MerganserNode {
     };
   }
 
+  /** Undefined if the node has no backing store. */
+  get #documents(): EndpointsSource['documents'] {
+    const collections = this.#parts.role.hasObjectWork ? this.#parts.objects.collections : undefined;
+    return collections?.hasStores === true ? collections.unloaded : undefined;
+  }
+
   get #wholeRegion(): WholeRegionPort | undefined {
     return this.#parts.partitions?.wholeRegion;
   }
@@ -569,6 +575,7 @@ export class MerganserNode {
         useBacking: (request, signal, encode) => this.#parts.objects.collections.perform(request, signal, encode),
       },
       durability: waits.durability,
+      documents: this.#documents,
       waitForCopies: (copies, options) => waits.waitForCopies(copies, options),
       fresh: (options) => waits.fresh(options),
       objects: this.#parts.role.objects,
@@ -650,7 +657,7 @@ export class MerganserNode {
     const { connectionMemory, engine } = this.#parts;
     const memory = new ImportMemory();
     try {
-      const importing = importKeys(engine, lines, options, memory);
+      const importing = importKeys(engine, lines, options, memory, this.#documents);
       // Charge the import to the memory budget for connections, which aborts `memory.released` if it needs the memory.
       return await connectionMemory.countDuring('an import', () => memory.bytes, importing, memory.released);
     } finally {

@@ -23,7 +23,6 @@ import type { Waiter } from '../../store/collections/waiters.js';
 import type { Engine } from '../../store/engine.js';
 import type { Synchronous } from '../../store/store.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
-import { unloadedDocumentsOf } from '../../objects/unloaded-documents.js';
 
 const READS: readonly number[] = [
   Op.store.find,
@@ -122,7 +121,7 @@ function writeNow(store: Engine, collection: Collection, id: string, operation: 
   if (operation.code === Op.store.setDocument) {
     store.checkDocumentWrite(key, fields, 'set');
     collection.set(id, fields as never, expiry);
-    unloadedDocumentsOf(store)?.noteReplaced(key);
+    store.keyWatches.onReplacement?.(key);
     return true;
   }
   // An update has two operands, which may still be encoded: the fields to set, and the names of the fields to remove.

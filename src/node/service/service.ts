@@ -5,6 +5,7 @@
  * Invariant: clients are served only after the node is ready, because until then the store may lack their sessions.
  */
 import { MerganserError } from '../../base/error.js';
+import type { UnloadedDocuments } from '../../objects/unloaded-documents.js';
 import type { Engine } from '../../store/engine.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { DurabilityQueue } from '../cluster/durability.js';
@@ -29,6 +30,7 @@ export interface NodeIdentity {
 
 export interface ServiceOptions extends Pick<SessionsOptions, 'quotas'> {
   readonly store: Engine;
+  readonly documents?: UnloadedDocuments | undefined;
   readonly identity: NodeIdentity;
   readonly timers: Timers;
   readonly times: SessionTimes;
@@ -48,6 +50,8 @@ export const PROBE_MS = 15_000;
 
 export class Service {
   readonly store: Engine;
+  /** Loads the documents of backed collections. Undefined if the node has no backing store. */
+  readonly documents: UnloadedDocuments | undefined;
   readonly identity: NodeIdentity;
   readonly timers: Timers;
   readonly log: NodeLog;
@@ -78,6 +82,7 @@ export class Service {
 
   constructor(options: ServiceOptions) {
     this.store = options.store;
+    this.documents = options.documents;
     this.identity = options.identity;
     this.timers = options.timers;
     this.log = options.log;

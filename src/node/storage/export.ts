@@ -17,7 +17,7 @@ import { readPlainKey } from '../../store/export/plain-key.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 import { linesIn } from './lines.js';
 import { Turn } from '../../objects/turn.js';
-import { unloadedDocumentsOf } from '../../objects/unloaded-documents.js';
+import type { UnloadedDocuments } from '../../objects/unloaded-documents.js';
 
 /** An export lists the keys in pages of this size. */
 const KEYS_AT_ONCE = 1000;
@@ -110,6 +110,7 @@ export async function importKeys(
   chunks: AsyncIterable<Uint8Array>,
   { replace, dryRun }: ImportOptions,
   memory: ImportMemory = new ImportMemory(),
+  documents?: UnloadedDocuments,
 ): Promise<ImportSummary> {
   const importer = store.importKeys(replace, dryRun);
   const turn = new Turn();
@@ -122,7 +123,7 @@ export async function importKeys(
       makeRoomForJson(store.replica, line);
       const plain = line.trim() === '' ? undefined : parseLine(line);
       // A document that only the backing store has exists too.
-      const loading = plain && !replace ? unloadedDocumentsOf(store)?.load(plain.key) : undefined;
+      const loading = plain && !replace ? documents?.load(plain.key) : undefined;
       if (loading !== undefined) await loading;
       if (plain?.type === DELETED) {
         importer.finish();

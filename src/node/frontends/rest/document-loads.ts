@@ -1,8 +1,7 @@
 /** Interrupts an HTTP request that needs documents from a backing store. It begins again once they are loaded. */
 import type { IncomingMessage } from 'node:http';
-import { unloadedDocumentsOf } from '../../../objects/unloaded-documents.js';
-import type { Engine } from '../../../store/engine.js';
 import { loadFor } from '../../service/read-through.js';
+import type { Service } from '../../service/service.js';
 
 export class NotLoaded extends Error {
   readonly loading: Promise<unknown>;
@@ -17,12 +16,11 @@ const loadedKeys = new WeakMap<IncomingMessage, Set<string>>();
 
 /** Errors: `NotLoaded`, at most once for each key that a request reads. */
 export function requireDocuments(
-  store: Engine,
+  { documents }: Service,
   request: IncomingMessage,
   key: string,
   operation: Parameters<typeof loadFor>[2],
 ): void {
-  const documents = unloadedDocumentsOf(store);
   if (documents === undefined) return;
   const loaded = loadedKeys.get(request) ?? new Set();
   const loading = loadFor(documents, key, operation, loaded);

@@ -320,7 +320,7 @@ export class DataRequests implements Frontend {
     const { request, response, permissions } = exchange;
     const read = this.#checkedRead(request, permissions);
     const { command } = read;
-    requireDocuments(this.#host.service.store, request, command.target.key, command.operation);
+    requireDocuments(this.#host.service, request, command.target.key, command.operation);
     this.#host.service.recorder.count(command.operation.code);
     // A watch, requested by the URL or the Accept header, is answered with server-sent events.
     if (read.isLive || request.headers.accept === EVENTS_TYPE)

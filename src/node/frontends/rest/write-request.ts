@@ -267,7 +267,7 @@ export class WriteRequest {
     checkOperation(this.#permissions, target.key, operation);
     // A share of a gauge or presence ends with its client's session, so a single request cannot write one.
     if (isShare(operation.code)) throw noSession(target.type);
-    requireDocuments(this.#service.store, this.#request, target.key, operation);
+    requireDocuments(this.#service, this.#request, target.key, operation);
     return command;
   }
 
@@ -277,7 +277,7 @@ export class WriteRequest {
     const { store } = this.#service;
     const versions = store.commands.newVersionReader();
     const read = (key: string): string => {
-      requireDocuments(store, this.#request, key, { code: Op.store.version, value: key });
+      requireDocuments(this.#service, this.#request, key, { code: Op.store.version, value: key });
       return versions.read(key);
     };
     const context = { versions: { read }, permissions: this.#permissions };

@@ -38,7 +38,7 @@ import { type Target, Targets } from '../../service/target.js';
 import { ClientWrites } from './writes.js';
 import type { Service } from '../../service/service.js';
 import { RefusedLogin } from '../../service/login.js';
-import { type UnloadedDocuments, unloadedDocumentsOf } from '../../../objects/unloaded-documents.js';
+import type { UnloadedDocuments } from '../../../objects/unloaded-documents.js';
 import { loadFor } from '../../service/read-through.js';
 import { Turn } from '../../../objects/turn.js';
 
@@ -94,7 +94,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const { service } = gateway;
     this.#gateway = gateway;
     this.#service = service;
-    this.#unloaded = unloadedDocumentsOf(service.store);
+    this.#unloaded = service.documents;
     this.#connection = connection;
     this.#isAtCopy = service.store.commands.isPartition;
     this.#waits = new ReplicationWaits(service.waits, service.store);

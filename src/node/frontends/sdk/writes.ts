@@ -39,7 +39,7 @@ import type { RequestConnection } from './request-connection.js';
 import { type ClientSession, describeCode } from '../../service/session.js';
 import type { Target } from '../../service/target.js';
 import type { Service } from '../../service/service.js';
-import { type UnloadedDocuments, unloadedDocumentsOf } from '../../../objects/unloaded-documents.js';
+import type { UnloadedDocuments } from '../../../objects/unloaded-documents.js';
 import { loadFor } from '../../service/read-through.js';
 
 /** Writes above this size are timed for the slow log, and the connection may pause after them. */
@@ -73,7 +73,7 @@ export class ClientWrites {
     this.session = session;
     this.#permissions = permissions;
     this.#service = service;
-    this.#unloaded = unloadedDocumentsOf(service.store);
+    this.#unloaded = service.documents;
     this.#connection = connection;
   }
 
