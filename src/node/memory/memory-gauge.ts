@@ -1,6 +1,7 @@
 /**
  * Tracks how much memory the node uses apart from garbage, and whether the node is full. It becomes full at 75 % of its
- * limit, and stays full until the use falls below 70 %. memory-limit.ts refuses writes during that time.
+ * limit, and stays full until the use falls below 70 %. memory-limit.ts refuses writes during that time. A brief peak,
+ * such as a large read, ends when the use is back at its earlier level.
  *
  * Garbage counts as used until V8 collects it, and a forced collection blocks the node. So the gauge forces a
  * collection only if the result can matter:
@@ -24,6 +25,8 @@ export const FULL = 0.75;
 /** A full node stays full until its use falls below this share. */
 const ACCEPTS_AGAIN = 0.7;
 
+/** How far a peak may leave the use above its earlier level. */
+const PEAK_RESIDUE = 0.015;
 /** Memory is measured at least this often. */
 const MEASURE_MS = 1000;
 /** Memory is also measured whenever this share of the free memory has been consumed. */
@@ -41,6 +44,8 @@ export class MemoryGauge {
   readonly #source: MemorySource;
   readonly #now: () => number;
   #isFull = false;
+  /** The share below which a full node accepts writes again. */
+  #acceptsAgain = ACCEPTS_AGAIN;
   /**
    * The last measurement that garbage has not distorted. Here and in the next two fields, `inUseBytes` is the value of
    * `MemorySource.inUse` at that moment: the baseline for detecting growth.
@@ -175,9 +180,14 @@ export class MemoryGauge {
 
   /** Makes a measurement the current `use`, and decides whether the node is full. */
   #trust(use: MemoryUse): void {
+    const wasFull = this.#isFull;
+    if (!wasFull) {
+      const afterPeak = shareOf(this.use) + PEAK_RESIDUE;
+      this.#acceptsAgain = afterPeak < FULL ? Math.max(ACCEPTS_AGAIN, afterPeak) : ACCEPTS_AGAIN;
+    }
     this.#trusted = { use, inUseBytes: this.#source.inUse() };
-    this.#isFull = shareOf(use) >= (this.#isFull ? ACCEPTS_AGAIN : FULL);
-    if (shareOf(use) < ACCEPTS_AGAIN) this.#shortage = undefined;
+    this.#isFull = shareOf(use) >= (wasFull ? this.#acceptsAgain : FULL);
+    if (shareOf(use) < ACCEPTS_AGAIN || (wasFull && !this.#isFull)) this.#shortage = undefined;
     else this.#shortage ??= { since: this.#now(), hasConfirmedFull: false };
   }
 }

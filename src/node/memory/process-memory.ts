@@ -24,6 +24,7 @@ import { runInNewContext } from 'node:vm';
 import { oldGenerationLimit } from './heap-limit.js';
 import { systemMemory } from './system-memory.js';
 import { publishNeed, thisThread } from '../runtime/this-thread.js';
+import { ReadAllowance } from './read-allowance.js';
 
 /** Memory use, measured against one limit. */
 export interface MemoryUse {
@@ -38,7 +39,7 @@ export interface MemoryUse {
 export interface MemorySource {
   /** Bytes in use in the heap and in external buffers, including garbage. */
   inUse(): number;
-  /** Returns `measureHeap` or `measureProcess`, whichever is closer to its limit. */
+  /** Returns `measureHeap` or `measureProcess` less the allowance for reads, whichever is closer to its limit. */
   measure(): MemoryUse;
   measureHeap(): MemoryUse;
   measureProcess(): MemoryUse;
@@ -74,6 +75,8 @@ interface StoreMemory {
   mapped?(): number;
   /** Bytes that count as used, but remain room for frames. */
   reserved?(): number;
+  /** Bytes of live data, which reads do not change. Without it, there is no allowance for reads. */
+  data?(): number;
 }
 
 export class ProcessMemory implements MemorySource {
@@ -84,6 +87,7 @@ export class ProcessMemory implements MemorySource {
    * `measureProcess` raises it to the current size of the copies, and `collectGarbage` lowers it when holes have gone.
    */
   #snapshotFootprint = 0;
+  readonly #readAllowance = new ReadAllowance();
   #gc: ((options?: { readonly type: 'minor' }) => void) | undefined;
 
   /** @param maxBytes the limit that the operator has set, or infinity */
@@ -99,8 +103,17 @@ export class ProcessMemory implements MemorySource {
 
   measure(): MemoryUse {
     const heap = heapUse();
-    const process = this.measureProcess();
+    const process = this.#withoutReads(this.measureProcess());
     return heap.usedBytes / heap.limitBytes >= process.usedBytes / process.limitBytes ? heap : process;
+  }
+
+  #withoutReads(use: MemoryUse): MemoryUse {
+    const dataBytes = this.#store.data?.();
+    if (dataBytes === undefined) return use;
+    const heapBytes = getHeapStatistics().used_heap_size;
+    const processBytes = systemMemory().processBytes - (this.#store.mapped?.() ?? 0);
+    const allowance = this.#readAllowance.update({ ...use, dataBytes, heapBytes, processBytes });
+    return { ...use, usedBytes: use.usedBytes - allowance };
   }
 
   measureHeap(): MemoryUse {

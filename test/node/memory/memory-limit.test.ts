@@ -64,6 +64,16 @@ describe('the memory limit', () => {
     return { heap, endRead: () => void Object.assign(heap, { live: 460 * MB, garbage: 300 * MB }) };
   }
 
+  it('accepts writes again when a read has ended, although the data alone is above 70 %', () => {
+    const heap = new Heap();
+    const isFull = [720, 800, 725].map((megabytes) => {
+      heap.live = megabytes * MB;
+      heap.pass(1000);
+      return heap.limit.isFull;
+    });
+    expect(isFull).toEqual([false, true, false]);
+  });
+
   it('accepts the first write after each large read that has filled it', () => {
     const { heap, endRead } = filledByRead();
     for (let i = 0; i < 3; i++) {
