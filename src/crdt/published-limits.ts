@@ -23,7 +23,7 @@ import type { Side } from './escrow.js';
 /** A limit for decrements (`down`), and one for increments (`up`). */
 export type Limits = Readonly<Record<Side, number>>;
 
-interface Publication extends Limits {
+export interface Publication extends Limits {
   /** The sequence number of the write that published the limits. */
   readonly dot: number;
 }
@@ -52,9 +52,14 @@ export class PublishedLimits {
     return this.#candidates.length === 1;
   }
 
+  /** The newest publication, whether it is backed up or not. */
+  get newest(): Publication {
+    return this.#candidates.at(-1) as Publication;
+  }
+
   /** Records the limits that the actor publishes with the write `dot`. */
   publish(dot: number, { down, up }: Limits): void {
-    const newest = this.#candidates.at(-1) as Publication;
+    const { newest } = this;
     if (newest.down === down && newest.up === up) return;
     this.#candidates.push({ dot, down, up });
     if (this.#candidates.length > MAX_CANDIDATES) this.#combineTwoOldestPending();

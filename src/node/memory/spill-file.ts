@@ -4,13 +4,18 @@
  * The file is unlinked as soon as it is open, so the system frees its space when the process ends, even after a crash.
  * Windows cannot do that, so there the file stays until the next start replaces it.
  */
-import { closeSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import type { SpillFile } from '../../crdt/spilled-bytes.js';
 import { PRIVATE_FILE } from '../runtime/file-modes.js';
+import { timedFs } from '../runtime/timed-fs.js';
 
 const NAME = 'spill';
+/** A slow disk should slow writers down, so only a long silence counts as a failure. */
+const disk = timedFs(/* limitMs */ 1500);
+const SHARED_BYTES = 512 << 10;
+let shared: Uint8Array | undefined;
 
 export class DiskSpillFile implements SpillFile {
   readonly #path: string;
@@ -27,8 +32,12 @@ export class DiskSpillFile implements SpillFile {
   write(bytes: Uint8Array, position: number): boolean {
     try {
       this.#descriptor ??= this.#open();
-      for (let written = 0; written < bytes.length;)
-        written += writeSync(this.#descriptor, bytes, written, bytes.length - written, position + written);
+      shared ??= new Uint8Array(new SharedArrayBuffer(SHARED_BYTES));
+      for (let written = 0; written < bytes.length;) {
+        const part = bytes.subarray(written, written + SHARED_BYTES);
+        shared.set(part);
+        written += disk.writeSync(this.#descriptor, shared, 0, part.length, position + written);
+      }
       this.problem = undefined;
     } catch (error) {
       this.problem = (error as Error).message;
@@ -56,9 +65,9 @@ export class DiskSpillFile implements SpillFile {
 
   #open(): number {
     // Always a new file: an existing one could be a symbolic link, or belong to another user.
-    rmSync(this.#path, { force: true });
-    const descriptor = openSync(this.#path, 'wx+', PRIVATE_FILE);
-    if (process.platform !== 'win32') rmSync(this.#path);
+    disk.rmSync(this.#path, { force: true });
+    const descriptor = disk.openSync(this.#path, 'wx+', PRIVATE_FILE);
+    if (process.platform !== 'win32') disk.rmSync(this.#path);
     return descriptor;
   }
 }

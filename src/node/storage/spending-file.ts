@@ -4,7 +4,8 @@
  *   header   JSON, padded to one sector
  *   table    for each hash bucket of keys, the dot of the last write that spent rights (8 bytes)
  *
- * Writes are synchronous, because the store answers at once. They reach only the page cache, which survives a killed
+ * Writes are synchronous (timed-fs.ts), because the store answers at once.
+ * They reach only the page cache, which survives a killed
  * process, so the file counts until the machine reboots. After a reboot it counts only if it is *sealed*: with
  * `--fsync always`, an idle table is synced and sealed, and the next spending first removes the seal durably.
  *
@@ -19,6 +20,7 @@ import type { SpendingRecord } from '../../store/escrow/spending-record.js';
 import type { Replica } from '../../store/replica.js';
 import type { Timers } from '../runtime/timers.js';
 import { PRIVATE_FILE } from '../runtime/file-modes.js';
+import { SlowDiskError, type SyncFs, timedFs } from '../runtime/timed-fs.js';
 
 const NAME = /^\d+\.spending$/;
 const HEADER_BYTES = 512;
@@ -28,6 +30,8 @@ const DOT_BYTES = 8;
 const FILE_BYTES = HEADER_BYTES + BUCKETS * DOT_BYTES;
 /** Removing a seal blocks the node for one fsync, so a file is sealed only after this long without spending. */
 const IDLE_MS = 10_000;
+/** Less than the time for which clients wait for rights, so that they learn the true cause. */
+const SLOW_MS = 1500;
 
 interface Header {
   /** The hash of the node's name. */
@@ -49,6 +53,16 @@ export interface SpendingFileOptions {
   readonly seals: boolean;
   readonly timers: Timers;
   readonly bootId: string | undefined;
+  readonly fs?: SyncFs;
+}
+
+/** The refusal of a use of rights that the disk has not recorded. */
+export function unrecordedUse(folder: string, error: Error): MerganserError {
+  const cause = `the use of rights cannot be recorded in ${folder} (${error.message}), so nothing was changed`;
+  // Clients repeat the first error, so that a disk that is merely slow fails no call.
+  if (error instanceof SlowDiskError && error.waitedMs < SLOW_MS)
+    return new MerganserError('INSUFFICIENT_RIGHTS', `${cause}: try again`);
+  return new MerganserError('DISK_FAILED', `${cause}: repair the disk, or use another node`);
 }
 
 /** Identifies this run of the kernel. Only Linux has it. */
@@ -66,7 +80,10 @@ export class SpendingFile implements SpendingRecord {
   /** By incarnation. */
   readonly #earlier = new Map<number, EarlierRecord>();
   readonly #dot: Buffer = Buffer.alloc(DOT_BYTES);
+  readonly #fs: SyncFs;
   #hasBegun = false;
+  /** Set if the disk was too slow for `begin`, which must then be repeated. */
+  #slowBegin: SlowDiskError | undefined;
   /** Undefined if this process has no file that counts. */
   #fd: number | undefined;
   #isSealed = false;
@@ -76,6 +93,7 @@ export class SpendingFile implements SpendingRecord {
   constructor(replica: Replica, options: SpendingFileOptions) {
     this.#replica = replica;
     this.#options = options;
+    this.#fs = options.fs ?? timedFs();
   }
 
   /** Reads the files of earlier processes. Call it after the journal was read, and before any peer connects. */
@@ -125,33 +143,38 @@ export class SpendingFile implements SpendingRecord {
 
   begin(): void {
     if (this.#hasBegun) return;
-    this.#hasBegun = true;
+    const flags = this.#slowBegin === undefined ? 'wx' : 'w';
+    this.#slowBegin = undefined;
     try {
-      this.#fd = fs.openSync(this.#pathOf(this.#replica.incarnation), 'wx', PRIVATE_FILE);
-      fs.ftruncateSync(this.#fd, FILE_BYTES);
+      this.#fd ??= this.#fs.openSync(this.#pathOf(this.#replica.incarnation), flags, PRIVATE_FILE);
+      this.#fs.ftruncateSync(this.#fd, FILE_BYTES);
       this.#writeHeader(this.#fd, false);
+      this.#hasBegun = true;
       this.#sealWhenIdle(this.#fd, 0);
-    } catch {
+    } catch (error) {
+      if (error instanceof SlowDiskError) this.#slowBegin = error;
       // A file without a header does not count. The journal reports the failure of the disk.
-      this.close();
+      else this.close();
     }
   }
 
   note(key: string, dot: number): void {
     this.begin();
+    if (this.#slowBegin !== undefined) throw unrecordedUse(this.#options.folder, this.#slowBegin);
     const fd = this.#fd;
     if (fd === undefined) return;
     this.#notes++;
     try {
       if (this.#isSealed) {
         this.#writeHeader(fd, false);
-        fs.fdatasyncSync(fd);
+        this.#fs.fdatasyncSync(fd);
         this.#isSealed = false;
         this.#sealWhenIdle(fd);
       }
       this.#dot.writeDoubleLE(dot);
-      fs.writeSync(fd, this.#dot, 0, DOT_BYTES, positionOf(key));
-    } catch {
+      this.#fs.writeSync(fd, this.#dot, 0, DOT_BYTES, positionOf(key));
+    } catch (error) {
+      if (error instanceof SlowDiskError) throw unrecordedUse(this.#options.folder, error);
       this.#revoke(fd);
     }
   }
@@ -159,11 +182,10 @@ export class SpendingFile implements SpendingRecord {
   /** Empties the file, which a full disk still allows. Errors: DISK_FAILED. */
   #revoke(fd: number): void {
     try {
-      fs.ftruncateSync(fd, 0);
-      fs.fsyncSync(fd);
+      this.#fs.ftruncateSync(fd, 0);
+      this.#fs.fsyncSync(fd);
     } catch (error) {
-      const cause = `the use of rights cannot be recorded in ${this.#options.folder} (${(error as Error).message})`;
-      throw new MerganserError('DISK_FAILED', `${cause}, so nothing was changed: repair the disk, or use another node`);
+      throw unrecordedUse(this.#options.folder, error as Error);
     }
     this.close();
   }
@@ -200,8 +222,8 @@ export class SpendingFile implements SpendingRecord {
   }
 
   #writeHeader(fd: number, isSealed: boolean): void {
-    const header: Header = { ...this.#identityOf(fs.fstatSync(fd, { bigint: true })), isSealed };
-    fs.writeSync(fd, JSON.stringify(header).padEnd(HEADER_BYTES), 0);
+    const header: Header = { ...this.#identityOf(this.#fs.fstatSync(fd, { bigint: true })), isSealed };
+    this.#fs.writeSync(fd, JSON.stringify(header).padEnd(HEADER_BYTES), 0);
   }
 
   #identityOf({ dev, ino, birthtimeNs }: fs.BigIntStats): Omit<Header, 'isSealed'> {

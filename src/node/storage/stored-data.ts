@@ -13,6 +13,7 @@ import { Journal } from './journal.js';
 import { MemberFile, type SavedMembers } from './member-file.js';
 import type { StorageStatus } from './storage-status.js';
 import { readBootId, SpendingFile } from './spending-file.js';
+import { OverdraftFile } from './overdraft-file.js';
 
 export interface StoredDataOptions {
   readonly folder: Folder;
@@ -40,6 +41,7 @@ export class StoredData {
   readonly journal: Journal;
   readonly members: MemberFile;
   readonly #spending: SpendingFile;
+  readonly #overdrafts: OverdraftFile;
   readonly #options: StoredDataOptions;
 
   constructor(options: StoredDataOptions) {
@@ -67,6 +69,7 @@ export class StoredData {
       bootId: readBootId(),
     });
     store.replica.spendingRecord = this.#spending;
+    this.#overdrafts = new OverdraftFile(store.replica, this.journal, folder.path, fsync === 'always');
   }
 
   get status(): StorageStatus {
@@ -86,6 +89,8 @@ export class StoredData {
     const hasOthers = this.#options.hasSeeds || members?.rows.some((row) => !hasLeftOrWasEvicted(row)) === true;
     const { torn, damage } = await this.journal.recover(acceptDamage || hasOthers);
     this.#spending.load();
+    await this.#overdrafts.load();
+    store.rights.overdrafts.useLog(this.#overdrafts);
     const ms = Math.round(performance.now() - began);
     const { bytes } = this.journal.status;
     log.info({ folder: folder.path, keys: store.replica.keyCounts.total, bytes, ms }, 'read the data folder');
@@ -114,6 +119,7 @@ export class StoredData {
     const isSaved = await awaitAndLogFailure(this.journal.close(), 'the last writes are not on disk');
     await this.members.close();
     this.#spending.close();
+    await this.#overdrafts.close(isSaved);
     const isFit = isEvicted
       ? await awaitAndLogFailure(setAside(folder), 'empty the data folder, except objects/, before the next start')
       : isSaved;

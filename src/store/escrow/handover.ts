@@ -20,14 +20,17 @@ import type { Replica } from '../replica.js';
 import { possibleGivers } from './giving.js';
 import type { PreviousActors } from './previous-actors.js';
 import { RowChange } from './row-change.js';
+import type { Overdrafts } from './overdrafts.js';
 
 export class Handover {
   readonly #replica: Replica;
+  readonly #overdrafts: Overdrafts;
   readonly #writer: CellWriter;
   /** Finds the actors under which this node wrote before it restarted. */
   readonly #previousActors: PreviousActors;
 
-  constructor(replica: Replica, writer: CellWriter, previousActors: PreviousActors) {
+  constructor(replica: Replica, writer: CellWriter, previousActors: PreviousActors, overdrafts: Overdrafts) {
+    this.#overdrafts = overdrafts;
     this.#replica = replica;
     this.#writer = writer;
     this.#previousActors = previousActors;
@@ -104,7 +107,7 @@ export class Handover {
         rowsOf(slots, head).has(self) || SIDES.some((side) => receivedRights(slots, head, self, side) > 0);
       if (!isInvolved && previousActors.size === 0) return;
       const change = new RowChange(this.#replica, cell, boundsOf(slots, head) as Bounds);
-      change.takeOver(previousActors);
+      change.takeOver(previousActors, this.#overdrafts);
       visit(change);
     });
   }

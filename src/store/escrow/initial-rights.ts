@@ -60,10 +60,12 @@ import {
   stateAfterHandover,
   stateAfterRestart,
 } from './part-transitions.js';
+import type { Overdrafts } from './overdrafts.js';
 
 const CHECK_MS = 50;
 
 export class InitialRights {
+  readonly overdrafts: Overdrafts;
   readonly #replica: Replica;
   readonly #writer: CellWriter;
   /** Whether this node applies for parts without an owner. Set by `requireOwners`. */
@@ -86,7 +88,8 @@ export class InitialRights {
    */
   #crashesSeenAt = new Map<number, number>();
 
-  constructor(replica: Replica, writer: CellWriter) {
+  constructor(replica: Replica, writer: CellWriter, overdrafts: Overdrafts) {
+    this.overdrafts = overdrafts;
     this.#replica = replica;
     this.#writer = writer;
   }
@@ -133,7 +136,8 @@ export class InitialRights {
    * The reserve: how many rights in these parts of a counter this node may spend before another node knows the counter.
    * @param total the initial rights of the counter, in all parts together
    */
-  reserveIn(key: string, parts: PartSet, total: number): number {
+  reserveIn(key: string, head: number, parts: PartSet, total: number): number {
+    if (this.overdrafts.wasLost(key, head)) return 0;
     // The next owner counts a reserve as lost only if it finds `usesReserve` in the list of owners. So no reserve may
     // be spent before this node's last write of that list would survive a crash.
     if (!this.#isLastWriteBackedUp) return 0;
@@ -145,7 +149,8 @@ export class InitialRights {
    * How many rights in these parts count as lost, because earlier owners may have spent them before they crashed.
    * @param total the initial rights of the counter, in all parts together
    */
-  lostIn(key: string, parts: PartSet, total: number): number {
+  lostIn(key: string, head: number, parts: PartSet, total: number): number {
+    if (this.overdrafts.wasLost(key, head)) return rightsIn(parts, total);
     if (this.#neverHadCluster) return 0;
     let lost = 0;
     // Parts with the same `crashedAt` had the same owner, so their reserve is computed together.
@@ -182,7 +187,7 @@ export class InitialRights {
     this.#writeIfChanged(current, next);
     if (!isEnding && current !== UNASSIGNED) this.#becomeKnown(next);
     this.#ownedAtLastCheck = this.#ownPartsIn(next);
-    this.#isLastWriteBackedUp = cluster.ensureBackedUp(this.#lastWriteDot);
+    this.#isLastWriteBackedUp = this.overdrafts.ensureBackedUp(this.#lastWriteDot);
     return withoutParts(this.#ownedAtLastCheck, previouslyOwned) !== NO_PARTS;
   }
 

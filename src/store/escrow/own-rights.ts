@@ -43,10 +43,21 @@ export class OwnRights {
     if (row === undefined) return 0;
     // An older, lower limit binds this node until a newer one is backed up. Drop the limits that no longer bind it.
     // `ensureBackedUp` checks the write (`dot`) that published a limit, and requests a flush to disk if one is needed.
-    publishedLimits(slots, head)?.forgetSuperseded((dot) => cluster.ensureBackedUp(dot));
-    // `safeLimit` is the lowest of the remaining limits.
-    const belowLimit = safeLimit(slots, head, self, side) - escrow.position(row, side);
-    return Math.min(belowLimit, this.#distanceToBound(head, bounds, side));
+    const limits = publishedLimits(slots, head);
+    limits?.forgetSuperseded(this.#initialRights.overdrafts.ensureBackedUp);
+    // `safeLimit` is the lowest of the remaining limits. A node without peers may overdraw it (overdrafts.ts).
+    const limit =
+      limits !== undefined && isOnlyNode(cluster) ? limits.newest[side] : safeLimit(slots, head, self, side);
+    return Math.min(limit - escrow.position(row, side), this.#distanceToBound(head, bounds, side));
+  }
+
+  /** Must be called before the write that spends `n` rights. Errors: DISK_FAILED, INSUFFICIENT_RIGHTS. */
+  recordSpending(key: string, head: number, side: Side, n: number): void {
+    const { slots, self, spendingRecord, vv } = this.#replica;
+    const limits = publishedLimits(slots, head);
+    if (limits !== undefined && escrow.position(rowOf(slots, head, self), side) + n > limits.safeLimit(side))
+      this.#initialRights.overdrafts.note(key, head, limits.newest.dot);
+    spendingRecord?.note(key, vv.get(self) + 1);
   }
 
   /**
@@ -65,13 +76,13 @@ export class OwnRights {
     if (isOnlyNode(cluster)) {
       // A single node need not wait for a new limit to be backed up, so all its unused rights become spendable.
       // `lostIn` counts the rights that an earlier owner of the parts may have spent before it crashed.
-      const gained = rightsIn(partsToTake, total) - initialRights.lostIn(key, partsToTake, total);
+      const gained = rightsIn(partsToTake, total) - initialRights.lostIn(key, head, partsToTake, total);
       return rightsOf(slots, head, self, side) + gained - escrow.position(rowOf(slots, head, self), side);
     }
     // In a cluster, a higher limit must first reach another node, so a rebalance gains nothing at once. The exception
     // is the node's first write to the counter: a fraction of its parts, the *reserve*, is spendable immediately.
     const isFirstWrite = !rowsOf(slots, head).has(self);
-    return isFirstWrite ? initialRights.reserveIn(key, partsToTake, total) : 0;
+    return isFirstWrite ? initialRights.reserveIn(key, head, partsToTake, total) : 0;
   }
 
   /**

@@ -45,6 +45,7 @@ import type { PreviousActors } from './previous-actors.js';
 import { type AccountView, limitToPublish, totalToRequest } from './rights-policy.js';
 import { RowChange } from './row-change.js';
 import { isRowExact } from './spending-proof.js';
+import { isOnlyNode } from '../cluster-view.js';
 
 export interface RebalanceOutcome {
   readonly hasWritten: boolean;
@@ -96,7 +97,7 @@ export class Rebalancer {
   /** @param change collects the edits of this node's row until `commit`. Its `head` refers to the counter's state */
   #runSteps(change: RowChange, bounds: Bounds, demands: Demands, now: number): RebalanceOutcome {
     // Step 1: take over the rights of this node's earlier actors.
-    change.takeOver(this.#previousActors.inCounter(change.head));
+    change.takeOver(this.#previousActors.inCounter(change.head), this.#initialRights.overdrafts);
     // Step 2: take this node's parts. `requireOwners` makes the node apply for parts that have no owner yet.
     if (hasInitialRights(bounds)) {
       this.#initialRights.requireOwners();
@@ -125,8 +126,7 @@ export class Rebalancer {
    * only the disk lacks the write, it also requests a sync, so that a later call succeeds.
    */
   #releaseOldLimits(head: number): void {
-    const { slots, cluster } = this.#replica;
-    publishedLimits(slots, head)?.forgetSuperseded((dot) => cluster.ensureBackedUp(dot));
+    publishedLimits(this.#replica.slots, head)?.forgetSuperseded(this.#initialRights.overdrafts.ensureBackedUp);
   }
 
   /** The numbers from which rights-policy.ts chooses the limit and the request. */
@@ -139,7 +139,7 @@ export class Rebalancer {
       publishedLimit,
       requestedTotal: requested,
       received: receivedRights(slots, change.head, self, side),
-      isLimitPending: this.#isLimitPending(change.head),
+      isLimitPending: this.#isLimitPending(change.head) && !isOnlyNode(this.#replica.cluster),
       recentUse,
       refusedAmount,
     };

@@ -50,6 +50,7 @@ import { PreviousActors } from './previous-actors.js';
 import { type RebalanceOutcome, Rebalancer } from './rebalancer.js';
 import { MAX_CHECK_MS } from './rights-policy.js';
 import { FrozenCounters } from './frozen-counters.js';
+import { Overdrafts } from './overdrafts.js';
 
 /** Maximum number of counters per step: some milliseconds of work. */
 const COUNTERS_PER_STEP = 500;
@@ -78,6 +79,7 @@ export class Rights {
   /** How many rights this node can spend, and has lost. */
   readonly own: OwnRights;
   readonly frozen: FrozenCounters = new FrozenCounters();
+  readonly overdrafts: Overdrafts;
   readonly #replica: Replica;
   readonly #writer: CellWriter;
   /**
@@ -107,9 +109,10 @@ export class Rights {
     this.#writer = writer;
     this.#lastActor = replica.self;
     this.#previousActors = new PreviousActors(replica);
-    this.#initialRights = new InitialRights(replica, writer);
+    this.overdrafts = new Overdrafts(replica);
+    this.#initialRights = new InitialRights(replica, writer, this.overdrafts);
     this.#rebalancer = new Rebalancer(replica, writer, this.#previousActors, this.#initialRights);
-    this.#handover = new Handover(replica, writer, this.#previousActors);
+    this.#handover = new Handover(replica, writer, this.#previousActors, this.overdrafts);
     this.own = new OwnRights(replica, this.#previousActors, this.#initialRights);
     // Forget the counters whose cells are garbage-collected.
     replica.onDrop.add((dropped) => {

@@ -23,7 +23,8 @@ import type { CellWriter } from '../cell-writer.js';
 import type { InitialRights } from './initial-rights.js';
 import type { Replica } from '../replica.js';
 import { unusedRights } from './rights-policy.js';
-import { isRowExact } from './spending-proof.js';
+import { isRowExact, lastWriterOf } from './spending-proof.js';
+import type { Overdrafts } from './overdrafts.js';
 
 export class RowChange {
   readonly #replica: Replica;
@@ -93,7 +94,12 @@ export class RowChange {
   }
 
   /** Takes over the unspent rights from the rows of other actors, under which this node wrote before a restart. */
-  takeOver(actors: Iterable<number>): void {
+  takeOver(actors: Iterable<number>, overdrafts: Overdrafts): void {
+    const { cells, self, slots } = this.#replica;
+    const wasOverdrawn = (actor: number): boolean =>
+      overdrafts.wasLost(cells.name(this.#cell), this.head, lastWriterOf(this.#replica, this.#cell, actor));
+    if (isInherited(slots, this.head, self) && wasOverdrawn(self))
+      for (const side of this.sides) this.#lose(side, this.unused(side));
     for (const actor of actors) {
       const isExact = isRowExact(this.#replica, this.#cell, actor);
       for (const side of this.sides) {
@@ -104,8 +110,14 @@ export class RowChange {
         if (n === 0) continue;
         this.#row = escrow.withTakeover(this.#row, side, actor, n);
         this.#gain(side, n);
+        if (wasOverdrawn(actor)) this.#lose(side, n);
       }
     }
+  }
+
+  #lose(side: Side, n: number): void {
+    this.#row = escrow.withLoss(this.#row, side, n);
+    this.#rights[side] -= n;
   }
 
   /** Takes the parts of the counter's initial rights that this node owns and that no node has taken yet. */
@@ -118,10 +130,10 @@ export class RowChange {
       const total = escrow.initialRights(this.#bounds, side);
       // An earlier owner of the parts may have spent rights and crashed before any other node knew the counter. Count
       // those rights as lost, so that they are not spent twice.
-      const lost = initialRights.lostIn(key, parts, total);
+      const lost = initialRights.lostIn(key, this.head, parts, total);
       this.#row = escrow.withLoss(this.#row, side, lost);
       this.#gain(side, rightsIn(parts, total) - lost);
-      this.#firstLimits[side] = initialRights.reserveIn(key, parts, total);
+      this.#firstLimits[side] = initialRights.reserveIn(key, this.head, parts, total);
     }
   }
 

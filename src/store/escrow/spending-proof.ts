@@ -15,14 +15,17 @@ import type { Replica } from '../replica.js';
  * @param key limits the question to one counter
  */
 export function isSpendingKnown(replica: Replica, cell: number, actor: number, key?: string): boolean {
-  const { actors, cells, slots, spendingRecord, vv } = replica;
-  if (spendingRecord === undefined) return false;
+  const { actors, spendingRecord, vv } = replica;
+  const writer = spendingRecord && lastWriterOf(replica, cell, actor);
+  if (spendingRecord === undefined || writer === undefined) return false;
+  const lastSurviving = Math.min(vv.get(actor), lastDotOf(actors.issuers(actor), writer) ?? 0);
+  return spendingRecord.spentNothingAfter(writer, lastSurviving, key);
+}
+
+/** The incarnation that last wrote a cell as `actor`; undefined if none has, or if it is forgotten. */
+export function lastWriterOf({ actors, cells, slots }: Replica, cell: number, actor: number): number | undefined {
   const slot = slots.find(cells.head(cell), actor);
-  const issuers = actors.issuers(actor);
-  const writer = slot === NO_SLOT ? undefined : issuerOf(issuers, slots.dot(slot));
-  if (writer === undefined) return false;
-  const lastSurviving = Math.min(vv.get(actor), lastDotOf(issuers, writer.incarnation) ?? 0);
-  return spendingRecord.spentNothingAfter(writer.incarnation, lastSurviving, key);
+  return slot === NO_SLOT ? undefined : issuerOf(actors.issuers(actor), slots.dot(slot))?.incarnation;
 }
 
 /** Whether the row of `actor`, which an earlier process of this node wrote, has all its spending of the counter. */

@@ -167,13 +167,17 @@ export class Bounded extends Handle {
     const cell = this.writableCell();
     const bounds = this.#boundsForWrite(cell);
     const { replica, rights } = this.access;
-    // Without a rebalance, the first write after a crash would count the reserved rights as lost.
-    if (crdt.isInherited(replica.slots, this.#headOf(cell), replica.self) && isRowExact(replica, cell, replica.self))
+    // Without a rebalance, the first write after a crash would count exactly the reserved rights as lost.
+    const isInherited = crdt.isInherited(replica.slots, this.#headOf(cell), replica.self);
+    if (
+      isInherited &&
+      (isRowExact(replica, cell, replica.self) || rights.overdrafts.wasLost(this.key, this.#headOf(cell)))
+    )
       rights.rebalanceNow(cell);
     if (isBounded(bounds, side)) this.#acquireRights(cell, bounds, side, n);
     const change = side === 'up' ? n : -n;
     this.#checkOverflow(cell, bounds, change);
-    if (isBounded(bounds, side)) replica.spendingRecord?.note(this.key, replica.vv.get(replica.self) + 1);
+    if (isBounded(bounds, side)) rights.own.recordSpending(this.key, this.#headOf(cell), side, n);
     this.#updateRow(cell, bounds, (row) => withChange(row, change));
     rights.noteSpent(cell, side, n);
   }

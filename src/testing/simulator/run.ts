@@ -6,6 +6,7 @@ import { CheckFailed } from './check-failed.js';
 import { describePlan } from './plan.js';
 import { Simulation, type SimulationOptions } from './simulation.js';
 import { addStatistics, newStatistics, type Statistics } from './statistics.js';
+import { LoneNode } from './lone-node.js';
 
 export interface Failure {
   readonly seed: number;
@@ -20,11 +21,16 @@ export interface Failure {
 }
 
 const TRANSCRIPT_LINES = 60;
+/** The multiples of this number are also the seeds of a node without peers. */
+const LONE_EVERY = 4;
 
 /** Runs one seed and adds to `statistics`. Returns the failure, if any, with the last `options.lines` events. */
 export function runSeed(seed: number, statistics: Statistics, options: SimulationOptions = {}): Failure | undefined {
+  const { lines = TRANSCRIPT_LINES, breakage, previous, types } = options;
+  const hasLoneNode = seed % LONE_EVERY === 0 && (breakage ?? previous ?? types) === undefined;
+  const failureAlone = hasLoneNode ? runLoneNode(seed, statistics, lines) : undefined;
+  if (failureAlone !== undefined) return failureAlone;
   const failure = attempt(seed, statistics, { ...options, lines: 0 });
-  const { lines = TRANSCRIPT_LINES } = options;
   if (failure === undefined || lines === 0) return failure;
   // A seed is deterministic, so the second run should fail in the same way. Discard its statistics, which are repeats.
   return attempt(seed, newStatistics(), { ...options, lines }) ?? { ...failure, transcript: ['it did not fail again'] };
@@ -37,11 +43,29 @@ function attempt(seed: number, totals: Statistics, options: SimulationOptions): 
   try {
     simulation.run();
   } catch (error) {
-    const check = error instanceof CheckFailed ? error.check : undefined;
-    const message = check === undefined ? `crash: ${(error as Error).stack}` : (error as Error).message;
-    failure = { seed, check, message, plan: describePlan(simulation.plan), transcript: simulation.transcript.lines };
+    failure = { seed, ...causeOf(error), plan: describePlan(simulation.plan), transcript: simulation.transcript.lines };
   }
   addStatistics(totals, simulation.statistics);
   totals.transactions += simulation.history.transactions;
   return failure;
+}
+
+export function runLoneNode(
+  seed: number,
+  statistics: Statistics,
+  lines: number = TRANSCRIPT_LINES,
+): Failure | undefined {
+  const world = new LoneNode(seed, statistics);
+  try {
+    world.run();
+    return undefined;
+  } catch (error) {
+    const transcript = world.transcript.slice(Math.max(0, world.transcript.length - lines));
+    return { seed, ...causeOf(error), plan: ['one node with a disk'], transcript };
+  }
+}
+
+function causeOf(error: unknown): Pick<Failure, 'check' | 'message'> {
+  const check = error instanceof CheckFailed ? error.check : undefined;
+  return { check, message: check === undefined ? `crash: ${(error as Error).stack}` : (error as Error).message };
 }

@@ -11,7 +11,7 @@ function counted(...steps: readonly (readonly [data: number, overhead: number, p
 }
 
 it('memory that grows without the data does not count, up to 8 % of the limit', () => {
-  expect(counted([460, 200], [460, 260], [480, 260], [480, 320], [480, 200])).toEqual([710, 710, 750, 790, 730]);
+  expect(counted([460, 200], [460, 260], [480, 260], [480, 320], [480, 200])).toEqual([710, 710, 750, 770, 730]);
 });
 
 it('all memory counts while the data grows, at a node with room, and in a process beyond its limit', () => {

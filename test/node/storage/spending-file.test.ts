@@ -60,7 +60,7 @@ class Bank {
     const { lab, folder, timers, bootId } = this;
     const { store, replicator } = (this.us = lab.start('us', { incarnation: ++this.#incarnation, joining }));
     if (this.journal) new JournalReader(store.replica).read(this.journal);
-    const file = new SpendingFile(store.replica, { folder, timers, bootId, seals: true });
+    const file = new SpendingFile(store.replica, { folder, timers, bootId, seals: true, fs });
     atTheEnd(() => file.close());
     file.load();
     store.replica.spendingRecord = file;

@@ -1,0 +1,67 @@
+/** A node without peers sells nothing twice, and a hung disk stops only the calls that need it. */
+import { execFileSync } from 'node:child_process';
+import fs from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { createNode, type MerganserNode } from '../../../src/node/index.js';
+import { SlowDiskError, timedFs } from '../../../src/node/runtime/timed-fs.js';
+import { Overdrafts } from '../../../src/store/escrow/overdrafts.js';
+import { runLoneNode } from '../../../src/testing/simulator/run.js';
+import { newStatistics } from '../../../src/testing/simulator/statistics.js';
+import { code } from '../../error-code.js';
+import { aFolder, atTheEnd } from '../nodes.js';
+
+async function aLoneNode(data: string): Promise<MerganserNode> {
+  const node = await createNode({ node: 'shop', data, fsync: 'always' });
+  atTheEnd(() => node.close());
+  return node;
+}
+
+const failuresOfSeeds = (): string[] =>
+  Array.from({ length: 40 }, (_, seed) => runLoneNode(seed, newStatistics())?.message ?? []).flat();
+
+it('a simulated lone node never oversells, but does without its log of overdrafts', () => {
+  expect(failuresOfSeeds()).toEqual([]);
+  const spy = vi.spyOn(Overdrafts.prototype, 'note').mockReturnValue();
+  onTestFinished(() => spy.mockRestore());
+  expect(failuresOfSeeds()).toContainEqual(expect.stringContaining('than it ever had'));
+});
+
+it('sales beyond the limit that the disk has freeze their counter after a crash, until it is recovered', async () => {
+  const [data, crashed] = [await aFolder(), await aFolder()];
+  const node = await aLoneNode(data);
+  node.store.bounded('stock', { min: 0 }).increment(1000);
+  await vi.waitUntil(() => node.parts.dataFolder?.journal.synced.get(0) === 2, 60_000);
+  node.store.bounded('stock').decrement(900);
+  node.store.bounded('seats', { max: 60 }).increment(50);
+  for (const name of fs.readdirSync(data))
+    if (/\.(?:journal|overdrafts)$/.test(name)) fs.copyFileSync(join(data, name), join(crashed, name));
+  await node.close();
+  expect(fs.readdirSync(data).join()).not.toContain('overdrafts');
+
+  const { store } = await aLoneNode(crashed);
+  const [stock, seats] = [store.bounded('stock'), store.bounded('seats', { max: 60 })];
+  await vi.waitFor(() => expect(stock.lost().down).toBe(1000));
+  expect([code(() => stock.decrement()), code(() => seats.increment())]).toEqual(Array(2).fill('INSUFFICIENT_RIGHTS'));
+  stock.recover(1000);
+  stock.decrement(900);
+  expect(stock.value()).toBe(100);
+});
+
+it('a bounded counter is refused while the disk hangs, and other keys are written', async () => {
+  const { store } = await aLoneNode(await aFolder());
+  const stock = store.bounded('stock', { min: 0 });
+  stock.increment(10);
+  // Opening a pipe without a reader hangs as a disk does.
+  const pipe = join(await aFolder(), 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  expect(() => timedFs().openSync(pipe, 'w')).toThrow(SlowDiskError);
+  try {
+    await vi.waitFor(() => expect(code(() => stock.decrement())).toBe('DISK_FAILED'));
+    store.increment('calls');
+  } finally {
+    fs.closeSync(fs.openSync(pipe, 'r'));
+  }
+  await vi.waitFor(() => stock.decrement());
+  expect([stock.value(), store.counter('calls').value()]).toEqual([9, 1]);
+});
