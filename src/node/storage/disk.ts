@@ -3,7 +3,7 @@
  * data that was not synced.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, readdir, rename, rm, stat, statfs, truncate, type FileHandle } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import { syncFolder } from '../../objects/sync-folder.js';
@@ -34,6 +34,8 @@ export interface Disk {
   read(name: string): Promise<ReadableFile>;
   rename(from: string, to: string): Promise<void>;
   remove(name: string): Promise<void>;
+  /** Shortens a file, durably. */
+  truncate(name: string, bytes: number): Promise<void>;
   /** Makes created, renamed and removed names durable. */
   sync(): Promise<void>;
   /** Calls `fsync` for a file that an earlier process wrote. */
@@ -200,6 +202,11 @@ export class Folder implements Disk {
 
   remove(name: string): Promise<void> {
     return rm(join(this.path, name), { force: true });
+  }
+
+  async truncate(name: string, bytes: number): Promise<void> {
+    await truncate(join(this.path, name), bytes);
+    await this.syncFile(name);
   }
 
   async syncFile(name: string): Promise<void> {

@@ -20,11 +20,16 @@
  *
  * Invariant: the folder always has every file that the next start of the node needs. Files are removed only after a
  * later checkpoint and its name are durable.
+ *
+ * There is one exception, because a full volume would otherwise never recover. If saving has stopped, and the data has
+ * shrunk to half of the files, the part of the checkpoint that has no room is buffered in memory. Once the checkpoint is
+ * complete, that part takes the place of the newest changes in the old files. A crash in between loses those changes.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { NodeLog } from '../runtime/log.js';
-import type { Disk } from './disk.js';
+import { BufferedFile, type BufferLimits } from './buffered-file.js';
+import type { Disk, DiskFile } from './disk.js';
 import { checkpointName, journalName } from './journal-file.js';
 import { ignoreErrors, OpenJournal } from './open-journal.js';
 import type { Recovered, StoredFile } from './recovery.js';
@@ -39,6 +44,12 @@ const MEASURE_SHARE = 1 / 32;
 const CHECKPOINT_GROWTH = 1.5;
 /** Appends leave this share of the files' size free. On a full volume, not even deleting keys would allow a checkpoint. */
 const RESERVE_SHARE = 1 / 7;
+/** A checkpoint may replace the end of the old files if it is at most this share of their size. */
+const MAX_REPLACING_SHARE = 1 / 2;
+/** A file system needs about this share of a file's size for partial blocks and metadata. */
+const OVERHEAD_SHARE = 1 / 32;
+/** A file is removed rather than truncated to less than this, which could cut its header. */
+const MIN_FILE_BYTES = 4096;
 
 export interface JournalFilesOptions {
   readonly disk: Disk;
@@ -72,6 +83,10 @@ export class JournalFiles {
   #ghostBytesBeforeCheckpoint = 0;
   /** The free space into which the last checkpoint did not fit; 0 if it did. */
   #insufficientRoom = 0;
+  /** The file of the checkpoint in progress, if it may need the room of the old files. */
+  #buffered: BufferedFile | undefined;
+  /** Whether the old files were truncated. If another program takes the freed room, they must not shrink again. */
+  #isTruncated = false;
 
   constructor(replica: Replica, options: JournalFilesOptions) {
     this.#replica = replica;
@@ -170,10 +185,62 @@ export class JournalFiles {
 
   /** Creates the checkpoint file. The caller fills it, and then calls `adopt`. Errors: those of the disk. */
   async beginCheckpoint(): Promise<void> {
-    this.#checkpoint = await this.#create();
+    const limits = await this.#bufferLimits();
+    this.#checkpoint = await this.#create(undefined, (file) => {
+      this.#buffered = limits && new BufferedFile(file, limits);
+      return this.#buffered ?? file;
+    });
     this.#ghostBytesBeforeCheckpoint = this.#droppedGhostBytes;
     this.#droppedGhostBytes = 0;
     this.#insufficientRoom = 0;
+  }
+
+  /** Undefined unless saving has stopped, and the next checkpoint may take the room of the newest changes. */
+  async #bufferLimits(): Promise<BufferLimits | undefined> {
+    const isAllowed = this.#current === undefined && !this.#isTruncated && !this.#older.some((file) => file.isDamaged);
+    const maxBytes = MAX_REPLACING_SHARE * this.bytes;
+    const { arena } = this.#replica.slots;
+    if (!isAllowed || arena.bytes - arena.freeBytes >= maxBytes) return undefined;
+    await this.measureRoom(/* isForced */ true);
+    if (this.#room >= maxBytes) return undefined;
+    const diskBytes = (1 - OVERHEAD_SHARE) * this.#room;
+    const maxBuffered = Math.min(maxBytes - diskBytes, (this.bytes - this.#checkpointBytes) / (1 + OVERHEAD_SHARE));
+    return { diskBytes, mayBuffer: (bytes) => bytes <= maxBuffered && this.#hasMemoryFor(bytes) };
+  }
+
+  #hasMemoryFor(bytes: number): boolean {
+    try {
+      this.#replica.checkRoomForCommand(bytes);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Writes the buffered end of a complete checkpoint, in place of the end of the old files. */
+  async #flushBuffered(file: BufferedFile): Promise<void> {
+    const { disk, log } = this.#options;
+    // Give up nothing for a disk that cannot even sync.
+    await file.sync();
+    await this.measureRoom(/* isForced */ true);
+    let missing = Math.ceil((1 + OVERHEAD_SHARE) * file.bufferedBytes - this.#room);
+    if (missing > 0) log.warn({ bytes: missing }, 'the volume is full; a checkpoint replaces the end of the journal');
+    while (missing > 0) {
+      this.#isTruncated = true;
+      const last = this.#older.at(-1) as StoredFile;
+      if (last.bytes - missing > MIN_FILE_BYTES || this.#older.length === 1) {
+        const bytes = Math.max(last.bytes - missing, this.#older.length === 1 ? this.#checkpointBytes : 0);
+        await disk.truncate(journalName(last.number), bytes);
+        this.#older[this.#older.length - 1] = { ...last, bytes };
+        break;
+      }
+      // A file builds on the whole of the one before, so its removal must be durable before that one shrinks.
+      await disk.remove(journalName(last.number));
+      this.#older.pop();
+      await disk.sync();
+      missing -= last.bytes;
+    }
+    await file.flush();
   }
 
   /**
@@ -204,12 +271,15 @@ export class JournalFiles {
    */
   async adopt(checkpoint: OpenJournal): Promise<void> {
     const { disk } = this.#options;
+    if (this.#buffered !== undefined) await this.#flushBuffered(this.#buffered);
     await checkpoint.sync();
     await disk.rename(checkpointName(checkpoint.number), journalName(checkpoint.number));
     await disk.sync();
     this.#removal = this.#remove(this.#current, this.#older);
     this.#current = checkpoint;
     this.#checkpoint = undefined;
+    this.#buffered = undefined;
+    this.#isTruncated = false;
     this.#older = [];
     this.#checkpointBytes = checkpoint.bytes;
     // On a small volume, the next append needs the space of the replaced files.
@@ -255,6 +325,7 @@ export class JournalFiles {
     if (checkpoint !== undefined) await ignoreErrors(this.#options.disk.remove(checkpointName(checkpoint.number)));
     this.#current = undefined;
     this.#checkpoint = undefined;
+    this.#buffered = undefined;
   }
 
   async close(): Promise<void> {
@@ -266,7 +337,7 @@ export class JournalFiles {
    * Creates the next file.
    * @param base the writes that the earlier files contain; omitted for a checkpoint, which needs no earlier file
    */
-  #create(base?: VersionVector): Promise<OpenJournal> {
-    return OpenJournal.create(this.#replica, this.#options, ++this.#lastNumber, base);
+  #create(base?: VersionVector, wrap?: (file: DiskFile) => DiskFile): Promise<OpenJournal> {
+    return OpenJournal.create(this.#replica, this.#options, ++this.#lastNumber, base, wrap);
   }
 }

@@ -99,6 +99,12 @@ export class FailingDisk implements Disk {
     this.#names.delete(name);
   }
 
+  async truncate(name: string, bytes: number): Promise<void> {
+    await this.#operate();
+    const content = this.#names.get(name) as Content;
+    content.synced = joined([content.synced, ...content.pending.splice(0)]).slice(0, bytes);
+  }
+
   async syncFile(name: string): Promise<void> {
     const content = this.#names.get(name) as Content;
     await this.#operate(content.pending.length > 0);

@@ -80,6 +80,50 @@ describe('a journal on a small volume', () => {
     expect(await machine.journal.save()).toBe(true);
   });
 
+  /** A node that has stopped saving, after writes to `keys` keys. Then all but a quarter of the volume is deleted. */
+  async function aFullVolume(keys: number): Promise<{ disk: FailingDisk; machine: Machine }> {
+    const disk = aVolume(1);
+    const machine = await Machine.start(disk);
+    for (let i = 0; machine.journal.status.problem === undefined; i++) {
+      machine.store.register(`page ${i % keys}`).set(`${i}`.padEnd(VALUE_BYTES));
+      await machine.turn();
+    }
+    for (let i = KEYS / 4; i < keys; i++) machine.store.delete(`page ${i}`);
+    return { disk, machine };
+  }
+
+  it.each([
+    ['overwrites', 0.53 * KEYS],
+    ['new keys', KEYS],
+  ])('saves a quarter of the volume after %s have filled it', async (_, keys) => {
+    const { disk, machine } = await aFullVolume(keys);
+    expect(await machine.journal.save()).toBe(true);
+    machine.store.register('later').set(1);
+    expect(await machine.journal.save()).toBe(true);
+    expect((await Machine.start(disk.restarted())).store.digest()).toBe(machine.store.digest());
+  });
+
+  it('leaves a folder that opens, whenever the power fails while it replaces the end of the journal', async () => {
+    let isSaved = false;
+    for (let operations = 0; !isSaved; operations++) {
+      const { disk, machine } = await aFullVolume(0.53 * KEYS);
+      disk.left = operations;
+      isSaved = await machine.journal.save();
+      const { store, journal } = await Machine.start(disk.restarted());
+      expect(journal.status.damage).toBeUndefined();
+      expect(store.register(`page ${KEYS / 4 - 1}`).get()).toHaveLength(VALUE_BYTES);
+    }
+  });
+
+  it('keeps the whole journal while the data is too large to replace its end', async () => {
+    const { disk, machine } = await aFullVolume(KEYS);
+    const { bytes } = machine.journal.status;
+    for (let i = 0; i < KEYS / 3; i++) machine.store.register(`other ${i}`).set(''.padEnd(VALUE_BYTES));
+    const room = await disk.room();
+    expect(await machine.journal.save()).toBe(false);
+    expect([machine.journal.status.bytes, await disk.room()]).toEqual([bytes, room]);
+  });
+
   it('shares the room with the journals of other partitions, in proportion to their sizes', async () => {
     const root = await Folder.open(await aFolder());
     atTheEnd(() => root.close());
