@@ -40,6 +40,7 @@ interface Surroundings {
   searching: readonly string[];
   buildsIndexes: boolean;
   memoryShortage: string | undefined;
+  hasCaughtUpWith?: (node: string) => boolean;
 }
 
 /** Returns a joining node in these surroundings. `pass` advances the time once, by `ms`. */
@@ -87,7 +88,7 @@ function joining(
     refusal: () => around.refusal,
     diallingMember: () => around.diallingMember,
     untriedMembers: () => around.untriedMembers,
-    hasCaughtUpWith: () => true,
+    hasCaughtUpWith: (node) => around.hasCaughtUpWith?.(node) ?? true,
     hasOwnData: () => around.hasOwnData,
     predatesData: () => true,
     membersAhead: () => around.membersAhead,
@@ -122,6 +123,17 @@ describe('a joining node is not ready', () => {
     around.peers = live;
     readiness.update();
     expect(readiness.isReady).toBe(true);
+  });
+
+  it('and asks for the version vector of a member before the transfer has ended', () => {
+    const hasCaughtUpWith = vi.fn(() => true);
+    const { readiness } = joining({ peers: syncing, members: serving, hasCaughtUpWith });
+    expect([readiness.isReady, hasCaughtUpWith.mock.lastCall]).toEqual([false, ['us']]);
+  });
+
+  it('and names a wrong secret while the seed delays its next answer', () => {
+    const { readiness } = joining({ seeds: [{ ...SEED, code: 'WRONG_SECRET', trouble: 'no', isSilent: true }] });
+    expect(readiness.reason).toContain('WRONG_SECRET');
   });
 
   it('until the indexes of collections are complete', () => {
@@ -570,6 +582,8 @@ describe('a joining node', () => {
     const receiving = 'receiving 34 % (340,000 of 1,000,000 keys, 12.3 MB) from us-1';
     expect(describeTransfer(peers, 0)).toBe(receiving);
     expect(describeTransfer(peers, 5000)).toBe(`${receiving}; merging 5,000 keys`);
+    const repeating = [{ node: 'us-1', arriving: { ...arriving, expected: 300_000 } }] as unknown as Peers;
+    expect(describeTransfer(repeating, 0)).toContain('the keys that have changed during the transfer');
     const node = await createNode();
     expect([node.status().ready, node.status().joining]).toEqual([true, undefined]);
     await node.close();

@@ -196,7 +196,7 @@ export class Readiness {
   /** Makes the node ready if nothing blocks it any more, and otherwise updates `reason`. */
   update(): void {
     if (this.isReady || !this.#hasBegun) return;
-    this.#isSupplied ||= this.#liveServingMembers().some((node) => this.#options.hasCaughtUpWith(node));
+    this.#isSupplied ||= this.#hasDataOfServingMember();
     const searchBlocker = this.#searchBlocker();
     // Other joining nodes read the end of a search as "the cluster has no data". A supplied node has found data, so it
     // keeps reporting a search until it is ready.
@@ -284,6 +284,15 @@ export class Readiness {
     return this.#options
       .members()
       .flatMap((member) => (serves(member) && peersThatSentAll.has(member.node) ? [member.node] : []));
+  }
+
+  #hasDataOfServingMember(): boolean {
+    const { hasCaughtUpWith, peers } = this.#options;
+    // Ask a member for its version vector while its data still arrives. The vector at the end of the transfer would
+    // require a second one, which takes as long over a link that cannot keep up with the writes.
+    const serving = this.#servingMembers();
+    for (const { node, state } of peers()) if (state === 'syncing' && serving.includes(node)) hasCaughtUpWith(node);
+    return this.#liveServingMembers().some((node) => hasCaughtUpWith(node));
   }
 
   /** Why the node may still receive data from a seed or member; undefined if its search has finished. */

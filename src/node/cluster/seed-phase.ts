@@ -43,7 +43,12 @@ export function phaseOf({ state, code, synced, failures, isSilent }: SeedStatus)
   // This is checked before `state`, because the duplicate connection counts as connected while it closes.
   if (code === 'DUPLICATE_LINK') return 'duplicate';
   if (state === 'connected') return 'sending';
-  if (isSilent) return 'unanswered';
+  const lastAttempt = outcomeOf(code, failures);
+  // A seed delays its answer to a wrong secret, so each further attempt seems unanswered for most of its time.
+  return isSilent && lastAttempt !== 'refused' ? 'unanswered' : lastAttempt;
+}
+
+function outcomeOf(code: string | undefined, failures: number): SeedPhase {
   if (code === 'NOT_READY') return 'starting';
   if (code === undefined || UNREACHABLE_CODES.has(code)) return 'unreachable';
   if (code === RETRIED_CODE && failures < MAX_ATTEMPTS) return 'retrying';

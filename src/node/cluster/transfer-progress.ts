@@ -13,9 +13,10 @@ export function describeTransfer(peers: readonly PeerSupply[], pending: number):
     if (postponed) return [`OUT_OF_MEMORY: no memory for the data of ${node}`];
     if (arriving === undefined) return [];
     const { cells, expected, bytes } = arriving;
-    // Cap at 99 %, because writes during the transfer can make `cells` exceed the number that the sender announced.
-    const percent = Math.min(99, Math.floor((100 * cells) / Math.max(1, expected)));
     const megabytes = (bytes / 1e6).toFixed(1);
+    if (cells > expected)
+      return [`receiving the keys that have changed during the transfer (${megabytes} MB in all) from ${node}`];
+    const percent = Math.min(99, Math.floor((100 * cells) / Math.max(1, expected)));
     return [
       `receiving ${percent} % (${formatCount(cells)} of ${formatCount(expected)} keys, ${megabytes} MB) from ${node}`,
     ];

@@ -16,7 +16,7 @@
  * end of the feed and is sent again, in the next round. When the remaining cells fit into one slice, their chunks and
  * COMMIT are sent in one synchronous step, unless they are too long to be in transit at once. If writes are faster than
  * the link, the rounds do not get shorter; after ROUNDS rounds, all remaining cells are sent in one step, however many
- * they are.
+ * they are. Over a slow link, that step comes as soon as a round has gained little (`endRoundsIfOutpaced`).
  *
  * Example: 50,000 cells have changed. While they are sent, 3,000 of them change again. While these are sent, 200 change
  * again, which fit into one slice and are sent in the same step as COMMIT.
@@ -68,12 +68,19 @@ import { CellEncoder } from '../wire/cell-encoder.js';
 import { type FrameHeader, writeFrameStart } from '../wire/frame.js';
 import { COMMIT } from '../wire/message.js';
 import { writeActors } from '../wire/actor-numbers.js';
+import type { MemoryPort } from '../options.js';
 
 /**
  * The largest number of rounds. Under a steady write load, only the first rounds get shorter, so further rounds would
  * not help.
  */
 const ROUNDS = 8;
+/** A round has gained little if it leaves at least this share of its cells for the next one. */
+const OUTPACED_SHARE = 0.6;
+/** A shorter transfer may use all its rounds, which keeps its last step short. */
+const SLOW_TRANSFER_MS = 5000;
+/** The limits for a last step that comes early. */
+const MAX_EARLY_STEP = { cells: 1e6, bytes: 256 << 20 };
 /**
  * Number of cells that one chunk may skip because they were dropped, or have changed again and follow later. The limit
  * keeps a step short: a program that changes millions of keys one after the other causes millions of skips in a row.
@@ -154,6 +161,11 @@ export class BulkSend {
   #lastChunkVector = new VersionVector();
   /** The chunks in flight, oldest first. `resume` sends their cells again if they were lost with the link. */
   #unconfirmed: UnconfirmedChunk[] = [];
+  /** The totals of all chunks, for the mean size of a cell. */
+  readonly #sent = { cells: 0, bytes: 0 };
+  /** The latest round that `endRoundsIfOutpaced` has seen, with its cells at that time. */
+  #seenRound: { readonly round: number; readonly cells: number };
+  #hasEndedRounds = false;
 
   constructor(replica: Replica, id: number, sending: StreamState, now: number) {
     const { full, feedPosition } = sending;
@@ -167,6 +179,7 @@ export class BulkSend {
     this.startedAt = now;
     this.progressAt = now;
     this.expectedCells = this.remaining;
+    this.#seenRound = { round: 0, cells: this.expectedCells };
   }
 
   /** Number of cells still to be processed if nothing else changes. */
@@ -189,7 +202,25 @@ export class BulkSend {
 
   /** Whether the transfer has used all its rounds, and must send the remaining cells in one step. */
   get isOutOfRounds(): boolean {
-    return this.#cursor.round >= ROUNDS;
+    return this.#cursor.round >= ROUNDS || this.#hasEndedRounds;
+  }
+
+  /**
+   * Gives up the further rounds if writes outpace the link. Each would take as long as the last one, and the peer can
+   * use nothing before COMMIT.
+   * @param memory must have room for the remaining cells, which then wait in the link's buffer
+   */
+  endRoundsIfOutpaced(now: number, memory: MemoryPort): void {
+    const { round } = this.#cursor;
+    const previous = this.#seenRound;
+    if (round === previous.round) return;
+    const cells = this.remaining;
+    this.#seenRound = { round, cells };
+    const bytes = (cells * this.#sent.bytes) / Math.max(1, this.#sent.cells);
+    const isOutpaced =
+      round > 0 && now - this.startedAt >= SLOW_TRANSFER_MS && cells >= OUTPACED_SHARE * previous.cells;
+    const isSmall = cells <= MAX_EARLY_STEP.cells && bytes <= MAX_EARLY_STEP.bytes;
+    this.#hasEndedRounds ||= isOutpaced && isSmall && memory.hasRoomFor(2 * bytes);
   }
 
   /**
@@ -247,6 +278,8 @@ export class BulkSend {
     const message = w.take();
     this.#unconfirmed.push({ index: this.chunks++, bytes: message.length, cells: Int32Array.from(cells) });
     this.unconfirmedBytes += message.length;
+    this.#sent.cells += cells.length;
+    this.#sent.bytes += message.length;
     return message;
   }
 
@@ -358,6 +391,7 @@ export class BulkSend {
       for (const cells of lost) for (const cell of cells) this.#writesOfLongCells.delete(cell);
     }
     this.#cursor.repeat(lost);
+    this.#hasEndedRounds = false;
     this.#unconfirmed = [];
     this.unconfirmedBytes = 0;
     this.progressAt = now;

@@ -228,6 +228,7 @@ export class SendScheduler {
     for (let i = 0; i < CHUNKS_PER_STEP; i++) {
       // `next` has checked the flow control for the first chunk.
       if (i > 0 && !this.#maySendMore(transfer)) break;
+      transfer.endRoundsIfOutpaced(now, this.#options.memory);
       // The last step comes once the remaining cells fit into it, or the transfer is out of rounds. Very large cells
       // delay it, because they must first be sent in parts.
       const isLastStep = transfer.prepareLastStep(this.#options.sliceCells, this.#chunkBytes);

@@ -55,6 +55,25 @@ describe('a bulk transfer', () => {
     expect(Math.max(...lab.sent.map(({ length }) => length))).toBeLessThan(500);
   });
 
+  it('ends after two rounds if overwrites outpace a slow link', () => {
+    const { lab, a, b } = apart(0, { ...SMALL, maxInFlightBytes: 4000 });
+    const write = (i: number): void => a.store.register(`r${i % 1000}`).set(`${i}`.padEnd(100));
+    for (let i = 0; i < 1000; i++) write(i);
+    lab.link(a, b);
+    // The link delivers twice a second, and each key is overwritten every five seconds.
+    for (let i = 0; count(lab, COMMIT) === 0; i += 100) {
+      for (let j = i; j < i + 100; j++) write(j * 7);
+      lab.hold(b, a, true);
+      lab.run(490);
+      lab.hold(b, a, false);
+      lab.run(10);
+    }
+    const sentBytes = lab.sent.reduce((sum, { length }) => sum + length, 0);
+    expect(sentBytes).toBeLessThan(3 * 1000 * 110);
+    lab.run(3000);
+    expect(same(a, b)).toBe(true);
+  });
+
   it('is not used for a frame that fits into one step', () => {
     const { lab, a, b } = apart(5);
     lab.link(a, b);
