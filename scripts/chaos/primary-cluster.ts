@@ -1,4 +1,4 @@
-/** The processes of the chaos run for queues and locks: two regions of two nodes, with global ports. */
+/** The processes of the chaos run for queues and locks: regions with global ports. A name begins with its region. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeStatus } from '../../src/node/cluster/status.js';
@@ -6,7 +6,6 @@ import { freePort } from '../../src/testing/real/free-port.js';
 import { Mesh } from '../../src/testing/real/mesh.js';
 import { RegionProcess } from '../../src/testing/real/region-process.js';
 
-const NAMES = ['us1', 'us2', 'eu1', 'eu2'];
 const BETWEEN_REGIONS_MS = 20;
 
 export interface PrimaryNode {
@@ -17,8 +16,16 @@ export interface PrimaryNode {
 }
 
 export class PrimaryCluster {
-  readonly mesh: Mesh = new Mesh(NAMES, (a, b) => (a[0] === b[0] ? 0 : BETWEEN_REGIONS_MS));
+  readonly mesh: Mesh;
   readonly nodes: PrimaryNode[] = [];
+  readonly #names: readonly string[];
+  readonly #flags: readonly string[];
+
+  constructor(names: readonly string[], flags: readonly string[] = []) {
+    this.#names = names;
+    this.#flags = ['--primary-region', 'us', ...flags];
+    this.mesh = new Mesh(names, (a, b) => (a[0] === b[0] ? 0 : BETWEEN_REGIONS_MS));
+  }
 
   async start(
     data: string,
@@ -26,13 +33,13 @@ export class PrimaryCluster {
     onOutput?: (node: string, text: string) => void,
   ): Promise<void> {
     const ports = new Map<string, number>();
-    for (const name of NAMES) ports.set(name, await freePort(new Set()));
+    for (const name of this.#names) ports.set(name, await freePort(new Set()));
     for (const [name, port] of ports) {
       const [region, globalPort] = [name.slice(0, 2), await freePort(new Set())];
       const seeds: string[] = [];
       for (const [other, to] of ports)
         if (other !== name) seeds.push(`ws://127.0.0.1:${await this.mesh.portTo(name, other, to)}`);
-      const flags = ['--data', join(data, name), '--primary-region', 'us', '--global-redis-port', `${globalPort}`];
+      const flags = ['--data', join(data, name), ...this.#flags, '--global-redis-port', `${globalPort}`];
       const launch = { node: name, region, port, cluster: `chaos-${process.pid}`, join: seeds, flags };
       const server = new RegionProcess({ ...launch, onOutput: (_, text) => onOutput?.(name, text) }, died);
       this.nodes.push({ name, region, globalPort, process: server });
@@ -50,7 +57,7 @@ export class PrimaryCluster {
       primary = this.nodes.find(({ name }) => all.every(({ redis }) => redis?.globalPrimary === name));
       return (
         primary !== undefined &&
-        all.every(({ members }) => members.filter(({ linked }) => linked).length === NAMES.length - 1)
+        all.every(({ members }) => members.filter(({ linked }) => linked).length === this.#names.length - 1)
       );
     });
     return primary as PrimaryNode;

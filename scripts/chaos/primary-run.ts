@@ -8,6 +8,7 @@ import { PROGRAM } from '../../src/node/assembly/server-process.js';
 import { BackgroundErrors } from '../../src/testing/real/background-errors.js';
 import type { PartitionChaosOptions } from './partition-nodes.js';
 import { PrimaryCluster, type PrimaryNode, until } from './primary-cluster.js';
+import { FAILOVER_AFTER_MS, FailoverRun } from './failover-run.js';
 
 const JOBS = 10_000;
 const TAKEOVER_MS = 5000;
@@ -21,11 +22,26 @@ export interface PrimaryChaosOutcome {
 }
 
 export async function primaryChaos(options: PartitionChaosOptions): Promise<PrimaryChaosOutcome> {
-  const [errors, cluster] = [new BackgroundErrors(), new PrimaryCluster()];
-  const run = new Run(cluster, options);
+  const manual = new PrimaryCluster(['us1', 'us2', 'eu1', 'eu2']);
+  const first = await runIn(manual, new Run(manual, options), options);
+  const automatic = new PrimaryCluster(['us3', 'us4', 'eu3', 'ap3'], ['--failover-after', `${FAILOVER_AFTER_MS}`]);
+  const second = await runIn(automatic, new FailoverRun(automatic, options), options);
+  return {
+    seed: options.seed,
+    events: [...first.events, ...second.events],
+    violations: [...first.violations, ...second.violations],
+  };
+}
+
+async function runIn(
+  cluster: PrimaryCluster,
+  run: Run | FailoverRun,
+  { data, onOutput }: PartitionChaosOptions,
+): Promise<PrimaryChaosOutcome> {
+  const errors = new BackgroundErrors();
   process.once('exit', () => cluster.nodes.forEach((node) => node.process.abandon()));
   try {
-    await errors.interrupt(cluster.start(options.data, (reason) => errors.raise(reason), options.onOutput));
+    await errors.interrupt(cluster.start(data, (reason) => errors.raise(reason), onOutput));
     return await errors.interrupt(run.drive());
   } finally {
     run.disconnect();

@@ -261,6 +261,7 @@ export const MAX_TIMER_MS: number = 2 ** 31 - 1;
 export const MAX_NODE_MS: Readonly<
   Record<
     | 'dropAfterMs'
+    | 'failoverAfterMs'
     | 'flushMs'
     | 'graceMs'
     | 'retentionMs'
@@ -274,6 +275,7 @@ export const MAX_NODE_MS: Readonly<
   >
 > = {
   dropAfterMs: 2_592_000_000,
+  failoverAfterMs: 3_600_000,
   flushMs: 60_000,
   graceMs: 86_400_000,
   retentionMs: MAX_TIMER_MS,

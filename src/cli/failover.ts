@@ -17,8 +17,10 @@ export async function failover({ to, at = DEFAULT_ADDRESS, yes }: FailoverFlags)
   if (redis?.primaryRegion === undefined)
     throw new MerganserError('BAD_ARGUMENT', `${node} has no primary region: start the nodes with --primary-region`);
   const from = redis.failoverFrom ?? redis.primaryRegion;
-  const force = redis.failoverFrom !== undefined || !redis.reachesPrimaryRegion;
-  const consequence = `${node} cannot get the last writes of ${from}, so jobs can run again. If ${from} still runs, both regions grant locks until they are linked.`;
+  const force = redis.failoverFrom !== undefined || !redis.reachesPrimaryRegion || redis.lacksMajority === true;
+  const consequence = redis.lacksMajority
+    ? `${from} cannot reach a majority of the regions. If they still run, they have a primary region of their own, and both grant locks until they are linked.`
+    : `${node} cannot get the last writes of ${from}, so jobs can run again. If ${from} still runs, both regions grant locks until they are linked.`;
   if (force && !(await confirm({ yes, consequence, question: `Make ${to} the primary region?` }))) return;
   await post(at, '/v1/admin/failover', { to, force }, FAILOVER_MS);
   process.stdout.write(`${to} is the primary region\n`);

@@ -149,6 +149,14 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     read: ([name]) => ({ primaryRegion: checkName(name) }),
   },
   {
+    name: 'failover-after',
+    value: '<time>',
+    help: 'how long a majority of three or more regions may miss the primary region before it moves the role',
+    details: 'At least 2s. Give all nodes the same',
+    withoutValue: 'only merganser failover moves it',
+    read: ([time]) => ({ failoverAfterMs: millisecondsIn(time, MAX_NODE_MS.failoverAfterMs) }),
+  },
+  {
     name: 'no-redis-primary',
     help: 'execute Redis commands here instead of at the primary of the region',
     defaultText: 'false',

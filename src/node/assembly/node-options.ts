@@ -85,6 +85,11 @@ export interface NodeOptions {
   readonly globalRedisPort?: number;
   /** The region that serves `globalRedisPort` until the first failover. The same at all nodes. */
   readonly primaryRegion?: string;
+  /**
+   * With three or more regions: a majority of them moves the role after missing the primary region for this many
+   * milliseconds, at least 2000. The same at all nodes. By default, only an operator moves it.
+   */
+  readonly failoverAfterMs?: number;
   /** The setting `maxmemory` of Redis, in bytes: the size of the data from which `maxmemoryPolicy` applies. */
   readonly redisMaxmemory?: number;
   /** The setting `maxmemory-policy` of Redis, such as `allkeys-lru`. `noeviction` by default. Needs `listen`. */
@@ -256,6 +261,7 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   redisPrimary: SWITCH,
   globalRedisPort: PORT,
   primaryRegion: TEXT,
+  failoverAfterMs: MILLISECONDS,
   redisMaxmemory: BYTES,
   maxmemoryPolicy: EVICTION,
   s3Port: PORT,
@@ -389,14 +395,22 @@ export function resolveOptions(options: NodeOptions): ResolvedOptions {
       throw new MerganserError('BAD_CONFIG', `${port} needs \`listen\`, whose host it uses`);
   if ((defined.redisMaxmemory ?? defined.maxmemoryPolicy) !== undefined && defined.listen === undefined)
     throw new MerganserError('BAD_CONFIG', 'redisMaxmemory and maxmemoryPolicy need `listen`; without it, use `cache`');
-  if (defined.primaryRegion !== undefined) checkName(defined.primaryRegion);
-  else if (defined.globalRedisPort !== undefined)
-    throw new MerganserError(
-      'BAD_CONFIG',
-      '--global-redis-port needs --primary-region, with the same name at all nodes',
-    );
+  checkPrimaryRegion(resolved);
   checkPartitioning(resolved);
   return resolved;
+}
+
+/** A shorter time would let ordinary pauses of a process stop the global port. */
+const MIN_FAILOVER_MS = 2000;
+
+function checkPrimaryRegion({ primaryRegion, globalRedisPort, failoverAfterMs }: NodeOptions): void {
+  if (primaryRegion !== undefined) checkName(primaryRegion);
+  else if ((globalRedisPort ?? failoverAfterMs) !== undefined) {
+    const flag = globalRedisPort === undefined ? '--failover-after' : '--global-redis-port';
+    throw new MerganserError('BAD_CONFIG', `${flag} needs --primary-region, with the same name at all nodes`);
+  }
+  if (failoverAfterMs !== undefined && failoverAfterMs < MIN_FAILOVER_MS)
+    throw new MerganserError('BAD_CONFIG', `--failover-after is ${failoverAfterMs} ms; give at least 2s`);
 }
 
 /** Errors: BAD_CONFIG. */

@@ -125,6 +125,8 @@ export interface RedisStatus {
   readonly reachesPrimaryRegion: boolean;
   /** The previous primary region, until it has handed over its last writes. */
   readonly failoverFrom: string | undefined;
+  /** Set at a node of the primary region that has stopped the global port because of `failoverAfterMs`. */
+  readonly lacksMajority?: boolean;
 }
 
 export interface NodeStatus {

@@ -4,6 +4,7 @@ import type { Member } from '../../sync/membership/member.js';
 import { RELAY } from '../../sync/wire/message.js';
 import { encodePath, NO_STANDING, type RelayItem, type Standing, writeRelayItem } from './relay-message.js';
 import { type Carrier, Tunnel } from './tunnel.js';
+import type { LeasePeer } from './lease.js';
 
 /** How long a link may be missing before the neighbour counts as failed. It allows several attempts to dial. */
 export const RELINK_MS = 2000;
@@ -15,13 +16,16 @@ export interface LinkPort {
   isWritable(link: number): boolean;
 }
 
-export class Neighbour implements Carrier {
+export class Neighbour implements Carrier, LeasePeer {
   readonly node: string;
   readonly region: string;
   readonly incarnation: number;
   readonly tunnels: Map<number, Tunnel> = new Map();
   link: number | undefined;
   standing: Standing = NO_STANDING;
+  clockOffset: number = Number.NEGATIVE_INFINITY;
+  /** The setting that it has reported; 0 for none. */
+  failoverAfterMs = 0;
   readonly #links: LinkPort;
   readonly #message = new Writer();
   #told: Standing | undefined = NO_STANDING;

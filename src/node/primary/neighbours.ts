@@ -4,11 +4,12 @@ import { REDIS_RELAY_PROTOCOL } from '../../base/protocol-version.js';
 import type { Replicator } from '../../sync/replicator.js';
 import type { Driver } from '../cluster/driver.js';
 import { type LinkPort, Neighbour } from './neighbour.js';
-import { decodePath, readRelayItem } from './relay-message.js';
+import { decodePath, type LeaseReport, readRelayItem } from './relay-message.js';
 import { forward, type Tunnel } from './tunnel.js';
 
 export interface NeighbourEvents {
   standingChanged(): void;
+  leaseReported(from: Neighbour, report: LeaseReport): void;
   accept(tunnel: Tunnel): void;
   addScript(source: Uint8Array): void;
 }
@@ -73,7 +74,8 @@ export class Neighbours {
       if (item.kind === 'standing') {
         from.standing = item.standing;
         this.#events.standingChanged();
-      } else if (item.kind === 'script') this.sendScript(item.path, item.bytes);
+      } else if (item.kind === 'lease') this.#events.leaseReported(from, item.report);
+      else if (item.kind === 'script') this.sendScript(item.path, item.bytes);
       else {
         const opened = from.receive(item);
         if (opened !== undefined && item.kind === 'segment') this.#accept(opened, decodePath(item.bytes));

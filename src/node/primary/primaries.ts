@@ -12,6 +12,7 @@ import { RELINK_MS } from './neighbour.js';
 import { type NeighbourEvents, Neighbours } from './neighbours.js';
 import { PrimaryRegion } from './primary-region.js';
 import { type Claim, NO_STANDING, type Standing } from './relay-message.js';
+import { AutomaticFailover, type FailoverHost } from './automatic-failover.js';
 
 /** The shortest time between routine updates. It also damps the search for paths to a node that has failed. */
 const UPDATE_MS = 50;
@@ -29,7 +30,7 @@ export type Place = 'here' | 'wait' | { readonly path: readonly string[] } | { r
 export type PortKind = 'main' | 'redis' | 'global';
 
 /** The front end for Redis clients. */
-export interface PrimaryClients extends Omit<NeighbourEvents, 'standingChanged'> {
+export interface PrimaryClients extends Omit<NeighbourEvents, 'standingChanged' | 'leaseReported'> {
   /** Whether the node serves clients. */
   readonly isServing: boolean;
   /** The cached scripts. Clients assume that these last as long as their connection. */
@@ -42,12 +43,13 @@ export interface PrimaryOptions {
   readonly partitions: number;
   readonly redisPrimary: boolean;
   readonly primaryRegion?: string;
+  readonly failoverAfterMs?: number;
   readonly redisPort?: number;
   readonly globalRedisPort?: number;
   readonly log: NodeLog;
 }
 
-interface Host extends ElectionHost {
+interface Host extends ElectionHost, FailoverHost {
   readonly waits: Waits;
 }
 
@@ -57,6 +59,7 @@ export class Primaries {
   readonly neighbours: Neighbours;
   readonly election: Election;
   readonly region: PrimaryRegion;
+  readonly failover: AutomaticFailover;
   /** Undefined without a listener. */
   clients: PrimaryClients | undefined;
   /** With partitions: returns a function that tells whether a region has the present writes of this node's copies. */
@@ -79,11 +82,13 @@ export class Primaries {
     this.options = options;
     this.neighbours = new Neighbours(host.replicator, host.driver, {
       standingChanged: () => this.#update(),
+      leaseReported: (from, report) => this.failover.receive(from, report),
       accept: (tunnel) => this.clients?.accept(tunnel),
       addScript: (source) => this.clients?.addScript(source),
     });
     this.election = new Election(host, this.neighbours);
     this.region = new PrimaryRegion(host.engine, options.primaryRegion);
+    this.failover = new AutomaticFailover(host, this.neighbours, this.region, options);
   }
 
   /** Whether the clients of the usual ports use a primary. */
@@ -130,24 +135,38 @@ export class Primaries {
       globalPrimary: claims.get(name ?? '')?.node,
       reachesPrimaryRegion: this.#holdersIn(name ?? '').length > 0,
       failoverFrom: pending?.from,
+      ...(this.failover.refusal(performance.now()) !== undefined && { lacksMajority: true }),
     };
   }
 
   problems(): string[] {
     const places = this.region.name === undefined ? [this.regional] : [this.regional, this.global];
-    return places.flatMap((place) => (typeof place === 'object' && 'refusal' in place ? place.refusal : []));
+    const refusals = places.flatMap((place) => (typeof place === 'object' && 'refusal' in place ? place.refusal : []));
+    return [...refusals, ...this.failover.problems()];
   }
 
   /** Called at the end of each step of the driver. */
   step(): void {
-    if (this.clients === undefined) return;
+    if (this.clients === undefined) return this.#stepWithoutListener();
     const isDue = performance.now() - this.#updatedAt >= UPDATE_MS;
     if (isDue || this.election.state === 'taking' || this.clients.isServing !== this.#wasServing) this.#update(isDue);
   }
 
+  /** A node that serves no Redis clients still counts for the majority of regions. */
+  #stepWithoutListener(): void {
+    const now = performance.now();
+    if (this.options.primaryRegion === undefined || now - this.#updatedAt < UPDATE_MS) return;
+    this.#updatedAt = now;
+    if (this.failover.adoptedMs === 0) return;
+    this.neighbours.update();
+    this.region.read();
+    this.failover.update(0, /* isServing */ false, now);
+  }
+
   /** Call it before executing commands, because after a suspension they can come before the next step. */
   checkSuspension(now: number = performance.now()): void {
-    if (this.election.state === 'serving' && now - this.#updatedAt > SUSPENDED_MS) this.#update();
+    const hasLeaseEnded = this.global === 'here' && now >= this.failover.leaseEndsAt;
+    if (hasLeaseEnded || (this.election.state === 'serving' && now - this.#updatedAt > SUSPENDED_MS)) this.#update();
   }
 
   /** Stops all commands, passes the role on, and waits until no connection is relayed from, to or through this node. */
@@ -167,7 +186,7 @@ export class Primaries {
     const awaited = this.#holdersIn(from);
     if (!force && (awaited.length === 0 || pending !== undefined))
       refuse(`${from} cannot hand over its last writes now: repeat the command, and confirm it`);
-    this.region.order(from, to, from === to ? [] : awaited);
+    this.region.order(from, to, from === to ? [] : awaited, force);
     this.#update();
     const isDone = (): boolean => this.region.name === to && typeof this.#findGlobal() !== 'string';
     await this.host.waits.waitUntil(isDone, CHANGE_MS);
@@ -218,6 +237,7 @@ export class Primaries {
     this.#wasServing = clients.isServing;
     this.neighbours.update();
     region.read();
+    this.failover.update(options.failoverAfterMs ?? 0, clients.isServing && !this.isLeaving, now);
     this.#releaseIfOrdered();
     const takesPart = options.partitions === 1 && (options.redisPrimary || region.name !== undefined);
     const isCandidate = takesPart && clients.isServing && !this.isLeaving;
@@ -258,7 +278,10 @@ export class Primaries {
       return found.length === 0 ? 'here' : { path: found };
     }
     const isReachable = port === 'regional' || this.#holdersIn(this.region.name ?? '').length > 0;
-    return now - this.#availableAt[port] < (isReachable ? CHANGE_MS : UNREACHABLE_MS) ? 'wait' : { refusal: found };
+    const hasLostLease = port === 'global' && this.failover.hadLease && now >= this.failover.leaseEndsAt;
+    return now - this.#availableAt[port] < (isReachable && !hasLostLease ? CHANGE_MS : UNREACHABLE_MS)
+      ? 'wait'
+      : { refusal: found };
   }
 
   /** The path to the serving primary of a region, or the reason why there is none. */
@@ -275,7 +298,9 @@ export class Primaries {
       return `the failover to ${name} waits for ${pending.awaited.join(', ')}: if that has failed, repeat merganser failover`;
     if (this.#holdersIn(name).length === 0)
       return `the primary region ${name} cannot be reached from ${this.options.region}: repair the link, or run merganser failover --to REGION`;
-    for (const { node, region, primaryRegion } of this.election.claims.values())
+    const refusal = this.failover.refusal(performance.now());
+    if (refusal !== undefined) return refusal;
+    for (const { node, region, primaryRegion } of this.failover.isExclusive ? [] : this.election.claims.values())
       if (primaryRegion !== name && primaryRegion !== '' && (region === name || region === primaryRegion))
         return `the primary region is ${name} here, but ${primaryRegion} at ${node}: settle it with merganser failover --to REGION`;
     return this.options.partitions > 1 ? [] : this.#find(name);

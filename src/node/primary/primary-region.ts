@@ -9,6 +9,8 @@ import type { Engine } from '../../store/engine.js';
 
 const ORDER = 'redis/failover';
 const RELEASE = 'redis/released/';
+/** The id of the last forced order whose region has had a majority since. */
+const MAJORITY = 'redis/majority';
 
 interface Order {
   readonly id: string;
@@ -16,12 +18,19 @@ interface Order {
   readonly to: string;
   /** Who must release: the old region, or with partitions each of its nodes. Nobody, if it cannot be reached. */
   readonly awaited: readonly string[];
+  /** Whether an operator has confirmed that the old region may still serve. */
+  readonly isForced?: boolean;
 }
 
 export class PrimaryRegion {
   name: string | undefined;
   /** The failover that has not ended, with those who have not released yet. */
   pending: Order | undefined;
+  /** The old region of the last failover, once it has released. */
+  releasedBy: string | undefined;
+  /** Whether the region serves without a majority, by an operator's order. That ends when it first has one. */
+  isForced = false;
+  #orderId: string | undefined;
   readonly #store: Engine;
 
   constructor(store: Engine, configured: string | undefined) {
@@ -36,10 +45,17 @@ export class PrimaryRegion {
     const awaited = order.awaited.filter((who) => this.#store.reservedRegister(RELEASE + who).get() !== order.id);
     this.name = order.to;
     this.pending = awaited.length > 0 ? { ...order, awaited } : undefined;
+    this.releasedBy = order.awaited.length > 0 && awaited.length === 0 ? order.from : undefined;
+    this.isForced = order.isForced === true && this.#store.reservedRegister(MAJORITY).get() !== order.id;
+    this.#orderId = order.id;
   }
 
-  order(from: string, to: string, awaited: readonly string[]): void {
-    this.#write(ORDER, { id: randomUUID(), from, to, awaited });
+  order(from: string, to: string, awaited: readonly string[], isForced = false): void {
+    this.#write(ORDER, { id: randomUUID(), from, to, awaited, isForced });
+  }
+
+  noteMajority(): void {
+    this.#write(MAJORITY, this.#orderId);
   }
 
   release(who: string): void {

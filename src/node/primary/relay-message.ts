@@ -2,6 +2,7 @@
  * RELAY: what linked nodes exchange for their Redis clients. After its kind, the message has any number of items:
  *
  *   standing   the sender's part in the choice of primaries (election.ts)
+ *   lease      what the sender knows of the regions' support for the primary region (lease.ts)
  *   script     a cached script for the next primary, which is at the end of `path`
  *   segment    a numbered part of a tunnel (tunnel.ts)
  *   ack        the number of segments of a tunnel that the sender has consumed
@@ -39,6 +40,21 @@ export interface Standing {
   readonly claims: readonly Claim[];
 }
 
+export interface LeaseReport {
+  /** The primary region in the sender's view, to which all else refers. */
+  readonly primaryRegion: string;
+  /** The sender's own `--failover-after`; 0 for none. */
+  readonly configuredMs: number;
+  /** The time of sending on the sender's clock, and a lower bound of it on the receiver's. */
+  readonly senderTime: number;
+  readonly receiverTime: number;
+  readonly contactAgeMs: number;
+  readonly promises: RemainingTimes;
+  readonly votes: RemainingTimes;
+}
+
+type RemainingTimes = readonly (readonly [region: string, ms: number])[];
+
 export const NO_STANDING: Standing = { isCandidate: false, redisPort: 0, globalRedisPort: 0, claims: [] };
 
 /** `open` and `close` begin and end a tunnel. frontends/redis/relay/relay.ts explains the others. */
@@ -56,11 +72,12 @@ export interface Segment {
 export type RelayItem =
   | Segment
   | { readonly kind: 'standing'; readonly standing: Standing }
+  | { readonly kind: 'lease'; readonly report: LeaseReport }
   | { readonly kind: 'script'; readonly path: readonly string[]; readonly bytes: Uint8Array }
   | { readonly kind: 'ack'; readonly tunnel: number; readonly seq: number }
   | { readonly kind: 'reset'; readonly tunnel: number };
 
-const KINDS: readonly RelayItem['kind'][] = ['segment', 'standing', 'script', 'ack', 'reset'];
+const KINDS: readonly RelayItem['kind'][] = ['segment', 'standing', 'script', 'ack', 'reset', 'lease'];
 
 export function writeRelayItem(w: Writer, item: RelayItem): void {
   w.byte(KINDS.indexOf(item.kind));
@@ -69,6 +86,7 @@ export function writeRelayItem(w: Writer, item: RelayItem): void {
   if (item.kind === 'segment') w.byte(SIGNALS.indexOf(item.signal));
   else if (item.kind === 'script') writePath(w, item.path);
   else if (item.kind === 'standing') writeStanding(w, item.standing);
+  else if (item.kind === 'lease') writeLeaseReport(w, item.report);
   if ('bytes' in item) w.bytes(item.bytes);
 }
 
@@ -76,6 +94,7 @@ export function writeRelayItem(w: Writer, item: RelayItem): void {
 export function readRelayItem(r: Reader): RelayItem {
   const kind = KINDS[r.byte()] ?? malformed('kind');
   if (kind === 'standing') return { kind, standing: readStanding(r) };
+  if (kind === 'lease') return { kind, report: readLeaseReport(r) };
   if (kind === 'script') return { kind, path: readPath(r), bytes: r.view(MAX_PEER_MESSAGE_BYTES) };
   const tunnel = r.uint();
   if (kind === 'reset') return { kind, tunnel };
@@ -128,6 +147,32 @@ function readStanding(r: Reader): Standing {
       isServing: r.uint() === 1,
       path: readPath(r),
     })),
+  };
+}
+
+function writeLeaseReport(w: Writer, report: LeaseReport): void {
+  w.string(report.primaryRegion);
+  for (const n of [report.configuredMs, report.senderTime, report.receiverTime, report.contactAgeMs]) w.uint(n);
+  for (const times of [report.promises, report.votes]) {
+    w.uint(times.length);
+    for (const [region, ms] of times) {
+      w.string(region);
+      w.uint(ms);
+    }
+  }
+}
+
+function readLeaseReport(r: Reader): LeaseReport {
+  const readTimes = (): RemainingTimes =>
+    Array.from({ length: r.count(/* minimum bytes per region */ 2) }, () => [r.string(MAX_NAME_BYTES), r.uint()]);
+  return {
+    primaryRegion: r.string(MAX_NAME_BYTES),
+    configuredMs: r.uint(),
+    senderTime: r.uint(),
+    receiverTime: r.uint(),
+    contactAgeMs: r.uint(),
+    promises: readTimes(),
+    votes: readTimes(),
   };
 }
 

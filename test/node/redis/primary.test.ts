@@ -231,3 +231,77 @@ describe('the global port', () => {
     expect([await far.call('incr', 'n'), await blocked]).toEqual([2, anError(`:${globalPortOf(eu)}`)]);
   });
 });
+
+describe('with failoverAfterMs', () => {
+  const automatic = { failoverAfterMs: 2000, advertise: [] };
+  const serves = (at: MerganserNode, node: string): Promise<void> =>
+    vi.waitFor(async () => expect(await serverOf(await globalAt(at))).toBe(node), { timeout: 30_000 });
+
+  /** Three regions, in which `us` reaches the others only through `link`. */
+  async function threeRegions(options: NodeOptions = {}, ofUs: NodeOptions = automatic) {
+    const link = new DelayedLink({ oneWayMs: 1 });
+    atTheEnd(() => link.close());
+    const us = await aGlobalServer('us-1', undefined, { ...options, ...ofUs });
+    const join = [await link.urlTo(us.url)];
+    const eu = await aGlobalServer('eu-1', undefined, { ...options, ...automatic, join });
+    const ap = await aGlobalServer('ap-1', eu, { ...options, ...automatic });
+    await vi.waitFor(() => expect([us, eu, ap].flatMap((node) => node.parts.primaries.problems())).toEqual([]));
+    await vi.waitFor(() => expect(us.status().members).toHaveLength(3));
+    return { link, us, eu, ap };
+  }
+
+  it.each([
+    ['with the setting', automatic],
+    ['that lacks the setting', { advertise: [] }],
+  ])('a majority takes the role from a primary region %s, which has stopped by then', async (_, ofUs) => {
+    const { link, us, eu, ap } = await threeRegions({}, ofUs);
+    const old = await globalAt(us);
+    await serves(ap, 'us-1');
+    await vi.waitFor(() => expect(us.parts.primaries.failover.hadLease).toBe(true));
+    link.cut();
+    await serves(eu, 'ap-1');
+    expect(us.status().redis?.lacksMajority).toBe(true);
+    expect(await old.call('incr', 'n')).toEqual(anError('MASTERDOWN the primary region us lacks a majority'));
+    link.heal();
+    await serves(us, 'ap-1');
+  });
+
+  it('a majority takes the role with partitions', async () => {
+    const { link, ap } = await threeRegions({ partitions: 2 });
+    link.cut();
+    const client = await globalAt(ap);
+    await vi.waitFor(async () => expect(await client.call('incr', 'n')).toBe(1), { timeout: 30_000 });
+  });
+
+  it('an operator moves the role without a lost write, and lets a minority serve', async () => {
+    const { link, us, eu } = await threeRegions();
+    const clients = await Promise.all([us, eu].map(globalAt));
+    await expectUniqueIds(clients, () => failOver(eu, { to: 'eu' }));
+    link.cut();
+    await vi.waitFor(() => expect(us.status().redis?.reachesPrimaryRegion).toBe(false), { timeout: 30_000 });
+    await failOver(us, { to: 'us', force: true });
+    expect(await serverOf(await globalAt(us))).toBe('us-1');
+  });
+
+  it('two regions serve as without it', async () => {
+    const us = await aGlobalServer('us-1', undefined, automatic);
+    await (await aGlobalServer('eu-1', us, automatic)).close();
+    expect(await serverOf(await globalAt(us))).toBe('us-1');
+    expect(us.status().problems).toContainEqual(expect.stringContaining('it needs 3 regions'));
+  });
+
+  it('a region that has not reached its seeds does not take itself for the whole cluster', async () => {
+    const us = await aGlobalServer('us-1', undefined, {
+      ...automatic,
+      join: [`127.0.0.1:${await freePort(new Set())}`],
+    });
+    await vi.waitFor(() => expect(us.status().redis?.lacksMajority).toBe(true));
+  });
+
+  it.each([
+    [{ failoverAfterMs: 10_000 }, 'needs --primary-region'],
+    [{ failoverAfterMs: 10, primaryRegion: 'us' }, 'at least 2s'],
+  ])('%j is refused', async (options, cause) => {
+    await expect(aNode(options)).rejects.toThrow(cause);
+  });
+});

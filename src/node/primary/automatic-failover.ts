@@ -1,0 +1,152 @@
+/**
+ * `--failover-after`: stops the global port in a primary region without a lease (lease.ts), and orders a failover
+ * (primary-region.ts) when a majority of regions has lost the primary region.
+ */
+import { endsWithApplication, hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
+import type { Replicator } from '../../sync/replicator.js';
+import { isRedundant, type SeedStatus } from '../cluster/status.js';
+import type { NodeLog } from '../runtime/log.js';
+import { Lease } from './lease.js';
+import type { Neighbour } from './neighbour.js';
+import type { Neighbours } from './neighbours.js';
+import type { PrimaryRegion } from './primary-region.js';
+import type { LeaseReport } from './relay-message.js';
+
+/** The protocol version from which nodes exchange the reports of lease.ts. */
+const PRIMARY_LEASES = 3;
+const MIN_REGIONS = 3;
+const MAX_REPORT_MS = 250;
+const MIN_REPORTS_PER_TIMEOUT = 20;
+/** In report intervals: how long the first voter waits for further votes, and each other for the voter before it. */
+const FIRST_TURN = 2;
+const LATER_TURN = 8;
+
+export interface FailoverHost {
+  readonly replicator: Replicator;
+  readonly endpoints: { seeds(): readonly SeedStatus[] };
+}
+
+export class AutomaticFailover {
+  /** Until when this node may execute the commands of the global port; infinite if it needs no lease. */
+  leaseEndsAt: number = Number.POSITIVE_INFINITY;
+  /** Whether this region has had a lease since it became the primary region. */
+  hadLease = false;
+  readonly #host: FailoverHost;
+  readonly #neighbours: Neighbours;
+  readonly #primary: PrimaryRegion;
+  readonly #region: string;
+  readonly #log: NodeLog;
+  readonly #lease: Lease;
+  /** The regions that count; empty while there are too few. */
+  #regions: readonly string[] = [];
+  #inactivity: string | undefined;
+  #reportedAt = Number.NEGATIVE_INFINITY;
+  #hasMajoritySince: number | undefined;
+
+  constructor(
+    host: FailoverHost,
+    neighbours: Neighbours,
+    primary: PrimaryRegion,
+    { region, log }: { readonly region: string; readonly log: NodeLog },
+  ) {
+    this.#host = host;
+    this.#neighbours = neighbours;
+    this.#primary = primary;
+    this.#region = region;
+    this.#log = log;
+    this.#lease = new Lease(region);
+  }
+
+  /** The longest setting of a neighbour; 0 for none. A node without one follows it, or two regions could serve. */
+  get adoptedMs(): number {
+    return Math.max(0, ...this.#neighbours.all().map(({ failoverAfterMs }) => failoverAfterMs));
+  }
+
+  /** Whether leases keep other regions from serving. */
+  get isExclusive(): boolean {
+    return this.#regions.length > 0 && !this.#primary.isForced;
+  }
+
+  /** Why the setting has no effect. */
+  problems(): string[] {
+    return this.#inactivity === undefined ? [] : [`--failover-after has no effect: ${this.#inactivity}`];
+  }
+
+  /** Why this node of the primary region may not serve the global port now. */
+  refusal(now: number): string | undefined {
+    if (now < this.leaseEndsAt) return undefined;
+    return `the primary region ${this.#region} lacks a majority of the regions: repair the links, or run merganser failover --to REGION`;
+  }
+
+  receive(from: Neighbour, report: LeaseReport): void {
+    from.failoverAfterMs = report.configuredMs;
+    this.#lease.receive(from, report, performance.now());
+  }
+
+  /**
+   * @param configuredMs this node's setting; 0 for none
+   * @param isServing whether this node can serve the global port
+   */
+  update(configuredMs: number, isServing: boolean, now: number): void {
+    const afterMs = configuredMs || this.adoptedMs;
+    const { name, releasedBy } = this.#primary;
+    this.leaseEndsAt = Number.POSITIVE_INFINITY;
+    if (afterMs === 0 || name === undefined) {
+      this.#regions = [];
+      this.#inactivity = undefined;
+      return;
+    }
+    this.#lease.update({ afterMs, primaryRegion: name, releasedBy, isServing }, now);
+    const intervalMs = Math.min(MAX_REPORT_MS, afterMs / MIN_REPORTS_PER_TIMEOUT);
+    if (now - this.#reportedAt >= intervalMs) {
+      this.#countRegions(now);
+      this.#report(configuredMs, now);
+    }
+    if (name === this.#region && this.#regions.length > 0) this.#renew(now);
+    else this.hadLease = false;
+    const rank = isServing && name !== this.#region ? this.#lease.voters(this.#regions, now).indexOf(this.#region) : -1;
+    this.#hasMajoritySince = rank < 0 ? undefined : (this.#hasMajoritySince ?? now);
+    if (now - (this.#hasMajoritySince ?? now) < (FIRST_TURN + LATER_TURN * Math.max(0, rank)) * intervalMs) return;
+    this.#log.warn({ from: name, to: this.#region }, 'a majority of regions has lost the primary region; failing over');
+    this.#hasMajoritySince = undefined;
+    this.#primary.order(name, this.#region, []);
+  }
+
+  #renew(now: number): void {
+    const endsAt = this.#lease.endsAt(this.#regions);
+    this.hadLease ||= now < endsAt;
+    if (now < endsAt && this.#primary.isForced) this.#primary.noteMajority();
+    if (!this.#primary.isForced) this.leaseEndsAt = endsAt;
+  }
+
+  #report(configuredMs: number, now: number): void {
+    const { table } = this.#host.replicator.membership;
+    this.#reportedAt = now;
+    for (const neighbour of this.#neighbours.all())
+      if ((table.get(neighbour.node)?.protocol ?? 0) >= PRIMARY_LEASES)
+        neighbour.add({ kind: 'lease', report: this.#lease.reportFor(neighbour, configuredMs, now) });
+  }
+
+  #countRegions(now: number): void {
+    const { table, savedMembers } = this.#host.replicator.membership;
+    const rows = [...table.all(), ...savedMembers.expected].filter(
+      (row) => !hasLeftOrWasEvicted(row) && !endsWithApplication(row),
+    );
+    const regions = [...new Set([this.#region, ...rows.map(({ region }) => region)])];
+    // Members with generated names are evicted after a while. A minority must not become a majority that way.
+    const isInMinority = this.#regions.length >= MIN_REGIONS && now >= this.#lease.endsAt(this.#regions);
+    if (isInMinority && !this.#primary.isForced) {
+      this.#regions = [...new Set([...this.#regions, ...regions])];
+      return;
+    }
+    const outdated = rows.find(({ protocol }) => protocol < PRIMARY_LEASES);
+    // A region that has restarted without its folders during a cut must not take itself for the whole cluster.
+    const mayBeCutOff =
+      regions.length === 1 && this.#host.endpoints.seeds().some((seed) => !seed.synced && !isRedundant(seed));
+    if (mayBeCutOff) regions.push('');
+    if (outdated !== undefined) this.#inactivity = `${outdated.node} runs an earlier release`;
+    else if (regions.length < MIN_REGIONS && !mayBeCutOff) this.#inactivity = `it needs ${MIN_REGIONS} regions`;
+    else this.#inactivity = undefined;
+    this.#regions = this.#inactivity === undefined ? regions : [];
+  }
+}
