@@ -2,7 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { stripVTControlCharacters } from 'node:util';
-import { afterEach, describe, expect, it } from 'vitest';
+import { connect } from 'merganser/client';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { compare } from '../../src/cli/demo/comparison.js';
 import { controlApp } from '../../src/cli/demo/control.js';
 import type { DemoState } from '../../src/cli/demo/demo-state.js';
@@ -10,6 +11,7 @@ import { openerOf } from '../../src/cli/demo/pages.js';
 import { freePorts } from '../../src/cli/demo/ports.js';
 import { fit, lineOf } from '../../src/cli/demo/terminal.js';
 import { World } from '../../src/cli/demo/world.js';
+import { freePort } from '../../src/testing/real/free-port.js';
 
 const COMMAND = new URL('../../dist/cli/merganser.js', import.meta.url).pathname;
 
@@ -184,6 +186,23 @@ describe('the regions and links of the demo', () => {
   it('change no nodes of a region that has not started', async () => {
     expect(await (await open(2)).region('us').change('add')).toMatch(/not ready/);
   });
+
+  it('recover the rights that a kill has frozen', async () => {
+    const recovered = vi.fn();
+    const ports = [await freePort(new Set()), await freePort(new Set())];
+    const world = await World.open(ports, 'test', { down: nothing, up: nothing, failed: nothing, recovered });
+    toEnd.push(() => world.stop());
+    await world.start();
+    const eu = world.region('eu');
+    const db = await connect(eu.url);
+    await db.bounded('trunk', { max: 480 }).increment(1, { timeoutMs: 30_000 });
+    const atUs = await connect(world.region('us').url);
+    await expect.poll(() => atUs.bounded('trunk', { max: 480 }).value()).toBe(1);
+    await Promise.all([db.close(), atUs.close()]);
+    eu.kill();
+    const state = async (): Promise<unknown> => [(await eu.read(5000))?.problems, recovered.mock.lastCall];
+    await expect.poll(state, { timeout: 60_000 }).toEqual([[], ['eu']]);
+  }, 90_000);
 
   it('count as connected while changes can take another path', async () => {
     const world = await open(3);

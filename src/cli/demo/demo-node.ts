@@ -9,6 +9,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { ServerProcess, type ServerProcessOptions } from '../../node/assembly/server-process.js';
 import { post } from '../request.js';
+import type { FrozenRights } from '../../node/cluster/frozen-rights.js';
+import type { NodeStatus } from '../../node/cluster/status.js';
 
 /** The delay before a restart, long enough for the outage to show on the pages of the other regions. */
 const RESTART_MS = 3_000;
@@ -19,6 +21,8 @@ export interface RegionReports {
   readonly down: (name: string) => void;
   readonly up: (name: string) => void;
   readonly failed: (error: Error) => void;
+  /** The rights of bounded counters that the outage had frozen are usable again. */
+  readonly recovered?: (name: string) => void;
 }
 
 export class DemoNode {
@@ -87,6 +91,14 @@ export class DemoNode {
     }
     await this.#process?.stop();
     this.isMember = false;
+  }
+
+  /** Does what an operator would do after a crash. The simulated calls have no records to check first. */
+  async recoverFrozenRights({ problems }: Pick<NodeStatus, 'problems'>): Promise<void> {
+    if (!problems.some((problem) => problem.startsWith('INSUFFICIENT_RIGHTS'))) return;
+    // After a failure, such as another kill, the next status shows the problem again.
+    const result = await post<FrozenRights>(this.url, '/v1/admin/recover', {}).catch(() => undefined);
+    if (result !== undefined && result.count > 0) this.#reports.recovered?.(this.name);
   }
 
   /** Kills the process without any cleanup. It restarts by itself. */

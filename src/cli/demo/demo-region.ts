@@ -66,11 +66,13 @@ export class DemoRegion {
     return `${node.name} has ${kind === 'add' ? 'joined and taken' : 'left and handed over'} its partitions`;
   }
 
-  /** The status of the region, with the digest of its data; undefined if it does not answer in time. */
+  /** The status of the region, with the digest of its data; undefined if it does not answer in time. Also repairs what a kill has left. */
   async read(withinMs: number): Promise<DetailedStatus | undefined> {
     const others = this.#nodes.slice(1).filter(({ isReady }) => isReady);
     const urls = [`${this.url}/status?digest`, ...others.map(({ url }) => `${url}/status`)];
     const statuses = await Promise.all(urls.map((url) => readNode(url, withinMs)));
+    for (const [at, node] of [this.#first, ...others].entries())
+      void node.recoverFrozenRights(statuses[at] ?? { problems: [] });
     const [first] = statuses;
     if (first?.partitions === undefined) return first;
     for (const one of statuses) if (one !== undefined) this.#statuses.set(`${one.node}@${one.incarnation}`, one);

@@ -94,6 +94,8 @@ export class Demo {
       {
         down: (region) => say(`${region} was killed; it restarts in a moment, without any data`),
         up: (region) => say(`${region} is back`),
+        recovered: (region) =>
+          say(`${region} has recovered its circuits of the trunk, as merganser rights --recover does`),
         failed,
       },
       options.morePorts,
