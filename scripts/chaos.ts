@@ -12,7 +12,8 @@ import { styleText } from 'node:util';
 import { partitionChaos, type PartitionChaosOutcome } from './chaos/partition-run.js';
 import { chaos, type ChaosOutcome } from './chaos/run.js';
 import { optionsOf } from './options.js';
-import { primaryChaos, type PrimaryChaosOutcome } from './chaos/primary-run.js';
+import type { PrimaryChaosOutcome } from './chaos/primary-cluster.js';
+import { primaryChaos } from './chaos/primary-run.js';
 
 const USAGE =
   'usage: npm run --silent chaos -- [--seconds S] [--seed K] [--regions N] [--nodes N] [--queues] [--data DIR] [--json] [--logs DIR]';

@@ -2,8 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import type { PartitionChaosOptions } from './partition-nodes.js';
-import { type PrimaryCluster, type PrimaryNode, until } from './primary-cluster.js';
-import type { PrimaryChaosOutcome } from './primary-run.js';
+import { type PrimaryChaosOutcome, type PrimaryCluster, type PrimaryNode, until } from './primary-cluster.js';
 
 export const FAILOVER_AFTER_MS = 5000;
 const TAKEOVER_MS = FAILOVER_AFTER_MS + 10_000;

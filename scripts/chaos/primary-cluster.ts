@@ -8,6 +8,12 @@ import { RegionProcess } from '../../src/testing/real/region-process.js';
 
 const BETWEEN_REGIONS_MS = 20;
 
+export interface PrimaryChaosOutcome {
+  readonly seed: number;
+  readonly events: readonly string[];
+  readonly violations: readonly string[];
+}
+
 export interface PrimaryNode {
   readonly name: string;
   readonly region: string;

@@ -7,19 +7,13 @@ import { Redis } from 'ioredis';
 import { PROGRAM } from '../../src/node/assembly/server-process.js';
 import { BackgroundErrors } from '../../src/testing/real/background-errors.js';
 import type { PartitionChaosOptions } from './partition-nodes.js';
-import { PrimaryCluster, type PrimaryNode, until } from './primary-cluster.js';
+import { type PrimaryChaosOutcome, PrimaryCluster, type PrimaryNode, until } from './primary-cluster.js';
 import { FAILOVER_AFTER_MS, FailoverRun } from './failover-run.js';
 
 const JOBS = 10_000;
 const TAKEOVER_MS = 5000;
 const host = '127.0.0.1';
 const ignore = (): void => undefined;
-
-export interface PrimaryChaosOutcome {
-  readonly seed: number;
-  readonly events: readonly string[];
-  readonly violations: readonly string[];
-}
 
 export async function primaryChaos(options: PartitionChaosOptions): Promise<PrimaryChaosOutcome> {
   const manual = new PrimaryCluster(['us1', 'us2', 'eu1', 'eu2']);

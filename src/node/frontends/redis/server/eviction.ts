@@ -5,7 +5,11 @@
  */
 import type { EvictionRules } from '../../../../store/key-eviction.js';
 import { type Keyspace, sumOver } from '../keys/keyspace.js';
-import type { Server } from './server.js';
+import type { Primaries } from '../../../primary/primaries.js';
+import type { Service } from '../../../service/service.js';
+import type { CommandClock } from '../execution/command-clock.js';
+import type { ClusterView } from './cluster-ports.js';
+import type { Settings } from './settings.js';
 
 /** After this time, the command runs, and the eviction continues in the background. */
 const MAX_PAUSE_MS = 5;
@@ -13,6 +17,17 @@ const MAX_PAUSE_MS = 5;
 const MASTER_WEIGHT = 4;
 /** The store that evicts is chosen anew after this many keys. */
 const BATCH_KEYS = 16;
+
+/** The parts of server.ts that eviction needs. */
+interface Server {
+  readonly service: Service;
+  readonly primaries: Primaries;
+  readonly settings: Settings;
+  readonly clock: CommandClock;
+  readonly keyspace: Keyspace;
+  readonly keyspaces: readonly Keyspace[];
+  readonly cluster: ClusterView | undefined;
+}
 
 export class Eviction {
   readonly #server: Server;
