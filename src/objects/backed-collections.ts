@@ -233,12 +233,15 @@ export class BackedCollections {
   async save(collection: string, id: string | undefined, signal?: AbortSignal): Promise<void> {
     const { store, records } = this.#storage;
     const { bucket, backed } = this.#targetOf(collection);
+    const began = records.nextTimestamp();
     const saveOne = async (key: string): Promise<void> => {
       const queue = this.#queueOf(bucket);
       // Outside the queue, which would not wait for a slow store.
       this.unloaded.markCreated();
       await this.#lookUp(bucket, backed, key);
-      this.#forcedKeys.add(key);
+      // A save in the background may have come first.
+      const objectKey = objectKeyOf(key);
+      if (!backed.hasChange(objectKey) && (backed.timestampOf(objectKey) ?? 0) < began) this.#forcedKeys.add(key);
       queue.add(key, Date.now());
       // Jump the queue, which can be long: after a membership change, it has all large documents of the bucket.
       queue.prioritise(key);

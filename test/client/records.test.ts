@@ -45,6 +45,7 @@ test.each(
 test.each([
   ['5.1,3.5,setosa\n4.9,3.0,setosa', /line 1: the header has the number "5.1".*--columns/],
   [gzipSync(CSV).subarray(0, 40), /the gzip file is damaged or incomplete/],
+  ['// exported today\n[{"a":1}]', /line 1: this line is no JSON/],
   ['id,a,a\n1,2,3', /line 1: two columns/],
   ['id,a\n1,"x\ny"\n2,b,c', /line 4: "c" is in column 3/],
   ['id,a\n1,"x\n2,y', /line 2: a cell begins with a quote/],
@@ -76,6 +77,12 @@ test('a stray text among numbers, and a row of sums, get a note', async () => {
   const docs = await docsIn('id,a,b\n1,5,−1\n2,many,1\nTotal,5,0', { onNote: (note) => notes.push(note) });
   expect(docs[0]).toEqual({ id: '1', a: '5', b: -1 });
   expect(notes.join('\n')).toMatch(/^line 3: "many" is no number.*\nline 4: this looks like a sum/);
+});
+
+test('a column of amounts names the option that reads them', async () => {
+  const notes: string[] = [];
+  await docsIn('id,price\n1,$5\n2,$7.50', { onNote: (note) => notes.push(note) });
+  expect(notes).toEqual([expect.stringContaining('--type COLUMN=number')]);
 });
 
 test('an ambiguous number after the sample stays text', async () => {
@@ -146,7 +153,7 @@ test.each([
   const notes: string[] = [];
   expect(await docsIn(content, { onNote: (note) => notes.push(note) })).toEqual(docs);
   const ids = await idsIn(content);
-  expect([ids, notes.at(-1)]).toEqual([
+  expect([ids, notes.join()]).toEqual([
     [expect.stringMatching(/-0000001$/), expect.stringMatching(/-0000002$/)],
     expect.stringContaining(`ids are generated, beginning with ${ids[0]}`),
   ]);
@@ -239,6 +246,7 @@ test.each([
   ['n', ['1', 'NA', '#N/A', 'NULL', 'NaN', '\\N', '?'], [1, ...Array(6)]],
   ['n', ['+1.5', '-2', '+3'], [1.5, -2, 3]],
   ['n', ['true', 'NA'], [true, undefined]],
+  ['n', ['1', '-inf'], [1, '-inf']],
   ['country', ['NA', 'ZA'], ['NA', 'ZA']],
   ['continent', ['NA', 'NA'], ['NA', 'NA']],
   ['gene', ['2310009E13', '12'], ['2310009E13', '12']],

@@ -40,6 +40,8 @@ const NUMBERS: Readonly<Record<Mark, RegExp>> = {
 };
 const MISSING =
   /^(?:#?n\/?a|n\.a\.|<na>|\(?null\)?|nan|none|nil|\\N|\?|\.{1,3}|-{1,3}|[–—]|#(?:DIV\/0!|VALUE!|NUM!|NULL!|REF!))$/i;
+/** JSON has no infinity, so such a cell stays text among the numbers. */
+const INFINITE = /^[+-]?inf(?:inity)?$/i;
 const TELEPHONE =
   /(?<![a-z])(?:(?:tele|cell)?phone|tel|telefon|mobile|fax|msisdn)(?:[ _.-]?(?:number|num|no|nr)|\d)?\.?$/i;
 const BOOLEANS: ReadonlyMap<string, boolean> = new Map(Object.entries({ true: true, false: false }));
@@ -107,7 +109,7 @@ function prepare({
   type,
   cells,
 }: Sample): Omit<Sample, 'name'> & { values: Cells; plain: (text: string) => string } {
-  const filled = cells.filter(({ text }) => !isMissing(text));
+  const filled = cells.filter(({ text }) => !isMissing(text) && !INFINITE.test(text));
   const isTelephone =
     TELEPHONE.test(name.replaceAll(/(?<=[a-z])(?=[A-Z])/g, ' ')) && filled.every(({ text }) => /^\d{5,}$/.test(text));
   const chosen = type ?? (isTelephone ? 'text' : undefined);
@@ -139,11 +141,12 @@ export function booleanWord(text: string): string {
   return /^(?:1|t|y|yes|on)$/i.test(text) ? 'true' : /^(?:0|f|n|no|off)$/i.test(text) ? 'false' : text;
 }
 
-/** The first cell, such as `unknown`, that keeps a column of mostly numbers text. */
+/** The first cell, such as `unknown` or `$5`, that keeps a column of mostly numbers text. */
 export function strayCell(cells: Cells): Cells[number] | undefined {
   const filled = cells.filter(({ text }) => !isMissing(text));
   const others = filled.filter(({ text }) => !/^[+−-]?[\d.,]+(?:e[+-]?\d+)?$/i.test(text));
-  return others.length < filled.length / 2 ? others[0] : undefined;
+  const hasUnits = others.every(({ text }) => /[\p{Sc}%]/u.test(text) && /^-?[\d.,]+$/.test(bareNumber(text)));
+  return others.length < filled.length / 2 || hasUnits ? others[0] : undefined;
 }
 
 function fits(type: ColumnType, cells: Cells): boolean {

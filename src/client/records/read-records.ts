@@ -12,6 +12,8 @@ import { TableRecords } from './table-records.js';
 
 /** The format, the header and the types of the columns are inferred from this much text. */
 const SAMPLE_CHARACTERS = 1 << 19;
+/** It would be read as a table of one column. */
+const JSON_BELOW_REMARK = /^(?:(?:\/\/|\/\*|#|```).*(?:\r?\n|\r(?!\n))){1,20}\s*(?:\[\s*)?\{\s*"/;
 const BATCH_RECORDS = 1000;
 /** A repeated id is found within each run of this many records. */
 const REMEMBERED_IDS = 20_000;
@@ -27,6 +29,8 @@ export async function* readRecords(
   const lineOfId = new Map<string, number>();
   for await (const [text, isLast] of textsIn(decompressed(bytes), options.encoding)) {
     const isJson = /^\s*(?:\{|\[\s*(?:[[\]{"\d]|$))/.test(text);
+    if (format === undefined && JSON_BELOW_REMARK.test(text))
+      throw lineError(1, 'this line is no JSON, unlike those below it; remove comments and fences from the file');
     format ??= isJson ? new JsonRecords(text, options) : new TableRecords(text, options);
     const records = format.read(text, isLast);
     for (const { id, line } of records) {

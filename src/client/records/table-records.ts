@@ -140,7 +140,10 @@ export class TableRecords implements RecordFormat {
       fields.push([name, value === undefined ? cellText(isTrimmed ? trimmed : cell) : value]);
     }
     // A document needs a field.
-    if (fields.length === 0) fields.push([names.find((name) => name !== '') ?? '', null]);
+    if (fields.length === 0) {
+      this.#note(line, 'all values of this record are missing');
+      fields.push([names.find((name) => name !== '') ?? '', null]);
+    }
     return { line, id, doc: Object.fromEntries(fields) };
   }
 
