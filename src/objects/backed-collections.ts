@@ -39,7 +39,7 @@ import { ChangedKeys } from '../store/changed-keys.js';
 import type { Engine } from '../store/engine.js';
 import type { BackedBucket } from './backed-bucket.js';
 import type { StoredObject } from './backing/whole-object.js';
-import { type Cluster, chooseNode, describeUploaders, otherUploaders } from './copies.js';
+import { chooseNode, describeUploaders, otherUploaders } from './copies.js';
 import { Deliveries, type Replication } from './deliveries.js';
 import {
   documentKeyOf,
@@ -56,13 +56,15 @@ import {
   completeFrom,
   mayBePartial,
 } from './document-objects.js';
+import { InOrder } from './in-order.js';
+import { inParallel } from './in-parallel.js';
 import { Lookups } from './lookups.js';
 import type { Documents } from './documents/comparison.js';
-import { documentKeys, inParallel, POLICIES, savedKeys, storedPages } from './documents/document-keys.js';
+import { documentKeys, POLICIES, storedPages } from './documents/document-keys.js';
 import { DocumentRestore, type RestoredDocuments } from './documents/document-restore.js';
 import { FolderCheck } from './documents/folder-check.js';
 import { readStored } from './documents/stored-documents.js';
-import type { Records, SavedOrigin, SavedRecord } from './records.js';
+import type { SavedOrigin, SavedRecord } from './records.js';
 import { isDeletionMarker, NO_MD5, SavedRecords } from './saved-records.js';
 import { StorePlaces, versionOf } from './store-places.js';
 import { Turn } from './turn.js';
@@ -78,18 +80,11 @@ const MAX_UPLOADS = 1000;
 /** A delayed document is saved at least this long before it expires. */
 const EXPIRY_MARGIN_MS = 5_000;
 
-/** `Storage.change` calls this when it writes the metadata of a document's object. */
-export interface DocumentSave {
-  /** Runs in the same transaction as the write of the metadata, or after a direct write to the backing store. */
-  readonly otherChanges: () => void;
-}
+/** Runs in the transaction that writes the record of a document's object, or after a direct write of the object. */
+export type DocumentSave = () => void;
 
 /** The parts of the object storage that collections use. */
-interface Storage extends Replication {
-  readonly store: Engine;
-  readonly records: Records;
-  readonly cluster: Cluster;
-  readonly backed: ReadonlyMap<string, BackedBucket>;
+interface Storage extends Replication, Omit<Documents, 'saved' | 'catchUp' | 'replace'> {
   /** Whether the cluster has other members than this node. */
   readonly hasMembers: () => boolean;
   /** Set if `store` has only one partition. The records of the buckets are then in another store. */
@@ -101,7 +96,6 @@ interface Storage extends Replication {
   /** Like `caughtUp`, for the records of the buckets. */
   catchUpBuckets(): Promise<unknown>;
   failed(this: void, error: unknown): void;
-  dropped(this: void, key: string): void;
   uploadFailed(bucket: string, key: string, error: MerganserError): void;
   /** Writes an object, or deletes it if `object` is undefined. */
   change(bucket: string, key: string, object: StoredObject | undefined, save: DocumentSave): Promise<void>;
@@ -152,10 +146,8 @@ export class BackedCollections {
   #upNodes: readonly string[] = [];
   /** By bucket: the nodes that can upload to it, among which the owners of its documents are chosen. */
   readonly #uploaders = new Map<string, readonly string[]>();
-  /** The last call of `queueUnsaved`. The calls run one after the other. */
-  #lastExamination: Promise<void> = Promise.resolve();
-  /** The tail of the promise chain with which `#runInTurns` runs the work on large documents in sequence. */
-  #lastLargeWork: Promise<unknown> = Promise.resolve();
+  /** Runs examinations one at a time, and also the work on large documents. */
+  readonly #inOrder = new InOrder();
   /** The time slice that all work on large documents shares. */
   readonly #largeTurn = new Turn();
   #isStopped = false;
@@ -169,7 +161,7 @@ export class BackedCollections {
       catchUp: () => this.#catchUp(),
       replace: (bucket, key, found) => this.#replaceDocument(bucket, key, found),
     };
-    this.folderCheck = new FolderCheck({ ...storage, ...this.#documents });
+    this.folderCheck = new FolderCheck(this.#documents);
     this.unloaded = new UnloadedDocuments({
       ...storage,
       saved: this.#savedRecords,
@@ -254,13 +246,13 @@ export class BackedCollections {
       backed.checkKey(objectKeyOf(key));
       return saveOne(key);
     }
-    for await (const keys of documentKeys(store, collection)) await inParallel(keys, saveOne, signal);
+    for await (const keys of documentKeys(store, collection)) await inParallel(keys, saveOne, { signal });
     // Save the deletions too. A deleted document has no key, so it is found only by its saved record.
-    for await (const [savedIn, key] of savedKeys(records, `${bucket}/${documentPrefix(collection)}`))
+    for await (const [savedIn, key] of records.savedKeys(`${bucket}/${documentPrefix(collection)}`))
       if (!isLarge(store, key) && this.#savedRecords.isUnsaved(savedIn, key, objectAt(store, key)))
-        await inParallel([key], saveOne, signal);
+        await inParallel([key], saveOne, { signal });
     // Wait for the objects that the bucket has received earlier but not yet uploaded.
-    await inParallel(await backed.changedKeys(folderOf(collection)), (key) => backed.uploadAndWait(key), signal);
+    await inParallel(await backed.changedKeys(folderOf(collection)), (key) => backed.uploadAndWait(key), { signal });
   }
 
   /**
@@ -387,7 +379,7 @@ export class BackedCollections {
     let count = 0;
     for await (const page of storedPages(backed, collection)) {
       const keys = [...page.keys()].filter((key) => this.#storage.partition?.hasKey(key) !== false);
-      await inParallel(keys, (key) => this.#loadDocument(collection, key.slice(idStart)), signal);
+      await inParallel(keys, (key) => this.#loadDocument(collection, key.slice(idStart)), { signal });
       count += keys.length;
     }
     return count;
@@ -454,11 +446,11 @@ export class BackedCollections {
 
   /** Begins to save the documents that have changed. Call it every second while this node has its cluster's data. */
   queueUnsaved(): Promise<void> {
-    const examination = this.#lastExamination.then(() => this.#examine());
-    this.#lastExamination = examination.catch(() => undefined);
-    return examination.catch((error: unknown) => {
-      if (!this.#isStopped) throw error;
-    });
+    return this.#inOrder
+      .run('examination', () => this.#examine())
+      .catch((error: unknown) => {
+        if (!this.#isStopped) throw error;
+      });
   }
 
   /** Like `queueUnsaved`, but also shortens the retry backoff, because the node is about to stop. */
@@ -608,7 +600,7 @@ export class BackedCollections {
     const { records, store } = this.#storage;
     for (const collection of this.#buckets.keys())
       for await (const keys of documentKeys(store, collection)) await this.#examineKeys(keys);
-    for await (const [bucket, key] of savedKeys(records, '')) {
+    for await (const [bucket, key] of records.savedKeys('')) {
       if (bucket === this.#currentBucketOf(key)) await this.#examineKeys([key]);
       else if (this.#isOwner(bucket, key) && !store.isFenced) records.saved(bucket, key).delete();
     }
@@ -712,9 +704,8 @@ export class BackedCollections {
     // No transaction spans two stores. So in a partition the saved record comes last: a crash then only repeats a save.
     const postponed: SavedOrigin[] = [];
     try {
-      await this.#storage.change(bucket, objectKeyOf(key), object, {
-        otherChanges: () => (partition === undefined ? writeRecord(origin()) : void postponed.push(origin())),
-      });
+      const save = (): void => (partition === undefined ? writeRecord(origin()) : void postponed.push(origin()));
+      await this.#storage.change(bucket, objectKeyOf(key), object, save);
     } finally {
       for (const from of postponed) {
         await partition?.awaitBucket();
@@ -763,14 +754,11 @@ export class BackedCollections {
   /** Runs work that reads the document `key`. Work on large documents runs one at a time, to bound the memory. */
   #runInTurns<T>(key: string, work: Steps<T>, signal?: AbortSignal): Promise<T> {
     if (!isLarge(this.#storage.store, key)) return new Turn().run(work);
-    const result = this.#lastLargeWork.then(async () => {
+    return this.#inOrder.run('large document', async () => {
       if (this.#largeTurn.isOver) await this.#largeTurn.next();
       signal?.throwIfAborted();
       return this.#largeTurn.run(work);
     });
-    // Drop the outcome from the chain, so that a large result is not retained and an error does not fail the next work.
-    this.#lastLargeWork = Promise.allSettled([result]).then(() => undefined);
-    return result;
   }
 }
 

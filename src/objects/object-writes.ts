@@ -135,7 +135,7 @@ export class ObjectWrites {
             areBytesUnsaved,
             isDocument,
             began,
-            ...save,
+            ...(save && { otherChanges: save }),
           });
         } catch (error) {
           // The error may have occurred after the record was written. In that case the record still needs the blob.
@@ -324,7 +324,7 @@ export class ObjectWrites {
     else {
       // A record marks the deletion until it is uploaded.
       const plan = backed.planUpload(key, this.#node.records.nextTimestamp(), save !== undefined);
-      backed.record(key, { isDeleted: true, modified: this.#node.options.now(), ...plan }, save?.otherChanges);
+      backed.record(key, { isDeleted: true, modified: this.#node.options.now(), ...plan }, save);
       // The replaced write was still waiting for its upload. A disconnected node can upload it after this deletion, so
       // leave a tombstone, which has the object deleted again (tombstones.ts).
       if (record?.timestamp !== undefined && !isDeletion(record)) backed.tombstones.add(key, record.timestamp);

@@ -162,6 +162,8 @@ export type AnyRecord = Partial<
 /** @param name without the kind of the record, such as `BUCKET/KEY` */
 type RecordVisitor = (name: string, record: AnyRecord) => void;
 
+type NameRange = { readonly prefix?: string; readonly after?: string; readonly limit?: number };
+
 export class Records {
   readonly #store: Engine;
   readonly #steadyTimestamps = new HybridClock(() => this.steadyTime());
@@ -293,7 +295,7 @@ export class Records {
   }
 
   /** The keys of all objects in a backing store that have a record. */
-  backedKeys(bucket: string, page?: { prefix: string; after?: string; limit?: number }): Promise<string[]> {
+  backedKeys(bucket: string, page?: NameRange): Promise<string[]> {
     return this.#listNames(`backed/${bucket}/`, page);
   }
 
@@ -305,9 +307,14 @@ export class Records {
     return this.#listNames(`tombstone/${bucket}/`);
   }
 
-  /** The buckets and keys of up to `limit` saved documents, as `BUCKET/KEY`. */
-  savedNames(prefix: string, after: string, limit: number): Promise<string[]> {
-    return this.#listNames('saved/', { prefix, after, limit });
+  /** The documents that have a saved record. @param prefix the beginning of `BUCKET/KEY` */
+  async *savedKeys(prefix: string): AsyncGenerator<readonly [bucket: string, key: string], void> {
+    const turn = new Turn();
+    for await (const page of this.#pages('saved/', { prefix }, turn))
+      for (const name of page) {
+        if (turn.isOver) await turn.next();
+        yield [name.slice(0, name.indexOf('/')), name.slice(name.indexOf('/') + 1)];
+      }
   }
 
   uploadIds(bucket: string): Promise<string[]> {
@@ -358,37 +365,35 @@ export class Records {
   }
 
   async #eachBlobOf(kind: RecordKind, visit: (blob: Blob) => void, visitRecord?: RecordVisitor): Promise<void> {
-    const start = `${ROOT}/${kind}/`;
     const turn = new Turn();
-    for (let after = ''; ;) {
-      const names = await turn.run(this.#store.reservedNamesInSteps(start, after, NAMES_PER_PAGE));
+    for await (const names of this.#pages(`${kind}/`, {}, turn))
       for (const name of names) {
-        const record = this.#store.reservedRegister<AnyRecord>(name).get() ?? {};
-        visitRecord?.(name.slice(start.length), record);
+        const record = this.#register<AnyRecord>(`${kind}/${name}`).get() ?? {};
+        visitRecord?.(name, record);
         // The record of a part has one `blob`, and the record of an object has `blobs`.
         const { blobs = blobsOf(record.change) } = record;
         const blob = record.staged === undefined ? record.blob : undefined;
         for (const referenced of blob === undefined ? blobs : [blob]) visit(referenced);
         if (turn.isOver) await turn.next();
       }
-      if (names.length < NAMES_PER_PAGE) return;
-      after = names.at(-1) as string;
-    }
+  }
+
+  async #listNames(folder: string, range: NameRange = {}): Promise<string[]> {
+    const names: string[] = [];
+    for await (const page of this.#pages(folder, range, new Turn())) names.push(...page);
+    return names;
   }
 
   /** The sorted names in a folder such as `bucket/`. The results, `prefix` and `after` are relative to the folder. */
-  async #listNames(
-    folder: string,
-    { prefix = '', after = '', limit = Number.POSITIVE_INFINITY } = {},
-  ): Promise<string[]> {
+  async *#pages(folder: string, range: NameRange, turn: Turn): AsyncGenerator<string[], void> {
+    const { prefix = '', after = '', limit = Infinity } = range;
     const start = `${ROOT}/${folder}`;
-    const turn = new Turn();
-    const names: string[] = [];
-    for (let from = after === '' ? '' : start + after; ;) {
-      const wanted = Math.min(NAMES_PER_PAGE, limit - names.length);
-      const page = await turn.run(this.#store.reservedNamesInSteps(start + prefix, from, wanted));
-      for (const name of page) names.push(name.slice(start.length));
-      if (page.length < wanted || names.length === limit) return names;
+    for (let [from, left] = [after && start + after, limit]; left > 0; left -= NAMES_PER_PAGE) {
+      const page = await turn.run(
+        this.#store.reservedNamesInSteps(start + prefix, from, Math.min(NAMES_PER_PAGE, left)),
+      );
+      yield page.map((name) => name.slice(start.length));
+      if (page.length < NAMES_PER_PAGE) return;
       from = page.at(-1) as string;
       if (turn.isOver) await turn.next();
     }

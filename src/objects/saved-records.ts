@@ -28,10 +28,7 @@ import type { Records, SavedOrigin, SavedRecord } from './records.js';
 /** A checksum that no document has. */
 export const NO_MD5 = '';
 
-interface Storage {
-  readonly store: Engine;
-  readonly records: Records;
-}
+type Storage = { readonly store: Engine; readonly records: Records };
 
 export class SavedRecords {
   readonly #storage: Storage;

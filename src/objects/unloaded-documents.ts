@@ -5,12 +5,11 @@
  * that it creates is marked as *partial*, and receives the content of its object before it is saved.
  */
 import { readDocumentKey, checkCollectionName } from '../base/collection-name.js';
-import type { Engine } from '../store/engine.js';
 import { toBackingError } from './backing/failure.js';
+import type { Documents } from './documents/comparison.js';
 import { hasWriteBeyond } from './documents/document-dots.js';
 import type { FolderCheck } from './documents/folder-check.js';
-import type { Records } from './records.js';
-import { isDeletionMarker, type SavedRecords } from './saved-records.js';
+import { isDeletionMarker } from './saved-records.js';
 import { within } from './within.js';
 import { mayBePartial } from './document-objects.js';
 
@@ -20,12 +19,8 @@ const LOAD_TIMEOUT_MS = 5_000;
 const ABSENT_MS = 1_000;
 const MAX_REMEMBERED = 10_000;
 
-interface Storage {
-  readonly store: Engine;
-  readonly records: Records;
-  readonly saved: SavedRecords;
+interface Storage extends Pick<Documents, 'store' | 'records' | 'saved' | 'backed'> {
   readonly folder: FolderCheck;
-  readonly backed: ReadonlyMap<string, unknown>;
   load(key: string): Promise<unknown>;
   failed(error: unknown): void;
 }
@@ -74,11 +69,11 @@ export class UnloadedDocuments {
     const isMissing =
       store.type(key) === undefined ? !saved.isUnsaved(bucket, key, undefined) : saved.isPartial(bucket, key);
     if (!isMissing && isRead && folder.has(key)) return undefined;
-    return this.#loads.get(key) ?? (isMissing || folder.has(key) ? this.#track(key, this.#load(key)) : undefined);
+    return this.#loads.get(key) ?? (isMissing || folder.has(key) ? this.#track(key) : undefined);
   }
 
-  #track(key: string, work: Promise<void>): Promise<void> {
-    const loading = work.finally(() => this.#loads.delete(key));
+  #track(key: string): Promise<void> {
+    const loading = this.#load(key).finally(() => this.#loads.delete(key));
     // The request may fail for another reason before it waits.
     loading.catch(() => undefined);
     this.#loads.set(key, loading);
@@ -134,17 +129,11 @@ export class UnloadedDocuments {
     if (this.#created.size === 0) {
       this.#dotBefore = Math.max(0, replica.vv.get(replica.self) - 1);
       // Before the next frame, so that the mark reaches the disk and other nodes together with the document.
-      queueMicrotask(() => this.#tryToMark());
+      Promise.resolve()
+        .then(() => this.markCreated())
+        .catch((error: unknown) => this.#storage.failed(error));
     }
     this.#created.add(key);
-  }
-
-  #tryToMark(): void {
-    try {
-      this.markCreated();
-    } catch (error) {
-      this.#storage.failed(error);
-    }
   }
 
   #bucketOf(key: string): string {

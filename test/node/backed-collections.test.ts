@@ -292,7 +292,10 @@ describe('a collection with a backing store', () => {
     await vi.waitFor(async () => {
       await follow();
       const ofNodes = [...new Set(saved.mock.contexts as Records[])];
-      expect(await Promise.all(ofNodes.map((records) => records.savedNames('', '', 1)))).toEqual([[], []]);
+      expect(await Promise.all(ofNodes.map((records) => Readable.from(records.savedKeys('')).toArray()))).toEqual([
+        [],
+        [],
+      ]);
     });
     await reaches([us, eu], {});
   });

@@ -16,7 +16,7 @@ import { readPlainKey } from '../../store/export/plain-key.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { NodeLog } from '../runtime/log.js';
-import { inParallel } from '../../objects/documents/document-keys.js';
+import { inParallel } from '../../objects/in-parallel.js';
 import type { UnloadedDocuments } from '../../objects/unloaded-documents.js';
 import { Turn } from '../../objects/turn.js';
 

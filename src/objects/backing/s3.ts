@@ -34,6 +34,7 @@ import { Readable } from 'node:stream';
 import { MerganserError } from '../../base/error.js';
 import { checkCondition } from '../condition.js';
 import { InOrder } from '../in-order.js';
+import { inParallel } from '../in-parallel.js';
 import { etagOfParts } from '../etag.js';
 import { MIN_PART_BYTES } from '../expected-checksum.js';
 import { compareUtf8 } from '../../base/text-order.js';
@@ -474,20 +475,11 @@ export class S3Backing implements BackingStore {
   async #complete(upload: BackedUpload, parts: readonly NumberedPart[], write: BackedWrite): Promise<string> {
     const { signal } = write;
     const Parts: { PartNumber: number; ETag: string }[] = [];
-    const [rest, errors] = [parts.entries(), [] as unknown[]];
-    const sendRest = async (): Promise<void> => {
-      for (const [i, part] of rest) {
-        if (errors.length > 0) return;
-        Parts[i] = {
-          PartNumber: part.number,
-          ETag: quoted([part.etag ?? (await this.uploads.put(upload, part.number, part, signal))]),
-        };
-      }
+    const send = async ([i, part]: [number, NumberedPart]): Promise<void> => {
+      const etag = part.etag ?? (await this.uploads.put(upload, part.number, part, signal));
+      Parts[i] = { PartNumber: part.number, ETag: quoted([etag]) };
     };
-    await Promise.all(
-      Array.from({ length: PARTS_AT_ONCE }, () => sendRest().catch((error: unknown) => errors.push(error))),
-    );
-    if (errors.length > 0) throw errors[0];
+    await inParallel(parts.entries(), send, { workers: PARTS_AT_ONCE });
     const parameters = { ...this.#upload(upload), ...conditionOf(write), MultipartUpload: { Parts } };
     const answer = await this.#client.send(new CompleteMultipartUploadCommand(parameters), { abortSignal: signal });
     // Ceph 16 confirms the upload with an empty ETag. The object must then have the ETag of these parts.

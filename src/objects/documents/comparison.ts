@@ -6,11 +6,12 @@ import { MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
 import type { BackedBucket } from '../backed-bucket.js';
 import type { StoredObject } from '../backing/whole-object.js';
+import type { Cluster } from '../copies.js';
 import { objectKeyOf } from '../document-objects.js';
 import { checkObjectKey, type Records, type SavedRecord } from '../records.js';
 import type { SavedRecords } from '../saved-records.js';
 import { versionOf } from '../store-places.js';
-import { storedPages } from './document-keys.js';
+import { collectionsOf, storedPages } from './document-keys.js';
 
 /** The running node. */
 export interface Documents {
@@ -18,10 +19,30 @@ export interface Documents {
   readonly records: Records;
   readonly saved: SavedRecords;
   readonly backed: ReadonlyMap<string, BackedBucket>;
+  readonly cluster: Cluster;
+  /** Reports a document of the data folder whose unsaved change has given way to a newer object. */
+  dropped(this: void, key: string): void;
   /** Waits for the writes of all members. Returns false if one does not answer. */
   catchUp(this: void): Promise<boolean>;
   /** Loads an object into its document. Call it in a transaction. */
   replace(this: void, bucket: string, key: string, found: StoredObject | undefined): void;
+}
+
+/** A collection whose backing store this node has. */
+export interface BackedCollection {
+  readonly name: string;
+  readonly bucket: string;
+  readonly backed: BackedBucket;
+  /** The result of `isEmptied`, once it is known. */
+  isEmptied?: boolean;
+}
+
+export function backedCollectionsOf({ store, backed: buckets }: Documents): BackedCollection[] {
+  return collectionsOf(store).flatMap((name) => {
+    const { backing: bucket = '' } = store.collection(name).policy();
+    const backed = buckets.get(bucket);
+    return backed === undefined ? [] : [{ name, bucket, backed }];
+  });
 }
 
 /** Errors that concern one document or its object, and that no retry mends. */
@@ -59,13 +80,12 @@ export async function isNewer(
  */
 export async function isEmptied(
   { store }: Documents,
-  backed: BackedBucket,
-  collection: string,
+  { backed, name }: BackedCollection,
   wasStored: (key: string) => boolean,
 ): Promise<boolean> {
   // An incarnation is the time of a start. Some stores list whole seconds.
   const start = Math.floor(store.replica.incarnation / 1000) * 1000;
-  for await (const page of storedPages(backed, collection))
+  for await (const page of storedPages(backed, name))
     for (const [key, { modified }] of page) if (modified < start || wasStored(key)) return false;
   return true;
 }

@@ -1,4 +1,4 @@
-/** Lists collections, their documents and their objects in pages, and works on many documents side by side. */
+/** Lists collections, their documents and their objects in pages. */
 import { documentPrefix } from '../../base/collection-name.js';
 import { finish } from '../../base/steps.js';
 import { POLICY_PREFIX } from '../../store/collections/policy.js';
@@ -12,8 +12,6 @@ import { Turn } from '../turn.js';
 /** The beginning of the reserved names of policies. */
 export const POLICIES: string = POLICY_PREFIX.slice(1);
 const PAGE_SIZE = 1000;
-/** The number of documents that are transferred at the same time. */
-const CONCURRENCY = 64;
 
 /** The names of the collections that have a policy. */
 export function collectionsOf(store: Engine): string[] {
@@ -30,28 +28,12 @@ export async function* documentKeys(store: Engine, collection: string): AsyncGen
   }
 }
 
-/** The documents that have a saved record. @param prefix the beginning of `BUCKET/KEY` */
-export async function* savedKeys(
-  records: Records,
-  prefix: string,
-): AsyncGenerator<readonly [bucket: string, key: string], void> {
-  const turn = new Turn();
-  for (let after: string | undefined = ''; after !== undefined;) {
-    const names: string[] = await records.savedNames(prefix, after, PAGE_SIZE);
-    for (const name of names) {
-      if (turn.isOver) await turn.next();
-      yield [name.slice(0, name.indexOf('/')), name.slice(name.indexOf('/') + 1)];
-    }
-    after = names[PAGE_SIZE - 1];
-  }
-}
-
 /** The documents of a collection, and the deleted ones that still have a saved record. */
 export async function knownKeys(store: Engine, records: Records, bucket: string, name: string): Promise<Set<string>> {
   const keys = new Set<string>();
   for await (const page of documentKeys(store, name))
     for (const key of page) if (['map', 'register'].includes(store.type(key) ?? '')) keys.add(key);
-  for await (const [, key] of savedKeys(records, `${bucket}/${documentPrefix(name)}`)) keys.add(key);
+  for await (const [, key] of records.savedKeys(`${bucket}/${documentPrefix(name)}`)) keys.add(key);
   return keys;
 }
 
@@ -66,23 +48,4 @@ export async function* storedPages(
     yield new Map(entries.filter((entry): entry is [string, ObjectInfo] => entry[0] !== undefined));
     after = page.next;
   }
-}
-
-/** After an error or an abort, it begins no further keys, and rejects once the running ones have ended. */
-export async function inParallel(
-  keys: Iterable<string>,
-  work: (key: string) => Promise<unknown>,
-  signal?: AbortSignal,
-): Promise<void> {
-  const [rest, errors, turn] = [[...keys].toReversed(), [] as unknown[], new Turn()];
-  const run = async (): Promise<void> => {
-    for (let key = rest.pop(); key !== undefined && errors.length === 0; key = rest.pop()) {
-      signal?.throwIfAborted();
-      await work(key);
-      if (turn.isOver) await turn.next();
-    }
-  };
-  const lanes = Math.min(CONCURRENCY, rest.length);
-  await Promise.all(Array.from({ length: lanes }, () => run().catch((error: unknown) => errors.push(error))));
-  if (errors.length > 0) throw errors[0];
 }

@@ -17,15 +17,23 @@
 import type { VersionVector } from '../../crdt/version-vector.js';
 import { POLICY_PREFIX } from '../../store/collections/policy.js';
 import type { Engine } from '../../store/engine.js';
-import type { BackedBucket } from '../backed-bucket.js';
 import type { StoredObject } from '../backing/whole-object.js';
 import { completeFrom, isLarge, MAX_DOCUMENT_BYTES, mayBePartial, objectAt, objectKeyOf } from '../document-objects.js';
+import { inParallel } from '../in-parallel.js';
 import { Records } from '../records.js';
 import { isDeletionMarker, SavedRecords } from '../saved-records.js';
 import { timestampIn, withTimestamp } from '../write-order.js';
-import { type Documents, hasValidKey, isEmptied, isNewer, isUnfit, namesObject } from './comparison.js';
+import {
+  type BackedCollection,
+  type Documents,
+  hasValidKey,
+  isEmptied,
+  isNewer,
+  isUnfit,
+  namesObject,
+} from './comparison.js';
 import { hasValueWithin, hasWriteBeyond, versionIn } from './document-dots.js';
-import { collectionsOf, inParallel, knownKeys } from './document-keys.js';
+import { collectionsOf, knownKeys } from './document-keys.js';
 
 /** An expired document with an unsaved change stays this long, so that it is saved. */
 const SAVE_MS = 10_000;
@@ -39,13 +47,9 @@ export interface RestoredDocuments {
   readonly unstored: Set<string>;
 }
 
-interface Collection {
-  readonly name: string;
-  readonly bucket: string;
-  readonly backed: BackedBucket;
+interface Collection extends BackedCollection {
   /** The bucket that the saved records of the backup name. */
   readonly oldBucket: string;
-  isEmptied: boolean;
 }
 
 export class DocumentRestore {
@@ -81,13 +85,13 @@ export class DocumentRestore {
     for (const name of new Set([...collectionsOf(store), ...collectionsOf(this.#backup)])) {
       const collection = this.#find(name);
       if (collection === undefined) continue;
-      const { bucket, backed, oldBucket } = collection;
+      const { bucket, oldBucket } = collection;
       const keys = await knownKeys(this.#backup, this.#records, oldBucket, name);
       if (keys.size === 0) continue;
       const wasStored = (key: string): boolean => namesObject(this.#records.saved(oldBucket, key).get());
-      collection.isEmptied = await isEmptied(this.#node, backed, name, wasStored);
+      collection.isEmptied = await isEmptied(this.#node, collection, wasStored);
       this.#declare(name, bucket);
-      await inParallel(keys, (key) => this.#restore(collection, key), signal);
+      await inParallel(keys, (key) => this.#restore(collection, key), { signal });
     }
   }
 
@@ -97,7 +101,7 @@ export class DocumentRestore {
     const isNewPolicy = hasWriteBeyond(this.#backup.replica, POLICY_PREFIX + name, this.#seen);
     const { backing: bucket = isNewPolicy ? oldBucket : '' } = this.#node.store.collection(name).policy();
     const backed = this.#node.backed.get(bucket);
-    return backed && { name, bucket, backed, oldBucket, isEmptied: false };
+    return backed && { name, bucket, backed, oldBucket };
   }
 
   /** Lets clients load and save documents from now on. The merge adds the indexes of the backup. */
@@ -116,7 +120,6 @@ export class DocumentRestore {
     // Both continue one version of the document, so their changes merge like those of two regions.
     const ownKeys = [key, records.saved(collection.bucket, key).key];
     if (ownKeys.some((name) => hasValueWithin(store.replica, name, this.#backedUp))) return;
-    const isDocument = this.#backup.type(key) !== undefined;
     // Only the merge can bring a document that cannot become an object.
     const isTooLarge =
       isLarge(this.#backup, key) && (objectAt(this.#backup, key)?.bytes.length ?? 0) > MAX_DOCUMENT_BYTES;
@@ -125,7 +128,7 @@ export class DocumentRestore {
       if (!isUnfit(error)) throw error;
       if (this.#wasUnsaved(collection, key, undefined)) this.result.skipped.push(key);
     });
-    if (this.#isWaiting(collection, key) && (isDocument || this.#isInUse(collection, key)))
+    if (this.#isWaiting(collection, key) && (this.#backup.type(key) !== undefined || this.#isInUse(collection, key)))
       this.#records.object(collection.oldBucket, objectKeyOf(key)).delete();
     this.#backup.delete(key);
     record.delete();

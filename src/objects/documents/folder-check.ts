@@ -10,38 +10,33 @@
  */
 import { hash } from 'node:crypto';
 import { toMilliseconds } from '../../base/hlc.js';
-import { MerganserError } from '../../base/error.js';
-import type { BackedBucket } from '../backed-bucket.js';
 import { toBackingError } from '../backing/failure.js';
 import type { StoredObject } from '../backing/whole-object.js';
-import type { Cluster } from '../copies.js';
 import { MAX_DOCUMENT_BYTES, objectAt, objectKeyOf } from '../document-objects.js';
+import { inParallel } from '../in-parallel.js';
 import { Turn } from '../turn.js';
 import { within } from '../within.js';
-import { type Documents, hasValidKey, isEmptied, isNewer, isUnfit, namesObject } from './comparison.js';
-import { collectionsOf, inParallel, knownKeys, storedPages } from './document-keys.js';
+import {
+  type BackedCollection,
+  backedCollectionsOf,
+  type Documents,
+  hasValidKey,
+  isEmptied,
+  isNewer,
+  isUnfit,
+  namesObject,
+} from './comparison.js';
+import { knownKeys, storedPages } from './document-keys.js';
 
 /** The node stops waiting for a store that has not answered for this time. */
 const SILENCE_MS = 3_000;
 /** A page of a listing takes about as long as this many reads, which run side by side. */
 const READS_PER_PAGE = 16;
 
-interface Node extends Documents {
-  readonly cluster: Cluster;
-  /** Reports a document whose unsaved change has given way to a newer object. */
-  dropped(this: void, key: string): void;
-}
-
-interface Collection {
-  readonly name: string;
-  readonly bucket: string;
-  readonly backed: BackedBucket;
-  isListed?: true;
-  isEmptied?: boolean;
-}
+type Collection = BackedCollection & { isListed?: true };
 
 export class FolderCheck {
-  readonly #node: Node;
+  readonly #node: Documents;
   readonly #unchecked = new Map<string, Collection>();
   /** Later than all writes in the folder. */
   #timestamp = 0;
@@ -49,7 +44,7 @@ export class FolderCheck {
   #round: Promise<void> | undefined;
   #answers = 0;
 
-  constructor(node: Node) {
+  constructor(node: Documents) {
     this.#node = node;
   }
 
@@ -70,15 +65,10 @@ export class FolderCheck {
   /** Whether the node must still wait. Call it once it has the data of the members; the first call begins the check. */
   isAwaited(onEnd: (error?: unknown) => void): boolean {
     if (this.#state !== 'due') return this.#state === 'awaited';
-    const { store, backed, cluster } = this.#node;
     // A member that has run since before the end of the folder has supplied the current documents.
-    const hasSurvivor = cluster
-      .others()
-      .some(({ incarnation = Infinity }) => incarnation < toMilliseconds(this.#timestamp));
-    const collections = (hasSurvivor ? [] : collectionsOf(store)).flatMap((name) => {
-      const { backing: bucket = '' } = store.collection(name).policy();
-      return backed.has(bucket) ? [{ name, bucket, backed: backed.get(bucket) as BackedBucket }] : [];
-    });
+    const ended = toMilliseconds(this.#timestamp);
+    const hasSurvivor = this.#node.cluster.others().some(({ incarnation = Infinity }) => incarnation < ended);
+    const collections = hasSurvivor ? [] : backedCollectionsOf(this.#node);
     this.#state = collections.length === 0 ? 'over' : 'awaited';
     const end = (error?: unknown): void => {
       this.#state = 'over';
@@ -167,11 +157,8 @@ export class FolderCheck {
       return true;
     }
     // The writes of a member's folder would be added to an object that contains them.
-    if (!(await catchUp()))
-      throw new MerganserError(
-        'BACKING_STORE_FAILED',
-        `a member that does not answer may have changed ${key} in the backing store; start that member, or evict it`,
-      );
+    const cause = `a member that does not answer may have changed ${key} there; start that member, or evict it`;
+    if (!(await catchUp())) throw toBackingError(new Error(cause));
     if (!this.has(key) || before !== describe() || wasUnsaved !== isUnsaved()) return false;
     records.write(() => {
       store.delete(key);
@@ -188,7 +175,7 @@ export class FolderCheck {
     isUnsaved: boolean,
   ): Promise<boolean> {
     const { store, records } = this.#node;
-    const { bucket, backed, name } = collection;
+    const { bucket, backed } = collection;
     const record = records.saved(bucket, key).get();
     if (found !== undefined) {
       const isSame = objectAt(store, key)?.bytes.equals(found.bytes) === true;
@@ -196,7 +183,7 @@ export class FolderCheck {
     }
     if (isUnsaved || !namesObject(record) || record?.place !== backed.place) return false;
     const wasStored = (other: string): boolean => namesObject(records.saved(bucket, other).get());
-    collection.isEmptied ??= await isEmptied(this.#node, backed, name, wasStored);
+    collection.isEmptied ??= await isEmptied(this.#node, collection, wasStored);
     return !collection.isEmptied;
   }
 }

@@ -3,22 +3,22 @@ import { documentPrefix } from '../../base/collection-name.js';
 import type { BackedBucket } from '../backed-bucket.js';
 import type { StoredObject } from '../backing/whole-object.js';
 import { documentKeyOf, folderOf, MAX_DOCUMENT_BYTES, objectKeyOf } from '../document-objects.js';
-import type { Documents } from './comparison.js';
-import { collectionsOf, inParallel, storedPages } from './document-keys.js';
+import { inParallel } from '../in-parallel.js';
+import { backedCollectionsOf, type Documents } from './comparison.js';
+import { storedPages } from './document-keys.js';
 
 /** A batch ends with the object that exceeds this size. */
 const BATCH_BYTES = 8 << 20;
 
 /** Yields batches of objects by the keys of their documents, without deleted ones. Errors: those of `fresh`. */
 export async function* readStored(
-  { store, saved, backed: buckets }: Documents,
+  node: Documents,
   prefix: string,
   isWanted: (key: string) => boolean,
 ): AsyncGenerator<ReadonlyMap<string, StoredObject>, void> {
-  for (const name of collectionsOf(store)) {
-    const { backing: bucket = '' } = store.collection(name).policy();
-    const [backed, own] = [buckets.get(bucket), documentPrefix(name)];
-    if (backed === undefined || !(own.startsWith(prefix) || prefix.startsWith(own))) continue;
+  const { store, saved } = node;
+  for (const { name, bucket, backed } of backedCollectionsOf(node)) {
+    if (!documentPrefix(name).startsWith(prefix) && !prefix.startsWith(documentPrefix(name))) continue;
     const isDeleted = (key: string): boolean =>
       store.type(key) === undefined && saved.isUnsaved(bucket, key, undefined);
     for await (const keys of batchesOf(backed, name, (key) => key.startsWith(prefix) && isWanted(key))) {

@@ -13,6 +13,7 @@
  */
 import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { inParallel } from '../in-parallel.js';
 import { syncFolder } from '../sync-folder.js';
 import { WorkQueue } from '../work-queue.js';
 
@@ -158,14 +159,9 @@ async function syncEach(
   sync: (path: string) => Promise<void>,
   errors: Map<string, unknown>,
 ): Promise<void> {
-  const rest = paths.values();
-  const syncRest = async (): Promise<void> => {
-    for (const path of rest)
-      await sync(path).catch((error: NodeJS.ErrnoException) => {
-        if (error.code !== 'ENOENT') errors.set(path, error);
-      });
-  };
-  await Promise.all(Array.from({ length: ROUND_CONCURRENCY }, syncRest));
+  const syncOne = (path: string): Promise<void> =>
+    sync(path).catch((error: NodeJS.ErrnoException) => void (error.code !== 'ENOENT' && errors.set(path, error)));
+  await inParallel(paths, syncOne, { workers: ROUND_CONCURRENCY });
 }
 
 async function syncFile(path: string): Promise<void> {
