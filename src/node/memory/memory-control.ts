@@ -76,7 +76,11 @@ export class MemoryControl {
       borrowed: () => engine.replica.snapshotCopies.bytes,
       mapped: () => this.#spill?.mappedBytes ?? 0,
       reserved: () => sumOver(this.#engines, reservedBytes),
-      data: () => sumOver(this.#engines, (one) => one.eviction.dataBytes - one.replica.pager.unpackedBytes),
+      // A node that spills makes room that way. An allowance would only make it begin later.
+      data: () =>
+        sumOver(this.#engines, (one) => one.replica.diskBytes) > 0
+          ? undefined
+          : sumOver(this.#engines, (one) => one.eviction.dataBytes - one.replica.pager.unpackedBytes),
     };
     const source = new ProcessMemory(storeMemory, maxBytes);
     this.#workingSet = host ? host.#workingSet : new WorkingSet(this.#engines, source);

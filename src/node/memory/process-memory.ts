@@ -76,7 +76,7 @@ interface StoreMemory {
   /** Bytes that count as used, but remain room for frames. */
   reserved?(): number;
   /** Bytes of live data, which reads do not change. Without it, there is no allowance for reads. */
-  data?(): number;
+  data?(): number | undefined;
 }
 
 export class ProcessMemory implements MemorySource {

@@ -79,6 +79,8 @@ it.each([
   await vi.waitFor(() => expect(node.store.keys()).toEqual(['list', 'scores', 'top']));
   enforceBudget();
   client.socket.resume();
+  // `reply` would parse the beginning again for each part that arrives.
+  await vi.waitUntil(() => client.socket.bytesRead > 24 * MEGABYTE.length || client.socket.destroyed, 100_000);
   expect(([await client.reply()] as unknown[]).flat(3).filter((item) => item === MEGABYTE)).toHaveLength(24);
 });
 
