@@ -30,6 +30,8 @@ const DOT_BYTES = 8;
 const FILE_BYTES = HEADER_BYTES + BUCKETS * DOT_BYTES;
 /** Removing a seal blocks the node for one fsync, so a file is sealed only after this long without spending. */
 const IDLE_MS = 10_000;
+/** This many uses of a counter in one turn of the event loop are a burst. */
+const BURST_USES = 4;
 /** Less than the time for which clients wait for rights, so that they learn the true cause. */
 const SLOW_MS = 1500;
 
@@ -81,6 +83,8 @@ export class SpendingFile implements SpendingRecord {
   readonly #earlier = new Map<number, EarlierRecord>();
   readonly #dot: Buffer = Buffer.alloc(DOT_BYTES);
   readonly #fs: SyncFs;
+  /** By position in the file: the uses in this turn of the event loop, and the dot of the last one. */
+  readonly #turn = new Map<number, { readonly uses: number; readonly dot: number }>();
   #hasBegun = false;
   /** Set if the disk was too slow for `begin`, which must then be repeated. */
   #slowBegin: SlowDiskError | undefined;
@@ -171,16 +175,39 @@ export class SpendingFile implements SpendingRecord {
         this.#isSealed = false;
         this.#sealWhenIdle(fd);
       }
-      this.#dot.writeDoubleLE(dot);
-      this.#fs.writeSync(fd, this.#dot, 0, DOT_BYTES, positionOf(key));
+      this.#record(fd, positionOf(key), dot);
     } catch (error) {
       if (error instanceof SlowDiskError) throw unrecordedUse(this.#options.folder, error);
       this.#revoke(fd);
     }
   }
 
+  /** A burst of uses costs two writes: one that covers every dot, and the exact one at the end of the turn. */
+  #record(fd: number, position: number, dot: number): void {
+    const uses = (this.#turn.get(position)?.uses ?? 0) + 1;
+    if (uses <= BURST_USES) this.#writeDot(fd, position, uses < BURST_USES ? dot : Number.MAX_SAFE_INTEGER);
+    if (this.#turn.size === 0) setImmediate(() => this.#endTurn());
+    this.#turn.set(position, { uses, dot });
+  }
+
+  #endTurn(): void {
+    try {
+      for (const [position, { uses, dot }] of this.#turn)
+        if (uses >= BURST_USES && this.#fd !== undefined) this.#writeDot(this.#fd, position, dot);
+    } catch {
+      // The higher dot stays, which only withholds the proof for this counter.
+    }
+    this.#turn.clear();
+  }
+
+  #writeDot(fd: number, position: number, dot: number): void {
+    this.#dot.writeDoubleLE(dot);
+    this.#fs.writeSync(fd, this.#dot, 0, DOT_BYTES, position);
+  }
+
   /** Empties the file, which a full disk still allows. Errors: DISK_FAILED. */
   #revoke(fd: number): void {
+    this.#turn.clear();
     try {
       this.#fs.ftruncateSync(fd, 0);
       this.#fs.fsyncSync(fd);
@@ -215,6 +242,7 @@ export class SpendingFile implements SpendingRecord {
   }
 
   close(): void {
+    this.#endTurn();
     this.#hasBegun = true;
     this.#cancelSeal?.();
     if (this.#fd !== undefined) fs.close(this.#fd, () => undefined);

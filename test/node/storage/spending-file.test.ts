@@ -171,3 +171,17 @@ it('spending that cannot be recorded revokes the proof, or is refused', async ()
   bank.crash();
   expect(bank.lost).toEqual([250, 250]);
 });
+
+it.each([
+  ['are frozen if the last use is lost', true],
+  ['return if all uses have reached a peer', false],
+])('after a burst, rights %s', async (_, isLost) => {
+  const bank = new Bank(await aFolder());
+  for (let i = 0; i < 10; i++) bank.account('a').decrement(1);
+  bank.lab.run(1000);
+  bank.isolate();
+  if (isLost) bank.account('a').decrement(1);
+  else await new Promise((resolve) => setImmediate(resolve));
+  bank.crash();
+  expect(bank.lost.map((rights) => rights > 0)).toEqual([isLost, false]);
+});
