@@ -164,14 +164,14 @@ it('the read of a script is refused only until the script has written', async ()
   expect(await client.call('EVAL', `redis.call('LPOP', 'target') ${read}`, '0')).toBe(12);
 });
 
-it('a script that has written is refused once the last room is used', async () => {
+it('a script that has written is undone once the last room is used', async () => {
   const payload = payloadWith(Buffer.of(LIST), lengthBytes(40), ...times(40, compressedText()));
   const mostBytes = refuseIf((bytes) => bytes > 500_000, 'checkLastRoomForCommand');
   for (const command of ["'RESTORE', 'copy', 0, ARGV[1]", "'LRANGE', 'list', 0, -1"]) {
     const script = `redis.call('INCR', 'runs') redis.call(${command}) redis.call('DEL', 'list')`;
     expect(String(await client.call('EVAL', script, '0', payload))).toContain('no room');
   }
-  expect([await call('GET runs'), await call('EXISTS copy list'), mostBytes() < 1_500_000]).toEqual(['2', 1, true]);
+  expect([await call('GET runs'), await call('EXISTS copy list'), mostBytes() < 1_500_000]).toEqual([null, 1, true]);
 });
 
 it.each([
@@ -183,9 +183,9 @@ it.each([
   for (let i = 0; i < 600; i++) engine.list('numbers').append(`${i}`.padEnd(1000));
   refuseIf((bytes) => bytes > 500_000, 'checkLastRoomForCommand');
   const replies = await transaction('INCR runs', ...commands, 'DEL list text numbers');
-  expect([replies[0], replies.at(-2), String(replies.at(-1))]).toEqual([1, NO_ROOM, expect.stringContaining('OOM')]);
+  expect(String(replies)).toMatch(/^Error: EXECABORT .*OOM/);
   expect(await call('EXISTS list text numbers copy')).toBe(3);
-  expect(await transaction('INCR runs', 'DEL text')).toEqual([2, 1]);
+  expect(await transaction('INCR runs', 'DEL text')).toEqual([1, 1]);
 });
 
 it('a transaction is completed although its first write fills the memory', async () => {
@@ -221,7 +221,8 @@ it('no key expires after a refused write that would have returned its value', as
       throw new MerganserError('OUT_OF_MEMORY', 'no room');
     };
     const replies = await transaction(`SADD first${i} a`, command, 'EXPIRE text 0');
-    expect([replies, await call('EXISTS text')]).toEqual([[1, NO_ROOM, expect.any(Error)], 1]);
+    expect(String(replies)).toMatch(/^Error: EXECABORT .*OOM/);
+    expect([await call('EXISTS text'), await call(`EXISTS first${i}`)]).toEqual([1, 0]);
   }
 });
 
