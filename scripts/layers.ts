@@ -23,6 +23,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   cli: ['base', 'crdt', 'store', 'protocol', 'sync', 'objects', 'node', 'client'],
   // The page shows the status of the node and of the demo, and has the commands of the prompt.
   console: [
+    'react',
     'base',
     'crdt',
     'store',
@@ -81,7 +82,8 @@ const forbidden: IForbiddenRuleType[] = [
     to: { path: '^src/node/frontends/', pathNot: '^src/node/frontends/$1/' },
   },
   { name: 'no-circular', severity: 'error', from: {}, to: { circular: true } },
-  { name: 'resolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },
+  // Node.js 20 lacks `node:sqlite`, which an example uses.
+  { name: 'resolvable', severity: 'error', from: {}, to: { couldNotResolve: true, pathNot: '^(node:)?sqlite$' } },
   {
     name: 'pure-documents',
     comment: 'only the modules of documents import Yjs',

@@ -17,6 +17,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/cli/own-node.test', // other users
     'test/cli/redis-servers.test', // redis-server, valkey-server, openssl
     'test/cli/shutdown.test', // script
+    'test/examples/sqlite-copy.test', // Node.js with SQLite
     'test/examples/redis-clients.test', // Redis clients in other languages
     'test/node/access/tls.test', // openssl
     'test/node/access/x509.test', // openssl

@@ -56,6 +56,7 @@ const INTERNAL = [
   'expiring',
   'tooLarge',
   'observeShared',
+  'changesOf',
   'cellsIn',
   'nameAt',
   'valueIn',
@@ -338,7 +339,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     type: 'gauge',
     open: (store, key) => store.gauge(key).newShare(),
     fill: (store, key) => store.gauge(key).set(7),
-    methods: { add: [SAFE], set: [SAFE], end: [] },
+    methods: { add: [SAFE], set: [SAFE], close: [], end: [] },
   },
   register: {
     type: 'register',
@@ -360,6 +361,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       append: [VALUE, options({ at: optional(AT), ttl: optional(TTL) })],
       last: [optional(COUNT)],
       since: [among(undefined, '')],
+      raiseCap: [whole(500, 1, 1_000_000)],
       size: [],
       clear: [],
     },
@@ -370,6 +372,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     fill: (store, key) => store.window(key).add(1),
     methods: {
       add: [optional(SAFE), optional(AT), EXPIRY],
+      addUnits: [SAFE, optional(AT)],
       sum: [FINITE, FINITE],
       // `from` is 0, `to` a minute and `step` a second. Refused: an end long before the start, and more than 100,000 steps.
       series: [
@@ -554,7 +557,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     type: 'presence',
     open: (store, key) => store.presence(key).newShare(),
     fill: (store, key) => store.presence(key).join('element'),
-    methods: { join: [ELEMENT, META], leave: [ELEMENT], has: [ANYTHING], entries: [], end: [] },
+    methods: { join: [ELEMENT, META], leave: [ELEMENT], has: [ANYTHING], entries: [], close: [], end: [] },
   },
   doc: {
     type: 'doc',

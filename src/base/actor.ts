@@ -32,7 +32,10 @@ export const INITIAL_ACTOR = 0;
 
 export class ActorTable {
   /** Which incarnations run, in this replica's view. */
-  readonly nodes: NodeStates = new NodeStates((node) => this.#updateHidden(node));
+  readonly nodes: NodeStates = new NodeStates(
+    (node) => this.#updateHidden(node),
+    () => this.visibilityVersion++,
+  );
   /**
    * Incremented whenever `isHidden` or `since` of any actor may have changed. Watches and presences compare it with the
    * value that they saw last, to detect that their results are stale.
@@ -142,6 +145,7 @@ export class ActorTable {
     copy.#byName = this.#byName;
     copy.#byIncarnation = this.#byIncarnation;
     copy.nodes.setOwn(this.nodes.own);
+    copy.nodes.copyLingering(this.nodes);
     return copy;
   }
 

@@ -10,6 +10,9 @@
  * Example: `eu-1` runs as incarnation 5000, and a write of incarnation 9000 arrives. Incarnation 5000 counts as running
  * until the member table names 9000 as well.
  *
+ * An incarnation that has just ended or gone down *lingers* for the grace period. The shares of its clients' sessions
+ * still count meanwhile, because those clients are about to restore them at another node.
+ *
  * The class also stores each node's `PendingReuse`: its announcement to continue the writes of its previous run from a
  * certain number on. Replication reads it to refuse late writes of the previous run beyond that number.
  *
@@ -50,6 +53,11 @@ export interface PendingReuse extends ReusedActor {
 const NONE = -1;
 
 export class NodeStates {
+  /** Runs `end` after the grace period. Without it, nothing lingers. */
+  afterGrace: ((end: () => void) => void) | undefined;
+  /** Each entry is a node with the range of its incarnations that linger. */
+  readonly #lingering = new Set<{ readonly node: string; readonly from: number; readonly to: number }>();
+  readonly #onLingeringChange: () => void;
   /** This process; undefined until it has an actor. */
   #own: Process | undefined;
   readonly #members = new Map<string, Member>();
@@ -61,8 +69,9 @@ export class NodeStates {
   readonly #onChange: (node: string | undefined) => void;
 
   /** @param onChange called when a node may have ended, gone down or come back; with undefined if it can be any node */
-  constructor(onChange: (node: string | undefined) => void) {
+  constructor(onChange: (node: string | undefined) => void, onLingeringChange: () => void = () => undefined) {
     this.#onChange = onChange;
+    this.#onLingeringChange = onLingeringChange;
   }
 
   setOwn(own: Process | undefined): void {
@@ -78,7 +87,9 @@ export class NodeStates {
    * @param hasEnded whether the newest incarnation has ended too
    */
   setMember(node: string, newest: number, hasEnded: boolean): void {
+    const before = this.running(node);
     this.#members.set(node, { newest, endedUpTo: hasEnded ? newest : newest - 1 });
+    this.#lingerIfStopped(node, before);
     this.#onChange(node);
   }
 
@@ -97,9 +108,43 @@ export class NodeStates {
   }
 
   setDown(node: string, isDown: boolean): void {
+    const before = this.running(node);
     if (isDown) this.#down.add(node);
     else this.#down.delete(node);
+    this.#lingerIfStopped(node, before);
     this.#onChange(node);
+  }
+
+  #lingerIfStopped(node: string, before: number | undefined): void {
+    if (before !== undefined && this.running(node) !== before) this.linger(node, before, before);
+  }
+
+  /** Lets the incarnations of a node from `from` to `to` linger. */
+  linger(node: string, from: number, to: number): void {
+    if (this.afterGrace === undefined) return;
+    const range = { node, from, to };
+    this.#lingering.add(range);
+    this.#onLingeringChange();
+    this.afterGrace(() => {
+      this.#lingering.delete(range);
+      this.#onLingeringChange();
+    });
+  }
+
+  /** Lets the same incarnations linger as in another view, for ever. */
+  copyLingering(other: NodeStates): void {
+    for (const range of other.#lingering) this.#lingering.add(range);
+  }
+
+  get hasLingering(): boolean {
+    return this.#lingering.size > 0;
+  }
+
+  /** @param incarnation by default, any */
+  lingers(node: string, incarnation?: number): boolean {
+    for (const { node: name, from, to } of this.#lingering)
+      if (name === node && (incarnation === undefined || (from <= incarnation && incarnation <= to))) return true;
+    return false;
   }
 
   /** Records which actor the newest incarnation of a node may continue with; undefined for none. */

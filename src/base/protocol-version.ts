@@ -20,5 +20,9 @@ export const LARGE_ITEMS: number = 2;
 export const EXTENDED_WRITES: number = 2;
 /** Expiry cells among the fields of a map. */
 export const FIELD_EXPIRY: number = 2;
+/** Nodes record each client session's share of a gauge, so that it counts once (store/handles/gauge-ledger.ts). */
+export const SESSION_LEDGERS: number = 3;
+/** Raised caps of logs (crdt/log-state.ts). */
+export const RAISED_CAPS: number = 3;
 /** Nodes choose primaries, and relay Redis clients over their links (node/primary). */
 export const REDIS_RELAY_PROTOCOL: number = 2;

@@ -6,6 +6,7 @@ import { checkExpiry, type ExpiryOptions } from '../base/expiry-time.js';
 import { checkKnown } from '../base/known-options.js';
 import { MAX_TIMER_MS } from '../base/limits.js';
 import { type Durability, ON_REPLICA } from '../protocol/request.js';
+import { type Duration, parseDuration } from '../base/units.js';
 
 export interface CallOptions {
   /**
@@ -15,6 +16,20 @@ export interface CallOptions {
   readonly timeout?: number | undefined;
   /** Cancels the call, which rejects with the signal's reason. A subscription ends. */
   readonly signal?: AbortSignal | undefined;
+}
+
+export interface SubscribeOptions extends CallOptions {
+  /** The shortest time between two values, such as 500 or `'2s'`. The latest value always arrives. */
+  readonly throttle?: Duration | undefined;
+  /** Receives the errors of this subscription, instead of the client's event `error`. */
+  readonly onError?: ((error: MerganserError) => void) | undefined;
+}
+
+/** The checked options of a subscription. */
+export interface SubscriptionSettings extends CallOptions {
+  readonly throttleMs?: number;
+  /** Returns false if the error must be reported as an event. */
+  readonly handleError?: (error: MerganserError) => boolean;
 }
 
 /** A number of other regions, or the disk of the node. */
@@ -35,6 +50,11 @@ export interface WriteAtOptions extends KeyWriteOptions {
 
 // The option names that each kind of call accepts. `checkWriteOptions` refuses all other names.
 const CALL_OPTIONS: Readonly<Record<keyof CallOptions, true>> = { timeout: true, signal: true };
+export const SUBSCRIBE_OPTIONS: Readonly<Record<keyof SubscribeOptions, true>> = {
+  ...CALL_OPTIONS,
+  throttle: true,
+  onError: true,
+};
 export const WRITE_OPTIONS: Readonly<Record<keyof WriteOptions, true>> = { ...CALL_OPTIONS, durable: true };
 export const KEY_WRITE_OPTIONS: Readonly<Record<keyof KeyWriteOptions, true>> = {
   ...WRITE_OPTIONS,
@@ -64,6 +84,13 @@ export function checkWriteOptions<O extends WriteOptions = WriteOptions>(
   // Validate `ttl` and `expireAt`, but discard the result, because the node computes the expiry time.
   checkExpiry(copy as ExpiryOptions);
   return copy;
+}
+
+/** Returns milliseconds; 0 for no limit. Errors: BAD_ARGUMENT. */
+export function checkThrottle(throttle: Duration = 0): number {
+  const ms = typeof throttle === 'string' ? parseDuration(throttle) : throttle;
+  if (typeof ms === 'number' && ms >= 0 && ms <= MAX_TIMER_MS) return Math.ceil(ms);
+  throw wrongArgument("throttle must be a duration, such as 500 or '2s'", throttle);
 }
 
 /** Errors: BAD_ARGUMENT. */

@@ -19,7 +19,9 @@ export interface TimedSession {
   isConnected(): boolean;
   /** Explains why queued calls have not been sent, for the error message. */
   whyUnsent(): string;
-  /** Makes the session give up on a rejected call, and sets the call's `isCancelled`. */
+  /** Whether an overdue call must still be sent. */
+  outlastsTimeout(call: Call): boolean;
+  /** Removes a call that was rejected. */
   cancel(call: Call): void;
 }
 
@@ -52,19 +54,26 @@ export class CallTimeouts {
     const now = performance.now();
     const calls = this.#session.unanswered().filter(({ isCancelled }) => !isCancelled);
     const overdue = calls.filter(({ calledAt, timeout }) => calledAt + timeout <= now);
+    for (const call of overdue) if (this.#session.outlastsTimeout(call)) call.isKept = true;
     const isConnected = this.#session.isConnected();
     const whyUnsent = this.#session.whyUnsent();
     rejectAll(overdue, 'TIMEOUT', (call) => timeoutMessage(call, isConnected, whyUnsent));
-    for (const call of overdue) this.#session.cancel(call);
+    for (const call of overdue)
+      if (call.isKept) call.timeout = Number.POSITIVE_INFINITY;
+      else this.#session.cancel(call);
     this.#checkAt = Number.POSITIVE_INFINITY;
     for (const call of calls) if (!call.isCancelled) this.watch(call);
   }
 }
 
 /** Names the cause of a timeout, and whether the call may have had an effect. */
-function timeoutMessage({ kind, sent, durable, timeout }: Call, isConnected: boolean, whyUnsent: string): string {
+function timeoutMessage(
+  { kind, sent, durable, timeout, isKept }: Call,
+  isConnected: boolean,
+  whyUnsent: string,
+): string {
   const after = `after ${timeout} ms`;
-  if (!sent) return `${after} ${whyUnsent}; nothing was done`;
+  if (!sent) return `${after} ${whyUnsent}; ${isKept ? 'it is sent later' : 'nothing was done'}`;
   const mayBeDone = kind === 'write' ? '; the write may be done' : '';
   if (!isConnected) return `${after} the connection to the node is lost${mayBeDone}`;
   // `durable` is the number of other regions that must have a write before it is answered, or ON_DISK.

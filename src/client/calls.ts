@@ -15,6 +15,9 @@ import { operationOf } from '../protocol/operation-codec.js';
 import {
   type CallOptions,
   checkCallOptions,
+  checkThrottle,
+  SUBSCRIBE_OPTIONS,
+  type SubscribeOptions,
   checkWriteOptions,
   KEY_WRITE_OPTIONS,
   type KeyWriteOptions,
@@ -22,11 +25,23 @@ import {
 } from './call-options.js';
 import type { Session } from './session.js';
 import { STORE_TARGET, type Target } from './target.js';
+import { asError } from './emitter.js';
+import { deepCopy } from './same.js';
+import { Throttle } from './throttle.js';
 
 export type Unsubscribe = () => void;
 
+/** The function that ends a subscription, as the React hooks (react/live-value.ts) use it. */
+export type OpenSubscription = Unsubscribe & {
+  /** Whether it was ended, has timed out or was refused. */
+  hasEnded?: () => boolean | undefined;
+  /** Can be set to receive its errors. Returns false if the error must be reported as an event. */
+  handleError?: (error: MerganserError) => boolean;
+};
+
 /** Receives the operations: the session, a snapshot, or a transaction that collects them. */
-export type CallSink = Pick<Session, 'write' | 'read' | 'subscribe' | 'partsForNewIds'>;
+export type CallSink = Pick<Session, 'write' | 'read' | 'subscribe' | 'partsForNewIds'> &
+  Partial<Pick<Session, 'report'>>;
 
 export class Calls {
   readonly sink: CallSink;
@@ -85,13 +100,40 @@ export class Calls {
   subscribe<T>(
     code: number,
     listener: (value: T) => void,
-    options: CallOptions | undefined,
+    options: SubscribeOptions | undefined,
     ...operands: unknown[]
   ): Unsubscribe {
     checkFunction('the listener', listener);
+    return this.follow(code, (value: T) => listener(Array.isArray(value) ? deepCopy(value) : value), options, operands);
+  }
+
+  /** Like `subscribe`, but successive lists share their unchanged items, which the listener must not modify. */
+  follow<T>(
+    code: number,
+    listener: (value: T) => void,
+    options: SubscribeOptions | undefined,
+    operands: readonly unknown[],
+  ): Unsubscribe {
     return withCallerErrors(() => {
-      const checked = checkCallOptions(options);
-      return this.sink.subscribe(this.target, operationOf(code, operands), listener, checked);
+      const { throttle, onError, ...limits } = checkWriteOptions(options, SUBSCRIBE_OPTIONS) ?? {};
+      if (onError !== undefined) checkFunction('onError', onError);
+      const throttleMs = checkThrottle(throttle);
+      const handleError = (error: MerganserError): boolean => {
+        onError?.(error);
+        return end.handleError?.(error) === true || onError !== undefined;
+      };
+      const deliver = (value: T): void => {
+        try {
+          if (end.hasEnded?.() !== true) listener(value);
+        } catch (error) {
+          this.sink.report?.(asError(error));
+        }
+      };
+      const limited = throttleMs === 0 ? undefined : new Throttle(throttleMs, deliver);
+      const received = limited === undefined ? listener : (value: T): void => limited.offer(value);
+      const settings = { ...limits, throttleMs, handleError };
+      const end: OpenSubscription = this.sink.subscribe(this.target, operationOf(code, operands), received, settings);
+      return end;
     });
   }
 }

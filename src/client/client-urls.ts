@@ -10,7 +10,7 @@ import { withCallerErrors } from './calls.js';
 export function clientUrls(addresses: readonly string[]): string[] {
   // The wrapper gives errors the stack trace of the user's call.
   return withCallerErrors(() => {
-    if (Array.isArray(addresses) && addresses.length > 0) return [...new Set(addresses.map(clientUrl))];
+    if (Array.isArray(addresses) && addresses.length > 0) return [...new Set(addresses.flatMap(urlsOf))];
     throw wrongArgument('connect needs the address of a node, or an array of addresses', addresses);
   });
 }
@@ -23,8 +23,18 @@ export function encryptedClientUrls(addresses: readonly string[]): string[] {
   return clientUrls(addresses.map((address) => withScheme(address, 'wss')));
 }
 
-/** Converts a host, an http URL or a ws URL into the URL of a node's client endpoint. Errors: BAD_ARGUMENT. */
-function clientUrl(address: unknown): string {
+/** An address that begins like this is relative to the page. */
+const RELATIVE = /^(\/(?!\/)|\.\.?(\/|$))/;
+
+/** Converts a host, an http URL, a ws URL or a path into the URLs of a node's client endpoint. Errors: BAD_ARGUMENT. */
+function urlsOf(given: unknown): string[] {
+  let address = given;
+  if (typeof given === 'string' && RELATIVE.test(given)) {
+    const { location } = globalThis as { location?: { href: string } };
+    // A server that renders the page creates the client too. Only an attempt to connect fails there.
+    if (location === undefined) return [given];
+    address = new URL(given, location.href).href;
+  }
   const url = typeof address === 'string' && !lacksHost(address) ? parseWebSocketUrl(address) : undefined;
   if (url === undefined || url.hash !== '') {
     const fault = url === undefined ? 'is not the address of a node, or has no host' : 'has a fragment';
@@ -34,8 +44,11 @@ function clientUrl(address: unknown): string {
       : `${describeValue(typeof address === 'string' ? maskedAddress(address) : address)} ${fault}; an address looks like ws://127.0.0.1:7400`;
     throw new MerganserError('BAD_ARGUMENT', message);
   }
-  if (url.pathname === '/') url.pathname = '/client';
-  return url.href;
+  const { href, pathname } = url;
+  if (pathname.endsWith('/client')) return [href];
+  url.pathname = `${pathname.replace(/\/$/, '')}/client`;
+  // A proxy may serve the whole node under this path, or only its client endpoint.
+  return pathname === '/' ? [url.href] : [url.href, href];
 }
 
 /** Adds a missing scheme, and turns http(s) into ws(s). Returns undefined if the result is no URL of a WebSocket. */

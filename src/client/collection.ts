@@ -18,7 +18,8 @@ import { MerganserError } from '../base/error.js';
 import { isFarAhead, toTimestamp } from '../base/hlc.js';
 import { checkKnown } from '../base/known-options.js';
 import { withoutInfiniteLimit } from '../base/query-options.js';
-import { deepCopy, isSame } from './same.js';
+import { listChanges } from './list-changes.js';
+import { deepCopy } from './same.js';
 import { toOperand } from '../base/value.js';
 import { NO_PARTS } from '../crdt/escrow-parts.js';
 import type { FieldValue } from '../store/handles/map.js';
@@ -39,6 +40,7 @@ import {
   checkWriteOptions,
   KEY_WRITE_OPTIONS,
   type KeyWriteOptions,
+  type SubscribeOptions,
   WRITE_OPTIONS,
   type WriteOptions,
 } from './call-options.js';
@@ -340,40 +342,52 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
    * Calls `changed` with the result of a query, and after each change with the documents that entered, changed or left.
    * Documents that left have no `doc`. After a reconnect, also to another region, `changed` receives the differences.
    */
-  watch(query: Query<T>, changed: (changes: readonly Change<T>[]) => void, options?: CallOptions): Unsubscribe {
+  watch(query: Query<T>, changed: (changes: readonly Change<T>[]) => void, options?: SubscribeOptions): Unsubscribe {
     if (!IN_PAGE && typeof query === 'function')
       throw new MerganserError(
         'BAD_ARGUMENT',
         'the query comes first: call watch(query, listener), with {} for all documents',
       );
     checkFunction('a watcher', changed);
-    let before: ReadonlyMap<string, Readonly<T>> | undefined;
-    const received = (entries: readonly Entry<T>[]): void => {
-      const now = new Map(entries.map(({ id, doc }) => [id, doc]));
-      const changes = differences(before ?? new Map(), now);
+    let before: readonly Entry<T>[] | undefined;
+    return this.#follow(query, options, (entries) => {
+      const { removed, present } = listChanges(before ?? [], entries, ({ id }) => id);
       const isFirst = before === undefined;
-      before = now;
-      if (isFirst || changes.length > 0) changed(changes);
-    };
-    return this.subscribe(received, query, options);
+      before = entries;
+      if (isFirst || removed.length + present.length > 0)
+        changed([...removed.map(({ id }) => ({ id, doc: undefined })), ...present.map(({ item }) => deepCopy(item))]);
+    });
   }
 
   /** Delivers the whole result of a query, in its order, now and after every change. */
-  subscribe(listener: (entries: Entry<T>[]) => void, query?: Query<T>, options?: CallOptions): Unsubscribe {
+  subscribe(listener: (entries: Entry<T>[]) => void, query?: Query<T>, options?: SubscribeOptions): Unsubscribe {
+    if (!IN_PAGE && typeof query === 'function')
+      throw new MerganserError(
+        'BAD_ARGUMENT',
+        'the listener comes first: call subscribe(listener, query), or watch(query, listener) for the changes',
+      );
+    checkFunction('the listener', listener);
+    return this.#follow(query, options, (entries) => listener(deepCopy(entries)));
+  }
+
+  #follow(
+    query: Query<T> | undefined,
+    options: SubscribeOptions | undefined,
+    received: (entries: Entry<T>[]) => void,
+  ): Unsubscribe {
     return withCallerErrors(() => {
-      if (!IN_PAGE && typeof query === 'function')
-        throw new MerganserError(
-          'BAD_ARGUMENT',
-          'the listener comes first: call subscribe(listener, query), or watch(query, listener) for the changes',
-        );
       const operand = { name: this.name, query: toSentQuery(query) };
       void this.#declareOnce();
-      return this.dependentCalls(anyTypeTarget(STORE_TARGET.key)).subscribe(Op.store.find, listener, options, operand);
+      return this.dependentCalls(anyTypeTarget(STORE_TARGET.key)).follow(Op.store.find, received, options, [operand]);
     });
   }
 
   /** Delivers a document now and after every change; undefined if there is none. */
-  subscribeDocument(listener: (doc: Readonly<T> | undefined) => void, id: string, options?: CallOptions): Unsubscribe {
+  subscribeDocument(
+    listener: (doc: Readonly<T> | undefined) => void,
+    id: string,
+    options?: SubscribeOptions,
+  ): Unsubscribe {
     checkFunction('the listener', listener);
     const received = (fields: Fields): void => listener(documentOf(fields));
     void this.#declareOnce();
@@ -457,15 +471,6 @@ function definedFields(fields: unknown): Readonly<Record<string, unknown>> {
 function setAndRemoved(changes: object): { readonly set: object; readonly remove: readonly string[] } {
   const set = definedFields(changes);
   return { set, remove: Object.keys(changes).filter((field) => !Object.hasOwn(set, checkElement(field))) };
-}
-
-/** The documents that were removed, added or changed. They are copied, so that a watcher cannot modify `now`. */
-function differences<T>(before: ReadonlyMap<string, T>, now: ReadonlyMap<string, T>): Change<T>[] {
-  const changes: Change<T>[] = [];
-  for (const id of before.keys()) if (!now.has(id)) changes.push({ id, doc: undefined });
-  for (const [id, doc] of now)
-    if (!before.has(id) || !isSame(before.get(id), doc)) changes.push({ id, doc: deepCopy(doc) });
-  return changes;
 }
 
 /** Copies an argument that is used after a read, because the caller may change it meanwhile. Errors: BAD_ARGUMENT. */

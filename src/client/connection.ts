@@ -23,6 +23,7 @@ import { Heartbeat } from './heartbeat.js';
 import { NearerNode } from './nearer-node.js';
 import type { Session } from './session.js';
 import type { Socket } from './socket.js';
+import { watchPageCache } from './page-cache.js';
 
 export interface ConnectionEvents {
   /** @param missing number of acknowledged writes of this session that the node lacks */
@@ -105,6 +106,7 @@ export class Connection {
   #hasAbandonedHello = false;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #roomTimer: ReturnType<typeof setTimeout> | undefined;
+  #unwatchPage: (() => void) | undefined;
   /** The reason why there is no connection, unless `#dial` has a newer one. */
   #problem = 'no attempt was made';
   /** Why the last attempt had no access token. The next attempt must not hide that while it is under way. */
@@ -132,7 +134,17 @@ export class Connection {
 
   /** Begins to connect, unless the client was used before. */
   start(): void {
-    if (this.#state === 'new') this.#connect();
+    if (this.#state !== 'new') return;
+    this.#unwatchPage = watchPageCache((isCached) => (isCached ? this.#suspend() : this.#connect()));
+    this.#connect();
+  }
+
+  /** Disconnects, and makes no attempt until `#connect`. */
+  #suspend(): void {
+    this.#dial?.stop();
+    this.#dial = undefined;
+    this.#abandon('the page was left');
+    clearTimeout(this.#retryTimer);
   }
 
   /** Finds a node: the nearest one at first, and the last one again after an interruption. */
@@ -148,6 +160,7 @@ export class Connection {
   /** Closes the connection for good. */
   stop(): void {
     this.#state = 'stopped';
+    this.#unwatchPage?.();
     clearTimeout(this.#retryTimer);
     clearTimeout(this.#roomTimer);
     this.#nearer.stop();

@@ -35,6 +35,9 @@ import { Target } from './target.js';
 import { checkTransactionOptions, collectWrites, type Transaction, type TransactionOptions } from './transaction.js';
 import { afterThisTurn } from './turn.js';
 import { refuseSecondOptions } from './second-options.js';
+import type { ChangePage } from '../protocol/changes.js';
+import { type ChangesOptions, followChanges } from './changes.js';
+import { isSame } from './same.js';
 
 export interface Connected {
   readonly url: string;
@@ -54,6 +57,10 @@ export interface DatabaseEvents extends Record<string, unknown> {
   connected: Connected;
   disconnected: { readonly reason: string };
   reconnecting: { readonly url: string; readonly attempt: number; readonly delayMs: number };
+  /** The other regions that the node cannot reach have changed. Their latest writes are missing from all values. */
+  unreachable: { readonly regions: readonly string[] };
+  /** The client has ended, by `close` or by an error. */
+  closed: { readonly error: MerganserError };
   /** A refused subscription, an exception of a listener, or the error that ended the connection for good. */
   error: Error;
 }
@@ -64,6 +71,8 @@ export interface DatabaseStatus {
   readonly session: string;
   /** The current or the last connection. */
   readonly connected: Connected | undefined;
+  /** The other regions that the node of that connection cannot reach. */
+  readonly unreachable: readonly string[];
   /** Number of operations without an answer. */
   readonly queued: number;
   readonly subscriptions: number;
@@ -77,6 +86,8 @@ const EVENTS: Readonly<Record<keyof DatabaseEvents & string, true>> = {
   connected: true,
   disconnected: true,
   reconnecting: true,
+  unreachable: true,
+  closed: true,
   error: true,
 };
 /** Default time that `close` waits for answers. */
@@ -103,6 +114,7 @@ export class Database extends KeyWrites {
   readonly #collections = new Map<string, Collection>();
   #state: DatabaseStatus['state'] = 'connecting';
   #lastConnected: Connected | undefined;
+  #unreachable: readonly string[] = [];
   /** Settles the promise of `start`. Undefined once a node has accepted the session, or the client has ended. */
   #settleStart: ((error?: Error) => void) | undefined;
 
@@ -118,6 +130,7 @@ export class Database extends KeyWrites {
       welcomed: (welcome, missing) => this.#connection.welcomed(welcome, missing),
       closingError: (error) => this.#connection.refused(error),
       problem: (error) => this.#reportError(error),
+      unreachable: (regions) => this.#setUnreachable(regions),
       flushSoon: () => {
         // A client from `createClient` connects only now, with its first call.
         this.#connection.start();
@@ -252,6 +265,15 @@ export class Database extends KeyWrites {
   }
 
   /**
+   * Follows the keys that begin with `prefix`: yields pages with the present keys, and then with the newest state of
+   * each key that has changed, was deleted or has expired. Pass the `cursor` of the last handled page to continue later.
+   * Where that is impossible, the next page has `reset`, and all keys are listed again.
+   */
+  changes(prefix?: string, options?: ChangesOptions): AsyncGenerator<ChangePage, void, undefined> {
+    return followChanges(this.calls, (ended) => this.on('closed', ({ error }) => ended(error)), prefix, options);
+  }
+
+  /**
    * A read-only view of this moment at the node: all reads from it are consistent, while writes continue. The node
    * keeps a snapshot until it is closed, for ten minutes at most, and keeps up to four snapshots. Reads of a snapshot
    * that has ended reject with SNAPSHOT_CLOSED, as they do after the connection has moved to another node.
@@ -279,6 +301,7 @@ export class Database extends KeyWrites {
       state: this.#state,
       session: this.#session.name,
       connected: this.#lastConnected,
+      unreachable: this.#unreachable,
       queued: this.#session.queuedCount,
       subscriptions: this.#session.subscriptionCount,
       lastWrite: lastId,
@@ -330,6 +353,12 @@ export class Database extends KeyWrites {
     this.#emitter.emit('connected', this.#lastConnected);
   }
 
+  #setUnreachable(regions: readonly string[]): void {
+    if (isSame(regions, this.#unreachable)) return;
+    this.#unreachable = Object.freeze(regions);
+    this.#emitter.emit('unreachable', { regions });
+  }
+
   /** Ends the client after an error that no further attempt can avoid. */
   #endAndReport(error: MerganserError): void {
     // Reject a pending `start`, or else emit the error. Decide first, because `#end` clears `#settleStart`.
@@ -343,6 +372,7 @@ export class Database extends KeyWrites {
     this.#settleStart = undefined;
     this.#connection.stop();
     this.#session.close(error);
+    this.#emitter.emit('closed', { error });
   }
 
   /**

@@ -2,7 +2,7 @@
 import { describeValue, wrongArgument } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { methodsOf } from '../protocol/methods.js';
-import type { CallOptions, WriteOptions } from './call-options.js';
+import type { SubscribeOptions, WriteOptions } from './call-options.js';
 import type { Calls, Unsubscribe } from './calls.js';
 
 type Callable = (...given: unknown[]) => unknown;
@@ -10,7 +10,7 @@ type Callable = (...given: unknown[]) => unknown;
 export interface NamedSubscription<Value> {
   /** @deprecated Pass the listener first. */
   <T = Value>(name: string, listener: (value: T | undefined) => void): Unsubscribe;
-  (listener: (value: Value | undefined) => void, name: string, options?: CallOptions): Unsubscribe;
+  (listener: (value: Value | undefined) => void, name: string, options?: SubscribeOptions): Unsubscribe;
 }
 
 /** `subscribeField` and `subscribeRank` took the listener second. */

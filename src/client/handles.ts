@@ -28,14 +28,20 @@ import type { Store } from '../store/store.js';
 import { BoundedHandle } from './bounded-handle.js';
 import {
   type CallOptions,
+  checkThrottle,
   checkWriteOptions,
+  SUBSCRIBE_OPTIONS,
   KEY_WRITE_OPTIONS,
   WRITE_AT_OPTIONS,
   type KeyWriteOptions,
+  type SubscribeOptions,
   type WriteAtOptions,
   type WriteOptions,
 } from './call-options.js';
-import type { Calls, Unsubscribe } from './calls.js';
+import { type Calls, type Unsubscribe, withCallerErrors } from './calls.js';
+import type { MerganserError } from '../base/error.js';
+import { listChanges } from './list-changes.js';
+import { deepCopy } from './same.js';
 import type { NamedSubscription } from './deprecated.js';
 import { Handle, type HandleClass } from './handle.js';
 import type { Target } from './target.js';
@@ -88,7 +94,7 @@ export class MapHandle extends Handle {
   }
 
   /** Delivers `value` now and after every change. */
-  subscribe(listener: (value: Fields) => void, options?: CallOptions): Unsubscribe {
+  subscribe(listener: (value: Fields) => void, options?: SubscribeOptions): Unsubscribe {
     checkFunction('the listener', listener);
     const received = (entries: [string, FieldValue][]): void => listener(Object.fromEntries(sortByName(entries)));
     return this.calls.subscribe(Op.map.entries, received, options);
@@ -114,32 +120,52 @@ export class LogHandle<T> extends Handle {
    * Delivers each entry once, in pages, starting after the cursor or with the oldest entry. It continues after a
    * reconnect, also at another node. Keep the cursor of the last page to continue later.
    */
-  subscribeSince(listener: (page: LogPage<T>) => void, cursor?: string, options?: CallOptions): Unsubscribe {
+  subscribeSince(listener: (page: LogPage<T>) => void, cursor?: string, options?: SubscribeOptions): Unsubscribe {
     checkFunction('the listener', listener);
+    const { throttle, ...rest } = withCallerErrors(() => checkWriteOptions(options, SUBSCRIBE_OPTIONS)) ?? {};
+    const pauseMs = checkThrottle(throttle);
     // A subscription has a fixed cursor. So after each page, a new subscription begins at the cursor of that page.
     let unsubscribe: Unsubscribe;
-    const subscribeFrom = (start: string | undefined, callOptions: CallOptions | undefined): void => {
+    const subscribeFrom = (start: string | undefined, callOptions: SubscribeOptions): void => {
       const received = (page: LogPage<T>): void => {
-        // A page without entries is still delivered if it reports that entries were missed.
-        if (page.entries.length === 0 && !page.missed) return;
+        const hasNews = page.entries.length > 0 || page.missed;
+        // Even an empty log gives a cursor, without which the next node could not report missed entries.
+        if (!hasNews && (start || page.cursor === '')) return;
         unsubscribe();
         // The timeout applies only to the first page.
-        subscribeFrom(page.cursor, { ...callOptions, timeout: undefined });
-        listener(page);
+        const next = (): void => subscribeFrom(page.cursor, { ...callOptions, timeout: undefined });
+        if (pauseMs > 0 && hasNews && !page.more) unsubscribe = afterPause(pauseMs, next);
+        else next();
+        if (hasNews) listener(page);
       };
       unsubscribe = this.calls.subscribe(Op.log.since, received, callOptions, start);
     };
-    subscribeFrom(cursor, options);
+    subscribeFrom(cursor, rest);
     return () => unsubscribe();
   }
 }
 
+/** Resubscribes later, unless the client has closed by then. Returns a function that cancels this. */
+function afterPause(ms: number, subscribe: () => void): Unsubscribe {
+  const timer = setTimeout(() => {
+    try {
+      subscribe();
+    } catch (error) {
+      if ((error as MerganserError).code !== 'DISCONNECTED') throw error;
+    }
+  }, ms);
+  (timer as { unref?(): void }).unref?.();
+  return () => clearTimeout(timer);
+}
+
 export class WindowHandle extends Handle {
-  /** Adds a safe integer to the bucket of `at`; now by default. */
+  /** Adds a safe integer, or a number with up to `scale` decimal places, to the bucket of `at`; now by default. */
   add(n?: number, options?: WriteAtOptions): Promise<void> {
     return this.calls.promised(() => {
       const checked = checkWriteOptions(options, WRITE_AT_OPTIONS);
-      return this.calls.send(Op.window.add, checked, n === undefined ? 1 : n, checked?.at);
+      const { scale = 0 } = this.calls.target.options as { readonly scale?: number };
+      const amount = n === undefined ? 1 : n;
+      return this.calls.send(Op.window.add, checked, scale === 0 ? amount : unitsOf(amount, scale), checked?.at);
     });
   }
 }
@@ -170,10 +196,35 @@ export class PresenceHandle extends Handle {
   }
 
   /** Delivers a page of members after every change. */
-  subscribe(listener: (members: Member[]) => void, options?: MembersOptions): Unsubscribe {
-    const { limit, after, call } = pageOptions(options);
+  subscribe(listener: (members: Member[]) => void, options?: MembersOptions & SubscribeOptions): Unsubscribe {
+    const { limit, after, call } = pageOptions(options, DEFAULT_MEMBERS, LIVE_MEMBERS_OPTIONS);
     return this.calls.subscribe(Op.presence.members, listener, call, after, finiteLimit(limit));
   }
+
+  /** Reports all members as `joined`, and then who has joined, changed and left. It has no `limit` by default. */
+  watch(listener: (changes: PresenceChanges) => void, options?: MembersOptions & SubscribeOptions): Unsubscribe {
+    checkFunction('the listener', listener);
+    const { limit, after, call } = pageOptions(options, Number.POSITIVE_INFINITY, LIVE_MEMBERS_OPTIONS);
+    let before: readonly Member[] | undefined;
+    const received = (members: Member[]): void => {
+      const { removed: left, present } = listChanges(before ?? [], members, ({ member }) => member);
+      const select = (areNew: boolean): Member[] =>
+        present.filter(({ isNew }) => isNew === areNew).map(({ item }) => item);
+      const isFirst = before === undefined;
+      before = members;
+      if (isFirst || left.length + present.length > 0)
+        listener(deepCopy({ joined: select(true), changed: select(false), left }));
+    };
+    return this.calls.follow(Op.presence.members, received, call, [after, finiteLimit(limit)]);
+  }
+}
+
+export interface PresenceChanges {
+  readonly joined: Member[];
+  /** The members whose `meta` or `node` has changed. */
+  readonly changed: Member[];
+  /** With their last `meta`. */
+  readonly left: Member[];
 }
 
 /** A doc needs no handwritten class. This interface only refines the TypeScript types of its generated methods. */
@@ -181,7 +232,7 @@ export interface DocHandle extends Handle {
   /** The doc as plain data: each root type by its name, with texts as strings. */
   json<T = Record<string, unknown>>(options?: CallOptions): Promise<T>;
   /** Delivers `json` after every change. */
-  subscribe<T = Record<string, unknown>>(listener: (json: T) => void, options?: CallOptions): Unsubscribe;
+  subscribe<T = Record<string, unknown>>(listener: (json: T) => void, options?: SubscribeOptions): Unsubscribe;
 }
 
 /** Like `DocHandle`, this only refines a generated method. */
@@ -202,13 +253,23 @@ interface Page {
   readonly call: CallOptions;
 }
 
-const MEMBERS_OPTIONS = { limit: true, after: true, timeout: true, signal: true };
+const MEMBERS_OPTIONS: Readonly<Record<keyof MembersOptions, boolean>> = {
+  limit: true,
+  after: true,
+  timeout: true,
+  signal: true,
+};
+const LIVE_MEMBERS_OPTIONS = { ...MEMBERS_OPTIONS, ...SUBSCRIBE_OPTIONS };
 /** The number of members in one answer by default. */
 const DEFAULT_MEMBERS = 1000;
 
 /** Separates the options of a page from those of the call. Errors: BAD_ARGUMENT. */
-export function pageOptions(options: MembersOptions = {}, defaultLimit: number = DEFAULT_MEMBERS): Page {
-  const { limit = defaultLimit, after, ...call } = checkKnown(options, MEMBERS_OPTIONS);
+export function pageOptions(
+  options: MembersOptions = {},
+  defaultLimit: number = DEFAULT_MEMBERS,
+  names: typeof MEMBERS_OPTIONS = MEMBERS_OPTIONS,
+): Page {
+  const { limit = defaultLimit, after, ...call } = checkKnown(options, names);
   return { limit, after, call };
 }
 
@@ -301,7 +362,7 @@ type Live<H, Names> = {
   readonly [Name in keyof Names]: Names[Name] extends keyof H
     ? (
         listener: (value: Result<H[Names[Name]]>) => void,
-        ...given: WithClientOptions<CallOptions, Arguments<H[Names[Name]]>>
+        ...given: WithClientOptions<SubscribeOptions, Arguments<H[Names[Name]]>>
       ) => Unsubscribe
     : never;
 };

@@ -37,6 +37,7 @@ export class Heartbeat {
   #receivedAt = 0;
   /** When the unanswered ping was sent; undefined if there is none. */
   #pingedAt: number | undefined;
+  #wasExcused = false;
   #checkedAt = 0;
   /** The unsent bytes at the last check. */
   #buffered = 0;
@@ -55,6 +56,7 @@ export class Heartbeat {
     this.stop();
     if (this.#intervalMs === Number.POSITIVE_INFINITY) return;
     const startedAt = performance.now();
+    this.#wasExcused = false;
     this.#checkedAt = this.#receivedAt = this.#pingedAt = startedAt;
     this.#timer = setInterval(() => this.#check(startedAt), this.#pauseMs);
   }
@@ -72,10 +74,13 @@ export class Heartbeat {
   #check(startedAt: number): void {
     const now = performance.now();
     const buffered = this.#events.buffered();
-    // Restart the silence in two cases. If this check is very late, this process was suspended or busy, and could not
-    // receive. If the send buffer has shrunk, the node is still reading from the connection.
-    const wasSuspended = now - this.#checkedAt > 2 * this.#pauseMs + BUSY_MS;
-    if (wasSuspended || buffered < this.#buffered) this.#receivedAt = now;
+    // If this check is very late, the process was suspended or busy, and an answer may not have been read yet. That
+    // excuses a ping only once, because in a hidden tab all timers are late.
+    const isLate = now - this.#checkedAt > 2 * this.#pauseMs + BUSY_MS;
+    if (isLate && this.#pingedAt !== undefined && this.#receivedAt <= this.#pingedAt && !this.#wasExcused)
+      [this.#pingedAt, this.#wasExcused] = [now, true];
+    // If the send buffer has shrunk, the node is still reading from the connection.
+    if (buffered < this.#buffered) this.#receivedAt = now;
     this.#checkedAt = now;
     this.#buffered = buffered;
     // Any message after the ping counts as its answer.
@@ -86,7 +91,7 @@ export class Heartbeat {
     if (this.#pingedAt === undefined) {
       const pingAfterMs = this.#events.isBusy() ? Math.min(BUSY_MS, this.#intervalMs) : this.#intervalMs;
       if (silentMs < pingAfterMs) return;
-      this.#pingedAt = now;
+      [this.#pingedAt, this.#wasExcused] = [now, false];
       this.#events.ping();
     } else if (now - this.#pingedAt >= (this.#timeoutFactor * this.#intervalMs) / 2) {
       this.#timeoutFactor = Math.min(2 * this.#timeoutFactor, MAX_FACTOR);

@@ -25,14 +25,23 @@ export type { Summary } from '../crdt/quantiles.js';
 export type { Estimate } from '../crdt/space-saving.js';
 export type { ClientType } from '../protocol/key-target.js';
 export type { BoundedHandle as BoundedMethods, RightsOptions } from './bounded-handle.js';
-export type { CallOptions, Durability, KeyWriteOptions, WriteAtOptions, WriteOptions } from './call-options.js';
+export type {
+  CallOptions,
+  Durability,
+  KeyWriteOptions,
+  SubscribeOptions,
+  WriteAtOptions,
+  WriteOptions,
+} from './call-options.js';
 export type { ConnectOptions } from './connect-options.js';
 export type { Connected, DatabaseEvents, DatabaseStatus } from './database.js';
+export type { ChangePage, KeyChange } from '../protocol/changes.js';
+export type { ChangesOptions } from './changes.js';
 export type { KeysOptions } from './keys.js';
 export type { Snapshot, SnapshotCollection } from './snapshot.js';
 export type { Unsubscribe } from './calls.js';
 export type { OpenHandle } from './handle-source.js';
-export type { ClientHandle, MembersOptions } from './handles.js';
+export type { ClientHandle, MembersOptions, PresenceChanges } from './handles.js';
 // The parts of a `ClientHandle`. TypeScript needs their names to declare a handle that an application exports.
 export type {
   CounterHandle as CounterMethods,

@@ -15,6 +15,8 @@ import type { PendingWrites } from './pending-writes.js';
 import type { Repetition } from './shares.js';
 import type { Subscription } from './subscriptions.js';
 import { TargetNumbers } from './target.js';
+import { MerganserError } from '../base/error.js';
+import { ItemCode, needsExtensions } from '../protocol/methods.js';
 
 /** The connection, as a session uses it. */
 export interface Channel {
@@ -39,15 +41,25 @@ const MAX_BATCH_BYTES = 1024 * 1024;
 /** Backpressure: while the socket has this many unsent bytes, calls stay in the queue, which `maxQueued` limits. */
 const MAX_BUFFERED_BYTES = 1024 * 1024;
 
+/** More shares than this are restored in batches of their own. Each can have 4 kB. */
+const SHARES_WITH_WRITES = 100;
+
 export class Outbox {
+  /** The level of the node's extensions of the protocol; 0 if it has none. */
+  featureLevel = 0;
   readonly #writes: PendingWrites;
+  readonly #refuse: (item: Item, error: MerganserError) => void;
+  /** The shares that the next batch restores. */
+  #shares: readonly Repetition[] = [];
   #items: Item[] = [];
   /** The short numbers that stand for keys on the current connection. */
   #targets: Pick<TargetNumbers, 'numberOf'> = new TargetNumbers();
   /** The number of this turn of the event loop, counting only turns with calls. */
   #turn = 0;
 
-  constructor(writes: PendingWrites) {
+  /** @param refuse fails an item that the node would not understand */
+  constructor(writes: PendingWrites, refuse: (item: Item, error: MerganserError) => void) {
+    this.#refuse = refuse;
     this.#writes = writes;
   }
 
@@ -69,6 +81,8 @@ export class Outbox {
   restart(): void {
     this.#targets = new TargetNumbers();
     this.#items = [];
+    this.#shares = [];
+    this.featureLevel = 0;
   }
 
   /** Replaces the queue. The session calls it with the items to resend when a node has accepted a new connection. */
@@ -78,29 +92,56 @@ export class Outbox {
 
   /** Sends as much as the socket accepts. Returns whether that was everything. */
   flush(channel: Channel): boolean {
+    if (this.featureLevel === 0) this.#refuseNewOperations();
     const items = this.#items;
     let sent = 0;
+    if (items.length === 0 || this.#shares.length > SHARES_WITH_WRITES) this.repeatShares(channel, this.#takeShares());
     while (sent < items.length && channel.buffered < MAX_BUFFERED_BYTES) sent = this.sendBatch(channel, items, sent);
     this.#items = sent === items.length ? [] : items.slice(sent);
     return this.#items.length === 0;
   }
 
-  /**
-   * Restores the session's state at a node after a reconnect: its contributions to gauges and presences, its counter
-   * sums and its collection policies (shares.ts). These operations bypass the queue, and have no write numbers.
-   */
+  #refuseNewOperations(): void {
+    const isNew = (item: Item): boolean => !item.isCancelled && needsExtensions(item.operation.code);
+    for (const item of this.#items.filter(isNew)) {
+      this.#refuse(
+        item,
+        new MerganserError('UNSUPPORTED_VERSION', 'this call needs a node of release 0.4; upgrade it'),
+      );
+      item.isCancelled = true;
+    }
+  }
+
+  /** Restores shares together with the first queued writes, so that nobody sees a member that has left meanwhile. */
+  restoreShares(shares: readonly Repetition[]): void {
+    this.#shares = shares;
+  }
+
+  #takeShares(): readonly Repetition[] {
+    const shares = this.#shares;
+    if (shares.length > 0) this.#shares = [];
+    return shares;
+  }
+
+  /** Restores state of the session at a node (shares.ts). These operations bypass the queue, and have no numbers. */
   repeatShares(channel: Channel, shares: readonly Repetition[]): void {
+    if (shares.length === 0) return;
     if (!IN_PAGE) this.#targets = channel.targets ?? this.#targets;
-    let batch = this.newBatch();
-    const emptySize = batch.size;
-    for (const [target, operation] of shares) {
-      operation.targetNumber = this.#targets.numberOf(target, batch);
-      batch.repeatShare(operation);
+    let batch: BatchWriter | undefined;
+    for (const share of shares) {
+      this.#addRepetition((batch ??= this.newBatch()), share);
       if (batch.size < BATCH_BYTES) continue;
       channel.send(batch.finish());
-      batch = this.newBatch();
+      batch = undefined;
     }
-    if (batch.size > emptySize) channel.send(batch.finish());
+    if (batch !== undefined) channel.send(batch.finish());
+  }
+
+  #addRepetition(batch: BatchWriter, [target, operation, calledAt]: Repetition): void {
+    operation.targetNumber = this.#targets.numberOf(target, batch);
+    if (calledAt !== undefined && this.featureLevel > 0)
+      batch.item(ItemCode.shareAge, Math.max(0, Math.ceil(performance.now() - calledAt)));
+    batch.repeatShare(operation);
   }
 
   /** Begins a batch. @param first the number of its first write */
@@ -126,6 +167,7 @@ export class Outbox {
       writeIndex += 1;
     const firstWrite = items[writeIndex] as Call | undefined;
     const batch = this.newBatch(firstWrite?.durable, firstWrite?.id);
+    for (const share of this.#takeShares()) this.#addRepetition(batch, share);
     let i = from;
     let { turn: previousTurn } = items[from] as Item;
     let nextWriteId = firstWrite?.id;
@@ -156,5 +198,7 @@ export class Outbox {
     if (kind === 'write') batch.write(operation);
     else if (kind === 'read') batch.read(id, operation);
     else batch.subscribe(id, operation);
+    const throttleMs = item.kind === 'subscription' && this.featureLevel > 0 && item.settings?.throttleMs;
+    if (throttleMs) batch.item(ItemCode.throttle, id, throttleMs);
   }
 }

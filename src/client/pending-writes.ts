@@ -54,6 +54,8 @@ export class PendingWrites extends PendingCalls {
   readonly #policyRecord = new ReplayState(applyPolicy);
   /** The sum of the session's increments of each counter. Set by `beginSession`, so only with `exactlyOnce`. */
   #sumRecord: ReplayState | undefined;
+  /** By gauge: the increments that have timed out since the last welcome, and that no decrement has offset. */
+  readonly #droppedAmounts = new Map<string, number>();
   /** For each policy declaration that a node has refused: its promise (`Target.declaration`) → the error. */
   readonly #refusedPolicies = new WeakMap<Promise<unknown>, MerganserError>();
 
@@ -77,9 +79,25 @@ export class PendingWrites extends PendingCalls {
     record.noteCalled(write);
   }
 
-  /** The idempotent operations that restore the three records at a node. Sent after the welcome, before any write. */
+  /** The idempotent operations that restore the policies and sums at a node. Sent after the welcome, before any write. */
   repetitions(): Repetition[] {
-    return [...this.#policyRecord.all(), ...this.shareRecord.all(), ...(this.#sumRecord?.all() ?? [])];
+    return [...this.#policyRecord.all(), ...(this.#sumRecord?.all() ?? [])];
+  }
+
+  /**
+   * Whether a write that has timed out must still be sent: the reconnect would otherwise restore the member that has
+   * left, or the call that has ended.
+   */
+  outlastsTimeout({ operation, target, sent }: Call): boolean {
+    const { code, n } = operation;
+    if (code === Op.gauge.set) return n < this.shareRecord.amountOf(target);
+    if (code !== Op.gauge.add) return code === Op.presence.leave;
+    if (sent) return n < 0;
+    // A call that both began and ended while offline must not lower the share.
+    const balance = (this.#droppedAmounts.get(target.key) ?? 0) + n;
+    this.#droppedAmounts.set(target.key, Math.max(0, balance));
+    if (balance < 0) operation.n = balance;
+    return balance < 0;
   }
 
   /** Resolves the writes `from` to `to`, except those that have failed or were answered before. */
@@ -111,6 +129,7 @@ export class PendingWrites extends PendingCalls {
    * removes the writes that must not be resent.
    */
   welcome({ failures, done }: Welcome): void {
+    this.#droppedAmounts.clear();
     // Handle the failures first. Otherwise `#noteExecuted` would add the refused writes to the records.
     for (const { from, to, code, message } of failures)
       for (let id = Math.max(from, this.answeredUpTo + 1); id <= to; id += 1) this.writeFailed(id, code, message);

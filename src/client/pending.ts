@@ -44,6 +44,8 @@ export class Call {
   timeout: number = Number.POSITIVE_INFINITY;
   /** Whether the call was ever passed to a socket. */
   sent = false;
+  /** Whether a write is still sent although it has timed out. */
+  isKept?: boolean;
   /** Whether this write was sent on an earlier connection. If so, it may have been executed even if the retry fails. */
   mayBeDone = false;
   /** Whether the client has given up on the call, for example after a timeout. A cancelled call is not resent. */
@@ -82,7 +84,8 @@ export function rejectAll(calls: readonly Call[], code: ErrorCode, message: (cal
     if (call.isCancelled) continue;
     const text = message(call);
     // The third argument is `mayBeDone`: a node may have executed a write that was sent.
-    const error = (): MerganserError => new MerganserError(code, text, call.kind === 'write' && call.sent);
+    const error = (): MerganserError =>
+      new MerganserError(code, text, call.kind === 'write' && (call.sent || call.isKept === true));
     if (IN_PAGE || i < MAX_SEPARATE_ERRORS) call.reject(error);
     else {
       const rejection = shared.get(text) ?? Promise.reject(error());

@@ -55,7 +55,7 @@ const NO_BUFFER_UTIL = 'WS_NO_BUFFER_UTIL';
 export async function loadPlatform(ca?: ConnectOptions['ca']): Promise<Platform> {
   const { process, WebSocket } = globalThis as Partial<Platform> & {
     process?: {
-      versions?: { node?: string };
+      versions?: { node?: string; bun?: string };
       env?: Record<string, string | undefined>;
       getBuiltinModule?(name: 'dns'): { lookup: Lookup };
     };
@@ -75,6 +75,8 @@ export async function loadPlatform(ca?: ConnectOptions['ca']): Promise<Platform>
   const authorities = typeof ca === 'function' ? await ca() : ca;
   const options = {
     ...(authorities !== undefined && { ca: authorities }),
+    // Bun replaces `ws` with its own class, which takes the options of TLS in a field of their own.
+    ...(authorities !== undefined && process?.versions?.bun !== undefined && { tls: { ca: authorities } }),
     perMessageDeflate: false,
     maxPayload: MAX_PAYLOAD_BYTES,
     closeTimeout: CLOSE_MS,

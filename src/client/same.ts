@@ -1,7 +1,6 @@
 /**
- * Deep comparison and deep copy. A watcher of a query compares each result with the previous result to find the changed
- * documents, and gives the application copies. Without the copies, the application could modify the previous result in
- * place and write it, and the comparison would then miss that change.
+ * Deep comparison and deep copy. Successive values of a subscribed list share their unchanged items, so the application
+ * gets copies, which it may modify.
  */
 import { mapLeaves } from '../base/argument.js';
 import { isBytes } from '../base/byte-array.js';

@@ -26,10 +26,10 @@ import type { ExpiryOptions } from '../base/expiry-time.js';
 import { EXACTLY_ONCE_MS } from '../base/limits.js';
 import { errorOf, type NodeMessageHandler, type Welcome } from '../protocol/answer.js';
 import { CLIENT_PROTOCOL, encodeBye, encodeHello, levelOf } from '../protocol/request.js';
-import { Op } from '../protocol/methods.js';
+import { ItemCode, Op } from '../protocol/methods.js';
 import { operationOf } from '../protocol/operation-codec.js';
 import type { Operation } from '../protocol/operands.js';
-import type { CallOptions, KeyWriteOptions } from './call-options.js';
+import type { CallOptions, KeyWriteOptions, SubscriptionSettings } from './call-options.js';
 import { CallTimeouts } from './call-timeouts.js';
 import { randomId, type Settings } from './connect-options.js';
 import { Outbox, type Channel } from './outbox.js';
@@ -39,6 +39,7 @@ import { SessionReads } from './session-reads.js';
 import { type Subscription, SubscriptionTable } from './subscriptions.js';
 import { STORE_TARGET, type Target } from './target.js';
 import { IN_PAGE } from '../base/in-page.js';
+import type { PatchedList } from '../protocol/list-patch.js';
 
 /**
  * After this time without a message from its node, a client with `exactlyOnce` begins a new session, because the nodes
@@ -68,6 +69,8 @@ export interface SessionEvents {
   closingError(error: MerganserError): void;
   /** A refused subscription, or an exception of a listener. */
   problem(error: Error): void;
+  /** The node cannot reach these regions. */
+  unreachable?(regions: readonly string[]): void;
   /** Something must be sent: call `flush` at the end of this turn. */
   flushSoon(): void;
   /** Lets several sessions share one reading of the clock per turn. */
@@ -98,7 +101,8 @@ export class Session implements NodeMessageHandler {
   readonly #sessionReads: SessionReads;
   readonly #subscriptions: SubscriptionTable;
   /** The send queue. A call leaves it when it is sent, but stays in `#writes` or `#reads` until it is answered. */
-  readonly #outbox = new Outbox(this.#writes);
+  readonly #outbox = new Outbox(this.#writes, (item, error) => this.#refuseUnsent(item, error));
+  #owesReceipt = false;
   /** The socket, between `attach` and `detach`. */
   #channel: Channel | undefined;
   #state: SessionState = 'waiting';
@@ -133,6 +137,7 @@ export class Session implements NodeMessageHandler {
       unanswered: () => this.#unanswered(),
       isConnected: () => this.#isAccepted(),
       whyUnsent: () => this.#whyUnsent(),
+      outlastsTimeout: (call) => this.#writes.outlastsTimeout(call),
       cancel: (call) => this.#cancel(call),
     });
     this.#subscriptions = new SubscriptionTable((error) => events.problem(error));
@@ -180,6 +185,7 @@ export class Session implements NodeMessageHandler {
       isResumed: this.#nodeProcess !== undefined && this.#writes.lastId > 0,
       exactlyOnce: this.#options.exactlyOnce,
       wantsTokens: this.#options.read === 'session',
+      hasExtensions: true,
       lastProcess: this.#nodeProcess,
       probe,
       token,
@@ -193,6 +199,7 @@ export class Session implements NodeMessageHandler {
     if (!IN_PAGE) this.partsForNewIds = undefined;
     this.#channel = undefined;
     this.#state = 'waiting';
+    this.#owesReceipt = false;
     this.#outbox.restart();
   }
 
@@ -257,7 +264,7 @@ export class Session implements NodeMessageHandler {
     target: Target,
     operation: Operation,
     listener: (value: never) => void,
-    options: CallOptions | undefined,
+    options: SubscriptionSettings | undefined,
   ): () => void {
     // Do not use `#refusal` here, because `maxQueued` does not limit subscriptions.
     if (this.#closeError !== undefined) throw this.#closeError.withNewStack();
@@ -269,20 +276,23 @@ export class Session implements NodeMessageHandler {
       // End the subscription if the declared policy conflicts with the stored policy. Ignore other refusals: a
       // read-only access token, for example, may not declare a policy, but may subscribe.
       if (refusal?.code !== 'CONFIG_CONFLICT') return listener(value);
-      end();
-      // `SubscriptionTable.deliver` catches this, and reports it like an exception of the listener.
-      throw refusal;
+      this.#subscriptions.refuse(id, refusal);
+      this.#queue(subscription);
     });
     const end = (): void => {
       // Queue the subscription again. It is now marked as cancelled, so the outbox sends an unsubscribe.
       if (this.#subscriptions.end(subscription)) this.#queue(subscription);
     };
-    // The React hooks (react/live-value.ts) use this to reopen a shared subscription that timed out or was refused.
     end.hasEnded = (): boolean | undefined => subscription.isCancelled;
     this.#queue(subscription);
     // End the subscription if its signal is aborted, or if its first value does not arrive within the timeout.
     if (options !== undefined) this.#subscriptions.limit(subscription, options, end);
     return end;
+  }
+
+  /** Reports the exception of a listener. */
+  report(error: Error): void {
+    this.#events.problem(error);
   }
 
   /** Why calls have not been sent, for the message of a timeout. */
@@ -346,6 +356,12 @@ export class Session implements NodeMessageHandler {
     this.#outbox.endTurn();
     if (this.#channel === undefined || this.#state !== 'accepted') return;
     const isAllSent = this.#outbox.flush(this.#channel);
+    if (this.#owesReceipt) {
+      this.#owesReceipt = false;
+      const batch = this.#outbox.newBatch();
+      batch.item(ItemCode.receipt);
+      this.#channel.send(batch.finish());
+    }
     if (!isAllSent) this.#events.flushWhenRoom();
     // The outbox may have dropped unwanted writes, for which no answer will come.
     this.#noteAnswer();
@@ -404,6 +420,12 @@ export class Session implements NodeMessageHandler {
     return [...this.#writes.all(), ...this.#reads.all()];
   }
 
+  /** Fails a call that the node would not understand. */
+  #refuseUnsent({ kind, id }: Call | Subscription, { code, message }: MerganserError): void {
+    if (kind === 'subscription') this.subscriptionRefused(id, code, message);
+    else this.writeFailed(id, code, message);
+  }
+
   /** Removes a cancelled call. A write that was sent stays until it is known whether the node has executed it. */
   #cancel(call: Call): void {
     call.isCancelled = true;
@@ -423,6 +445,7 @@ export class Session implements NodeMessageHandler {
     if (channel === undefined || this.#isAccepted()) return;
     this.#writes.welcome(welcome);
     this.#state = 'accepted';
+    if (this.#outbox.featureLevel === 0) this.unreachable([]);
     this.#resume(channel, welcome);
     this.#noteAnswer();
     // Report how many writes a previous node has answered that this node lacks. Answered writes are never resent.
@@ -447,9 +470,10 @@ export class Session implements NodeMessageHandler {
     // If reads must wait until the node has caught up, only the writes are queued.
     const items = this.#sessionReads.areWaiting ? missing : [...reads, ...missing];
     this.#outbox.replaceItems(items.sort((a, b) => a.sequence - b.sequence));
-    // Ahead of the queue, restore the session's state at the node: its contributions to gauges and presences, its
-    // counter sums and its collection policies. These operations are idempotent.
+    // Ahead of the queue, restore the session's state at the node: its counter sums, its collection policies, and its
+    // contributions to gauges and presences. These operations are idempotent.
     this.#outbox.repeatShares(channel, this.#writes.repetitions());
+    this.#outbox.restoreShares(this.#writes.shareRecord.all());
     this.#confirmExecuted(channel, executed);
   }
 
@@ -525,6 +549,28 @@ export class Session implements NodeMessageHandler {
 
   subscriptionValue(subscription: number, value: unknown): void {
     this.#subscriptions.deliver(subscription, value);
+  }
+
+  subscriptionList(subscription: number, list: PatchedList): void {
+    this.#subscriptions.deliver(subscription, list.values, list);
+  }
+
+  subscriptionPatch(subscription: number, patch: Uint8Array): void {
+    this.#subscriptions.patch(subscription, patch);
+  }
+
+  /** The receipt leaves at the end of the turn, and so after the rendering that the listeners have caused. */
+  receiptWanted(): void {
+    this.#owesReceipt = true;
+    this.#scheduleFlush();
+  }
+
+  features(level: number): void {
+    this.#outbox.featureLevel = level;
+  }
+
+  unreachable(regions: readonly string[]): void {
+    this.#events.unreachable?.(regions);
   }
 
   subscriptionRefused(subscription: number, code: string, message: string): void {

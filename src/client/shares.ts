@@ -23,8 +23,8 @@ import type { Operation } from '../protocol/operands.js';
 import type { Call } from './pending.js';
 import type { Target } from './target.js';
 
-/** An operation that restores one share, sum or policy after a reconnect, with its target. */
-export type Repetition = readonly [target: Target, operation: Operation];
+/** An operation that restores one share, sum or policy after a reconnect. A `join` has the time of its call. */
+export type Repetition = readonly [target: Target, operation: Operation, calledAt?: number];
 /** The map keys identify a share, sum or policy. Repetitions are sent in the insertion order of the map. */
 type Repetitions = Map<string, Repetition>;
 
@@ -64,6 +64,11 @@ export class ReplayState {
     }
   }
 
+  /** The recorded share of a gauge. */
+  amountOf(target: Target): number {
+    return this.#repetitions.get(shareKeyOf(target, ''))?.[1].n ?? 0;
+  }
+
   all(): Repetition[] {
     return [...this.#repetitions.values()];
   }
@@ -77,15 +82,19 @@ export class ReplayState {
  *   presence.join    records the `join` itself
  *   presence.leave   deletes the member's entry
  */
-export function applyShare(shares: Repetitions, { target, operation }: Call): void {
+export function applyShare(shares: Repetitions, { target, operation, calledAt }: Call): void {
   const { code, value } = operation;
   // The name of a member is in `value` for `leave`, and in `operation.name` for `join`.
-  const entryKey = JSON.stringify([target.type, target.key, code === Op.presence.leave ? value : operation.name]);
+  const entryKey = shareKeyOf(target, code === Op.presence.leave ? value : operation.name);
   const n = operation.n + (code === Op.gauge.set ? 0 : (shares.get(entryKey)?.[1].n ?? 0));
-  if (code === Op.presence.join) shares.set(entryKey, [target, operation]);
+  if (code === Op.presence.join) shares.set(entryKey, [target, operation, calledAt]);
   // `n` is 0 after `leave`, or if the share of a gauge is back at 0. In both cases there is nothing to restore.
   else if (n === 0) shares.delete(entryKey);
   else shares.set(entryKey, [target, { ...operation, code: Op.gauge.set, n }]);
+}
+
+function shareKeyOf({ type, key }: Target, member: unknown): string {
+  return JSON.stringify([type, key, member]);
 }
 
 /** The writes that `applySum` needs. */

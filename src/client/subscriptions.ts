@@ -7,7 +7,8 @@ import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { MAX_SUBSCRIPTIONS } from '../base/limits.js';
 import { asError } from './emitter.js';
-import { type CallOptions, limitCall } from './call-options.js';
+import { limitCall, type SubscriptionSettings } from './call-options.js';
+import type { PatchedList } from '../protocol/list-patch.js';
 import type { Operation } from '../protocol/operands.js';
 import type { Target } from './target.js';
 
@@ -23,6 +24,9 @@ export interface Subscription {
   readonly sequence: number;
   /** The turn of the event loop in which the outbox queued the subscription. The outbox batches requests by turn. */
   turn: number;
+  settings?: SubscriptionSettings;
+  /** The last value, if patches may follow it. */
+  list?: PatchedList | undefined;
   /** Whether it has ended. */
   isCancelled?: boolean;
   /** Whether the outbox has ever sent the subscription. If not, ending it needs no unsubscribe. */
@@ -71,11 +75,15 @@ export class SubscriptionTable {
    * Ends a subscription when its signal is aborted, or when its first value takes too long.
    * @param end ends the subscription here and at the node
    */
-  limit(subscription: Subscription, { timeout, signal }: CallOptions, end: () => void): void {
+  limit(subscription: Subscription, settings: SubscriptionSettings, end: () => void): void {
+    const { timeout, signal } = (subscription.settings = settings);
     const onTimeout = (ms: number): void => {
       end();
       const { type, key } = subscription.target;
-      this.#report(new MerganserError('TIMEOUT', `after ${ms} ms the subscription to ${type} "${key}" has no value`));
+      this.#fail(
+        subscription,
+        new MerganserError('TIMEOUT', `after ${ms} ms the subscription to ${type} "${key}" has no value`),
+      );
     };
     // `limitCall` runs `onTimeout` after the timeout or `end` on abort, and returns a function that cancels the limit.
     // It is called twice, because the first value cancels the timeout, while the signal stays in effect.
@@ -95,9 +103,17 @@ export class SubscriptionTable {
     for (const subscription of this.#subscriptions.values()) this.end(subscription);
   }
 
-  deliver(id: number, value: unknown): void {
+  /** Errors: MALFORMED_MESSAGE. */
+  patch(id: number, patch: Uint8Array): void {
+    const list = this.#subscriptions.get(id)?.list;
+    list?.apply(patch);
+    if (list !== undefined) this.deliver(id, list.values, list);
+  }
+
+  deliver(id: number, value: unknown, list?: PatchedList): void {
     const subscription = this.#subscriptions.get(id);
     if (subscription === undefined) return;
+    subscription.list = list;
     subscription.cancelTimeout?.();
     try {
       subscription.listener(value as never);
@@ -108,7 +124,8 @@ export class SubscriptionTable {
 
   /** Reports that the value cannot be read at the moment. The subscription continues. */
   interrupt(id: number, error: MerganserError): void {
-    if (this.#subscriptions.has(id)) this.#report(error);
+    const subscription = this.#subscriptions.get(id);
+    if (subscription !== undefined) this.#fail(subscription, error);
   }
 
   /** Ends a subscription that the node has refused, and reports the error. */
@@ -116,6 +133,14 @@ export class SubscriptionTable {
     const subscription = this.#subscriptions.get(id);
     if (subscription === undefined) return;
     this.end(subscription);
-    this.#report(error);
+    this.#fail(subscription, error);
+  }
+
+  #fail({ settings }: Subscription, error: MerganserError): void {
+    try {
+      if (settings?.handleError?.(error) !== true) this.#report(error);
+    } catch (thrown) {
+      this.#report(asError(thrown));
+    }
   }
 }

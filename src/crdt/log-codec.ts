@@ -34,7 +34,7 @@ import { hasWrites, isGhost, markOf, readMarks, writeLastWrites, writeMarks } fr
 import { compareIds, Entries, type Entry, type EntryParts, type Id } from './log-entries.js';
 import { NO_SLOT, type Slots } from './slots.js';
 import { VersionVector } from './version-vector.js';
-import { capIn, emptyLog, type LogState, type Trim } from './log-state.js';
+import { RAISED, capIn, emptyLog, type LogState, type Trim } from './log-state.js';
 
 /** The least size of an encoded trim: its id, and the number of its dots. */
 const MIN_TRIM_BYTES = 11;
@@ -203,7 +203,7 @@ function readCaps(slots: Slots, head: number, r: Reader): number[] {
   const caps: number[] = [];
   for (const actor of writers.reverse()) {
     const cap = r.uint();
-    if (cap === 0 || cap > MAX_LOG_CAP)
+    if (cap === 0 || cap > RAISED + MAX_LOG_CAP)
       throw new MerganserError('MALFORMED_MESSAGE', `a log of ${cap} entries is out of range`);
     caps[actor] = cap;
   }

@@ -60,12 +60,28 @@ export function emptyLog(): LogState {
   };
 }
 
-/** The effective cap: the smallest cap declared by an actor with uncleared writes. */
-export function capIn(slots: Slots, head: number, { caps }: LogState): number {
-  let cap = MAX_LOG_CAP;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
-    if (hasWrites(slots, slot)) cap = Math.min(cap, caps[slots.actor(slot)] ?? cap);
-  return cap;
+/** Added to a declared cap that `raiseCap` has set. */
+export const RAISED: number = MAX_LOG_CAP;
+
+/** The declaration that applies: of the actors with uncleared writes, the largest raised one, or else the smallest. */
+export function declaredCap(slots: Slots, head: number, { caps }: LogState): number {
+  let [smallest, largest] = [MAX_LOG_CAP, 0];
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    const cap = hasWrites(slots, slot) ? caps[slots.actor(slot)] : undefined;
+    if (cap === undefined) continue;
+    smallest = Math.min(smallest, cap);
+    largest = Math.max(largest, cap);
+  }
+  return largest > RAISED ? largest : smallest;
+}
+
+/** The number of entries that a declaration keeps. */
+export function lengthOfCap(declared: number): number {
+  return declared > RAISED ? declared - RAISED : declared;
+}
+
+export function capIn(slots: Slots, head: number, state: LogState): number {
+  return lengthOfCap(declaredCap(slots, head, state));
 }
 
 /**

@@ -20,7 +20,8 @@
  *
  * Cap: each append declares a cap. The log remembers each actor's last cap until that append is cleared, and uses the
  * smallest. This holds even if the appended entry was too old to be kept, so an empty log can still have a cap, and is
- * then not a ghost. The next append clears such a log first, to discard the old cap.
+ * then not a ghost. The next append clears such a log first, to discard the old cap. A cap that `raiseCap` has
+ * declared overrides the others, and later appends repeat it.
  *
  * Lift: after a single append with a clock that was far ahead, its entry would remain the newest for years, or hide all
  * new entries. An append that finds the log's latest time too far ahead of its own clock is therefore placed just after
@@ -47,6 +48,8 @@ import { clear, isGhost, markOf, mergeMarks, objectWithMarks, recordWrite, type 
 import { canonical, canonicalInSteps, canonicalVersion, divide, read, write } from './log-codec.js';
 import type { Entry, EntryParts } from './log-entries.js';
 import {
+  declaredCap,
+  RAISED,
   applyTrim,
   capIn,
   copyState,
@@ -100,6 +103,7 @@ export function append(
   { time, lift, value, bytes, cap }: NewEntry,
 ): number {
   let state = cellObject<LogState>(slots, head);
+  const declared = isRaised(slots, head) ? RAISED + cap : cap;
   // An empty log can still have caps from earlier appends. Clear it, so that only the new cap applies.
   let newHead = state?.entries.length === 0 ? clear(slots, head, actor, dot) : head;
   newHead = recordWrite(slots, newHead, actor, dot);
@@ -107,7 +111,7 @@ export function append(
     state = emptyLog();
     newHead = addObject(slots, newHead, state);
   }
-  state.caps[actor] = cap;
+  state.caps[actor] = declared;
   state.lift = Math.max(state.lift, lift);
   // `arrival` numbers the entries in the order in which this replica got them.
   const arrival = ++state.lastArrival;
@@ -119,7 +123,7 @@ export function append(
 /** Removes all but the newest `n` entries, without changing the cap. Requires 1 ≤ `n` < the size of the log. */
 export function keepNewest(slots: Slots, head: number, actor: number, dot: number, n: number): number {
   const state = cellObject<LogState>(slots, head) as LogState;
-  state.caps[actor] = capIn(slots, head, state);
+  state.caps[actor] = declaredCap(slots, head, state);
   const newHead = recordWrite(slots, head, actor, dot);
   trimTo(slots, newHead, state, n);
   return newHead;
@@ -145,6 +149,18 @@ export function wouldExceed(slots: Slots, head: number, bytes: number, cap: numb
   // In a full log, the new entry displaces the oldest entries, which frees their bytes.
   const growth = bytes - entries.bytesOfOldest(entries.length + 1 - cap);
   return growth > 0 && entries.bytes + growth > maxBytes;
+}
+
+/** Requires a log with entries, and a larger cap than its present one. */
+export function raiseCap(slots: Slots, head: number, actor: number, dot: number, cap: number): number {
+  (cellObject<LogState>(slots, head) as LogState).caps[actor] = RAISED + cap;
+  return recordWrite(slots, head, actor, dot);
+}
+
+/** Whether the log has entries, and its cap was raised. */
+export function isRaised(slots: Slots, head: number): boolean {
+  const state = cellObject<LogState>(slots, head);
+  return state !== undefined && state.entries.length > 0 && declaredCap(slots, head, state) > RAISED;
 }
 
 /** The cap; undefined if the log has no entries. */

@@ -9,7 +9,8 @@
  * of `eu` with one. If `us` goes down, she stays visible through `eu`.
  *
  * A member is visible while the incarnation that announced it is alive in this replica's view: hidden when that node
- * goes down, visible again if the node was only unreachable. The entries of ended incarnations are deleted by an
+ * goes down, visible again if the node was only unreachable. Sessions that can move to another node stay visible while
+ * that incarnation lingers (base/node-states.ts). The entries of ended incarnations are deleted by an
  * ordinary observed removal (`removeEnded`), which any replica may perform.
  *
  * A state is a linked list of slots, one per actor. It is passed as the storage `slots` and the first slot, `head`. The
@@ -28,6 +29,7 @@ import type { Crdt } from './crdt.js';
 import { stateWithObjects, objectAt } from './observed-remove-codec.js';
 import { OBJECTS, REMOVED, replaceOwn } from './observed-remove.js';
 import { NO_SLOT, type Slots } from './slots.js';
+import { isMobile, timeOf } from './presence-names.js';
 
 /** An encoded session has at least the length of its name, and its metadata. */
 const MIN_SESSION_BYTES = 2;
@@ -39,9 +41,18 @@ export interface MemberSession {
   readonly next: MemberSession | undefined;
 }
 
-/** Adds a session, or replaces its metadata. */
-export function join(slots: Slots, head: number, actor: number, dot: number, session: string, meta: Value): number {
-  return setSessions(slots, head, actor, dot, withSession(sessionsOf(slots, head, actor), session, meta));
+/** Adds a session, or replaces its metadata. @param formerName of the session, if that changes */
+export function join(
+  slots: Slots,
+  head: number,
+  actor: number,
+  dot: number,
+  session: string,
+  meta: Value,
+  formerName: string = session,
+): number {
+  const others = withoutSession(sessionsOf(slots, head, actor), formerName);
+  return setSessions(slots, head, actor, dot, withSession(others, session, meta));
 }
 
 /** Removes a session. */
@@ -110,26 +121,55 @@ export function isVisible(slots: Slots, slot: number): boolean {
   return isOfNewestIncarnation(slots, slot) && !slots.actors.isHidden(slots.actor(slot));
 }
 
+/** Whether a slot that is not visible belongs to an incarnation that lingers. */
+export function lingers(slots: Slots, slot: number): boolean {
+  const { actors } = slots;
+  if (!actors.nodes.hasLingering || slots.value(slot) === REMOVED) return false;
+  const actor = slots.actor(slot);
+  const issuer = issuerOf(actors.issuers(actor), slots.dot(slot));
+  return issuer !== undefined && actors.nodes.lingers(actors.get(actor).node, issuer.incarnation);
+}
+
 /** Whether the member is visible in this replica's view. */
 function isPresent(slots: Slots, head: number): boolean {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (isVisible(slots, slot)) return true;
-  return false;
+  return slots.actors.nodes.hasLingering && metadataOf(slots, head) !== undefined;
 }
 
 /**
- * The member's metadata and the actor that provided it. If there are several sessions, the last one by (actor, session)
- * is chosen.
+ * The member's metadata and the actor that provided it. Of several sessions, the one that has joined last is chosen,
+ * then one at a running node, and then the last one by (actor, session).
  */
 export function metadataOf(slots: Slots, head: number): { readonly actor: number; readonly meta: Value } | undefined {
-  let best = NO_SLOT;
+  let best: { actor: number; meta: Value; time: number; isRunning: boolean } | undefined;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    if (!isVisible(slots, slot)) continue;
-    if (best === NO_SLOT || slots.actors.compare(slots.actor(slot), slots.actor(best)) > 0) best = slot;
+    const [actor, isRunning] = [slots.actor(slot), isVisible(slots, slot)];
+    if (!isRunning && !lingers(slots, slot)) continue;
+    for (let item: MemberSession | undefined = sessionsAt(slots, slot); item !== undefined; item = item.next) {
+      if (!isRunning && !isMobile(item.session)) continue;
+      const time = timeOf(item.session);
+      const lead =
+        best && (time - best.time || +isRunning - +best.isRunning || slots.actors.compare(actor, best.actor));
+      if (lead === undefined || lead >= 0) best = { actor, meta: item.meta, time, isRunning };
+    }
   }
-  if (best === NO_SLOT) return undefined;
-  let last = sessionsAt(slots, best);
-  while (last.next !== undefined) last = last.next;
-  return { actor: slots.actor(best), meta: last.meta };
+  return best;
+}
+
+/** The sessions in all slots, also hidden ones. */
+export function* allSessions(slots: Slots, head: number): Generator<MemberSession, void> {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    if (slots.value(slot) === REMOVED) continue;
+    for (let item: MemberSession | undefined = sessionsAt(slots, slot); item !== undefined; item = item.next)
+      yield item;
+  }
+}
+
+/** The number of actors that have sessions, also hidden ones. */
+export function countEntries(slots: Slots, head: number): number {
+  let count = 0;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.value(slot) !== REMOVED) count++;
+  return count;
 }
 
 /** The first session of a live slot. */

@@ -87,7 +87,11 @@ const TYPES = {
   },
   log: {
     tag: 5,
-    writes: { append: { code: 9, takes: 'entry' }, clear: { code: 10, effect: 'delete' } },
+    writes: {
+      append: { code: 9, takes: 'entry' },
+      clear: { code: 10, effect: 'delete' },
+      raiseCap: { code: 23, takes: 'count', operandNames: ['cap'], noExpiry: true },
+    },
     reads: {
       last: { code: 39, servedBy: 'listLast', takes: 'count', defaultOperand: 10 },
       since: { code: 40, servedBy: 'lazySince', takes: 'text', operandNames: ['cursor'] },
@@ -97,7 +101,7 @@ const TYPES = {
   },
   window: {
     tag: 6,
-    writes: { add: { code: 11, takes: 'integer at' }, clear: { code: 13, effect: 'delete' } },
+    writes: { add: { code: 11, takes: 'integer at', handleMethod: 'addUnits' }, clear: { code: 13, effect: 'delete' } },
     reads: {
       sum: { code: 42, takes: 'range' },
       series: { code: 43, takes: 'series' },

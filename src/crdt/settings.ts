@@ -21,7 +21,7 @@ interface OptionNames {
   /** Number of entries to keep. */
   log: 'cap';
   /** Bucket width and retention in milliseconds. */
-  window: 'bucket' | 'keep';
+  window: 'bucket' | 'keep' | 'scale';
   bounded: 'min' | 'max' | 'initial';
   /** Number of items that each region tracks. */
   top: 'items';
@@ -32,7 +32,7 @@ type Options<Type extends keyof OptionNames> = { readonly [Name in OptionNames[T
 const RANGES: { readonly [Type in keyof OptionNames]: Readonly<Record<OptionNames[Type], Range>> } = {
   counter: { scale: [0, MAX_SCALE] },
   log: { cap: [1, MAX_LOG_CAP] },
-  window: { bucket: DURATION, keep: DURATION },
+  window: { bucket: DURATION, keep: DURATION, scale: [0, MAX_SCALE] },
   bounded: { min: SAFE, max: SAFE, initial: SAFE },
   top: { items: [1, MAX_TOP_ITEMS] },
 };
@@ -51,9 +51,9 @@ export function checkRanges<Type extends keyof OptionNames>(type: Type, options:
  * @param defaultBucket the bucket width to assume if the options have none
  */
 export function spansIn(options: Options<'window'>, defaultBucket: number): Options<'window'> {
-  const { bucket, keep } = checkRanges('window', options);
+  const { bucket, keep, scale } = checkRanges('window', options);
   if (keep !== undefined) checkBuckets(keep, bucket ?? defaultBucket);
-  return { bucket, keep };
+  return { bucket, keep, scale };
 }
 
 /** Limits the number of buckets, because a series is computed and sent as a whole. */

@@ -78,3 +78,5 @@ export { Store, type Synchronous, type TransactionOptions } from '../store/store
 export type { DocumentFunction, YjsArray, YjsDocument, YjsMap, YjsText } from '../store/yjs/yjs-document.js';
 export type { TokenDot } from '../store/tokens/dot-codec.js';
 export type { Coverage } from '../store/tokens/token-coverage.js';
+export type { ChangesOptions } from './assembly/embedded-changes.js';
+export type { ChangePage, KeyChange } from '../protocol/changes.js';

@@ -11,6 +11,9 @@
  * precedes the WRITES_DONE of a write that has a result. Example: of the writes 1 to 1,000, number 7 is refused. The
  * answers are WRITE_FAILED for 7, and WRITES_DONE for 1 to 1,000.
  *
+ * A client that offers *extensions* in HELLO gets FEATURES before its welcome. Only then may either side use the
+ * answers from there on in the list below, and the items that `ItemCode` marks.
+ *
  * A *session token* names the writes that a client has seen, so that another node can wait for them before it serves
  * the client. If the client requests tokens in HELLO, a message ends with a SESSION_TOKEN whenever it shows data that
  * the previous token does not cover. The client handles a message as a whole, so its token never lags behind its data.
@@ -24,6 +27,7 @@ import { IN_PAGE } from '../base/in-page.js';
 import { MAX_ANSWER_BYTES, MAX_NAME_BYTES, MAX_ERROR_BYTES } from '../base/limits.js';
 import { PIECE_BYTES, type Pieces, PieceWriter } from './pieces.js';
 import { checkAnswer } from './value-encoder.js';
+import { PatchedList } from './list-patch.js';
 
 // The first byte of each answer. `NodeMessageHandler` explains them.
 const WELCOME = 1;
@@ -43,6 +47,14 @@ const LAST_FRAGMENT = 13;
 const WRITE_RESULT = 14;
 const PARTS_FOR_NEW_IDS = 15;
 const SESSION_TOKEN = 16;
+const FEATURES = 17;
+const SUBSCRIPTION_LIST = 18;
+const SUBSCRIPTION_PATCH = 19;
+const RECEIPT_WANTED = 20;
+const UNREACHABLE = 21;
+
+/** The level of extensions in FEATURES. Level 1 is that of release 0.4. */
+const FEATURE_LEVEL = 1;
 
 /**
  * A special write number in WRITE_FAILED. It addresses all writes that wait for `durable: 'disk'` at a node without a
@@ -83,6 +95,15 @@ export interface NodeMessageHandler {
   readDone(id: number, value: unknown): void;
   readFailed(id: number, code: string, message: string): void;
   subscriptionValue(subscription: number, value: unknown): void;
+  /** Like `subscriptionValue`, for a list that patches may follow. */
+  subscriptionList(subscription: number, list: PatchedList): void;
+  subscriptionPatch(subscription: number, patch: Uint8Array): void;
+  /** The node sends no further changes until the client confirms that its listeners have handled these. */
+  receiptWanted(): void;
+  /** The level of extensions that the node supports. */
+  features(level: number): void;
+  /** The regions whose writes do not reach the node at the moment. */
+  unreachable(regions: readonly string[]): void;
   subscriptionRefused(subscription: number, code: string, message: string): void;
   /** The value cannot be read now. The subscription stays open and continues with the next readable value. */
   subscriptionInterrupted(subscription: number, code: string, message: string): void;
@@ -180,11 +201,35 @@ export class AnswerWriter {
     this.#writeError(id, code, message);
   }
 
-  /** @param value encoded, so that many subscribers can share it */
-  subscriptionValue(subscription: number, value: Pieces): void {
-    this.#writer.byte(SUBSCRIPTION_VALUE);
+  /**
+   * @param value encoded, so that many subscribers can share it
+   * @param isPatchable whether it is a list that patches may follow
+   */
+  subscriptionValue(subscription: number, value: Pieces, isPatchable = false): void {
+    this.#writer.byte(isPatchable ? SUBSCRIPTION_LIST : SUBSCRIPTION_VALUE);
     this.#writer.uint(subscription);
     this.#out.add(value);
+  }
+
+  subscriptionPatch(subscription: number, patch: Uint8Array): void {
+    this.#writer.byte(SUBSCRIPTION_PATCH);
+    this.#writer.uint(subscription);
+    this.#writer.uint(patch.length);
+    this.#out.add([patch]);
+  }
+
+  receiptWanted(): void {
+    this.#writer.byte(RECEIPT_WANTED);
+  }
+
+  features(): void {
+    this.#writer.byte(FEATURES);
+    this.#writer.uint(FEATURE_LEVEL);
+  }
+
+  unreachable(regions: readonly string[]): void {
+    this.#writer.byte(UNREACHABLE);
+    this.#writer.any(regions);
   }
 
   subscriptionRefused(subscription: number, code: string, message: string): void {
@@ -320,6 +365,16 @@ function readAnswer(reader: Reader, handler: NodeMessageHandler): void {
       return handler.readFailed(reader.uint(), ...readError(reader));
     case SUBSCRIPTION_VALUE:
       return handler.subscriptionValue(reader.uint(), reader.any());
+    case SUBSCRIPTION_LIST:
+      return handler.subscriptionList(reader.uint(), new PatchedList(reader));
+    case SUBSCRIPTION_PATCH:
+      return handler.subscriptionPatch(reader.uint(), reader.bytes(reader.left));
+    case RECEIPT_WANTED:
+      return handler.receiptWanted();
+    case FEATURES:
+      return handler.features(reader.uint());
+    case UNREACHABLE:
+      return handler.unreachable(reader.any() as string[]);
     case SUBSCRIPTION_REFUSED:
       return handler.subscriptionRefused(reader.uint(), ...readError(reader));
     case SUBSCRIPTION_INTERRUPTED:

@@ -97,6 +97,8 @@ const STORE = {
     waitFor: { code: 61, takes: 'text', operandNames: ['token'] },
     /** Waits until the node has caught up with the other regions. */
     fresh: { code: 62 },
+    /** A page of the changes of keys with a prefix (changes.ts). */
+    changes: { code: 63, takes: 'fields' },
   },
 } as const;
 
@@ -146,6 +148,12 @@ export const ItemCode = {
    * After a reconnect, resends session state that the node may lack: a share, a `stateSum`, or a collection's policy.
    */
   repeatShare: 69,
+  /** An extension (answer.ts): the client's listeners have handled all values so far. */
+  receipt: 77,
+  /** An extension: the shortest time between two values of a subscription. */
+  throttle: 78,
+  /** An extension: the next `repeatShare` restores a write that was made this many milliseconds before the welcome. */
+  shareAge: 31,
   /** Precedes the code of a write with an expiry. */
   expiringWrite: 79,
 } as const;
@@ -200,6 +208,11 @@ export function addMethods(type: string, methods: Methods): void {
 /** The methods of a type; empty for an unknown type. */
 export function methodsOf(type: TypeName): Methods {
   return BY_TYPE.get(type) ?? {};
+}
+
+/** Whether only nodes with the extensions of the protocol (answer.ts) know the operation. */
+export function needsExtensions(code: number): boolean {
+  return code === Op.store.changes || code === Op.log.raiseCap;
 }
 
 export function isWrite(code: number): boolean {

@@ -52,6 +52,8 @@ export function isSessionId(id: string): boolean {
 const RESUMED = 1;
 const EXACTLY_ONCE = 2;
 const WANTS_TOKENS = 4;
+/** Older nodes ignore unknown bits. */
+const EXTENSIONS = 8;
 
 /** Kinds of messages. */
 const HELLO = 1;
@@ -94,6 +96,8 @@ export interface ClientHello {
   readonly exactlyOnce?: boolean;
   /** Whether the node adds session tokens to its answers (answer.ts), for the option `read: 'session'`. */
   readonly wantsTokens?: boolean;
+  /** Whether the client understands the extensions of the protocol (answer.ts). */
+  readonly hasExtensions?: boolean;
   /**
    * The process that accepted the session last, as `node@incarnation`. If another process still holds shares of the
    * session (its contributions to gauges and presences), they are outdated.
@@ -138,6 +142,10 @@ export interface ClientMessageHandler {
    * session's `exactlyOnce` increments, or the policy of a collection (client/shares.ts).
    */
   repeatShare(operation: Operation): void;
+  /** `ItemCode` explains the next three. */
+  receipt(): void;
+  throttle(id: number, ms: number): void;
+  shareAge(ms: number): void;
   ping(): void;
   bye(): void;
   /**
@@ -161,7 +169,10 @@ export function encodeHello(hello: ClientHello): Uint8Array {
   writer.string(hello.page ?? '');
   writer.uint(hello.acked);
   writer.byte(
-    (hello.isResumed ? RESUMED : 0) + (hello.exactlyOnce ? EXACTLY_ONCE : 0) + (hello.wantsTokens ? WANTS_TOKENS : 0),
+    (hello.isResumed ? RESUMED : 0) +
+      (hello.exactlyOnce ? EXACTLY_ONCE : 0) +
+      (hello.wantsTokens ? WANTS_TOKENS : 0) +
+      (hello.hasExtensions ? EXTENSIONS : 0),
   );
   writer.string(hello.lastProcess ?? '');
   writer.string(hello.probe ?? '');
@@ -236,6 +247,12 @@ export class BatchWriter {
   repeatShare(operation: Operation): void {
     this.#writer.byte(ItemCode.repeatShare);
     this.write(operation);
+  }
+
+  /** Adds an item whose content is only whole numbers. */
+  item(code: number, ...numbers: number[]): void {
+    this.#writer.byte(code);
+    for (const n of numbers) this.#writer.uint(n);
   }
 
   ping(): void {
@@ -332,6 +349,7 @@ function readHello(reader: Reader): ClientHello {
     isResumed: (flags & RESUMED) !== 0,
     exactlyOnce: (flags & EXACTLY_ONCE) !== 0,
     wantsTokens: (flags & WANTS_TOKENS) !== 0,
+    hasExtensions: (flags & EXTENSIONS) !== 0,
     lastProcess: reader.string(MAX_PROCESS_BYTES) || undefined,
     probe: reader.string(MAX_TOKEN_CHARACTERS) || undefined,
     token: reader.done ? undefined : reader.string(MAX_ACCESS_TOKEN_BYTES),
@@ -388,6 +406,15 @@ function readRareItem(code: number, reader: Reader, operation: Operation, handle
         throw new MerganserError('MALFORMED_MESSAGE', `operation ${operation.code} is not a share`);
       decodeOperands(reader, operation);
       handler.repeatShare(operation);
+      return;
+    case ItemCode.receipt:
+      handler.receipt();
+      return;
+    case ItemCode.throttle:
+      handler.throttle(reader.uint(), reader.uint());
+      return;
+    case ItemCode.shareAge:
+      handler.shareAge(reader.uint());
       return;
     case ItemCode.ping:
       handler.ping();

@@ -8,7 +8,8 @@
  */
 import { useEffect, useMemo, useSyncExternalStore } from 'react';
 import type {
-  CallOptions,
+  Database,
+  SubscribeOptions,
   ClientHandle,
   Collection,
   Entry,
@@ -21,6 +22,10 @@ import { deepCopy, isSame } from '../client/same.js';
 import { type Current, type SharedValue, sharedValue, type Subscribe } from './live-value.js';
 import { countComponent, writeMember } from './present-members.js';
 import { useStableName } from './stable-name.js';
+import { type ConnectionState, connectionStore, NOT_CONNECTED } from './connection.js';
+import { errorsOf, SourceErrors } from './source-errors.js';
+
+export type { ConnectionState };
 
 /** A handle of the SDK with live values. */
 interface Live<T, Operands extends readonly unknown[]> {
@@ -41,7 +46,7 @@ export function useValue<T, Operands extends readonly unknown[]>(
 export function useQuery<T extends object>(
   collection: Collection<T>,
   query?: Parameters<Collection<T>['find']>[0] | null,
-  ...options: [options?: CallOptions]
+  ...options: [options?: SubscribeOptions]
 ): Awaited<ReturnType<Collection<T>['find']>> | undefined {
   return useShared(
     query === null ? null : collection,
@@ -74,7 +79,7 @@ function keepingUnchanged<T>(listener: (entries: Entry<T>[]) => void): (entries:
 export function useDocument<T extends object>(
   collection: Collection<T>,
   id: string | null | undefined,
-  options?: CallOptions,
+  options?: SubscribeOptions,
 ): Readonly<T> | null | undefined {
   return useShared(
     id === null || id === undefined ? null : collection,
@@ -92,7 +97,7 @@ export function usePresence(
   presence: ClientHandle<'presence'>,
   member?: string,
   meta: unknown = {},
-  ...options: [options?: MembersOptions]
+  ...options: [options?: MembersOptions & SubscribeOptions]
 ): Member[] | undefined {
   // The effect depends on the JSON text, because it would run again for a new object with the same content.
   const metaJson = JSON.stringify(meta);
@@ -107,12 +112,31 @@ export function usePresence(
     };
   }, [presence, member]);
   useEffect(() => {
-    if (member !== undefined)
-      writeMember(presence, member, () => presence.join(member, JSON.parse(metaJson), NO_TIMEOUT)).catch(
-        reportUnlessClosed,
-      );
+    if (member === undefined) return undefined;
+    const errors = errorsOf(presence);
+    writeMember(presence, member, () => presence.join(member, JSON.parse(metaJson), NO_TIMEOUT)).catch(
+      (error: MerganserError) => errors.set(member, error) || reportUnlessClosed(error),
+    );
+    return () => void errors.set(member, undefined);
   }, [presence, member, metaJson]);
   return useValue(presence, ...options);
+}
+
+/**
+ * The error of the hooks that use this handle or collection, such as NOT_ALLOWED; undefined while there is none. Their
+ * errors then no longer reach the client's event `error`.
+ */
+export function useError(source: object | null): MerganserError | undefined {
+  const { subscribe, first } = source === null ? NO_ERRORS : errorsOf(source);
+  return useSyncExternalStore(subscribe, first, NO_ERRORS.first);
+}
+
+const NO_ERRORS = /* @__PURE__ */ new SourceErrors();
+
+/** Whether the client is connected, where, and which regions its node cannot reach. */
+export function useConnection(db: Database): ConnectionState {
+  const { subscribe, current } = useMemo(() => connectionStore(db), [db]);
+  return useSyncExternalStore(subscribe, current, () => NOT_CONNECTED);
 }
 
 /**
@@ -123,6 +147,8 @@ export function usePresence(
 function markNonJson(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   // A signal ends a subscription, so only components with the same signal may share one.
   if (name === 'signal' && isSignal(value)) return `(signal ${signalId(value)})`;
+  // Components would otherwise share the callback of the first one.
+  if (name === 'onError' && typeof value === 'function') throw new TypeError('hooks take no onError; call useError');
   // `value` has already passed through `toJSON`, so a date is a string by now. Read the original from its parent.
   const given = this[name];
   const isJson = given === value && value !== undefined && (typeof value !== 'number' || Number.isFinite(value));

@@ -6,16 +6,15 @@
  * Server rendering runs no effects, so it leaks no subscriptions. Each call of `subscribe` looks the subscription up
  * again, because the previous subscription may have ended while the component was hidden.
  */
+import type { OpenSubscription } from '../client/calls.js';
 import type { Unsubscribe } from '../client/index.js';
+import { errorsOf, type SourceErrors } from './source-errors.js';
 
 /** How long a subscription without components continues. */
 const LINGER_MS = 1_000;
 
 /** Opens a subscription. */
-export type Subscribe<T> = (listener: (value: T) => void) => Close;
-
-/** Closes a subscription. The SDK adds `hasEnded`, which is true after a timeout or refusal has ended it. */
-type Close = Unsubscribe & { readonly hasEnded?: () => boolean | undefined };
+export type Subscribe<T> = (listener: (value: T) => void) => OpenSubscription;
 
 export interface Current<T> {
   /** Undefined until the first value has arrived, and null if nothing exists. */
@@ -29,22 +28,28 @@ class LiveValue<T> {
   /** For each subscribed component, the callback that notifies React of a new value. */
   readonly #listeners = new Set<() => void>();
   readonly #open: Subscribe<T>;
-  #close: Close;
+  #close: OpenSubscription;
+  readonly #errors: SourceErrors;
   /** Removes this subscription from SHARED. */
   readonly #onEnded: () => void;
   #lingerTimer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(open: Subscribe<T>, onEnded: () => void) {
+  constructor(open: Subscribe<T>, errors: SourceErrors, onEnded: () => void) {
+    this.#errors = errors;
     this.#onEnded = onEnded;
     this.#open = open;
     this.#close = this.#openSubscription();
   }
 
-  #openSubscription(): Close {
-    return this.#open((value) => {
+  #openSubscription(): OpenSubscription {
+    const close = this.#open((value) => {
       this.current = { value: value ?? null };
+      this.#errors.set(this, undefined);
       for (const listener of this.#listeners) listener();
     });
+    // Users can pass any object with `subscribe`.
+    if (typeof close === 'function') close.handleError = (error) => this.#errors.set(this, error);
+    return close;
   }
 
   /** Adds a component. Returns the function that removes it. */
@@ -61,6 +66,7 @@ class LiveValue<T> {
 
   #end(): void {
     this.#close();
+    this.#errors.set(this, undefined);
     this.#onEnded();
   }
 }
@@ -93,7 +99,8 @@ export function sharedValue<T>(source: object, name: string, open: Subscribe<T>)
   const waiting: Current<T> = { value: undefined };
   return {
     subscribe(changed) {
-      const subscription = subscriptions.get(name) ?? new LiveValue(open, () => subscriptions.delete(name));
+      const subscription =
+        subscriptions.get(name) ?? new LiveValue(open, errorsOf(source), () => subscriptions.delete(name));
       subscriptions.set(name, subscription);
       return subscription.add(changed);
     },

@@ -60,7 +60,7 @@ import type { Replica } from './replica.js';
 import { Rights } from './escrow/rights.js';
 import { cellOfType, examineName, hasExpired, type NamedCells, shownKey } from './same-name.js';
 import { VersionGate } from './version-gate.js';
-import { Watch } from './watch.js';
+import { type ChangedElements, Watch } from './watch.js';
 import { WriteGuard } from './write-guard.js';
 import { admitNames } from './large-items.js';
 import { removeRemains } from './elements/cell-writes.js';
@@ -441,6 +441,11 @@ export class Access {
     // Merge the key's pending changes from a large frame now, so that the watcher does not see them as new.
     this.replica.resolveTree(cell);
     return this.#watch.add(cell, changed);
+  }
+
+  /** The key must have a watcher until `end` is called. */
+  trackElements(tag: number, key: string): ChangedElements {
+    return this.#watch.trackElements(this.replica.findOrCreate(tag, this.#encodeKey(key), NO_PARENT));
   }
 
   get hasUserWatchers(): boolean {

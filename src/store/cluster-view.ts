@@ -44,6 +44,8 @@ export interface ClusterView {
   unreachable(): readonly string[];
   /** The members that count as down, including those that only the disk names. */
   absent(): readonly string[];
+  /** The other regions whose members all count as down, sorted. */
+  unreachableRegions(): readonly string[];
   /** The other members that have not finished joining. */
   joining(): readonly string[];
   /**
@@ -126,6 +128,7 @@ export const NO_CLUSTER: ClusterView = {
   acknowledged: (vv) => vv,
   isLinkedToAll: () => true,
   unreachable: () => [],
+  unreachableRegions: () => [],
   absent: () => [],
   joining: () => [],
   receiversOfRights: () => [],

@@ -21,7 +21,7 @@ export interface DataType<Handle = unknown, Options extends object = object> {
    * have shares. The session calls its operations on the share instead of the handle, so it cannot delete the whole
    * key.
    */
-  share?(this: void, handle: Handle): Share;
+  share?(this: void, handle: Handle, owner?: ShareOwner): Share;
   /**
    * Creates a handle, without looking the key up. The caller has validated `key`. Errors: BAD_ARGUMENT (invalid
    * options).
@@ -36,7 +36,16 @@ export interface DataType<Handle = unknown, Options extends object = object> {
 
 /** A handle whose content can belong to client sessions. */
 export interface ShareableHandle {
-  newShare(): Share;
+  newShare(owner?: ShareOwner): Share;
+}
+
+/** A client session, which takes its shares along when it moves to another node. */
+export interface ShareOwner {
+  readonly id: string;
+  /** The number of its latest write. */
+  readonly sequence: number;
+  /** Set while it restores a share: about when it made that write, in milliseconds since 1970; 0 if unknown. */
+  readonly restoredAt: number | undefined;
 }
 
 /** The contribution of one client session to one key. */
@@ -47,6 +56,11 @@ export interface Share {
    * Removes the contribution, in portions of a few milliseconds; call again until `isEmpty`. Errors: those of a write.
    */
   end(): void;
+  /**
+   * Called before `end` if the client itself has ended, and not only its stay at this node. Returns whether `end` must
+   * wait until other nodes have noticed that.
+   */
+  close?(): boolean;
 }
 
 const BY_NAME = new Map<string, DataType>();

@@ -71,6 +71,8 @@ import type { Span } from '../base/span.js';
 import { clearInSteps } from './elements/container-removal.js';
 import { KeyEviction } from './key-eviction.js';
 import { CommandApi } from './command-api.js';
+import type { ChangedElements } from './watch.js';
+import { KeyFeeds } from './feeds/key-feeds.js';
 
 /** The first character of reserved keys, which applications cannot use. */
 const RESERVED = '\u0000';
@@ -101,6 +103,7 @@ export class Engine extends Store {
   readonly #access: Access;
   /** Removes the presence members of ended nodes. */
   readonly #presenceCleanup: PresenceCleanup;
+  #feeds: KeyFeeds | undefined;
   /** Removes the stored scale (number of decimal places) of each deleted counter. */
   readonly #scaleCleanup: ScaleCleanup;
   readonly #expiryCleanup: ExpiryCleanup;
@@ -174,6 +177,26 @@ export class Engine extends Store {
   /** Watches a key under a reserved name. Returns a function that removes the watcher. */
   watchReserved(type: TypeName, name: string, changed: () => void): () => void {
     return this.#access.watch(dataTypeOf(type).crdt.tag, RESERVED + name, changed);
+  }
+
+  /**
+   * @internal Lets the shares of clients outlast their node, including the earlier runs of this one.
+   * @param afterGrace runs `end` after the grace period
+   */
+  keepSharesOfEndedNodes(afterGrace: (end: () => void) => void): void {
+    const { actors, node, incarnation } = this.replica;
+    actors.nodes.afterGrace = afterGrace;
+    actors.nodes.linger(node, 0, incarnation - 1);
+  }
+
+  /** @internal The changes of keys by prefix. */
+  get feeds(): KeyFeeds {
+    return (this.#feeds ??= new KeyFeeds(this.#access));
+  }
+
+  /** @internal Collects the changed elements of a key, which must have a watcher until `end` is called. */
+  trackElements(type: TypeName, key: string): ChangedElements {
+    return this.#access.trackElements(dataTypeOf(type).crdt.tag, key);
   }
 
   /**
@@ -523,6 +546,7 @@ export class Engine extends Store {
   readonly #backgroundTasks: readonly ((now: number) => void)[] = [
     (now) => this.rights.run(now),
     (now) => this.#presenceCleanup.run(now),
+    (now) => this.#feeds?.closeUnused(now),
     () => this.#scaleCleanup.run(),
     () => this.eviction.flushes.run(),
     (now) => this.removeExpiredKeys(now),
@@ -596,6 +620,7 @@ export class Engine extends Store {
   /** Calls the watchers of keys and queries that changed since the last call. Errors: one that a watcher threw. */
   notifyWatchers(): void {
     try {
+      this.#feeds?.notify();
       this.#access.notifyWatchers();
     } finally {
       catalogOf(this.#access).notify();
@@ -604,7 +629,7 @@ export class Engine extends Store {
 
   /** Whether a watcher or a collection follows the changes. */
   get isObserved(): boolean {
-    return this.#access.hasWatchers || catalogOf(this.#access).isInUse;
+    return this.#access.hasWatchers || this.#feeds?.isInUse === true || catalogOf(this.#access).isInUse;
   }
 
   /** Like `isObserved`, without the watchers of reserved keys, which every node has. */

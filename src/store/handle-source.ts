@@ -266,5 +266,5 @@ for (const name of TYPE_NAMES)
     // Each type has a method of the same name in `HandleSource`.
     open: (access, key, options) => new HandleSource(access)[name](key, options as never),
     // Only types in which each client session writes its own contribution, such as gauges, get `share`.
-    ...('writesShares' in SCHEMA[name] && { share: (handle) => (handle as ShareableHandle).newShare() }),
+    ...('writesShares' in SCHEMA[name] && { share: (handle, owner) => (handle as ShareableHandle).newShare(owner) }),
   });

@@ -2,7 +2,7 @@
 import * as gauge from '../crdt/gauge.js';
 import * as presence from '../crdt/presence.js';
 import { INTERNAL } from './cells.js';
-import { CLIENT_PREFIX } from './handles/presence.js';
+import { CLIENT_PREFIX } from '../crdt/presence-names.js';
 import type { Replica } from './replica.js';
 
 type OwnShare =

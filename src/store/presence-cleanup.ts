@@ -14,7 +14,7 @@
  * Cost: a pass over the actors a few times per second. A round writes once per removal, in steps of some milliseconds.
  */
 import * as type from '../crdt/presence.js';
-import { NO_SLOT } from '../crdt/slots.js';
+import { NO_SLOT, type Slots } from '../crdt/slots.js';
 import { CHILD } from './cells.js';
 import type { CellWriter } from './cell-writer.js';
 import type { Replica } from './replica.js';
@@ -63,6 +63,7 @@ export class PresenceCleanup {
   #startRound(): void {
     const { actors, presenceSeenAt, cluster } = this.#replica;
     for (let actor = 0; actor < actors.size; actor++) {
+      if (actors.nodes.lingers(actors.get(actor).node)) continue;
       const last = this.#lastEndedDot(actor);
       if (last > (this.#cleanedUpTo.get(actor) ?? 0) && cluster.isSelfOrHeirOf(actors.get(actor).node))
         this.#due.set(actor, last);
@@ -111,7 +112,11 @@ export class PresenceCleanup {
     let isDue = false;
     for (let slot = cells.head(cell); slot !== NO_SLOT && !isDue; slot = slots.next(slot))
       isDue = this.#due.has(slots.actor(slot)) && type.isEnded(slots, slot);
-    if (isDue) this.#writer.mutate(cell, (head, dot) => type.removeEnded(slots, head, self, dot));
+    if (isDue) this.#writer.mutate(cell, (head, dot) => type.removeEnded(slots, head, self, dot, isObsolete));
     return isDue;
   }
+}
+
+function isObsolete(slots: Slots, slot: number): boolean {
+  return type.isEnded(slots, slot) && !type.lingers(slots, slot);
 }

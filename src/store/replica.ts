@@ -78,6 +78,7 @@ import { Pager } from './paging/pager.js';
 import { RecordColumn } from './paging/record-column.js';
 import { Prefetcher } from './prefetcher.js';
 import { VerifyingCells, VerifyingSlots } from './verification.js';
+import { countEntries, presence } from '../crdt/presence.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -176,6 +177,9 @@ export class Replica {
    */
   readonly presenceSeenAt: Map<number, number> = new Map();
 
+  /** The members of reserved presences that have entries of several nodes (handles/gauge-ledger.ts). */
+  readonly movedSessions: Set<number> = new Set();
+
   // Removed cells, and cells from other replicas.
 
   /** Removed cells that must stay until every member has the removal. */
@@ -206,6 +210,8 @@ export class Replica {
   readonly sessionShares: Map<string, number> = new Map();
   /** Called with the cell of each user key that becomes visible. Set by key-watches.ts. */
   onKeyCreated: ((cell: number) => void) | undefined;
+  /** Set while keys are followed by prefix. Called for changes that the feed may not list, such as an expiry. */
+  onHiddenChange: ((cell: number) => void) | undefined;
   /** Called when a key is deleted, expires or is evicted. It must not use the store. */
   onKeyVanished: ((cell: number) => void) | undefined;
   /** The clock and the temporary memory of the running command. */
@@ -437,6 +443,7 @@ export class Replica {
     // Move a member of a sorted container to the position of its score. Undefined removes it from the order.
     if (isChild && type.score !== undefined)
       this.orderTrees.update(this.cells.parent(cell), cell, isLive ? type.score(this.slots, head) : undefined);
+    if (isChild && type === presence) this.#noteMovedSession(cell, head);
     // The entries of session sums are register fields of a reserved map.
     if (isChild && this.sessionSums.size > 0 && type.tag === register.tag) this.#updateSessionSum(cell, head, isLive);
     const createdKey = isLive === wasLive ? NO_CELL : this.#setLive(cell, type, flags, isLive);
@@ -447,6 +454,12 @@ export class Replica {
     }
     if (!isLive && (flags & GHOST) === 0) this.ghosts.addIfGhost(cell);
     return createdKey;
+  }
+
+  #noteMovedSession(cell: number, head: number): void {
+    if (this.cells.hasFlag(this.cells.parent(cell), INTERNAL) && countEntries(this.slots, head) > 1)
+      this.movedSessions.add(cell);
+    else this.movedSessions.delete(cell);
   }
 
   #noteCustomType(tag: number): void {
@@ -509,6 +522,7 @@ export class Replica {
     this.keyCounts.add(this.cells.tag(cell), this.cells.keyWord(cell, 0), isLive ? 1 : -1);
     this.caches?.note(cell, isLive);
     this.keyOrder.noteChange(cell);
+    this.onHiddenChange?.(cell);
     if (isLive) this.onKeyCreated?.(cell);
     else this.onKeyVanished?.(cell);
   }

@@ -19,6 +19,9 @@ import { NO_CELL } from './cells.js';
 import { Register } from './handles/register.js';
 import type { Replica } from './replica.js';
 import { scaleName } from './scale-conflicts.js';
+import { window } from '../crdt/window.js';
+
+const SCALED_TAGS: readonly number[] = [counter.tag, window.tag];
 
 /** Maximum number of counters in one step: as many as the ghosts that a step drops. */
 const KEYS_AT_ONCE = 2048;
@@ -61,7 +64,7 @@ export class ScaleCleanup {
     const { cells, changes } = this.#replica;
     if (!this.#mayHaveScales) return;
     for (const cell of dropped) {
-      if (cells.tag(cell) !== counter.tag || cells.isChild(cell)) continue;
+      if (!SCALED_TAGS.includes(cells.tag(cell)) || cells.isChild(cell)) continue;
       const key = cells.name(cell);
       if (this.#scaleCell(key) !== NO_CELL) this.#droppedKeys.push(key);
     }
@@ -81,7 +84,7 @@ export class ScaleCleanup {
 
   #removeScale(key: string): void {
     const { cells, slots, self } = this.#replica;
-    const isWrittenAgain = cells.head(cells.findKey(counter.tag, key)) !== NO_SLOT;
+    const isWrittenAgain = SCALED_TAGS.some((tag) => cells.head(cells.findKey(tag, key)) !== NO_SLOT);
     const cell = this.#scaleCell(key);
     if (isWrittenAgain || registers.isCleared(slots, cells.head(cell))) return;
     this.#access.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));

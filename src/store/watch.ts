@@ -11,6 +11,7 @@
  */
 import { INTERNAL, WATCHED } from './cells.js';
 import type { Replica } from './replica.js';
+import { assert } from '../base/assert.js';
 
 interface Watcher {
   readonly changed: () => void;
@@ -18,6 +19,20 @@ interface Watcher {
   readonly since: number;
   /** The value of `Watch.#round` when the watcher was added. */
   readonly round: number;
+}
+
+/** The elements, members or fields of one key that have changed. */
+export interface ChangedElements {
+  /** Their names since the last call; undefined if any may have changed. */
+  take(): readonly string[] | undefined;
+  end(): void;
+}
+
+/** Beyond this many changed elements, reading the whole key is as cheap. */
+export const MAX_CHANGED_ELEMENTS = 2000;
+
+interface ElementSet {
+  names: Set<string> | undefined;
 }
 
 export class Watch {
@@ -32,6 +47,12 @@ export class Watch {
   #deliveredUpTo = 0;
   /** `actors.visibilityVersion` at the last delivery. That number changes when a node goes down or returns. */
   #visibilityVersion = 0;
+
+  /** The position up to which the feed was scanned, and the changed keys whose watchers were not called yet. */
+  #scannedUpTo = 0;
+  #changedKeys = new Map<number, number>();
+  /** By the watched cell. */
+  readonly #elementSets = new Map<number, Set<ElementSet>>();
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -70,36 +91,69 @@ export class Watch {
     return this.#replica.changes.seal() === this.#deliveredUpTo;
   }
 
+  /** Collects the changed elements of a cell. The cell must have a watcher until `end` is called. */
+  trackElements(cell: number): ChangedElements {
+    assert(this.#watchers.has(cell), 'only a watched cell keeps its number');
+    const set: ElementSet = { names: undefined };
+    const sets = this.#elementSets.get(cell) ?? new Set();
+    this.#elementSets.set(cell, sets.add(set));
+    return {
+      take: () => {
+        this.#scan();
+        const { names } = set;
+        // The feed lacks the unmerged cells of a large frame, which readers already see.
+        const isComplete = this.#replica.overlay === undefined;
+        set.names = isComplete ? new Set() : undefined;
+        return isComplete && names !== undefined ? [...names] : undefined;
+      },
+      end: () => {
+        if (sets.delete(set) && sets.size === 0) this.#elementSets.delete(cell);
+      },
+    };
+  }
+
   /** Calls the watchers of all keys that changed since the last call. Errors: the first error of a watcher. */
   notify(): void {
-    const { actors, changes } = this.#replica;
-    const from = this.#deliveredUpTo;
-    this.#deliveredUpTo = changes.seal();
-    if (this.#watchers.size === 0) return;
-    const changedKeys = this.#changedKeys(from);
-    if (actors.visibilityVersion !== this.#visibilityVersion) {
-      // A node went down or returned. That has no position in the feed, so use Infinity, which reaches every watcher.
-      this.#visibilityVersion = actors.visibilityVersion;
-      for (const key of this.#watchers.keys())
-        if (this.#replica.type(key).dependsOnLiveness === true) changedKeys.set(key, Number.POSITIVE_INFINITY);
-    }
+    this.#scan();
+    this.#deliveredUpTo = this.#scannedUpTo;
+    if (this.#changedKeys.size === 0) return;
+    const changedKeys = this.#changedKeys;
+    this.#changedKeys = new Map();
     this.#callWatchers(changedKeys);
   }
 
-  /** The watched keys that have changed since a position, oldest change first, with the position of the last change. */
-  #changedKeys(from: number): Map<number, number> {
+  /** Adds the watched keys that have changed to `#changedKeys`, oldest first, with the position of the last change. */
+  #scan(): void {
     const replica = this.#replica;
-    const { cells, changes } = replica;
-    const changedKeys = new Map<number, number>();
+    const { actors, cells, changes } = replica;
+    const from = this.#scannedUpTo;
+    this.#scannedUpTo = changes.seal();
+    if (this.#watchers.size === 0) return;
     // If there are fewer watched keys than changes, testing each watched key is cheaper, and may save the scan.
-    if (this.#watchers.size < changes.countAfter(from) && !this.#mayHaveChanged(from)) return changedKeys;
-    changes.scan(from, (cell, position) => {
-      this.#replica.cells.records.packIfDue();
-      // A change of an element or field counts as a change of its key.
-      const key = replica.keyCellOf(cell);
-      if (cells.hasFlag(key, WATCHED)) changedKeys.set(key, position);
-    });
-    return changedKeys;
+    if (this.#watchers.size >= changes.countAfter(from) || this.#mayHaveChanged(from))
+      changes.scan(from, (cell, position) => {
+        cells.records.packIfDue();
+        // A change of an element or field counts as a change of its key.
+        const key = replica.keyCellOf(cell);
+        if (cells.hasFlag(key, WATCHED)) this.#note(key, cell, position);
+      });
+    if (actors.visibilityVersion === this.#visibilityVersion) return;
+    // A node went down or returned. That has no position in the feed, so use Infinity, which reaches every watcher.
+    this.#visibilityVersion = actors.visibilityVersion;
+    for (const key of this.#watchers.keys())
+      if (replica.type(key).dependsOnLiveness === true) this.#note(key, key, Number.POSITIVE_INFINITY);
+  }
+
+  #note(key: number, cell: number, position: number): void {
+    const { cells } = this.#replica;
+    this.#changedKeys.set(key, position);
+    const sets = this.#elementSets.get(key);
+    if (sets === undefined) return;
+    let element = cell;
+    while (element !== key && cells.parent(element) !== key) element = cells.parent(element);
+    for (const set of sets)
+      if (element === key || set.names?.size === MAX_CHANGED_ELEMENTS) set.names = undefined;
+      else set.names?.add(cells.name(element));
   }
 
   /**

@@ -3,11 +3,13 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { build, type Rolldown } from 'vite';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Database } from '../../src/client/index.js';
 import { createNode, type MerganserNode } from '../../src/node/index.js';
 import { blocksOf, root } from '../example-code.js';
 import { browser } from './running.js';
+import { spawn } from 'node:child_process';
+import { freePort } from '../../src/testing/real/free-port.js';
 
 let node: MerganserNode;
 let db: Database;
@@ -318,4 +320,48 @@ it('a change of one document of a query draws only its own row again', async () 
   await expect.poll(shown).toEqual(['0, drawn 2', '3, drawn 2']);
   await tab.close();
   page.close();
+});
+
+it('a page without HTTPS connects through the nginx of the manual, and its hooks report errors and the connection', async () => {
+  const guarded = await createNode({ listen: '127.0.0.1:0', region: 'south', allowHosts: ['app.example'] });
+  guarded.store.counter('calls').increment(7);
+  guarded.store.register('wrong').set(1);
+  const page = await pageWith(`
+    import { createRoot } from 'react-dom/client';
+    import { createClient } from 'merganser/client';
+    import { useConnection, useError, useValue } from 'merganser/react';
+    const db = createClient('/db/');
+    function App() {
+      const [calls, wrong] = [useValue(db.counter('calls')), useValue(db.counter('wrong'))];
+      const [error, { state, region }] = [useError(db.counter('wrong')), useConnection(db)];
+      return <p>{[isSecureContext, state, region, calls, error?.code ?? wrong].join(' ')}</p>;
+    }
+    createRoot(document.getElementById('root')).render(<App />);`);
+  const [recipe = ''] = blocksOf('docs/build/live.md', 'nginx');
+  const port = await freePort(new Set());
+  const folder = mkdtempSync(join(root, '.cache', 'nginx-'));
+  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
+    .map((name) => `${name}_temp_path .;`)
+    .join(' ');
+  const site = `${recipe.replace('7400', new URL(String(guarded.url)).port)} location / { proxy_pass ${page.url}; }`;
+  const settings = `daemon off; master_process off; pid pid; events {} http { access_log off; ${temporary} server { listen 127.0.0.1:${port}; ${site} } }`;
+  writeFileSync(join(folder, 'nginx.conf'), settings);
+  const nginx = spawn('/usr/sbin/nginx', ['-p', folder, '-c', 'nginx.conf', '-e', 'stderr'], { stdio: 'inherit' });
+  const other = await browser(['--host-resolver-rules=MAP app.example 127.0.0.1']);
+  onTestFinished(async () => {
+    nginx.kill();
+    page.close();
+    await Promise.all([other.stop(), guarded.close()]);
+    rmSync(folder, { recursive: true });
+  });
+  await vi.waitFor(() => fetch(`http://127.0.0.1:${port}/`));
+  const tab = await other.context.newPage();
+  await tab.goto(`http://app.example:${port}/`);
+  const text = () => tab.locator('p').textContent();
+  await expect.poll(text).toBe('false connected south 7 TYPE_CONFLICT');
+  guarded.store.delete('wrong');
+  guarded.store.counter('wrong').increment();
+  await expect.poll(text).toBe('false connected south 7 1');
+  await guarded.close();
+  await expect.poll(text).toBe('false connecting south 7 1');
 });

@@ -44,7 +44,9 @@ export async function running(argv: readonly string[], pages: number): Promise<R
 }
 
 /** Starts a browser with its own profile. */
-export async function browser(): Promise<{ context: BrowserContext; stop(): Promise<void> }> {
+export async function browser(
+  flags: readonly string[] = [],
+): Promise<{ context: BrowserContext; stop(): Promise<void> }> {
   const profile = mkdtempSync(join(tmpdir(), 'merganser-browser-'));
   const context = await chromium.launchPersistentContext(profile, {
     executablePath: '/usr/bin/chromium',
@@ -55,6 +57,7 @@ export async function browser(): Promise<{ context: BrowserContext; stop(): Prom
       '--disable-background-networking',
       '--disable-component-update',
       '--disable-sync',
+      ...flags,
     ],
   });
   // A busy machine may take long to draw a page.

@@ -18,7 +18,7 @@ import { MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
 
 const NOT_ASKED = ['constructor', 'start', 'status', 'close', 'handle'];
 /** All methods return a promise, except these, which return a handle or a function that cancels. */
-const PROMISING = new RegExp(`^(?!subscribe|on$|open$|collection$|(${TYPE_NAMES.join('|')})$)`);
+const PROMISING = new RegExp(`^(?!subscribe|watch$|changes$|on$|open$|collection$|(${TYPE_NAMES.join('|')})$)`);
 
 /** Returns the names of an object's methods. */
 function methodsOf(object: object, end: object): string[] {
@@ -130,7 +130,7 @@ describe.each(Object.entries(SUBJECTS))('of %s', (_, subject) => {
             return misjudged(call, came).map((wrong) => `${name} with ${wrong}`);
           });
           // Subscriptions are tested one by one, because their errors do not name the call.
-          if (!name.startsWith('subscribe')) return (await Promise.all(asked.map((ask) => ask()))).flat();
+          if (!/^(subscribe|watch)/.test(name)) return (await Promise.all(asked.map((ask) => ask()))).flat();
           const wrong: string[] = [];
           for (const ask of asked) wrong.push(...(await ask()));
           return wrong;
@@ -146,7 +146,7 @@ describe.each(Object.entries(SUBJECTS))('of %s', (_, subject) => {
         await other.counter('other').value();
         expect([name, node.store.keys()]).toEqual([name, keys]);
         // A watched key has a cell, and a subscription stays open if its value cannot be read.
-        expect(name.startsWith('subscribe') || cellsOf(node) <= cells).toBe(true);
+        expect(/^(subscribe|watch)/.test(name) || cellsOf(node) <= cells).toBe(true);
         expect(
           await run(
             calls.filter(({ verdict }) => verdict !== false),

@@ -297,6 +297,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       get: [ELEMENT, CALL],
       subscribe: [LISTENER, PAGE],
       subscribeCount: [LISTENER, CALL],
+      watch: [LISTENER, PAGE],
     },
   },
   log: {
@@ -306,6 +307,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       last: [optional(COUNT), CALL],
       since: [CURSOR, CALL],
       subscribeSince: [LISTENER, CURSOR, CALL],
+      raiseCap: [number(500, (n) => Number.isInteger(n) && n >= 1 && n <= 1_000_000), WRITE],
       size: NONE,
       clear: [WRITE],
       subscribe: [LISTENER, optional(COUNT), CALL],
@@ -386,11 +388,14 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
 const NO_WRITES = new Engine({ node: 'n', incarnation: 1, clock: () => 0 }).token();
 
 /** The methods of the database itself. */
+const ANY_TEXT = { good: 'p', takes: (value: unknown) => typeof value === 'string' };
+
 export const DATABASE: Readonly<Record<string, Method>> = {
   ...Object.fromEntries(TYPE_NAMES.map((type) => [type, [KEY, options({})]])),
   counter: [KEY, options({ scale: number(1, (n) => Number.isInteger(n) && n >= 0 && n <= 9) })],
   log: [KEY, options({ cap: SETTING })],
   window: [KEY, options({ bucket: SETTING, keep: SETTING })],
+  changes: [optional(ANY_TEXT), options({ cursor: optional(ANY_TEXT) })],
   bounded: [KEY, options({ min: BOUND, max: BOUND })],
   top: [KEY, options({ items: SETTING })],
   open: [{ good: 'counter', takes: () => false }, KEY, options({ scale: COUNT })],

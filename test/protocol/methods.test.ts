@@ -52,6 +52,7 @@ describe('the table of methods', () => {
       Op.store.backing,
       Op.store.waitFor,
       Op.store.fresh,
+      Op.store.changes,
     ];
     for (const code of CODES.filter((one) => !others.includes(one))) {
       const type = typeOf(code);
@@ -68,7 +69,7 @@ describe('the table of methods', () => {
 
   it('distinguishes reads, writes, shares and unknown codes', () => {
     expect(
-      [Op.counter.increment, Op.gauge.add, Op.store.keys, 0, 31, 63, 69, 255].map((code) => [
+      [Op.counter.increment, Op.gauge.add, Op.store.keys, 0, 31, 64, 69, 255].map((code) => [
         isWrite(code),
         isRead(code),
       ]),

@@ -33,8 +33,15 @@ function operation(code: number, operands: Partial<Operation> = {}): Operation {
 
 describe('the messages of a client', () => {
   it.each([
-    { isResumed: false, exactlyOnce: true, wantsTokens: false },
-    { isResumed: true, exactlyOnce: false, wantsTokens: true, lastProcess: 'us-1@17', probe: 'a token' },
+    { isResumed: false, exactlyOnce: true, wantsTokens: false, hasExtensions: true },
+    {
+      isResumed: true,
+      exactlyOnce: false,
+      wantsTokens: true,
+      hasExtensions: false,
+      lastProcess: 'us-1@17',
+      probe: 'a token',
+    },
   ])('begin with a hello that identifies the session and its progress: %o', (properties) => {
     const { handler, calls } = recorder<ClientMessageHandler>();
     const hello = { version: 1, session: 'a-session-of-length', acked: 70_000, ...properties };

@@ -52,9 +52,10 @@ function readingCommands(program: Command): Command[] {
       .action(async (prefix: string, flags: DataFlags) => (await import('./data.js')).keys(prefix, flags)),
     program
       .command('watch')
-      .description('print a value now and after every change')
-      .argument('<key>')
+      .description('print a value, or the keys with a prefix, now and after every change')
+      .argument('<key>', 'a key, or a prefix such as calls/')
       .argument('[element]')
+      .option('--cursor <cursor>', 'continue the changes of a prefix after this page of --json')
       .option(...TYPE)
       .addOption(settingOption())
       .option(...JSON_OUTPUT)

@@ -26,6 +26,7 @@ import {
 import { readEvents } from './event-reader.js';
 import { valueText } from './value-text.js';
 import { decodeFile } from '../../base/file-decoder.js';
+import type { ChangePage } from '../../protocol/changes.js';
 
 export interface DataFlags {
   readonly at?: string;
@@ -37,6 +38,7 @@ export interface DataFlags {
   readonly durable?: string;
   readonly limit?: string;
   readonly watch?: boolean;
+  readonly cursor?: string;
   readonly count?: boolean;
   readonly unique?: boolean;
   readonly scan?: boolean;
@@ -110,7 +112,13 @@ export async function keysAfter(after: string, prefix: string, limit: number, fl
 }
 
 export async function watch(key: string, element: string | undefined, flags: DataFlags): Promise<void> {
-  const type = await existingType(key, flags, '; to wait for it, name its type, as in --type counter');
+  const isOneKey = element !== undefined || flags.type !== undefined;
+  if (flags.cursor !== undefined || (!isOneKey && (await isPrefix(key, flags)))) return watchPrefix(key, flags);
+  const type = await existingType(
+    key,
+    flags,
+    '; to wait for it, name its type, as in --type counter, or end a prefix with *',
+  );
   await follow(getRequest({ type, key, element }), flags);
 }
 
@@ -224,14 +232,18 @@ async function show(read: DataRequest, flags: DataFlags): Promise<void> {
 }
 
 /** Prints a value now and after every change, until `flags.signal` aborts or stdout closes, as with `| head`. */
-async function follow(read: DataRequest, flags: DataFlags): Promise<void> {
+async function follow(
+  read: DataRequest,
+  flags: DataFlags,
+  show = (value: unknown): void => print(value, flags),
+): Promise<void> {
   const path = withParameters(read.path, flags);
   const output = new AbortController();
   const onError = (): void => output.abort();
   const signal = AbortSignal.any([output.signal, ...(flags.signal === undefined ? [] : [flags.signal])]);
   process.stdout.once('error', onError);
   try {
-    for await (const value of readEvents(flags.at ?? DEFAULT_ADDRESS, path, signal)) print(value, flags);
+    for await (const value of readEvents(flags.at ?? DEFAULT_ADDRESS, path, signal)) show(value);
   } finally {
     process.stdout.removeListener('error', onError);
   }
@@ -282,4 +294,23 @@ async function readStandardInput(): Promise<string> {
   } catch {
     throw new MerganserError('BAD_VALUE', 'standard input is not UTF-8');
   }
+}
+
+/** Whether the argument of `watch` is no key, and either looks like a prefix or is that of some keys. */
+async function isPrefix(text: string, flags: DataFlags): Promise<boolean> {
+  if (text !== '' && (await typeOf(text, flags)) !== undefined) return false;
+  return /(^|[/:*])$/.test(text) || (await keysAfter('', text, 1, flags)).length > 0;
+}
+
+/** Prints a line of JSON for each change; with `--json` one for each page, which has its cursor. */
+function watchPrefix(prefix: string, flags: DataFlags): Promise<void> {
+  const query = new URLSearchParams({ prefix: prefix.replace(/\*$/, ''), cursor: flags.cursor ?? '' });
+  let isFirst = flags.cursor === undefined;
+  return follow({ method: 'GET', path: `/v1/changes?${query.toString()}` }, flags, (value) => {
+    const page = value as ChangePage;
+    if (flags.json === true) return print(page, flags);
+    if (page.reset && !isFirst) process.stderr.write('the node cannot continue where it was; all keys follow again\n');
+    isFirst = false;
+    for (const change of page.changes) print(change, { ...flags, json: true });
+  });
 }

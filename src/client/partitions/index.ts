@@ -81,8 +81,9 @@ function moveCall(first: Session, router: Router, call: Call): void {
 
 /** Repeats a subscription of the first session. That session still handles its timeout and its signal. */
 function moveSubscription(first: Session, subscription: Subscription): void {
-  const { id, target, operation } = subscription;
-  const end = first.subscribe(target, operation, (value) => first.subscriptionValue(id, value), undefined);
+  const { id, target, operation, settings } = subscription;
+  const received = (value: unknown): void => first.subscriptionValue(id, value);
+  const end = first.subscribe(target, operation, received, { ...settings, timeout: undefined, signal: undefined });
   // Each of the two subscriptions ends with the other one.
   const link = {
     get isCancelled(): boolean {

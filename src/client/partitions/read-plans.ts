@@ -13,6 +13,8 @@ import { mergeCounts, mergeEntries, mergeExplanations, mergeKeys } from '../../p
 import { partitionsOfCollection, partitionsOfPrefix } from '../../protocol/partitions/scope.js';
 import { restoreQuery } from '../../protocol/query-codec.js';
 import { COLLECTION_READS, readSnapshotRead, STORE_READS } from '../../protocol/snapshot-read.js';
+import type { ChangesOperand } from '../../protocol/changes.js';
+import { mergeChangePages, splitCursor } from '../../protocol/partitions/compound-cursor.js';
 
 export interface ReadPlan {
   readonly partitions: readonly number[];
@@ -73,6 +75,7 @@ const PLANS: Readonly<Record<number, (operation: Operation, count: number) => Re
   [Op.store.ids]: planQuery,
   [Op.store.policy]: planQuery,
   [Op.store.backing]: planBacking,
+  [Op.store.changes]: planChanges,
 };
 
 function all(count: number): number[] {
@@ -103,6 +106,14 @@ function planQuery(operation: Operation, count: number): ReadPlan {
     default:
       return { partitions: [partitionOfKey(name, count)] };
   }
+}
+
+function planChanges({ value }: Operation, count: number): ReadPlan {
+  const { prefix, cursor } = (value as EncodedValue).decode() as ChangesOperand;
+  const partitions = partitionsOfPrefix(prefix, count);
+  if (partitions.length === 1) return { partitions };
+  const cursors = splitCursor(cursor, count);
+  return { partitions, merge: mergeChangePages, operandFor: (partition) => ({ prefix, cursor: cursors[partition] }) };
 }
 
 function planBacking(operation: Operation, count: number): ReadPlan {

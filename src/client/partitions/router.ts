@@ -9,9 +9,9 @@ import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { mergeEntries } from '../../protocol/partitions/merge.js';
 import { partitionsOfCollection } from '../../protocol/partitions/scope.js';
-import type { CallOptions, KeyWriteOptions } from '../call-options.js';
+import type { CallOptions, KeyWriteOptions, SubscriptionSettings } from '../call-options.js';
 import { asError } from '../emitter.js';
-import { deepCopy, isSame } from '../same.js';
+import { isSame } from '../same.js';
 import type { Target } from '../target.js';
 import { needsHashTag, operandOf, planRead, type ReadPlan } from './read-plans.js';
 import { hasEnded, type Sessions } from './sessions.js';
@@ -53,9 +53,16 @@ export class Router {
     target: Target,
     operation: Operation,
     listener: (value: never) => void,
-    options: CallOptions | undefined,
+    options: SubscriptionSettings | undefined,
   ): () => void {
-    const { partitions, merge } = planRead(operation, this.#count) ?? { partitions: [this.#partitionOf(target)] };
+    const { partitions, merge, operandFor } = planRead(operation, this.#count) ?? {
+      partitions: [this.#partitionOf(target)],
+    };
+    // A subscription ends with its first part, because its values would be incomplete.
+    const handleError = (error: MerganserError): boolean => {
+      if (end.hasEnded()) end();
+      return options?.handleError?.(error) === true;
+    };
     const parts: (() => void)[] = [];
     const end = (): void => {
       this.#sessions.subscriptions.delete(parts);
@@ -70,7 +77,12 @@ export class Router {
         parts.push(
           this.#sessions
             .of(partition)
-            .subscribe(this.#targetAt(partition, target), { ...operation }, received, { timeout: options?.timeout }),
+            .subscribe(
+              this.#targetAt(partition, target),
+              { ...operation, ...(operandFor && { value: operandFor(partition) }) },
+              received,
+              { ...options, signal: undefined, handleError },
+            ),
         );
       }
     } catch (error) {
@@ -96,8 +108,7 @@ export class Router {
       isScheduled = false;
       try {
         const value = merge(values);
-        // The listener gets a copy, because the values of the other parts are used again.
-        if (last === undefined || !isSame(last, value)) listener(deepCopy((last = value)));
+        if (last === undefined || !isSame(last, value)) listener((last = value));
       } catch (error) {
         this.#sessions.problem(asError(error));
       }

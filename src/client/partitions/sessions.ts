@@ -163,7 +163,14 @@ export class Sessions implements SessionOwner {
       }
     };
     socket.events = { ...events, received };
-    const hello = encodeHello({ version: CLIENT_PROTOCOL, session: this.#id, acked: 0, isResumed: false, token });
+    const hello = encodeHello({
+      version: CLIENT_PROTOCOL,
+      session: this.#id,
+      acked: 0,
+      isResumed: false,
+      hasExtensions: true,
+      token,
+    });
     socket.send(Uint8Array.of(CLIENT_HELLO, ...hello));
   }
 
@@ -199,6 +206,11 @@ export class Sessions implements SessionOwner {
     return Promise.resolve(undefined);
   }
 
+  unreachable(regions: readonly string[]): void {
+    this.#first.unreachable(regions);
+  }
+
+  features(): void {}
   unpause(): void {}
 
   pong(): void {}

@@ -3,7 +3,8 @@
  * The calls per minute are polled, and so are lists of keys, which cannot be subscribed to.
  */
 import { memo, type ReactNode, useEffect, useState } from 'react';
-import type { Database } from '../../client/index.js';
+import type { Database, MerganserError, SubscribeOptions } from '../../client/index.js';
+import { useConnection } from '../../react/index.js';
 import { TYPE_PREFIX } from '../call-centre.js';
 import { count, money, weekdayAndTime } from '../format.js';
 import { Bar, Card } from '../ui/cards.js';
@@ -38,14 +39,34 @@ const TYPE_NAMES: Readonly<Record<string, string>> = {
 };
 const OUTCOME_NAMES: Readonly<Record<string, string>> = { AGENT: 'served', HANG: 'hung up' };
 
-type Subscribe<T> = (db: Database, listener: (value: T) => void) => () => void;
+type Subscribe<T> = (db: Database, listener: (value: T) => void, options: SubscribeOptions) => () => void;
 
 /** The subscription is renewed when `id` changes. */
 function useSubscription<T>(subscribe: Subscribe<T>, id = ''): T | undefined {
+  return useOutcome(subscribe, id).value;
+}
+
+function useOutcome<T>(subscribe: Subscribe<T>, id = ''): { readonly value?: T; readonly error?: MerganserError } {
   const { db } = useClient();
-  const [value, setValue] = useState<T>();
-  useEffect(() => subscribe(db, setValue), [db, id]);
-  return value;
+  const [outcome, setOutcome] = useState<{ value?: T; error?: MerganserError }>({});
+  useEffect(
+    () => subscribe(db, (value) => setOutcome({ value }), { onError: (error) => setOutcome({ error }) }),
+    [db, id],
+  );
+  return outcome;
+}
+
+/** Says why the figures may be behind. */
+function Freshness(): ReactNode {
+  const { state, unreachable } = useConnection(useClient().db);
+  let text = 'Live, with the calls of all regions';
+  if (state !== 'connected') text = 'Not connected: these figures are the last ones known';
+  else if (unreachable.length > 0) text = `Live, but without the latest calls of ${unreachable.join(' and ')}`;
+  return (
+    <p className="wide" role="status" data-figure="freshness">
+      {text}
+    </p>
+  );
 }
 
 /** Memoised, because its parent renders with each status. */
@@ -57,6 +78,7 @@ export const CallCentreBoard = memo(function CallCentreBoard(): ReactNode {
   const now = calls?.at(-1)?.at;
   return (
     <div className="board">
+      <Freshness />
       <Tiles now={now} />
       <CallsPerMinute now={now} />
       <Card title="Reasons for calls" className="">
@@ -88,31 +110,43 @@ function Tiles({ now = 0 }: { readonly now: number | undefined }): ReactNode {
   const revenue = REVENUE_PREFIX + new Date(now).toISOString().slice(2, 10).replaceAll('-', '');
   return (
     <div className="tiles wide">
-      <Tile name="calls" label="calls" subscribe={(db, to) => db.counter('calls').subscribe(to)} />
-      <Tile name="queue" label="in queue" subscribe={(db, to) => db.gauge('queue/now').subscribe(to)} />
-      <Tile name="busy" label="agents busy" subscribe={(db, to) => db.gauge('agents/busy').subscribe(to)} />
+      <Tile name="calls" label="calls" subscribe={(db, to, options) => db.counter('calls').subscribe(to, options)} />
+      <Tile
+        name="queue"
+        label="in queue"
+        subscribe={(db, to, options) => db.gauge('queue/now').subscribe(to, options)}
+      />
+      <Tile
+        name="busy"
+        label="agents busy"
+        subscribe={(db, to, options) => db.gauge('agents/busy').subscribe(to, options)}
+      />
       <Tile
         name="money"
         label="revenue today"
         id={revenue}
         format={money}
-        subscribe={(db, to) => db.counter(revenue).subscribe(to)}
+        subscribe={(db, to, options) => db.counter(revenue).subscribe(to, options)}
       />
-      <Tile name="customers" label="customers" subscribe={(db, to) => db.set('customers').subscribeSize(to)} />
+      <Tile
+        name="customers"
+        label="customers"
+        subscribe={(db, to, options) => db.set('customers').subscribeSize(to, options)}
+      />
       <Tile
         name="there"
         label="agents logged in"
-        subscribe={(db, to) => db.presence('agents/present').subscribeCount(to)}
+        subscribe={(db, to, options) => db.presence('agents/present').subscribeCount(to, options)}
       />
       <Tile
         name="circuits"
         label={`circuits in use, of ${TRUNK.max}`}
-        subscribe={(db, to) => db.bounded('trunk', TRUNK).subscribe(to)}
+        subscribe={(db, to, options) => db.bounded('trunk', TRUNK).subscribe(to, options)}
       />
       <Tile
         name="free"
         label="circuits left for this region"
-        subscribe={(db, to) => db.bounded('trunk', TRUNK).subscribeAvailableUp(to)}
+        subscribe={(db, to, options) => db.bounded('trunk', TRUNK).subscribeAvailableUp(to, options)}
       />
     </div>
   );
@@ -127,12 +161,12 @@ interface TileProps {
 }
 
 function Tile({ name, label, subscribe, id, format = count }: TileProps): ReactNode {
-  const value = useSubscription(subscribe, id) ?? 0;
+  const { value = 0, error } = useOutcome(subscribe, id);
   return (
     <div className="tile">
       <span>{label}</span>
-      <output data-figure={name} aria-live="off">
-        {format(value)}
+      <output data-figure={name} aria-live="off" title={error?.message}>
+        {error?.code ?? format(value)}
       </output>
     </div>
   );

@@ -18,6 +18,7 @@ import { readSnapshotRead } from '../../protocol/snapshot-read.js';
 import { readTransaction } from '../../protocol/transaction.js';
 import { permissionKey } from './permission-key.js';
 import type { Permissions } from './permissions.js';
+import { readChangesOperand } from '../../protocol/changes.js';
 
 const NO_BYTES = new Uint8Array();
 
@@ -45,6 +46,9 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
     case Op.store.keys:
       // `value` is the prefix of the keys to list.
       permissions.checkAll('read', value as string);
+      return;
+    case Op.store.changes:
+      permissions.checkAll('read', readChangesOperand(operation).prefix);
       return;
     case Op.store.version:
     case Op.store.ttl:

@@ -174,6 +174,12 @@ export class NodeParts {
     // Replication, and the connections to peers and clients.
     this.replicator = this.#makeReplicator(resources);
     this.driver = this.#makeDriver();
+    engine.keepSharesOfEndedNodes((end) =>
+      realTimers.after(options.graceMs, () => {
+        end();
+        this.driver.wake();
+      }),
+    );
     this.endpoints = new Endpoints({
       ...role.shared,
       store: engine,

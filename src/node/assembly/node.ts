@@ -71,6 +71,8 @@ import type { Durability } from '../../protocol/request.js';
 import { frozenRights } from '../cluster/frozen-rights.js';
 import { Turn } from '../../objects/turn.js';
 import { exportChanges } from '../storage/export-changes.js';
+import type { ChangePage } from '../../protocol/changes.js';
+import { type ChangesOptions, followStore } from './embedded-changes.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
@@ -286,6 +288,15 @@ export class MerganserNode {
    */
   async fresh(options: WaitOptions = NO_OPTIONS): Promise<Fresh> {
     return (this.#parts.partitions ?? this.#parts).waits.fresh(checkKnown(options, WAIT_OPTION_KEYS));
+  }
+
+  /**
+   * Follows the keys that begin with `prefix`, as `changes` of a client does.
+   * Errors: BAD_ARGUMENT; CROSS_PARTITION with partitions, where a client must follow them.
+   */
+  changes(prefix = '', options: ChangesOptions = NO_OPTIONS): AsyncGenerator<ChangePage, void, undefined> {
+    if (this.#parts.partitions === undefined) return followStore(this.#parts.engine, prefix, options);
+    throw new MerganserError('CROSS_PARTITION', 'a node with partitions lacks keys: use changes of connect(node.url)');
   }
 
   /**

@@ -8,6 +8,7 @@
 import { describeValue, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
+import { parseDuration } from '../../base/units.js';
 
 /** The beginning of the paths of data. */
 export const DATA_PATH = '/v1/';
@@ -82,6 +83,17 @@ export function takeSwitch(parameters: Parameters, name: string): boolean {
   if (['', 'true', '1'].includes(text)) return true;
   if (['false', '0'].includes(text)) return false;
   throw wrongArgument(`${name} must be true or false`, text);
+}
+
+/**
+ * Removes the parameter `watch`, a switch or a duration such as `500ms`. Returns the shortest time between two events;
+ * undefined if it is off. Errors: BAD_ARGUMENT.
+ */
+export function takeWatch(parameters: Parameters): number | undefined {
+  const ms = parseDuration(parameters.get('watch') ?? '');
+  if (ms === undefined) return takeSwitch(parameters, 'watch') ? 0 : undefined;
+  parameters.delete('watch');
+  return ms;
 }
 
 /** Parses a query string. Errors: BAD_ARGUMENT for invalid UTF-8 or a repeated parameter. */

@@ -12,6 +12,7 @@
  * The replication of many partitions can make a turn a hundred times longer than that. The paused work of such a node
  * therefore gets as much time as it has waited, so that clients keep half of an overloaded node.
  */
+import { PushScheduler } from './push-scheduler.js';
 
 /** The time slice: a client pauses after this time, and each of the two queues gets this time per turn. */
 export const TURN_MS = 5;
@@ -27,6 +28,8 @@ const FULL_TURN_MS = 2 * TURN_MS;
 export class TurnQueue {
   /** The time that clients have used since the start. */
   totalMs = 0;
+  /** The pushes to subscribers, which have a budget of their own. */
+  readonly pushes: PushScheduler = new PushScheduler();
   /** New requests that were queued because their turn was full. */
   readonly #arrived: (() => void)[] = [];
   /** Work that has paused for other clients, oldest first. */

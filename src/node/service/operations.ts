@@ -32,6 +32,7 @@ import { EncodedValue } from '../../base/encoded-value.js';
 import { totalLength } from '../../protocol/pieces.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
 import { Listing } from '../../store/handles/listing.js';
+import { readChangesOperand } from '../../protocol/changes.js';
 
 interface Write {
   readonly target: Target;
@@ -169,6 +170,10 @@ export function performRead(store: Engine, target: Target, operation: Operation)
   if (concernsSnapshots(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a snapshot has no subscriptions');
   if (isWait(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a wait for replication has no subscriptions');
   if (isCollectionRead(operation.code)) return readCollection(store, operation);
+  if (operation.code === Op.store.changes) {
+    const { prefix, cursor } = readChangesOperand(operation);
+    return store.feeds.page(prefix, cursor);
+  }
   const { moment } = store.replica;
   return moment.run(() => {
     const result = perform(isStoreMethod(operation) ? store : target.handle(store), operation);

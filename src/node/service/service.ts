@@ -118,7 +118,14 @@ export class Service {
       usedBytes: () => sessions.usedBytes(),
       release: () => sessions.release(),
     });
-    return [stopDocuments, stopSessions];
+    const stopFeeds = connectionMemory.add({
+      purpose: 'clients',
+      name: 'changes of followed prefixes',
+      isCache: true,
+      usedBytes: () => store.feeds.usedBytes,
+      release: () => store.feeds.release(),
+    });
+    return [stopDocuments, stopSessions, stopFeeds];
   }
 
   /** Whether `refusal` is undefined. Creates no error. */

@@ -11,8 +11,8 @@
  * Example: a client has sent the writes 1 to 3, and its node crashes before it answers. Another node has received the
  * first two, together with the result window "2 are done". The client continues there and repeats only write 3.
  *
- * The client owns its shares. This node holds a copy, which counts as part of the node's own share and ends with this
- * process. The client sends its shares again after each reconnect.
+ * The client owns its shares, and sends them again after each reconnect. This node holds a copy, which outlasts this
+ * process by the grace period, and counts once beside the copies of other nodes (store/handles/gauge-ledger.ts).
  *
  * This class holds state, and other files act on it: writes.ts raises `done` and fills `failures` and `results`;
  * sessions.ts assigns `connection`, and decides when the session ends.
@@ -37,6 +37,7 @@ import { Shares } from './shares.js';
 import { ClientSnapshots } from './snapshots.js';
 import { WriteResults } from './write-results.js';
 import type { Timers } from '../runtime/timers.js';
+import { Gauge } from '../../store/handles/gauge.js';
 
 /** The connection that serves a session. */
 export interface SessionConnection {
@@ -70,6 +71,7 @@ export class ClientSession {
   readonly #context: SessionContext;
   readonly #window: OwnRegister<ResultWindow>;
   readonly #shares: Shares;
+  readonly #shareOwner: { id: string; sequence: number; restoredAt: number | undefined };
   /** The error codes of failed writes, kept until the client acknowledges them. */
   readonly failures: FailureRuns = new FailureRuns();
   /**
@@ -108,7 +110,8 @@ export class ClientSession {
     this.#context = context;
     this.snapshots = new ClientSnapshots(context.store, context.timers, context.process);
     this.results = new WriteResults(context.store, id, context.process);
-    this.#shares = new Shares(context.removal);
+    this.#shares = new Shares(context.removal, id);
+    this.#shareOwner = { id, sequence: 0, restoredAt: undefined };
     this.#window = context.store.ownRegister<ResultWindow>(SESSION_PREFIX + id);
     this.refresh();
   }
@@ -312,24 +315,32 @@ export class ClientSession {
   }
 
   /** Changes the session's share of a key, or sets its sum of a counter. Errors: those of the type. */
-  writeShare(target: Target, operation: Operation): void {
+  writeShare(target: Target, operation: Operation, number: number = this.done + 1, restoredAt?: number): void {
     const { type, key } = target;
+    this.#shareOwner.sequence = number;
+    this.#shareOwner.restoredAt = restoredAt;
     if (operation.code === Op.store.stateSum) return this.#setCounterSum(target, operation);
     // `change` calls `open` if the session has no share of this key yet, and then applies the operation to the share.
-    const open = (): Share => target.newShare(this.#context.store);
+    const open = (): Share => target.newShare(this.#context.store, this.#shareOwner);
     this.#shares.change(type, key, open, (share) => void perform(share, operation));
   }
 
-  /** Like `writeShare`, for a share that the client sends again. After a move, the previous copy still shows it. */
-  restoreShare(target: Target, operation: Operation): void {
-    if (this.#moving === undefined || operation.code === Op.store.stateSum) return this.writeShare(target, operation);
+  /**
+   * Like `writeShare`, for a share that the client sends again. After a move, the previous copy still shows it.
+   * @param writtenAt about when the client first wrote it; 0 if that is unknown
+   */
+  restoreShare(target: Target, operation: Operation, writtenAt = 0): void {
+    const write = (): void => this.writeShare(target, operation, Math.max(this.done, this.#acked), writtenAt);
+    if (this.#moving === undefined || operation.code === Op.store.stateSum) return write();
     const { from, left } = this.#moving;
     const { removal, store } = this.#context;
     const isGauge = target.type === 'gauge';
     const isRestored = isGauge && this.#shares.has(target.type, target.key);
-    this.writeShare(target, operation);
+    write();
     if (isRestored || from[0] === store.replica.node) return;
-    const note = isGauge ? store.noteMovedShare(target.key, from, operation.n) : undefined;
+    // Older releases keep no ledgers.
+    const needsNote = isGauge && !Gauge.isRecordedElsewhere(target.handle(store) as Gauge, this.id);
+    const note = needsNote ? store.noteMovedShare(target.key, from, operation.n) : undefined;
     if (note !== undefined) removal.removeLater(target.key, note);
     this.#moving = left > 1 ? { from, left: left - 1 } : undefined;
     if (this.#moving === undefined) this.save();
@@ -369,8 +380,10 @@ export class ClientSession {
   }
 
   /** Removes all shares of this session. */
-  dropShares(): void {
-    this.#shares.drop();
+  dropShares(isClosed = false): void {
+    // The end counts as a further write, so that it overrides what other nodes have recorded.
+    if (isClosed) this.#shareOwner.sequence = this.done + 1;
+    this.#shares.drop(isClosed);
   }
 }
 

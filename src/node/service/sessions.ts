@@ -35,6 +35,7 @@ import { SessionQuota } from './session-quota.js';
 import { ShareRemoval } from './share-removal.js';
 import { Shares } from './shares.js';
 import type { Timers } from '../runtime/timers.js';
+import { areLedgersComplete } from '../../store/handles/gauge-ledger.js';
 
 export interface SessionTimes {
   /** How long the shares of a lost client stay. */
@@ -62,6 +63,8 @@ export interface FoundSession {
   readonly isCurrent: boolean;
 }
 
+/** How long the shares of a session stay after another node has continued it, so that it can restore them there. */
+const MOVE_MS = 3000;
 /** Approximate memory of a lost or ended session. */
 const SESSION_BYTES = 3000;
 /** Interval for extending the windows of active sessions and deleting expired ones. */
@@ -167,6 +170,7 @@ export class ClientSessions {
    */
   attach(session: ClientSession, connection: SessionConnection, page: string = session.id): void {
     if (session.isExactlyOnce) this.#quota.add(session, this.#options.store.replica.isMemoryFull());
+    this.#shareRemoval.finish(session.id);
     const previousConnection = session.connection;
     this.#leaveConnected(session);
     this.#leaveLostOrEnded(session);
@@ -193,13 +197,13 @@ export class ClientSessions {
     const wasTabReloaded = this.#connectedTabs.disconnectIfSilent(session);
     this.#leaveConnected(session);
     if (this.#isStopped) return;
-    if (wasTabReloaded || this.#hasDuplicateShares(session)) this.#end(session);
+    if (wasTabReloaded) this.#end(session);
     else this.#beginGracePeriod(session);
   }
 
   /**
-   * Whether the client has failed over to another node while its shares are still here. The client has resent the
-   * shares there, so they count twice until the session ends here.
+   * Whether the client has failed over to another node while its shares are still here. With a member of an older
+   * release, they count twice until the session ends here.
    */
   #hasDuplicateShares(session: ClientSession): boolean {
     return this.#hasRemovableShares(session) && session.isStored && !session.isOwn;
@@ -217,24 +221,30 @@ export class ClientSessions {
     else lost.add(session);
     const bytes = SESSION_BYTES + session.snapshots.bytes;
     this.#lostBytes += bytes;
-    const cancel = this.#options.timers.after(this.#options.times.graceMs, () => this.#end(session));
+    const { store, timers, times } = this.#options;
+    const cancel = timers.after(times.graceMs, () => this.#end(session));
+    let cancelMove: (() => void) | undefined;
     // A failover may become visible only later, when the other node's version of the window arrives.
     const endIfMoved = (): void => {
-      if (this.#hasDuplicateShares(session)) this.#end(session);
+      if (!this.#hasDuplicateShares(session)) return;
+      if (areLedgersComplete(store.replica)) cancelMove ??= timers.after(MOVE_MS, () => this.#end(session));
+      else this.#end(session);
     };
     const unwatch = this.#hasRemovableShares(session) ? session.watchWindow(endIfMoved) : undefined;
     this.#stateCleanups.set(session.id, () => {
       this.#lostBytes -= bytes;
       cancel();
+      cancelMove?.();
       unwatch?.();
     });
+    endIfMoved();
   }
 
   /** Ends a session that its client has closed. Nothing of it is kept. */
   close(session: ClientSession, connection: SessionConnection): void {
     if (session.connection !== connection) return;
     this.#leaveConnected(session);
-    session.dropShares();
+    session.dropShares(/* isClosed */ true);
     session.snapshots.end();
     // With `exactlyOnce`, the session's increments are kept as separate sums. `#closing` folds them into the counters
     // before it deletes the window.
@@ -280,8 +290,14 @@ export class ClientSessions {
     return false;
   }
 
-  /** Cancels all timers because the node stops. The shares end with the process. */
+  /** Cancels all timers because the node stops. A drained node keeps running, and ends the shares after the grace period. */
   stop(): void {
+    const { store, timers, times } = this.#options;
+    const holders = [...this.#sessions.values()].filter(({ hasShares }) => hasShares);
+    if (!this.#isStopped && holders.length > 0)
+      timers.after(times.graceMs, () => {
+        if (!store.isFenced) for (const session of holders) session.dropShares();
+      });
     this.#isStopped = true;
     this.#stopSweeping();
     this.#shareRemoval.stop();

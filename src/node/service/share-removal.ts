@@ -31,6 +31,8 @@ export class ShareRemoval {
   readonly #internalErrors: InternalErrors;
   /** Shares that could not be removed, with a function that cancels the next attempt. */
   readonly #retries = new Map<Share, () => void>();
+  /** The session of each share that it could restore. */
+  readonly #sessions = new WeakMap<Share, string>();
   /** Shares for the next slices. */
   #waiting: [key: string, share: Share][] = [];
   /** The unused quota of the current slice. */
@@ -45,11 +47,36 @@ export class ShareRemoval {
   }
 
   /** Removes the share of a key, now or as soon as possible. */
-  remove(key: string, share: Share): void {
+  remove(key: string, share: Share, session?: string): void {
+    if (session !== undefined) this.#sessions.set(share, session);
     this.#waiting.push([key, share]);
     if (this.#cancelSliceTimer === undefined) this.#beginSlice();
     // If no earlier share waits, the present slice may have room for this one.
     else if (this.#waiting.length === 1) this.#continueSlice();
+  }
+
+  /** Removes the waiting shares of a session now, because they would otherwise take those that it restores along. */
+  finish(session: string): void {
+    for (const [key, share] of this.#waiting) if (this.#sessions.get(share) === session) this.#endWhole(key, share);
+  }
+
+  #endWhole(key: string, share: Share): void {
+    try {
+      while (!share.isEmpty) share.end();
+    } catch (error) {
+      this.#log.warn(
+        { key, code: this.#internalErrors.report(error).code },
+        'cannot remove the share of an ended session yet',
+      );
+    }
+  }
+
+  /** Like `remove`, for a client that has ended for good. */
+  close(key: string, share: Share): void {
+    let mustStay = false;
+    this.#internalErrors.run(() => void (mustStay = share.close?.() === true));
+    if (mustStay) this.removeLater(key, share);
+    else this.remove(key, share);
   }
 
   #beginSlice(): void {
@@ -73,7 +100,7 @@ export class ShareRemoval {
   #tryToEnd(key: string, share: Share): void {
     try {
       // `end` removes only a part of a large share. The rest goes to the end of the queue.
-      share.end();
+      if (!share.isEmpty || !this.#sessions.has(share)) share.end();
       this.#quotaLeft -= share.isEmpty ? 1 : PART_COST;
       if (!share.isEmpty) this.#waiting.push([key, share]);
     } catch (error) {
@@ -95,6 +122,7 @@ export class ShareRemoval {
 
   stop(): void {
     this.#cancelSliceTimer?.();
+    this.#cancelSliceTimer = undefined;
     for (const cancel of this.#retries.values()) cancel();
   }
 }

@@ -10,10 +10,13 @@ import type { ShareRemoval } from './share-removal.js';
 
 export class Shares {
   readonly #removal: ShareRemoval;
+  readonly #session: string | undefined;
   /** The non-empty shares, by the type and name of their key. */
   readonly #shares = new Map<string, { readonly key: string; readonly share: Share }>();
 
-  constructor(removal: ShareRemoval) {
+  /** @param session the id of a client that can restore its shares */
+  constructor(removal: ShareRemoval, session?: string) {
+    this.#session = session;
     this.#removal = removal;
   }
 
@@ -49,9 +52,14 @@ export class Shares {
     return result;
   }
 
-  /** Removes all shares, because the client has ended. */
-  drop(): void {
-    for (const { key, share } of this.#shares.values()) this.#removal.remove(key, share);
+  /**
+   * Removes all shares, because the client has gone.
+   * @param isClosed whether the client has said so itself, and so continues at no other node
+   */
+  drop(isClosed = false): void {
+    for (const { key, share } of this.#shares.values())
+      if (isClosed) this.#removal.close(key, share);
+      else this.#removal.remove(key, share, this.#session);
     this.#shares.clear();
   }
 }

@@ -13,7 +13,7 @@ import { decodedBytes } from '../../base/limited-decoding.js';
 import { MAX_KEY_BYTES, MAX_TARGETS } from '../../base/limits.js';
 import type { TypeName } from '../../crdt/crdt.js';
 import type { Access } from '../../store/access.js';
-import { dataTypeOf, type Share } from '../../store/data-type.js';
+import { dataTypeOf, type Share, type ShareOwner } from '../../store/data-type.js';
 import type { Engine } from '../../store/engine.js';
 import { typeOf } from '../../protocol/methods.js';
 import type { HandleOptions } from '../../protocol/key-target.js';
@@ -56,10 +56,10 @@ export class Target {
   }
 
   /** Creates an empty share: one session's contribution to a gauge or presence. Errors: as `handle`. */
-  newShare(store: Engine): Share {
+  newShare(store: Engine, owner: ShareOwner): Share {
     const { share } = dataTypeOf(this.type);
     assert(share !== undefined, 'only types with shares have operations on them');
-    return share(this.handle(store));
+    return share(this.handle(store), owner);
   }
 
   /**

@@ -10,9 +10,10 @@
  * Subscribers pull values, so nothing is queued for a slow client, and it skips intermediate values:
  *
  *   1. The store reports a change. `#invalidate` marks the cached answer as stale, and notifies the subscribers.
- *   2. Each subscriber calls `read` when its socket has room.
- *   3. The first of them reads the store and caches the *answer*: the encoded value (`Pieces`, a list of buffers) or an
- *      error. A large value takes several steps. The other subscribers wait for that answer, and share it.
+ *   2. Each subscriber calls `update` when its turn comes (runtime/push-scheduler.ts) and its socket has room.
+ *   3. The first of them reads the store and caches the *answer*: the encoded value (`Pieces`, a list of buffers), a
+ *      list of rows, or an error. A large value takes several steps. The others wait for that answer, and share it.
+ *   4. The subscriber remembers the answer's `version`. For a list, it later needs only the patch from that version.
  *
  * A long read is followed by a *cooldown* of the same length, during which notifications are deferred. A large value
  * that changes constantly thus leaves time for other clients. A new subscriber does not wait for the cooldown.
@@ -23,7 +24,7 @@ import { Writer } from '../../base/bytes.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import { MerganserError } from '../../base/error.js';
-import { days, type Span } from '../../store/calendar.js';
+import type { Span } from '../../store/calendar.js';
 import type { Follower } from '../../store/collections/followers.js';
 import type { Engine } from '../../store/engine.js';
 import { totalLength, type Pieces } from '../../protocol/pieces.js';
@@ -41,6 +42,12 @@ import { performRead } from './operations.js';
 import { Target, targetBytes } from './target.js';
 import { type Subscriber, TopicSubscribers } from './topic-subscribers.js';
 import { TurnQueue } from '../runtime/turn-queue.js';
+import { RowList, rowsIn } from './live/row-list.js';
+import type { View } from './live/sorted-view.js';
+import { validityOf } from './live/validity.js';
+import { viewOf } from './live/views.js';
+import { assert } from '../../base/assert.js';
+import { readChangesOperand } from '../../protocol/changes.js';
 
 /** The parts of the service that topics use. */
 export interface TopicHost {
@@ -51,8 +58,12 @@ export interface TopicHost {
 
 /** A read that takes longer than this is followed by a cooldown. */
 const LONG_READ_MS = 5;
-/** The date is polled, because a timer for midnight would miss a jump of the wall clock, as after a sleep. */
-const DATE_CHECK_MS = 1000;
+/** The clock is polled at least this often, because one long timer would miss a jump, as after a sleep. */
+const CLOCK_CHECK_MS = 1000;
+/** The shortest time between two polls, each of which visits all topics that depend on the clock. */
+const MIN_CLOCK_CHECK_MS = 20;
+/** A shorter list is read again, which costs little and keeps even its unspecified order equal to that of a read. */
+const MIN_VIEW_ROWS = 64;
 /** Measured memory of a topic with its watcher, and of an error with its stack. */
 const TOPIC_BYTES = 1200;
 const ERROR_BYTES = 2600;
@@ -77,9 +88,15 @@ export class Topic {
   #liveQuery: Follower | undefined;
   #hasEnded = false;
   /** The last value that was read, encoded, or the error of reading it. */
-  #lastAnswer: Pieces | MerganserError | undefined;
-  /** Counts the changes of `#lastAnswer`. */
-  #version = 0;
+  #lastAnswer: Pieces | RowList | MerganserError | undefined;
+  /** Rises with each change of the answer. */
+  version = 0;
+  /** Maintains a long list. */
+  #view: View | undefined;
+  /** False if the view has dropped changes that the list lacks, because a whole read was abandoned. */
+  #isViewInStep = false;
+  /** Asks for a check of the clock by this time. */
+  readonly #expiresAt: (topic: Topic, time: number) => void;
   /** Whether the value may have changed since the last read. */
   #isStale = true;
   /** Set by `catchUp`: the next read may see a change that the store has not reported to the existing subscribers. */
@@ -97,10 +114,17 @@ export class Topic {
   #cooldownUntil = 0;
   /** Cancels the notification that `#invalidate` has deferred until `#cooldownUntil`. */
   #cancelNotification: (() => void) | undefined;
-  /** The calendar day of the last read, if the value depends on the date. `checkDate` uses it to detect midnight. */
-  #currentDay: Span | undefined;
+  /** The times in which the last read stays valid, if it depends on the clock. */
+  #validity: Span | undefined;
 
-  constructor(id: string, host: TopicHost, target: Target, operation: Operation) {
+  constructor(
+    id: string,
+    host: TopicHost,
+    target: Target,
+    operation: Operation,
+    expiresAt: (topic: Topic, time: number) => void,
+  ) {
+    this.#expiresAt = expiresAt;
     this.id = id;
     this.#host = host;
     this.#target = target;
@@ -110,17 +134,22 @@ export class Topic {
     this.#operation = { ...operation, value: EncodedValue.is(value) ? new EncodedValue(value.encoded.slice()) : value };
     try {
       if (isCollectionRead(operation.code)) this.#ensureLiveQuery();
+      else if (operation.code === Op.store.changes)
+        this.#unwatch = host.store.feeds.watch(readChangesOperand(operation).prefix, () => this.#invalidate());
       else this.#unwatch = host.store.watch(target.type, target.key, () => this.#invalidate());
     } catch (error) {
       // At the limit of live queries, create the topic anyway. Each read tries again, and reports the error.
-      if (!(error instanceof MerganserError && error.code === 'TOO_MANY_SUBSCRIPTIONS')) throw error;
+      const isAtLimit = error instanceof MerganserError && error.code === 'TOO_MANY_SUBSCRIPTIONS';
+      if (!isAtLimit || !isCollectionRead(operation.code)) throw error;
     }
   }
 
   /** Approximate memory, without the value. */
   get bytes(): number {
     const errorBytes = this.#lastAnswer instanceof MerganserError ? ERROR_BYTES : 0;
-    return TOPIC_BYTES + this.#ownBytes + errorBytes + (this.#liveQuery?.usedBytes() ?? 0);
+    const list = this.#lastAnswer instanceof RowList ? this.#lastAnswer : undefined;
+    const listBytes = list === undefined ? 0 : list.usedBytes - list.encodedBytes + (this.#view?.usedBytes ?? 0);
+    return TOPIC_BYTES + this.#ownBytes + errorBytes + listBytes + (this.#liveQuery?.usedBytes() ?? 0);
   }
 
   /** Starts the live query if necessary. A read that is still in flight after `end` must not start it again. */
@@ -138,6 +167,7 @@ export class Topic {
   catchUp(): void {
     const { store } = this.#host;
     const { changes, overlay } = store.replica;
+    this.checkClock();
     // An overlay is a large frame from a peer that counts as applied, but is still being merged into the cells. Neither
     // the feed nor the watchers know all of its changes yet, so it always requires a new read.
     if (overlay === undefined) {
@@ -157,8 +187,35 @@ export class Topic {
   /** The length of the last value, or of the one that is being encoded if that is longer. */
   get valueBytes(): number {
     const last = this.#lastAnswer;
-    const lastBytes = last === undefined || last instanceof MerganserError ? 0 : totalLength(last);
-    return Math.max(lastBytes, this.#encoder?.size ?? 0);
+    if (last === undefined || last instanceof MerganserError) return this.#encoder?.size ?? 0;
+    return Math.max(last instanceof RowList ? last.encodedBytes : totalLength(last), this.#encoder?.size ?? 0);
+  }
+
+  /** Like `valueBytes`, for a subscriber that accepts a patch from this version. */
+  bytesSince(version: number): number {
+    return Math.max(this.patchSince(version)?.length ?? this.valueBytes, this.#encoder?.size ?? 0);
+  }
+
+  /** Whether `answer` and `patchSince` are up to date without `update`. */
+  get isCurrent(): boolean {
+    return !this.#isStale && !this.#isReading;
+  }
+
+  /** The encoded value, or the error of reading it. The same object until the value has changed. */
+  get answer(): Pieces | MerganserError {
+    const last = this.#lastAnswer;
+    assert(last !== undefined, 'a topic is read before its answer is used');
+    return last instanceof RowList ? last.whole() : last;
+  }
+
+  /** Whether the answer is a list that patches may follow. */
+  get isList(): boolean {
+    return this.#lastAnswer instanceof RowList;
+  }
+
+  /** The patch from a version to the answer; undefined if the subscriber needs the whole answer. */
+  patchSince(version: number): Uint8Array | undefined {
+    return this.#lastAnswer instanceof RowList ? this.#lastAnswer.patchSince(version) : undefined;
   }
 
   /**
@@ -169,16 +226,21 @@ export class Topic {
     return { steps: this.read(), bytes: () => this.valueBytes, withdraw: () => undefined };
   }
 
-  /** Returns the encoded value, or the error of reading it. Returns the same object until the value has changed. */
   *read(): Steps<Pieces | MerganserError> {
+    yield* this.update();
+    return this.answer;
+  }
+
+  /** Makes the answer include all changes so far. */
+  *update(): Steps<void> {
     // Subscribers share reads. Any read that begins after this call is recent enough, even if the value is stale again
     // when it ends, because the subscriber is notified of those later changes.
     const earlierReads = this.#startedReads;
     const isAnswered = (): boolean => this.#lastCompleteRead > earlierReads;
     // Only one read runs at a time, so wait while another subscriber is reading.
     while (this.#isReading && !isAnswered()) yield LATER;
-    const last = this.#lastAnswer;
-    if (last !== undefined && (!this.#isStale || isAnswered())) return last;
+    if (this.#lastAnswer !== undefined && (!this.#isStale || isAnswered())) return;
+    const { version } = this;
     this.#isStale = false;
     this.#isReading = true;
     this.#startedReads++;
@@ -188,17 +250,12 @@ export class Topic {
     let isComplete = false;
     const began = performance.now();
     try {
-      const next = yield* this.#readFromStore();
+      yield* this.#readFromStore();
       isComplete = true;
       this.#lastCompleteRead = this.#startedReads;
       const now = performance.now();
       const readMs = now - began;
       if (readMs > LONG_READ_MS) this.#cooldownUntil = now + readMs;
-      if (last === undefined || !sameAnswer(last, next)) {
-        this.#lastAnswer = next;
-        this.#version++;
-      }
-      return this.#lastAnswer as Pieces | MerganserError;
     } finally {
       this.#isReading = false;
       this.#encoder = undefined;
@@ -208,13 +265,8 @@ export class Topic {
       // A read forced by `catchUp` may have seen a change before the store reported it. Notify the other subscribers
       // here, because the report may never come. Example: a document has left the result. The live query now tracks the
       // new result, so it considers the change of that document irrelevant.
-      if (mayFindUnreported && (!isComplete || this.#lastAnswer !== last)) this.#notifySubscribers();
+      if (mayFindUnreported && (!isComplete || this.version !== version)) this.#notifySubscribers();
     }
-  }
-
-  /** A number that identifies a result of `read`; undefined if there is a newer one. */
-  versionOf(answer: Pieces | MerganserError): number | undefined {
-    return answer === this.#lastAnswer ? this.#version : undefined;
   }
 
   /** Triggers a new read after a transient error. */
@@ -222,12 +274,14 @@ export class Topic {
     if (this.#hasTransientError) this.#invalidate();
   }
 
-  /** Triggers a new read if the date has changed since the last one. */
-  checkDate(): void {
+  /** Triggers a new read if the last one has expired. Returns when it expires; undefined if it has, or never will. */
+  checkClock(): number | undefined {
+    if (this.#validity === undefined) return undefined;
     const { wall } = this.#host.store.replica.clock;
-    const isAnotherDay =
-      this.#currentDay !== undefined && (wall < this.#currentDay.from || wall >= this.#currentDay.to);
-    if (isAnotherDay) this.#invalidate();
+    if (wall >= this.#validity.from && wall < this.#validity.to) return this.#validity.to;
+    this.#validity = undefined;
+    this.#invalidate();
+    return undefined;
   }
 
   /** Whether the last read failed with an error that may be transient, and can go away without any notification. */
@@ -236,23 +290,66 @@ export class Topic {
     return this.#lastAnswer instanceof MerganserError && this.#lastAnswer.code !== 'VALUE_TOO_LARGE';
   }
 
-  *#readFromStore(): Steps<Pieces | MerganserError> {
+  *#readFromStore(): Steps<void> {
     const { store, internalErrors } = this.#host;
-    // Taken first, so that a read that spans midnight is repeated.
+    // Taken first, so that a read that spans the end of its validity is repeated.
     const { wall } = store.replica.clock;
     try {
-      const value = isCollectionRead(this.#operation.code)
-        ? readCollection(store, this.#operation, this.#ensureLiveQuery())
-        : performRead(store, this.#target, this.#operation);
-      this.#encoder = new ValueEncoder();
-      const encoded = yield* this.#encoder.encode(value);
-      // Lets `ReadPace` count a long answer before it is sent.
-      if (EncodedValue.is(value) && value.encoded.length >= LONG_ANSWER_BYTES) yield;
-      this.#currentDay = dayOfRead(this.#operation, wall);
-      return encoded;
+      if (!(yield* this.#updateView())) yield* this.#readWhole();
+      this.#validity = validityOf(this.#operation, wall);
+      if (this.#validity !== undefined && !this.#hasEnded) this.#expiresAt(this, this.#validity.to);
     } catch (error) {
-      return internalErrors.report(error);
+      this.#setAnswer(internalErrors.report(error));
     }
+  }
+
+  /** Returns false if the value must be read as a whole. */
+  *#updateView(): Steps<boolean> {
+    const list = this.#lastAnswer;
+    if (!(list instanceof RowList) || list.isTooLarge || !this.#isViewInStep) return false;
+    if (this.#view === undefined || !(yield* this.#view.update(list))) return false;
+    this.version = list.version;
+    return true;
+  }
+
+  *#readWhole(): Steps<void> {
+    const { store } = this.#host;
+    const [operation, last] = [this.#operation, this.#lastAnswer];
+    const follower = isCollectionRead(operation.code) ? this.#ensureLiveQuery() : undefined;
+    const mayBeLong = last === undefined || (last instanceof RowList && last.length >= MIN_VIEW_ROWS);
+    if (mayBeLong && !this.#hasEnded) this.#view ??= viewOf(store, this.#target, operation, follower);
+    this.#isViewInStep = false;
+    this.#view?.restart();
+    const value = follower ? readCollection(store, operation, follower) : performRead(store, this.#target, operation);
+    this.#encoder = new ValueEncoder();
+    const encoded = yield* this.#encoder.encode(value);
+    // Lets `ReadPace` count a long answer before it is sent.
+    if (EncodedValue.is(value) && value.encoded.length >= LONG_ANSWER_BYTES) yield;
+    const rows = yield* rowsIn(encoded, last instanceof RowList);
+    if (rows === undefined || rows.length < MIN_VIEW_ROWS) this.#endView();
+    if (rows === undefined) return this.#setAnswer(encoded);
+    const list = last instanceof RowList ? last : new RowList(rows, this.version + 1);
+    if (list === last) yield* list.assign(rows);
+    [this.#lastAnswer, this.version, this.#isViewInStep] = [list, list.version, true];
+    // Builds the view's index, so that the first change is as cheap as later ones.
+    if (last === undefined && this.#view !== undefined && !(yield* this.#updateView())) this.#isViewInStep = false;
+  }
+
+  #endView(): void {
+    this.#view?.end();
+    this.#view = undefined;
+  }
+
+  #setAnswer(next: Pieces | MerganserError): void {
+    const last = this.#lastAnswer;
+    if (last !== undefined && !(last instanceof RowList) && sameAnswer(last, next)) return;
+    this.#lastAnswer = next;
+    this.version++;
+  }
+
+  /** Makes the topic notify a subscriber of the next change. Call it before reading for that subscriber. */
+  rearm(subscriber: Subscriber): void {
+    this.#subscribers.arm(subscriber);
   }
 
   add(subscriber: Subscriber): void {
@@ -264,6 +361,11 @@ export class Topic {
   #divideMemory(): void {
     if (this.size === 0) return;
     this.#subscribers.chargeEvenly(this.bytes + this.valueBytes);
+  }
+
+  /** The part of the topic's memory that each subscriber is charged. */
+  get bytesPerSubscriber(): number {
+    return this.#subscribers.chargedBytes;
   }
 
   /** Number of subscribers. */
@@ -280,6 +382,7 @@ export class Topic {
 
   end(): void {
     this.#hasEnded = true;
+    this.#endView();
     this.#liveQuery?.end();
     this.#unwatch?.();
     this.#cancelNotification?.();
@@ -301,13 +404,6 @@ export class Topic {
   }
 }
 
-/** The calendar day on which the result of a read depends, in the read's time zone; undefined for most reads. */
-function dayOfRead({ code, name, value }: Operation, now: number): Span | undefined {
-  // The time zone is in the operand `value` for `today`, and in `name` for `days` (protocol/operands.ts).
-  if (code === Op.window.today) return days(value as string, now, 1)[0];
-  return code === Op.window.days ? days(name, now, 1)[0] : undefined;
-}
-
 function sameAnswer(a: Pieces | MerganserError, b: Pieces | MerganserError): boolean {
   if (a instanceof MerganserError) return b instanceof MerganserError && a.code === b.code && a.message === b.message;
   return !(b instanceof MerganserError) && a.length === b.length && a.every((piece, i) => sameBytes(piece, b[i]));
@@ -320,9 +416,9 @@ function sameBytes(piece: Uint8Array, other: Uint8Array | undefined): boolean {
 export class Topics {
   readonly #host: TopicHost;
   readonly #topics = new Map<string, Topic>();
-  /** The topics whose value depends on the date. */
-  readonly #dated = new Set<Topic>();
-  #cancelDateCheck: (() => void) | undefined;
+  /** The topics whose last read depends on the clock, and when the next poll is due by that clock. */
+  readonly #timed = new Set<Topic>();
+  #clockCheck: { readonly at: number; readonly cancel: () => void } | undefined;
   /** Removes the subscribers of closed connections. */
   readonly cleanups: CleanupQueue;
 
@@ -348,20 +444,28 @@ export class Topics {
     existing?.catchUp();
     if (existing !== undefined) return existing;
     target.checkOptions(this.#host.store);
-    const topic = new Topic(id, this.#host, new Target(target.type, target.key, target.options), operation);
+    const copy = new Target(target.type, target.key, target.options);
+    const topic = new Topic(id, this.#host, copy, operation, this.#checkClockAt);
     this.#topics.set(id, topic);
-    if (operation.code === Op.window.today || operation.code === Op.window.days) {
-      if (this.#dated.size === 0) this.#scheduleDateCheck();
-      this.#dated.add(topic);
-    }
     return topic;
   }
 
-  #scheduleDateCheck(): void {
-    this.#cancelDateCheck = this.#host.timers.after(DATE_CHECK_MS, () => {
-      this.#scheduleDateCheck();
-      for (const topic of this.#dated) topic.checkDate();
-    });
+  readonly #checkClockAt = (topic: Topic, time: number): void => {
+    this.#timed.add(topic);
+    const { wall } = this.#host.store.replica.clock;
+    const ms = Math.min(CLOCK_CHECK_MS, Math.max(MIN_CLOCK_CHECK_MS, time - wall));
+    if (this.#clockCheck !== undefined && this.#clockCheck.at <= wall + ms) return;
+    this.#clockCheck?.cancel();
+    this.#clockCheck = { at: wall + ms, cancel: this.#host.timers.after(ms, () => this.#checkClock()) };
+  };
+
+  #checkClock(): void {
+    this.#clockCheck = undefined;
+    for (const topic of Array.from(this.#timed)) {
+      this.#timed.delete(topic);
+      const time = topic.checkClock();
+      if (time !== undefined) this.#checkClockAt(topic, time);
+    }
   }
 
   /** Repeats the reads that have failed. Called every few seconds. */
@@ -375,7 +479,9 @@ export class Topics {
     if (!wasLast) return;
     topic.end();
     this.#topics.delete(topic.id);
-    if (this.#dated.delete(topic) && this.#dated.size === 0) this.#cancelDateCheck?.();
+    if (!this.#timed.delete(topic) || this.#timed.size > 0) return;
+    this.#clockCheck?.cancel();
+    this.#clockCheck = undefined;
   }
 }
 

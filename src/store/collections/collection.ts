@@ -643,6 +643,22 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return this.#catalog.follow(this.name, checkQuery(query), changed);
   }
 
+  /**
+   * @internal The changes of a follower's result: each id with its entry, or with undefined if the document is not in
+   * the result. Undefined if the query must be rerun.
+   */
+  changesOf(follower: Follower): (readonly [id: string, entry: Entry<T> | undefined])[] | undefined {
+    const changes = follower.takeChanges();
+    const needsRead = ([, document]: readonly [string, number]): boolean =>
+      document !== NO_CELL && isWide(this.#access, document);
+    if (changes === undefined || this.#access.replica.overlay !== undefined || changes.some(needsRead))
+      return undefined;
+    return changes.map(([key, document]) => [
+      key.slice(this.#prefix.length),
+      document === NO_CELL ? undefined : this.#readEntry(document, 'for a client'),
+    ]);
+  }
+
   #readEntry(document: number, form?: Form): Entry<T> {
     return this.#catalog.documents.readEntry(document, this.#prefix, form) as Entry<T>;
   }

@@ -92,6 +92,11 @@ export class Documents {
     return this.#access.replica.cells.hasFlag(cell, LIVE) ? cell : NO_CELL;
   }
 
+  /** The cell of a document, shown or not; NO_CELL if there is none. */
+  cellOf(key: string): number {
+    return this.#access.replica.cells.findKey(map.tag, key);
+  }
+
   /** Whether readers see the document: it exists, has not expired, and its name does not belong to another type. */
   isShown(document: number): boolean {
     const { cells } = this.#access.replica;

@@ -35,6 +35,7 @@ import { Anchors, QUERIES_PER_READ } from './anchors.js';
 import type { Documents } from './documents.js';
 import type { CheckedQuery } from './query.js';
 import { compareValues } from './value-order.js';
+import { MAX_CHANGED_ELEMENTS } from '../watch.js';
 
 /** Tracking this many documents takes about a millisecond. */
 const MAX_TRACKED = 4096;
@@ -64,6 +65,11 @@ export interface Follower {
   readonly track: <Y, R>(read: Read<Y, R>, max?: number) => Generator<Y, R, undefined>;
   /** Notifies the followers of the collection now. Returns false if there were too many changes to compare all. */
   readonly catchUp: () => boolean;
+  /**
+   * The documents that may have entered, changed in or left the result since the last call: each one's key, with its
+   * cell if it matches now, and NO_CELL otherwise. Undefined if they are unknown; the owner must then rerun the query.
+   */
+  readonly takeChanges: () => (readonly [key: string, document: number])[] | undefined;
   /** Approximate memory, besides that of the query itself. */
   readonly usedBytes: () => number;
   readonly end: () => void;
@@ -74,12 +80,14 @@ interface FollowerState {
   readonly query: CheckedQuery;
   readonly changed: () => void;
   /** The documents that the last read has found. */
-  documents: ReadonlySet<number>;
+  documents: Set<number>;
   /**
    * The last document of the result, if the result has reached its limit: a document that sorts after it cannot enter
    * the result. Undefined during a read.
    */
   last: number | undefined;
+  /** The keys for `takeChanges`; undefined before its first call, and if there are too many. */
+  touched: Set<string> | undefined;
   hasEnded: boolean;
 }
 
@@ -138,7 +146,14 @@ export class Followers {
    * The calls come from `notify`, or from the end of a read.
    */
   add(query: CheckedQuery, changed: () => void): Follower {
-    const follower: FollowerState = { query, changed, documents: new Set(), last: undefined, hasEnded: false };
+    const follower: FollowerState = {
+      query,
+      changed,
+      documents: new Set(),
+      last: undefined,
+      touched: undefined,
+      hasEnded: false,
+    };
     const removeAnchor = this.#anchors.add(follower, query.filters);
     this.#followers.add(follower);
     this.#followingAll.add(follower);
@@ -148,17 +163,56 @@ export class Followers {
       usedBytes: () => anchorValues * ANCHOR_VALUE_BYTES + follower.documents.size * TRACKED_BYTES,
       followsAll: () => this.#followingAll.has(follower),
       track: (read, max = MAX_TRACKED) => this.#track(follower, read, max),
-      catchUp: () => {
-        const areAllNoted = this.#noteChanges();
-        this.notify(COMPARED_PER_STEP);
-        return areAllNoted && !this.hasWork;
-      },
+      catchUp: () => this.#catchUp(),
+      takeChanges: () => this.#takeChanges(follower),
       end: () => {
         follower.hasEnded = true;
         removeAnchor();
         this.#remove(follower);
       },
     };
+  }
+
+  #catchUp(): boolean {
+    const areAllNoted = this.#noteChanges();
+    this.notify(COMPARED_PER_STEP);
+    return areAllNoted && !this.hasWork;
+  }
+
+  #takeChanges(follower: FollowerState): [key: string, document: number][] | undefined {
+    const documents = this.#documents;
+    const keys = this.#catchUp() ? follower.touched : undefined;
+    follower.touched = new Set();
+    // Other documents were compared with the last one's new value, so some that enter may have been passed over.
+    const { last } = follower;
+    if (keys === undefined || (last !== undefined && (!documents.isShown(last) || keys.has(documents.keyOf(last)))))
+      return undefined;
+    // The owner may push the last document out of the result.
+    follower.last = undefined;
+    return Array.from(keys, (key) => {
+      const document = documents.cellOf(key);
+      if (document === NO_CELL || !documents.matches(document, follower.query.filters)) return [key, NO_CELL];
+      this.#trackFurther(follower, document);
+      return [key, document];
+    });
+  }
+
+  /** Adds a document to those of the last read. */
+  #trackFurther(follower: FollowerState, document: number): void {
+    if (this.#followingAll.has(follower)) return;
+    if (follower.documents.size >= MAX_TRACKED) {
+      this.#replaceDocuments(follower, []);
+      return void this.#followingAll.add(follower);
+    }
+    follower.documents.add(document);
+    this.#byDocument.set(document, (this.#byDocument.get(document) ?? new Set<FollowerState>()).add(follower));
+  }
+
+  /** Queues a follower that a document affects. */
+  #touch(follower: FollowerState, document: number): void {
+    this.#toNotify.add(follower);
+    if (follower.touched?.size === MAX_CHANGED_ELEMENTS) follower.touched = undefined;
+    follower.touched?.add(this.#documents.keyOf(document));
   }
 
   #remove(follower: FollowerState): void {
@@ -188,7 +242,8 @@ export class Followers {
     this.#hasChange = true;
     // Record the next round, so that the change also counts for a read that began in the current round.
     if (this.#runningReads > 0) this.#changedDuringReads.set(document, this.#round + 1);
-    for (const follower of this.#byDocument.get(document) ?? []) this.#toNotify.add(follower);
+    for (const follower of this.#byDocument.get(document) ?? []) this.#touch(follower, document);
+    for (const follower of this.#followingAll) this.#touch(follower, document);
   }
 
   /**
@@ -218,7 +273,10 @@ export class Followers {
       if (this.#pausesUnderWrites < MAX_PAUSES_UNDER_WRITES) return 'paused';
       // The comparison cannot keep up with the writes. Abandon it, and notify all followers instead.
       this.#toCompare.clear();
-      for (const follower of this.#followers) this.#toNotify.add(follower);
+      for (const follower of this.#followers) {
+        follower.touched = undefined;
+        this.#toNotify.add(follower);
+      }
     }
     this.#comparison = undefined;
     this.#pausesUnderWrites = 0;
@@ -260,15 +318,16 @@ export class Followers {
     const documents = this.#documents;
     if (this.#runningReads > 0) this.#changedDuringReads.set(document, this.#round);
     const tracking = this.#byDocument.get(document);
-    for (const follower of tracking ?? []) this.#toNotify.add(follower);
+    for (const follower of tracking ?? []) this.#touch(follower, document);
+    for (const follower of this.#followingAll) this.#touch(follower, document);
     // Visiting QUERIES_PER_READ followers counts as one unit of work.
-    documents.workUnits += Math.floor((tracking?.size ?? 0) / QUERIES_PER_READ);
+    documents.workUnits += Math.floor(((tracking?.size ?? 0) + this.#followingAll.size) / QUERIES_PER_READ);
     if (!documents.isShown(document)) return;
     const candidates = new Set<FollowerState>();
     yield* this.#anchors.collect(document, candidates);
     for (const follower of candidates) {
-      if (follower.hasEnded || this.#toNotify.has(follower)) continue;
-      if (this.#mayEnter(document, follower)) this.#toNotify.add(follower);
+      if (follower.hasEnded || (follower.touched === undefined && this.#toNotify.has(follower))) continue;
+      if (this.#mayEnter(document, follower)) this.#touch(follower, document);
       documents.workUnits += follower.query.filters.length;
       yield;
     }
@@ -316,7 +375,10 @@ export class Followers {
     // entered in `#byDocument`. If the result is unknown, any change during the read counts.
     const hasChanged = (document: number): boolean => (this.#changedDuringReads.get(document) ?? 0) > startRound;
     const isStale = found === undefined ? this.#round > startRound : found.some(hasChanged);
-    if (isStale) follower.changed();
+    if (!isStale) return;
+    // A document that has changed during the read was not tracked yet.
+    follower.touched = undefined;
+    follower.changed();
   }
 
   /** Replaces the tracked documents of a follower, and updates the reverse index `#byDocument`. */

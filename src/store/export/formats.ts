@@ -54,6 +54,7 @@ import { safeBuckets, withinCap, withinSize } from './element-checks.js';
 import { bytesIn, fromJson, toLazyJson } from './json-value.js';
 import { type ElementFormat, type KeyFormat, listOf, pairsIn } from './key-format.js';
 import { sortedNames } from './sorted-names.js';
+import { KeyScale, storedScale } from '../handles/key-scale.js';
 
 /** The format of a type whose value is read and written at once. Without `write`, it cannot be imported. */
 export function wholeValue<Handle>(
@@ -184,13 +185,15 @@ export const logFormat: KeyFormat<Log> = {
   },
 };
 
-/** A list of pairs: the start time of a bucket, and its sum. `keep` is how long sums are kept, in milliseconds. */
+/** A list of pairs: the start time of a bucket, and its sum. `keep` is how long sums are kept, in milliseconds. With
+ * a `scale`, the sums are units of the last decimal place. */
 export const windowFormat: KeyFormat<Window> = {
   setting: 'keep',
-  hasOtherSetting: ({ key, keep }, access) => settingsConflict(keep, presentKeep(key, access)),
+  hasOtherSetting: ({ key, keep, scale = 0 }, access) =>
+    settingsConflict(keep, presentKeep(key, access)) || settingsConflict(scale, storedScale(access, key) || undefined),
   presentSetting: presentKeep,
   // `write` uses only the handle's key, but the handle needs valid options. A bucket as wide as `keep` is always valid.
-  optionsFor: ({ keep }) => ({ keep, bucket: keep }),
+  optionsFor: ({ keep, scale }) => ({ keep, bucket: keep, scale }),
   // `safeBuckets` checks that the sum of each bucket stays a safe integer.
   elements: { ...LIST, newCheck: (_, isReplacement) => (isReplacement ? safeBuckets() : undefined) },
   *read({ key }, access) {
@@ -199,10 +202,12 @@ export const windowFormat: KeyFormat<Window> = {
     const sums = windows.buckets(slots, head, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY);
     const value = inBatches(yield* sortInSteps([...sums], ([a], [b]) => a - b));
     const keep = windows.keepOf(slots, head);
-    return keep === undefined ? { value } : { keep, value };
+    const scale = storedScale(access, key);
+    return { ...(keep !== undefined && { keep }), ...(scale !== 0 && { scale }), value };
   },
   // Bypasses the handle, which would round each start to its own bucket width.
-  write({ key }, { value, keep: given }, access) {
+  write({ key }, { value, keep: given, scale = 0 }, access) {
+    if (scale !== 0) new KeyScale(access, key, scale).store();
     const { slots, self, clock } = access.replica;
     const keep = given ?? presentKeep(key, access);
     const sums = pairsIn<number, number>(value);

@@ -11,21 +11,15 @@
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { unitsOf } from '../../base/decimal.js';
-import { describeValue } from '../../base/argument.js';
-import { MerganserError } from '../../base/error.js';
 import { clamp } from '../../base/exact-sum.js';
 import * as crdt from '../../crdt/counter.js';
 import { checkRanges } from '../../crdt/settings.js';
 import { type Access, checkCount } from '../access.js';
 import { LIVE, NO_CELL } from '../cells.js';
-import { scaleName } from '../scale-conflicts.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
-import { Register } from './register.js';
 import { SessionSums } from './session-sums.js';
-
-/** The value of `#confirmedVersion` before the scale was first compared with the stored one. */
-const UNCONFIRMED = -1;
+import { KeyScale } from './key-scale.js';
 
 export interface CounterOptions {
   /**
@@ -36,18 +30,15 @@ export interface CounterOptions {
 }
 
 export class Counter extends Handle {
-  readonly #scale: number;
-  /**
-   * The value of `scaleConflicts.changes` when `#scale` last matched the stored scale. That number rises whenever the
-   * stored scale of any counter may have changed, which invalidates the confirmation.
-   */
-  #confirmedVersion = UNCONFIRMED;
+  /** Undefined for whole numbers. */
+  readonly #scale: KeyScale | undefined;
   #sessionSums: SessionSums | undefined;
 
   /** Errors: BAD_ARGUMENT. */
   constructor(access: Access, key: string, options?: CounterOptions) {
     super(access, key, crdt.counter.tag);
-    this.#scale = options === undefined ? 0 : (checkRanges('counter', options).scale ?? 0);
+    const places = options === undefined ? 0 : (checkRanges('counter', options).scale ?? 0);
+    this.#scale = places === 0 ? undefined : new KeyScale(access, key, places);
   }
 
   /**
@@ -56,29 +47,29 @@ export class Counter extends Handle {
    */
   increment(n = 1, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.increment(n));
-    this.incrementUnits(this.#scale === 0 ? n : unitsOf(n, this.#scale));
+    this.incrementUnits(this.#scale === undefined ? n : unitsOf(n, this.#scale.places));
   }
 
   decrement(n = 1, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.decrement(n));
-    this.incrementUnits(-(this.#scale === 0 ? checkCount(n) : unitsOf(n, this.#scale)));
+    this.incrementUnits(-(this.#scale === undefined ? checkCount(n) : unitsOf(n, this.#scale.places)));
   }
 
   /** Adds a safe integer of the smallest unit; clients send amounts in this form. Errors: as `increment`. */
   incrementUnits(n: number): void {
     // Try the fast path. It usually succeeds if this handle has cached the cell (`lastCell`), and this node has
     // incremented the counter before. Otherwise `incrementFast` changes nothing, and returns false.
-    if (this.#isScaleConfirmed && this.access.incrementFast(this.lastCell, n)) return;
+    const scale = this.#scale;
+    if ((scale === undefined || scale.isConfirmed) && this.access.incrementFast(this.lastCell, n)) return;
     checkCount(n);
-    if (!this.#isScaleConfirmed) this.#confirmScale();
+    const lacksScale = scale?.confirm() === false;
     // While memory is short, `writableCell` may refuse the write. So first try to add to this node's existing sum,
     // which needs no memory.
-    const mustAvoidMemory = this.#isScaleConfirmed && this.access.guard.mayLackMemory;
+    const mustAvoidMemory = !lacksScale && this.access.guard.mayLackMemory;
     if (mustAvoidMemory && this.access.incrementInPlace(this.readableCell(), n)) return;
-    // The scale is still unconfirmed only if none is stored yet.
-    const lacksScale = !this.#isScaleConfirmed;
     this.access.incrementCell(this.writableCell(), n);
-    if (lacksScale) this.#storeScale();
+    // Last, so that a refused write stores nothing.
+    if (lacksScale) scale.store();
   }
 
   /**
@@ -87,9 +78,9 @@ export class Counter extends Handle {
    */
   value(options?: NoOptions): number {
     refuseOptions(options);
-    if (!this.#isScaleConfirmed) this.#confirmScale();
+    this.#scale?.confirm();
     const units = this.#units();
-    return this.#scale === 0 ? units : units / 10 ** this.#scale;
+    return this.#scale === undefined ? units : units / 10 ** this.#scale.places;
   }
 
   /**
@@ -99,9 +90,8 @@ export class Counter extends Handle {
   reset(options?: NoOptions): void {
     refuseOptions(options);
     const cell = this.readableCell();
-    const { cells, scaleConflicts, slots, self } = this.access.replica;
-    // The scale is disputed if regions have stored different scales concurrently. A new write replaces all of them.
-    if (this.#scale !== 0 && scaleConflicts.disputed.has(this.key)) this.#scaleRegister.set(this.#scale);
+    const { cells, slots, self } = this.access.replica;
+    this.#scale?.settleDispute();
     if (cell === NO_CELL || !cells.hasFlag(cell, LIVE)) return;
     this.access.mutate(cell, (head, dot) => crdt.reset(slots, head, self, dot));
     // Also reset the increments of `exactlyOnce` sessions. Skip the lookup if no counter of the replica has any.
@@ -125,38 +115,5 @@ export class Counter extends Handle {
   /** The increments of client sessions with `exactlyOnce`, which are stored outside the counter's cell. */
   get #sums(): SessionSums {
     return (this.#sessionSums ??= new SessionSums(this.access, this.key));
-  }
-
-  get #isScaleConfirmed(): boolean {
-    return this.#scale === 0 || this.#confirmedVersion === this.access.replica.scaleConflicts.changes;
-  }
-
-  /** The register that stores the scale. */
-  get #scaleRegister(): Register<number> {
-    return new Register<number>(this.access, scaleName(this.key));
-  }
-
-  /** Compares the scale of this handle with the stored one, if there is one. Errors: CONFIG_CONFLICT, KEY_TOO_LONG. */
-  #confirmScale(): void {
-    const { scaleConflicts } = this.access.replica;
-    const scale = this.#scaleRegister.get();
-    const disputedScales = scaleConflicts.disputed.get(this.key);
-    if (disputedScales !== undefined) {
-      const message = `${describeValue(this.key)} was counted with the scales ${disputedScales.join(' and ')} at the same time: reset it`;
-      throw new MerganserError('CONFIG_CONFLICT', message);
-    }
-    if (scale === undefined) return;
-    if (scale !== this.#scale)
-      throw new MerganserError(
-        'CONFIG_CONFLICT',
-        `${describeValue(this.key)} has the scale ${scale}, not ${this.#scale}`,
-      );
-    this.#confirmedVersion = scaleConflicts.changes;
-  }
-
-  /** Stores the scale. Called only after the first increment has succeeded, so that a refused write stores nothing. */
-  #storeScale(): void {
-    this.#scaleRegister.set(this.#scale);
-    this.#confirmedVersion = this.access.replica.scaleConflicts.changes;
   }
 }

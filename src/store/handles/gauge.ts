@@ -12,8 +12,12 @@ import * as crdt from '../../crdt/gauge.js';
 import type { Access } from '../access.js';
 import { Handle } from './handle.js';
 import { countedTwice } from './moved-shares.js';
+import type { ShareOwner } from '../data-type.js';
+import { areLedgersComplete, GaugeLedger } from './gauge-ledger.js';
 
 export class Gauge extends Handle {
+  #ledger: GaugeLedger | undefined;
+
   constructor(access: Access, key: string) {
     super(access, key, crdt.gauge.tag);
   }
@@ -37,15 +41,25 @@ export class Gauge extends Handle {
   }
 
   /** Creates the share of a client session. It counts within this node's share, and can be removed as a whole. */
-  newShare(): GaugeShare {
-    return new GaugeShare((n) => this.#addForSession(n));
+  newShare(owner?: ShareOwner): GaugeShare {
+    const ledger = owner && this.#openLedger();
+    return new GaugeShare((n) => this.#addForSession(n), owner && ledger && { owner, ledger });
+  }
+
+  /** @internal Whether another node records a share of this session, which readers therefore count once. */
+  static isRecordedElsewhere(gauge: Gauge, session: string): boolean {
+    return areLedgersComplete(gauge.access.replica) && gauge.#openLedger()?.hasOtherEntry(session) === true;
+  }
+
+  #openLedger(): GaugeLedger | undefined {
+    return (this.#ledger ??= GaugeLedger.of(this.access, this.key));
   }
 
   /** The sum of the shares of all nodes that are up in this replica's view. */
   value(options?: NoOptions): number {
     refuseOptions(options);
     const { scope, slots } = this.access.replica;
-    const sum = crdt.value(slots, this.head);
+    const sum = crdt.value(slots, this.head) + (this.#openLedger()?.correction() ?? 0);
     return scope === undefined ? sum : sum - countedTwice(this.access, this.key);
   }
 
@@ -75,10 +89,14 @@ export class Gauge extends Handle {
 /** The share of one client session, which counts within the share of its node. */
 export class GaugeShare {
   readonly #addToGauge: (n: number) => void;
+  readonly #record: { readonly owner: ShareOwner; readonly ledger: GaugeLedger } | undefined;
   #share = 0;
+  /** Whether the ledger has an entry. An entry of 0 overrides those of the session's earlier nodes. */
+  #isRecorded = false;
 
-  constructor(addToGauge: (n: number) => void) {
+  constructor(addToGauge: (n: number) => void, record?: { readonly owner: ShareOwner; readonly ledger: GaugeLedger }) {
     this.#addToGauge = addToGauge;
+    this.#record = record;
   }
 
   /** Errors: as `Gauge.add`. */
@@ -88,7 +106,16 @@ export class GaugeShare {
 
   /** Errors: as `Gauge.add`. */
   set(n: number): void {
-    if (checkSafeInteger('n', n) !== this.#share) this.#addToGauge(n - this.#share);
+    const { owner, ledger } = this.#record ?? {};
+    const isUnchanged = checkSafeInteger('n', n) === this.#share;
+    // Overriding the entry of another node can change the value, and watchers follow only the gauge itself.
+    if (isUnchanged && owner !== undefined && ledger?.hasOtherEntry(owner.id) === true) this.#addToGauge(0);
+    this.#count(n);
+    if (owner !== undefined) this.#isRecorded = ledger?.record(owner.id, owner.sequence, n) === true;
+  }
+
+  #count(n: number): void {
+    if (n !== this.#share) this.#addToGauge(n - this.#share);
     this.#share = n;
   }
 
@@ -97,11 +124,19 @@ export class GaugeShare {
   }
 
   get isEmpty(): boolean {
-    return this.#share === 0;
+    return this.#share === 0 && !this.#isRecorded;
+  }
+
+  close(): boolean {
+    if (this.#record?.ledger.hasOtherEntry(this.#record.owner.id) !== true) return false;
+    this.set(0);
+    return true;
   }
 
   /** Removes the share. Errors: TYPE_CONFLICT; the share then remains. */
   end(): void {
-    this.set(0);
+    this.#count(0);
+    this.#record?.ledger.forget(this.#record.owner.id);
+    this.#isRecorded = false;
   }
 }

@@ -13,8 +13,10 @@ import { joinDotsInto } from '../../crdt/chain.js';
 import * as crdt from '../../crdt/log.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
-import { readCursor, writeCursor } from '../tokens/log-cursor.js';
+import type { TokenDot } from '../tokens/dot-codec.js';
+import { hashOfVanished, readCursor, writeCursor } from '../tokens/log-cursor.js';
 import { longWork } from '../../base/long-work.js';
+import { NO_CLUSTER } from '../cluster-view.js';
 
 export interface LogEntry<T> {
   /** Milliseconds since 1970. */
@@ -27,7 +29,7 @@ export interface LogPage<T> {
   readonly entries: LogEntry<T>[];
   /**
    * Whether the reader has missed entries because the cap dropped them, either here or at another node before they were
-   * replicated. Entries removed by `clear` do not count.
+   * replicated; or whether it may have, because the cluster has lost its data. Entries removed by `clear` do not count.
    */
   readonly missed: boolean;
   /** The cursor for the next call, at this node or another one. */
@@ -49,17 +51,21 @@ export function pageSince<E>(
 ): Page<E> {
   const { slots, actors } = access.replica;
   // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
-  const { covered: received, foreign, knownLoss } = readCursor(cursor, key, actors);
+  const given = readCursor(cursor, key, actors);
+  const { covered: received, foreign, knownLoss } = given;
+  // Only a member table tells which writers have ended.
+  const knownVanished = access.replica.cluster === NO_CLUSTER ? undefined : hashOfVanished(given, actors);
+  const hasVanished = knownVanished !== undefined && knownVanished !== given.knownVanished;
   const chunks = crdt.since(slots, head, received);
   const dropped = crdt.lastDropped(slots, head);
   const hasLoss = cursor !== undefined && cursor !== '' && crdt.hasMissedEntries(slots, head, received);
   // If everything fits into one page, the next cursor covers the old cursor and every write that the log has now.
   const endOfLog = received.clone();
   joinDotsInto(slots, head, endOfLog);
-  const nextCursor = writeCursor({ covered: endOfLog, foreign }, key, actors);
+  const nextCursor = writeCursor({ covered: endOfLog, foreign, knownVanished }, key, actors, witnessOf(access));
   const { entries, bytes } = unreadEntries(chunks, received);
   // Report a loss only once: `knownLoss` is the previous page's `hashOfLoss`, so an equal hash means no new loss.
-  const missed = hasLoss && knownLoss !== hashOfLoss(entries, received, dropped, actors);
+  const missed = hasVanished || (hasLoss && knownLoss !== hashOfLoss(entries, received, dropped, actors));
   if (bytes <= maxBytes) return { entries: entries.map(convert), missed, cursor: nextCursor };
   // The entries exceed one page. Return the first ones, with a cursor that covers only these.
   const end = endOfPage(entries, endOfLog, maxBytes);
@@ -68,9 +74,16 @@ export function pageSince<E>(
   const result = {
     entries: page.map(convert),
     missed,
-    cursor: writeCursor({ covered: end, foreign, knownLoss: lossAtEnd }, key, actors),
+    cursor: writeCursor({ covered: end, foreign, knownLoss: lossAtEnd, knownVanished }, key, actors),
   };
   return page.length < entries.length ? { ...result, more: true } : result;
+}
+
+/** A dot that covers nothing, of a writer that every node with this node's data knows. */
+function witnessOf({ replica: { actors, self, vv } }: Access): TokenDot {
+  const writer = vv.dots.findIndex((dot) => dot > 0);
+  const actor = writer < 0 ? self : writer;
+  return { node: actors.get(actor).node, incarnation: actors.newestIssuer(actor).incarnation, n: 0 };
 }
 
 /** The entries that `received` does not cover, in order of arrival, and their total size. */

@@ -8,7 +8,7 @@ import { checkWellFormed } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_LEAD_MS } from '../../base/hlc.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { DEFAULT_LOG_CAP, MAX_AHEAD_MS } from '../../base/limits.js';
+import { DEFAULT_LOG_CAP, MAX_AHEAD_MS, MAX_LOG_CAP } from '../../base/limits.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { copyForCaller, toLazyValue, toStorable } from '../../base/value.js';
 import * as crdt from '../../crdt/log.js';
@@ -21,6 +21,7 @@ import { Handle } from './handle.js';
 import { type LogEntry, type LogPage, type Page, pageSince } from './log-pages.js';
 import { admitValue } from '../large-items.js';
 import { type Listing, listingOf } from './listing.js';
+import { RAISED_CAPS } from '../../base/protocol-version.js';
 
 export type { LogEntry, LogPage };
 
@@ -64,12 +65,7 @@ export class Log<T = unknown> extends Handle {
     const cell = this.writableCell();
     const { slots, self, cells } = this.access.replica;
     const storedCap = crdt.capOf(slots, cells.head(cell));
-    if (storedCap !== undefined && this.#requestedCap !== undefined && storedCap !== this.#requestedCap) {
-      throw new MerganserError(
-        'CONFIG_CONFLICT',
-        `${describeValue(this.key)} keeps ${storedCap} entries, not ${this.#requestedCap}`,
-      );
-    }
+    if (storedCap !== undefined && storedCap !== (this.#requestedCap ?? storedCap)) this.#checkFormerCap(storedCap);
     const bytes = entryBytes(storable);
     const cap = storedCap ?? this.#requestedCap ?? DEFAULT_LOG_CAP;
     if (crdt.wouldExceed(slots, cells.head(cell), bytes, cap, this.maxCellBytes))
@@ -88,6 +84,30 @@ export class Log<T = unknown> extends Handle {
         : crdt.liftAt(slots, head, wall, maxAheadMs);
       return crdt.append(slots, head, self, dot, { time, lift, value: copy, bytes, cap });
     });
+  }
+
+  /** Programs with the former cap keep running while those with a raised one are deployed. Errors: CONFIG_CONFLICT. */
+  #checkFormerCap(storedCap: number): void {
+    const cap = this.#requestedCap as number;
+    if (cap < storedCap && crdt.isRaised(this.access.replica.slots, this.head)) return;
+    const remedy = cap > storedCap ? `; call raiseCap(${cap}) first` : '';
+    throw new MerganserError(
+      'CONFIG_CONFLICT',
+      `${describeValue(this.key)} keeps ${storedCap} entries, not ${cap}${remedy}`,
+    );
+  }
+
+  /**
+   * Lets the log keep at least `cap` entries from now on, in all regions. Its entries and cursors stay valid. It has no
+   * effect on an empty log, whose next append sets the cap. Errors: BAD_ARGUMENT, UNSUPPORTED_VERSION.
+   */
+  raiseCap(cap: number, options?: NoOptions): void {
+    refuseOptions(options);
+    checkWhole('cap', cap, 1, MAX_LOG_CAP);
+    const { slots, self } = this.access.replica;
+    if (cap <= (crdt.capOf(slots, this.head) ?? cap)) return;
+    this.access.gate.use(RAISED_CAPS, 'raising the cap of a log');
+    this.access.mutate(this.writableCell(), (head, dot) => crdt.raiseCap(slots, head, self, dot, cap));
   }
 
   /** The newest `n` entries by time, the newest last. */
@@ -118,6 +138,11 @@ export class Log<T = unknown> extends Handle {
   lazySince(cursor?: string, maxBytes: number = PAGE_BYTES): LogPage<T> {
     if (cursor !== undefined) checkWellFormed('cursor', cursor);
     return pageSince(this.access, this.key, this.head, cursor, toLogEntry<T>, maxBytes);
+  }
+
+  /** @internal The stored entries that `last` shows, for a comparison by identity. */
+  static storedTail(log: Log, n: number): readonly object[] {
+    return ([] as crdt.Entry[]).concat(...crdt.newest(log.access.replica.slots, log.head, checkWhole('n', n, 0)));
   }
 
   size(options?: NoOptions): number {

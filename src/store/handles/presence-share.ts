@@ -6,13 +6,14 @@ const MEMBERS_PER_CALL = 500;
 
 export class PresenceShare {
   readonly #join: (member: string, meta: unknown) => void;
-  readonly #leave: (member: string) => void;
+  readonly #leave: (member: string, isForGood: boolean) => void;
   readonly #metaOf: (member: string) => unknown;
   readonly #members = new Set<string>();
+  #isClosed = false;
 
   constructor(
     join: (member: string, meta: unknown) => void,
-    leave: (member: string) => void,
+    leave: (member: string, isForGood: boolean) => void,
     metaOf: (member: string) => unknown,
   ) {
     this.#join = join;
@@ -29,7 +30,7 @@ export class PresenceShare {
 
   /** Errors: TYPE_CONFLICT; then the member is still present. */
   leave(member: string): void {
-    this.#leave(member);
+    this.#leave(member, /* isForGood */ true);
     this.#members.delete(member);
   }
 
@@ -53,12 +54,18 @@ export class PresenceShare {
     return this.size === 0;
   }
 
+  close(): boolean {
+    this.#isClosed = true;
+    return false;
+  }
+
   /** Removes up to MEMBERS_PER_CALL members. Call it repeatedly until `isEmpty`. Errors: TYPE_CONFLICT. */
   end(): void {
     let left = MEMBERS_PER_CALL;
     for (const member of this.#members) {
       if (left-- === 0) return;
-      this.leave(member);
+      this.#leave(member, this.#isClosed);
+      this.#members.delete(member);
     }
   }
 }

@@ -23,6 +23,8 @@ import { ContainerHandle } from './container.js';
 import { PresenceShare } from './presence-share.js';
 import type { OrderTrees } from '../indexes/order-trees.js';
 import type { Listing } from './listing.js';
+import { type Client, isNameOf, nameOf, timeOf } from '../../crdt/presence-names.js';
+import type { ShareOwner } from '../data-type.js';
 
 /** A member that is present. */
 export interface Member {
@@ -42,8 +44,6 @@ export interface MembersOptions {
 
 /** The default session for code that uses the store directly. */
 const NO_SESSION = '';
-/** Prefix of the session names of clients. SESSION_NAME excludes it, so other callers cannot use these names. */
-export const CLIENT_PREFIX = '\u0000';
 const SESSION_NAME = /^[\x20-\x7e]{0,128}$/;
 const NO_META = toValue({});
 const PAGE_SIZE = 1000;
@@ -72,13 +72,40 @@ export class Presence extends ContainerHandle {
   }
 
   /** Creates the *share* of a client session: it tracks the session's members, to remove them when the session ends. */
-  newShare(): PresenceShare {
-    const session = `${CLIENT_PREFIX}${this.access.nextSessionName()}`;
+  newShare(owner?: ShareOwner): PresenceShare {
+    const client = { id: owner?.id ?? this.access.nextSessionName(), isMobile: owner !== undefined };
     return new PresenceShare(
-      (member, meta) => this.#join(member, meta, session),
-      (member) => this.#leave(member, session),
-      (member) => this.#metaOfSession(member, session),
+      (member, meta) => this.#joinAs(client, member, meta, owner?.restoredAt),
+      (member, isForGood) => this.#leaveAs(client, member, isForGood),
+      (member) => this.#sessionOf(client, member)?.meta,
     );
+  }
+
+  /** @param restoredAt for a join that a client repeats: about when it was made, so that it overrides no later one */
+  #joinAs(client: Client, member: string, meta: unknown, restoredAt: number | undefined): void {
+    const { clock, slots } = this.access.replica;
+    let time = restoredAt ?? clock.wall;
+    for (const { session } of crdt.allSessions(slots, this.#headOf(member))) {
+      if (restoredAt === undefined) time = Math.max(time, timeOf(session) + 1);
+      else if (isNameOf(session, client)) time = Math.max(time, timeOf(session));
+    }
+    this.#join(member, meta, nameOf(client, Math.floor(time)), this.#sessionOf(client, member)?.session);
+  }
+
+  /** @param isForGood whether the client itself has left, which also ends its entries at the nodes that it has used */
+  #leaveAs(client: Client, member: string, isForGood: boolean): void {
+    const own = this.#sessionOf(client, member);
+    if (own !== undefined) this.#leave(member, own.session);
+    if (!isForGood || !client.isMobile) return;
+    const { slots, self } = this.access.replica;
+    const isOnlyOfClient = (_: unknown, slot: number): boolean => {
+      const { session, next } = crdt.sessionsAt(slots, slot);
+      return next === undefined && isNameOf(session, client);
+    };
+    if ([...crdt.allSessions(slots, this.#headOf(member))].some(({ session }) => isNameOf(session, client)))
+      this.access.mutate(this.elementCell(member), (head, dot) =>
+        crdt.removeEnded(slots, head, self, dot, isOnlyOfClient),
+      );
   }
 
   /** @internal Whether the member is present through another node than this one. */
@@ -89,11 +116,18 @@ export class Presence extends ContainerHandle {
     return false;
   }
 
-  #metaOfSession(member: string, session: string): Value | undefined {
+  /** @internal One item of `members`; undefined if the member is not present. */
+  static memberOf(presence: Presence, member: string): Member | undefined {
+    const metadata = presence.#metadataOf(member);
+    const { actors } = presence.access.replica;
+    return metadata && { member, meta: copyForCaller(metadata.meta), node: actors.get(metadata.actor).node };
+  }
+
+  #sessionOf(client: Client, member: string): crdt.MemberSession | undefined {
     const { slots, self } = this.access.replica;
     let item = crdt.sessionsOf(slots, this.#headOf(member), self);
-    while (item !== undefined && item.session !== session) item = item.next;
-    return item?.meta;
+    while (item !== undefined && !isNameOf(item.session, client)) item = item.next;
+    return item;
   }
 
   #headOf(member: string): number {
@@ -102,11 +136,11 @@ export class Presence extends ContainerHandle {
   }
 
   /** Adds a session of a member, or replaces its data. */
-  #join(member: string, meta: unknown, session: string): void {
+  #join(member: string, meta: unknown, session: string, formerName?: string): void {
     const copy = checkMeta(meta, member);
     const { slots, self } = this.access.replica;
     const cell = this.writableElementCell(member);
-    this.access.mutate(cell, (head, dot) => crdt.join(slots, head, self, dot, session, copy));
+    this.access.mutate(cell, (head, dot) => crdt.join(slots, head, self, dot, session, copy, formerName));
   }
 
   /** Removes a session of a member. */

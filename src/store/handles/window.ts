@@ -27,12 +27,16 @@ import { DAY_MS, days, type Span } from '../calendar.js';
 import { LIVE, NO_CELL } from '../cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
+import { unitsOf } from '../../base/decimal.js';
+import { KeyScale } from './key-scale.js';
 
 export interface WindowOptions {
   /** Width of a bucket in milliseconds; one minute by default. */
   readonly bucket?: number;
   /** Retention in milliseconds; must be the same in every region. By default the existing setting, or 25 hours. */
   readonly keep?: number;
+  /** Decimal places, 0 to 9, as for a counter. A handle without a scale counts in units of the last place. */
+  readonly scale?: number;
 }
 
 /** A day in a time zone, with 23 to 25 hours, and its sum. */
@@ -49,25 +53,35 @@ export interface Series {
 
 export class Window extends Handle {
   readonly #bucketMs: number;
+  readonly #scale: KeyScale | undefined;
   /** The retention in the options of this handle; undefined to use the retention that the key already has. */
   readonly #requestedKeepMs: number | undefined;
 
   constructor(access: Access, key: string, options: WindowOptions) {
     super(access, key, crdt.window.tag);
-    const { bucket, keep } = spansIn(options, DEFAULT_BUCKET_MS);
+    const { bucket, keep, scale = 0 } = spansIn(options, DEFAULT_BUCKET_MS);
+    this.#scale = scale === 0 ? undefined : new KeyScale(access, key, scale);
     this.#bucketMs = bucket ?? DEFAULT_BUCKET_MS;
     this.#requestedKeepMs = keep;
   }
 
   /**
-   * Adds a safe integer to the bucket of `at` (milliseconds since 1970, at most five minutes ahead, now by default).
+   * Adds a number with at most `scale` decimal places to the bucket of `at`
+   * (milliseconds since 1970, at most five minutes ahead, now by default).
    * Errors: BAD_ARGUMENT, COUNTER_OVERFLOW, CONFIG_CONFLICT for another `keep`, TYPE_CONFLICT; then nothing has
    * changed.
    */
   add(n = 1, at?: number, options?: ExpiryOptions): void {
     // With a TTL, `expiring` runs the plain write and sets the key's expiry atomically.
     if (options !== undefined) return this.expiring(options, () => this.add(n, at));
+    this.addUnits(this.#scale === undefined ? n : unitsOf(n, this.#scale.places), at);
+  }
+
+  /** Adds a safe integer of the smallest unit; clients send amounts in this form. Errors: as `add`. */
+  addUnits(n: number, at?: number): void {
     checkSafeInteger('n', n);
+    // A new window renews its scale, which a cleanup in another region may be removing.
+    const mustStoreScale = this.#scale !== undefined && (!this.#scale.confirm() || this.liveCell === NO_CELL);
     const start = this.#bucketStartOf(at);
     const { slots, self } = this.access.replica;
     const storedKeep = crdt.keepOf(slots, this.head);
@@ -86,6 +100,7 @@ export class Window extends Handle {
       const limits = crdt.expiryLimits(slots, head, self, start, now);
       return crdt.add(slots, head, self, dot, { start, n, keep, limits });
     });
+    if (mustStoreScale) this.#scale.store();
   }
 
   /** The sum of the buckets that start in [from, to), in milliseconds since 1970. */
@@ -93,7 +108,7 @@ export class Window extends Handle {
     refuseOptions(options);
     let sum: ExactSum = 0;
     for (const n of this.#readBuckets(from, to).values()) sum = addExactly(sum, n);
-    return clamp(sum);
+    return this.#shown(sum);
   }
 
   /** One sum per `step` milliseconds from `from` to `to`, for a chart. */
@@ -112,7 +127,7 @@ export class Window extends Handle {
       const i = Math.floor((bucketStart - from) / step);
       series[i] = addExactly(series[i] ?? 0, n);
     }
-    return series.map(clamp);
+    return series.map((sum) => this.#shown(sum));
   }
 
   /**
@@ -150,7 +165,7 @@ export class Window extends Handle {
       const i = indexOfDay(spans, start);
       sums[i] = addExactly(sums[i] as ExactSum, n);
     }
-    return spans.map(({ from, to }, i) => ({ from, to, sum: clamp(sums[i] as ExactSum) }));
+    return spans.map(({ from, to }, i) => ({ from, to, sum: this.#shown(sums[i] as ExactSum) }));
   }
 
   /** Removes all visible sums. */
@@ -158,8 +173,14 @@ export class Window extends Handle {
     refuseOptions(options);
     const cell = this.readableCell();
     const { cells, slots, self } = this.access.replica;
+    this.#scale?.settleDispute();
     if (cell === NO_CELL || !cells.hasFlag(cell, LIVE)) return;
     this.access.mutate(cell, (head, dot) => crdt.clear(slots, head, self, dot));
+  }
+
+  #shown(units: ExactSum): number {
+    this.#scale?.confirm();
+    return clamp(units) / 10 ** (this.#scale?.places ?? 0);
   }
 
   #bucketStartOf(at: number | undefined): number {

@@ -43,6 +43,7 @@ import { sumsName } from '../session-entries.js';
 import { scaleName } from '../scale-conflicts.js';
 import { writeToken } from '../tokens/session-token.js';
 import { versionOf } from '../key-version.js';
+import { ledgerName } from '../handles/gauge-ledger.js';
 
 /** Bounds the cache: above this many cells or keys, it drops its oldest copies. Open handles keep theirs. */
 const MAX_COPIED_CELLS = 65_536;
@@ -239,7 +240,8 @@ export class SnapshotView {
     if (copy.keys.has(key)) return access;
     // A counter has two companion keys: its scale, and the sums that client sessions have added to it.
     for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copier.copyCellsNamed(access.replica, name);
-    // In a partition, a gauge has one too.
+    // A gauge has its ledger, and in a partition one more.
+    yield* this.#copier.copyCellsNamed(access.replica, ledgerName(key));
     access.replica.scope = this.present.replica.scope;
     if (access.replica.scope !== undefined) yield* this.#copier.copyCellsNamed(access.replica, movedSharesName(key));
     copy.keys.add(key);

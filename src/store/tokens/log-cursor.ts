@@ -26,6 +26,7 @@ import { lastDotOf } from '../../base/issuers.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { hashBytes } from '../indexes/key-index.js';
 import { type TokenDot, readDots, writeDots } from './dot-codec.js';
+import { hashText } from '../../base/hash.js';
 
 /** An arbitrary hash seed: "curs" in ASCII. */
 const SEED = 0x63757273;
@@ -34,6 +35,9 @@ const SEED = 0x63757273;
  * dot of an unknown node, and pass it on unchanged.
  */
 const NO_NODE = '';
+/** The incarnations of the pseudo-dots. */
+const LOSS = 0;
+const VANISHED = 1;
 
 export interface LogCursor {
   /** The writes that the reader has received, by the local actor numbers. */
@@ -48,6 +52,8 @@ export interface LogCursor {
    * log-pages.ts uses it to avoid reporting the same missed entries on every page.
    */
   readonly knownLoss?: number | undefined;
+  /** A hash of the writers whose disappearance a page has reported (`hashOfVanished`). */
+  readonly knownVanished?: number | undefined;
 }
 
 /** Decodes a cursor of the log `key`. `text` is undefined or empty for a new reader. Errors: BAD_CURSOR. */
@@ -68,14 +74,35 @@ export function readCursor(text: string | undefined, key: string, actors: ActorT
     if (actor !== undefined) covered.raise(actor, accepted);
     // Keep a dot that was not fully accepted. The reader may return to a node that has these writes, such as a replaced
     // process that is still running.
-    if (accepted < dot.n) foreign.push(dot);
+    if (accepted < dot.n || actor === undefined) foreign.push(dot);
   }
-  return { covered, foreign, knownLoss: dots.find(({ node }) => node === NO_NODE)?.n };
+  const pseudoDot = (kind: number): number | undefined =>
+    dots.find(({ node, incarnation }) => node === NO_NODE && incarnation === kind)?.n;
+  return { covered, foreign, knownLoss: pseudoDot(LOSS), knownVanished: pseudoDot(VANISHED) };
 }
 
-export function writeCursor({ covered, foreign, knownLoss }: LogCursor, key: string, actors: ActorTable): string {
+/**
+ * A hash of the cursor's writers that have ended without a trace here, as after a restart without the data. Entries that
+ * the reader had not received may have vanished with them. Undefined if there is no such writer.
+ */
+export function hashOfVanished({ foreign }: LogCursor, actors: ActorTable): number | undefined {
+  let hash: number | undefined;
+  for (const { node, incarnation } of foreign)
+    if (actors.actorOfIncarnation(node, incarnation) === undefined && actors.nodes.running(node) !== incarnation)
+      hash = ((hash ?? 0) + hashText(`${node}@${incarnation}`)) >>> 0;
+  return hash;
+}
+
+/** @param witness stands in for the writers if the cursor has none that is known here, so that it too can notice a loss */
+export function writeCursor(
+  { covered, foreign, knownLoss, knownVanished }: LogCursor,
+  key: string,
+  actors: ActorTable,
+  witness?: TokenDot,
+): string {
   const dots = [...foreign];
-  if (knownLoss !== undefined) dots.push({ node: NO_NODE, incarnation: 0, n: knownLoss });
+  if (knownLoss !== undefined) dots.push({ node: NO_NODE, incarnation: LOSS, n: knownLoss });
+  if (knownVanished !== undefined) dots.push({ node: NO_NODE, incarnation: VANISHED, n: knownVanished });
   covered.dots.forEach((n, actor) => {
     const { node } = actors.get(actor);
     const issuers = actors.issuers(actor);
@@ -83,6 +110,8 @@ export function writeCursor({ covered, foreign, knownLoss }: LogCursor, key: str
     for (const { incarnation, since } of issuers)
       if (since < n) dots.push({ node, incarnation, n: Math.min(n, lastDotOf(issuers, incarnation) ?? n) });
   });
+  const hasNoWriter = covered.dots.every((n) => n === 0) && (foreign.length === 0 || knownVanished !== undefined);
+  if (witness !== undefined && hasNoWriter) dots.push(witness);
   return writeDots(dots, seedOf(key));
 }
 

@@ -175,6 +175,16 @@ export class MemberClusterView implements ClusterView {
       .map(({ node }) => node);
   }
 
+  unreachableRegions(): string[] {
+    const { members, savedMembers, own } = this.#membership;
+    const others = [...members.others(), ...savedMembers.unmetMembers(this.#now)];
+    if (!others.some(({ down }) => down)) return [];
+    const regions = new Set(others.map(({ region }) => region));
+    for (const { region, down } of others) if (!down) regions.delete(region);
+    regions.delete(own.region);
+    return [...regions].sort();
+  }
+
   isLinkedToAll(): boolean {
     for (const member of this.#membership.members.others()) if (!isLinked(member)) return false;
     return true;

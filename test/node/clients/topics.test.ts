@@ -15,6 +15,8 @@ import { blankOperation, type Operation } from '../../../src/protocol/operands.j
 import { operationOf } from '../../../src/protocol/operation-codec.js';
 import { Engine } from '../../../src/store/engine.js';
 import { ManualTimers } from '../manual-timers.js';
+import { TurnQueue } from '../../../src/node/runtime/turn-queue.js';
+import { MAX_CHANGED_ELEMENTS } from '../../../src/store/watch.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -23,6 +25,14 @@ beforeEach(() => {
   const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
   return () => clock.mockRestore();
 });
+
+function subscriptionsAt(topics: Topics): Subscriptions {
+  return new Subscriptions(
+    { topics, timers: new ManualTimers(), turns: new TurnQueue() },
+    new AnswerWriter(),
+    () => undefined,
+  );
+}
 
 /** Records the values sent to a subscriber of a window while time passes. */
 class Board {
@@ -35,12 +45,13 @@ class Board {
     timers: this.#timers,
   });
   readonly #topic: Topic;
+  readonly #subscriber = { changed: () => this.#show() };
   readonly shown: unknown[] = [];
 
   constructor(time: string, options: HandleOptions, operation: Partial<Operation>) {
     this.now = Date.parse(time);
     this.#topic = this.#topics.open(new Target('window', 'w', options), { ...blankOperation(), ...operation });
-    this.#topic.add({ changed: () => this.#show() });
+    this.#topic.add(this.#subscriber);
     this.#show();
   }
 
@@ -59,6 +70,7 @@ class Board {
   }
 
   #show(): void {
+    this.#topic.rearm(this.#subscriber);
     const value = finish(this.#topic.read());
     this.shown.push(value instanceof MerganserError ? value.code : new Reader(joinBytes(value)).any());
   }
@@ -118,11 +130,13 @@ describe.each([
     const subscribe = (): (() => unknown) => {
       const topic = topics.open(new Target('register', ' ', {}), operation);
       let [isMarked, value]: [boolean, unknown] = [true, undefined];
-      topic.add({ changed: () => (isMarked = true) });
+      const subscriber = { changed: () => (isMarked = true) };
+      topic.add(subscriber);
       return () => {
         timers.pass(HOUR_MS);
         if (!isMarked) return value;
         isMarked = false;
+        topic.rearm(subscriber);
         return (value = new Reader(joinBytes(finish(topic.read()) as Uint8Array[])).any());
       };
     };
@@ -175,20 +189,26 @@ describe('a new subscriber of a large value', () => {
 
   it('waits for no read that later subscribers have caused', () => {
     const { store, open } = setUp('set');
+    // So many changes need a whole read, which takes several steps.
+    const change = (name: string): void => {
+      for (let i = 0; i <= MAX_CHANGED_ELEMENTS; i++) store.set('s').add(`${name} ${i}`);
+    };
     const [first, second, third] = [0, 1, 2].map((n) => {
-      store.set('s').add(`new ${n}`);
+      change(`new ${n}`);
       const read = open().read();
       read.next();
       return read;
     }) as [Steps<unknown>, Steps<unknown>, Steps<unknown>];
     finish(first);
     second.next();
-    store.set('s').add('later');
+    change('later');
     const topic = open();
     const changed = vi.fn<() => void>();
-    topic.add({ changed });
+    const subscriber = { changed };
+    topic.add(subscriber);
     const value = finish(second);
     changed.mockClear();
+    topic.rearm(subscriber);
     const fourth = topic.read();
     fourth.next();
     expect(third.next()).toEqual({ done: true, value });
@@ -250,7 +270,7 @@ it('a new subscriber is charged for its share of a live query, not for all of it
   const topic = topics.open(target, find);
   for (let i = 0; i < 99; i++) topic.add({ changed: () => undefined });
   finish(topic.read());
-  const subscriptions = new Subscriptions(topics, new AnswerWriter(), () => undefined);
+  const subscriptions = subscriptionsAt(topics);
   subscriptions.open(1, target, find);
   expect(topic.bytes).toBeGreaterThan(100_000);
   expect(subscriptions.bytes).toBeLessThan(topic.bytes / 50);
@@ -262,7 +282,7 @@ describe('the subscriptions of a connection', () => {
   function aConnection(): { store: Engine; topics: Topics; subscriptions: Subscriptions } {
     const store = new Engine({ node: 'n', incarnation: 1, clock: () => 0 });
     const topics = new Topics({ store, internalErrors: new InternalErrors(silentLog), timers: new ManualTimers() });
-    return { store, topics, subscriptions: new Subscriptions(topics, new AnswerWriter(), () => undefined) };
+    return { store, topics, subscriptions: subscriptionsAt(topics) };
   }
 
   it('are charged for their topics, and for the errors that these keep', () => {
@@ -270,19 +290,20 @@ describe('the subscriptions of a connection', () => {
     subscriptions.open(1, new Target('counter', 'c', {}), read);
     expect(subscriptions.bytes).toBeGreaterThan(1800);
     store.register('c').set(1);
-    const subscription = subscriptions.takeChanged()!;
-    subscriptions.send(subscription, finish(subscription.topic.read()));
+    const subscription = subscriptions.sendDue()!;
+    finish(subscription.topic.update());
+    subscriptions.send(subscription);
     expect(subscriptions.bytes).toBeGreaterThan(4400);
   });
 
   it('are charged for a shared value that grows, and for all of it when the others have left', () => {
     const { store, topics, subscriptions: idle } = aConnection();
-    const others = new Subscriptions(topics, new AnswerWriter(), () => undefined);
+    const others = subscriptionsAt(topics);
     const [target, get] = [new Target('register', 'r', {}), { ...blankOperation(), code: Op.register.get }];
     for (let i = 0; i < 9; i++) others.open(i, target, get);
     idle.open(0, target, get);
     store.register('r').set('x'.repeat(1e6));
-    finish(others.takeChanged()!.topic.read());
+    finish(others.sendDue()!.topic.read());
     const tenths = (): number[] => [idle, others].map(({ bytes }) => Math.round(bytes / 1e5));
     expect(tenths()).toEqual([1, 9]);
     for (let i = 0; i < 8; i++) others.close(i);
@@ -301,7 +322,7 @@ describe('the subscriptions of a connection', () => {
     expect(topics.size).toBeGreaterThan(0);
     store.increment('c0');
     store.notifyWatchers();
-    expect([subscriptions.size, subscriptions.bytes, subscriptions.hasChanged]).toEqual([0, 0, false]);
+    expect([subscriptions.size, subscriptions.bytes, subscriptions.hasDue]).toEqual([0, 0, false]);
     subscriptions.open(0, new Target('counter', 'c0', {}), read);
     await vi.waitFor(() => expect(topics.size).toBe(1));
   });

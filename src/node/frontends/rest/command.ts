@@ -204,13 +204,13 @@ function commandOf(type: TypeResource, { key, parameters }: Address, method: Met
 }
 
 /**
- * Converts operands from their HTTP form to that of the client protocol. Only scaled counters and log entries differ.
+ * Converts operands from their HTTP form to that of the client protocol. Only scaled sums and log entries differ.
  */
 function protocolOperands(method: Method, operands: unknown[], settings: HandleOptions): unknown[] {
   const [first, at] = operands;
   // A counter with a scale counts in units of its last decimal place: with the scale 2, 1.5 is sent as 150.
-  const scale = method.code === Op.counter.increment ? (settings['scale'] ?? 0) : 0;
-  if (scale !== 0) return [unitsOf(first as number, scale as number)];
+  const scale = method.code === Op.counter.increment || method.code === Op.window.add ? (settings['scale'] ?? 0) : 0;
+  if (scale !== 0) return [unitsOf(first as number, scale as number), ...operands.slice(1)];
   // The time of a log entry is a field of its options.
   return method.takes === 'entry' && at !== undefined ? [first, { at }] : operands;
 }

@@ -2,7 +2,8 @@
  * Sends live values as server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html).
  *
  * Backpressure: a change only sets a flag, and the value is read once the previous event has drained. So a slow client
- * skips intermediate values, and no events pile up for a client that never reads.
+ * skips intermediate values, and no events pile up for a client that never reads. Changes wait for the same scheduler as
+ * those of SDK clients.
  */
 import type { ServerResponse } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
@@ -11,6 +12,8 @@ import type { Pieces } from '../../../protocol/pieces.js';
 import type { InternalErrors } from '../../runtime/internal-errors.js';
 import { EVENTS_TYPE, problemEvent } from '../../http/problem.js';
 import type { RequestTurns } from './request-turns.js';
+import type { PushScheduler } from '../../runtime/push-scheduler.js';
+import type { Timers } from '../../runtime/timers.js';
 
 /** The content of an event. */
 export interface LiveEvent {
@@ -35,6 +38,10 @@ export interface StreamHost {
   readonly internalErrors: InternalErrors;
   /** The queue for work in later turns of the event loop. */
   readonly turnQueue: { add(work: () => void): void };
+  readonly pushes: Pick<PushScheduler, 'add'>;
+  readonly timers: Timers;
+  /** The shortest time between two events. */
+  readonly throttleMs: number;
   /** Called after each event. */
   readonly onEvent?: () => void;
 }
@@ -59,6 +66,9 @@ export class EventStream {
   #hasChanged = true;
   /** Whether a `#send` is scheduled or running. */
   #isSending = false;
+  /** When the last event was sent; undefined until the first value was read. */
+  #sentAt: number | undefined;
+  #cancelThrottle: (() => void) | undefined;
 
   /**
    * Begins the stream. Errors: those of `open`.
@@ -75,7 +85,10 @@ export class EventStream {
     this.#timeSlicer = timeSlicer;
     this.#source = open(() => this.#noteChange());
     response.on('drain', () => this.#schedule());
-    response.once('close', () => this.#source.end());
+    response.once('close', () => {
+      this.#cancelThrottle?.();
+      this.#source.end();
+    });
     response.writeHead(200, HEADERS).flushHeaders();
     this.#schedule();
   }
@@ -108,14 +121,29 @@ export class EventStream {
     const { writableNeedDrain, writableEnded, closed } = this.#response;
     if (writableNeedDrain || writableEnded || closed) return;
     this.#isSending = true;
-    // Defer to a later turn of the event loop, so that one event coalesces several changes.
-    this.#host.turnQueue.add(() => this.#timeSlicer.execute(() => this.#send()));
+    const { pushes, throttleMs, timers, turnQueue } = this.#host;
+    if (this.#sentAt === undefined) return turnQueue.add(() => this.pushChanges());
+    const waitMs = this.#sentAt + throttleMs - performance.now();
+    if (waitMs > 0) this.#cancelThrottle = timers.after(waitMs, () => pushes.add(this));
+    else pushes.add(this);
+  }
+
+  pushChanges(): void {
+    if (this.#response.closed) return;
+    // Makes the event one write, which then counts towards the scheduler's time.
+    this.#response.cork();
+    try {
+      this.#timeSlicer.execute(() => this.#send());
+    } finally {
+      this.#response.uncork();
+    }
   }
 
   *#send(): Steps<void> {
     this.#hasChanged = false;
     try {
       const event = yield* this.#source.next();
+      this.#sentAt = event === undefined ? (this.#sentAt ?? Number.NEGATIVE_INFINITY) : performance.now();
       // Send an error with an empty id, which clears the client's `Last-Event-ID`. Suppose a client has received the
       // value A and then an error, and reconnects when the value is A again. With the id of A, it would seem up to
       // date, and would keep showing the error.

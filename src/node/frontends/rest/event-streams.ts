@@ -14,6 +14,8 @@ import { LiveLog } from './live-log.js';
 import { LiveValue } from './live-values.js';
 import type { RequestTurns } from './request-turns.js';
 import type { Service } from '../../service/service.js';
+import { readChangesOperand } from '../../../protocol/changes.js';
+import { LiveChanges } from './live-changes.js';
 
 export class EventStreams {
   /** The parts of the node that all client connections share. */
@@ -32,12 +34,18 @@ export class EventStreams {
    * @param command the read, as parsed from the request
    * @param requestTurns time-slices the work of this connection, so that other clients are served too
    */
-  begin(request: IncomingMessage, response: ServerResponse, command: Command, requestTurns: RequestTurns): undefined {
+  begin(
+    request: IncomingMessage,
+    response: ServerResponse,
+    command: Command,
+    requestTurns: RequestTurns,
+    throttleMs: number,
+  ): undefined {
     const { target, operation } = command;
-    const { store, topics, internalErrors, turns: turnQueue } = this.#service;
+    const { store, topics, internalErrors, timers, turns: turnQueue } = this.#service;
     // Clients can watch the reads of a data type, and some reads of collections (`hasLiveResult`).
     const readsOneKey = typeOf(operation.code) !== undefined;
-    if (!readsOneKey && !hasLiveResult(operation.code))
+    if (!readsOneKey && !hasLiveResult(operation.code) && operation.code !== Op.store.changes)
       throw new MerganserError(
         'BAD_ARGUMENT',
         'this has no live values; watch a key by its type, or the documents of a collection',
@@ -46,13 +54,20 @@ export class EventStreams {
     // A client that reconnects sends the id of the last event that it has received.
     const lastId = request.headers['last-event-id'] as string | undefined;
     // For `since`, the source delivers the new entries of a log. For other reads, it delivers the current result.
-    const openSource = (changed: () => void): LiveSource =>
-      operation.code === Op.log.since
-        ? new LiveLog(store, this.#memory, target, operation, changed, lastId)
-        : new LiveValue(topics, this.#memory, command, changed, lastId);
+    const openSource = (changed: () => void): LiveSource => {
+      if (operation.code === Op.log.since) return new LiveLog(store, this.#memory, target, operation, changed, lastId);
+      if (operation.code !== Op.store.changes) return new LiveValue(topics, this.#memory, command, changed, lastId);
+      const { prefix, cursor } = readChangesOperand(operation);
+      return new LiveChanges(store, this.#memory, { prefix, cursor: lastId ?? cursor }, changed);
+    };
     // Backpressure: report the unsent bytes of each event. `readPace` delays long reads while too much is unsent.
     const onEvent = (): void => this.#memory.readPace.noteUnsentIn(request.socket, response);
-    const stream = new EventStream({ internalErrors, turnQueue, onEvent }, response, requestTurns, openSource);
+    const stream = new EventStream(
+      { internalErrors, turnQueue, pushes: turnQueue.pushes, timers, throttleMs, onEvent },
+      response,
+      requestTurns,
+      openSource,
+    );
     this.#trackUntilClosed(stream, request, response);
   }
 

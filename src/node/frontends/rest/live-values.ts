@@ -18,6 +18,7 @@ import type { Attempt } from '../../memory/read-pace.js';
 import type { LiveEvent, LiveSource } from './event-stream.js';
 import type { Command } from './command.js';
 import { encodeJson } from './json-answer.js';
+import type { Subscriber } from '../../service/topic-subscribers.js';
 
 /** Caches the event for each encoded value (`Pieces`, a list of byte arrays), so that its streams share one event. */
 const EVENTS = new WeakMap<Pieces, LiveEvent>();
@@ -34,7 +35,7 @@ export class LiveValue implements LiveSource {
   readonly #topics: Topics;
   readonly #memory: ConnectionMemory;
   readonly #topic: Topic;
-  readonly #subscriber: { readonly changed: () => void };
+  readonly #subscriber: Subscriber;
   /** Whether the read returns the `[name, value]` pairs of a map, which the event must show as one JSON object. */
   readonly #isMap: boolean;
   /** A document is watched as a map. Unlike a map, it is missing if it has no fields. */
@@ -67,6 +68,7 @@ export class LiveValue implements LiveSource {
 
   /** Returns the event for the current value, or the error of the read; undefined if the client is up to date. */
   *next(): Steps<LiveEvent | MerganserError | undefined> {
+    this.#topic.rearm(this.#subscriber);
     // `readPace` applies backpressure: if memory for long answers is short, it discards the first attempt, and calls
     // `attempt` again later. The topic's attempt reports the size; its steps are replaced to build the event too.
     const attempt = (): Attempt<ValueAndEvent> => ({ ...this.#topic.attempt(), steps: this.#read() });

@@ -223,6 +223,12 @@ function otherPaths(): Json {
   ]);
   return {
     '/v1/keys': { get: readOperation('key', 'GET keys', 'Returns the names of keys, in order', page) },
+    '/v1/changes': {
+      get: readOperation('key', 'GET changes', 'Returns the present keys with a prefix, and then their changes', [
+        inQuery('prefix', TEXT, 'Return the keys that begin with this text'),
+        inQuery('cursor', TEXT, 'The cursor of the previous page'),
+      ]),
+    },
     '/v1/keys/{key}': {
       parameters: [inPath('key')],
       get: readOperation('key', 'GET key', 'Returns the type and the expiry of a key'),

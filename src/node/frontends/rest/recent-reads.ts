@@ -9,7 +9,7 @@
  */
 import { MerganserError } from '../../../base/error.js';
 import type { HeaderList } from '../../http/whole-answer.js';
-import { type Address, addressIn, takeSwitch } from '../../http/address.js';
+import { type Address, addressIn, takeWatch } from '../../http/address.js';
 import type { Command } from './command.js';
 import { translateRead } from './store-commands.js';
 
@@ -25,6 +25,7 @@ export interface UrlRead {
   readonly command: Command;
   /** Whether the URL asks for an event stream. */
   readonly isLive: boolean;
+  readonly throttleMs: number;
   /** The last answer, if value-answers.ts has cached it with `remember`. */
   answer: StampedAnswer | undefined;
 }
@@ -53,9 +54,15 @@ export class RecentReads {
     if (recent !== undefined) return recent;
     const address = addressIn(url);
     refuseFresh(address);
-    // `takeSwitch` also removes `?watch` from the parameters, so that `translateRead` does not see it.
-    const isLive = takeSwitch(address.parameters, 'watch');
-    const read: UrlRead = { url, command: translateRead(address), isLive, answer: undefined };
+    // `takeWatch` also removes `?watch` from the parameters, so that `translateRead` does not see it.
+    const throttleMs = takeWatch(address.parameters);
+    const read: UrlRead = {
+      url,
+      command: translateRead(address),
+      isLive: throttleMs !== undefined,
+      throttleMs: throttleMs ?? 0,
+      answer: undefined,
+    };
     if (url.length > MAX_CHARACTERS) return read;
     for (const [oldest, reads] of this.#order) {
       if (this.#order.size < MAX_READS) break;

@@ -324,7 +324,7 @@ export class DataRequests implements Frontend {
     this.#host.service.recorder.count(command.operation.code);
     // A watch, requested by the URL or the Accept header, is answered with server-sent events.
     if (read.isLive || request.headers.accept === EVENTS_TYPE)
-      return this.#streams.begin(request, response, command, this.#turnsOf(exchange));
+      return this.#streams.begin(request, response, command, this.#turnsOf(exchange), read.throttleMs);
     this.#host.service.recorder.countLookup(command.operation.code, this.#host.service.store, command.target.key);
     const from = request.socket.remoteAddress ?? '';
     const rest = this.#host.service.slowLog.time(command.operation.code, command.target.key, from, () =>

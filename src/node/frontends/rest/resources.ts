@@ -42,7 +42,7 @@ const OVERRIDES: { readonly [Type in BuiltIn]?: Partial<Resource<Names<Type, 're
   list: { element: { GET: 'get', PUT: 'set', DELETE: 'delete' } },
   stream: { bytes: 'append', element: { GET: 'get', DELETE: 'delete' } },
   log: { bytes: 'append', settings: ['cap'] },
-  window: { settings: ['bucket', 'keep'] },
+  window: { settings: ['bucket', 'keep', 'scale'] },
   flag: { key: { PUT: 'enable', DELETE: 'disable' } },
   map: { element: { GET: 'get', PUT: 'set', DELETE: 'delete' } },
   sorted: { path: 'sorted', element: { GET: 'score', PUT: 'set', DELETE: 'delete' } },

@@ -57,6 +57,18 @@ function translateKeysRead({ key, element, parameters }: Address): Command {
   return { ...storeCommand(key, Op.store.ttl, [key]), read: describe };
 }
 
+/** Translates a GET of `/v1/changes`. Errors: BAD_ARGUMENT. */
+function translateChangesRead({ key, parameters }: Address): Command {
+  if (key !== undefined)
+    throw new MerganserError('BAD_ARGUMENT', 'the prefix is a parameter: /v1/changes?prefix=calls/');
+  const { prefix = '', cursor = '' } = checkKnown(
+    Object.fromEntries(parameters),
+    { prefix: true, cursor: true },
+    'parameter',
+  );
+  return { ...storeCommand(NO_KEY, Op.store.changes, [{ prefix, cursor }]), hasNoKey: true };
+}
+
 /** Translates a POST or DELETE of `/v1/keys/KEY`. Errors: BAD_ARGUMENT. */
 function translateKeyWrite(verb: string, { key = '', element, parameters }: Address, body: unknown): Command {
   refuseElement(element);
@@ -135,6 +147,7 @@ function translateTransactionPart(
  */
 export function translateRead(address: Address): Command {
   if (address.resource === 'keys') return translateKeysRead(address);
+  if (address.resource === 'changes') return translateChangesRead(address);
   return address.resource === 'collections' ? readCollection(address) : readCommand(address);
 }
 

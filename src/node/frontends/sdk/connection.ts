@@ -15,7 +15,7 @@
  *
  *   a message arrives            `receive`: executes it, or adds it to `#waitingMessages`
  *   the outlet is ready again    `#resume`: continues the work that waits
- *   a subscribed value changes   `requestPush`, and `push` in the next step of the driver
+ *   a subscribed value changes   `push`, when subscriptions.ts says that it is due
  *   the process was suspended    `requirePong`, then `receivePong`
  *   the node ends a connection   `fail` (with an error for the client), `terminate` (without)
  *   the socket has closed        `closed`
@@ -441,6 +441,11 @@ export class ClientConnection implements RequestConnection, OutletEvents {
       this.#isPushScheduled = false;
       this.push();
     });
+  }
+
+  reportUnreachable(): void {
+    this.#requests.reportUnreachable();
+    this.requestPush();
   }
 
   /** Confirms the writes numbered `from` to `to`. Called once they have reached the required regions or the disk. */

@@ -1,10 +1,8 @@
 /**
- * The front end for SDK clients: accepts their WebSockets, assigns their sessions, and pushes changed values.
+ * The front end for SDK clients: accepts their WebSockets, and assigns their sessions.
  *
  * A *session* outlives its connections. Its replicated *record* notes which of the client's writes were executed, so
  * that the client can retry them safely, even at another node.
- *
- * Invariant: a changed value is sent once, however often it has changed since the driver last notified the watchers.
  */
 import type { WebSocket } from 'ws';
 import type { Identity } from '../../access/access-control.js';
@@ -26,7 +24,8 @@ export class Gateway implements Frontend, ConnectionGateway {
   newRouter: ((socket: WebSocket, connection: ClientConnection) => MessageRouter) | undefined;
   readonly #isSettling: () => boolean;
   readonly #connections = new Connections<ClientConnection>();
-  /** Connections with answers or changed values to send in the next step. */
+  unreachable: readonly string[] = [];
+  /** Connections with answers to send in the next step. */
   #pushRequests = new Set<ClientConnection>();
   /** After this process was frozen for seconds, each client must prove that it has not failed over to another node. */
   readonly #suspension = new SuspensionDetector(() => {
@@ -81,6 +80,7 @@ export class Gateway implements Frontend, ConnectionGateway {
   openSession(hello: ClientHello, connection: SessionConnection, { name: owner }: Identity): FoundSession {
     const error = this.service.refusal;
     if (error !== undefined) throw error;
+    this.#checkRegions();
     // `isCurrent`: this process was the last one to serve the session. `session.isStored`: its record has been here.
     const { session, isCurrent } = this.service.sessions.find(hello.session, hello.acked, hello.lastProcess);
     // Throws if the session belongs to another access token.
@@ -110,6 +110,7 @@ export class Gateway implements Frontend, ConnectionGateway {
   }
 
   push(): void {
+    this.#checkRegions();
     if (this.#pushRequests.size === 0) return;
     const pushing = this.#pushRequests;
     this.#pushRequests = new Set();
@@ -119,6 +120,15 @@ export class Gateway implements Frontend, ConnectionGateway {
       if (performance.now() < end) connection.push();
       else this.service.turns.add(() => connection.push());
     }
+  }
+
+  #checkRegions(): void {
+    if (this.#connections.size === 0) return;
+    const regions = this.service.store.replica.cluster.unreachableRegions();
+    if (regions.length === this.unreachable.length && regions.every((region, i) => region === this.unreachable[i]))
+      return;
+    this.unreachable = regions;
+    for (const connection of this.#connections) if (connection.hasSession) connection.reportUnreachable();
   }
 
   /** Also disconnects a client that has not begun a session since the last call. */

@@ -45,6 +45,8 @@ import { Turn } from '../../../objects/turn.js';
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that requests need. */
 export interface RequestGateway {
   readonly service: Service;
+  /** The regions whose writes do not reach this node at the moment. */
+  readonly unreachable: readonly string[];
   /** Finds the session and assigns it to this connection. Errors: NOT_READY, NOT_ALLOWED. */
   openSession(hello: ClientHello, connection: SessionConnection, identity: Identity): FoundSession;
 }
@@ -77,6 +79,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #recordsReads = true;
   #wantsSessionTokens = false;
   #lastSessionToken = '';
+  #hasExtensions = false;
+  /** When the welcome was sent, by the wall clock, and the time that `shareAge` has given for the next share. */
+  #welcomedAt = 0;
+  #shareTime = 0;
   /**
    * The last value that `#sendPartsIfChanged` has sent. It starts as undefined, so that the first call always sends:
    * the client may still have a value from its previous node.
@@ -98,7 +104,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#connection = connection;
     this.#isAtCopy = service.store.commands.isPartition;
     this.#waits = new ReplicationWaits(service.waits, service.store);
-    this.#subscriptions = new Subscriptions(service.topics, connection.answers, () => connection.requestPush());
+    this.#subscriptions = new Subscriptions(service, connection.answers, () => connection.push());
   }
 
   /** The session, unless another connection continues it. */
@@ -139,6 +145,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#recordsReads = hello.page?.startsWith(CONSOLE_SESSION) !== true;
     this.#wantsSessionTokens = hello.wantsTokens === true;
     this.#lastSessionToken = '';
+    this.#hasExtensions = hello.hasExtensions === true;
+    this.#subscriptions.useExtensions(this.#hasExtensions);
     this.#closeWhenAccessEnds(identity);
     // Forget the outcomes of the writes for which the client has received an answer.
     session.acknowledge(hello.acked);
@@ -191,6 +199,9 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       if (result !== undefined) this.#connection.answers.writeResult(number, result);
     }
     this.#sendPartsIfChanged();
+    if (this.#hasExtensions) this.#connection.answers.features();
+    this.reportUnreachable();
+    this.#welcomedAt = Date.now();
     this.#connection.answers.welcome({
       ...this.#service.identity,
       // The number of the last write that was executed or refused.
@@ -383,7 +394,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       checkOperation(this.#permissions, target.key, operation);
       // Also require `read` on the watched key, even if the operation reads another key: the timing of updates reveals
       // when the watched key changes.
-      if (!isCollectionRead(operation.code)) this.#permissions.check('read', target.key);
+      if (!isCollectionRead(operation.code) && operation.code !== Op.store.changes)
+        this.#permissions.check('read', target.key);
       this.#subscriptions.open(id, target, operation);
       if (this.#unloaded !== undefined) void loadFor(this.#unloaded, target.key, operation);
     } catch (error) {
@@ -398,19 +410,40 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#waits.cancel(id);
   }
 
-  /** Whether a subscription has a new value that the client has not been sent yet. */
-  get hasChangedValue(): boolean {
-    return this.#subscriptions.hasChanged;
+  receipt(): void {
+    this.#subscriptions.receipt();
   }
 
-  /** Returns an operation that sends the next changed value; undefined if the client has all of them. */
+  throttle(id: number, ms: number): void {
+    this.#subscriptions.throttle(id, ms);
+  }
+
+  shareAge(ms: number): void {
+    this.#shareTime = Math.max(0, this.#welcomedAt - ms);
+  }
+
+  /** Adds the regions that this node cannot reach to the answers. */
+  reportUnreachable(): void {
+    // With partitions, the connection itself reports them, and not each of its channels.
+    if (this.#hasExtensions && !this.#isAtCopy) this.#connection.answers.unreachable(this.#gateway.unreachable);
+  }
+
+  /** Whether values of subscriptions are due. */
+  get hasChangedValue(): boolean {
+    return this.#subscriptions.hasDue;
+  }
+
+  /** Sends the due values that are ready. Returns an operation that reads and sends the next one, if there is one. */
   nextChangedValue(): SteppedOperation | undefined {
-    const changed = this.#subscriptions.takeChanged();
-    if (changed === undefined) return undefined;
+    const subscriptions = this.#subscriptions;
+    const next = subscriptions.sendDue();
+    if (next === undefined) return undefined;
     return {
-      // `attempt` encodes the watched value. The callback starts again if `readPace` discards the first attempt.
-      steps: this.#service.connectionMemory.readPace.run(changed.topic.attempt(), () => changed.topic.attempt()),
-      done: (value) => this.#subscriptions.send(changed, value as Pieces | MerganserError),
+      // The callback starts again if `readPace` discards the first attempt.
+      steps: this.#service.connectionMemory.readPace.run(subscriptions.attempt(next), () =>
+        subscriptions.attempt(next),
+      ),
+      done: () => subscriptions.send(next),
       failed: (error) => this.#connection.fail(error),
     };
   }
@@ -425,7 +458,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       checkOperation(this.#permissions, target.key, operation);
       const { session } = this.#writesOfSession();
       if (operation.code === Op.store.declareCollection) restorePolicy(this.#service.store, operation);
-      else session.restoreShare(target, operation);
+      else session.restoreShare(target, operation, this.#shareTime);
     } catch (error) {
       const { code } = this.#service.internalErrors.report(error);
       if (code === 'OUT_OF_MEMORY' && this.#cancelMemoryCheck === undefined) this.#disconnectWhenMemoryIsFree();

@@ -2,54 +2,92 @@
  * The subscriptions of one client connection. Each refers to a topic (topics.ts): one watched value, which is encoded
  * once for all connections that subscribe to it.
  *
+ * A change queues no value. It only marks the subscription, which then passes these stages:
+ *
+ *   throttled   its last value was sent too recently
+ *   changed     waits for the client's receipt (push-window.ts), and then for the scheduler
+ *   due         is read and sent as soon as the socket has room. A new subscription begins here
+ *
  * A closed connection can leave thousands of subscriptions, so a *cleanup queue* (`topics.cleanups`) frees them in the
  * background. To bound that queue, a subscription that takes more memory first frees as much from the queue.
- *
- * Invariant: a change only marks a subscription as changed, and queues no value. When the socket has room, the
- * connection calls `takeChanged`, reads the topic's current value, and passes it to `send`.
  */
 import { MerganserError } from '../../../base/error.js';
 import { MAX_SUBSCRIPTIONS } from '../../../base/limits.js';
 import type { AnswerWriter } from '../../../protocol/answer.js';
-import { totalLength, type Pieces } from '../../../protocol/pieces.js';
 import type { Operation } from '../../../protocol/operands.js';
+import { type Attempt, LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
 import type { Cleanup } from '../../runtime/cleanup-queue.js';
+import type { PushScheduler, Receiver } from '../../runtime/push-scheduler.js';
+import type { Timers } from '../../runtime/timers.js';
 import type { Target } from '../../service/target.js';
 import type { Subscriber } from '../../service/topic-subscribers.js';
 import type { Topic, Topics } from '../../service/topics.js';
+import { PushWindow } from './push-window.js';
 
-/** Approximate memory of a subscription besides its value. */
+/** Measured memory of a subscription, without its topic. */
 const SUBSCRIPTION_BYTES = 300;
+/** The version of a subscription whose client has no value, or takes no patches. */
+const NO_VERSION = Number.NEGATIVE_INFINITY;
 
-export interface Subscription extends Subscriber {
-  readonly id: number;
-  readonly topic: Topic;
-  /**
-   * The topic's version of the last value or error that was sent, to suppress duplicates. Keeping the value itself
-   * would pin it in memory for as long as the client does not read.
-   */
-  sentVersion: number | undefined;
-  /** The estimated memory of the subscription at its last `send`. The cleanup queue counts this much for freeing it. */
-  bytes: number;
-  /** Marks the subscription, because its value may have changed. */
-  changed(): void;
+export interface SubscriptionHost {
+  readonly topics: Topics;
+  readonly timers: Timers;
+  readonly turns: { readonly pushes: Pick<PushScheduler, 'add' | 'delete'> };
 }
 
-export class Subscriptions {
-  readonly #topics: Topics;
+export class Subscription implements Subscriber {
+  readonly id: number;
+  readonly topic: Topic;
+  readonly account: { bytes: number };
+  /** Undefined once the subscription has ended, so that its connection is freed before the cleanup is done. */
+  owner: Subscriptions | undefined;
+  armedAt: number | undefined = undefined;
+  /** The version of the topic that the client has; 0 before the first value. */
+  sentVersion = 0;
+  /** Whether it is throttled, changed or due. */
+  isMarked = true;
+  /** The memory for which the cleanup queue has made room. */
+  bytes = 0;
+  throttle: { readonly ms: number; sentAt: number; cancel?: () => void } | undefined = undefined;
+
+  constructor(owner: Subscriptions, id: number, topic: Topic, account: { bytes: number }) {
+    this.owner = owner;
+    this.id = id;
+    this.topic = topic;
+    this.account = account;
+  }
+
+  changed(): void {
+    this.owner?.mark(this);
+  }
+
+  end(): void {
+    this.owner = undefined;
+    this.throttle?.cancel?.();
+  }
+}
+
+export class Subscriptions implements Receiver {
+  readonly #host: SubscriptionHost;
   readonly #answers: AnswerWriter;
-  readonly #requestPush: () => void;
+  readonly #push: () => void;
   readonly #open = new Map<number, Subscription>();
-  /** Subscriptions whose value may have changed since it was last sent. */
   readonly #changed = new Set<Subscription>();
+  /** The subscriptions from the index `#nextDue` on are due, unless they have ended. */
+  #due: Subscription[] = [];
+  #nextDue = 0;
+  /** The bytes of the changes in the present push; undefined if it has only first values. */
+  #pushedBytes: number | undefined;
+  /** Set if the client has the extensions of the protocol: it sends receipts, and accepts patches. */
+  #window: PushWindow | undefined;
   /** This connection's portion of the memory of its topics. The topics keep it up to date. */
   #account = { bytes: 0 };
 
-  /** @param requestPush called when a value may have changed */
-  constructor(topics: Topics, answers: AnswerWriter, requestPush: () => void) {
-    this.#topics = topics;
+  /** @param push makes the connection send the values that are due */
+  constructor(host: SubscriptionHost, answers: AnswerWriter, push: () => void) {
+    this.#host = host;
     this.#answers = answers;
-    this.#requestPush = requestPush;
+    this.#push = push;
   }
 
   /** Memory of all subscriptions and their values. */
@@ -61,89 +99,154 @@ export class Subscriptions {
     return this.#open.size;
   }
 
-  /**
-   * Subscribes to the result of a read, and marks it so that its first value is sent.
-   * Errors: TOO_MANY_SUBSCRIPTIONS, BAD_ARGUMENT, and those of the key and its options.
-   */
+  useExtensions(hasExtensions: boolean): void {
+    this.#window = hasExtensions ? new PushWindow() : undefined;
+  }
+
+  /** Subscribes to the result of a read. Errors: TOO_MANY_SUBSCRIPTIONS, BAD_ARGUMENT, those of the key and its options. */
   open(id: number, target: Target, operation: Operation): void {
     if (this.size >= MAX_SUBSCRIPTIONS)
       throw new MerganserError('TOO_MANY_SUBSCRIPTIONS', `this connection already has ${this.size} subscriptions`);
     if (this.#open.has(id)) throw new MerganserError('BAD_ARGUMENT', `subscription ${id} is open already`);
-    const topic = this.#topics.open(target, operation);
-    const subscription: Subscription = {
-      id,
-      topic,
-      account: this.#account,
-      sentVersion: undefined,
-      // The topic's memory is divided among its subscribers. `topic.size` does not include this one yet.
-      bytes: SUBSCRIPTION_BYTES + topic.bytes / (topic.size + 1),
-      changed: () => {
-        this.#changed.add(subscription);
-        this.#requestPush();
-      },
-    };
+    const topic = this.#host.topics.open(target, operation);
+    const subscription = new Subscription(this, id, topic, this.#account);
     topic.add(subscription);
-    this.#topics.cleanups.free(subscription.bytes);
+    this.#makeRoom(subscription);
     this.#open.set(id, subscription);
-    subscription.changed();
+    this.#due.push(subscription);
+  }
+
+  throttle(id: number, ms: number): void {
+    const subscription = this.#open.get(id);
+    if (subscription !== undefined) subscription.throttle ??= { ms, sentAt: performance.now() };
   }
 
   /** Does nothing if there is no such subscription. */
   close(id: number): void {
     const subscription = this.#open.get(id);
     if (subscription === undefined) return;
+    subscription.end();
     this.#open.delete(id);
     this.#changed.delete(subscription);
-    this.#topics.leave(subscription.topic, subscription);
+    this.#host.topics.leave(subscription.topic, subscription);
   }
 
   /** Ends all subscriptions at once. If there are many, the cleanup queue detaches them from their topics later. */
   closeAll(): void {
+    const { topics, turns } = this.#host;
     const ended = [...this.#open.values()];
-    for (const subscription of ended) subscription.changed = ignoreChange;
+    for (const subscription of ended) subscription.end();
     this.#open.clear();
     this.#changed.clear();
+    [this.#due, this.#nextDue, this.#pushedBytes] = [[], 0, undefined];
+    turns.pushes.delete(this);
     // Start a new account, because the topics keep adjusting the old one until the cleanup is done.
     this.#account = { bytes: 0 };
-    this.#topics.cleanups.add(leaveTopics(this.#topics, ended));
+    topics.cleanups.add(leaveTopics(topics, ended));
   }
 
-  get hasChanged(): boolean {
-    return this.#changed.size > 0;
+  /** Notes that the value of a subscription may have changed. */
+  mark(subscription: Subscription): void {
+    if (subscription.isMarked) return;
+    subscription.isMarked = true;
+    const { throttle } = subscription;
+    const waitMs = throttle === undefined ? 0 : throttle.sentAt + throttle.ms - performance.now();
+    if (throttle === undefined || waitMs <= 0) this.#addChanged(subscription);
+    else throttle.cancel = this.#host.timers.after(waitMs, () => this.#addChanged(subscription));
   }
 
-  /** Returns the subscription that changed first, and removes its mark. */
-  takeChanged(): Subscription | undefined {
-    for (const subscription of this.#changed) {
-      this.#changed.delete(subscription);
-      return subscription;
+  #addChanged(subscription: Subscription): void {
+    if (this.#changed.add(subscription).size === 1) this.#schedule();
+  }
+
+  receipt(): void {
+    this.#window?.receipt();
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#changed.size > 0 && this.#window?.isOpen !== false) this.#host.turns.pushes.add(this);
+  }
+
+  pushChanges(): void {
+    // Otherwise `receipt` or `#endPush` schedules this again.
+    if (this.#pushedBytes !== undefined || this.#window?.isOpen === false) return;
+    for (const subscription of this.#changed) this.#due.push(subscription);
+    this.#changed.clear();
+    this.#pushedBytes = 0;
+    this.#push();
+  }
+
+  /** Whether `sendDue` has work. */
+  get hasDue(): boolean {
+    return this.#nextDue < this.#due.length || this.#pushedBytes !== undefined;
+  }
+
+  /**
+   * Sends the due values that their topics have ready, while the message is short. Returns the next subscription, which
+   * the caller must read (`attempt`) and `send`; undefined if none is due.
+   */
+  sendDue(): Subscription | undefined {
+    while (this.#nextDue < this.#due.length) {
+      const subscription = this.#due[this.#nextDue++] as Subscription;
+      if (subscription.owner === undefined) continue;
+      const { topic } = subscription;
+      subscription.isMarked = false;
+      topic.rearm(subscription);
+      if (!topic.isCurrent || this.#answers.size + this.#bytesFor(subscription) >= LONG_ANSWER_BYTES)
+        return subscription;
+      this.send(subscription);
     }
+    this.#due.length = this.#nextDue = 0;
+    this.#endPush();
     return undefined;
   }
 
-  /** Sends the value of a subscription, or the error of reading it, unless the client has it or has unsubscribed. */
-  send(subscription: Subscription, value: Pieces | MerganserError): void {
-    const { id, topic } = subscription;
-    const version = topic.versionOf(value);
-    const wasSent = version !== undefined && version === subscription.sentVersion;
-    if (wasSent || this.#open.get(id) !== subscription) return;
-    subscription.sentVersion = version;
-    const bytesBefore = subscription.bytes;
-    // Subscribers of one topic share its memory.
-    const shared = topic.bytes + (value instanceof MerganserError ? 0 : totalLength(value));
-    subscription.bytes = SUBSCRIPTION_BYTES + shared / topic.size;
-    this.#topics.cleanups.free(subscription.bytes - bytesBefore);
-    if (value instanceof MerganserError) this.#answers.subscriptionInterrupted(id, value.code, value.message);
-    else this.#answers.subscriptionValue(id, value);
+  #endPush(): void {
+    const bytes = this.#pushedBytes;
+    if (bytes === undefined) return;
+    this.#pushedBytes = undefined;
+    if (bytes > 0 && this.#window?.count(bytes) === true) this.#answers.receiptWanted();
+    this.#schedule();
   }
-}
 
-/**
- * Replaces `changed` in ended subscriptions. This function and `leaveTopics` are outside the class, because a closure
- * over `this` would keep the connection in memory until the cleanup is done.
- */
-function ignoreChange(): void {
-  return undefined;
+  /** The read for `ReadPace`. `withdraw` has nothing to discard, because the value stays cached in the topic. */
+  attempt(subscription: Subscription): Attempt<void> {
+    return { steps: subscription.topic.update(), bytes: () => this.#bytesFor(subscription), withdraw: () => undefined };
+  }
+
+  #bytesFor(subscription: Subscription): number {
+    return subscription.topic.bytesSince(this.#patchBaseOf(subscription));
+  }
+
+  #patchBaseOf({ sentVersion }: Subscription): number {
+    return this.#window === undefined || sentVersion === 0 ? NO_VERSION : sentVersion;
+  }
+
+  /** Sends the answer of a subscription's topic, unless the client has it or has unsubscribed. */
+  send(subscription: Subscription): void {
+    const { id, topic, throttle } = subscription;
+    if (topic.version === subscription.sentVersion || subscription.owner === undefined) return;
+    const answers = this.#answers;
+    const sizeBefore = answers.size;
+    const patch = topic.patchSince(this.#patchBaseOf(subscription));
+    subscription.sentVersion = topic.version;
+    if (throttle !== undefined) throttle.sentAt = performance.now();
+    if (patch === undefined) {
+      const { answer } = topic;
+      if (answer instanceof MerganserError) answers.subscriptionInterrupted(id, answer.code, answer.message);
+      else answers.subscriptionValue(id, answer, topic.isList && this.#window !== undefined);
+    } else answers.subscriptionPatch(id, patch);
+    if (this.#pushedBytes !== undefined) this.#pushedBytes += answers.size - sizeBefore;
+    this.#makeRoom(subscription);
+  }
+
+  /** Frees as much from the cleanup queue as the subscription's part of its topic's memory has grown. */
+  #makeRoom(subscription: Subscription): void {
+    const bytes = SUBSCRIPTION_BYTES + subscription.topic.bytesPerSubscriber;
+    if (bytes > subscription.bytes) this.#host.topics.cleanups.free(bytes - subscription.bytes);
+    subscription.bytes = bytes;
+  }
 }
 
 function* leaveTopics(topics: Topics, ended: Subscription[]): Cleanup {

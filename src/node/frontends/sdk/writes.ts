@@ -203,7 +203,7 @@ export class ClientWrites {
     if (!isShare(operation.code)) return performWrite(store, target, operation);
     // A write to a gauge or presence changes the session's *share*, the part of the value that is removed when the
     // session ends.
-    return this.session.writeShare(target, operation);
+    return this.session.writeShare(target, operation, this.#nextNumber);
   }
 
   /** Increments a counter for a session with `exactlyOnce`: the number of the write keeps it from counting twice. */

@@ -13,7 +13,7 @@ import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
 import type { Permissions } from '../../access/permissions.js';
-import { type Address, addressIn, takeSwitch } from '../../http/address.js';
+import { type Address, addressIn, takeWatch } from '../../http/address.js';
 import { isBlobUrl } from '../../frontends/rest/blobs.js';
 import { readBody } from '../../frontends/rest/request-body.js';
 import { refusalOfBody, WAIT_BYTES } from '../../frontends/rest/requests.js';
@@ -67,13 +67,16 @@ export class DataRouter {
     const { headers, method } = response.req;
     if (Number(headers['content-length'] ?? 0) > 0) throw refusalOfBody();
     const destination = destinationOf(this.#partitions, response.req, address);
-    const isLive = takeSwitch(address.parameters, 'watch') || headers.accept === EVENTS_TYPE;
+    const throttleMs = takeWatch(address.parameters);
+    const isLive = throttleMs !== undefined || headers.accept === EVENTS_TYPE;
     if (!isLive || address.resource === 'backing') return this.#dispatch(response, address, destination);
     const isSingle = typeof destination === 'number';
     if (method === 'HEAD') return this.#dispatch(response, address, isSingle ? destination : 0);
     this.#run(response, undefined, (call) => {
       const stream = new RoutedStream(this.#forwarder, call);
-      return isSingle ? stream.relay(destination) : stream.merge(address);
+      if (isSingle) return stream.relay(destination);
+      if (address.resource !== 'changes') return stream.merge(address, throttleMs);
+      return stream.poll((cursor) => this.#fanOut.changes(call, address, cursor), throttleMs);
     });
   }
 

@@ -24,7 +24,7 @@ export function destinationOf(partitions: Partitions, request: IncomingMessage, 
   if (key !== undefined) return partitions.of(key);
   const { resource, parameters } = address;
   const { method } = request;
-  if (resource === 'keys' && isRead(request)) return 'query';
+  if (listsPrefix(resource) && isRead(request)) return 'query';
   if (resource === 'backing' && method === 'POST') return 'backing';
   if (resource === 'collections') {
     if (isRead(request))
@@ -62,7 +62,7 @@ export async function partitionOfTransaction(
 
 /** The key at an address, or a prefix with the hash tag that all its keys share. */
 function routingKeyOf({ resource, key, element, parameters }: Address): string | undefined {
-  if (key === undefined) return resource === 'keys' ? ifTagged(parameters.get('prefix') ?? '') : undefined;
+  if (key === undefined) return listsPrefix(resource) ? ifTagged(parameters.get('prefix') ?? '') : undefined;
   if (resource !== 'collections' && resource !== 'backing') return key;
   return element === undefined ? ifTagged(key) : documentPrefix(key) + element;
 }
@@ -77,4 +77,8 @@ function anyPartition(partitions: Partitions, { headers }: IncomingMessage): num
   if (idempotencyKey !== undefined) return partitions.of(String(idempotencyKey));
   const served = partitions.map.partitions.filter((one) => partitions.map.servers(one).length > 0);
   return served[Math.floor(Math.random() * served.length)] ?? 0;
+}
+
+function listsPrefix(resource: string): boolean {
+  return resource === 'keys' || resource === 'changes';
 }

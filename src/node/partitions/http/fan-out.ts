@@ -20,6 +20,8 @@ import type { RequestToNode } from '../node-requests.js';
 import { type Call, errorIn, isRead, relay, UNREACHABLE_HEADER } from './call.js';
 import { POLICY_PARTITION } from './destination.js';
 import type { Forwarder } from './forwarder.js';
+import type { ChangePage } from '../../../protocol/changes.js';
+import { mergeChangePages, splitCursor } from '../../../protocol/partitions/compound-cursor.js';
 
 /** The number of partitions that a request asks at a time, unless each of them waits for other regions. */
 const CONCURRENCY = 8;
@@ -44,13 +46,35 @@ export class FanOut {
   }
 
   async query(call: Call, address: Address): Promise<void> {
-    const result = mergeResults(address, await this.#ask(call, { ...call.message, method: 'GET' }));
+    const result =
+      address.resource === 'changes'
+        ? await this.changes(call, address)
+        : mergeResults(address, await this.#ask(call, { ...call.message, method: 'GET' }));
     const headers = [...HEADERS];
     const { parameters } = address;
     const [order, limit] = [parameters.get('order'), limitIn(address)];
     if (Array.isArray(result) && parameters.has('after') && order !== undefined && limit !== undefined)
       Array.from(withNextPage([result].values() as never, { order, limit }, call.message.path, headers));
     send(call.response, `${stringify(result)}\n`, JSON_TYPE, headers);
+  }
+
+  /** A page of the changes of all partitions. @param cursor by default, that of the address */
+  async changes(
+    call: Call,
+    { parameters }: Address,
+    cursor: string = parameters.get('cursor') ?? '',
+  ): Promise<ChangePage> {
+    const cursors = splitCursor(cursor, this.#forwarder.partitions.count);
+    // The caller may be an event stream.
+    const { accept: _, 'cache-control': __, ...headers } = call.message.headers ?? {};
+    const messageFor = (partition: number): RequestToNode => {
+      const query = new URLSearchParams({ ...Object.fromEntries(parameters), cursor: cursors[partition] as string });
+      return { ...call.message, method: 'GET', headers, path: `/v1/changes?${query.toString()}` };
+    };
+    const { heldBytes } = call;
+    const pages = await this.#ask(call, messageFor(0), undefined, messageFor);
+    call.heldBytes = heldBytes;
+    return mergeChangePages(pages as ChangePage[]);
   }
 
   /** Writes POLICY_PARTITION last, so that a read shows the new policy only if all partitions have it. */
@@ -117,13 +141,14 @@ export class FanOut {
     call: Call,
     message: RequestToNode,
     asked = this.#forwarder.partitions.map.partitions,
+    messageFor: (partition: number) => RequestToNode = () => message,
   ): Promise<unknown[]> {
     const results: unknown[] = [];
     const unreachable = new Set<string>();
     const left = [...asked];
     const work = async (): Promise<void> => {
       for (let partition = left.pop(); partition !== undefined; partition = left.pop()) {
-        const { answer, json } = await this.#askOne(call, message, partition);
+        const { answer, json } = await this.#askOne(call, messageFor(partition), partition);
         results[partition] = json;
         if ((answer.statusCode as number) >= 400) throw errorIn(results[partition]);
         for (const region of answer.headers[UNREACHABLE_HEADER]?.toString().split(', ') ?? []) unreachable.add(region);

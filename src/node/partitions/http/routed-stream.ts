@@ -17,6 +17,10 @@ import { type Call, errorIn } from './call.js';
 import { holdForMerge, jsonIn, mergeResults } from './fan-out.js';
 import type { Forwarder } from './forwarder.js';
 import { PROBE_MS } from '../../service/service.js';
+import { isNews } from '../../../protocol/change-pages.js';
+import type { ChangePage } from '../../../protocol/changes.js';
+
+const POLL_MS = 250;
 
 /** The pause before the node connects again, and the time in which it collects changes for one merged event. */
 const PAUSE_MS = 10;
@@ -33,6 +37,8 @@ export class RoutedStream {
   /** The id of the last event that the client has. */
   #lastId: string | undefined;
   #isMergeDue = false;
+  #throttleMs = 0;
+  #mergedAt = Number.NEGATIVE_INFINITY;
 
   constructor(forwarder: Forwarder, call: Call) {
     this.#forwarder = forwarder;
@@ -52,7 +58,8 @@ export class RoutedStream {
   }
 
   /** Sends the merged result of a query, once all partitions have sent theirs. Throws as `relay`. */
-  async merge(address: Address): Promise<void> {
+  async merge(address: Address, throttleMs = 0): Promise<void> {
+    this.#throttleMs = throttleMs;
     const all = this.#forwarder.partitions.map.partitions;
     this.#reserve(all.length);
     // Unfinished events have a limit of their own, because they will replace those that the node keeps.
@@ -72,6 +79,22 @@ export class RoutedStream {
     await Promise.all(following).catch((error: unknown) => this.#fail(error));
   }
 
+  /** Sends the changes of a prefix. They are polled, because each event needs the cursors of all partitions. */
+  async poll(read: (cursor: string | undefined) => Promise<ChangePage>, throttleMs = 0): Promise<void> {
+    try {
+      for (let previous: ChangePage | undefined; !this.#signal.aborted && !this.#call.response.writableEnded;) {
+        const page = await read(previous?.cursor ?? this.#lastId);
+        this.#begin();
+        if (isNews(page, previous)) this.#write(`id: ${page.cursor}${DATA_LINE}${stringify(page)}\n\n`);
+        previous = page;
+        await this.#drained();
+        if (!page.more) await pause(Math.max(POLL_MS, throttleMs));
+      }
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
   /** Errors: OVER_BUDGET. */
   #reserve(connections: number): void {
     this.#call.heldBytes += connections * CONNECTION_BYTES;
@@ -85,8 +108,9 @@ export class RoutedStream {
 
   async #sendMerged(address: Address): Promise<void> {
     this.#isMergeDue = true;
-    await pause(PAUSE_MS);
+    await pause(Math.max(PAUSE_MS, this.#mergedAt + this.#throttleMs - performance.now()));
     await this.#drained();
+    this.#mergedAt = performance.now();
     this.#isMergeDue = false;
     const events = [...this.#events].sort(([a], [b]) => a - b).map(([, event]) => event);
     const problem = events.find((event) => idIn(event) === '');

@@ -202,6 +202,8 @@ it('no value is read for a client that has not taken the previous one', () => {
     closed: false,
     writeHead: () => response,
     flushHeaders: () => undefined,
+    cork: () => undefined,
+    uncork: () => undefined,
     end: () => undefined,
     destroy: () => undefined,
     write: () => (response.writableNeedDrain = true),
@@ -215,6 +217,8 @@ it('no value is read for a client that has not taken the previous one', () => {
   };
   const host = {
     turnQueue: { add: (work: () => void) => later.push(work) },
+    pushes: { add: (receiver: EventStream) => later.push(() => receiver.pushChanges()) },
+    throttleMs: 0,
   };
   const turns = { execute: (work: () => Iterable<unknown>) => void [...work()] };
   const stream = new EventStream(

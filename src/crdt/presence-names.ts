@@ -1,0 +1,44 @@
+/**
+ * The names under which clients appear among the sessions of a member (presence.ts):
+ *
+ *   U+0000, the kind of client, the time of its `join` in a fixed width, its id
+ *
+ * Only the node of a session edits its name, so to older releases these names are as opaque as any other.
+ */
+
+/** Applications cannot use names that begin with this. */
+export const CLIENT_PREFIX = '\u0000';
+/** A session of the SDK, whose id is the same at every node. */
+const MOBILE = `${CLIENT_PREFIX}@`;
+/** A client that ends with its connection. */
+const LOCAL = `${CLIENT_PREFIX}#`;
+const TIME_DIGITS = 10;
+const ID_START = MOBILE.length + TIME_DIGITS;
+
+export interface Client {
+  readonly id: string;
+  /** Whether it can continue at another node. */
+  readonly isMobile: boolean;
+}
+
+export function nameOf({ id, isMobile }: Client, time: number): string {
+  return `${isMobile ? MOBILE : LOCAL}${time.toString(36).padStart(TIME_DIGITS, '0')}${id}`;
+}
+
+export function isMobile(name: string): boolean {
+  return name.startsWith(MOBILE);
+}
+
+export function isNameOf(name: string, client: Client): boolean {
+  return (
+    name.startsWith(client.isMobile ? MOBILE : LOCAL) &&
+    name.length === ID_START + client.id.length &&
+    name.endsWith(client.id)
+  );
+}
+
+/** Milliseconds since 1970; 0 for a name of another form. */
+export function timeOf(name: string): number {
+  const hasTime = isMobile(name) || name.startsWith(LOCAL);
+  return hasTime ? Number.parseInt(name.slice(MOBILE.length, ID_START), 36) || 0 : 0;
+}

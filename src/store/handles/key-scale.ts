@@ -1,0 +1,65 @@
+/**
+ * The number of decimal places of a counter or window, whose sums are whole units of the last place. A reserved
+ * register has the scale, so that two programs cannot count in different units unnoticed (scale-conflicts.ts).
+ */
+import { describeValue } from '../../base/argument.js';
+import { MerganserError } from '../../base/error.js';
+import type { Access } from '../access.js';
+import { scaleName } from '../scale-conflicts.js';
+import { Register } from './register.js';
+
+export function storedScale(access: Access, key: string): number {
+  return new Register<number>(access, scaleName(key)).get() ?? 0;
+}
+
+/** The scale of a handle, if it is not 0. */
+export class KeyScale {
+  readonly places: number;
+  readonly #access: Access;
+  readonly #key: string;
+  /** `scaleConflicts.changes` when the stored scale was last found equal. */
+  #confirmedVersion = -1;
+
+  constructor(access: Access, key: string, places: number) {
+    this.places = places;
+    this.#access = access;
+    this.#key = key;
+  }
+
+  get isConfirmed(): boolean {
+    return this.#confirmedVersion === this.#access.replica.scaleConflicts.changes;
+  }
+
+  /** Returns false if no scale is stored. Errors: CONFIG_CONFLICT. */
+  confirm(): boolean {
+    if (this.isConfirmed) return true;
+    const { scaleConflicts } = this.#access.replica;
+    const scale = this.#register.get();
+    const disputed = scaleConflicts.disputed.get(this.#key);
+    const key = describeValue(this.#key);
+    if (disputed !== undefined)
+      throw new MerganserError(
+        'CONFIG_CONFLICT',
+        `${key} was counted with the scales ${disputed.join(' and ')} at the same time: reset it`,
+      );
+    if (scale === undefined) return false;
+    if (scale !== this.places)
+      throw new MerganserError('CONFIG_CONFLICT', `${key} has the scale ${scale}, not ${this.places}`);
+    this.#confirmedVersion = scaleConflicts.changes;
+    return true;
+  }
+
+  store(): void {
+    this.#register.set(this.places);
+    this.#confirmedVersion = this.#access.replica.scaleConflicts.changes;
+  }
+
+  /** Ends a conflict in favour of this scale. Call it when all sums are removed. */
+  settleDispute(): void {
+    if (this.#access.replica.scaleConflicts.disputed.has(this.#key)) this.#register.set(this.places);
+  }
+
+  get #register(): Register<number> {
+    return new Register<number>(this.#access, scaleName(this.#key));
+  }
+}
