@@ -44,6 +44,10 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: "from a client's write to a subscriber 40 ms away",
     load: async () => (await import('./latency.js')).latency,
   },
+  live: {
+    summary: '2,000 wallboards over WebSocket, compared with NATS; the cost of one changed field',
+    load: async () => (await import('./live.js')).live,
+  },
   server: {
     summary: 'increments through one client connection, compared with Redis',
     load: async () => (await import('./server.js')).server,

@@ -1,0 +1,175 @@
+/** The main job: wallboards follow counters and logs over WebSocket while writes flow. NATS does the same by pub/sub. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { type AddressInfo, connect as connectTcp, createServer } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
+import { connect } from 'merganser/client';
+import { cpuMs } from './cpu.js';
+import { type Benchmark, type Figure, quantile } from './figure.js';
+import { NatsClient, startNats } from './nats.js';
+import { scaled } from './options.js';
+import { memoryMb, startRegion } from './peer.js';
+import type { Shown } from './wallboards.js';
+
+const BOARDS = 2000;
+const [COUNTERS, KEYS] = [16, 20];
+const WRITES_PER_SECOND = 500;
+const [WARM_UP_S, MEASURED_S] = [4, 15];
+const CALL = { id: 'call-123456', from: '+15550100', to: '+15550199', queue: 'billing' };
+
+interface Server {
+  readonly name: 'merganser' | 'nats';
+  readonly url: string;
+  readonly pid: number;
+  /** Makes the `n`th write of a key. */
+  write(key: number, n: number): Promise<unknown>;
+}
+
+interface Outcome {
+  readonly writeMs: number;
+  /** From a write until a board shows it, and until it shows that value or a later one. */
+  readonly ageMs: number;
+  readonly lagMs: number;
+  readonly cpuPercent: number;
+  readonly memoryMb: number;
+}
+
+const now = (): number => performance.timeOrigin + performance.now();
+
+async function measure(server: Server): Promise<Outcome> {
+  const idleMb = memoryMb(server, 'VmRSS');
+  const words = [server.url, server.name, ...[scaled(BOARDS), COUNTERS, KEYS].map(String)];
+  const boards = fork(new URL('wallboards.ts', import.meta.url), words, { execArgv: ['--import', 'tsx'] });
+  await once(boards, 'message');
+  const writtenAt = Array.from({ length: KEYS }, (): number[] => [0]);
+  const write = async (seconds: number): Promise<number[]> => {
+    const [began, waits]: [number, Promise<number>[]] = [now(), []];
+    for (let i = 0; i < seconds * WRITES_PER_SECOND; i++) {
+      const dueIn = began + (1000 * i) / WRITES_PER_SECOND - now();
+      if (dueIn > 0) await pause(dueIn);
+      const [key, at] = [i % KEYS, now()];
+      waits.push(server.write(key, (writtenAt[key] as number[]).push(at) - 1).then(() => now() - at));
+    }
+    return Promise.all(waits);
+  };
+  await write(WARM_UP_S);
+  const [began, cpuBefore] = [now(), cpuMs(server.pid)];
+  const waits = await write(MEASURED_S);
+  const cpuPercent = (100 * (cpuMs(server.pid) - cpuBefore)) / (now() - began);
+  await pause(1000);
+  boards.send('report');
+  const [records] = (await once(boards, 'message')) as [Shown[][]];
+  const peakMb = memoryMb(server, 'VmHWM');
+  boards.disconnect();
+  const [ages, lags]: [number[], number[]] = [[], []];
+  for (const record of records) {
+    const counts = Array<number>(KEYS).fill(0);
+    for (const [key, count, at] of record) {
+      const times = (writtenAt[key] as number[])
+        .slice((counts[key] as number) + 1, count + 1)
+        .filter((time) => time >= began);
+      counts[key] = count;
+      lags.push(...times.map((time) => at - time));
+      if (times.length > 0) ages.push(at - (times.at(-1) as number));
+    }
+  }
+  const [writeMs, ageMs, lagMs] = [waits, ages, lags].map((all) => quantile(all, 0.99)) as [number, number, number];
+  return { writeMs, ageMs, lagMs, cpuPercent, memoryMb: peakMb - idleMb };
+}
+
+async function ofMerganser(): Promise<Outcome> {
+  const region = await startRegion('us');
+  const db = await connect(region.clientUrl, { timeout: 60_000 });
+  const outcome = await measure({
+    name: 'merganser',
+    url: region.clientUrl,
+    pid: region.pid as number,
+    write: (key, n) => (key < COUNTERS ? db.counter(`k${key}`).increment() : db.log(`k${key}`).append({ n, ...CALL })),
+  });
+  await db.close();
+  await region.stop();
+  return outcome;
+}
+
+async function ofNats(): Promise<Outcome | undefined> {
+  const nats = await startNats();
+  if (nats === undefined) return undefined;
+  const client = await NatsClient.connect(nats.url);
+  const write = (key: number, n: number): Promise<void> => {
+    const json = JSON.stringify(key < COUNTERS ? { n } : { n, ...CALL });
+    return client.send(`PUB ${key} ${json.length}\r\n${json}\r\n`);
+  };
+  const outcome = await measure({ ...nats, name: 'nats', write });
+  client.close();
+  nats.stop();
+  return outcome;
+}
+
+/** Changes one field at a time, and waits for the watcher. The CPU time includes the write. */
+async function ofOneField(documents: number): Promise<Figure[]> {
+  const region = await startRegion('us');
+  let bytes = 0;
+  const meter = createServer((near) => {
+    const far = connectTcp(region.port, '127.0.0.1').on('data', (part) => (bytes += part.length));
+    near
+      .on('error', () => undefined)
+      .pipe(far)
+      .on('error', () => undefined)
+      .pipe(near);
+  }).listen(0, '127.0.0.1');
+  await once(meter, 'listening');
+  const [db, board] = [
+    await connect(region.clientUrl),
+    await connect(`127.0.0.1:${(meter.address() as AddressInfo).port}`),
+  ];
+  const agents = db.collection('agents');
+  await Promise.all(
+    Array.from({ length: documents }, (_, i) =>
+      agents.set(`a${i}`, { name: `Agent ${i}`, team: `team-${i % 20}`, calls: 0 }),
+    ),
+  );
+  let seen: () => void;
+  const nextChange = (): Promise<void> => new Promise((resolve) => (seen = resolve));
+  board.collection('agents').watch({}, () => seen());
+  await nextChange();
+  let calls = 0;
+  const change = async (count: number): Promise<void> => {
+    for (let i = 0; i < count; i++)
+      await Promise.all([nextChange(), agents.update(`a${(++calls * 7) % documents}`, { calls })]);
+  };
+  const count = scaled(1500);
+  await change(count);
+  const [cpuBefore, bytesBefore] = [cpuMs(region.pid as number), bytes];
+  await change(count);
+  const name = `one changed field among ${documents} watched documents`;
+  const figures = [
+    { name, value: (bytes - bytesBefore) / count, unit: 'bytes', atMost: 300 },
+    { name, value: (1000 * (cpuMs(region.pid as number) - cpuBefore)) / count, unit: 'µs of CPU' },
+  ];
+  await Promise.all([db.close(), board.close()]);
+  meter.close();
+  await region.stop();
+  return figures;
+}
+
+async function run(): Promise<Figure[]> {
+  const [ours, nats] = [await ofMerganser(), await ofNats()];
+  const figure = (name: string, field: keyof Outcome, unit: string, atMost: number | undefined): Figure => ({
+    name,
+    value: ours[field],
+    unit,
+    ...(atMost !== undefined && { atMost }),
+    ...(nats === undefined ? { note: 'nats-server is not installed' } : { rivals: { NATS: nats[field] } }),
+  });
+  return [
+    figure('wallboards: wait of a writer, p99', 'writeMs', 'ms', 25),
+    figure('wallboards: age of a value when it is shown, p99', 'ageMs', 'ms', 500),
+    figure('wallboards: from a write until it is shown, p99', 'lagMs', 'ms', undefined),
+    figure('wallboards: CPU time of the server', 'cpuPercent', '% of a core', nats && nats.cpuPercent / 2),
+    figure('wallboards: memory of the server above idle', 'memoryMb', 'MB', nats && 2 * nats.memoryMb),
+    ...(await ofOneField(1000)),
+    ...(await ofOneField(10_000)),
+  ];
+}
+
+export const live: Benchmark = { run };
