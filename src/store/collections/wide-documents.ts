@@ -21,6 +21,8 @@ import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_ANSWER_BYTES, MAX_DOCUMENT_CHANGES, MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
 import { forEachInSteps, listInSteps, sortInSteps, type Steps } from '../../base/steps.js';
+import { compareUtf16 } from '../../base/text-order.js';
+import { Listing } from '../handles/listing.js';
 import { objectInSteps } from '../../base/wide-objects.js';
 import { map } from '../../crdt/map.js';
 import { register, shownBytes } from '../../crdt/register.js';
@@ -133,13 +135,19 @@ export function* readWide(access: Access, key: string): Steps<Fields> {
 
 /** All fields of a document in a snapshot's copy, in the order of their names. Large values stay encoded. */
 export function* readCopy(copy: Access, key: string): Steps<Fields> {
-  const entries = yield* listInSteps(new MapHandle(copy, key).listEntries().batches());
+  const entries = yield* listInSteps(new MapHandle(copy, key).listShallowEntries().batches());
   const names: string[] = [];
   const values: unknown[] = [];
+  const sets = new Map<number, Listing<string>>();
   const sorted = yield* sortInSteps(entries, ([a], [b]) => (a < b ? -1 : 1));
   yield* forEachInSteps(sorted, ([name, value]) => {
+    if (value instanceof Listing) sets.set(values.length, value);
     names.push(name);
     values.push(value);
   });
+  for (const [i, elements] of sets) {
+    values[i] = yield* sortInSteps(yield* listInSteps(elements.batches()), compareUtf16);
+    yield;
+  }
   return (yield* objectInSteps(names, values)) as Fields;
 }

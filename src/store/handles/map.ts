@@ -235,6 +235,15 @@ export class MapHandle extends ContainerHandle {
     return this.#listFields((name, cell) => [name, this.#lazyValueOf(cell)]);
   }
 
+  /** @internal Like `listEntries`, but leaves the elements of set fields to be listed. For a copy that does not change. */
+  listShallowEntries(): Listing<[string, LazyValue | Listing<string>]> {
+    return this.#listFields((name, cell) => {
+      if (this.#tagOf(cell) !== SET) return [name, this.#lazyValueOf(cell)];
+      this.access.replica.resolveTree(cell);
+      return [name, this.listNames(cell)];
+    });
+  }
+
   /** All fields as a plain object. JSON.stringify accepts it unless a register contains bytes. */
   value(options?: NoOptions): Fields {
     refuseOptions(options);
