@@ -1,13 +1,14 @@
 /**
  * Checks the layers of ARCHITECTURE.md: a file imports only its own layer and lower ones, node and client do not import each other,
- * and no imports are circular.
+ * no imports are circular, and no front end reaches past the store to its replica.
  *
  * dependency-cruiser reports no violation if it finds no TypeScript compiler, because it then reads no file. Therefore this
  * script also fails if a source file was not read.
  */
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { cruise } from 'dependency-cruiser';
 import type { IForbiddenRuleType, ICruiseResult } from 'dependency-cruiser';
+import ts from 'typescript';
 
 /** The other layers that each layer may import. */
 const MAY_IMPORT: Record<string, readonly string[]> = {
@@ -55,6 +56,7 @@ const NODE_FOLDERS: readonly string[] = [
   'partitions',
 ];
 const NODE_ENTRY_POINTS: readonly string[] = ['index.ts', 'create-node.ts'];
+const FRONTENDS = 'src/node/frontends/';
 const PURE = '^src/(base|crdt|store|protocol|sync)/';
 const BROWSER = '^src/(client|react|console)/';
 
@@ -80,6 +82,13 @@ const forbidden: IForbiddenRuleType[] = [
     severity: 'error',
     from: { path: '^src/node/frontends/([^/]+)/' },
     to: { path: '^src/node/frontends/', pathNot: '^src/node/frontends/$1/' },
+  },
+  {
+    name: 'no-replica',
+    comment: 'front ends use the service, the handles and `store.commands`',
+    severity: 'error',
+    from: { path: `^${FRONTENDS}` },
+    to: { path: '^src/store.*/(replica|access)\\.ts$' },
   },
   { name: 'no-circular', severity: 'error', from: {}, to: { circular: true } },
   // Node.js 20 lacks `node:sqlite`, which an example uses.
@@ -136,6 +145,14 @@ const forbidden: IForbiddenRuleType[] = [
   },
 ];
 
+/** Whether the code reads the member `replica` of anything, which needs no import. */
+function readsReplica(node: ts.Node): boolean {
+  const isMember = ts.isPropertyAccessExpression(node) || ts.isBindingElement(node);
+  const name = isMember ? ('propertyName' in node && node.propertyName) || node.name : undefined;
+  if (name !== undefined && ts.isIdentifier(name) && name.text === 'replica') return true;
+  return ts.forEachChild(node, readsReplica) === true;
+}
+
 const folders = ['src', 'test', 'property-tests', 'bench', 'examples', 'scripts'];
 const onDisk = folders.flatMap((folder) => {
   try {
@@ -174,8 +191,12 @@ const unlisted = onDisk.filter((file) => {
   return layer === 'node' ? ![...NODE_FOLDERS, ...NODE_ENTRY_POINTS].includes(part) : !(layer in MAY_IMPORT);
 });
 for (const file of unlisted) console.error(`in no layer of scripts/layers.ts: ${file}`);
+const pastTheStore = onDisk
+  .filter((file) => file.startsWith(FRONTENDS))
+  .filter((file) => readsReplica(ts.createSourceFile(file, readFileSync(file, 'utf8'), ts.ScriptTarget.Latest)));
+for (const file of pastTheStore) console.error(`no-replica: ${file} reads \`replica\`; use \`store.commands\``);
 const edges = result.modules.reduce((sum, module) => sum + module.dependencies.length, 0);
-const broken = result.summary.violations.length + unread.length + unlisted.length;
+const broken = result.summary.violations.length + unread.length + unlisted.length + pastTheStore.length;
 console.log(`layers: ${onDisk.length} files, ${edges} imports, ${broken} violations`);
 if (edges === 0) console.error('no imports were read: is the TypeScript 6 alias installed?');
 process.exitCode = broken > 0 || edges === 0 ? 1 : 0;

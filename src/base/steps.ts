@@ -25,7 +25,7 @@ export type Batches<T> = Generator<readonly T[] | typeof LATER | undefined, void
 export const ITEMS_PER_STEP = 64;
 
 export function isSteps(value: unknown): value is Steps<unknown> | Batches<unknown> {
-  return Object.prototype.toString.call(value) === '[object Generator]';
+  return typeof value === 'object' && Object.prototype.toString.call(value) === '[object Generator]';
 }
 
 /** Runs all steps at once. */

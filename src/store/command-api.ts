@@ -44,6 +44,10 @@ export class CommandApi {
     return writeToken(this.#replica.vv, this.#replica.actors);
   }
 
+  unreachableRegions(): readonly string[] {
+    return this.#replica.cluster.unreachableRegions();
+  }
+
   newVersionReader(): VersionReader {
     return new VersionReader(this.#replica);
   }

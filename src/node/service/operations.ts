@@ -12,7 +12,7 @@ import { NO_OPTIONS } from '../../base/known-options.js';
 import { MAX_TRANSACTION_CHANGES, MAX_UNIQUE_LOOKUPS } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
 import type { Register } from '../../store/handles/register.js';
-import { addsContent, checkMayExpire, Op, typeOf } from '../../protocol/methods.js';
+import { addsContent, checkMayExpire, isShare, Op, typeOf } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { commonPartition } from '../../protocol/partitions/scope.js';
@@ -41,6 +41,15 @@ interface Write {
 
 /** How a transaction treats the update of a missing document: skip the update (SDK), or fail as a whole (HTTP). */
 type IfMissing = 'ignore' | 'refuse';
+
+/** Writes above this size may take long. */
+const LARGE_WRITE_BYTES = 32 * 1024;
+
+/** Whether a write is sure to be fast. One that removes may meet a large key, however small it is. */
+export function isQuickWrite(code: number, bytes: number): boolean {
+  if (bytes > LARGE_WRITE_BYTES) return false;
+  return addsContent(code) || isDocumentWrite(code) || isShare(code);
+}
 
 /**
  * Executes a write, or returns its steps, of which only the last changes data.

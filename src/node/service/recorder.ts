@@ -42,8 +42,9 @@ export class Recorder {
     this.writeBytes += bytes;
   }
 
-  /** Counts the read of a register, a map or a document as a hit or a miss. */
-  countLookup(code: number, store: Engine, key: string): void {
+  /** Counts a read, and that of a register, a map or a document also as a hit or a miss. */
+  countRead(code: number, store: Engine, key: string): void {
+    this.count(code);
     if (this.#lookups === undefined) return;
     if (code === Op.register.get || code === Op.map.get || code === Op.map.entries)
       this.#lookups[store.type(key) === undefined ? 'misses' : 'hits']++;

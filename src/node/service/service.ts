@@ -1,5 +1,5 @@
 /**
- * What all front ends share: the login, sessions, topics, the waits for durability, recording, and the order in which
+ * What all front ends share: `execute`, the login, sessions, topics, the waits for durability, and the order in which
  * clients are stopped. There is one service for each store, and so for each copy of a partition.
  *
  * Invariant: clients are served only after the node is ready, because until then the store may lack their sessions.
@@ -21,6 +21,13 @@ import type { NodeWaits } from './replication-waits.js';
 import { ClientSessions, type SessionsOptions, type SessionTimes } from './sessions.js';
 import type { SlowLog } from './slow-log.js';
 import { Topics } from './topics.js';
+import { isSteps, type Steps } from '../../base/steps.js';
+import type { Operation } from '../../protocol/operands.js';
+import { checkOperation } from '../access/operations.js';
+import { type Caller, NotLoaded } from './caller.js';
+import { isQuickWrite } from './operations.js';
+import { loadFor } from './read-through.js';
+import type { Target } from './target.js';
 
 export interface NodeIdentity {
   readonly node: string;
@@ -47,6 +54,9 @@ export interface ServiceOptions extends Pick<SessionsOptions, 'quotas'> {
 
 /** The interval of `Frontend.probe`. Yjs providers give up a node that is silent for 30 seconds. */
 export const PROBE_MS = 15_000;
+
+/** After an operation that takes longer than this, the client's time slice may be used up. */
+const LONG_OPERATION_MS = 1;
 
 export class Service {
   readonly store: Engine;
@@ -139,6 +149,46 @@ export class Service {
     if (this.#isStopping) return new MerganserError('SHUTTING_DOWN', 'the node is stopping');
     if (this.#isRefusedByPeers) return new MerganserError('NOT_READY', 'all other nodes refuse this node');
     return new MerganserError('NOT_READY', 'the node is still joining its cluster');
+  }
+
+  /**
+   * The one way in for an operation of the SDK or of HTTP: checks the permission, requires the documents of a backing
+   * store, counts the operation, and times `caller.perform` for the slow log, up to the end of its steps.
+   * Errors: NOT_ALLOWED; `NotLoaded`; those of `perform`.
+   * @param writeBytes the encoded size of a write; undefined for a read
+   * @param isLoaded whether the caller has just waited for the documents
+   */
+  execute<T>(caller: Caller<T>, target: Target, operation: Operation, writeBytes?: number, isLoaded = false): T {
+    const { recorder, slowLog } = this;
+    const { code } = operation;
+    const { key } = target;
+    checkOperation(caller.permissions, key, operation);
+    if (!isLoaded) this.requireDocuments(key, operation, caller.loaded);
+    const isRecorded = caller.isUnrecorded !== true;
+    if (writeBytes !== undefined) recorder.countWrite(code, writeBytes);
+    else if (isRecorded) recorder.countRead(code, this.store, key);
+    // Most writes are too fast for the slow log, and reading the clock would be a tenth of their cost.
+    const isTimed = writeBytes === undefined || !isQuickWrite(code, writeBytes) || slowLog.timesSmallWrites;
+    const began = isTimed ? performance.now() : undefined;
+    let hasSteps = false;
+    try {
+      const result = caller.perform(target, operation);
+      hasSteps = isSteps(result);
+      if (!hasSteps || !isRecorded) return result;
+      return slowLog.timeSteps(result as Steps<unknown>, code, key, caller.address, began) as T;
+    } finally {
+      if (began !== undefined) {
+        const ms = performance.now() - began;
+        if (ms > LONG_OPERATION_MS) caller.tookLong?.();
+        if (isRecorded && !hasSteps) slowLog.note(code, key, ms, caller.address);
+      }
+    }
+  }
+
+  /** Errors: `NotLoaded`, at most once for each key that is added to `loaded`. */
+  requireDocuments(key: string, operation: Pick<Operation, 'code' | 'value'>, loaded?: Set<string>): void {
+    const loading = this.documents && loadFor(this.documents, key, operation, loaded);
+    if (loading !== undefined) throw new NotLoaded(loading);
   }
 
   /** Called at the end of each step of the driver, after it has processed acknowledgements and notified watchers. */

@@ -1,15 +1,15 @@
 /**
  * The slow log: the last commands of clients that took longer than a threshold, with the key, but without any values.
  *
- * It costs nothing for small writes, which are fast and therefore not timed, unless the threshold is below a
- * millisecond. All other commands are timed: reads, large writes, and those that work in steps. The duration is the
+ * It costs nothing for small additions, which are fast and therefore not timed, unless the threshold is below a
+ * millisecond. All others are timed: reads, removals, large writes, and those that work in steps. The duration is the
  * time from the beginning of the command to its end. It includes pauses in which other clients were served, but not the
  * wait before the command began.
  */
 import type { Latency } from './activity.js';
 import type { SlowCommand, SlowCommands } from './slow-commands.js';
 import { operationName } from './operation-codes.js';
-import { isSteps, type Steps } from '../../base/steps.js';
+import type { Steps } from '../../base/steps.js';
 
 /** Number of commands that the log keeps. */
 export const MAX_COMMANDS = 128;
@@ -63,16 +63,12 @@ export class SlowLog {
     if (this.#commands.length > MAX_COMMANDS) this.#commands.shift();
   }
 
-  /** Runs an operation and notes it. If it returns steps, it ends with them. */
-  time<T>(code: number, key: string, from: string, run: () => T): T {
-    const began = performance.now();
-    const end = (): void => this.note(code, key, performance.now() - began, from);
-    let result: T | undefined;
+  /** Runs the steps of an operation, and notes it when they end. */
+  *timeSteps<T>(steps: Steps<T>, code: number, key: string, from: string, began: number = performance.now()): Steps<T> {
     try {
-      result = run();
-      return isSteps(result) ? (endingWith(result as Steps<unknown>, end) as T) : result;
+      return yield* steps;
     } finally {
-      if (!isSteps(result)) end();
+      this.note(code, key, performance.now() - began, from);
     }
   }
 
@@ -87,13 +83,5 @@ export class SlowLog {
 
   get status(): SlowCommands {
     return { thresholdMs: this.thresholdMs, count: this.#count, commands: this.#commands.toReversed() };
-  }
-}
-
-function* endingWith<T>(steps: Steps<T>, end: () => void): Steps<T> {
-  try {
-    return yield* steps;
-  } finally {
-    end();
   }
 }

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { SlowLog } from '../../../src/node/service/slow-log.js';
 import { Op } from '../../../src/protocol/methods.js';
 import { aClosedNode, administer, ask, aToken } from '../access/credentials.js';
-import { aClient, urlOf } from '../nodes.js';
+import { aClient, aNode, urlOf } from '../nodes.js';
 
 it('keeps the last commands that took at least as long as the threshold, and counts all', () => {
   const log = new SlowLog(10);
@@ -42,4 +42,16 @@ it('lists each command once, also one that takes several turns, without values, 
   expect(node.status().clients.slowCommands).toBe(6);
   const authorization = `Bearer ${token}`;
   expect(await ask(`${urlOf(node)}/v1/admin/slowlog`, { headers: { authorization } })).toMatchObject({ status: 403 });
+});
+
+it('lists a short command that removes a large key', async () => {
+  const node = await aNode({ slowMs: 2 });
+  const db = await aClient(urlOf(node));
+  for (const key of ['cleared', 'deleted']) for (let i = 0; i < 30_000; i++) node.store.map(key).set(`field ${i}`, i);
+  await db.map('cleared').clear();
+  await db.delete('deleted');
+  const { body } = await administer(node, '/v1/admin/slowlog');
+  expect((body.commands as { key: string }[]).map(({ key }) => key)).toEqual(
+    expect.arrayContaining(['cleared', 'deleted']),
+  );
 });

@@ -35,7 +35,7 @@ import { EventStreams } from './event-streams.js';
 import { encodeJson } from './json-answer.js';
 import { LongBodies, SHORT_BODY_BYTES } from './long-bodies.js';
 import { RecentBlobs } from './recent-blobs.js';
-import { type ReadOrder, RecentReads, type UrlRead } from './recent-reads.js';
+import { type ReadOrder, RecentReads } from './recent-reads.js';
 import { answerBacking, isBackingUrl } from './backing.js';
 import { answerBlob, isBlobUrl } from './blobs.js';
 import { readBody } from './request-body.js';
@@ -51,7 +51,8 @@ import { operationCode } from '../../service/operation-codes.js';
 import { recordTransfer } from '../../http/record-transfer.js';
 import { Op } from '../../../protocol/methods.js';
 import type { Durability } from '../../../protocol/request.js';
-import { NotLoaded, requireDocuments } from './document-loads.js';
+import { NotLoaded } from '../../service/caller.js';
+import { keysLoadedFor } from './document-loads.js';
 import { LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
 
 export interface DataHost {
@@ -279,7 +280,8 @@ export class DataRequests implements Frontend {
     const { request, permissions } = exchange;
     try {
       // Refuses an invalid or forbidden read before other regions are contacted.
-      this.#checkedRead(request, permissions);
+      const { target, operation } = this.#recentReads.at(request.url as string).command;
+      checkOperation(permissions, target.key, operation);
       const heldBytes = 0;
       const { unreachable } = await this.#waitWhileConnected(exchange, heldBytes, (signal) =>
         this.#host.fresh({ timeoutMs: FRESH_MS, signal }),
@@ -318,27 +320,20 @@ export class DataRequests implements Frontend {
 
   #executeRead(exchange: Exchange): Steps<void> | undefined {
     const { request, response, permissions } = exchange;
-    const read = this.#checkedRead(request, permissions);
+    const { service } = this.#host;
+    const read = this.#recentReads.at(request.url as string);
     const { command } = read;
-    requireDocuments(this.#host.service, request, command.target.key, command.operation);
-    this.#host.service.recorder.count(command.operation.code);
-    // A watch, requested by the URL or the Accept header, is answered with server-sent events.
-    if (read.isLive || request.headers.accept === EVENTS_TYPE)
-      return this.#streams.begin(request, response, command, this.#turnsOf(exchange), read.throttleMs);
-    this.#host.service.recorder.countLookup(command.operation.code, this.#host.service.store, command.target.key);
-    const from = request.socket.remoteAddress ?? '';
-    const rest = this.#host.service.slowLog.time(command.operation.code, command.target.key, from, () =>
-      this.#values.answer(request, response, read),
-    );
-    if (rest !== undefined) this.#closeWhenCredentialsEnd(exchange);
-    return rest;
-  }
-
-  /** Translates the URL of a read, and checks the permission. Errors: those of the address; NOT_ALLOWED. */
-  #checkedRead({ url }: IncomingMessage, permissions: Permissions): UrlRead {
-    const read = this.#recentReads.at(url as string);
-    checkOperation(permissions, read.command.target.key, read.command.operation);
-    return read;
+    const perform = (): Steps<void> | undefined => {
+      // A watch, requested by the URL or the Accept header, is answered with server-sent events.
+      if (read.isLive || request.headers.accept === EVENTS_TYPE)
+        return this.#streams.begin(request, response, command, this.#turnsOf(exchange), read.throttleMs);
+      const rest = this.#values.answer(request, response, read);
+      if (rest !== undefined) this.#closeWhenCredentialsEnd(exchange);
+      return rest;
+    };
+    const address = request.socket.remoteAddress ?? '';
+    const caller = { permissions, address, loaded: keysLoadedFor(service, request), perform };
+    return service.execute(caller, command.target, command.operation);
   }
 
   /** Executes a write, and retries it while it lacks rights. */

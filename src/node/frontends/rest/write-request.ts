@@ -3,7 +3,7 @@
  *
  *   `#parseBody`             decodes the body
  *   `#executeIdempotently`   only with an `Idempotency-Key`: answers a retry, or opens a session for the next stages
- *   `#checkedCommand`        translates the request to a *command*: a key and an operation, as an SDK would send them
+ *   `#execute`               translates the request to a *command*: a key and an operation, as an SDK would send them
  *   `#writeAbortably`        applies the command to the store
  *
  * Parsing and writing may take long. They then return a generator (`Steps`), which the caller runs with pauses. The
@@ -28,7 +28,6 @@ import type { TypeName } from '../../../crdt/crdt.js';
 import { isShare, Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
 import { type Durability, levelOf } from '../../../protocol/request.js';
-import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import { takeDocument } from '../../service/collections.js';
 import { performTransaction, performWrite } from '../../service/operations.js';
@@ -43,7 +42,7 @@ import { isVerb, MethodRefused, type Verb } from './resources.js';
 import { translateWrite, transactionOf, transactionCommand } from './store-commands.js';
 import type { Service } from '../../service/service.js';
 import { RIGHTS_MS } from '../../cluster/rights-retry.js';
-import { requireDocuments } from './document-loads.js';
+import { keysLoadedFor } from './document-loads.js';
 import { totalLength } from '../../../protocol/pieces.js';
 import { encodeJson } from './json-answer.js';
 
@@ -105,7 +104,7 @@ export class WriteRequest {
   #dispatch(body: unknown): Steps<Reply> | Reply {
     this.#checkServing();
     const key = idempotencyKeyOf(this.#request);
-    return key === undefined ? this.#writeAbortably(this.#checkedCommand(body)) : this.#executeIdempotently(key, body);
+    return key === undefined ? this.#execute(body) : this.#executeIdempotently(key, body);
   }
 
   /** Executes a request with an `Idempotency-Key`, or repeats the reply if the same request was executed before. */
@@ -122,8 +121,12 @@ export class WriteRequest {
     if (session.connection !== undefined)
       throw new MerganserError('NOT_READY', 'the first request with this Idempotency-Key is still being executed');
     if (this.#request.headers[REPLAY_HEADER] !== undefined) return DONE;
-    // Translated first, because a refused request must not leave a session in the store.
-    const command = this.#checkedCommand(body);
+    return this.#execute(body, session);
+  }
+
+  /** Runs after all checks, because a refused request must not leave a session in the store. */
+  #writeInSession(command: Command, session: ClientSession): Steps<Reply> | Reply {
+    const { sessions } = this.#service;
     // Store the session before the write. If storing failed after the write, a retry would execute the write twice.
     session.ensureStored();
     sessions.attach(session, IN_FLIGHT);
@@ -179,12 +182,7 @@ export class WriteRequest {
    *   - NOT_READY if another node has executed the same request meanwhile (`hasMoved`)
    */
   #writeAbortably(command: Command, session?: ClientSession): Steps<Reply> | Reply {
-    const { slowLog } = this.#service;
-    const { socket } = this.#request;
-    const { operation, target } = command;
-    const reply = slowLog.time(operation.code, target.key, socket.remoteAddress ?? '', () =>
-      this.#applyToStore(command, session),
-    );
+    const reply = this.#applyToStore(command, session);
     if (!isSteps(reply)) return reply;
     return wrapEachStep(reply, (step) => {
       this.#checkServing();
@@ -197,7 +195,6 @@ export class WriteRequest {
   /** Starts the write in the store. Returns the reply, or the remaining steps of a long write. */
   #applyToStore({ target, operation, created }: Command, session: ClientSession | undefined): Steps<Reply> | Reply {
     const { store } = this.#service;
-    this.#service.recorder.countWrite(operation.code, this.#body.length);
     if (operation.code === Op.store.take) return this.#take(operation, session);
     const isTransaction = operation.code === Op.store.transaction;
     // With 'refuse', an update of a missing document fails the whole transaction.
@@ -255,20 +252,24 @@ export class WriteRequest {
   }
 
   /**
-   * Translates and checks a request that was not executed before. Errors: those of durability, address, body and
-   * conditions; NOT_ALLOWED.
+   * Translates and executes a request that was not executed before. Errors: those of durability, address, body and
+   * conditions, and of `Service.execute`.
    */
-  #checkedCommand(body: unknown): Command {
+  #execute(body: unknown, session?: ClientSession): Steps<Reply> | Reply {
     const level = levelOf(this.copies);
     const refusal = level === 0 ? undefined : this.#service.durability.refusal(level);
     if (refusal !== undefined) throw refusal;
     const command = this.#translate(body);
     const { target, operation } = command;
-    checkOperation(this.#permissions, target.key, operation);
-    // A share of a gauge or presence ends with its client's session, so a single request cannot write one.
-    if (isShare(operation.code)) throw noSession(target.type);
-    requireDocuments(this.#service, this.#request, target.key, operation);
-    return command;
+    const perform = (): Steps<Reply> | Reply => {
+      // A share of a gauge or presence ends with its client's session, so a single request cannot write one.
+      if (isShare(operation.code)) throw noSession(target.type);
+      return session === undefined ? this.#writeAbortably(command) : this.#writeInSession(command, session);
+    };
+    const address = this.#request.socket.remoteAddress ?? '';
+    const loaded = keysLoadedFor(this.#service, this.#request);
+    const caller = { permissions: this.#permissions, address, loaded, perform };
+    return this.#service.execute(caller, target, operation, this.#body.length);
   }
 
   /** Builds the command from the method, the URL, the parsed body, and the headers `If-Match` and `If-None-Match`. */
@@ -277,7 +278,8 @@ export class WriteRequest {
     const { store } = this.#service;
     const versions = store.commands.newVersionReader();
     const read = (key: string): string => {
-      requireDocuments(this.#service, this.#request, key, { code: Op.store.version, value: key });
+      const loaded = keysLoadedFor(this.#service, this.#request);
+      this.#service.requireDocuments(key, { code: Op.store.version, value: key }, loaded);
       return versions.read(key);
     };
     const context = { versions: { read }, permissions: this.#permissions };

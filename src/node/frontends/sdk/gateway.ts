@@ -124,7 +124,7 @@ export class Gateway implements Frontend, ConnectionGateway {
 
   #checkRegions(): void {
     if (this.#connections.size === 0) return;
-    const regions = this.service.store.replica.cluster.unreachableRegions();
+    const regions = this.service.store.commands.unreachableRegions();
     if (regions.length === this.unreachable.length && regions.every((region, i) => region === this.unreachable[i]))
       return;
     this.unreachable = regions;

@@ -13,7 +13,7 @@
  * MALFORMED_MESSAGE, which ends the connection.
  */
 import { MerganserError } from '../../../base/error.js';
-import { isSteps, ITEMS_PER_STEP } from '../../../base/steps.js';
+import { isSteps, ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import type { PartSet } from '../../../crdt/escrow-parts.js';
 import type { HandleOptions } from '../../../protocol/key-target.js';
@@ -41,6 +41,7 @@ import { RefusedLogin } from '../../service/login.js';
 import type { UnloadedDocuments } from '../../../objects/unloaded-documents.js';
 import { loadFor } from '../../service/read-through.js';
 import { Turn } from '../../../objects/turn.js';
+import { type Caller, NotLoaded } from '../../service/caller.js';
 
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that requests need. */
 export interface RequestGateway {
@@ -51,8 +52,6 @@ export interface RequestGateway {
   openSession(hello: ClientHello, connection: SessionConnection, identity: Identity): FoundSession;
 }
 
-/** After a read that takes longer than this, the connection checks whether the client's time slice is used up. */
-const LONG_READ_MS = 1;
 /** Approximate memory of a read that waits for a backing store. */
 const LOADING_READ_BYTES = 2000;
 /** The key of operations that concern the whole store. */
@@ -62,21 +61,23 @@ const PROBE_ID = 0;
 /** The polling interval of `#disconnectWhenMemoryIsFree`. */
 const MEMORY_CHECK_MS = 1000;
 
-export class ClientRequests implements ClientMessageHandler, SessionConnection {
+export class ClientRequests implements ClientMessageHandler, SessionConnection, Caller<unknown> {
+  permissions: Permissions = NO_PERMISSIONS;
+  isUnrecorded = false;
   readonly #gateway: RequestGateway;
   readonly #service: Service;
   readonly #connection: RequestConnection;
   /** The keys that the client has numbered with `define`. Operations refer to keys by these numbers. */
   readonly #targets = new Targets();
   readonly #subscriptions: Subscriptions;
-  #permissions: Permissions = NO_PERMISSIONS;
   /** The session with its writes; undefined before HELLO and after the end of the session. */
   #writes: ClientWrites | undefined;
   /** This client's pending requests to wait until certain writes have been replicated to this node. */
   readonly #waits: ReplicationWaits;
   readonly #unloaded: UnloadedDocuments | undefined;
   #loadingReads = 0;
-  #recordsReads = true;
+  /** Passes the encoder of a long read from `perform` to `#answerInSteps`, which reports its memory. */
+  #encoder: ValueEncoder | undefined;
   #wantsSessionTokens = false;
   #lastSessionToken = '';
   #hasExtensions = false;
@@ -105,6 +106,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#isAtCopy = service.store.commands.isPartition;
     this.#waits = new ReplicationWaits(service.waits, service.store);
     this.#subscriptions = new Subscriptions(service, connection.answers, () => connection.push());
+  }
+
+  get address(): string {
+    return this.#connection.address;
   }
 
   /** The session, unless another connection continues it. */
@@ -141,8 +146,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     // From now on, the connection no longer counts towards the limit on unauthenticated connections.
     this.#connection.onCredentials?.();
     const { session, isCurrent } = this.#gateway.openSession(hello, this, identity);
-    this.#permissions = identity.permissions;
-    this.#recordsReads = hello.page?.startsWith(CONSOLE_SESSION) !== true;
+    this.permissions = identity.permissions;
+    this.isUnrecorded = hello.page?.startsWith(CONSOLE_SESSION) === true;
     this.#wantsSessionTokens = hello.wantsTokens === true;
     this.#lastSessionToken = '';
     this.#hasExtensions = hello.hasExtensions === true;
@@ -195,7 +200,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #welcome(session: ClientSession, isCurrent: boolean): void {
     // A returning client needs the outcome of its unanswered writes. Results go first; errors are part of the welcome.
     for (const [number] of session.results.list()) {
-      const result = session.results.get(number, this.#permissions);
+      const result = session.results.get(number, this.permissions);
       if (result !== undefined) this.#connection.answers.writeResult(number, result);
     }
     this.#sendPartsIfChanged();
@@ -295,40 +300,40 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * is encoded in steps. A wait for replication also arrives as a read, and is answered when it is over.
    */
   read(id: number, operation: Operation): void {
-    const { internalErrors, slowLog } = this.#service;
-    const { address, answers } = this.#connection;
+    const { answers } = this.#connection;
     const target = this.#targets.of(operation);
-    if (this.#recordsReads) this.#service.recorder.count(operation.code);
     if (isWait(operation)) {
+      if (!this.isUnrecorded) this.#service.recorder.count(operation.code);
       // Decoding a long session token takes milliseconds, so check the time slice afterwards.
       this.#connection.checkTimeNext();
       // Pass a copy, because the decoder reuses the operation object for the next item.
       void this.#answerAfterWait(id, { ...operation });
       return;
     }
-    const began = performance.now();
-    let isLong = false;
     try {
-      checkOperation(this.#permissions, target.key, operation);
-      if (this.#recordsReads) this.#service.recorder.countLookup(operation.code, this.#service.store, target.key);
-      const loading = this.#unloaded && loadFor(this.#unloaded, target.key, operation);
-      if (loading !== undefined) return void this.#readAfter(loading, id, target, { ...operation });
-      const value = this.#executeRead(target, operation);
-      // A read is long if it returns a generator with the remaining work, many items, or many bytes.
-      isLong =
-        isSteps(value) ||
-        (Array.isArray(value) && value.length > ITEMS_PER_STEP) ||
-        knownBytes(value) >= LONG_ANSWER_BYTES;
-      if (isLong) this.#readInSteps(id, value, target, { ...operation }, began);
+      const value = this.#service.execute(this, target, operation);
+      if (isSteps(value)) this.#answerInSteps(id, value as Steps<Pieces>);
       else answers.readDone(id, value);
     } catch (error) {
-      const { code, message } = internalErrors.report(error);
+      if (error instanceof NotLoaded) return void this.#readAfter(error.loading, id, target, { ...operation });
+      const { code, message } = this.#service.internalErrors.report(error);
       answers.readFailed(id, code, message);
     }
-    const ms = performance.now() - began;
-    if (ms > LONG_READ_MS) this.#connection.checkTimeNext();
-    // `#readInSteps` reports a long read to the slow log when it ends.
-    if (!isLong && this.#recordsReads) slowLog.note(operation.code, target.key, ms, address);
+  }
+
+  /** Returns the result of a read, or for a long read the steps that return it encoded. */
+  perform(target: Target, operation: Operation): unknown {
+    const value = this.#executeRead(target, operation);
+    // A read is long if it returns a generator with the remaining work, many items, or many bytes.
+    const isLong =
+      isSteps(value) ||
+      (Array.isArray(value) && value.length > ITEMS_PER_STEP) ||
+      knownBytes(value) >= LONG_ANSWER_BYTES;
+    return isLong ? this.#encodeInSteps(value, target, { ...operation }) : value;
+  }
+
+  tookLong(): void {
+    this.#connection.checkTimeNext();
   }
 
   /** Answers a read once its document is loaded. Other requests continue, so that many loads run side by side. */
@@ -338,16 +343,20 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#loadingReads++;
     try {
       await loading;
-      const read = (): Attempt<Pieces> => encodingOf(this.#executeRead(target, operation), new ValueEncoder());
-      const pieces = await new Turn().run(this.#service.connectionMemory.readPace.run(read(), read));
       // A later session on this connection may have other permissions.
+      if (writes !== this.#writes) return;
+      const value = this.#service.execute(this, target, operation, undefined, true);
+      this.#encoder = undefined;
+      if (!isSteps(value)) return answers.readDone(id, value);
+      const pieces = await new Turn().run(value as Steps<Pieces>);
       if (writes === this.#writes) answers.encodedReadDone(id, pieces);
     } catch (error) {
       const { code, message } = this.#service.internalErrors.report(error);
       if (writes === this.#writes) answers.readFailed(id, code, message);
+    } finally {
+      this.#loadingReads--;
+      this.#connection.push();
     }
-    this.#loadingReads--;
-    this.#connection.push();
   }
 
   #executeRead(target: Target, operation: Operation): unknown {
@@ -360,7 +369,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   async #answerAfterWait(id: number, operation: Operation): Promise<void> {
     const { answers } = this.#connection;
     try {
-      checkOperation(this.#permissions, NO_KEY, operation);
+      checkOperation(this.permissions, NO_KEY, operation);
       answers.readDone(id, await this.#waits.wait(id, operation));
     } catch (error) {
       const { code, message } = this.#service.internalErrors.report(error);
@@ -373,17 +382,21 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
    * Reads and encodes a large value in steps. If long answers already take too much memory, `readPace` discards this
    * first attempt, waits, and executes the read again.
    */
-  #readInSteps(id: number, value: unknown, target: Target, operation: Operation, began: number): void {
-    const { answers, address } = this.#connection;
-    const { slowLog } = this.#service;
-    const { readPace } = this.#service.connectionMemory;
-    const encoder = new ValueEncoder();
+  #encodeInSteps(value: unknown, target: Target, operation: Operation): Steps<Pieces> {
+    const encoder = (this.#encoder = new ValueEncoder());
     const encode = (result: unknown): Attempt<Pieces> => encodingOf(result, encoder);
+    const { readPace } = this.#service.connectionMemory;
+    return readPace.run(encode(value), () => encode(this.#executeRead(target, operation)));
+  }
+
+  #answerInSteps(id: number, steps: Steps<Pieces>): void {
+    const { answers } = this.#connection;
+    const encoder = this.#encoder as ValueEncoder;
+    this.#encoder = undefined;
     this.#connection.runInSteps({
-      steps: readPace.run(encode(value), () => encode(this.#executeRead(target, operation))),
+      steps,
       done: (pieces) => answers.encodedReadDone(id, pieces as Pieces),
       failed: (error) => answers.readFailed(id, error.code, error.message),
-      ended: () => this.#recordsReads && slowLog.note(operation.code, target.key, performance.now() - began, address),
       usedBytes: () => encoder.size,
     });
   }
@@ -391,11 +404,11 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   subscribe(id: number, operation: Operation): void {
     const target = this.#targets.of(operation);
     try {
-      checkOperation(this.#permissions, target.key, operation);
+      checkOperation(this.permissions, target.key, operation);
       // Also require `read` on the watched key, even if the operation reads another key: the timing of updates reveals
       // when the watched key changes.
       if (!isCollectionRead(operation.code) && operation.code !== Op.store.changes)
-        this.#permissions.check('read', target.key);
+        this.permissions.check('read', target.key);
       this.#subscriptions.open(id, target, operation);
       if (this.#unloaded !== undefined) void loadFor(this.#unloaded, target.key, operation);
     } catch (error) {
@@ -455,7 +468,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   repeatShare(operation: Operation): void {
     const target = this.#targets.of(operation);
     try {
-      checkOperation(this.#permissions, target.key, operation);
+      checkOperation(this.permissions, target.key, operation);
       const { session } = this.#writesOfSession();
       if (operation.code === Op.store.declareCollection) restorePolicy(this.#service.store, operation);
       else session.restoreShare(target, operation, this.#shareTime);

@@ -30,7 +30,6 @@ import type { Counter } from '../../../store/handles/counter.js';
 import { WRITES_AWAITING_DISK } from '../../../protocol/answer.js';
 import { isShare, Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
-import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import { takeDocument } from '../../service/collections.js';
 import { performWrite } from '../../service/operations.js';
@@ -39,21 +38,17 @@ import type { RequestConnection } from './request-connection.js';
 import { type ClientSession, describeCode } from '../../service/session.js';
 import type { Target } from '../../service/target.js';
 import type { Service } from '../../service/service.js';
-import type { UnloadedDocuments } from '../../../objects/unloaded-documents.js';
-import { loadFor } from '../../service/read-through.js';
-
-/** Writes above this size are timed for the slow log, and the connection may pause after them. */
-const LARGE_BYTES = 32 * 1024;
+import { type Caller, NotLoaded } from '../../service/caller.js';
 
 /** Operations whose answer shows whether the key or document existed. */
 const REPORTS_EXISTENCE: readonly number[] = [Op.store.delete, Op.store.updateDocument];
 
-export class ClientWrites {
+export class ClientWrites implements Caller<unknown> {
   readonly session: ClientSession;
+  readonly permissions: Permissions;
+  readonly address: string;
   readonly #service: Service;
   readonly #connection: RequestConnection;
-  readonly #permissions: Permissions;
-  readonly #unloaded: UnloadedDocuments | undefined;
   /** The documents for which the present write waits. */
   #loading: Promise<unknown> | undefined;
   /** Undefined until the first refused write. */
@@ -71,9 +66,9 @@ export class ClientWrites {
 
   constructor(session: ClientSession, permissions: Permissions, service: Service, connection: RequestConnection) {
     this.session = session;
-    this.#permissions = permissions;
+    this.permissions = permissions;
     this.#service = service;
-    this.#unloaded = service.documents;
+    this.address = connection.address;
     this.#connection = connection;
   }
 
@@ -104,7 +99,6 @@ export class ClientWrites {
    */
   write(target: Target, operation: Operation, bytes: number): void {
     const { session } = this;
-    const { internalErrors, slowLog } = this.#service;
     const number = this.#nextNumber;
     if (number <= session.done) return this.#answerRepeated(number);
     // Check that no other node has closed the session or executed this write. Once per turn is enough, because changes
@@ -114,35 +108,22 @@ export class ClientWrites {
       session.checkOpen();
       session.checkNotMoved(session.done + 1);
     }
-    const mustCountOnce = session.isExactlyOnce && operation.code === Op.counter.increment;
     // The session must have room for the error of this write, if there is one.
     if (session.failures.isFull) throw new MerganserError('QUEUE_FULL', 'too many unacknowledged refused writes');
-    this.#service.recorder.countWrite(operation.code, bytes);
-    const isLarge = bytes > LARGE_BYTES;
-    // A large write may use up the client's time slice, so make the connection check the time right after it.
-    if (isLarge) this.#connection.checkTimeNext();
-    // Small writes are usually not timed, because they are too fast for the slow log.
-    const isTimed = isLarge || slowLog.timesSmallWrites;
-    const began = isTimed ? performance.now() : 0;
     try {
       // Create the session's record before the write. If the creation failed after the write, a retry would execute the
       // write twice.
       session.ensureStored();
       this.#hasUnsavedResults = true;
       if (this.#durabilityError !== undefined) throw this.#durabilityError;
-      checkOperation(this.#permissions, target.key, operation);
-      // Clients pipeline writes behind the declaration of a collection's policy, such as its TTL. If the node has
-      // refused that declaration (`noteRefusal` below), it must refuse these writes too.
-      this.#refusedPolicies?.check(target.key, operation);
-      const result = mustCountOnce ? this.#incrementOnce(target, operation) : this.#perform(target, operation);
+      const result = this.#execute(target, operation, bytes);
       if (isSteps(result)) return this.#continueInSteps(number, result as Steps<unknown>, operation.code, target.key);
       this.#completeWrite(number, result, operation.code, target.key);
     } catch (error) {
-      const refusal = internalErrors.report(error);
+      const refusal = this.#service.internalErrors.report(error);
       (this.#refusedPolicies ??= new RefusedPolicies()).noteRefusal(number, operation, refusal);
       this.#refuse(number, refusal);
     }
-    if (isTimed) slowLog.note(operation.code, target.key, performance.now() - began, this.#connection.address);
   }
 
   /**
@@ -180,25 +161,36 @@ export class ClientWrites {
     if (to >= from) this.#answerWhenDurable(from, to);
   }
 
-  #perform(target: Target, operation: Operation): unknown {
-    const loading = this.#unloaded && loadFor(this.#unloaded, target.key, operation);
-    // Pass a copy, because the decoder reuses the operation object.
-    return loading === undefined
-      ? this.#performNow(target, operation)
-      : this.#performAfter(loading, target, { ...operation });
+  #execute(target: Target, operation: Operation, bytes: number): unknown {
+    try {
+      return this.#service.execute(this, target, operation, bytes);
+    } catch (error) {
+      if (!(error instanceof NotLoaded)) throw error;
+      // Pass a copy, because the decoder reuses the operation object.
+      return this.#executeAfter(error.loading, target, { ...operation }, bytes);
+    }
   }
 
-  *#performAfter(loading: Promise<unknown>, target: Target, operation: Operation): Steps<unknown> {
+  *#executeAfter(loading: Promise<unknown>, target: Target, operation: Operation, bytes: number): Steps<unknown> {
     const errors: unknown[] = [];
     this.#loading = loading.catch((error: unknown) => errors.push(error)).finally(() => (this.#loading = undefined));
     while ((this.#loading as unknown) !== undefined) yield LATER;
     if (errors.length > 0) throw errors[0];
-    const result = this.#performNow(target, operation);
+    const result = this.#service.execute(this, target, operation, bytes, true);
     return isSteps(result) ? yield* result as Steps<unknown> : result;
   }
 
-  #performNow(target: Target, operation: Operation): unknown {
+  tookLong(): void {
+    this.#connection.checkTimeNext();
+  }
+
+  perform(target: Target, operation: Operation): unknown {
     const { store } = this.#service;
+    // Clients pipeline writes behind the declaration of a collection's policy, such as its TTL. If the node has refused
+    // that declaration (`noteRefusal` above), it must refuse these writes too.
+    this.#refusedPolicies?.check(target.key, operation);
+    if (this.session.isExactlyOnce && operation.code === Op.counter.increment)
+      return this.#incrementOnce(target, operation);
     if (operation.code === Op.store.take) return this.#takeDocument(operation);
     if (!isShare(operation.code)) return performWrite(store, target, operation);
     // A write to a gauge or presence changes the session's *share*, the part of the value that is removed when the
@@ -233,11 +225,10 @@ export class ClientWrites {
   /** Executes a long write. Later writes wait until it is done. */
   #continueInSteps(number: number, steps: Steps<unknown>, code: number, key: string): void {
     const { session } = this;
-    const { slowLog } = this.#service;
-    const { address } = this.#connection;
     const began = performance.now();
     this.#connection.runInSteps({
       steps,
+      waitsFor: () => this.#loading,
       write: { checkNotMoved: () => session.checkNotMoved(number) },
       done: (result) => this.#completeWrite(number, result, code, key),
       failed: (error) => this.#refuse(number, error),
@@ -246,7 +237,6 @@ export class ClientWrites {
         // If the write has paused, `finishTurn` has already saved the session with a `done` that excludes it. Request
         // another save, or other nodes would execute the write again after a failover.
         this.#hasUnsavedResults = true;
-        slowLog.note(code, key, performance.now() - began, address);
       },
     });
   }
@@ -275,7 +265,7 @@ export class ClientWrites {
   /** Answers a retry of an already executed write with its stored result or error. */
   #answerRepeated(number: number): void {
     this.#nextNumber = number + 1;
-    const result = this.session.results.get(number, this.#permissions);
+    const result = this.session.results.get(number, this.permissions);
     if (result !== undefined) this.#connection.answers.writeResult(number, result);
     const code = this.session.failures.codeOf(number);
     if (code !== undefined) this.#connection.answers.writeFailed(number, code, describeCode(code));

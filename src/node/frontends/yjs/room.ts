@@ -342,7 +342,7 @@ export class Room {
         const { recorder, key } = this.#options;
         const code = message[0] === SYNC ? SYNC_CODE : AWARENESS_CODE;
         recorder.count(code);
-        yield* recorder.slowLog.time(code, key, from, () => this.#process(editor, decoding.createDecoder(message)));
+        yield* recorder.slowLog.timeSteps(this.#process(editor, decoding.createDecoder(message)), code, key, from);
       } catch (error) {
         const code = error instanceof MerganserError ? error.code : 'MALFORMED_MESSAGE';
         editor.socket.close(PERMANENT_ERRORS.has(code) ? REFUSED : TRY_AGAIN, code);
