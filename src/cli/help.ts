@@ -6,11 +6,12 @@ const GROUPS: Readonly<Record<string, string>> = {
   'Name and addresses:': 'region node former-node cluster listen join advertise redis-port s3-port',
   'Queues and locks:': 'global-redis-port primary-region failover-after no-redis-primary',
   'Memory and disk:': 'data fsync accept-damage max-memory spill ttl cache maxmemory-policy redis-maxmemory',
-  'Security:': 'secret-file tls-cert tls-key tls-ca no-tls insecure allow-origin allow-host',
+  'Security:': 'secret-file tls-cert tls-key tls-ca no-tls insecure allow-origin allow-host trust-proxy',
+  'Users of an application:': 'jwt-issuer jwt-audience jwt-allow jwks-url jwt-key-file jwt-secret-file',
   'Partitions:': 'partitions copies threads weight machine repair-after move-rate',
   'Objects:': 'objects objects-memory objects-disk',
   'Replication:': 'flush no-compress max-bandwidth',
-  'Time limits:': 'join-timeout stop-timeout grace drop-after',
+  'Time limits:': 'join-timeout stop-timeout grace drop-after read-script-time',
   'Logs:': 'log-level json-logs slow-ms',
 };
 

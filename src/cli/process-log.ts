@@ -38,7 +38,13 @@ export function processLog(json: boolean, level: string, beforeLine: () => void)
     process.stderr.write(json ? shown : readable(shown));
   };
   const log = pino({ level, base: null }, { write });
-  return log;
+  const audit = log.child({}, { level: 'info' });
+  // The audit log is complete at every level.
+  const at =
+    (name: keyof NodeLog) =>
+    (context: object, message: string): void =>
+      ('audit' in context ? audit : log)[name](context, message);
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }
 
 /** Turns a JSON line of pino into a line for people: time, level, message, fields. */

@@ -2,6 +2,7 @@
  * `merganser token`: creates, lists, rotates and revokes the access tokens of clients. A token has a name, permissions,
  * and a secret *text* that clients present. Each function sends one request to the administration API of a node.
  */
+import { MerganserError } from '../base/error.js';
 import type { TokenStatus } from '../node/access/tokens.js';
 import { timeOf } from './duration.js';
 import { DEFAULT_ADDRESS, get, post } from './request.js';
@@ -47,7 +48,12 @@ export async function s3(name: string, { at = DEFAULT_ADDRESS }: TokenFlags): Pr
 }
 
 export async function revoke(name: string, { at = DEFAULT_ADDRESS }: TokenFlags): Promise<void> {
-  await post(at, `${PATH}/revoke`, { name });
+  const { unconfirmed } = await post<{ unconfirmed?: string[] }>(at, `${PATH}/revoke`, { name });
+  if (unconfirmed !== undefined)
+    throw new MerganserError(
+      'TIMEOUT',
+      `${name} is revoked at this node, but nodes in ${unconfirmed.join(', ')} have not confirmed it. They accept the token until they link again; revoke it there too, with --at`,
+    );
   process.stdout.write(`revoked: ${name}\n`);
 }
 

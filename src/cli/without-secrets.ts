@@ -13,6 +13,8 @@ const CREDENTIALS: readonly RegExp[] = [
   /(mg[si]_)[\w-]{43}/g,
   // An access token. Its name stays visible.
   new RegExp(String.raw`(mgt_[\w.-]{1,${MAX_NAME_BYTES}}\.)[\w-]{43}`, 'g'),
+  // The signature of a JWT.
+  /((?<![\w-])eyJ[\w-]{10,}\.[\w-]+\.)[\w-]+/g,
   // A private key in PEM format, with real or escaped line breaks.
   /(BEGIN [A-Z ]{0,20}PRIVATE KEY-----)(?:[\w+/=\s]|\\[nr])+/g,
   // The password in `scheme://user:password@host`.

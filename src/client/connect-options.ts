@@ -53,8 +53,8 @@ export interface ConnectOptions {
   /** How long `connect` tries to reach a node, in milliseconds. 10,000 by default. */
   readonly connectTimeout?: number;
   /**
-   * The access token, if the nodes require one. A function is called for each connection, and can return a new token
-   * after the previous one was replaced.
+   * The access token, if the nodes require one. A function is called for each connection, and shortly before the token
+   * expires, to renew it on the open connection.
    */
   readonly token?: string | (() => string | Promise<string>) | undefined;
   /**

@@ -23,6 +23,7 @@ import { Heartbeat } from './heartbeat.js';
 import { NearerNode } from './nearer-node.js';
 import type { Session } from './session.js';
 import type { Socket } from './socket.js';
+import { TokenRenewal } from './token-renewal.js';
 import { watchPageCache } from './page-cache.js';
 
 export interface ConnectionEvents {
@@ -30,6 +31,8 @@ export interface ConnectionEvents {
   connected(url: string, welcome: Welcome, missing: number): void;
   disconnected(reason: string): void;
   reconnecting(url: string, attempt: number, delayMs: number): void;
+  /** The function `token` keeps failing, or its tokens are refused. The attempts continue. */
+  tokenFailed(error: MerganserError): void;
   /** Called when no further attempt is made. */
   failed(error: MerganserError): unknown;
 }
@@ -85,6 +88,7 @@ export class Connection {
   readonly #events: ConnectionEvents;
   readonly #heartbeat: Heartbeat;
   readonly #nearer: NearerNode;
+  readonly #renewal: TokenRenewal;
   #state: State = 'new';
   /** The search for a node, during the state `dialling`. */
   #dial: Dial | undefined;
@@ -124,6 +128,11 @@ export class Connection {
       isBusy: () => session.queuedCount > 0,
       buffered: () => this.#socket?.buffered ?? 0,
     });
+    this.#renewal = new TokenRenewal(
+      settings.token,
+      (token) => session.renew(token),
+      (error) => events.tokenFailed(error),
+    );
     this.#nearer = new NearerNode(urls, settings, (url, nearer) => void this.#moveTo(url, nearer));
   }
 
@@ -164,6 +173,7 @@ export class Connection {
     clearTimeout(this.#retryTimer);
     clearTimeout(this.#roomTimer);
     this.#nearer.stop();
+    this.#renewal.stop();
     this.#heartbeat.stop();
     this.#dial?.stop();
     this.#socket?.close();
@@ -182,9 +192,16 @@ export class Connection {
   welcomed(welcome: Welcome, missing: number): void {
     this.#state = this.#furthestState = 'accepted';
     this.#failures = 0;
+    this.#renewal.noteSuccess();
     this.#urlBeforeMove = undefined;
     this.#nearer.start(this.#url);
     this.#events.connected(this.#url, welcome, missing);
+  }
+
+  /** Called when the node has accepted an access token that expires. */
+  tokenExpires(ms: number): void {
+    this.#renewal.noteSuccess();
+    this.#renewal.schedule(ms);
   }
 
   /** Called with the error that a node sends before it closes the connection. Ends the client if it is permanent. */
@@ -198,6 +215,7 @@ export class Connection {
     // If the option `token` is a function, it may return a valid token next time.
     const isTokenRefusedForGood = error.code === 'NOT_AUTHENTICATED' && typeof this.#settings.token !== 'function';
     if (isTokenRefusedForGood || FATAL_SESSION_CODES.has(error.code)) this.#fail(error);
+    else if (error.code === 'NOT_AUTHENTICATED') this.#renewal.noteFailure(error.message);
   }
 
   #fail(error: MerganserError): void {
@@ -241,6 +259,7 @@ export class Connection {
       // Ignore the events of the old socket, so that closing it does not trigger a reconnect.
       oldSocket.ignore();
       oldSocket.close();
+      this.#renewal.stop();
       this.#session.detach();
       this.#urlBeforeMove = this.#url;
       return this.#useSocket(url, socket);
@@ -283,6 +302,7 @@ export class Connection {
       if (this.#socket !== socket) return;
       this.#tokenProblem = `the function for the access token failed: ${String(error)}`;
       this.#abandon(this.#tokenProblem);
+      this.#renewal.noteFailure(this.#tokenProblem);
     }
   }
 
@@ -326,6 +346,7 @@ export class Connection {
   #onClosed(reason: string): void {
     this.#heartbeat.stop();
     this.#nearer.stop();
+    this.#renewal.stop();
     this.#socket = undefined;
     this.#session.detach();
     const urlBeforeMove = this.#urlBeforeMove;

@@ -131,6 +131,7 @@ export class Database extends KeyWrites {
       closingError: (error) => this.#connection.refused(error),
       problem: (error) => this.#reportError(error),
       unreachable: (regions) => this.#setUnreachable(regions),
+      tokenExpires: (ms) => this.#connection.tokenExpires(ms),
       flushSoon: () => {
         // A client from `createClient` connects only now, with its first call.
         this.#connection.start();
@@ -148,6 +149,8 @@ export class Database extends KeyWrites {
         this.#emitter.emit('disconnected', { reason });
       },
       reconnecting: (url, attempt, delayMs) => this.#emitter.emit('reconnecting', { url, attempt, delayMs }),
+      // The client keeps trying, so without a listener this must not end the program.
+      tokenFailed: (error) => this.#emitter.emit('error', error),
       failed: async (error) => {
         try {
           if (error.code !== 'UNSUPPORTED_VERSION') throw error;

@@ -25,7 +25,7 @@ import { onAbort } from '../base/abort.js';
 import type { ExpiryOptions } from '../base/expiry-time.js';
 import { EXACTLY_ONCE_MS } from '../base/limits.js';
 import { errorOf, type NodeMessageHandler, type Welcome } from '../protocol/answer.js';
-import { CLIENT_PROTOCOL, encodeBye, encodeHello, levelOf } from '../protocol/request.js';
+import { CLIENT_PROTOCOL, encodeBye, encodeHello, encodeRenewal, levelOf } from '../protocol/request.js';
 import { ItemCode, Op } from '../protocol/methods.js';
 import { operationOf } from '../protocol/operation-codec.js';
 import type { Operation } from '../protocol/operands.js';
@@ -71,6 +71,7 @@ export interface SessionEvents {
   problem(error: Error): void;
   /** The node cannot reach these regions. */
   unreachable?(regions: readonly string[]): void;
+  tokenExpires?(ms: number): void;
   /** Something must be sent: call `flush` at the end of this turn. */
   flushSoon(): void;
   /** Lets several sessions share one reading of the clock per turn. */
@@ -563,6 +564,14 @@ export class Session implements NodeMessageHandler {
   receiptWanted(): void {
     this.#owesReceipt = true;
     this.#scheduleFlush();
+  }
+
+  tokenExpires(ms: number): void {
+    this.#events.tokenExpires?.(ms);
+  }
+
+  renew(token: string): void {
+    this.#channel?.send(encodeRenewal(token));
   }
 
   features(level: number): void {

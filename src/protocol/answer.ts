@@ -52,6 +52,7 @@ const SUBSCRIPTION_LIST = 18;
 const SUBSCRIPTION_PATCH = 19;
 const RECEIPT_WANTED = 20;
 const UNREACHABLE = 21;
+const TOKEN_EXPIRES = 24;
 
 /** The level of extensions in FEATURES. Level 1 is that of release 0.4. */
 const FEATURE_LEVEL = 1;
@@ -104,6 +105,8 @@ export interface NodeMessageHandler {
   features(level: number): void;
   /** The regions whose writes do not reach the node at the moment. */
   unreachable(regions: readonly string[]): void;
+  /** The access token expires in this many milliseconds, unless the client renews it. */
+  tokenExpires(ms: number): void;
   subscriptionRefused(subscription: number, code: string, message: string): void;
   /** The value cannot be read now. The subscription stays open and continues with the next readable value. */
   subscriptionInterrupted(subscription: number, code: string, message: string): void;
@@ -225,6 +228,11 @@ export class AnswerWriter {
   features(): void {
     this.#writer.byte(FEATURES);
     this.#writer.uint(FEATURE_LEVEL);
+  }
+
+  tokenExpires(ms: number): void {
+    this.#writer.byte(TOKEN_EXPIRES);
+    this.#writer.uint(ms);
   }
 
   unreachable(regions: readonly string[]): void {
@@ -373,6 +381,8 @@ function readAnswer(reader: Reader, handler: NodeMessageHandler): void {
       return handler.receiptWanted();
     case FEATURES:
       return handler.features(reader.uint());
+    case TOKEN_EXPIRES:
+      return handler.tokenExpires(reader.uint());
     case UNREACHABLE:
       return handler.unreachable(reader.any() as string[]);
     case SUBSCRIPTION_REFUSED:

@@ -9,6 +9,7 @@
  *   HELLO = 1, version, session, page, acked, flags, last process, probe, [access token]
  *   BATCH = 2, first, acked, durable, items…
  *   BYE   = 3
+ *   RENEW = 4, access token     only after the node has sent TOKEN_EXPIRES
  *
  * Example: a client increments the counter `calls` twice. The batch defines target 1 as the counter `calls`, and
  * contains two writes to target 1. With 5 as `first`, they have the numbers 5 and 6.
@@ -36,7 +37,7 @@ import { type HandleOptions, readTarget, writeTarget } from './key-target.js';
 export const CLIENT_PROTOCOL = 1;
 
 /** Maximum lengths of an access token and of a session id. */
-const MAX_ACCESS_TOKEN_BYTES = 512;
+export const MAX_ACCESS_TOKEN_BYTES = 8192;
 const MAX_SESSION_BYTES = 64;
 /** Room for `node@incarnation`. */
 const MAX_PROCESS_BYTES: number = 2 * MAX_NAME_BYTES;
@@ -59,6 +60,7 @@ const EXTENSIONS = 8;
 const HELLO = 1;
 const BATCH = 2;
 const BYE = 3;
+const RENEW = 4;
 
 /** A special value for `durable`, which otherwise counts regions: the writes must be on this node's disk. */
 export const ON_DISK: number = 2 ** 32 - 1;
@@ -148,6 +150,8 @@ export interface ClientMessageHandler {
   shareAge(ms: number): void;
   ping(): void;
   bye(): void;
+  /** Replaces the access token of the connection. */
+  renew(token: string): void;
   /**
    * Called after each item. Returns whether the next item may follow now. If not, `readClientMessage` stops and returns
    * the unread items.
@@ -182,6 +186,18 @@ export function encodeHello(hello: ClientHello): Uint8Array {
 
 export function encodeBye(): Uint8Array {
   return Uint8Array.of(BYE);
+}
+
+export function encodeRenewal(token: string): Uint8Array {
+  const writer = new Writer();
+  writer.byte(RENEW);
+  writer.string(token);
+  return writer.finish();
+}
+
+/** The access token in a RENEW; undefined for another kind of message. Errors: MALFORMED_MESSAGE. */
+export function renewalIn(message: Uint8Array): string | undefined {
+  return message[0] === RENEW ? new Reader(message.subarray(1)).string(MAX_ACCESS_TOKEN_BYTES) : undefined;
 }
 
 export function isBye(message: Uint8Array): boolean {
@@ -293,6 +309,9 @@ export function readClientMessage(bytes: Uint8Array, handler: ClientMessageHandl
       handler.batch(first, acked, reader.uint());
       return new BatchItems(reader).read(handler);
     }
+    case RENEW:
+      handler.renew(reader.string(MAX_ACCESS_TOKEN_BYTES));
+      break;
     case BYE:
       handler.bye();
       break;

@@ -263,6 +263,11 @@ it('docs/reference/server.md lists all settings; `vitest -u` writes the list', a
   await expect(before + documentation() + after).toMatchFileSnapshot(page);
 });
 
+it('keeps the commas within the rules for JWTs in a variable', () => {
+  const rules = ['read:stats/*', '[role=boss]read,write,delete:agents/{sub}/*', 'read,join:online'];
+  expect(readSettings({}, { MERGANSER_JWT_ALLOW: rules.join(',') }).node.jwtAllow).toEqual(rules);
+});
+
 it('collects writes for longer with partitions, unless --flush is set', () => {
   expect(readSettings({ partitions: '64' }, {}).node.flushMs).toBe(25);
   expect(readSettings({ partitions: '64', flush: '4' }, {}).node.flushMs).toBe(4);

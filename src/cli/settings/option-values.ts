@@ -83,3 +83,12 @@ export function expiryRule(text: string): readonly [prefix: string, ttl: number]
 export function prefixIn(text: string): string {
   return checkPrefix(checkSingleValue(text, LIST_OF_PREFIXES));
 }
+
+/** In a variable, commas separate rules. A piece with only effects is therefore the start of the next rule. */
+const ONLY_EFFECTS = /^(?:\[[^\]]*\])?(?:,?(?:read|write|delete|join))+$/;
+
+export function rulesIn(pieces: readonly string[]): string[] {
+  const rules: string[] = [];
+  for (const piece of pieces) rules.push(ONLY_EFFECTS.test(rules.at(-1) ?? '') ? `${rules.pop()},${piece}` : piece);
+  return rules;
+}

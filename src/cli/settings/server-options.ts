@@ -45,7 +45,9 @@ import {
   oneOf,
   portIn,
   prefixIn,
+  rulesIn,
 } from './option-values.js';
+import { SCRIPT_TIME } from '../../node/frontends/redis/scripts/time-limit.js';
 import { DEFAULT_SPILL, SPILL_KINDS } from '../../node/memory/spill-store.js';
 import { EVICTION_POLICIES } from '../../node/memory/eviction-policy.js';
 
@@ -437,6 +439,68 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'the secret itself, where a file is impractical',
     withoutValue: 'that of --secret-file',
     read: ([text]) => ({ secret: text.split(/\s+/) }),
+  },
+  {
+    name: 'jwt-issuer',
+    value: '<text>',
+    help: 'accept the JWTs of an application that have this claim iss',
+    details: 'See [login.md](../build/login.md#settings)',
+    withoutValue: 'no JWTs',
+    read: ([jwtIssuer]) => ({ jwtIssuer }),
+  },
+  {
+    name: 'jwt-audience',
+    value: '<text>',
+    help: 'the claim aud that JWTs need',
+    withoutValue: 'none',
+    read: ([jwtAudience]) => ({ jwtAudience }),
+  },
+  {
+    name: 'jwt-allow',
+    value: '<rule>',
+    isRepeatable: true,
+    help: 'permission of JWTs, such as read,write:agents/{sub}/*',
+    details: 'See [login.md](../build/login.md#rules)',
+    withoutValue: 'none',
+    read: (rules) => ({ jwtAllow: rulesIn(rules) }),
+  },
+  {
+    name: 'jwks-url',
+    value: '<url>',
+    help: 'address of the public keys that verify JWTs',
+    withoutValue: 'none',
+    read: ([jwksUrl]) => ({ jwksUrl }),
+  },
+  {
+    name: 'jwt-key-file',
+    value: '<file>',
+    isPath: true,
+    help: 'public keys that verify JWTs, in the PEM format or as a JWK Set',
+    withoutValue: 'none',
+    read: ([jwtKeyFile]) => ({ jwtKeyFile }),
+  },
+  {
+    name: 'jwt-secret-file',
+    value: '<file>',
+    isPath: true,
+    help: 'secrets that verify JWTs, one per line',
+    withoutValue: 'none',
+    read: ([jwtSecretFile]) => ({ jwtSecretFile }),
+  },
+  {
+    name: 'read-script-time',
+    value: '<time>',
+    help: 'how long a Redis script of a JWT, or of a token that may not write, can run',
+    withoutValue: '1s',
+    read: ([text]) => ({ readScriptMs: millisecondsIn(text, SCRIPT_TIME.maxMs) }),
+  },
+  {
+    name: 'trust-proxy',
+    value: '<address>',
+    isRepeatable: true,
+    help: 'address or network of a proxy whose X-Forwarded-For names the client in the audit log',
+    withoutValue: 'none',
+    read: (trustProxies) => ({ trustProxies }),
   },
   {
     name: 'tls-cert',

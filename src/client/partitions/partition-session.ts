@@ -22,7 +22,7 @@ import { backoff } from '../../base/backoff.js';
 /** The connection that all channels share, after its welcome. */
 export interface Link {
   readonly frames: FrameWriter;
-  readonly token: string | undefined;
+  token: string | undefined;
 }
 
 export interface SessionOwner extends DefinitionCount {

@@ -5,7 +5,7 @@
 import type { MerganserError } from '../../base/error.js';
 import type { Welcome } from '../../protocol/answer.js';
 import { CLIENT_HELLO, FRAMES, FrameWriter, readFrames } from '../../protocol/partitions/frames.js';
-import { CLIENT_PROTOCOL, encodeBye, encodeHello } from '../../protocol/request.js';
+import { CLIENT_PROTOCOL, encodeBye, encodeHello, encodeRenewal } from '../../protocol/request.js';
 import { randomId, type Settings } from '../connect-options.js';
 import type { Connection, ConnectionEvents } from '../connection.js';
 import type { Session, SessionEvents } from '../session.js';
@@ -208,6 +208,18 @@ export class Sessions implements SessionOwner {
 
   unreachable(regions: readonly string[]): void {
     this.#first.unreachable(regions);
+  }
+
+  tokenExpires(ms: number): void {
+    this.connection.tokenExpires(ms);
+  }
+
+  /** The node passes the token on to the open channels. Later channels begin with it. */
+  renew(token: string): void {
+    if (this.link === undefined) return;
+    this.link.frames.flush();
+    this.link.token = token;
+    this.#socket?.send(encodeRenewal(token));
   }
 
   features(): void {}

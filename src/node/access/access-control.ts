@@ -8,7 +8,7 @@
  *
  * Each kind of caller has its entry point:
  *
- *   SDK, Redis     `identify` checks an access token
+ *   SDK, Redis     `identify` checks an access token: a stored one, or a JWT. Like HTTP, they await `prepare` first
  *   HTTP           `identifyRequest` checks the headers; `recheckRequest` follows once the body has arrived
  *   S3             `identifySigner` checks the signature of the request
  *   other nodes    prove the secret elsewhere. This class has only their TLS rules (`peerTls`, `admitCertificate`)
@@ -31,15 +31,22 @@ import type { Credentials } from './credentials.js';
 import { withoutIPv6Prefix } from './recipient.js';
 import type { ClusterSecret } from './secret.js';
 import { noteRequestCredentials } from './strangers.js';
+import { TokenArrivals } from './token-arrivals.js';
+import { isJwt } from './token-text.js';
+import type { ValidJwt } from './jwt.js';
 import type { Tokens, ValidToken } from './tokens.js';
 
 /** The result of a successful authentication. */
 export interface Identity {
-  /** The name of the access token; empty if the node requires none. */
+  /** The name of the access token, or `user SUBJECT` for a JWT; empty if the node requires none. */
   readonly name: string;
   readonly permissions: Permissions;
   /** The hash of the token, or the fingerprint of the secret. Empty if the node requires no credentials. */
   readonly credential: string;
+  /** When the credential expires, in milliseconds since 1970. */
+  readonly until?: number | undefined;
+  /** Whether this identity may continue the sessions of the identity with another name. */
+  readonly succeeds?: (name: string) => boolean;
   /** Checks the credential again. Returns false if it has ended since the authentication. */
   isValid(): boolean;
   /**
@@ -65,6 +72,9 @@ const EVERYONE: Identity = {
   follow: () => () => undefined,
 };
 
+/** The expiry of a JWT is checked at least this often, because the clock may be corrected. */
+const CLOCK_CHECK_MS = 60_000;
+
 /** The maximum number of token names in one log line. */
 const MAX_NAMES = 20;
 
@@ -73,6 +83,9 @@ export interface AccessOptions {
   readonly tokens: Tokens;
   readonly timers: Timers;
   readonly log: NodeLog;
+  readonly readScriptMs?: number | undefined;
+  /** Whether the cluster has other nodes, from which a token may still arrive. */
+  readonly hasPeers?: () => boolean;
 }
 
 export class AccessControl {
@@ -86,6 +99,8 @@ export class AccessControl {
   readonly failures: FailedAttempts;
   readonly timers: Timers;
   readonly invitations: Invitations;
+  /** How long a Redis script of a JWT, or of a token that may not write, can run. */
+  readonly readScriptMs: number;
   /** Verifies the `Authorization` headers that prove knowledge of the secret. */
   readonly #proofs = new AdministratorProofs();
   /** The connections that were opened with access tokens. */
@@ -94,10 +109,13 @@ export class AccessControl {
   readonly #requesters = new WeakMap<IncomingMessage, Identity>();
   /** The IP addresses from which nodes have proved the secret without TLS. */
   readonly #plainPeers = new Set<string>();
+  readonly #arrivals: TokenArrivals;
   readonly #log: NodeLog;
   #unwatchSecret: (() => void) | undefined;
 
-  constructor({ credentials, tokens, timers, log }: AccessOptions) {
+  constructor({ credentials, tokens, timers, log, hasPeers = () => false, readScriptMs = 1000 }: AccessOptions) {
+    this.readScriptMs = readScriptMs;
+    this.#arrivals = new TokenArrivals(tokens, timers, hasPeers);
     this.credentials = credentials;
     this.tokens = tokens;
     this.expiring = new ExpiringTokens(tokens, tokens.now, log);
@@ -208,6 +226,16 @@ export class AccessControl {
   }
 
   /**
+   * Does the part of a login that must wait: verifies a JWT, or awaits a stored token that is still on its way here.
+   * Returns undefined if `identify` can decide at once. Never rejects.
+   */
+  prepare(token: string | undefined): Promise<void> | undefined {
+    if (token === undefined || this.isOpen) return undefined;
+    const text = token.trim();
+    return isJwt(text) ? this.credentials.jwts?.prepare(text, this.tokens.now()) : this.#arrivals.wait(text);
+  }
+
+  /**
    * Returns the identity and permissions of a client. Errors: NOT_AUTHENTICATED.
    * @param token the access token; white space around it is ignored, because files end with a line break
    */
@@ -215,16 +243,49 @@ export class AccessControl {
     if (this.isOpen) return EVERYONE;
     const text = token.trim();
     if (text === '') throw new MerganserError('NOT_AUTHENTICATED', 'this node requires an access token');
+    if (isJwt(text)) {
+      const { jwts } = this.credentials;
+      if (jwts === undefined)
+        throw new MerganserError('NOT_AUTHENTICATED', 'this node accepts no JWTs without --jwt-issuer');
+      return this.#identityOfJwt(jwts.find(text, this.tokens.now()));
+    }
     const valid = this.tokens.find(text);
     if (valid === undefined)
       throw new MerganserError('NOT_AUTHENTICATED', 'the access token is unknown, expired or revoked');
     return this.#identityOfToken(valid);
   }
 
+  #identityOfJwt({ subject, hash, until, permissions }: ValidJwt): Identity {
+    const leftMs = (): number => until - this.tokens.now();
+    const watch = (): (() => void) => {
+      const check = (): void => {
+        if (leftMs() > 0) cancel = this.timers.after(Math.min(leftMs(), CLOCK_CHECK_MS), check);
+        else this.#dependants.end(hash, new MerganserError('NOT_AUTHENTICATED', 'the JWT has expired'));
+      };
+      let cancel = this.timers.after(1, check);
+      return () => cancel();
+    };
+    return {
+      // The name of a stored token has no space.
+      name: `user ${subject}`,
+      permissions,
+      credential: hash,
+      until,
+      isValid: () => leftMs() > 0,
+      follow: (dependant, end) => this.#dependants.add(hash, dependant, end, watch),
+    };
+  }
+
   #identityOfToken(valid: ValidToken): Identity {
-    const { name, hash, permissions } = valid;
+    const { name, hash, permissions, until } = valid;
     return {
       name,
+      until,
+      // A login service may give each temporary token a new name.
+      succeeds: (former) => {
+        const status = former.includes(' ') ? undefined : this.tokens.status(former);
+        return status?.until !== undefined && permissions.equals(new Permissions('', status.allow));
+      },
       permissions,
       credential: hash,
       isValid: () => this.tokens.valid(name, hash) !== undefined,
@@ -316,9 +377,14 @@ export class AccessControl {
     });
   }
 
-  /** The sender of an identified request: `the token NAME`, `the cluster secret`, or `anyone` at an open node. */
+  /** The sender of an identified request: `the token NAME`, `the user SUBJECT`, `the cluster secret`, or `anyone` at an open node. */
   requesterOf(request: IncomingMessage): string {
     return (this.#requesters.get(request) ?? EVERYONE).permissions.owner;
+  }
+
+  /** The IP address of the sender of a request, also behind trusted proxies. */
+  addressOf(request: IncomingMessage): string | undefined {
+    return this.credentials.proxies.clientOf(request);
   }
 
   /** Checks the `Authorization` header: a bearer token, or a proof of the secret. Errors: NOT_AUTHENTICATED. */
@@ -366,6 +432,12 @@ export class AccessControl {
       unwatchSecret?.();
     };
   }
+}
+
+/** Whether a client keeps its subscriptions and shares when it replaces one credential with another. */
+export function isRenewal(former: Identity, next: Identity): boolean {
+  const isSameHolder = former.name === next.name || next.succeeds?.(former.name) === true;
+  return isSameHolder && former.permissions.equals(next.permissions);
 }
 
 function tokenEnded(name: string): MerganserError {

@@ -16,6 +16,8 @@ import { isLoopback } from '../runtime/reachability.js';
 import { Certificates } from './certificates.js';
 import { ClusterSecret, secretsOfFile, splitSecrets } from './secret.js';
 import type { CredentialsStatus } from './credentials-status.js';
+import type { Jwts } from './jwt.js';
+import { TrustedProxies } from './trusted-proxies.js';
 import { FileDecoder } from '../../base/file-decoder.js';
 
 /** Interval for checking whether the files have changed. */
@@ -37,6 +39,9 @@ export class Credentials {
   readonly secret: ClusterSecret | undefined;
   /** Undefined: connections are not encrypted. */
   readonly certificates: Certificates | undefined;
+  readonly proxies: TrustedProxies;
+  /** Undefined: the node accepts no JWTs. */
+  readonly jwts: Jwts | undefined;
   /** Called after each renewal of the certificates. The HTTP server sets this callback to install the new ones. */
   renewed: () => void = () => undefined;
   readonly #secretFile: string | undefined;
@@ -48,10 +53,13 @@ export class Credentials {
   #timers: readonly NodeJS.Timeout[] = [];
 
   private constructor(
-    { secretFile, log }: LoggingOptions,
+    { secretFile, log, trustProxies }: LoggingOptions,
     secret: ClusterSecret | undefined,
     certificates: Certificates | undefined,
+    jwts: Jwts | undefined,
   ) {
+    this.jwts = jwts;
+    this.proxies = new TrustedProxies(trustProxies);
     this.#secretFile = secretFile;
     this.#log = log;
     this.secret = secret;
@@ -70,7 +78,8 @@ export class Credentials {
     const secret = texts && new ClusterSecret(texts);
     if (secretFile !== undefined) await warnIfPublic(secretFile, options.log);
     if (secret === undefined && listen !== undefined && insecure !== true) checkLoopback(listen);
-    const credentials = new Credentials(options, secret, await Certificates.open(options, secret, listen));
+    const jwts = await openJwts(options, secret);
+    const credentials = new Credentials(options, secret, await Certificates.open(options, secret, listen), jwts);
     credentials.#warnOfKeyUsage();
     return credentials;
   }
@@ -90,6 +99,7 @@ export class Credentials {
       );
     const usage = this.certificates?.usageProblem;
     if (usage !== undefined) problems.push(`BAD_CERTIFICATE: ${usage}`);
+    if (this.jwts?.keys.problem !== undefined) problems.push(`BAD_CONFIG: ${this.jwts.keys.problem}`);
     return problems;
   }
 
@@ -103,6 +113,7 @@ export class Credentials {
 
   /** Begins to watch the files. A certificate that the node issues by itself is renewed every day. */
   watch(): void {
+    this.jwts?.keys.watch();
     for (const file of this.#files)
       watchFile(file, { interval: CHECK_MS, persistent: false }, this.#reloadInBackground);
     this.#timers = [
@@ -120,6 +131,7 @@ export class Credentials {
   }
 
   unwatch(): void {
+    this.jwts?.keys.unwatch();
     for (const timer of this.#timers) clearInterval(timer);
     for (const file of this.#files) unwatchFile(file, this.#reloadInBackground);
   }
@@ -165,6 +177,20 @@ export class Credentials {
     const { files = [] } = this.certificates ?? {};
     return this.#secretFile === undefined ? files : [this.#secretFile, ...files];
   }
+}
+
+/** Errors: BAD_CONFIG. */
+async function openJwts(options: LoggingOptions, secret: ClusterSecret | undefined): Promise<Jwts | undefined> {
+  const { jwtIssuer, jwtAudience, jwtAllow, jwksUrl, jwtKeyFile, jwtSecretFile } = options;
+  if ((jwtIssuer ?? jwtAudience ?? jwtAllow ?? jwksUrl ?? jwtKeyFile ?? jwtSecretFile) === undefined) return undefined;
+  if (secret === undefined)
+    throw new MerganserError(
+      'BAD_CONFIG',
+      'JWTs need --secret-file, because a node without a secret allows everything',
+    );
+  // Imported lazily, so that other nodes need not load jose.
+  const { Jwts } = await import('./jwt.js');
+  return Jwts.open(options, options.log);
 }
 
 /** Reads the secrets of a file. Errors: BAD_CONFIG. */

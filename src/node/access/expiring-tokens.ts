@@ -7,11 +7,9 @@
  * the tokens that the last search found.
  */
 import type { NodeLog } from '../runtime/log.js';
-import { lifetimeOf, type Tokens, type TokenStatus } from './tokens.js';
+import { lifetimeOf, type Tokens, type TokenStatus, warningMs } from './tokens.js';
 
 const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
-const LONGEST_WARNING_MS = 10 * DAY_MS;
 /** The maximum number of token names in the status warning. */
 const MAX_NAMES = 5;
 
@@ -30,10 +28,21 @@ export class ExpiringTokens {
     this.#log = log;
   }
 
-  /** Searches now and every hour. */
+  /** Searches now and every hour. Also deletes expired tokens every hour. */
   watch(): void {
     this.#search();
-    this.#hourly = setInterval(() => this.#search(), HOUR_MS).unref();
+    this.#hourly = setInterval(() => {
+      this.#search();
+      this.#deleteExpired();
+    }, HOUR_MS).unref();
+  }
+
+  #deleteExpired(): void {
+    try {
+      this.#tokens.deleteExpired();
+    } catch (error) {
+      this.#log.warn({ code: (error as { code?: string }).code }, 'expired access tokens stay for another hour');
+    }
   }
 
   unwatch(): void {
@@ -62,9 +71,8 @@ export class ExpiringTokens {
   /** Whether the token is in its warning period. `until` is its expiry time; undefined if it never expires. */
   #isExpiring({ created, until }: TokenStatus): boolean {
     const lifetimeMs = lifetimeOf(created, until);
-    if (until === undefined || lifetimeMs === undefined || lifetimeMs < DAY_MS) return false;
-    const warningMs = Math.min(LONGEST_WARNING_MS, lifetimeMs / 10);
-    return Math.abs(until - this.#wall()) < warningMs;
+    if (until === undefined || lifetimeMs === undefined) return false;
+    return Math.abs(until - this.#wall()) < warningMs(lifetimeMs);
   }
 }
 

@@ -92,7 +92,9 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       return;
     default:
       // An operation on `key`. Its *effect* is the permission that it needs, such as `read` or `write`.
-      permissions.check(effectOf(code), key);
+      if (code === Op.presence.join) permissions.checkMember(key, operation.name);
+      else if (code === Op.presence.leave) permissions.checkMember(key, value);
+      else permissions.check(effectOf(code), key);
       // An expiry needs the permission to delete, because a key can be set to expire at once.
       if (expiry !== undefined) permissions.check('delete', key);
   }

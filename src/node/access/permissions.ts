@@ -11,14 +11,25 @@ const ADMIN = 'admin';
 /** Permits reading the status and the metrics, which contain names of nodes, but no data. */
 const MONITOR = 'monitor';
 
-interface Rule {
+interface Rule extends Keys {
   readonly effects: ReadonlySet<Effect>;
+}
+
+interface Keys {
   /** The key, or the prefix of the keys. */
   readonly text: string;
   readonly isPrefix: boolean;
 }
 
+/** Allows joining and leaving presences as one member, without the permission `write`. */
+interface Membership {
+  readonly member: string;
+  /** Keys, or prefixes with `*`. */
+  readonly presences: readonly string[];
+}
+
 export class Permissions {
+  readonly #membership: Membership | undefined;
   readonly #rules: readonly Rule[];
   /** Whether everything is allowed. An administrator can create tokens, and so has all permissions. */
   readonly isAdmin: boolean;
@@ -33,13 +44,14 @@ export class Permissions {
   /**
    * @param rules `admin`, `monitor`, or effects and keys like `read,write:cart/*`. Errors: BAD_ARGUMENT.
    */
-  constructor(owner: string, rules: readonly string[]) {
+  constructor(owner: string, rules: readonly string[], membership?: Membership) {
+    this.#membership = membership;
     this.owner = owner;
     this.granted = rules;
     this.isAdmin = rules.includes(ADMIN);
     this.mayMonitor = this.isAdmin || rules.includes(MONITOR);
     this.#rules = rules.filter(concernsKeys).map(parseRule);
-    this.mayUseAllKeys = this.#allowsAll('read', '') && this.#allowsAll('write', '');
+    this.mayUseAllKeys = this.allowsAll('read', '') && this.allowsAll('write', '');
   }
 
   allows(effect: Effect, key: string): boolean {
@@ -51,12 +63,31 @@ export class Permissions {
     if (!this.allows(effect, key)) throw this.#missing(`${effect}:${key}`);
   }
 
-  /** Checks the permission for all keys that begin with `prefix`. Errors: NOT_ALLOWED. */
-  checkAll(effect: Effect, prefix: string): void {
-    if (!this.#allowsAll(effect, prefix)) throw this.#missing(`${effect}:${prefix}*`);
+  /** Checks the permission to join or leave a presence as `member`. Errors: NOT_ALLOWED. */
+  checkMember(key: string, member: unknown): void {
+    const own = this.#membership;
+    if (own === undefined || member !== own.member || !own.presences.some((keys) => covers(parseKeys(keys), key)))
+      this.check('write', key);
   }
 
-  #allowsAll(effect: Effect, prefix: string): boolean {
+  /** Whether these are the permissions of an application's user, from a JWT. */
+  get isOfUser(): boolean {
+    return this.#membership !== undefined;
+  }
+
+  /** Whether both allow the same, whoever holds them. */
+  equals(other: Permissions): boolean {
+    const contentOf = (one: Permissions): string =>
+      JSON.stringify([one.granted.toSorted(), one.#membership?.member, one.#membership?.presences.toSorted()]);
+    return contentOf(this) === contentOf(other);
+  }
+
+  /** Checks the permission for all keys that begin with `prefix`. Errors: NOT_ALLOWED. */
+  checkAll(effect: Effect, prefix: string): void {
+    if (!this.allowsAll(effect, prefix)) throw this.#missing(`${effect}:${prefix}*`);
+  }
+
+  allowsAll(effect: Effect, prefix: string): boolean {
     const isGranted = (rule: Rule): boolean => rule.effects.has(effect) && rule.isPrefix && covers(rule, prefix);
     return this.isAdmin || this.#rules.some(isGranted);
   }
@@ -108,8 +139,13 @@ function concernsKeys(rule: string): boolean {
   return rule !== ADMIN && rule !== MONITOR;
 }
 
-function covers({ text, isPrefix }: Rule, key: string): boolean {
+function covers({ text, isPrefix }: Keys, key: string): boolean {
   return isPrefix ? key.startsWith(text) : key === text;
+}
+
+function parseKeys(keys: string): Keys {
+  const isPrefix = keys.endsWith('*');
+  return { text: isPrefix ? keys.slice(0, -1) : keys, isPrefix };
 }
 
 /** Parses `EFFECTS:KEY` or `EFFECTS:PREFIX*`. A `*` is allowed only at the end. Errors: BAD_ARGUMENT. */
@@ -118,8 +154,7 @@ function parseRule(rule: string): Rule {
   const names = rule.slice(0, Math.max(0, colon)).split(',');
   const keys = rule.slice(colon + 1);
   const effects = new Set(EFFECTS.filter((effect) => names.includes(effect)));
-  const isPrefix = keys.endsWith('*');
-  const text = isPrefix ? keys.slice(0, -1) : keys;
+  const { text, isPrefix } = parseKeys(keys);
   const hasUnknownOrRepeatedEffect = effects.size < names.length;
   if (hasUnknownOrRepeatedEffect || keys === '' || text.includes('*'))
     throw new MerganserError(

@@ -16,7 +16,7 @@
  *
  * Finding a token costs one look-up by its name. Listing them reads all keys.
  */
-import { createHash, randomBytes } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import { MAX_NAME_BYTES } from '../../base/limits.js';
 import { INTERNAL, LIVE } from '../../store/cells.js';
@@ -36,13 +36,18 @@ import {
   type TokenText,
 } from './token-record.js';
 import { TokenSignatures } from './token-signatures.js';
+import { hashOf, TEXT_PREFIX } from './token-text.js';
 
 /** A token's record is stored in a register under a reserved (hidden) key: this prefix plus the token's name. */
 const KEY_PREFIX = 'token/';
-/** The prefix of each text. It lets secret scanners find leaked tokens. */
-const TEXT_PREFIX = 'mgt_';
 /** Longer texts cannot be tokens. */
 const MAX_CHARACTERS = MAX_NAME_BYTES + 64;
+
+const TEXT = new RegExp(String.raw`^${TEXT_PREFIX}([\w.-]+)\.[\w-]{43}$`);
+
+const DAY_MS = 86_400_000;
+/** The record of an expired token is kept so long, for clocks that are ahead and for the sessions of its clients. */
+const KEPT_MS = DAY_MS;
 
 /** A token as operators see it. */
 export interface TokenStatus {
@@ -88,13 +93,14 @@ export class Tokens {
     checkName(name);
     if (allow.length === 0) throw new MerganserError('BAD_ARGUMENT', `the token ${name} needs at least one permission`);
     checkRules(allow);
-    if (this.#effectiveVersions(name).length > 0)
+    const versions = this.#effectiveVersions(name);
+    if (versions.length > 0 && expiryOf(versions) > this.now())
       throw new MerganserError('BAD_ARGUMENT', `there is a token ${name} already; rotate or revoke it`);
     const created = this.now();
     const until = ttl === undefined ? {} : { until: created + ttl };
-    // There is no effective version, so any version that remains belongs to a revoked token of this name.
-    const [revoked] = this.#versionsOfLastGeneration(name);
-    const generation = revoked === undefined ? 0 : generationOf(revoked) + 1;
+    // Any version that remains belongs to a revoked or expired token of this name.
+    const [former] = this.#versionsOfLastGeneration(name);
+    const generation = former === undefined ? 0 : generationOf(former) + 1;
     const { text, hash, proofs } = this.#newText(name, { allow, generation });
     this.#write(name, { generation, allow, created, secrets: [{ hash, proofs, ...until }] });
     return text;
@@ -141,8 +147,29 @@ export class Tokens {
     }
   }
 
+  /** Omits expired tokens after their warning period. */
   list(): TokenStatus[] {
-    return this.#scanNames().flatMap((name) => this.status(name) ?? []);
+    return this.#scanNames().flatMap((name) => (this.#listedUntil(name) > this.now() && this.status(name)) || []);
+  }
+
+  /**
+   * Deletes the records of tokens that are no longer listed. A record stays if it ends earlier texts of its name,
+   * because a region that was cut off may still have those. Errors: those of writes.
+   */
+  deleteExpired(): void {
+    for (const name of this.#scanNames()) {
+      const [record, ...others] = this.#storedVersions(name);
+      if (record === undefined || others.length > 0 || generationOf(record) > 0) continue;
+      const isFirstText = record.secrets.length === 1 && (record.ended ?? []).length === 0;
+      if (isFirstText && this.#listedUntil(name) + KEPT_MS < this.now())
+        this.#store.reservedRegister(KEY_PREFIX + name).delete();
+    }
+  }
+
+  #listedUntil(name: string): number {
+    const versions = this.#effectiveVersions(name);
+    const until = expiryOf(versions);
+    return until + warningMs(until - (versions[0]?.created ?? until));
   }
 
   /** Scans the store for the names of all tokens, including revoked ones. */
@@ -171,9 +198,19 @@ export class Tokens {
 
   /** The token with this text; undefined if there is none, or if it has expired or was revoked. */
   find(text: string): ValidToken | undefined {
-    const separatorAt = text.lastIndexOf('.');
-    if (!isToken(text) || separatorAt < TEXT_PREFIX.length || text.length > MAX_CHARACTERS) return undefined;
-    return this.valid(text.slice(TEXT_PREFIX.length, separatorAt), hashOf(text));
+    const name = nameIn(text);
+    return name === undefined ? undefined : this.valid(name, hashOf(text));
+  }
+
+  /** The name in a well-formed text that no record mentions, so that it may still arrive from another node. */
+  nameIfUnknown(text: string): string | undefined {
+    const name = nameIn(text);
+    if (name === undefined) return undefined;
+    const hash = hashOf(text);
+    const isKnown = this.#storedVersions(name).some(
+      ({ secrets, ended }) => secrets.some((one) => one.hash === hash) || ended?.includes(hash) === true,
+    );
+    return isKnown ? undefined : name;
   }
 
   /** The token with this name and hash, if it is still valid. */
@@ -288,12 +325,17 @@ export function lifetimeOf(created: number, until: number | undefined): number |
   return until === undefined ? undefined : until - created;
 }
 
-/** Whether a text looks like an access token. */
-export function isToken(text: string): boolean {
-  return text.startsWith(TEXT_PREFIX);
+/** How long before and after its expiry operators are warned of a token. Tokens for less than a day are temporary. */
+export function warningMs(lifetimeMs: number): number {
+  return lifetimeMs >= DAY_MS ? Math.min(10 * DAY_MS, lifetimeMs / 10) : 0;
 }
 
-/** Hashes a text. A slow password hash is unnecessary, because the text is random and cannot be guessed. */
-function hashOf(text: string): string {
-  return createHash('sha256').update(text).digest('base64url');
+/** When the last text of a token expires. */
+function expiryOf(versions: readonly TokenRecord[]): number {
+  const texts = versions.flatMap(({ secrets }) => secrets);
+  return Math.max(0, ...texts.map((text) => earliestExpiry(text, versions) ?? Number.POSITIVE_INFINITY));
+}
+
+function nameIn(text: string): string | undefined {
+  return text.length > MAX_CHARACTERS ? undefined : TEXT.exec(text)?.[1];
 }

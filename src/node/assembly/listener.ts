@@ -36,6 +36,7 @@ import { allowPage, Origins } from '../http/origins.js';
 import { problem, sendProblem } from '../http/problem.js';
 import { inOrder } from '../http/request-order.js';
 import { requireMinimumRate } from '../http/slow-bodies.js';
+import { bearerOf } from '../access/access-control.js';
 import type { Credentials } from '../access/credentials.js';
 import { Strangers } from '../access/strangers.js';
 import { RefusalLog } from '../http/refusal-log.js';
@@ -272,7 +273,7 @@ export class Listener {
     this.#hasServed = true;
     const answerOperator = responder(httpApp(handlers));
     const answerPublic = responder(publicApp(handlers));
-    this.#answer = (request, response) => {
+    const route: RequestListener = (request, response) => {
       const { socket } = request;
       if (isDataUrl(request.url ?? '')) return handlers.data(request, response, this.#loggedOriginRefusal(request));
       const refusal = operatorRefusal(handlers.access, request);
@@ -290,6 +291,16 @@ export class Listener {
         closeWhenIdle(response);
         answerPublic(request, response);
       } else refuseCredentials(request, response, refusal, handlers);
+    };
+    this.#answer = (request, response) => {
+      const { authorization } = request.headers;
+      const preparing = authorization === undefined ? undefined : handlers.access.prepare(bearerOf(authorization));
+      if (preparing === undefined) return route(request, response);
+      const proceed = (): void => {
+        if (this.#handlers !== handlers) this.#refuseAsUnavailable(response);
+        else if (!request.socket.destroyed) route(request, response);
+      };
+      preparing.then(proceed).catch(() => response.destroy());
     };
   }
 

@@ -58,9 +58,10 @@ import {
   TTLS,
 } from './option-kinds.js';
 import { DEFAULT_SPILL, type SpillKind } from '../memory/spill-store.js';
+import type { JwtOptions } from '../access/jwt-options.js';
 import type { EvictionPolicy } from '../memory/eviction-policy.js';
 
-export interface NodeOptions {
+export interface NodeOptions extends JwtOptions {
   /** The region of the node. `durable` counts regions. */
   readonly region?: string;
   /**
@@ -219,6 +220,10 @@ export interface NodeOptions {
   readonly allowOrigins?: readonly string[];
   /** Host names under which HTTP requests and WebSockets may address this node, besides its own; `*` allows all. */
   readonly allowHosts?: readonly string[];
+  /** The addresses or networks of proxies whose `X-Forwarded-For` names the client in the audit log. */
+  readonly trustProxies?: readonly string[];
+  /** How long a Redis script of a JWT, or of a token that may not write, can run. The default is 1,000 ms. */
+  readonly readScriptMs?: number;
   /**
    * The secret of the cluster, the same at all nodes. Pass several secrets during a rotation. With a secret, nodes and
    * clients need credentials. `merganser secret` prints a new secret.
@@ -300,6 +305,14 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   slowMs: MILLISECONDS,
   allowOrigins: TEXTS,
   allowHosts: TEXTS,
+  trustProxies: TEXTS,
+  readScriptMs: COUNT,
+  jwtIssuer: TEXT,
+  jwtAudience: TEXT,
+  jwtAllow: TEXTS,
+  jwksUrl: TEXT,
+  jwtKeyFile: TEXT,
+  jwtSecretFile: TEXT,
   secret: SECRET,
   secretFile: TEXT,
   tls: SWITCH,

@@ -231,6 +231,14 @@ export class NodeParts {
     return peers.map((peer) => ({ ...peer, dialFailure: this.#dialFailure(peer) }));
   }
 
+  /** The regions with a member that has not acknowledged this node's writes up to `dot`. */
+  regionsLacking(dot: number): string[] {
+    const { members } = this.replicator.membership;
+    const { self } = this.engine.replica;
+    const lacking = this.peers().filter(({ node }) => (members.get(node)?.acknowledged.get(self) ?? 0) < dot);
+    return [...new Set([...lacking, ...this.unmetPeers()].map(({ region }) => region))].sort();
+  }
+
   /** Like `peers`, for the members that this node knows only from its data folder. */
   unmetPeers(): DialledPeer[] {
     const { savedMembers } = this.replicator.membership;

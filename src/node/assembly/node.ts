@@ -576,6 +576,10 @@ export class MerganserNode {
       ...(region && { servePart: region.servePart.bind(region) }),
       carryOutEviction: (order) =>
         driver.changeMembership(({ evictions }, now) => evictions.carryOut(order, now, order.by)),
+      followConfirmations: () => {
+        const { dot } = engine;
+        return () => this.#parts.regionsLacking(dot);
+      },
       evictionOrders: () => this.#parts.replicator.membership.evictions.orders,
       leave: (force) => this.#leaveOnRequest(force),
       failOver: (to, force) => this.#parts.primaries.failOver(to, force),

@@ -42,7 +42,7 @@ export function makeSharedParts(
   { engine, memory, credentials, peers }: Sources,
   options: ResolvedOptions,
 ): SharedParts {
-  const { log, maxMemory, partitions, region } = options;
+  const { log, maxMemory, partitions, region, readScriptMs } = options;
   // Connections get a share of the free memory. Memory that the node can release on demand counts as free.
   const budget = (): number =>
     connectionBudget(maxMemory, memory.releasableBytes + engine.replica.snapshotCopies.bytes);
@@ -51,7 +51,14 @@ export function makeSharedParts(
   const tokens = new Tokens(engine, () => engine.replica.expiryIndex.clock.likelyTime(), credentials.secret);
   const measure = () => ({ node: engine.replica.node, region, memoryShare: memory.limit.share, peers: peers() });
   return {
-    access: new AccessControl({ credentials, tokens, timers: realTimers, log }),
+    access: new AccessControl({
+      credentials,
+      tokens,
+      timers: realTimers,
+      log,
+      readScriptMs,
+      hasPeers: () => peers().length > 0,
+    }),
     connectionMemory: new ConnectionMemory(budget, log, clientLimit),
     transferMemory: new ConnectionMemory(() => transferBudget(maxMemory), log),
     internalErrors: new InternalErrors(log),

@@ -26,7 +26,7 @@ import { MAX_CLIENT_MESSAGE_BYTES, MAX_EDITOR_MESSAGE_BYTES, MAX_PEER_MESSAGE_BY
 import type { AccessControl } from '../access/access-control.js';
 import { explainVerification, verificationCode } from '../access/certificates.js';
 import { noteCredentials } from '../access/strangers.js';
-import { isToken } from '../access/tokens.js';
+import { isToken } from '../access/token-text.js';
 import { type Answer, answer as answerPeer, PROOF_HEADER } from '../cluster/peers/peer-proof.js';
 import { CERTIFICATE_HEADER, MEMBER_HEADER, PEER_SOCKET } from '../cluster/peers/peer-socket.js';
 import type { Hosts } from '../http/hosts.js';
@@ -142,14 +142,19 @@ export class WebSocketEndpoints {
         this.#longMessagePace.add(client, request.socket);
         handlers.client(client, refusal, request.socket);
       });
-    else if (key !== undefined)
-      completeUpgrade(this.#editorServer, request, head, (editor) => {
-        // Deliver a long message as a list of fragments, because joining them at once would block the node.
-        receiveInFragments(editor, request.socket);
-        this.#longMessagePace.add(editor, request.socket);
-        handlers.doc(editor, refusal, request.socket, key, editorToken(request));
-      });
-    else if (path === '/peer') {
+    else if (key !== undefined) {
+      const token = editorToken(request);
+      const upgrade = (): void =>
+        completeUpgrade(this.#editorServer, request, head, (editor) => {
+          // Deliver a long message as a list of fragments, because joining them at once would block the node.
+          receiveInFragments(editor, request.socket);
+          this.#longMessagePace.add(editor, request.socket);
+          handlers.doc(editor, refusal, request.socket, key, token);
+        });
+      const preparing = refusal === undefined ? handlers.access.prepare(token) : undefined;
+      if (preparing === undefined) upgrade();
+      else preparing.then(upgrade).catch(() => socket.destroy());
+    } else if (path === '/peer') {
       const { code, message } = refusal ?? { code: 'ORIGIN_REFUSED', message: 'web pages cannot connect as peers' };
       refuse(socket, 403, code, message);
     } else {

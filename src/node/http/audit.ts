@@ -8,9 +8,9 @@
 import type { IncomingMessage } from 'node:http';
 import type { HttpBindings } from '@hono/node-server';
 import type { Context, MiddlewareHandler } from 'hono';
-import { MAX_NAME_BYTES } from '../../base/limits.js';
+import { MAX_KEY_BYTES } from '../../base/limits.js';
 import type { AccessControl } from '../access/access-control.js';
-import { isToken } from '../access/tokens.js';
+import { isToken } from '../access/token-text.js';
 import { logAction } from '../runtime/audit.js';
 import type { NodeLog } from '../runtime/log.js';
 
@@ -63,7 +63,10 @@ export function auditRequests(access: AccessControl, log: NodeLog): MiddlewareHa
     if (c.get('isOmitted') === true) return undefined;
     // `readJsonBody` has left the body in the context, if the endpoint has read one.
     const body = (c.get('body') ?? {}) as Readonly<Record<string, unknown>>;
-    const subject = subjectOf(body, c.res.ok);
+    const subject = subjectOf(
+      { prefix: c.req.query('prefix'), partition: c.req.query('partition'), ...body },
+      c.res.ok,
+    );
     logAction(log, action, { ...requester, ...subject }, c.res.ok ? undefined : await codeOf(c.res));
     return undefined;
   };
@@ -80,20 +83,20 @@ export function auditRefusal(access: AccessControl, log: NodeLog, request: Incom
 }
 
 function requesterOf(access: AccessControl, request: IncomingMessage): { by: string; from: string | undefined } {
-  return { by: access.requesterOf(request), from: request.socket.remoteAddress };
+  return { by: access.requesterOf(request), from: access.addressOf(request) };
 }
 
 /**
- * Selects the fields of a request body to log: the name of the member or token concerned and, after a success, the
+ * Selects the fields of a request body to log: the member, token, region, partition or prefix concerned and, after a success, the
  * granted permissions (`allow`) or the object's `bucket` and `key`. A name that looks like a secret token is omitted,
  * because a user may have sent the token in place of its name.
  */
 function subjectOf(body: Readonly<Record<string, unknown>>, hasSucceeded: boolean): object {
-  const { node, name = node, allow, bucket, key } = body;
+  const { node, to, prefix, partition, name = node ?? to ?? prefix ?? partition, allow, bucket, key } = body;
   // An eviction has a `key` too, which identifies a process. It is recognised by its field `node`.
   const concernsObject = key !== undefined && node === undefined;
   if (hasSucceeded && concernsObject) return { bucket, key };
-  const isName = typeof name === 'string' && name.length <= MAX_NAME_BYTES && !isToken(name);
+  const isName = typeof name === 'string' && name.length <= MAX_KEY_BYTES && !isToken(name.trim());
   return { ...(isName && { subject: name }), ...(hasSucceeded && allow !== undefined && { allow }) };
 }
 

@@ -3,6 +3,7 @@
  *
  *   data (rest/requests.ts)             everyone with the permission for the key
  *   status, history and metrics         the permission `monitor`
+ *   the export of a prefix              the permission `read` for that prefix
  *   all others                          the permission `admin`
  *   health checks and the console page  everyone, so that an expired token cannot make a supervisor restart the node
  */
@@ -20,13 +21,14 @@ const MONITORED: ReadonlySet<string> = new Set([
   '/metrics',
   '/console/activity',
 ]);
-/** These routes check the permissions themselves (console-routes.ts). */
+/** These routes check the permissions themselves (console-routes.ts, backup.ts). */
 const FOR_ALL_TOKENS: ReadonlySet<string> = new Set([
   '/console/permissions',
   '/console/columns',
   '/console/buckets',
   '/console/objects',
   '/console/object',
+  '/v1/export',
 ]);
 
 /** The reason why the sender of a request may not use an endpoint for operators; undefined if it may. */

@@ -32,7 +32,7 @@ export function refuseCredentials(
   { access, login, log }: Guards,
 ): void {
   const action = administrativeAction(request.method, request.url);
-  if (error.code === 'NOT_AUTHENTICATED')
+  if (error.code !== 'NOT_ALLOWED')
     return sendRefusedLogin(response, login.refuseRequest(error, request, action), access.timers);
   closeWhenIdle(response);
   if (action !== undefined) auditRefusal(access, log, request, action);

@@ -5,6 +5,9 @@
  * (`readCollectionOperand`). A write of one document names it by its key, which contains the collection and the id.
  * Long work is returned as `Steps`, a generator that the caller runs with pauses for other clients.
  */
+import { isDeepStrictEqual } from 'node:util';
+import { checkPolicy } from '../../store/collections/policy.js';
+import type { Permissions } from '../access/permissions.js';
 import { documentKey, documentPrefix, readDocumentKey } from '../../base/collection-name.js';
 import { openValue } from '../../base/encoded-items.js';
 import { MerganserError } from '../../base/error.js';
@@ -170,6 +173,21 @@ export function declareCollection(store: Engine, operation: Operation): void {
   const operand = readCollectionOperand(operation);
   if (operand.replaces) store.collection(operand.name).configure(policyIn(operand));
   else store.collection(operand.name, policyIn(operand));
+}
+
+/** Whether a client that may read a collection declares only what the collection has. That changes nothing. */
+export function declaresExistingPolicy(store: Engine, permissions: Permissions, operation: Operation): boolean {
+  if (operation.code !== Op.store.declareCollection || permissions.isAdmin) return false;
+  const operand = readCollectionOperand(operation);
+  const prefix = documentPrefix(operand.name);
+  if (operand.replaces || !permissions.allowsAll('read', prefix) || permissions.allowsAll('write', prefix))
+    return false;
+  const needed = checkPolicy(policyIn(operand));
+  const present = store.collection(operand.name).policy();
+  const has = (kind: 'indexes' | 'unique'): boolean =>
+    (needed[kind] ?? []).every((index) => present[kind]?.some((other) => isDeepStrictEqual(index, other)));
+  const hasTtl = needed.ttl === undefined || needed.ttl === (present.ttl ?? Number.POSITIVE_INFINITY);
+  return has('indexes') && has('unique') && hasTtl && (needed.backing ?? present.backing) === present.backing;
 }
 
 /** Applies a declaration that a client repeats after a reconnect. Errors: those of the policy; MALFORMED_MESSAGE. */

@@ -48,11 +48,11 @@ export class Login {
     }
   }
 
-  refuseRequest(error: unknown, { headers, socket }: IncomingMessage, action?: string): RefusedLogin {
-    const { authorization } = headers;
+  refuseRequest(error: unknown, request: IncomingMessage, action?: string): RefusedLogin {
+    const { authorization } = request.headers;
     const kind = bearerOf(authorization) === undefined ? 'secret' : 'token';
     return this.refuse(error, {
-      from: socket.remoteAddress,
+      from: this.#access.addressOf(request),
       offered: authorization === undefined ? 'nothing' : kind,
       action,
     });

@@ -16,6 +16,8 @@ const SESSIONS_WHILE_FULL = 500;
 export class SessionQuota {
   /** The name of an access token (`ClientSession.owner`) → the ids of its sessions. */
   readonly #sessions = new Map<string, Set<string>>();
+  /** The token for which each session is counted. A renewal can change the name of a session's token. */
+  readonly #owners = new Map<string, string>();
   readonly #limit = exactlyOnceLimit();
   readonly #group: Set<SessionQuota>;
 
@@ -30,6 +32,7 @@ export class SessionQuota {
 
   /** Counts a session for its token. Errors: TOO_MANY_SESSIONS if the session is new and the limit is reached. */
   add({ owner, id, isStored }: ClientSession, isMemoryFull: boolean): void {
+    if (this.#owners.get(id) !== owner) this.delete({ id });
     // A session that is already in the store (`isStored`) is being resumed, so the lower limit does not apply.
     const limit = isMemoryFull && !isStored ? Math.min(SESSIONS_WHILE_FULL, this.#limit) : this.#limit;
     const sessions = this.#sessions.get(owner) ?? new Set();
@@ -40,10 +43,14 @@ export class SessionQuota {
         `the access token has ${count} sessions with exactlyOnce at this node${isMemoryFull ? ', whose memory is full' : ''}`,
       );
     this.#sessions.set(owner, sessions.add(id));
+    this.#owners.set(id, owner);
   }
 
   /** Removes a session that takes no more memory. */
-  delete({ owner, id }: ClientSession): void {
+  delete({ id }: Pick<ClientSession, 'id'>): void {
+    const owner = this.#owners.get(id);
+    if (owner === undefined) return;
+    this.#owners.delete(id);
     const sessions = this.#sessions.get(owner);
     if (sessions === undefined) return;
     const wasCounted = sessions.delete(id);

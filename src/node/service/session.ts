@@ -153,9 +153,9 @@ export class ClientSession {
     if (reason !== undefined) throw reason;
   }
 
-  /** The first call binds the session to an access token. Later calls refuse any other token. Errors: NOT_ALLOWED. */
-  bindOwner(tokenName: string): void {
-    if (this.#owner !== '' && this.#owner !== tokenName)
+  /** The first call binds the session to an access token. Later calls accept only its successors. Errors: NOT_ALLOWED. */
+  bindOwner(tokenName: string, succeeds?: (former: string) => boolean): void {
+    if (this.#owner !== '' && this.#owner !== tokenName && succeeds?.(this.#owner) !== true)
       throw new MerganserError('NOT_ALLOWED', 'this session belongs to another access token');
     this.#owner = tokenName;
     this.#plainSavedAt = 0;

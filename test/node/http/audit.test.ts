@@ -41,9 +41,9 @@ it('logs who changed members and tokens, from which address, and whether that wa
     { audit: 'token create', by: secret, from, subject: 'web', allow: ['read:*'] },
     { audit: 'evict', by: token, from, subject: 'eu-1', code: 'NOT_FOUND' },
     { audit: 'token revoke', by: token, from, code: 'NOT_FOUND' },
-    { audit: 'export', by: token, from },
+    { audit: 'export', by: token, from, subject: 'cart' },
     { audit: 'token revoke', by: 'the token web', from, code: 'NOT_ALLOWED' },
-    { audit: 'export', by: 'the token web', from, code: 'NOT_ALLOWED' },
+    { audit: 'export', by: 'the token web', from, subject: 'cart' },
     { audit: 'evict', from, code: 'NOT_AUTHENTICATED', count: 1 },
   ]);
   for (const credential of [SECRET, ops, web]) expect(text()).not.toContain(credential);
@@ -94,10 +94,10 @@ it('logs the commands of Redis clients that change the node or its functions', a
   await client.call('FUNCTION', 'FLUSH');
   const [by, from] = ['the token ops', '127.0.0.1'];
   expect(lines().slice(2)).toEqual([
-    { audit: 'FUNCTION LOAD', by, from },
-    { audit: 'FUNCTION LOAD', by, from, code: 'BAD_ARGUMENT' },
-    { audit: 'FUNCTION DELETE', by, from },
-    { audit: 'CONFIG SET', by, from },
+    { audit: 'FUNCTION LOAD', by, from, subject: 'sums' },
+    { audit: 'FUNCTION LOAD', by, from, subject: 'sums', code: 'BAD_ARGUMENT' },
+    { audit: 'FUNCTION DELETE', by, from, subject: 'sums' },
+    { audit: 'CONFIG SET', by, from, subject: 'notify-keyspace-events' },
     { audit: 'FUNCTION FLUSH', by: 'the token web', from, code: 'NOT_ALLOWED' },
   ]);
 });

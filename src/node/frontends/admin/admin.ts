@@ -26,11 +26,11 @@ import { answerWithProblems, readJsonBody, withFields } from './json-request.js'
 import { isOwnPage } from '../../http/origins.js';
 import { partitionApp, type PartitionOrders } from './partition-routes.js';
 import { problem } from '../../http/problem.js';
-import { tokenApp } from './token-routes.js';
+import { tokenApp, type TokenSource } from './token-routes.js';
 import type { FrozenRights } from '../../cluster/frozen-rights.js';
 
 /** The actions behind the routes. node/assembly/node.ts implements them. */
-export interface AdminSource extends InvitationSource {
+export interface AdminSource extends InvitationSource, TokenSource {
   /** Compares this node's data with every peer. */
   verify(repair: boolean): Promise<readonly Verification[]>;
   /** Confirms that the cluster is new: no unknown node has earlier data. Bounded counters wait for this. */

@@ -5,8 +5,10 @@
  * A node that is still joining its cluster lacks keys. It therefore refuses downloads, which would be incomplete, and
  * imports, because their outcome depends on which keys exist. A restore is a merge, and is allowed at any time.
  */
+import type { HttpBindings } from '@hono/node-server';
 import { type Context, Hono, type MiddlewareHandler } from 'hono';
 import { MerganserError } from '../../../base/error.js';
+import type { AccessControl } from '../../access/access-control.js';
 import type { BackupSummary, RestoreOptions } from '../../storage/backup-summary.js';
 import type { ImportSummary } from '../../../store/export/key-import.js';
 import type { ImportOptions } from '../../storage/export.js';
@@ -16,6 +18,7 @@ import { hasOption, refuseOtherParameters } from './parameters.js';
 import { problem } from '../../http/problem.js';
 
 export interface BackupSource {
+  readonly access: AccessControl;
   /** The reason why the node does not have all data of its cluster yet; undefined once it has all data. */
   readonly joining: () => string | undefined;
   backup(): AsyncIterable<Uint8Array>;
@@ -101,6 +104,9 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
 
 function beginExport(source: BackupSource, c: Context): AsyncIterable<Uint8Array> {
   const prefix = c.req.query('prefix') ?? '';
+  const permissions = source.access.identifyRequest((c.env as HttpBindings).incoming);
+  if (hasOption(c, 'follow')) permissions.checkAdmin();
+  else permissions.checkAll('read', prefix);
   if (!hasOption(c, 'follow')) return source.exportKeys(prefix);
   if (prefix === '' && source.exportChanges !== undefined) return source.exportChanges();
   throw new MerganserError('BAD_ARGUMENT', 'follow works neither with partitions nor with a prefix; omit it');
@@ -145,6 +151,7 @@ async function answerUpload(c: Context, read: (body: AsyncIterable<Uint8Array>) 
 
 function answerRefusal(error: unknown): Response {
   if (!(error instanceof MerganserError)) throw error;
+  if (error.code === 'NOT_ALLOWED') return problem(error.code, 403, error.message);
   return problem(error.code, UNAVAILABLE.has(error.code) ? 503 : 400, error.message);
 }
 

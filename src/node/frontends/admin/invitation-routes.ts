@@ -49,7 +49,7 @@ export function invitationApp(source: InvitationSource): Hono {
 export function acceptanceApp(source: InvitationSource & { readonly log: NodeLog }): Hono {
   const app = new Hono();
   app.post('/:request', async (c) => {
-    const from = (c.env as HttpBindings).incoming.socket.remoteAddress ?? '';
+    const from = source.access.addressOf((c.env as HttpBindings).incoming) ?? '';
     const { access, log } = source;
     let delayMs = 0;
     // `answerWithProblems` turns a thrown `MerganserError` into an error response.

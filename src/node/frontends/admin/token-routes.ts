@@ -5,10 +5,13 @@
  * `withFields` validates the JSON body of a route; `?` marks an optional field. `answerWithProblems` converts a thrown
  * error into a JSON error response.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Context, Hono } from 'hono';
 import { MerganserError } from '../../../base/error.js';
 import type { AccessControl } from '../../access/access-control.js';
 import type { Tokens } from '../../access/tokens.js';
+import { isToken } from '../../access/token-text.js';
+import { problem } from '../../http/problem.js';
 import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
 
 /**
@@ -16,8 +19,26 @@ import { answerWithProblems, readJsonBody, withFields } from './json-request.js'
  */
 const MAX_MS = 1000 * 365 * 86_400_000;
 
-export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
+/** How long `revoke` waits for the other nodes. */
+const CONFIRM_MS = 3000;
+const CONFIRM_CHECK_MS = 20;
+
+export interface TokenSource {
+  readonly access: AccessControl;
+  /** Returns a function that names the regions in which a node still lacks the writes so far of this node. */
+  followConfirmations(): () => readonly string[];
+}
+
+export function tokenApp(source: TokenSource): Hono {
+  const { access } = source;
   const app = new Hono();
+  // Errors quote their arguments, and a common mistake is to pass a token in place of its name.
+  app.post('*', async (c, next) => {
+    const texts = Object.values(await readJsonBody(c)).flat();
+    if (!texts.some((text) => typeof text === 'string' && isToken(text.trim()) && text.includes('.'))) return next();
+    const message = 'this is a token itself; pass its name, as merganser token list shows it';
+    return c.req.path.endsWith('/tokens') ? problem('BAD_ARGUMENT', 400, message) : problem('NOT_FOUND', 404, message);
+  });
   /** Errors: BAD_ARGUMENT if the node is *open*: it has no secret, and so accepts every client. */
   const tokens = (): Tokens => {
     if (!access.isOpen) return access.tokens;
@@ -54,10 +75,16 @@ export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
   });
   app.post('/revoke', withFields({ name: 'string' }), async (c) => {
     const { name } = await readJsonBody(c);
-    return answerWithProblems(() => {
+    const answer = answerWithProblems(() => {
       tokens().revoke(String(name));
       return c.json({ name });
     });
+    if (!answer.ok) return answer;
+    const lacking = source.followConfirmations();
+    const deadline = performance.now() + CONFIRM_MS;
+    while (lacking().length > 0 && performance.now() < deadline) await sleep(CONFIRM_CHECK_MS);
+    const unconfirmed = lacking();
+    return unconfirmed.length === 0 ? answer : c.json({ name, unconfirmed });
   });
   return app;
 }

@@ -31,7 +31,8 @@
  *   `requirePong`   has it failed over while the node was frozen?   its requests keep waiting
  *   `challenge`     does its browser tab still exist?               the connection ends at the caller's deadline
  *
- * Invariant: no request waits unless the outlet is busy, or the client must first answer a ping (`requirePong`).
+ * Invariant: no request waits unless the outlet is busy, the client must first answer a ping (`requirePong`), or its
+ * access token is being verified.
  *
  * When the connection ends, everything that waits is dropped.
  *
@@ -44,7 +45,7 @@ import { MerganserError } from '../../../base/error.js';
 import { MAX_CLIENT_MESSAGE_BYTES } from '../../../base/limits.js';
 import { LATER } from '../../../base/steps.js';
 import type { AnswerWriter } from '../../../protocol/answer.js';
-import { isBye, readClientMessage, type UnreadItems } from '../../../protocol/request.js';
+import { helloIn, isBye, readClientMessage, renewalIn, type UnreadItems } from '../../../protocol/request.js';
 import { PROGRESS_PING, Outlet, type OutletEvents, type SharedOutput } from './outlet.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { ClientRequests, type RequestGateway } from './requests.js';
@@ -129,6 +130,7 @@ export class ClientConnection implements RequestConnection, OutletEvents {
   #sharedTurn: SharedTurn | undefined;
   /** The label of the pong that must arrive before further requests are executed. */
   #expectedPong: string | undefined;
+  #isVerifyingToken = false;
   /** The number of calls of `requirePong`, which gives each ping a label of its own. */
   #lastPongLabel = 0;
   /** Set by `challenge`, and cleared when the client answers with a pong. */
@@ -233,7 +235,7 @@ export class ClientConnection implements RequestConnection, OutletEvents {
 
   /** Whether no message may be executed now. */
   #mustWait(): boolean {
-    return this.#outlet.isBusy || this.#expectedPong !== undefined;
+    return this.#outlet.isBusy || this.#expectedPong !== undefined || this.#isVerifyingToken;
   }
 
   /** Continues everything that waits, until the client has used up its time or does not read its answers. */
@@ -303,7 +305,17 @@ export class ClientConnection implements RequestConnection, OutletEvents {
       throw new MerganserError('MESSAGE_TOO_LARGE', `${bytes.length} bytes; the limit is ${MAX_CLIENT_MESSAGE_BYTES}`);
     }
     this.#turnShare.beginBatch();
-    return readClientMessage(bytes, this.#requests);
+    const verifying = this.#gateway.service.access.prepare(renewalIn(bytes) ?? helloIn(bytes)?.token);
+    if (verifying === undefined) return readClientMessage(bytes, this.#requests);
+    void this.#resumeAfter(verifying);
+    return { read: (handler) => readClientMessage(bytes, handler) };
+  }
+
+  async #resumeAfter(verifying: Promise<void>): Promise<void> {
+    this.#isVerifyingToken = true;
+    await verifying;
+    this.#isVerifyingToken = false;
+    this.#gateway.service.internalErrors.run(() => this.#resume());
   }
 
   /** Runs `work`, charges it to the client's time slice, and sends the answers. An error ends the connection. */

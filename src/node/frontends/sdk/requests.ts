@@ -22,11 +22,11 @@ import { blankOperation, type Operation } from '../../../protocol/operands.js';
 import type { ClientHello, ClientMessageHandler } from '../../../protocol/request.js';
 import type { Pieces } from '../../../protocol/pieces.js';
 import { ValueEncoder } from '../../../protocol/value-encoder.js';
-import type { Identity } from '../../access/access-control.js';
+import { type Identity, isRenewal } from '../../access/access-control.js';
 import { checkOperation } from '../../access/operations.js';
 import { NO_PERMISSIONS, type Permissions } from '../../access/permissions.js';
 import { type Attempt, knownBytes, LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
-import { isCollectionRead, restorePolicy } from '../../service/collections.js';
+import { declaresExistingPolicy, isCollectionRead, restorePolicy } from '../../service/collections.js';
 import { concernsSnapshots, performRead } from '../../service/operations.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { isWait, ReplicationWaits } from '../../service/replication-waits.js';
@@ -70,6 +70,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
   /** The keys that the client has numbered with `define`. Operations refer to keys by these numbers. */
   readonly #targets = new Targets();
   readonly #subscriptions: Subscriptions;
+  #identity: Identity | undefined;
   /** The session with its writes; undefined before HELLO and after the end of the session. */
   #writes: ClientWrites | undefined;
   /** This client's pending requests to wait until certain writes have been replicated to this node. */
@@ -157,9 +158,32 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
     session.acknowledge(hello.acked);
     this.#writes = new ClientWrites(session, identity.permissions, this.#service, this.#connection);
     this.#welcome(session, isCurrent);
+    this.#announceExpiry(identity);
+  }
+
+  renew(token: string): void {
+    const [{ session }, former] = [this, this.#identity];
+    if (session === undefined || former === undefined) return;
+    const identity = this.#service.login.withToken(token, this.#connection.address);
+    if (identity instanceof RefusedLogin) return this.#connection.fail(identity.error, identity.delayMs);
+    // The next connection checks each subscription and share anew.
+    if (!isRenewal(former, identity))
+      return this.#connection.fail(
+        new MerganserError('NOT_READY', 'the new token has other permissions; connect again'),
+      );
+    session.bindOwner(identity.name, identity.succeeds);
+    this.#closeWhenAccessEnds(identity);
+    this.#announceExpiry(identity);
+  }
+
+  #announceExpiry({ until }: Identity): void {
+    if (until === undefined || !this.#hasExtensions) return;
+    const leftMs = Math.floor(until - this.#service.access.tokens.now());
+    this.#connection.answers.tokenExpires(Math.max(0, Math.min(leftMs, Number.MAX_SAFE_INTEGER)));
   }
 
   #closeWhenAccessEnds(identity: Identity): void {
+    this.#identity = identity;
     // A connection can open another session after `bye`, so unregister the callback for the previous access token.
     this.#unfollowAccessToken?.();
     this.#unfollowAccessToken = identity.follow('SDK client', (error) => {
@@ -468,6 +492,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
   repeatShare(operation: Operation): void {
     const target = this.#targets.of(operation);
     try {
+      if (declaresExistingPolicy(this.#service.store, this.permissions, operation)) return;
       checkOperation(this.permissions, target.key, operation);
       const { session } = this.#writesOfSession();
       if (operation.code === Op.store.declareCollection) restorePolicy(this.#service.store, operation);

@@ -31,7 +31,7 @@ import { WRITES_AWAITING_DISK } from '../../../protocol/answer.js';
 import { isShare, Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
 import type { Permissions } from '../../access/permissions.js';
-import { takeDocument } from '../../service/collections.js';
+import { declaresExistingPolicy, takeDocument } from '../../service/collections.js';
 import { performWrite } from '../../service/operations.js';
 import { RefusedPolicies } from './refused-policies.js';
 import type { RequestConnection } from './request-connection.js';
@@ -116,6 +116,8 @@ export class ClientWrites implements Caller<unknown> {
       session.ensureStored();
       this.#hasUnsavedResults = true;
       if (this.#durabilityError !== undefined) throw this.#durabilityError;
+      if (declaresExistingPolicy(this.#service.store, this.permissions, operation))
+        return this.#completeWrite(number, undefined, operation.code, target.key);
       const result = this.#execute(target, operation, bytes);
       if (isSteps(result)) return this.#continueInSteps(number, result as Steps<unknown>, operation.code, target.key);
       this.#completeWrite(number, result, operation.code, target.key);

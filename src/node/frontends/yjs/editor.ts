@@ -37,6 +37,8 @@ export class Editor {
   isGreeted = false;
   /** Set by the room when the doc is deleted. The room then drops the updates of this editor that are in flight. */
   hasDeletedDoc = false;
+  /** Whether the room ignores the updates of this editor, because it may only read. */
+  isViewer = false;
   /** Received bytes that the room has not processed yet. */
   unprocessedBytes = 0;
   /** Whether `send` drops messages, because the editor has too much unread data or an answer is held. */

@@ -207,7 +207,7 @@ export class Room {
   }
 
   /** Adds an editor. Returns a function that reports the memory used for this editor alone, in bytes. */
-  enter(socket: WebSocket, tcp: TcpConnection, from: string): () => number {
+  enter(socket: WebSocket, tcp: TcpConnection, from: string, isViewer = false): () => number {
     if (this.#isReleased) {
       socket.close(TRY_AGAIN, 'OVER_BUDGET');
       // If the room was released before its first editor entered, no close event will end it, so end it here.
@@ -219,6 +219,7 @@ export class Room {
         yield* this.#catchUp(editor);
       });
     const editor: Editor = new Editor(socket, tcp, onWritable);
+    editor.isViewer = isViewer;
     this.#editors.add(editor);
     this.#options.pace.listen(socket, (data) =>
       this.#receive(editor, from, Array.isArray(data) ? data : [data as Buffer]),
@@ -363,7 +364,7 @@ export class Room {
       // Before `#greet`, the editor knows no states of other users. So all states in
       // this message are its own.
       const isFirst = !editor.isGreeted;
-      yield* this.#awareness.receiveInSteps(editor, decoding.readVarUint8Array(decoder), isFirst);
+      if (!editor.isViewer) yield* this.#awareness.receiveInSteps(editor, decoding.readVarUint8Array(decoder), isFirst);
       this.#greet(editor);
     } else if (kind === QUERY_AWARENESS) sendStates(editor, this.#awareness.encodeAll());
     else throw new MerganserError('MALFORMED_MESSAGE', `unknown kind of message ${kind}`);
@@ -376,7 +377,7 @@ export class Room {
       // Catch up with the store first. If the doc was deleted, drop the update, which would create the doc again.
       yield* this.#doc.followInSteps();
       if (editor.hasDeletedDoc) return;
-      yield* this.#doc.applyInSteps(bytes);
+      if (!editor.isViewer) yield* this.#doc.applyInSteps(bytes);
       // A provider sends its own awareness state, if any, before this message. So it can now receive the other states.
       this.#greet(editor);
       return;

@@ -93,7 +93,7 @@ export class Rooms implements Frontend {
     }
     try {
       // `enter` returns a function that measures the memory of this editor.
-      editorBytes = this.#findOrOpenRoom(key).enter(socket, tcp, from);
+      editorBytes = this.#findOrOpenRoom(key).enter(socket, tcp, from, !identity.permissions.allows('write', key));
       isAccepted = true;
       return true;
     } catch (error) {
@@ -109,7 +109,6 @@ export class Rooms implements Frontend {
    */
   #authorise(socket: WebSocket, tcp: Socket, key: string, identity: Identity): void {
     identity.permissions.check('read', key);
-    identity.permissions.check('write', key);
     const unfollow = identity.follow('editor', (error) => {
       // Stop handling messages at once, because the editor could ignore the close frame and keep writing.
       socket.removeAllListeners('message');

@@ -3,7 +3,7 @@
  * local copy of its partition, or relays it to a node that has one. A channel never changes its copy: when the copy
  * ends, so does the channel, and the client resumes its session on a new one.
  *
- * The node's own gateway authenticates, probes and ends the connection. It receives only HELLO and BYE, so no operation
+ * The node's own gateway authenticates, probes and ends the connection. It receives only HELLO, RENEW and BYE, so no operation
  * of a client reaches the cluster store.
  */
 import type { WebSocket } from 'ws';
@@ -23,7 +23,7 @@ import {
   readOpening,
   RELAY_HELLO,
 } from '../../../protocol/partitions/frames.js';
-import { helloIn, isBye } from '../../../protocol/request.js';
+import { helloIn, isBye, renewalIn } from '../../../protocol/request.js';
 import type { ClientConnection, MessageRouter, SharedTurn } from '../../frontends/sdk/connection.js';
 import { UnsentMessages } from '../../memory/unsent-messages.js';
 import type { Partitions } from '../partitions.js';
@@ -94,6 +94,14 @@ export class ClientChannels implements MessageRouter, Carrier {
       return message.subarray(1);
     }
     if (isBye(message)) return message;
+    const token = renewalIn(message);
+    if (token !== undefined && this.#connection.hasSession) {
+      // Each recipient checks the token itself.
+      this.#caller = { ...this.#caller, token };
+      for (const { end } of this.#channels.values()) if (end instanceof LocalChannel) end.receive(DATA, message);
+      for (const relay of this.#relays.values()) relay.renew(message);
+      return message;
+    }
     if (kind !== FRAMES || !this.#connection.hasSession) throw malformed('only frames may follow the welcome');
     if (message.length === 1) {
       this.frames.flush();
@@ -104,7 +112,7 @@ export class ClientChannels implements MessageRouter, Carrier {
       if (++frames > MAX_FRAMES || (frame === OPEN && ++openings > this.#partitions.count))
         throw malformed('too many frames');
       if (frame === OPEN) this.#open(id, bytes);
-      else if (frame === DATA && helloIn(bytes) !== undefined) throw malformed('a second hello');
+      else if (frame === DATA && (helloIn(bytes) ?? renewalIn(bytes)) !== undefined) throw malformed('a second hello');
       else this.#toCopy(frame, id, bytes);
     });
     return undefined;

@@ -79,6 +79,11 @@ export class Relay {
     return this.#waiting?.reduce((sum, { length }) => sum + length, 0) ?? this.socket?.bufferedAmount ?? 0;
   }
 
+  renew(message: Uint8Array): void {
+    this.frames.flush();
+    this.#send(message);
+  }
+
   close(): void {
     this.#isClosed = true;
     this.frames.flush();

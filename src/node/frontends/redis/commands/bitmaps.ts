@@ -48,6 +48,7 @@ export const BITMAPS: Commands = {
   },
   bitpos: { arity: atLeast(3), keys: ONE_KEY, effects: ['read'], run: findBit },
   bitop: {
+    targetAt: 2,
     arity: atLeast(4),
     keys: { first: 2, last: -1 },
     effects: ['read', 'write'],

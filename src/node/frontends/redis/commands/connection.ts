@@ -19,6 +19,8 @@ export const CONNECTION: Commands = {
   auth: {
     arity: atLeast(2),
     allowsAnonymous: true,
+    // Unlike in Redis, so that a subscriber can renew its token.
+    isForSubscribers: true,
     mergeNote: 'the password is an access token; the user name is not checked',
     run({ client, reply }, request) {
       if (request.count > 3) throw syntaxError();
@@ -68,6 +70,16 @@ export const CONNECTION: Commands = {
     whoami: { arity: 2, run: ({ client, reply }) => reply.bulk(userOf(client)) },
   })),
 };
+
+/** The access token in AUTH or HELLO; undefined for other requests. */
+export function accessTokenIn(request: Request): string | undefined {
+  if (request.count < 2 || (request.length(0) !== 4 && request.length(0) !== 5)) return undefined;
+  const name = request.word(0);
+  if (name === 'auth') return request.text(request.count - 1);
+  if (name !== 'hello') return undefined;
+  for (let i = 2; i + 2 < request.count; i += 2) if (request.word(i) === 'auth') return request.text(i + 2);
+  return undefined;
+}
 
 /** HELLO [VERSION [AUTH user token] [SETNAME name]] */
 function hello({ client, reply, server }: Context, request: Request): void {

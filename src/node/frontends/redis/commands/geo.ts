@@ -76,6 +76,7 @@ export const GEO: Commands = {
     run: (context, request) => replyFound(context, parseSearch(context, request, { keyAt: 1, storesResult: false })),
   },
   geosearchstore: {
+    targetAt: 1,
     arity: atLeast(8),
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
@@ -271,6 +272,7 @@ function radiusCommand({ isFromMember, isReadOnly }: { isFromMember: boolean; is
     arity: atLeast(radiusAt + 2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write', 'delete'],
+    targetAt: 0,
     ...(!isReadOnly && { mergeNote: `with STORE, ${STORE_NOTE}` }),
     run(context, request) {
       const sorted = context.store.sorted(request.key(1));

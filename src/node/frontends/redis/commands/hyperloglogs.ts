@@ -48,6 +48,7 @@ export const HYPERLOGLOGS: Commands = {
     },
   },
   pfmerge: {
+    targetAt: 1,
     arity: atLeast(2),
     keys: ALL_KEYS,
     effects: ['read', 'write'],

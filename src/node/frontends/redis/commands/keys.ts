@@ -113,6 +113,7 @@ export const KEYS: Commands = {
     },
   },
   copy: {
+    targetAt: 2,
     arity: atLeast(3),
     keys: TWO_KEYS,
     effects: ['read', 'write'],

@@ -62,8 +62,8 @@ export const LIVE_TYPES: Commands = {
   'mg.gauge.incr': numericWrite(GAUGE_NOTE, (context, request) => addToGauge(context, request, 1)),
   'mg.gauge.decr': numericWrite(GAUGE_NOTE, (context, request) => addToGauge(context, request, -1)),
   'mg.gauge.get': numericRead(({ store }, key) => store.gauge(key).value()),
-  'mg.presence.join': { ...numericWrite(PRESENCE_NOTE, join), arity: atLeast(3) },
-  'mg.presence.leave': { ...numericWrite(PRESENCE_NOTE, leave), arity: 3 },
+  'mg.presence.join': { ...numericWrite(PRESENCE_NOTE, join), arity: atLeast(3), targetAt: 0 },
+  'mg.presence.leave': { ...numericWrite(PRESENCE_NOTE, leave), arity: 3, targetAt: 0 },
   'mg.presence.count': numericRead(({ store }, key) => store.presence(key).count()),
   'mg.presence.members': { arity: atLeast(2), keys: ONE_KEY, effects: ['read'], run: members },
   'mg.bounded.incr': boundedWrite('increment'),
@@ -106,8 +106,9 @@ function changeMember(
   change: (share: PresenceShare, member: string) => void,
 ): number {
   const key = request.key(1);
-  const presence = store.presence(key);
   const member = request.name(2);
+  client.permissions.checkMember(key, member);
+  const presence = store.presence(key);
   client.sharesAt(keyspace.service).change(
     'presence',
     key,

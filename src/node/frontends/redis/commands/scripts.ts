@@ -166,6 +166,9 @@ export function isReady(context: Context): boolean {
   return context.server.scripts.isReady() && isMerged(context);
 }
 
+/** For each client with the short time limit: how long the scripts of its last command have run. */
+const readerTimes = new WeakMap<object, { readonly command: number; readonly ms: number }>();
+
 /**
  * Makes a command wait for `isReady`, and then call `execute` under the time limit for scripts. The
  * client needs a permission for at least one key, because even a script without commands can block the node.
@@ -182,7 +185,19 @@ export function inLua(execute: (context: Context, request: Request) => void): Pi
       busyAfterMs: server.settings.busyAfterMs,
       answerOthers: () => server.clients.forEach(({ connection }) => connection.answerWhileBusy()),
     };
-    server.scripts.withinLimit(scriptRun, () => execute(context, request));
+    const mayRunLong = client.permissions.allowsAny(['write', 'delete']) && !client.permissions.isOfUser;
+    if (mayRunLong) return server.scripts.withinLimit(scriptRun, () => execute(context, request));
+    // The scripts of one EXEC share the time, because no other client is served between them.
+    const spent = readerTimes.get(client);
+    const spentMs = client.isInExec && spent?.command === server.commandCount ? spent.ms : 0;
+    const maxMs = Math.floor(server.service.access.readScriptMs - spentMs);
+    if (maxMs <= 0) throw new RedisError('ERR the scripts of this transaction have used up their time');
+    const began = performance.now();
+    try {
+      server.scripts.withinLimit({ ...scriptRun, maxMs }, () => execute(context, request));
+    } finally {
+      readerTimes.set(client, { command: server.commandCount, ms: spentMs + performance.now() - began });
+    }
   };
   return { isReady, run };
 }

@@ -201,6 +201,7 @@ function replyCombined(combine: Combine): Command['run'] {
 /** Builds a command TARGET KEY … that combines the sets, and replaces the target with the result. */
 function storeCombined(combine: Combine): Command {
   return {
+    targetAt: 1,
     arity: atLeast(3),
     keys: ALL_KEYS,
     effects: ['read', 'write', 'delete'],

@@ -52,6 +52,7 @@ function sortCommand({ isReadOnly }: { readonly isReadOnly: boolean }): Command 
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write'],
+    targetAt: 0,
     ...(isReadOnly ? {} : { mergeNote: 'with STORE, the result of each region is added: elements of both remain' }),
     run(context, request) {
       const options = optionsIn(context, request, isReadOnly);

@@ -159,6 +159,7 @@ function storingCommand(operation: Operation): Command {
     arity: atLeast(4),
     // Argument 1 is the target. Argument 2 is NUMKEYS, followed by the sources.
     keys: { first: 1, last: 1, countAt: 2 },
+    targetAt: 1,
     effects: ['read', 'write', 'delete'],
     // For docs/build/redis.md: the outcome if two regions run the command concurrently.
     mergeNote: 'the result of each region is added: members of both remain',

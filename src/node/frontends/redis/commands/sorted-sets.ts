@@ -88,6 +88,7 @@ export const SORTED_SETS: Commands = {
   zrevrangebylex: rangeCommand('lex', 'descending', ['limit']),
   // ZRANGESTORE TARGET SOURCE MIN MAX, with options from argument 5 on.
   zrangestore: {
+    targetAt: 1,
     arity: atLeast(5),
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],

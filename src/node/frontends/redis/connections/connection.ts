@@ -22,6 +22,8 @@
  *
  * A client that has not authenticated can send only short requests, and is disconnected after some seconds.
  */
+import { type Identity, isRenewal } from '../../../access/access-control.js';
+import { accessTokenIn } from '../commands/connection.js';
 import { NO_PERMISSIONS } from '../../../access/permissions.js';
 import { noteCredentials, noteCredentialsEnd } from '../../../access/strangers.js';
 import type { Socket } from 'node:net';
@@ -152,6 +154,9 @@ export class RedisConnection implements ClientConnection, Movable {
   /** Pushed messages that a command of this client has caused. They are sent after the reply to that command. */
   readonly #ownMessages: Buffer[] = [];
   #ownMessageBytes = 0;
+  #identity: Identity | undefined;
+  /** Whether the access token in the postponed request has been verified. */
+  #isTokenPrepared = false;
   /** Stops watching whether the client's access token is still valid. */
   #unfollowToken: (() => void) | undefined;
   /** Cancels the timer of `#destroyAfter`. */
@@ -276,9 +281,10 @@ export class RedisConnection implements ClientConnection, Movable {
       this.#loginPenaltyMs = identity.delayMs;
       throw identity.error;
     }
-    // A client that logs in again with the same credentials keeps its subscriptions and shares.
-    if (identity.credential === this.client.credential) this.#unfollowToken?.();
+    // A client that logs in again with the same or a renewed token keeps its subscriptions and shares.
+    if (this.#identity !== undefined && isRenewal(this.#identity, identity)) this.#unfollowToken?.();
     else this.#dropCredentials();
+    this.#identity = identity;
     this.client.permissions = identity.permissions;
     this.client.credential = identity.credential;
     this.client.token = token;
@@ -305,7 +311,7 @@ export class RedisConnection implements ClientConnection, Movable {
    */
   #dropCredentials(): void {
     this.#unfollowToken?.();
-    this.#unfollowToken = undefined;
+    this.#unfollowToken = this.#identity = undefined;
     this.#host.server.channels.remove(this.client);
     this.#host.server.monitors.remove(this.client);
     const { watched } = this.client;
@@ -537,6 +543,8 @@ export class RedisConnection implements ClientConnection, Movable {
       this.#isPostponed = this.placement.isHeld;
       return !this.#isPostponed;
     }
+    this.#isPostponed = !server.service.access.isOpen && this.#pauseForToken();
+    if (this.#isPostponed) return false;
     // CLIENT REPLY sets the mode: 'on', 'off', or 'skip', which suppresses only the next reply.
     const modeBefore = client.replyMode;
     if (this.#replyTurn?.next().done === false) return this.#repeatLater(modeBefore);
@@ -564,6 +572,27 @@ export class RedisConnection implements ClientConnection, Movable {
     this.#sendOwnMessages();
     this.#serveBlockedClients();
     return true;
+  }
+
+  /** Pauses while the access token in the next request is verified. Returns whether it has paused. */
+  #pauseForToken(): boolean {
+    const { access } = this.#host.server.service;
+    const preparing = this.#isTokenPrepared ? undefined : access.prepare(accessTokenIn(this.#reader.request));
+    this.#isTokenPrepared = preparing !== undefined;
+    if (preparing !== undefined) this.pauseUntil(preparing);
+    return this.#isTokenPrepared;
+  }
+
+  pauseUntil(event: Promise<void>, onEnd?: () => void): void {
+    this.#isPaused = true;
+    this.#socket.pause();
+    void event.then(() =>
+      this.#host.server.service.internalErrors.run(() => {
+        if (this.#socket.destroyed) return;
+        onEnd?.();
+        this.#unpause();
+      }),
+    );
   }
 
   #lookAhead(): void {

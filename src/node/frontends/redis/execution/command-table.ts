@@ -84,6 +84,7 @@ function withAllFields(command: Command): Command {
     keys: command.keys,
     effects: command.effects,
     coversAllKeys: command.coversAllKeys,
+    targetAt: command.targetAt,
     addsItems: command.addsItems,
     isQuick: command.isQuick,
     wakesClients: command.wakesClients,

@@ -135,6 +135,11 @@ export interface Command {
    * command has effects but no `keys`, the client needs the permissions for all keys of the store.
    */
   readonly effects?: readonly Effect[];
+  /**
+   * The position of the only key that the command changes. Its other keys need only `read`. 0 if `run` itself checks
+   * the permission to change a key.
+   */
+  readonly targetAt?: number;
   /** With partitions, such a command waits while this node takes over the role of master for any of them. */
   readonly coversAllKeys?: true;
   /** Whether the command writes each item among its arguments, as SADD does. It then runs within `addItems`. */

@@ -79,7 +79,7 @@ export function execute(
   } catch (error) {
     reply.truncate(replyStart);
     if (named !== undefined) {
-      auditCommand(context, named, error);
+      auditCommand(context, named, request, error);
       server.statistics.of(named)[isAccepted ? 'failed' : 'rejected']++;
     }
     // As in Redis, a request that fails to be queued makes EXEC refuse the whole transaction.
@@ -161,7 +161,7 @@ function runObserved(context: Context, named: NamedCommand, request: Request): B
   const blocked = command.addsItems === true ? runAdding(context, command, request) : command.run(context, request);
   if (named.readsKeys) noteReads(context, command, request);
   if (blocked === undefined) {
-    auditCommand(context, named);
+    auditCommand(context, named, request);
     noteChanges?.();
     return undefined;
   }

@@ -20,11 +20,13 @@ export function checkPermissions(permissions: Permissions, command: Command, req
   if (permissions.isAdmin) return;
   if (command.isAdministrative === true) permissions.checkAdmin();
   // The *effects* of a command are the permissions that it needs for each of its keys, such as `read` or `write`.
-  const { effects = [], keys } = command;
+  const { effects = [], keys, targetAt } = command;
   for (const effect of effects) {
     // A command without keys, such as FLUSHALL, needs the permission for all keys: those with the empty prefix.
     if (keys === undefined) permissions.checkAll(effect, '');
-    else for (const i of keyPositionsIn(request, keys)) permissions.check(effect, request.key(i));
+    else
+      for (const i of keyPositionsIn(request, keys))
+        if (effect === 'read' || i === (targetAt ?? i)) permissions.check(effect, request.key(i));
   }
 }
 

@@ -33,6 +33,8 @@ export interface Movable {
   unblockToRepeat(): void;
   /** Sends the remaining replies, forgets the session, and returns the requests that were not executed. */
   vacate(): Buffer;
+  /** Reads and executes nothing until the event. Then calls `onEnd`, unless the connection has closed. */
+  pauseUntil(event: Promise<void>, onEnd: () => void): void;
   /** Executes requests again, including these further ones. */
   proceed(input?: Buffer): void;
 }
@@ -113,6 +115,12 @@ export class Placement {
 
   /** Continues a session of another node. */
   adopt(session: Session, input?: Buffer): void {
+    const preparing = this.#context.server.service.access.prepare(session.token);
+    if (preparing === undefined) this.#restore(session, input);
+    else this.#connection.pauseUntil(preparing, () => this.#restore(session, input));
+  }
+
+  #restore(session: Session, input?: Buffer): void {
     const { client, server } = this.#context;
     try {
       restoreSession(this.#context, session);

@@ -35,6 +35,8 @@ export interface ScriptRun extends BusyReplies {
   /** The credential of the client that sent the command. */
   readonly credential: string;
   readonly hasWritten: () => boolean;
+  /** Replaces the usual time limit. */
+  readonly maxMs?: number;
 }
 
 export class Scripts {
@@ -87,12 +89,16 @@ export class Scripts {
   /** Runs a command under one time limit, which covers both compiling and running its script. */
   withinLimit(run: ScriptRun, command: () => void): void {
     this.#currentCommand = run;
-    this.#timeLimit = new TimeLimit(run);
+    this.#timeLimit = new TimeLimit(run, run.maxMs);
     try {
       command();
     } finally {
       this.#currentCommand = this.#timeLimit = undefined;
     }
+  }
+
+  get #maxMs(): number {
+    return (this.#timeLimit ?? SCRIPT_TIME).maxMs;
   }
 
   /** Whether a script is running, and has changed data. */
@@ -142,9 +148,7 @@ export class Scripts {
       this.#withInterpreter(credential, (interpreter) => interpreter.compile(hash, source));
     } catch (error) {
       if (!(error instanceof ScriptTimeout)) throw error;
-      throw new RedisError(
-        `ERR compiling the script was interrupted after ${SCRIPT_TIME.maxMs} ms; send a shorter one`,
-      );
+      throw new RedisError(`ERR compiling the script was interrupted after ${this.#maxMs} ms; send a shorter one`);
     }
     this.sources.add(hash, source);
     return hash;
@@ -187,7 +191,7 @@ export class Scripts {
       const isStackOverflow = error instanceof RangeError;
       if (!isStackOverflow && !(error instanceof ScriptTimeout)) throw error;
       if (this.#timeLimit?.isKilled === true) throw new RedisError(`ERR Script killed by user. script: ${hash}`);
-      const cause = isStackOverflow ? 'because it needs too much stack' : `after ${SCRIPT_TIME.maxMs} ms`;
+      const cause = isStackOverflow ? 'because it needs too much stack' : `after ${this.#maxMs} ms`;
       throw new RedisError(`ERR script ${hash} was interrupted ${cause}; what it has written remains`);
     }
   }

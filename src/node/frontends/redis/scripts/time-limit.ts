@@ -25,6 +25,7 @@ export interface BusyReplies {
 export class TimeLimit {
   /** Set by SCRIPT KILL. Makes `isOver` return true. */
   isKilled = false;
+  readonly maxMs: number;
   readonly #busy: BusyReplies | undefined;
   /** The value of `performance.now()` at which other clients are answered next. */
   #answerAt = Number.POSITIVE_INFINITY;
@@ -33,7 +34,8 @@ export class TimeLimit {
   /** The CPU time of the process at which the script times out. Undefined until the first reading. */
   #cpuDeadlineMs: number | undefined;
 
-  constructor(busy?: BusyReplies) {
+  constructor(busy?: BusyReplies, maxMs: number = SCRIPT_TIME.maxMs) {
+    this.maxMs = maxMs;
     const now = performance.now();
     this.#busy = busy;
     this.#checkAt = now + UNMEASURED_MS;
@@ -55,7 +57,7 @@ export class TimeLimit {
     if (now <= this.#checkAt) return false;
     const { user, system } = process.cpuUsage();
     const cpuMs = (user + system) / 1000;
-    this.#cpuDeadlineMs ??= cpuMs + SCRIPT_TIME.maxMs - UNMEASURED_MS;
+    this.#cpuDeadlineMs ??= cpuMs + this.maxMs - UNMEASURED_MS;
     const leftMs = this.#cpuDeadlineMs - cpuMs;
     // The script cannot use up its remaining CPU time in less elapsed time, so no reading is needed before then.
     this.#checkAt = now + leftMs;

@@ -6,6 +6,9 @@ import { MerganserError } from '../../../../base/error.js';
 import { logAction } from '../../../runtime/audit.js';
 import type { Context } from '../execution/command.js';
 import type { NamedCommand } from '../execution/command-table.js';
+import type { Request } from '../resp/request.js';
+
+const MAX_SUBJECT_CHARACTERS = 256;
 
 /** Administrative commands that are not logged: they change nothing, and monitoring programs repeat them. */
 const READ_ONLY: ReadonlySet<string> = new Set(['client|list', 'slowlog|get', 'slowlog|len']);
@@ -14,15 +17,33 @@ const READ_ONLY: ReadonlySet<string> = new Set(['client|list', 'slowlog|get', 's
  * Logs a command if it is administrative.
  * @param error why the command failed; undefined if it succeeded
  */
-export function auditCommand({ client, server }: Context, { name, command }: NamedCommand, error?: unknown): void {
+export function auditCommand(
+  { client, server }: Context,
+  { name, command }: NamedCommand,
+  request: Request,
+  error?: unknown,
+): void {
   const isAudited = command.isAdministrative === true && !READ_ONLY.has(name);
   if (!isAudited || !client.isAuthenticated) return;
   // The audit log contains addresses without a port.
   const from = client.connection.address.replace(/:\d+$/, '');
-  const requester = { by: client.permissions.owner, from };
+  const subject = subjectOf(name, request).slice(0, MAX_SUBJECT_CHARACTERS);
+  const requester = { by: client.permissions.owner, from, ...(subject !== '' && { subject }) };
   // Other errors, such as Redis error replies, have no Merganser code and are logged as BAD_ARGUMENT.
   const code = error instanceof MerganserError ? error.code : 'BAD_ARGUMENT';
   // The subcommand `config|set` is logged as CONFIG SET.
   const action = name.replace('|', ' ').toUpperCase();
   logAction(server.service.log, action, requester, error === undefined ? undefined : code);
+}
+
+/** What a command concerns. It omits the values of settings and the code of functions, which may contain secrets. */
+function subjectOf(name: string, request: Request): string {
+  const texts = (step: number): string[] => {
+    const found: string[] = [];
+    for (let i = 2; i < Math.min(request.count, 20); i += step) found.push(request.text(i));
+    return found;
+  };
+  if (name === 'config|set') return texts(2).join(' ');
+  if (name === 'function|load') return /^#!.*\bname=(\w+)/.exec(texts(1).at(-1) ?? '')?.[1] ?? '';
+  return ['client|kill', 'client|unblock', 'function|delete'].includes(name) ? texts(1).join(' ') : '';
 }
