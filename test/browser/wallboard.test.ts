@@ -29,7 +29,8 @@ it('the wallboard never loses an agent, tells of a cut, and ends with the truth'
   await waitUntilLinked(cluster);
   const writes = [];
   // The trunk may lack rights during the cut, which does not concern the figures below.
-  const track = (written) => writes.push(written.catch(({ code }) => expect(code).toMatch(/RIGHTS|BOUND/)));
+  const refusals = [];
+  const track = (written) => writes.push(written.catch(({ code }) => refusals.push(code)));
   const centres = {};
   for (const region of REGIONS) centres[region] = new Centre(await aClient(cluster.region(region).clientUrl), track);
   const events = [...eventsInOrder(calls)];
@@ -55,7 +56,7 @@ it('the wallboard never loses an agent, tells of a cut, and ends with the truth'
 
   for (const region of REGIONS) {
     await cluster.region(region).stop();
-    if (region === 'us') await expect.poll(() => figure('freshness').textContent()).toMatch(/^Not connected/);
+    await expect.poll(() => figure('freshness').textContent()).toMatch(region === 'us' ? /^Not connected/ : /./);
     await Promise.all([replayPart(), cluster.region(region).start()]);
     await waitUntilLinked(cluster);
   }
@@ -74,6 +75,7 @@ it('the wallboard never loses an agent, tells of a cut, and ends with the truth'
     .poll(() => Promise.all(['calls', 'there', 'queue', 'busy'].map(number)))
     .toEqual([calls.length, truth.agents_present, 0, 0]);
   expect(await figure('freshness').textContent()).toMatch(/all regions$/);
+  expect(refusals.filter((code) => !/RIGHTS|BOUND/.test(code))).toEqual([]);
   const shown = await tab.evaluate(() => globalThis.shown);
   expect(shown).toEqual(shown.toSorted((a, b) => a - b));
 }, 600_000);

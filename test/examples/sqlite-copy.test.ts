@@ -37,7 +37,7 @@ it('the SQLite example stays equal to the store through kills of the consumer an
   const truth = new Map();
   const write = (round) =>
     Promise.all(
-      Array.from({ length: 900 }, (_, i) => {
+      Array.from({ length: 900 }, async (_, i) => {
         if ((i + round) % 3 === 0) return truth.delete(`invoices:${i}`) && db.collection('invoices').delete(`${i}`);
         truth.set(`invoices:${i}`, { total: i * round });
         return db.collection('invoices').set(`${i}`, { total: i * round });
