@@ -17,6 +17,7 @@
  * Cost: about 9 bytes per cell for the eviction order (S3-FIFO, eviction-order.ts).
  */
 import { MerganserError } from '../base/error.js';
+import { NEVER } from '../base/expiry-time.js';
 import { hasDotsBeyond } from '../crdt/chain.js';
 import type { Crdt } from '../crdt/crdt.js';
 import type { Slots } from '../crdt/slots.js';
@@ -38,6 +39,7 @@ interface ReplicaParts {
   readonly overlay: Overlay | undefined;
   readonly vv: VersionVector;
   readonly cluster: ClusterView;
+  readonly expiryIndex: { expiryCellOf(cell: number): number; timeOf(expiryCell: number): number };
   /** The data type of a cell. Its member `cache` is defined only if values of the type can be evicted. */
   type(cell: number): Crdt;
   /** Updates the replica's indexes after the state of a cell has changed. */
@@ -141,12 +143,19 @@ export class Caches {
   }
 
   #isInScope(cell: number): boolean {
-    const { cells } = this.#replica;
-    return (
-      this.#scope === 'all' ||
-      (this.#scope === 'expiring' && cells.hasFlag(cell, EXPIRES)) ||
-      this.hasPrefix(cells.name(cell))
-    );
+    if (this.#scope === 'all' || (this.#scope === 'expiring' && this.#hasOwnExpiry(cell))) return true;
+    return this.#isRegisterWithPrefix(cell);
+  }
+
+  #hasOwnExpiry(cell: number): boolean {
+    const { cells, expiryIndex } = this.#replica;
+    // A map also has the flag if only its fields expire.
+    const expiryCell = cells.hasFlag(cell, EXPIRES) ? expiryIndex.expiryCellOf(cell) : NO_CELL;
+    return expiryCell !== NO_CELL && expiryIndex.timeOf(expiryCell) !== NEVER;
+  }
+
+  #isRegisterWithPrefix(cell: number): boolean {
+    return this.#replica.type(cell).cache !== undefined && this.hasPrefix(this.#replica.cells.name(cell));
   }
 
   /**
@@ -158,9 +167,7 @@ export class Caches {
   }
 
   #belongsInOrder(cell: number): boolean {
-    const { cache, name } = this.#replica.type(cell);
-    if (this.#scope !== 'none') return REDIS_TYPES.has(name);
-    return cache !== undefined && this.hasPrefix(this.#replica.cells.name(cell));
+    return this.#scope === 'none' ? this.#isRegisterWithPrefix(cell) : REDIS_TYPES.has(this.#replica.type(cell).name);
   }
 
   /** Must be called before a Redis command with a live key. */

@@ -78,8 +78,10 @@ export class KeyEviction {
     let evicted: string | undefined;
     const tryToEvict = (cell: number): boolean => {
       const key = cells.name(cell);
-      if (isLocal && caches.evictValue(cell)) evicted = key;
-      else if (remove !== undefined && this.#mayDelete(key)) remove((evicted = key));
+      const mayDelete = this.#mayDelete(key);
+      // A cache entry that must not be deleted can still be evicted locally.
+      if ((isLocal || !mayDelete) && caches.evictValue(cell)) evicted = key;
+      else if (remove !== undefined && mayDelete) remove((evicted = key));
       return evicted !== undefined;
     };
     const hasMore = caches.evictWith(tryToEvict, prefersExpiring ? this.#firstToExpire() : NO_CELL);
@@ -90,7 +92,9 @@ export class KeyEviction {
   #mayDelete(key: string): boolean {
     if (this.#access.replica.keysInImport.has(key)) return false;
     const [collection] = readDocumentKey(key) ?? [];
-    if (collection === undefined || this.#access.typeOf(key) !== 'map') return true;
+    if (collection === undefined) return true;
+    const type = this.#access.typeOf(key);
+    if (type !== 'map' && type !== 'register') return true;
     return new Register(this.#access, POLICY_PREFIX + collection).get() === undefined;
   }
 

@@ -44,6 +44,21 @@ it('a volatile policy evicts rate limiters, and keys that get their expiry later
   expect(node.store.keys()).toEqual(['kept']);
 });
 
+it('a volatile policy keeps a hash of which only a field expires', async () => {
+  const node = await aNode({ maxmemoryPolicy: 'volatile-lru' });
+  const call = await open(node);
+  await call('HSET user name x otp y; HEXPIRE user 600 FIELDS 1 otp; HSET page a 1; EXPIRE page 600');
+  await call('CONFIG SET maxmemory 1');
+  expect(node.store.keys()).toEqual(['user']);
+});
+
+it('a volatile policy evicts only the strings under the prefix of a cache', async () => {
+  const node = await aNode({ maxmemoryPolicy: 'volatile-lru', cache: ['page:'] });
+  const call = await open(node);
+  await call('SET page:home x; INCR page:views; SADD page:tags a; CONFIG SET maxmemory 1');
+  expect(node.store.keys()).toEqual(['page:tags', 'page:views']);
+});
+
 it('volatile-ttl evicts the key that expires first', async () => {
   const node = await aNode();
   const call = await open(node);
@@ -61,6 +76,16 @@ it('bounded counters and the documents of declared collections stay', async () =
     await open(node)
   )('MG.BOUNDED.INCR stock 5 MIN 0; HSET page:1 a 1; CONFIG SET maxmemory 1');
   expect(node.store.keys()).toEqual(['calls:1', 'stock']);
+});
+
+it('the strings of a declared collection are never deleted, and those of a cache are evicted locally', async () => {
+  const first = await aNode({ node: 'a', redisPrimary: true });
+  const second = await aNode({ node: 'b', redisPrimary: true, join: [urlOf(first)] });
+  first.store.collection('jobs', { indexes: ['state'] });
+  const call = await open(first);
+  await call('SET jobs:1 v; CONFIG SET maxmemory-policy allkeys-lru; SET jobs:2 v; WAIT 1 0; CONFIG SET maxmemory 1');
+  expect(first.store.keys()).toEqual(['jobs:1']);
+  await vi.waitFor(() => expect(second.store.keys()).toContain('jobs:1'));
 });
 
 it('the settings survive a restart, unless the options have changed', async () => {
