@@ -174,15 +174,14 @@ export class KeyImport {
     if (this.#isDryRun || replacement !== undefined) yield* this.#validateByTrial(plain);
     replacement?.push(plain);
     if (plain.more !== true) this.#bufferedObjects = this.#checkConsistency = undefined;
-    if (this.#isDryRun) return;
-    if (replacement === undefined) yield* this.#writeToNewKey(plain);
-    else if (plain.more !== true) yield* this.#replace(plain.key, replacement);
+    if (replacement === undefined && !this.#isDryRun) yield* this.#writeToNewKey(plain);
+    if (replacement !== undefined && plain.more !== true) yield* this.#replace(plain.key, replacement);
   }
 
   /** Errors: VALUE_TOO_LARGE, OUT_OF_MEMORY if the transaction would be too large; those of `writeWholeKey`. */
   *#replace(key: string, objects: readonly PlainKey[]): Steps<void> {
     // The old key may have expired while the objects arrived.
-    yield* this.#store.removeBeforeCreation([key]) ?? [];
+    if (!this.#isDryRun) yield* this.#store.removeBeforeCreation([key]) ?? [];
     yield* waitForOtherImports(this.#access, key);
     const { cells, containers, checkRoomFor } = this.#access.replica;
     let changes = 0;
@@ -193,7 +192,7 @@ export class KeyImport {
       throw new MerganserError('VALUE_TOO_LARGE', `${cause}; delete the key first`);
     }
     if (changes > MAX_TRANSACTION_CHANGES) checkRoomFor(changes * UNDO_BYTES);
-    writeWholeKey(this.#store, this.#access, key, objects);
+    if (!this.#isDryRun) writeWholeKey(this.#store, this.#access, key, objects);
   }
 
   /** Validates an object by writing it under an unused name, in transactions that are rolled back. */

@@ -333,13 +333,14 @@ it('a replacement takes one step, and also removes what clients have written whi
   expect([[...seen], db.sorted('k').size(), db.conflicts.size]).toEqual([[1201], 1200, 0]);
 });
 
-it('a replacement is refused if the heap has no room to undo it', () => {
+it('a replacement is refused if the heap has no room to undo it, also in a trial', () => {
   const db = store();
   for (let i = 0; i < 11_000; i++) db.set('k').add(`${i}`);
   db.replica.checkRoomFor = () => {
     throw new MerganserError('OUT_OF_MEMORY', 'full');
   };
-  expect(() => finish(db.importKeys(true, false).add({ key: 'k', type: 'set', value: ['new'] }))).toThrow('full');
+  for (const isDryRun of [false, true])
+    expect(() => finish(db.importKeys(true, isDryRun).add({ key: 'k', type: 'set', value: ['new'] }))).toThrow('full');
   expect(db.set('k').size()).toBe(11_000);
 });
 
