@@ -8,6 +8,7 @@ import type { Crdt, TypeName } from '../crdt/crdt.js';
 import { addType } from '../crdt/registry.js';
 import type { Access } from './access.js';
 import type { KeyFormat } from './export/key-format.js';
+import type { WriteGuard } from './write-guard.js';
 
 /**
  * A data type of the store. A *handle* is the object through which users work with one key, such as the result of
@@ -52,6 +53,8 @@ export interface ShareOwner {
 export interface Share {
   /** Whether nothing has to be removed when the session ends. */
   readonly isEmpty: boolean;
+  /** The guard of the share's store, whose transactions can undo a change of the share. */
+  readonly guard: Pick<WriteGuard, 'onRollback'>;
   /**
    * Removes the contribution, in portions of a few milliseconds; call again until `isEmpty`. Errors: those of a write.
    */

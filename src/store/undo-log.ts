@@ -85,6 +85,7 @@ export class UndoLog {
       changes.touch(cell);
     }
     vv.set(self, this.#dotAtStart);
-    for (const undo of this.#replica.onRollback.splice(0)) undo();
+    // Latest first, so that the oldest saved value wins.
+    for (const undo of this.#replica.onRollback.splice(0).toReversed()) undo();
   }
 }

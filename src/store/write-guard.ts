@@ -42,6 +42,11 @@ export class WriteGuard {
     return this.#undoLog !== undefined;
   }
 
+  /** Calls `undo` if the open transaction is rolled back. Has no effect outside a transaction. */
+  onRollback(undo: () => void): void {
+    if (this.isInTransaction) this.#replica.onRollback.push(undo);
+  }
+
   /** Refuses the write with which the open transaction would change more than this many cells. */
   limitTransaction(cells: number): void {
     this.#maxChanges = cells;

@@ -45,8 +45,10 @@ export class Shares {
    */
   change<S extends Share, Result>(type: TypeName, key: string, open: () => S, change: (share: S) => Result): Result {
     const id = `${type} ${key}`;
-    const share = (this.#shares.get(id)?.share as S | undefined) ?? open();
+    const before = this.#shares.get(id);
+    const share = (before?.share as S | undefined) ?? open();
     const result = change(share);
+    share.guard.onRollback(() => (before === undefined ? this.#shares.delete(id) : this.#shares.set(id, before)));
     if (share.isEmpty) this.#shares.delete(id);
     else this.#shares.set(id, { key, share });
     return result;

@@ -12,7 +12,7 @@ import * as crdt from '../../crdt/gauge.js';
 import type { Access } from '../access.js';
 import { Handle } from './handle.js';
 import { countedTwice } from './moved-shares.js';
-import type { ShareOwner } from '../data-type.js';
+import type { Share, ShareOwner } from '../data-type.js';
 import { areLedgersComplete, GaugeLedger } from './gauge-ledger.js';
 
 export class Gauge extends Handle {
@@ -43,7 +43,7 @@ export class Gauge extends Handle {
   /** Creates the share of a client session. It counts within this node's share, and can be removed as a whole. */
   newShare(owner?: ShareOwner): GaugeShare {
     const ledger = owner && this.#openLedger();
-    return new GaugeShare((n) => this.#addForSession(n), owner && ledger && { owner, ledger });
+    return new GaugeShare(this.access.guard, (n) => this.#addForSession(n), owner && ledger && { owner, ledger });
   }
 
   /** @internal Whether another node records a share of this session, which readers therefore count once. */
@@ -69,9 +69,14 @@ export class Gauge extends Handle {
 
   /** Adds to this node's share, and records in `sessionShares` that the amount belongs to client sessions. */
   #addForSession(n: number): void {
-    const { sessionShares } = this.access.replica;
-    const sum = this.#sumOfSessionShares() + n;
+    const before = this.#sumOfSessionShares();
     this.add(n);
+    this.#setSumOfSessionShares(before + n);
+    this.access.guard.onRollback(() => this.#setSumOfSessionShares(before));
+  }
+
+  #setSumOfSessionShares(sum: number): void {
+    const { sessionShares } = this.access.replica;
     if (sum === 0) sessionShares.delete(this.key);
     else sessionShares.set(this.key, sum);
   }
@@ -88,13 +93,19 @@ export class Gauge extends Handle {
 
 /** The share of one client session, which counts within the share of its node. */
 export class GaugeShare {
+  readonly guard: Share['guard'];
   readonly #addToGauge: (n: number) => void;
   readonly #record: { readonly owner: ShareOwner; readonly ledger: GaugeLedger } | undefined;
   #share = 0;
   /** Whether the ledger has an entry. An entry of 0 overrides those of the session's earlier nodes. */
   #isRecorded = false;
 
-  constructor(addToGauge: (n: number) => void, record?: { readonly owner: ShareOwner; readonly ledger: GaugeLedger }) {
+  constructor(
+    guard: Share['guard'],
+    addToGauge: (n: number) => void,
+    record?: { readonly owner: ShareOwner; readonly ledger: GaugeLedger },
+  ) {
+    this.guard = guard;
     this.#addToGauge = addToGauge;
     this.#record = record;
   }
@@ -115,6 +126,11 @@ export class GaugeShare {
   }
 
   #count(n: number): void {
+    const [share, isRecorded] = [this.#share, this.#isRecorded];
+    this.guard.onRollback(() => {
+      this.#share = share;
+      this.#isRecorded = isRecorded;
+    });
     if (n !== this.#share) this.#addToGauge(n - this.#share);
     this.#share = n;
   }

@@ -37,7 +37,7 @@ export function noteMovedShare(access: Access, key: string, from: PreviousCopy, 
   const member = JSON.stringify([...from, access.replica.node]);
   const earlier = notes.get(member) as Note | undefined;
   notes.join(member, [...from, (earlier?.[2] ?? 0) + amount]);
-  return earlier === undefined ? { isEmpty: true, end: () => notes.leave(member) } : undefined;
+  return earlier === undefined ? { isEmpty: true, guard: access.guard, end: () => notes.leave(member) } : undefined;
 }
 
 /**

@@ -1,10 +1,12 @@
 /** The members that one session has announced in one presence. */
 import { ownText } from '../../base/text.js';
+import type { Share } from '../data-type.js';
 
 /** Members removed per call when a session ends, about a millisecond of work. */
 const MEMBERS_PER_CALL = 500;
 
 export class PresenceShare {
+  readonly guard: Share['guard'];
   readonly #join: (member: string, meta: unknown) => void;
   readonly #leave: (member: string, isForGood: boolean) => void;
   readonly #metaOf: (member: string) => unknown;
@@ -12,10 +14,12 @@ export class PresenceShare {
   #isClosed = false;
 
   constructor(
+    guard: Share['guard'],
     join: (member: string, meta: unknown) => void,
     leave: (member: string, isForGood: boolean) => void,
     metaOf: (member: string) => unknown,
   ) {
+    this.guard = guard;
     this.#join = join;
     this.#leave = leave;
     this.#metaOf = metaOf;
@@ -24,14 +28,16 @@ export class PresenceShare {
   /** Errors: as `Presence.join`. */
   join(member: string, meta: unknown): void {
     this.#join(member, meta);
+    if (this.#members.has(member)) return;
     // Copy the name, because it may be a slice that keeps a much longer string in memory.
     this.#members.add(ownText(member));
+    this.guard.onRollback(() => this.#members.delete(member));
   }
 
   /** Errors: TYPE_CONFLICT; then the member is still present. */
   leave(member: string): void {
     this.#leave(member, /* isForGood */ true);
-    this.#members.delete(member);
+    if (this.#members.delete(member)) this.guard.onRollback(() => this.#members.add(ownText(member)));
   }
 
   has(member: string): boolean {

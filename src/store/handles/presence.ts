@@ -75,6 +75,7 @@ export class Presence extends ContainerHandle {
   newShare(owner?: ShareOwner): PresenceShare {
     const client = { id: owner?.id ?? this.access.nextSessionName(), isMobile: owner !== undefined };
     return new PresenceShare(
+      this.access.guard,
       (member, meta) => this.#joinAs(client, member, meta, owner?.restoredAt),
       (member, isForGood) => this.#leaveAs(client, member, isForGood),
       (member) => this.#sessionOf(client, member)?.meta,

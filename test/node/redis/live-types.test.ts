@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { expect, it, vi } from 'vitest';
 import { createNode, type MerganserNode } from '../../../src/node/index.js';
+import { engineOf } from '../../../src/store/engine.js';
 import { Bounded } from '../../../src/store/handles/bounded.js';
 import { httpTo } from '../http/data/http.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
@@ -76,6 +77,25 @@ it.each<[name: string, steps: readonly (readonly [request: string, reply: Reply]
   const client = await RawClient.open(urlOf(node));
   for (const [request, reply] of steps)
     expect([request, await client.call(...request.split(' '))]).toEqual([request, reply]);
+});
+
+it.each<[before: string, undone: string, read: string, count: number]>([
+  ['PING', 'MG.GAUGE.INCR k; MG.GAUGE.INCR k', 'MG.GAUGE.GET k', 0],
+  ['MG.GAUGE.INCR k 2', 'MG.GAUGE.DECR k 2; MG.GAUGE.INCR k 5', 'MG.GAUGE.GET k', 2],
+  ['MG.PRESENCE.JOIN k Ann', 'MG.PRESENCE.LEAVE k Ann; MG.PRESENCE.JOIN k Bob', 'MG.PRESENCE.COUNT k', 1],
+])('an undone transaction restores the share of its client: %s; %s', async (before, undone, read, count) => {
+  const node = await aNode();
+  node.store.set('big').add('x'.repeat(4000));
+  const client = await RawClient.open(urlOf(node));
+  const call = async (commands: string): Promise<Reply> => {
+    let reply: Reply = null;
+    for (const command of commands.split('; ')) reply = await client.call(...command.split(' '));
+    return reply;
+  };
+  expect(String(await call(`${before}; MULTI; ${undone}; SRANDMEMBER big -100000; EXEC`))).toMatch('EXECABORT');
+  expect(await call(read)).toBe(count);
+  expect(await call(`RESET; ${read}`)).toBe(0);
+  expect(engineOf(node.store).replica.sessionShares.size).toBe(0);
 });
 
 it.each<[protocol: string, decrement: (url: string) => Promise<unknown>, answer: number]>([
