@@ -56,7 +56,7 @@ import type { QueueStatus } from './status.js';
 /** How long a client waits for another node to upload a change. */
 const OTHER_UPLOADER_TIMEOUT_MS = 30_000;
 
-/** While a member is missing, an older change reads the stored timestamp first, because some stores ignore conditions. */
+/** While a member is missing, only documents this recent are sent on a guess, because some stores ignore conditions. */
 const MAX_GUESS_AGE_MS = 5_000;
 /** A larger upload is not sent on a guess, and fewer of them run at once, because each holds some slices in memory. */
 const SMALL_BYTES = 1 << 20;
@@ -366,8 +366,9 @@ export class BackedBucket {
   record(key: string, change: ChangeRecord, otherChanges?: () => void): void {
     const { records } = this.#node;
     const previous = this.#changeOf(key);
-    // A change that waits for nothing is sent next. Two earlier ones keep the key's place: one may be in flight.
-    const isNeeded = previous?.isAwaited !== true && (change.began !== 0 || this.replaced.of(key).length < 2);
+    // A document that waits for nothing is sent next. Two earlier versions keep its place: one may be in flight.
+    const isSuperseded = change.began === 0 && change.isDocument === true && this.replaced.of(key).length >= 2;
+    const isNeeded = previous?.isAwaited !== true && !isSuperseded;
     const replacedId = records.write(() => {
       const id = previous !== undefined && isNeeded ? this.replaced.write(key, previous) : undefined;
       records.object(this.#options.bucket, key).set(change);
@@ -559,8 +560,9 @@ export class BackedBucket {
   }
 
   #mayGuess(key: string, change: ChangeRecord): boolean {
-    const isRecent = !this.#node.isMemberMissing() || Date.now() - change.modified <= MAX_GUESS_AGE_MS;
-    return isRecent && isSmall(change) && !this.#isOld(change) && !isNamedBlob(this.#options.bucket, key);
+    const isRecentDocument = change.isDocument === true && Date.now() - change.modified <= MAX_GUESS_AGE_MS;
+    if (this.#node.isMemberMissing() && !isRecentDocument) return false;
+    return isSmall(change) && !this.#isOld(change) && !isNamedBlob(this.#options.bucket, key);
   }
 
   /** Reads the stored version while a change waits for others, unless it can be guessed. Its turn then takes one request. */

@@ -126,7 +126,7 @@ export class SavedRecords {
   write(
     bucket: string,
     key: string,
-    object: (Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> & { readonly isPartial?: boolean }) | undefined,
+    object: ({ readonly md5: string } & Partial<Record<'isRegister' | 'isCached' | 'isPartial', boolean>>) | undefined,
     expires: number | undefined,
     origin?: SavedOrigin,
   ): void {

@@ -49,8 +49,15 @@ export class UnloadedDocuments {
     this.#buckets.clear();
   }
 
-  isBacked(key: string): boolean {
-    return this.#bucketOf(key) !== '';
+  /** The key of the saved record of a document; undefined unless it is backed. */
+  recordKeyOf(key: string): string | undefined {
+    const bucket = this.#bucketOf(key);
+    return bucket === '' ? undefined : this.#storage.records.saved(bucket, key).key;
+  }
+
+  /** Like `load`, before a replacement: only a partial or unchecked document would later receive its object. */
+  settle(key: string): Promise<void> | undefined {
+    return this.#storage.store.type(key) !== undefined || this.#storage.folder.has(key) ? this.load(key) : undefined;
   }
 
   /** The load in flight. A later write waits for it, so as not to overtake the reads that do. */

@@ -116,6 +116,18 @@ test('a text that looks like a formula is escaped, and read back', async () => {
   expect(await docsIn(`id,a,b,c,d\n${line}`)).toEqual([doc]);
 });
 
+test('a formula after a semicolon or a line break is escaped, and read back', async () => {
+  const doc = { id: 'x;=1+1;', a: 'x\r\n@y\n-z', b: 'x;"=1"', c: "x;'\u2060=1", d: "=x;'=1" };
+  const line = csvLine(Object.values(doc));
+  for (const text of [line, csvLine([['x;=1+1;']])]) expect(text).not.toMatch(/[;\r\n]"*[=@+-]/);
+  expect(await docsIn(`id,a,b,c,d\n${line}`)).toEqual([doc]);
+  expect(await docsIn(`id,a\n${csvLine(['k', ['x;=1']])}`, { types: new Map([['a', 'json']]) })).toEqual([
+    { id: 'k', a: ['x;=1'] },
+  ]);
+  expect(csvLine(['a;b', '1;-2;+3.5'])).toBe('a;b,1;-2;+3.5\r\n');
+  expect(await docsIn("id,a,b\nk,x;'=1,x;=1")).toEqual([{ id: 'k', a: "x;'=1", b: 'x;=1' }]);
+});
+
 async function recordsIn(content: string, options: RecordOptions = {}) {
   const records = [];
   for await (const batch of readRecords(Readable.from([Buffer.from(content)]), options)) records.push(...batch);

@@ -259,3 +259,13 @@ it.each(Array.from({ length: extent(3, 20) }, (_, run) => run))(
     expect([cached(first, ids), cached(second, ids), ids.map((id) => store.json(id))]).toEqual(Array(3).fill(expected));
   },
 );
+
+it('a lost bucket counts as emptied although a client has written a document of the backup', async () => {
+  const { backup } = await anOldState();
+  const node = await inFrontOf(new Store());
+  const { users } = await clientOf(node);
+  await users.set('a', NEWER);
+  await users.save();
+  await node.restore(backup());
+  expect(cached(node)).toEqual([NEWER, OLD, OLD, OLD]);
+});

@@ -6,7 +6,7 @@ import { engineOf } from '../../src/store/engine.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';
 import { optionsFor, Store, uploaded } from './a-backing-store.js';
 import { md5, testFolder } from './an-object-store.js';
-import { anOldState, HOUR, moveOn, NEWER, OLD, outage, writeOld } from './an-old-state.js';
+import { anOldState, DELAYED, HOUR, moveOn, NEWER, OLD, outage, writeOld } from './an-old-state.js';
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -171,4 +171,44 @@ it('the writes of a member that stopped last count once, although its object is 
   await db.map('users:a').increment('visits');
   await alone.backing('users').save('a');
   expect(store.json('a')).toEqual({ ...OLD, visits: 17 });
+});
+
+it.each(['data folder', 'backup'])(
+  'a restart keeps the documents that a %s had for an emptied bucket',
+  async (source) => {
+    const { store, start, backup } = await anOldState();
+    store.objects.clear();
+    const options = source === 'backup' ? { ...DELAYED, node: 'b', data: await testFolder() } : DELAYED;
+    const node = await start(options);
+    if (source === 'backup') await node.restore(backup());
+    await node.backing('users').save('a');
+    await node.close();
+    expect((await start(options)).store.collection('users').get('b')).toEqual(OLD);
+  },
+);
+
+it('a bucket counts as emptied although a document was saved before the check', async () => {
+  const { store, start } = await anOldState();
+  store.objects.clear();
+  const list = vi.spyOn(store, 'list').mockRejectedValue(new Error('down'));
+  const node = await start(DELAYED);
+  node.store.collection('users').set('a', { n: 1 });
+  await node.backing('users').save('a');
+  list.mockRestore();
+  await node.backing('users').save();
+  expect(store.json('b')).toEqual(OLD);
+});
+
+it('a forced import outlasts the check of its document', async () => {
+  const { store, start } = await anOldState();
+  await moveOn(store, ['a']);
+  const read = vi.spyOn(store, 'read').mockRejectedValue(new Error('down'));
+  const node = await start();
+  const body = JSON.stringify({ key: 'users:a', type: 'map', value: { n: { register: 1 } } });
+  const force = async () => (await fetch(`${urlOf(node)}/v1/import?replace`, { method: 'POST', body })).json();
+  expect(await force()).toMatchObject({ code: 'BACKING_STORE_FAILED' });
+  read.mockRestore();
+  await vi.waitFor(async () => expect(await force()).toMatchObject({ imported: 1 }));
+  await node.backing('users').save();
+  expect(store.json('a')).toEqual({ n: 1 });
 });

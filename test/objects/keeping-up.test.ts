@@ -139,3 +139,39 @@ it.each([{}, { partitions: 2 }])('an export has the documents that only the stor
   vi.spyOn(store, 'list').mockRejectedValue(new Error('down'));
   await expect(exported('users:')).rejects.toBeInstanceOf(Error);
 });
+
+it('an export has all fields of a document that was written without its object', async () => {
+  const store = new Store();
+  store.set('users/a.json', '{"old":1}');
+  const node = await inFrontOf(store, { objects: ['test://box?delay=1h'] });
+  node.store.collection('users', { backing: 'box' });
+  node.store.map('users:a').set('added', 2);
+  const answer = await fetch(`${urlOf(node)}/v1/export?prefix=users:`);
+  expect(JSON.parse(await answer.text()).value).toEqual({ added: { register: 2 }, old: { register: 1 } });
+});
+
+it('with order=deletions, a deletion waits for a copy that was replaced before its upload', async () => {
+  const store = new Store();
+  store.set('source', 'x');
+  const node = await withSettings(store, 'order=deletions');
+  const write = (text: string) => node.objects.put('box', 'target', Readable.from(Buffer.from(text)), plain);
+  const sent = (count: number) =>
+    vi.waitUntil(() => store.requests.filter((name) => name === 'write').length === count);
+  const openFirst = store.hold();
+  await write('v0');
+  await sent(1);
+  for (const text of ['v1', 'v2']) await write(text);
+  const openSecond = store.hold();
+  openFirst();
+  await sent(2);
+  await write('copy');
+  await node.objects.delete('box', 'source');
+  await write('v4');
+  const openThird = store.hold();
+  openSecond();
+  await sent(3);
+  await vi.waitUntil(() => node.status().objects.uploads['box']?.blocking?.held === 1 || !store.objects.has('source'));
+  openThird();
+  await uploaded(node);
+  expect(store.states.slice(-2)).toEqual(['source,x target,v4', 'target,v4']);
+});

@@ -170,6 +170,16 @@ describe('an old change', () => {
     expect(await textIn(store)).toBe('later');
   });
 
+  it('of a cut-off node deletes no later write in a store that ignores conditions', async () => {
+    const store = await aFolder();
+    const view = viewOf(store, { delete: (key, signal) => store.delete(key, signal) });
+    const alone = await cutOff(view, { isDelivered: () => false, haveAllAnswered: false });
+    await change(alone, 'first');
+    await change(await cutOff(store, { aheadMs: HOUR_MS }), 'later');
+    await expect(change(alone, undefined)).rejects.toMatchObject({ code: 'BACKING_STORE_FAILED' });
+    expect(await textIn(store)).toBe('later');
+  });
+
   it('in parts leaves a write that overtakes its request', async () => {
     const store = await aBucket();
     const { view, held, resume } = delayed(store, 'write');

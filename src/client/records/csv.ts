@@ -14,6 +14,14 @@ export interface Row {
 
 /** Also matches after apostrophes, so that the escape can be reversed. A sign before digits alone is harmless. */
 const FORMULA = /^'*(?:[=@\t\r]|[+-](?![\d.]*$))/;
+/**
+ * Where Excel splits at semicolons, a cell also begins after one, and after a line break. The escape there has a word
+ * joiner after its apostrophe, so that ordinary texts such as `x;'=1` are read unchanged.
+ */
+const INNER_ESCAPE = "'\u2060";
+const INNER_START = String.raw`(?=(?:${INNER_ESCAPE})*["\t]*(?:[=@]|[+-](?![\d.]*(?:[;\r\n]|$))))`;
+const INNER_FORMULA = new RegExp(`([;\\r\\n])${INNER_START}`, 'g');
+const ESCAPED_INNER_FORMULA = new RegExp(`([;\\r\\n])${INNER_ESCAPE}${INNER_START}`, 'g');
 const LINE_END = /\r\n?|\n/g;
 
 /** If more text follows, the last row is incomplete. */
@@ -58,14 +66,17 @@ function closingQuote(text: string, open: number): number {
 /** Objects and arrays become JSON. */
 export function csvLine(values: readonly unknown[]): string {
   const cells = values.map((value) => {
-    if (typeof value === 'string') return FORMULA.test(value) ? `'${value}` : value;
-    return value === undefined || value === null ? '' : JSON.stringify(value);
+    if (value === undefined || value === null) return '';
+    // JSON has its own escape, and no line breaks.
+    if (typeof value !== 'string') return JSON.stringify(value).replace(INNER_FORMULA, String.raw`\u003b`);
+    return (FORMULA.test(value) ? `'${value}` : value).replace(INNER_FORMULA, `$1${INNER_ESCAPE}`);
   });
   return `${papa.unparse([cells])}\r\n`;
 }
 
-/** Removes the apostrophe of `csvLine`, and the `="007"` with which other programs protect leading zeros. */
-export function cellText(cell: string): string {
+/** Removes the escapes of `csvLine`, and the `="007"` with which other programs protect leading zeros. */
+export function cellText(escaped: string): string {
+  const cell = escaped.includes(INNER_ESCAPE) ? escaped.replace(ESCAPED_INNER_FORMULA, '$1') : escaped;
   if (cell.startsWith("'") && FORMULA.test(cell)) return cell.slice(1);
   return /^="[^"]*"$/.test(cell) ? cell.slice(2, -1) : cell;
 }

@@ -15,6 +15,7 @@ import type { ImportSummary } from '../../store/export/key-import.js';
 import { makeRoomForJson } from '../../store/export/parsed-size.js';
 import { readPlainKey } from '../../store/export/plain-key.js';
 import type { PlainKey } from '../../store/export/key-format.js';
+import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import { linesIn } from './lines.js';
 import { Turn } from '../../objects/turn.js';
 import type { UnloadedDocuments } from '../../objects/unloaded-documents.js';
@@ -30,8 +31,8 @@ export const DELETED = 'none';
 interface ExportOptions {
   readonly read?: typeof readPlainKey;
   readonly only?: readonly string[];
-  /** Receives each exported key. */
-  readonly note?: (key: string) => void;
+  /** Is asked once for each key. */
+  readonly accepts?: (key: string, view: SnapshotView) => boolean;
 }
 
 export interface ImportOptions {
@@ -68,7 +69,7 @@ export class ImportMemory {
 export async function* exportKeys(
   store: Engine,
   prefix: string,
-  { read = readPlainKey, only, note }: ExportOptions = {},
+  { read = readPlainKey, only, accepts }: ExportOptions = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const turn = new Turn();
   const incomplete = new Set(store.replica.keysInImport);
@@ -81,8 +82,7 @@ export async function* exportKeys(
       const lastKey = keys.at(-1) ?? '';
       keys = only ?? (await turn.run(view.keysInSteps(prefix, lastKey, KEYS_AT_ONCE)));
       for (const key of keys) {
-        if (incomplete.has(key)) continue;
-        note?.(key);
+        if (incomplete.has(key) || accepts?.(key, view) === false) continue;
         for (const parts of view.listInSteps(key, read)) {
           // A step yields LATER if it must wait for other work. Otherwise each part of the key becomes one line.
           if (parts === LATER) await turn.next();
@@ -123,7 +123,7 @@ export async function importKeys(
       makeRoomForJson(store.replica, line);
       const plain = line.trim() === '' ? undefined : parseLine(line);
       // A document that only the backing store has exists too.
-      const loading = plain && !replace ? documents?.load(plain.key) : undefined;
+      const loading = plain && (replace ? documents?.settle(plain.key) : documents?.load(plain.key));
       if (loading !== undefined) await loading;
       if (plain?.type === DELETED) {
         importer.finish();

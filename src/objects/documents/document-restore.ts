@@ -88,7 +88,8 @@ export class DocumentRestore {
       const { bucket, oldBucket } = collection;
       const keys = await knownKeys(this.#backup, this.#records, oldBucket, name);
       if (keys.size === 0) continue;
-      const wasStored = (key: string): boolean => namesObject(this.#records.saved(oldBucket, key).get());
+      const wasStored = (key: string): boolean =>
+        namesObject(this.#records.saved(oldBucket, key).get()) && !this.#isInUse(collection, key);
       collection.isEmptied = await isEmptied(this.#node, collection, wasStored);
       this.#declare(name, bucket);
       await inParallel(keys, (key) => this.#restore(collection, key), { signal });
@@ -185,8 +186,9 @@ export class DocumentRestore {
     const expireAt = Math.max(this.#expiryOf(key), isUnsaved ? store.replica.clock.wall + SAVE_MS : 0);
     if (expireAt === Infinity) store.persist(key);
     else store.expireAt(key, expireAt);
-    if (isUnsaved) saved.writeUnsaved(bucket, key, false);
-    else saved.write(bucket, key, objectAt(store, key) ?? object, expireAt === Infinity ? undefined : expireAt);
+    if (isUnsaved) return saved.writeUnsaved(bucket, key, false);
+    const expires = expireAt === Infinity ? undefined : expireAt;
+    saved.write(bucket, key, objectAt(store, key) ?? object, expires, found === undefined ? {} : undefined);
   }
 
   #expiryOf(key: string): number {

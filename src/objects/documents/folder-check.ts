@@ -9,6 +9,7 @@
  * Cost: one request for 1,000 objects of a collection, and one for each document that differs from its object.
  */
 import { hash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { toMilliseconds } from '../../base/hlc.js';
 import { toBackingError } from '../backing/failure.js';
 import type { StoredObject } from '../backing/whole-object.js';
@@ -174,16 +175,22 @@ export class FolderCheck {
     found: StoredObject | undefined,
     isUnsaved: boolean,
   ): Promise<boolean> {
-    const { store, records } = this.#node;
+    const { store, records, saved } = this.#node;
     const { bucket, backed } = collection;
-    const record = records.saved(bucket, key).get();
+    const [record, versions] = [records.saved(bucket, key).get(), records.saved(bucket, key).values()];
     if (found !== undefined) {
       const isSame = objectAt(store, key)?.bytes.equals(found.bytes) === true;
       return !isSame && isNewer(backed, key, found, record, isUnsaved ? this.#timestamp : 0);
     }
     if (isUnsaved || !namesObject(record) || record?.place !== backed.place) return false;
-    const wasStored = (other: string): boolean => namesObject(records.saved(bucket, other).get());
+    const wasStored = (other: string): boolean => {
+      const origin = records.saved(bucket, other).get();
+      return namesObject(origin) && (origin?.timestamp ?? 0) <= this.#timestamp;
+    };
     collection.isEmptied ??= await isEmptied(this.#node, collection, wasStored);
+    // A record that still named its object would show a deletion once the bucket has any document again.
+    if (collection.isEmptied && isDeepStrictEqual(records.saved(bucket, key).values(), versions))
+      records.write(() => saved.write(bucket, key, record, record?.expires, {}));
     return !collection.isEmptied;
   }
 }
