@@ -2,11 +2,17 @@
  * Deep comparison and deep copy. Successive values of a subscribed list share their unchanged items, so the application
  * gets copies, which it may modify.
  */
-import { mapLeaves } from '../base/argument.js';
+import { isPlainObject } from '../base/argument.js';
 import { isBytes } from '../base/byte-array.js';
 
 export function deepCopy<T>(value: T): T {
-  return mapLeaves(value, (leaf) => (isBytes(leaf) ? new Uint8Array(leaf) : leaf)) as T;
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(deepCopy) as T;
+  if (!isPlainObject(value)) return (isBytes(value) ? new Uint8Array(value) : value) as T;
+  // Each update copies a whole list, and spreading is several times as fast as `Object.fromEntries`.
+  const copy: Record<string, unknown> = { ...value };
+  for (const name of Object.keys(copy)) if (typeof copy[name] === 'object') copy[name] = deepCopy(copy[name]);
+  return copy as T;
 }
 
 /** Deep equality of two received values. Fields are compared by position, because they arrive in the same order. */
