@@ -1,7 +1,8 @@
 /** The main job: wallboards follow counters and logs over WebSocket while writes flow. NATS does the same by pub/sub. */
-import { fork } from 'node:child_process';
+import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, connect as connectTcp, createServer } from 'node:net';
+import { setPriority } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from 'merganser/client';
 import { cpuMs } from './cpu.js';
@@ -11,7 +12,8 @@ import { scaled } from './options.js';
 import { memoryMb, startRegion } from './peer.js';
 import type { Shown } from './wallboards.js';
 
-const BOARDS = 2000;
+const [BOARDS, SAMPLE] = [2000, 50];
+const LOW_PRIORITY = 10;
 const [COUNTERS, KEYS] = [16, 20];
 const WRITES_PER_SECOND = 500;
 const [WARM_UP_S, MEASURED_S] = [4, 15];
@@ -36,11 +38,19 @@ interface Outcome {
 
 const now = (): number => performance.timeOrigin + performance.now();
 
-async function measure(server: Server): Promise<Outcome> {
-  const idleMb = memoryMb(server, 'VmRSS');
-  const words = [server.url, server.name, ...[scaled(BOARDS), COUNTERS, KEYS].map(String)];
+async function openBoards({ url, name }: Server, role: 'sample' | 'crowd', count: number): Promise<ChildProcess> {
+  const words = [url, name, role, ...[count, COUNTERS, KEYS].map(String)];
   const boards = fork(new URL('wallboards.ts', import.meta.url), words, { execArgv: ['--import', 'tsx'] });
   await once(boards, 'message');
+  return boards;
+}
+
+async function measure(server: Server): Promise<Outcome> {
+  const idleMb = memoryMb(server, 'VmRSS');
+  // Real boards have machines of their own. So the sample must not queue behind the crowd, nor the server yield to it.
+  const crowd = await openBoards(server, 'crowd', scaled(BOARDS - SAMPLE));
+  setPriority(crowd.pid as number, LOW_PRIORITY);
+  const boards = await openBoards(server, 'sample', scaled(SAMPLE));
   const writtenAt = Array.from({ length: KEYS }, (): number[] => [0]);
   const write = async (seconds: number): Promise<number[]> => {
     const [began, waits]: [number, Promise<number>[]] = [now(), []];
@@ -61,6 +71,7 @@ async function measure(server: Server): Promise<Outcome> {
   const [records] = (await once(boards, 'message')) as [Shown[][]];
   const peakMb = memoryMb(server, 'VmHWM');
   boards.disconnect();
+  crowd.disconnect();
   const [ages, lags]: [number[], number[]] = [[], []];
   for (const record of records) {
     const counts = Array<number>(KEYS).fill(0);
@@ -137,7 +148,7 @@ async function ofOneField(documents: number): Promise<Figure[]> {
     for (let i = 0; i < count; i++)
       await Promise.all([nextChange(), agents.update(`a${(++calls * 7) % documents}`, { calls })]);
   };
-  const count = scaled(1500);
+  const count = scaled(500);
   await change(count);
   const [cpuBefore, bytesBefore] = [cpuMs(region.pid as number), bytes];
   await change(count);

@@ -1,17 +1,16 @@
-/** The process with the wallboards of live.ts. Some of them record what they show, and send that to their parent. */
+/** A process with wallboards of live.ts. Those of the sample record what they show, and send that to their parent. */
 import { connect } from 'merganser/client';
 import { NatsClient } from './nats.js';
 
 /** A key's number, its number of writes, and when that was shown. */
 export type Shown = readonly [key: number, count: number, at: number];
 
-const [url = '', server, ...counts] = process.argv.slice(2);
+const [url = '', server, role, ...counts] = process.argv.slice(2);
 const [boards = 0, counters = 0, keys = 0] = counts.map(Number);
-const SAMPLED = 50;
 const records: Shown[][] = [];
 
-async function open(board: number): Promise<void> {
-  const record: Shown[] | undefined = board % Math.ceil(boards / SAMPLED) === 0 ? [] : undefined;
+async function open(): Promise<void> {
+  const record: Shown[] | undefined = role === 'sample' ? [] : undefined;
   if (record !== undefined) records.push(record);
   const show = (key: number, count: number): void =>
     void record?.push([key, count, performance.timeOrigin + performance.now()]);
@@ -30,7 +29,7 @@ async function open(board: number): Promise<void> {
 }
 
 for (let first = 0; first < boards; first += 100)
-  await Promise.all(Array.from({ length: Math.min(100, boards - first) }, (_, i) => open(first + i)));
+  await Promise.all(Array.from({ length: Math.min(100, boards - first) }, open));
 process.send?.('ready');
 process.on('message', () => process.send?.(records));
 process.on('disconnect', () => process.exit());
