@@ -27,7 +27,7 @@ const LONGEST = [
   'test/node/memory/full-heap',
   'test/node/memory/spill',
   'upgrade.test',
-  'test/node/clients/long-operations',
+  'test/node/frontends/sdk/long-operations',
   'test/examples/replay',
   'test/cli/commands',
   'test/package/projects',

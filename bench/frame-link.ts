@@ -1,6 +1,6 @@
 /** One direction of a link with the real codec, whose steps (encode, decode, merge) can be measured separately. */
 import { Reader } from '../src/base/bytes.js';
-import { Slots } from '../src/crdt/slots.js';
+import { Slots } from '../src/crdt/memory/slots.js';
 import { VersionVector } from '../src/crdt/version-vector.js';
 import type { DecodedFrame } from '../src/store/frames/decoded-frame.js';
 import type { Engine } from '../src/store/engine.js';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { ActorTable } from '../src/base/actor.js';
 import { Reader, Writer } from '../src/base/bytes.js';
 import { MerganserError } from '../src/base/error.js';
-import { Slots } from '../src/crdt/slots.js';
+import { Slots } from '../src/crdt/memory/slots.js';
 import { VersionVector } from '../src/crdt/version-vector.js';
 import { type ChannelItem, readItems, writeItem } from '../src/sync/partitions/channel-message.js';
 import { Channels } from '../src/sync/partitions/channels.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { createNode, type MerganserNode } from '../src/node/index.js';
-import { twoRegions } from './node/redis/regions.js';
+import { twoRegions } from './node/frontends/redis/regions.js';
 import { blocksOf, fileWith, root, run } from './example-code.js';
 
 function block(language: string, containing: string): string {

@@ -21,13 +21,13 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/examples/redis-clients.test', // Redis clients in other languages
     'test/node/access/tls.test', // openssl
     'test/node/access/x509.test', // openssl
-    'test/node/backed-collections.test', // minio
-    'test/node/http/data/documentation.test', // curl
-    'test/node/http/metrics.test', // promtool
-    'test/node/objects.test', // minio, boto3
-    'test/node/redis/beside-redis.test', // redis-server 8
-    'test/node/redis/cluster-clients.test', // redis-cli, redis-py
-    'test/node/redis/other-queues.test', // Celery, Sidekiq
+    'test/node/assembly/backed-collections.test', // minio
+    'test/node/frontends/rest/documentation.test', // curl
+    'test/node/frontends/admin/metrics.test', // promtool
+    'test/node/assembly/objects.test', // minio, boto3
+    'test/node/frontends/redis/beside-redis.test', // redis-server 8
+    'test/node/frontends/redis/cluster-clients.test', // redis-cli, redis-py
+    'test/node/frontends/redis/other-queues.test', // Celery, Sidekiq
     'test/objects/backed.test', // minio
     'test/objects/backing.test', // minio
     'test/objects/write-order.test', // minio
@@ -60,18 +60,18 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/client/exactly-once.test',
     'test/client/same-as-embedded.test',
     'test/examples/replay.test',
-    'test/node/clients/fairness.test',
-    'test/node/clients/long-operations.test',
-    'test/node/copies.test',
-    'test/node/departure.test',
-    'test/node/hostile-clients.test',
-    'test/node/large-transfer.test',
-    'test/node/liar.test',
+    'test/node/frontends/sdk/fairness.test',
+    'test/node/frontends/sdk/long-operations.test',
+    'test/node/cluster/copies.test',
+    'test/node/cluster/departure.test',
+    'test/node/frontends/sdk/hostile-clients.test',
+    'test/node/cluster/large-transfer.test',
+    'test/node/cluster/liar.test',
     'test/node/memory/cache-eviction.test',
     'test/node/memory/connection-memory.test',
     'test/node/memory/full-heap.test',
     'test/node/memory/spill.test',
-    'test/node/new-bounded.test',
+    'test/node/cluster/new-bounded.test',
     'test/node/partitions/attacks.test',
     'test/node/partitions/features.test',
     'test/node/partitions/handover.test',
@@ -82,22 +82,22 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/node/partitions/shares.test',
     'test/node/partitions/status.test',
     'test/node/partitions/whole-region.test',
-    'test/node/readiness.test',
-    'test/node/redis/cluster.test',
-    'test/node/redis/large-reads.test',
-    'test/node/redis/large-replies.test',
-    'test/node/redis/long-requests.test',
-    'test/node/redis/long-values.test',
-    'test/node/redis/patterns.test',
-    'test/node/redis/scripts.test',
-    'test/node/release.test',
+    'test/node/cluster/readiness.test',
+    'test/node/frontends/redis/cluster.test',
+    'test/node/frontends/redis/large-reads.test',
+    'test/node/frontends/redis/large-replies.test',
+    'test/node/frontends/redis/long-requests.test',
+    'test/node/frontends/redis/long-values.test',
+    'test/node/frontends/redis/patterns.test',
+    'test/node/frontends/redis/scripts.test',
+    'test/node/assembly/release.test',
     'test/node/storage/expiry.test',
     'test/node/storage/export.test',
     'test/node/storage/kill.test',
     'test/node/storage/outage.test',
     'test/node/storage/survival.test',
-    'test/node/takes.test',
-    'test/node/yjs/large.test',
+    'test/node/cluster/takes.test',
+    'test/node/frontends/yjs/large.test',
     'test/objects/objects.test',
     'test/objects/folder-check.test',
     'test/package/projects.test',

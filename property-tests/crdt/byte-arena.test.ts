@@ -1,8 +1,8 @@
 /** Stores, releases and compacts strings of changing sizes, and compares the arena with a Map after each phase. */
 import { describe, expect, it } from 'vitest';
-import { ByteArena } from '../../src/crdt/byte-arena.js';
-import { refersTo, type Relocate } from '../../src/crdt/relocation.js';
-import { SpilledBytes } from '../../src/crdt/spilled-bytes.js';
+import { ByteArena } from '../../src/crdt/memory/byte-arena.js';
+import { refersTo, type Relocate } from '../../src/crdt/memory/relocation.js';
+import { SpilledBytes } from '../../src/crdt/memory/spilled-bytes.js';
 import { Random } from '../../src/testing/random.js';
 import { MemoryFile } from '../../test/crdt/memory-file.js';
 import { seeds } from '../runs.js';

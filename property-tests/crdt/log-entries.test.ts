@@ -2,8 +2,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ActorTable } from '../../src/base/actor.js';
-import { compareIds, Entries, type Entry } from '../../src/crdt/log-entries.js';
-import { Slots } from '../../src/crdt/slots.js';
+import { compareIds, Entries, type Entry } from '../../src/crdt/log/log-entries.js';
+import { Slots } from '../../src/crdt/memory/slots.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Random } from '../../src/testing/random.js';
 import { runs } from '../runs.js';

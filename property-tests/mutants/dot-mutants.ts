@@ -15,11 +15,11 @@
  * (*dot*) and the value of the actor's last operation. `overwrite` replaces all values of a state with a single write.
  */
 import { NEVER } from '../../src/base/expiry-time.js';
-import { writeActor } from '../../src/crdt/chain-codec.js';
-import { mergeDots, NUMBERS, OBJECTS, overwrite } from '../../src/crdt/observed-remove.js';
-import { sessionsAt } from '../../src/crdt/presence.js';
-import { writtenValue } from '../../src/crdt/register.js';
-import { CELL, NO_SLOT } from '../../src/crdt/slots.js';
+import { writeActor } from '../../src/crdt/merge/chain-codec.js';
+import { mergeDots, NUMBERS, OBJECTS, overwrite } from '../../src/crdt/merge/observed-remove.js';
+import { sessionsAt } from '../../src/crdt/shares/presence.js';
+import { writtenValue } from '../../src/crdt/register/register.js';
+import { CELL, NO_SLOT } from '../../src/crdt/memory/slots.js';
 import { expirySubject } from '../../src/testing/models/expiry.js';
 import { SUBJECTS } from '../../src/testing/subjects.js';
 import { broken, dropping, withMergeBug, type Mutant, NOTHING, slotsOf, withEncodingBug } from './mutant.js';

@@ -14,17 +14,17 @@
  * sketch, a *log* of a doc, or a *row* of a bounded counter. The deletion of a bounded counter begins a new
  * *generation*, which replaces the earlier generations.
  */
-import { type BoundedState, generationOf } from '../../src/crdt/bounded-state.js';
-import { cellObject } from '../../src/crdt/cell-object.js';
-import { hasDotsBeyond } from '../../src/crdt/chain.js';
-import { Buckets } from '../../src/crdt/ddsketch.js';
-import { recordWrite } from '../../src/crdt/deletion-marks.js';
-import type { DocState } from '../../src/crdt/doc-state.js';
-import type { Row } from '../../src/crdt/escrow.js';
-import { indexOf, MAX_RANK, type Registers, rankOf } from '../../src/crdt/hyperloglog.js';
-import { partsOf } from '../../src/crdt/sketch.js';
-import { NO_SLOT } from '../../src/crdt/slots.js';
-import { Table } from '../../src/crdt/space-saving.js';
+import { type BoundedState, generationOf } from '../../src/crdt/bounded/bounded-state.js';
+import { cellObject } from '../../src/crdt/memory/cell-object.js';
+import { hasDotsBeyond } from '../../src/crdt/merge/chain.js';
+import { Buckets } from '../../src/crdt/sketches/ddsketch.js';
+import { recordWrite } from '../../src/crdt/merge/deletion-marks.js';
+import type { DocState } from '../../src/crdt/doc/doc-state.js';
+import type { Row } from '../../src/crdt/bounded/escrow.js';
+import { indexOf, MAX_RANK, type Registers, rankOf } from '../../src/crdt/sketches/hyperloglog.js';
+import { partsOf } from '../../src/crdt/sketches/sketch.js';
+import { NO_SLOT } from '../../src/crdt/memory/slots.js';
+import { Table } from '../../src/crdt/sketches/space-saving.js';
 import { type DocOp, performAs } from '../../src/testing/models/doc.js';
 import type { QuantilesValue } from '../../src/testing/models/quantiles.js';
 import { SUBJECTS } from '../../src/testing/subjects.js';

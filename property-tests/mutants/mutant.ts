@@ -7,7 +7,7 @@
  * linked list of *slots*, usually one per actor (author). It is passed as the storage `slots` and the first slot,
  * `head`.
  */
-import { CELL, NO_SLOT, type Slots } from '../../src/crdt/slots.js';
+import { CELL, NO_SLOT, type Slots } from '../../src/crdt/memory/slots.js';
 import type { Crdt } from '../../src/crdt/crdt.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { Subject } from '../../src/testing/subject.js';

@@ -14,7 +14,7 @@
  *
  * Example: an actor adds 5, the counter is reset, and the actor adds 1. Sum 6 minus base 5 gives the value 1.
  */
-import { BASE, NO_SLOT, type Slots } from '../../src/crdt/slots.js';
+import { BASE, NO_SLOT, type Slots } from '../../src/crdt/memory/slots.js';
 import type { CounterOp } from '../../src/testing/models/counter.js';
 import { type ActorOrder, type Event, unobserved } from '../../src/testing/models/event.js';
 import { byActor } from '../../src/testing/models/generation.js';

@@ -13,9 +13,9 @@
  *   trims  records of removals: each removes the entries older than `below` that its author had seen (`dots`)
  *   lift   an offset added to the times of new entries, so that they sort after entries from a fast clock
  */
-import { cellObject, objectInCell } from '../../src/crdt/cell-object.js';
-import { Entries } from '../../src/crdt/log-entries.js';
-import { capIn, type LogState } from '../../src/crdt/log-state.js';
+import { cellObject, objectInCell } from '../../src/crdt/memory/cell-object.js';
+import { Entries } from '../../src/crdt/log/log-entries.js';
+import { capIn, type LogState } from '../../src/crdt/log/log-state.js';
 import { SUBJECTS } from '../../src/testing/subjects.js';
 import { broken, type Merging, withMergeBug, type Mutant, NOTHING, withEncodingBug } from './mutant.js';
 

@@ -5,10 +5,10 @@
  * as a new one, which takes over the rights of its previous actor once it has received all of that actor's operations.
  */
 import { describe, expect, it, vi } from 'vitest';
-import * as type from '../../src/crdt/bounded.js';
-import * as boundedRights from '../../src/crdt/bounded-rights.js';
-import * as escrow from '../../src/crdt/escrow.js';
-import { ALL_PARTS, rightsIn } from '../../src/crdt/escrow-parts.js';
+import * as type from '../../src/crdt/bounded/bounded.js';
+import * as boundedRights from '../../src/crdt/bounded/bounded-rights.js';
+import * as escrow from '../../src/crdt/bounded/escrow.js';
+import { ALL_PARTS, rightsIn } from '../../src/crdt/bounded/escrow-parts.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { NO_CLUSTER } from '../../src/store/cluster-view.js';
 import { Engine } from '../../src/store/engine.js';
@@ -44,9 +44,9 @@ const injected = vi.hoisted(() => ({
   owners: new Map<unknown, { readonly ownParts: number }>(),
 }));
 
-vi.mock('../../src/crdt/bounded-rights.js', async (original) => {
+vi.mock('../../src/crdt/bounded/bounded-rights.js', async (original) => {
   const real = await original<typeof boundedRights>();
-  const { rowsOf } = await import('../../src/crdt/bounded.js');
+  const { rowsOf } = await import('../../src/crdt/bounded/bounded.js');
   return {
     ...real,
     rightsOf(...[slots, head, actor, side, ownRow]: Parameters<typeof real.rightsOf>): number {
@@ -80,7 +80,7 @@ vi.mock('../../src/store/escrow/initial-rights.js', async (original) => {
   return { ...real, InitialRights };
 });
 
-vi.mock('../../src/crdt/escrow.js', async (original) => {
+vi.mock('../../src/crdt/bounded/escrow.js', async (original) => {
   const real = await original<typeof escrow>();
   return {
     ...real,

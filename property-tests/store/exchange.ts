@@ -1,10 +1,10 @@
 /** Transfers frames between two stores without a replicator, so that tests decide which cells they contain. */
 import type { Actor } from '../../src/base/actor.js';
 import { Reader, Writer } from '../../src/base/bytes.js';
-import { hasDotsBeyond } from '../../src/crdt/chain.js';
+import { hasDotsBeyond } from '../../src/crdt/merge/chain.js';
 import type { BuiltIn as TypeName, Crdt } from '../../src/crdt/crdt.js';
 import { TYPE_NAMES } from '../../src/crdt/schema.js';
-import { Slots } from '../../src/crdt/slots.js';
+import { Slots } from '../../src/crdt/memory/slots.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { MapHandle } from '../../src/store/handles/map.js';
 import { type DecodedFrame, frameOf } from '../../src/store/frames/decoded-frame.js';

@@ -5,9 +5,9 @@ import { PROTO } from '../../src/base/storable.js';
 import { MerganserError } from '../../src/base/error.js';
 import { finish } from '../../src/base/steps.js';
 import { toValue } from '../../src/base/value.js';
-import { parseJsonInSteps } from '../../src/store/export/json-encoder.js';
-import { jsonPieces } from '../../src/store/export/json-text.js';
-import { BYTES, fromJson, OBJECT, toJson } from '../../src/store/export/json-value.js';
+import { parseJsonInSteps } from '../../src/base/json/json-encoder.js';
+import { jsonPieces } from '../../src/base/json/json-text.js';
+import { BYTES, fromJson, OBJECT, toJson } from '../../src/base/json/json-value.js';
 import { runs } from '../runs.js';
 
 const SPACES = ['', ' ', '\n', '\t\r '];

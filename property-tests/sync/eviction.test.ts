@@ -4,7 +4,7 @@
  * all values are gone.
  */
 import { describe, expect, it } from 'vitest';
-import { isEvicted } from '../../src/crdt/evicted.js';
+import { isEvicted } from '../../src/crdt/memory/evicted.js';
 import type { Random } from '../../src/testing/random.js';
 import type { LabNode } from '../../test/sync/lab.js';
 import { findsBug, must, QUIET_MS, smallestBug, ThreeRegions } from './three-regions.js';

@@ -11,7 +11,7 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { isErrorCode } from '../../src/base/error.js';
-import { joinDotsInto } from '../../src/crdt/chain.js';
+import { joinDotsInto } from '../../src/crdt/merge/chain.js';
 import { MAX_DOT } from '../../src/base/limits.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { Engine } from '../../src/store/engine.js';

@@ -11,7 +11,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { Database } from '../../src/client/database.js';
-import { entryOf, Registers } from '../../src/crdt/hyperloglog.js';
+import { entryOf, Registers } from '../../src/crdt/sketches/hyperloglog.js';
 import { Bounded } from './bounded-workload.js';
 import { Docs } from './doc-workload.js';
 import { ROOM } from './keys.js';

@@ -24,7 +24,7 @@ export const MAX_LEAD_MS: number = 2 * DEFAULT_MAX_SKEW_MS;
 const MAX_AHEAD_TICKS: number = MAX_LEAD_MS * TICKS_PER_MS;
 const YEAR_TICKS = 365 * 86_400_000 * TICKS_PER_MS;
 /**
- * The smallest timestamp. Smaller numbers are reserved: crdt/register-codec.ts writes them as markers in the field that
+ * The smallest timestamp. Smaller numbers are reserved: crdt/register/register-codec.ts writes them as markers in the field that
  * otherwise holds a timestamp.
  */
 export const FIRST_TIMESTAMP = 16;
@@ -61,7 +61,7 @@ export class HybridClock {
    * Runs `work` with timestamps from a year ago, so that its writes lose against concurrent writes. Used when documents
    * are loaded from a backing store.
    * @param version a timestamp of the loaded content. Nodes that pass the same one make the same writes, so that their
-   *   concurrent increments of these writes add up (crdt/register-sums.ts)
+   *   concurrent increments of these writes add up (crdt/register/register-sums.ts)
    */
   backdated(work: () => void, version: number = Infinity): void {
     const now = this.next();

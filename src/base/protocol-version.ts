@@ -1,6 +1,6 @@
 /**
  * The versions of the protocol between nodes. A link uses the newest version that both ends support. Data reaches all
- * members, so a new encoding or merge rule must also pass the version gate (store/version-gate.ts).
+ * members, so a new encoding or merge rule must also pass the version gate (store/writes/version-gate.ts).
  *
  * All changes between two releases share one number. Decoders of old versions stay, because files outlive releases.
  */
@@ -11,18 +11,18 @@ export const OLDEST_PROTOCOL: number = 1;
 
 /** Nodes answer questions about third members (sync/replication/inquiries.ts). */
 export const INQUIRIES: number = 2;
-/** Merges keep the resets of sums that the sender has dropped, and so can forward them (crdt/resettable-sums.ts). */
+/** Merges keep the resets of sums that the sender has dropped, and so can forward them (crdt/merge/resettable-sums.ts). */
 export const KEPT_RESETS: number = 2;
 
 /** Keys, elements and values beyond the limits of protocol 1, and finite scores from ±(2^53 − 1) on. */
 export const LARGE_ITEMS: number = 2;
-/** Touches, initial writes and decimal sums in registers (crdt/register-codec.ts). */
+/** Touches, initial writes and decimal sums in registers (crdt/register/register-codec.ts). */
 export const EXTENDED_WRITES: number = 2;
 /** Expiry cells among the fields of a map. */
 export const FIELD_EXPIRY: number = 2;
 /** Nodes record each client session's share of a gauge, so that it counts once (store/handles/gauge-ledger.ts). */
 export const SESSION_LEDGERS: number = 3;
-/** Raised caps of logs (crdt/log-state.ts). */
+/** Raised caps of logs (crdt/log/log-state.ts). */
 export const RAISED_CAPS: number = 3;
 /** Nodes choose primaries, and relay Redis clients over their links (node/primary). */
 export const REDIS_RELAY_PROTOCOL: number = 2;

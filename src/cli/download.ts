@@ -6,7 +6,7 @@ import { rmSync } from 'node:fs';
 import { lstat, open, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { MerganserError } from '../base/error.js';
-import { syncFolder } from '../objects/sync-folder.js';
+import { syncFolder } from '../objects/slices/sync-folder.js';
 import { isStream, statOf, STDIO } from './files.js';
 import { requestStream, readStatus } from './request.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';

@@ -21,7 +21,7 @@ import { withoutInfiniteLimit } from '../base/query-options.js';
 import { listChanges } from './list-changes.js';
 import { deepCopy } from './same.js';
 import { toOperand } from '../base/value.js';
-import { NO_PARTS } from '../crdt/escrow-parts.js';
+import { NO_PARTS } from '../crdt/bounded/escrow-parts.js';
 import type { FieldValue } from '../store/handles/map.js';
 import type { AnyDocument, Change, CollectionOptions, Entry, TakeOptions } from '../store/collections/collection.js';
 import type { CollectionKeysOptions } from '../store/collections/ids.js';

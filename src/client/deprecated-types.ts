@@ -1,5 +1,5 @@
 /** The names that the first release had for the types of handles. `ClientHandle` covers all types. */
-import type { Estimate } from '../crdt/space-saving.js';
+import type { Estimate } from '../crdt/sketches/space-saving.js';
 import type { Log } from '../store/handles/log.js';
 import type { Register } from '../store/handles/register.js';
 import type { ClientHandle, LogHandle as LogMethods } from './handles.js';

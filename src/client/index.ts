@@ -21,8 +21,8 @@ export type { Collection, CollectionWrites, TakeCallOptions } from './collection
 export type { ErrorCode } from '../base/error.js';
 export type { Versions } from '../base/transaction-conditions.js';
 export type { Value } from '../base/value.js';
-export type { Summary } from '../crdt/quantiles.js';
-export type { Estimate } from '../crdt/space-saving.js';
+export type { Summary } from '../crdt/sketches/quantiles.js';
+export type { Estimate } from '../crdt/sketches/space-saving.js';
 export type { ClientType } from '../protocol/key-target.js';
 export type { BoundedHandle as BoundedMethods, RightsOptions } from './bounded-handle.js';
 export type {

@@ -25,7 +25,7 @@
 import type { Reader, Writer } from '../base/bytes.js';
 import type { Steps } from '../base/steps.js';
 import type { BuiltIn } from './schema.js';
-import type { Slots } from './slots.js';
+import type { Slots } from './memory/slots.js';
 import type { VersionVector } from './version-vector.js';
 
 export type { BuiltIn };
@@ -173,7 +173,7 @@ export interface Crdt {
   readonly cumulative?: true;
   /**
    * Whether each operation, a removal too, changes only the slot of its own actor. A repair then joins two states slot
-   * by slot, even if one of them knows more operations (store/repair.ts).
+   * by slot, even if one of them knows more operations (store/digests/repair.ts).
    */
   readonly hasIndependentSlots?: true;
   /** Whether states can become tombstones (`isGhost`). Implied by `causal` and by `cumulative`. */
@@ -190,7 +190,7 @@ export interface Crdt {
     /** The slot that determines the time, or NO_SLOT. */
     slot(slots: Slots, head: number): number;
   };
-  /** For types whose values can be entries of a cache (store/caches.ts). */
+  /** For types whose values can be entries of a cache (store/caches/caches.ts). */
   readonly cache?: {
     /** Whether `evict` would release anything. */
     isEvictable(slots: Slots, head: number): boolean;

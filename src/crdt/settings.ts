@@ -7,7 +7,7 @@ import { checkWhole } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { checkKnown } from '../base/known-options.js';
 import { MAX_BUCKETS, MAX_LOG_CAP, MAX_SCALE, MAX_TOP_ITEMS } from '../base/limits.js';
-import { type Bounds, initialRights } from './escrow.js';
+import { type Bounds, initialRights } from './bounded/escrow.js';
 
 type Range = readonly [min: number, max: number];
 

@@ -29,7 +29,7 @@ export type { StorageStatus } from './storage/storage-status.js';
 export type { Fresh, Verification, VerifyOptions, KeyedWaitOptions, WaitOptions } from './cluster/waits.js';
 export type * from '../objects/backing/backing-store.js';
 export { describeParts, joinParts, listKeys } from '../objects/backing/kit.js';
-export { checkCondition } from '../objects/condition.js';
+export { checkCondition } from '../objects/buckets/condition.js';
 export type {
   Bucket,
   Buckets,
@@ -43,8 +43,8 @@ export type {
   Uploads,
 } from '../objects/object-store.js';
 export type { ObjectsStatus, QueueStatus } from '../objects/status.js';
-export type { ReadableName } from '../store/cell-path.js';
-export type { ExactDigest } from '../store/exact-digest.js';
+export type { ReadableName } from '../store/cells/cell-path.js';
+export type { ExactDigest } from '../store/digests/exact-digest.js';
 export type { NodeState } from '../sync/membership/member-table.js';
 export type { PartitionHolder, PartitionMove, PartitionsStatus } from '../sync/partitions/overview.js';
 export type { CopyState, Ending } from '../sync/partitions/partition-map.js';
@@ -55,8 +55,8 @@ export { type ErrorCode, ERRORS, MerganserError } from '../base/error.js';
 export type { Versions } from '../base/transaction-conditions.js';
 export type { Value } from '../base/value.js';
 export type { BuiltIn, TypeName } from '../crdt/crdt.js';
-export type { Summary } from '../crdt/quantiles.js';
-export type { Estimate } from '../crdt/space-saving.js';
+export type { Summary } from '../crdt/sketches/quantiles.js';
+export type { Estimate } from '../crdt/sketches/space-saving.js';
 export type {
   AnyDocument,
   Change,

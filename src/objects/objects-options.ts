@@ -3,8 +3,8 @@
  */
 import type { MerganserError } from '../base/error.js';
 import type { Engine } from '../store/engine.js';
-import type { BackedBucketOptions } from './backed-bucket.js';
-import type { Cluster } from './copies.js';
+import type { BackedBucketOptions } from './buckets/backed-bucket.js';
+import type { Cluster } from './blobs/copies.js';
 import type { Slices } from './slices/slices.js';
 
 export interface ObjectsOptions {

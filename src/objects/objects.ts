@@ -24,19 +24,19 @@
  */
 import { Readable } from 'node:stream';
 import { MerganserError } from '../base/error.js';
-import { BackedBucket } from './backed-bucket.js';
-import { BackedCollections, type DocumentSave } from './backed-collections.js';
+import { BackedBucket } from './buckets/backed-bucket.js';
+import { BackedCollections, type DocumentSave } from './documents/backed-collections.js';
 import type { StoredObject } from './backing/whole-object.js';
-import { BlobChecks } from './blob-checks.js';
-import { BlobKeeper } from './blob-keeper.js';
-import { BucketDirectory } from './bucket-directory.js';
-import { joinSlices } from './join-slices.js';
-import { ALONE, type Cluster, Copies, describeUploaders, otherUploaders, FETCH_MARK } from './copies.js';
-import { type BlobSource, Fetches } from './fetches.js';
-import { Garbage } from './garbage.js';
-import { SliceReaders } from './held-memory.js';
-import { ObjectListings } from './object-listings.js';
-import { ObjectReads } from './object-reads.js';
+import { BlobChecks } from './blobs/blob-checks.js';
+import { BlobKeeper } from './blobs/blob-keeper.js';
+import { BucketDirectory } from './buckets/bucket-directory.js';
+import { joinSlices } from './blobs/join-slices.js';
+import { ALONE, type Cluster, Copies, describeUploaders, otherUploaders, FETCH_MARK } from './blobs/copies.js';
+import { type BlobSource, Fetches } from './blobs/fetches.js';
+import { Garbage } from './blobs/garbage.js';
+import { SliceReaders } from './blobs/held-memory.js';
+import { ObjectListings } from './buckets/object-listings.js';
+import { ObjectReads } from './buckets/object-reads.js';
 import type {
   Buckets,
   ListOptions,
@@ -47,21 +47,21 @@ import type {
   Purpose,
   PutOptions,
 } from './object-store.js';
-import { ObjectWrites } from './object-writes.js';
+import { ObjectWrites } from './buckets/object-writes.js';
 import type { ObjectsOptions } from './objects-options.js';
-import { PartUploads } from './part-uploads.js';
-import { RecordProblems } from './record-problems.js';
-import { infoOf, type ObjectRecord, type RecordKind, Records, blobsOf } from './records.js';
-import { SliceFinder } from './slice-finder.js';
+import { PartUploads } from './buckets/part-uploads.js';
+import { RecordProblems } from './records/record-problems.js';
+import { infoOf, type ObjectRecord, type RecordKind, Records, blobsOf } from './records/records.js';
+import { SliceFinder } from './blobs/slice-finder.js';
 import { type Blob, blobIdOf, isSliceName, seal, type Sealed, sliceNamesOf, unseal } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
-import { type HandoverOptions, type OwnSlice, SliceHandover } from './slice-handover.js';
-import { endSlowUploads } from './slow-uploads.js';
+import { type HandoverOptions, type OwnSlice, SliceHandover } from './blobs/slice-handover.js';
+import { endSlowUploads } from './blobs/slow-uploads.js';
 import { type FailedUpload, joinQueues, type ObjectsStatus } from './status.js';
-import type { QueueState } from './upload-queue.js';
-import { within } from './within.js';
-import { ObjectEdits } from './object-edits.js';
-import { BackupSlices } from './backup-slices.js';
+import type { QueueState } from './buckets/upload-queue.js';
+import { within } from './scheduling/within.js';
+import { ObjectEdits } from './buckets/object-edits.js';
+import { BackupSlices } from './blobs/backup-slices.js';
 
 /** A handover waits at least this long for the disk to tell which slices it has. */
 const MIN_DISK_WAIT_MS = 5_000;

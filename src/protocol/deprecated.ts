@@ -1,7 +1,7 @@
 /** The parts of `merganser/types` that also accept the names of the first release. */
 import { withMembers, withPresentNames } from '../base/deprecated.js';
 import type { Crdt } from '../crdt/crdt.js';
-import * as present from '../crdt/observed-remove.js';
+import * as present from '../crdt/merge/observed-remove.js';
 
 /** The former shape of `EntryStorage`. */
 export interface Holding {

@@ -6,12 +6,12 @@
  */
 export { MerganserError } from '../base/error.js';
 export type { Reader, Writer } from '../base/bytes.js';
-export { actorsInOrder, cloneChain } from '../crdt/chain.js';
-export { readChain, writeActor, writeChain } from '../crdt/chain-codec.js';
+export { actorsInOrder, cloneChain } from '../crdt/merge/chain.js';
+export { readChain, writeActor, writeChain } from '../crdt/merge/chain-codec.js';
 export type { Crdt, WireContext } from '../crdt/crdt.js';
-export { anyLive, cloneObjects, type EntryStorage } from '../crdt/observed-remove.js';
+export { anyLive, cloneObjects, type EntryStorage } from '../crdt/merge/observed-remove.js';
 export { forgetDots, type Holding, mergeDots, NUMBERS, OBJECTS, overwrite } from './deprecated.js';
-export { CELL, type Slots } from '../crdt/slots.js';
+export { CELL, type Slots } from '../crdt/memory/slots.js';
 export type { VersionVector } from '../crdt/version-vector.js';
 export type { Access } from '../store/access.js';
 export { Handle } from '../store/handles/handle.js';

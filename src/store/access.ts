@@ -39,32 +39,42 @@ import { NEVER } from '../base/expiry-time.js';
 import { toMilliseconds } from '../base/hlc.js';
 import { checkKey, checkKeyStart, checkKeyEncoding } from '../base/key.js';
 import { MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_RESERVED_KEY_BYTES, SMALL_KEY_BYTES } from '../base/limits.js';
-import * as counters from '../crdt/counter.js';
+import * as counters from '../crdt/scalars/counter.js';
 import { FIRST_REGISTERED_TAG, type TypeName } from '../crdt/crdt.js';
-import { expireAt, expiry } from '../crdt/expiry.js';
-import { log } from '../crdt/log.js';
-import { map } from '../crdt/map.js';
-import { presence } from '../crdt/presence.js';
-import { register, clear as clearRegister } from '../crdt/register.js';
+import { expireAt, expiry } from '../crdt/scalars/expiry.js';
+import { log } from '../crdt/log/log.js';
+import { map } from '../crdt/containers/map.js';
+import { presence } from '../crdt/shares/presence.js';
+import { register, clear as clearRegister } from '../crdt/register/register.js';
 import { typeOfTag } from '../crdt/registry.js';
-import { NO_SLOT } from '../crdt/slots.js';
-import { checkCapacity } from './capacity.js';
-import { NEEDS_CHECK, CONTESTED, EXPIRES, homeOf, isReservedName, LIVE, NO_CELL, NO_PARENT, EXPIRED } from './cells.js';
-import { PARENT_BYTES } from './name-buffer.js';
+import { NO_SLOT } from '../crdt/memory/slots.js';
+import { checkCapacity } from './cells/capacity.js';
+import {
+  NEEDS_CHECK,
+  CONTESTED,
+  EXPIRES,
+  homeOf,
+  isReservedName,
+  LIVE,
+  NO_CELL,
+  NO_PARENT,
+  EXPIRED,
+} from './cells/cells.js';
+import { PARENT_BYTES } from './cells/name-buffer.js';
 import type { DefaultExpiry } from './expiry/default-expiry.js';
 import { usesExpiryCell } from './expiry/expiry-index.js';
 import { hashBytes } from './indexes/key-index.js';
-import { PlainFields } from './plain-fields.js';
-import { RegisterFields } from './register-fields.js';
+import { PlainFields } from './elements/plain-fields.js';
+import { RegisterFields } from './elements/register-fields.js';
 import type { Replica } from './replica.js';
 import { Rights } from './escrow/rights.js';
-import { cellOfType, examineName, hasExpired, type NamedCells, shownKey } from './same-name.js';
-import { VersionGate } from './version-gate.js';
-import { type ChangedElements, Watch } from './watch.js';
-import { WriteGuard } from './write-guard.js';
-import { admitNames } from './large-items.js';
+import { cellOfType, examineName, hasExpired, type NamedCells, shownKey } from './cells/same-name.js';
+import { VersionGate } from './writes/version-gate.js';
+import { type ChangedElements, Watch } from './changes/watch.js';
+import { WriteGuard } from './writes/write-guard.js';
+import { admitNames } from './writes/large-items.js';
 import { removeRemains } from './elements/cell-writes.js';
-import { isInitial } from '../crdt/register-sums.js';
+import { isInitial } from '../crdt/register/register-sums.js';
 import { decodeSpan, type Span } from '../base/span.js';
 import { UniqueNumbers } from './elements/unique-numbers.js';
 
@@ -228,7 +238,7 @@ export class Access {
     return needsOnlyExpiryCheck && !expiryIndex.expireIfDue(cell);
   }
 
-  /** The cell that stores the expiry of a valid key (crdt/expiry.ts), or NO_CELL. */
+  /** The cell that stores the expiry of a valid key (crdt/scalars/expiry.ts), or NO_CELL. */
   expiryCell(key: string): number {
     const { cells } = this.replica;
     return this.#mergePending(cells.findKey(expiry.tag, key));

@@ -6,10 +6,10 @@ import { databaseOfWord } from '../base/databases.js';
 import type { Span } from '../base/span.js';
 import { finish } from '../base/steps.js';
 import type { TypeName } from '../crdt/crdt.js';
-import { checkCapacity } from './capacity.js';
-import { type Cells, CHILD, EXPIRED, INTERNAL, LIVE, NO_CELL, NO_PARENT } from './cells.js';
-import { VersionReader } from './key-version.js';
-import type { Moment } from './moment.js';
+import { checkCapacity } from './cells/capacity.js';
+import { type Cells, CHILD, EXPIRED, INTERNAL, LIVE, NO_CELL, NO_PARENT } from './cells/cells.js';
+import { VersionReader } from './writes/key-version.js';
+import type { Moment } from './writes/moment.js';
 import type { Replica } from './replica.js';
 import { writeToken } from './tokens/session-token.js';
 

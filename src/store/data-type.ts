@@ -8,7 +8,7 @@ import type { Crdt, TypeName } from '../crdt/crdt.js';
 import { addType } from '../crdt/registry.js';
 import type { Access } from './access.js';
 import type { KeyFormat } from './export/key-format.js';
-import type { WriteGuard } from './write-guard.js';
+import type { WriteGuard } from './writes/write-guard.js';
 
 /**
  * A data type of the store. A *handle* is the object through which users work with one key, such as the result of

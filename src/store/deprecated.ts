@@ -1,7 +1,7 @@
 /** The members that `Store` had in the first release, for programs that still use them. */
 import { type NoOptions, refuseOptions } from '../base/known-options.js';
 import { Access } from './access.js';
-import { digest } from './digest.js';
+import { digest } from './digests/digest.js';
 import { HandleSource } from './handle-source.js';
 import { Replica, type ReplicaOptions } from './replica.js';
 import type { TokenDot } from './tokens/dot-codec.js';

@@ -18,10 +18,10 @@ import { checkKey } from '../base/key.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../base/known-options.js';
 import { finish } from '../base/steps.js';
 import { checkVersions, type Versions } from '../base/transaction-conditions.js';
-import { bounded } from '../crdt/bounded.js';
+import { bounded } from '../crdt/bounded/bounded.js';
 import type { TypeName } from '../crdt/crdt.js';
 import type { Access } from './access.js';
-import { NO_CELL } from './cells.js';
+import { NO_CELL } from './cells/cells.js';
 import { type AnyDocument, Collection, type CollectionOptions } from './collections/collection.js';
 import { dataTypeOf } from './data-type.js';
 import { accessOf, DeprecatedStore } from './deprecated.js';
@@ -30,7 +30,7 @@ import { SnapshotView } from './snapshots/snapshot-view.js';
 import { checkMemoryForExpiry, setExpiry, removeExpiry, timeLeft } from './expiry/key-expiry.js';
 import { writeToken } from './tokens/session-token.js';
 import { checkPage, type KeysOptions, Snapshot } from './snapshots/snapshot.js';
-import { checkConditions, versionOf } from './key-version.js';
+import { checkConditions, versionOf } from './writes/key-version.js';
 import type { Duration } from '../base/units.js';
 
 export interface TransactionOptions {

@@ -8,9 +8,9 @@
  * The checks are in subclasses, so that they cost nothing in production.
  */
 import { assert } from '../base/assert.js';
-import { HOME } from '../crdt/slot-layout.js';
-import { NO_SLOT, Slots } from '../crdt/slots.js';
-import { Cells } from './cells.js';
+import { HOME } from '../crdt/memory/slot-layout.js';
+import { NO_SLOT, Slots } from '../crdt/memory/slots.js';
+import { Cells } from './cells/cells.js';
 import type { Overlay } from './frames/overlay.js';
 
 /** So many released slots stay poisoned before the oldest is used again. */

@@ -22,7 +22,7 @@ import { LawBroken, must } from './law-broken.js';
 import { canonical, type Packet, Replicas, type State } from './replicas.js';
 import type { Random } from './random.js';
 import type { Subject } from './subject.js';
-import { NO_SLOT } from '../crdt/slots.js';
+import { NO_SLOT } from '../crdt/memory/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
 
 const REPLICA_COUNT = 3;

@@ -9,9 +9,9 @@
 import { ActorTable } from '../base/actor.js';
 import { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
-import { joinDotsInto } from '../crdt/chain.js';
+import { joinDotsInto } from '../crdt/merge/chain.js';
 import type { Crdt } from '../crdt/crdt.js';
-import { NO_SLOT, Slots } from '../crdt/slots.js';
+import { NO_SLOT, Slots } from '../crdt/memory/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
 import { LawBroken, must } from './law-broken.js';
 import type { Event } from './models/event.js';

@@ -15,9 +15,9 @@
  * by the process and its dot.
  */
 import type { Crdt } from '../crdt/crdt.js';
-import type { ExpiryLimits } from '../crdt/window.js';
-import { NO_SLOT, type Slots } from '../crdt/slots.js';
-import { NO_PARENT } from '../store/cells.js';
+import type { ExpiryLimits } from '../crdt/window/window.js';
+import { NO_SLOT, type Slots } from '../crdt/memory/slots.js';
+import { NO_PARENT } from '../store/cells/cells.js';
 import type { Engine } from '../store/engine.js';
 import type { ActorOrder, Event } from './models/event.js';
 import type { Random } from './random.js';
@@ -57,7 +57,7 @@ export interface Inspector {
   keep(store: Engine, name: string): number | undefined;
   /**
    * The milliseconds that a log adds to the time of an append, so that it sorts after entries from a clock that is far
-   * ahead (crdt/log.ts).
+   * ahead (crdt/log/log.ts).
    */
   lift(store: Engine, name: string): number;
   /** The buckets that an addition to the bucket at `start` of a window would drop now. */

@@ -14,8 +14,8 @@
  * `hidden` tells whether a writer's node is down.
  */
 import type { BuiltIn, TypeName } from '../crdt/crdt.js';
-import * as gauges from '../crdt/gauge.js';
-import * as peaks from '../crdt/peak.js';
+import * as gauges from '../crdt/shares/gauge.js';
+import * as peaks from '../crdt/scalars/peak.js';
 import { boundedSubject } from './models/bounded.js';
 import { counterSubject } from './models/counter.js';
 import { type Event, unobserved } from './models/event.js';

@@ -11,7 +11,7 @@ import { KeyCopier } from '../../src/cli/redis/key-copier.js';
 import { DelayedLink } from '../../src/node/index.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { aClosedNode, aToken, SECRET } from '../node/access/credentials.js';
-import { RawClient } from '../node/redis/raw-client.js';
+import { RawClient } from '../node/frontends/redis/raw-client.js';
 import { COMMAND, run } from './run.js';
 
 const WARNING =

@@ -8,7 +8,7 @@ import { JointOrders } from '../../src/cli/threads/joint-orders.js';
 import { optionsOfFirst, optionsOfThread, planThreads, usableCores } from '../../src/cli/threads/plan.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import type { NodeStatus } from '../../src/node/cluster/status.js';
-import { ALONE, Copies } from '../../src/objects/copies.js';
+import { ALONE, Copies } from '../../src/objects/blobs/copies.js';
 import type { Blob } from '../../src/objects/slices/slice.js';
 import { aFolder } from '../node/nodes.js';
 import { aHolder, PARTITIONS, partitionsOf } from '../node/partitions/region.js';

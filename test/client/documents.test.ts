@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { finish } from '../../src/base/steps.js';
 import { type Change, type Collection, createClient, type Database } from '../../src/client/index.js';
-import { NO_PARTS, PARTS } from '../../src/crdt/escrow-parts.js';
+import { NO_PARTS, PARTS } from '../../src/crdt/bounded/escrow-parts.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { Op } from '../../src/protocol/methods.js';
 import { Homes } from '../../src/store/collections/homes.js';

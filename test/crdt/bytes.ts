@@ -2,7 +2,7 @@
 import { ActorTable } from '../../src/base/actor.js';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import type { Crdt } from '../../src/crdt/crdt.js';
-import { Slots } from '../../src/crdt/slots.js';
+import { Slots } from '../../src/crdt/memory/slots.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 
 /** A state with the actors 0 (`a`) and 1 (`b`), for a reader that has seen 100 dots of each. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Corruption } from '../sync/corruption.js';
-import { Entries } from '../../src/crdt/log-entries.js';
+import { Entries } from '../../src/crdt/log/log-entries.js';
 import { pair } from '../sync/lab.js';
 
 type Pair = ReturnType<typeof pair>;

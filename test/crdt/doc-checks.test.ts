@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import * as encoding from 'lib0/encoding';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { finish } from '../../src/base/steps.js';
-import { checkUpdate, scanInSteps } from '../../src/crdt/doc-checks.js';
+import { checkUpdate, scanInSteps } from '../../src/crdt/doc/doc-checks.js';
 import { Random } from '../../src/testing/random.js';
 
 const [TEXT, EMBED] = [4, 5];
@@ -30,7 +30,7 @@ it('a stored update is checked although an embedded object in it exceeds the hea
   const input = updateOf(EMBED, `[${'{},'.repeat(1e6)}0]`);
   const program = `
     import { buffer } from 'node:stream/consumers';
-    import { repairUpdate } from './dist/crdt/doc-checks.js';
+    import { repairUpdate } from './dist/crdt/doc/doc-checks.js';
     repairUpdate(await buffer(process.stdin));`;
   const flags = ['--max-old-space-size=16', '--max-semi-space-size=1', '--input-type=module'];
   expect(spawnSync(process.execPath, [...flags, '-e', program], { input }).status).toBe(0);

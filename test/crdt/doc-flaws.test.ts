@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
 import { ANY_ARRAY, ANY_NULL } from '../../src/base/bytes.js';
 import { MAX_DOC_DEPTH } from '../../src/base/limits.js';
-import { append, doc, logs, update } from '../../src/crdt/doc.js';
+import { append, doc, logs, update } from '../../src/crdt/doc/doc.js';
 import { store } from '../store/a-store.js';
 import { Cell } from './bytes.js';
 

@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
 import { finish } from '../../src/base/steps.js';
-import { decodeUpdate, decodeUpdateInSteps, repairUpdate, scanInSteps } from '../../src/crdt/doc-checks.js';
-import { encodeInSteps } from '../../src/crdt/doc-encoder.js';
-import { type DecodedUpdate, decodeInSteps } from '../../src/crdt/doc-update.js';
+import { decodeUpdate, decodeUpdateInSteps, repairUpdate, scanInSteps } from '../../src/crdt/doc/doc-checks.js';
+import { encodeInSteps } from '../../src/crdt/doc/doc-encoder.js';
+import { type DecodedUpdate, decodeInSteps } from '../../src/crdt/doc/doc-update.js';
 
 /** Returns a document with every kind of content, by two clients, with deletions. */
 function aDocument(): Y.Doc {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
-import { recordWrite } from '../../src/crdt/deletion-marks.js';
-import { append, clear, doc, update } from '../../src/crdt/doc.js';
-import { decodeUpdate } from '../../src/crdt/doc-checks.js';
+import { recordWrite } from '../../src/crdt/merge/deletion-marks.js';
+import { append, clear, doc, update } from '../../src/crdt/doc/doc.js';
+import { decodeUpdate } from '../../src/crdt/doc/doc-checks.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Cell } from './bytes.js';
 

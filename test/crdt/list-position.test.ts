@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { SMALL_ELEMENT_BYTES } from '../../src/base/limits.js';
-import { positionBetween } from '../../src/crdt/list-position.js';
+import { positionBetween } from '../../src/crdt/containers/list-position.js';
 import { Random } from '../../src/testing/random.js';
 
 /** Inserts elements where `choose` says, given their number. Returns the positions in the order of the list. */

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { LongStrings } from '../../src/crdt/long-strings.js';
+import { LongStrings } from '../../src/crdt/memory/long-strings.js';
 
 it('moves only strings that exist after it was cleared', () => {
   const strings = new LongStrings();

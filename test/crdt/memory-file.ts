@@ -1,4 +1,4 @@
-import type { SpillFile } from '../../src/crdt/spilled-bytes.js';
+import type { SpillFile } from '../../src/crdt/memory/spilled-bytes.js';
 
 /** The file of a disk that only exists in memory. */
 export class MemoryFile implements SpillFile {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
-import * as type from '../../src/crdt/presence.js';
+import * as type from '../../src/crdt/shares/presence.js';
 import { code } from '../error-code.js';
 import { Cell } from './bytes.js';
 

@@ -1,8 +1,8 @@
 /** Programs with fixed results in golden.test.ts. Each contains all operations of its type and must never change. */
 import * as Y from 'yjs';
 import { MerganserError } from '../../src/base/error.js';
-import * as bounded from '../../src/crdt/bounded.js';
-import * as escrow from '../../src/crdt/escrow.js';
+import * as bounded from '../../src/crdt/bounded/bounded.js';
+import * as escrow from '../../src/crdt/bounded/escrow.js';
 import type { Engine } from '../../src/store/engine.js';
 
 /** Concurrent operations of two nodes. A program uses every operation of its type. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
-import { keyOf, LARGEST, MAX_KEY, valueOf } from '../../src/crdt/ddsketch.js';
-import { add, clear, quantiles, summary, valuesAt } from '../../src/crdt/quantiles.js';
+import { keyOf, LARGEST, MAX_KEY, valueOf } from '../../src/crdt/sketches/ddsketch.js';
+import { add, clear, quantiles, summary, valuesAt } from '../../src/crdt/sketches/quantiles.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Random } from '../../src/testing/random.js';
 import { Cell } from './bytes.js';

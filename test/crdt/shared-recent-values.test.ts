@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { RecentValues } from '../../src/crdt/recent-values.js';
+import { RecentValues } from '../../src/crdt/memory/recent-values.js';
 
 it('a cache keeps only its share of the values, even if it had more before', () => {
   const cache = new RecentValues();

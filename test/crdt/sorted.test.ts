@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { ActorTable } from '../../src/base/actor.js';
 import { Reader, Writer } from '../../src/base/bytes.js';
-import { MAX_SCORE, score, sorted } from '../../src/crdt/sorted.js';
-import { Slots } from '../../src/crdt/slots.js';
+import { MAX_SCORE, score, sorted } from '../../src/crdt/containers/sorted.js';
+import { Slots } from '../../src/crdt/memory/slots.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Lab } from '../sync/lab.js';
 import { code } from '../error-code.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { SpilledBytes } from '../../src/crdt/spilled-bytes.js';
+import { SpilledBytes } from '../../src/crdt/memory/spilled-bytes.js';
 
 it('a buffer smaller than a page keeps strings of all lengths, also while the disk fails', () => {
   const disk = new Uint8Array(8 << 20);

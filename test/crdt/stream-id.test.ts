@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { decodeSpan, spanOf, viewOf } from '../../src/base/span.js';
-import { idBytesOf, LAST_ID, newSortKey, sortKeyOf } from '../../src/crdt/stream-id.js';
+import { idBytesOf, LAST_ID, newSortKey, sortKeyOf } from '../../src/crdt/containers/stream-id.js';
 
 it.each([
   ['0-0', '1700000000000-70'],

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
-import { Table } from '../../src/crdt/space-saving.js';
-import { add, clear, largest, top, total } from '../../src/crdt/top.js';
+import { Table } from '../../src/crdt/sketches/space-saving.js';
+import { add, clear, largest, top, total } from '../../src/crdt/sketches/top.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Random } from '../../src/testing/random.js';
 import { Cell } from './bytes.js';

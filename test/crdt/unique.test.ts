@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
-import { MAX_SPARSE, entryOf, Registers } from '../../src/crdt/hyperloglog.js';
-import { add, clear, count, wouldRaiseRegister, unique } from '../../src/crdt/unique.js';
+import { MAX_SPARSE, entryOf, Registers } from '../../src/crdt/sketches/hyperloglog.js';
+import { add, clear, count, wouldRaiseRegister, unique } from '../../src/crdt/sketches/unique.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Cell } from './bytes.js';
 

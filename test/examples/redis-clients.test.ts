@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import type { MerganserNode } from '../../src/node/index.js';
-import { twoRegions } from '../node/redis/regions.js';
+import { twoRegions } from '../node/frontends/redis/regions.js';
 import { root } from '../example-code.js';
 import { atTheEnd, urlOf } from '../node/nodes.js';
 

@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import * as Y from 'yjs';
 import type { Database } from '../../src/client/index.js';
-import { RawClient } from './redis/raw-client.js';
+import { RawClient } from './frontends/redis/raw-client.js';
 
 const LONG = 'grüße '.repeat(20_000);
 /** More cells than one frame takes. */

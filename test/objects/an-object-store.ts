@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import type { BackedBucketOptions } from '../../src/objects/backed-bucket.js';
+import type { BackedBucketOptions } from '../../src/objects/buckets/backed-bucket.js';
 import type { PutOptions } from '../../src/objects/object-store.js';
 import { Objects } from '../../src/objects/objects.js';
 import type { ObjectsOptions } from '../../src/objects/objects-options.js';

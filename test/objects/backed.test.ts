@@ -15,13 +15,13 @@ import {
 } from '@aws-sdk/client-s3';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
-import type { BackedBucketOptions } from '../../src/objects/backed-bucket.js';
+import type { BackedBucketOptions } from '../../src/objects/buckets/backed-bucket.js';
 import { S3Backing } from '../../src/objects/backing/s3.js';
 import { readWhole } from '../../src/objects/backing/whole-object.js';
-import { ALONE } from '../../src/objects/copies.js';
-import { Fetches } from '../../src/objects/fetches.js';
+import { ALONE } from '../../src/objects/blobs/copies.js';
+import { Fetches } from '../../src/objects/blobs/fetches.js';
 import type { Objects } from '../../src/objects/objects.js';
-import { Records } from '../../src/objects/records.js';
+import { Records } from '../../src/objects/records/records.js';
 import type { ArrivingSlice } from '../../src/objects/slices/arriving-slice.js';
 import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { Slices } from '../../src/objects/slices/slices.js';
@@ -40,7 +40,7 @@ import {
 import { type S3Server, startS3InNewFolder } from './minio.js';
 import { holdNext, type Proxy, startProxy } from './proxy.js';
 import { aNode } from '../node/nodes.js';
-import { anS3Client } from '../node/s3/clients.js';
+import { anS3Client } from '../node/frontends/s3/clients.js';
 
 let server: S3Server;
 let proxy: Proxy;

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { BlobChecks, type SliceCheck } from '../../src/objects/blob-checks.js';
+import { BlobChecks, type SliceCheck } from '../../src/objects/blobs/blob-checks.js';
 import { SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { bytesOf, md5, never } from './an-object-store.js';
 

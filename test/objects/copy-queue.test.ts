@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { CopyQueue } from '../../src/objects/copy-queue.js';
+import { CopyQueue } from '../../src/objects/blobs/copy-queue.js';
 
 it.each([
   [32, 100],

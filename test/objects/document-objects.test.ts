@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { finish } from '../../src/base/steps.js';
-import { objectAt, objectAtInSteps, writeFrom } from '../../src/objects/document-objects.js';
+import { objectAt, objectAtInSteps, writeFrom } from '../../src/objects/documents/document-objects.js';
 import type { MapHandle } from '../../src/store/handles/map.js';
 import { store } from '../store/a-store.js';
 

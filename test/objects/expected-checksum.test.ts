@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { expectChecksum, MIN_PART_BYTES } from '../../src/objects/expected-checksum.js';
+import { expectChecksum, MIN_PART_BYTES } from '../../src/objects/blobs/expected-checksum.js';
 
 const COUNT = 600;
 const digestOf = (bytes: Buffer): Buffer => hash('md5', bytes, 'buffer');

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { joinSlices } from '../../src/objects/join-slices.js';
-import { heldBytes, SliceReaders } from '../../src/objects/held-memory.js';
+import { joinSlices } from '../../src/objects/blobs/join-slices.js';
+import { heldBytes, SliceReaders } from '../../src/objects/blobs/held-memory.js';
 import { SLICE_BYTES } from '../../src/objects/slices/slice.js';
 
 it('readers hold a share of the slices that the node does not keep in memory, until they end', async () => {

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { parseHttpDate } from '../../src/objects/http-date.js';
+import { parseHttpDate } from '../../src/objects/buckets/http-date.js';
 
 it.each([
   'Sun, 06 Nov 1994 08:49:37 GMT',

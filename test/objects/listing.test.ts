@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { listKeys } from '../../src/objects/backing/kit.js';
 import { compareUtf8 } from '../../src/base/text-order.js';
-import { listNames } from '../../src/objects/listing.js';
+import { listNames } from '../../src/objects/buckets/listing.js';
 import { objectStore } from './an-object-store.js';
 
 it.each(['', '/'])('others are served while a long page with the delimiter "%s" is read', async (delimiter) => {

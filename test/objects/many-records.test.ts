@@ -4,7 +4,7 @@ import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { finish } from '../../src/base/steps.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { type Replication, Waits } from '../../src/node/cluster/waits.js';
-import { Records } from '../../src/objects/records.js';
+import { Records } from '../../src/objects/records/records.js';
 import { type Engine, engineOf } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
 import { aCluster } from '../node/nodes.js';

@@ -4,7 +4,7 @@ import { PassThrough } from 'node:stream';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MAX_NAME_BYTES } from '../../src/base/limits.js';
 import type { Objects } from '../../src/objects/objects.js';
-import { Records } from '../../src/objects/records.js';
+import { Records } from '../../src/objects/records/records.js';
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
 import { checksumOf, newBlobId, SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { Engine } from '../../src/store/engine.js';

@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { toBackingError, UnreadableObjectError } from '../../src/objects/backing/failure.js';
 import { S3Backing } from '../../src/objects/backing/s3.js';
-import { etagOfParts } from '../../src/objects/etag.js';
+import { etagOfParts } from '../../src/objects/blobs/etag.js';
 import { inChunks, md5, never } from './an-object-store.js';
 import { CREDENTIALS } from './minio.js';
 

@@ -9,7 +9,7 @@ import { engineOf } from '../../src/store/engine.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';
 import { inFrontOf, stateOf, Store, uploaded } from './a-backing-store.js';
 import { bytesOf, inChunks, md5, plain, read, testFolder } from './an-object-store.js';
-import { anS3Client } from '../node/s3/clients.js';
+import { anS3Client } from '../node/frontends/s3/clients.js';
 
 function put({ objects }: MerganserNode, key: string, content: string | Buffer, options = {}) {
   const bytes = Buffer.from(content);

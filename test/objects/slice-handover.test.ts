@@ -1,7 +1,12 @@
 /** Tests when the handover of slices ends, and which slices it counts as safe. */
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { ALONE, type Cluster, Copies, type OtherNode } from '../../src/objects/copies.js';
-import { type HandoverOptions, NAMES_AT_ONCE, type OwnSlice, SliceHandover } from '../../src/objects/slice-handover.js';
+import { ALONE, type Cluster, Copies, type OtherNode } from '../../src/objects/blobs/copies.js';
+import {
+  type HandoverOptions,
+  NAMES_AT_ONCE,
+  type OwnSlice,
+  SliceHandover,
+} from '../../src/objects/blobs/slice-handover.js';
 import { Slices } from '../../src/objects/slices/slices.js';
 
 const BATCHES = 4;

@@ -1,6 +1,6 @@
 /** Tests slices that are read or written twice. */
 import { expect, it, vi } from 'vitest';
-import { ALONE, Copies } from '../../src/objects/copies.js';
+import { ALONE, Copies } from '../../src/objects/blobs/copies.js';
 import { seal, sliceName } from '../../src/objects/slices/slice.js';
 import { Slices } from '../../src/objects/slices/slices.js';
 

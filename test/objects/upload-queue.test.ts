@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { UploadQueue } from '../../src/objects/upload-queue.js';
+import { UploadQueue } from '../../src/objects/buckets/upload-queue.js';
 import { atTheEnd } from '../node/nodes.js';
 import { nextTurn } from '../next-turn.js';
 

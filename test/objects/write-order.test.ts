@@ -13,7 +13,7 @@ import { FolderBacking } from '../../src/objects/backing/folder.js';
 import { S3Backing } from '../../src/objects/backing/s3.js';
 import type { Objects } from '../../src/objects/objects.js';
 import type { ObjectsOptions } from '../../src/objects/objects-options.js';
-import { Records } from '../../src/objects/records.js';
+import { Records } from '../../src/objects/records/records.js';
 import { Engine } from '../../src/store/engine.js';
 import { aNode, holdMessages, urlOf, withoutFailureDetection } from '../node/nodes.js';
 import { inChunks, md5, never, objectStore, plain, read, readAll, testFolder } from './an-object-store.js';

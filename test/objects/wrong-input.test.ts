@@ -1,7 +1,7 @@
 /** The object storage with a wrong clock, an impossible answer of a backing store, or a malformed record. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
-import { Records } from '../../src/objects/records.js';
+import { Records } from '../../src/objects/records/records.js';
 import { newBlobId } from '../../src/objects/slices/slice.js';
 import { Engine } from '../../src/store/engine.js';
 import { inChunks, objectStore, plain, read, type Storage, testFolder } from './an-object-store.js';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { typeOfName, typeOfTag } from '../../src/crdt/registry.js';
-import { flag } from '../../src/crdt/flag.js';
+import { flag } from '../../src/crdt/scalars/flag.js';
 import { Engine } from '../../src/store/engine.js';
 import { Flag } from '../../src/store/handles/flag.js';
 import { isRead, isShare, isWrite } from '../../src/protocol/methods.js';

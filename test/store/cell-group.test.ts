@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { CellGroup } from '../../src/store/cell-group.js';
-import { Cells, NO_PARENT } from '../../src/store/cells.js';
-import { Changes } from '../../src/store/changes.js';
-import { EntryPool } from '../../src/store/entry-pool.js';
+import { CellGroup } from '../../src/store/cells/cell-group.js';
+import { Cells, NO_PARENT } from '../../src/store/cells/cells.js';
+import { Changes } from '../../src/store/changes/changes.js';
+import { EntryPool } from '../../src/store/changes/entry-pool.js';
 import { finishHash, HASHES, KeyIndex } from '../../src/store/indexes/key-index.js';
 
 const cellsOf = (group: CellGroup): Cells => new Cells(undefined, undefined, group);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
-import { Cells, CONTESTED, LIVE } from '../../src/store/cells.js';
-import { childName } from '../../src/store/child-name.js';
+import { Cells, CONTESTED, LIVE } from '../../src/store/cells/cells.js';
+import { childName } from '../../src/store/cells/child-name.js';
 
 const COUNTER = 1;
 const REGISTER = 3;

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { Containers } from '../../src/store/indexes/containers.js';
 import { MAX_VERSIONED_ELEMENTS } from '../../src/base/limits.js';
-import { versionOf } from '../../src/store/key-version.js';
+import { versionOf } from '../../src/store/writes/key-version.js';
 import { Random } from '../../src/testing/random.js';
 import { store } from './a-store.js';
 

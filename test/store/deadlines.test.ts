@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { NO_CELL } from '../../src/store/cells.js';
+import { NO_CELL } from '../../src/store/cells/cells.js';
 import { Deadlines } from '../../src/store/expiry/deadlines.js';
 
 const MONTH = 30 * 24 * 3_600_000;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { EvictionOrder } from '../../src/store/eviction-order.js';
+import { EvictionOrder } from '../../src/store/caches/eviction-order.js';
 import { Random } from '../../src/testing/random.js';
 
 /** Answers whether a key is in the cache, and puts it there. */

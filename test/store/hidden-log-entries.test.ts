@@ -1,7 +1,7 @@
-/** After concurrent appends, a log holds more entries than it shows (src/crdt/log.ts). */
+/** After concurrent appends, a log holds more entries than it shows (src/crdt/log/log.ts). */
 import { afterEach, expect, it, vi } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
-import { Entries } from '../../src/crdt/log-entries.js';
+import { Entries } from '../../src/crdt/log/log-entries.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Engine } from '../../src/store/engine.js';
 import type { Log } from '../../src/store/handles/log.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { SpilledBytes } from '../../src/crdt/spilled-bytes.js';
+import { SpilledBytes } from '../../src/crdt/memory/spilled-bytes.js';
 import type { Engine } from '../../src/store/engine.js';
 import { pair } from '../sync/lab.js';
 

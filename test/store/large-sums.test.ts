@@ -1,10 +1,17 @@
 /** Tests sums whose parts are safe integers, but whose partial sums are not. Each replica adds in another order. */
 import { expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
-import { updateRow } from '../../src/crdt/bounded.js';
-import { rightsOf } from '../../src/crdt/bounded-rights.js';
-import { type Account, EMPTY_ACCOUNT, EMPTY_ROW, position, type Row, withCrashLosses } from '../../src/crdt/escrow.js';
-import { NO_SLOT, type Slots } from '../../src/crdt/slots.js';
+import { updateRow } from '../../src/crdt/bounded/bounded.js';
+import { rightsOf } from '../../src/crdt/bounded/bounded-rights.js';
+import {
+  type Account,
+  EMPTY_ACCOUNT,
+  EMPTY_ROW,
+  position,
+  type Row,
+  withCrashLosses,
+} from '../../src/crdt/bounded/escrow.js';
+import { NO_SLOT, type Slots } from '../../src/crdt/memory/slots.js';
 import type { Engine } from '../../src/store/engine.js';
 import { store } from './a-store.js';
 

@@ -3,9 +3,9 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
-import { logs } from '../../src/crdt/doc.js';
+import { logs } from '../../src/crdt/doc/doc.js';
 import type { Engine } from '../../src/store/engine.js';
-import { toJson } from '../../src/store/export/json-value.js';
+import { toJson } from '../../src/base/json/json-value.js';
 import { pair } from '../sync/lab.js';
 import { store } from './a-store.js';
 

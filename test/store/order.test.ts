@@ -1,6 +1,6 @@
 import { deepStrictEqual } from 'node:assert';
 import { expect, it } from 'vitest';
-import { Cells } from '../../src/store/cells.js';
+import { Cells } from '../../src/store/cells/cells.js';
 import { Random } from '../../src/testing/random.js';
 import { OrderTrees } from '../../src/store/indexes/order-trees.js';
 

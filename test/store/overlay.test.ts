@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { finish, LATER } from '../../src/base/steps.js';
-import { SpilledBytes } from '../../src/crdt/spilled-bytes.js';
+import { SpilledBytes } from '../../src/crdt/memory/spilled-bytes.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { DecodedFrame } from '../../src/store/frames/decoded-frame.js';
 import type { Engine } from '../../src/store/engine.js';

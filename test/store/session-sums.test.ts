@@ -1,6 +1,6 @@
 /** Tests counters to which client sessions have added with `exactlyOnce`. */
 import { describe, expect, it, vi } from 'vitest';
-import { assign } from '../../src/crdt/register.js';
+import { assign } from '../../src/crdt/register/register.js';
 import { forgetExpired } from '../../src/node/service/result-window.js';
 import type { Engine } from '../../src/store/engine.js';
 import { finish } from '../../src/base/steps.js';

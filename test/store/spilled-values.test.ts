@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import { finish } from '../../src/base/steps.js';
-import { SpilledBytes } from '../../src/crdt/spilled-bytes.js';
+import { SpilledBytes } from '../../src/crdt/memory/spilled-bytes.js';
 import type { Engine } from '../../src/store/engine.js';
 import { MemoryFile } from '../crdt/memory-file.js';
 import { store } from './a-store.js';

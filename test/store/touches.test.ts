@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { Engine } from '../../src/store/engine.js';
-import { requiredProtocol } from '../../src/store/version-gate.js';
+import { requiredProtocol } from '../../src/store/writes/version-gate.js';
 import { pair } from '../sync/lab.js';
 import { FIXED_ONE } from '../../src/base/fixed-point.js';
 

@@ -1,7 +1,7 @@
 /** Two known bugs, which the verifying mode must find, and which are silent without it. */
 import { describe, expect, it } from 'vitest';
-import { counter } from '../../src/crdt/counter.js';
-import { map } from '../../src/crdt/map.js';
+import { counter } from '../../src/crdt/scalars/counter.js';
+import { map } from '../../src/crdt/containers/map.js';
 import { Engine } from '../../src/store/engine.js';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 

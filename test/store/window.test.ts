@@ -3,7 +3,7 @@ import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { finish, listAll } from '../../src/base/steps.js';
 import type { PlainKey } from '../../src/store/export/key-format.js';
 import { readPlainKey } from '../../src/store/export/plain-key.js';
-import { dropImpossible } from '../../src/store/repair.js';
+import { dropImpossible } from '../../src/store/digests/repair.js';
 import type { Day } from '../../src/store/handles/window.js';
 import { Engine } from '../../src/store/engine.js';
 import type { ReplicatorOptions } from '../../src/sync/options.js';

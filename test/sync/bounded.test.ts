@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
-import * as type from '../../src/crdt/bounded.js';
-import { PARTS } from '../../src/crdt/escrow-parts.js';
+import * as type from '../../src/crdt/bounded/bounded.js';
+import { PARTS } from '../../src/crdt/bounded/escrow-parts.js';
 import type { Bounded } from '../../src/store/handles/bounded.js';
 import { isAppliedFor, isFree, readOwnerships } from '../../src/store/escrow/ownership-register.js';
 import { Lab, type LabNode } from './lab.js';

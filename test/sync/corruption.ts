@@ -1,7 +1,7 @@
 /** Damages memory for tests: no dot is issued and no watcher is notified. */
 import { typeOfName } from '../../src/crdt/registry.js';
 import type { TypeName } from '../../src/crdt/crdt.js';
-import { BASE, CELL } from '../../src/crdt/slots.js';
+import { BASE, CELL } from '../../src/crdt/memory/slots.js';
 import type { Engine } from '../../src/store/engine.js';
 
 export class Corruption {

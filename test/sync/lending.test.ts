@@ -1,7 +1,7 @@
 /** Tests how rights move between regions in the background: before they are needed, from the richest reachable region, and as rarely as possible. */
 import { describe, expect, it } from 'vitest';
-import * as type from '../../src/crdt/bounded.js';
-import type { Side } from '../../src/crdt/escrow.js';
+import * as type from '../../src/crdt/bounded/bounded.js';
+import type { Side } from '../../src/crdt/bounded/escrow.js';
 import type { Bounded } from '../../src/store/handles/bounded.js';
 import { QUIET_AFTER_MS } from '../../src/store/escrow/rights-policy.js';
 import { Lab, type LabNode } from './lab.js';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { utf8 } from '../../src/base/text.js';
 import { typeOfName } from '../../src/crdt/registry.js';
-import { Slots } from '../../src/crdt/slots.js';
+import { Slots } from '../../src/crdt/memory/slots.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Engine } from '../../src/store/engine.js';
 import { CellNumbers } from '../../src/sync/wire/cell-numbers.js';

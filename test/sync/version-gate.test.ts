@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
-import { requiredProtocol } from '../../src/store/version-gate.js';
+import { requiredProtocol } from '../../src/store/writes/version-gate.js';
 import { Lab, type LabNode, pair } from './lab.js';
 
 const OLD = { protocol: 1 };

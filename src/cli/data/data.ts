@@ -10,7 +10,7 @@ import { MerganserError } from '../../base/error.js';
 import { rewordRemedy } from '../../base/index-remedy.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
 import { methodsOf } from '../../protocol/methods.js';
-import { stringify } from '../../store/export/json-text.js';
+import { stringify } from '../../base/json/json-text.js';
 import { timeOf } from '../duration.js';
 import { DEFAULT_ADDRESS, requestWhole } from '../request.js';
 import {

@@ -5,7 +5,7 @@
  * On a terminal, control characters are escaped, because a stored value could otherwise change what the terminal shows.
  */
 import { isPlainObject } from '../../base/argument.js';
-import { stringify } from '../../store/export/json-text.js';
+import { stringify } from '../../base/json/json-text.js';
 import { table } from '../table.js';
 
 /** Control characters except the tab and the line break. */

@@ -37,7 +37,7 @@ export interface Plan {
 /** A node reports a problem at 65 % of its memory, and refuses writes at 75 %. */
 const USABLE_SHARE = 0.6;
 const PROCESS_BYTES = 100e6;
-/** The measured cost of a copy, and a reserve for the unused part of its last segment (store/cell-group.ts). */
+/** The measured cost of a copy, and a reserve for the unused part of its last segment (store/cells/cell-group.ts). */
 const COPY_BYTES = 0.3e6 + 1e6;
 /** A cautious assumption for the writes per second that a node executes or merges, besides serving reads. */
 const NODE_WRITES = 50_000;

@@ -1,6 +1,6 @@
 /** Reads a key in pages with ordinary commands, if its server refuses DUMP or uses an unknown encoding. */
 import type { Redis } from 'ioredis';
-import { FIRST_ID } from '../../crdt/stream-id.js';
+import { FIRST_ID } from '../../crdt/containers/stream-id.js';
 import { type HashField, hashField } from '../../node/frontends/redis/dump/expiring-fields.js';
 import { scoreOf } from '../../node/frontends/redis/dump/payload-reader.js';
 import { type Content, pairsIn } from '../../node/frontends/redis/dump/payload.js';

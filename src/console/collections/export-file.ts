@@ -2,7 +2,7 @@
 import type { Collection } from '../../client/collection.js';
 import { csvLine } from '../../client/records/csv.js';
 import type { AnyDocument, Entry } from '../../store/collections/collection.js';
-import { toJson } from '../../store/export/json-value.js';
+import { toJson } from '../../base/json/json-value.js';
 import { columnsOf, fieldOf } from './document-forms.js';
 
 const PAGE = 1000;

@@ -4,7 +4,7 @@ import { ColumnSummary } from '../../client/records/column-summary.js';
 import { readRecords } from '../../client/records/read-records.js';
 import type { FileRecord, RecordOptions } from '../../client/records/record-format.js';
 import type { AnyDocument } from '../../store/collections/collection.js';
-import { fromJson } from '../../store/export/json-value.js';
+import { fromJson } from '../../base/json/json-value.js';
 import { count, reasonOf } from '../format.js';
 import { noteColumnOrder } from './column-order.js';
 

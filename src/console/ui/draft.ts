@@ -1,6 +1,6 @@
 /** A value while it is edited. Its kind is never guessed from what is typed, so the text `0049` or `12` stays text. */
-import { checkIntegers } from '../../store/export/json-encoder.js';
-import { fromJson, toJson } from '../../store/export/json-value.js';
+import { checkIntegers } from '../../base/json/json-encoder.js';
+import { fromJson, toJson } from '../../base/json/json-value.js';
 
 export interface Draft {
   readonly kind: 'text' | 'JSON' | 'absent';

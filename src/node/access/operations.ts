@@ -10,7 +10,7 @@
 import { checkBucket } from '../../base/bucket-name.js';
 import { type BackingRequest, checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
 import { finish } from '../../base/steps.js';
-import { folderOf } from '../../objects/document-objects.js';
+import { folderOf } from '../../objects/documents/document-objects.js';
 import { readBackingRequest, readCollectionOperand } from '../../protocol/collections.js';
 import { effectOf, Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';

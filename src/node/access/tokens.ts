@@ -19,7 +19,7 @@
 import { randomBytes } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import { MAX_NAME_BYTES } from '../../base/limits.js';
-import { INTERNAL, LIVE } from '../../store/cells.js';
+import { INTERNAL, LIVE } from '../../store/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
 import { checkName } from '../runtime/config.js';
 import { checkRules, Permissions } from './permissions.js';

@@ -23,10 +23,10 @@ import { checkBucket } from '../../base/bucket-name.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_BACKED_BUCKETS } from '../../base/limits.js';
 import { maskedAddress } from '../../base/masked-address.js';
-import type { BackedBucketOptions } from '../../objects/backed-bucket.js';
+import type { BackedBucketOptions } from '../../objects/buckets/backed-bucket.js';
 import type { BackingStores } from '../../objects/backing/backing-store.js';
 import type { S3Options } from '../../objects/backing/s3.js';
-import { within } from '../../objects/within.js';
+import { within } from '../../objects/scheduling/within.js';
 import { parseBytes, parseDuration } from '../../base/units.js';
 import type { NodeOptions } from './node-options.js';
 

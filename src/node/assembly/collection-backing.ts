@@ -1,6 +1,6 @@
 /**
  * Lets a program that embeds a node save and load the documents of a collection in its backing store, such as an S3
- * bucket. objects/backed-collections.ts does the work.
+ * bucket. objects/documents/backed-collections.ts does the work.
  */
 import type { AnyDocument } from '../../store/collections/collection.js';
 

@@ -1,7 +1,7 @@
 /** Follows the keys with a prefix in the store of this process. */
 import { onAbort } from '../../base/abort.js';
 import { type FollowOptions, checkChangesOptions, isNews } from '../../protocol/change-pages.js';
-import { Turn } from '../../objects/turn.js';
+import { Turn } from '../../objects/scheduling/turn.js';
 import type { ChangePage } from '../../protocol/changes.js';
 import type { Engine } from '../../store/engine.js';
 import { keepAlive, realTimers } from '../runtime/timers.js';

@@ -30,8 +30,8 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../base/error.js';
-import type { HandoverOptions } from '../../objects/slice-handover.js';
-import { within } from '../../objects/within.js';
+import type { HandoverOptions } from '../../objects/blobs/slice-handover.js';
+import { within } from '../../objects/scheduling/within.js';
 import {
   endsWithApplication,
   hasLeftOrWasEvicted,

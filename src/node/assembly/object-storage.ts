@@ -8,7 +8,7 @@
  * because of them.
  */
 import { join } from 'node:path';
-import type { BackedBucketOptions } from '../../objects/backed-bucket.js';
+import type { BackedBucketOptions } from '../../objects/buckets/backed-bucket.js';
 import type { Objects } from '../../objects/objects.js';
 import { DiskTier } from '../../objects/slices/disk-tier.js';
 import { Slices } from '../../objects/slices/slices.js';

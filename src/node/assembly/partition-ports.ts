@@ -3,8 +3,8 @@
  * partitions uses none.
  */
 import type { Objects } from '../../objects/objects.js';
-import type { CellGroup } from '../../store/cell-group.js';
-import type { ExactDigest } from '../../store/exact-digest.js';
+import type { CellGroup } from '../../store/cells/cell-group.js';
+import type { ExactDigest } from '../../store/digests/exact-digest.js';
 import type { Store } from '../../store/store.js';
 import type { Member } from '../../sync/membership/member.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';

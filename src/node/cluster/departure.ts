@@ -18,10 +18,10 @@
  * folder) before the node stops (`uploadBacklog`, `finishUploads`). The first wait does not cover that, because the
  * bytes of objects are not replicated data.
  */
-import { hasDotsBeyond } from '../../crdt/chain.js';
+import { hasDotsBeyond } from '../../crdt/merge/chain.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Objects } from '../../objects/objects.js';
-import { INTERNAL } from '../../store/cells.js';
+import { INTERNAL } from '../../store/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
 import type { Handover } from '../../sync/membership/handover.js';
 import { endsWithApplication, hasLeftOrWasEvicted, type MemberRow } from '../../sync/membership/member-table.js';

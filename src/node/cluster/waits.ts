@@ -13,7 +13,7 @@ import { type Durability, levelOf } from '../../protocol/request.js';
 import type { Engine } from '../../store/engine.js';
 import type { TokenDot } from '../../store/tokens/dot-codec.js';
 import type { Barrier } from '../../sync/replication/barrier.js';
-import { readableNameOf, type ReadableName } from '../../store/cell-path.js';
+import { readableNameOf, type ReadableName } from '../../store/cells/cell-path.js';
 import type { ComparisonResult } from '../../sync/scrub/comparison.js';
 import { type RequestedComparison, readable } from '../../sync/scrub/scrub.js';
 import { RIGHTS_MS, RightsRetry } from './rights-retry.js';

@@ -10,7 +10,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../base/error.js';
 import type { Objects } from '../../objects/objects.js';
-import { NAMES_AT_ONCE } from '../../objects/slice-handover.js';
+import { NAMES_AT_ONCE } from '../../objects/blobs/slice-handover.js';
 import { MAX_SEALED_BYTES } from '../../objects/slices/slice.js';
 import type { AccessControl } from '../access/access-control.js';
 import { isAdministratorProof, sharedFingerprint } from '../access/administrator-proof.js';

@@ -88,7 +88,7 @@ export function keyBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 16;
 }
 
-/** The memory that copies of partitions may allocate for records before they use it (store/cell-group.ts). */
+/** The memory that copies of partitions may allocate for records before they use it (store/cells/cell-group.ts). */
 export function spareRecordBudget(maxMemory: number): number {
   return processLimit(maxMemory) / 16;
 }
@@ -116,7 +116,7 @@ export function exactlyOnceLimit(): number {
   return Math.min(MAX_EXACTLY_ONCE_SESSIONS, Math.floor(oldGenerationLimit() / 16 / EXACTLY_ONCE_SESSION_BYTES));
 }
 
-/** The number of reads and listings that may wait for backing stores (objects/backed-cache.ts). */
+/** The number of reads and listings that may wait for backing stores (objects/buckets/backed-cache.ts). */
 export function backingRequestLimit(): number {
   return Math.floor(oldGenerationLimit() / 8 / BACKING_REQUEST_BYTES);
 }

@@ -1,5 +1,5 @@
 /**
- * Keeps the memory of a node within its limit by evicting values of caches (store/caches.ts), so that the node does not
+ * Keeps the memory of a node within its limit by evicting values of caches (store/caches/caches.ts), so that the node does not
  * have to refuse writes.
  *
  * Evictions begin and end at these shares of the memory limit:
@@ -17,7 +17,7 @@
  *
  * With partitions, all stores of the node have one allowance together, and the one with the most values evicts.
  */
-import type { Caches } from '../../store/caches.js';
+import type { Caches } from '../../store/caches/caches.js';
 import type { Engine } from '../../store/engine.js';
 import { sumOver } from './budgets.js';
 import { type MemoryLimit, NEARLY_FULL, shareOf } from './memory-limit.js';

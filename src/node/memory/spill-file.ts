@@ -1,5 +1,5 @@
 /**
- * A temporary file in the data folder. While memory is short, the node moves values there (crdt/spilled-bytes.ts).
+ * A temporary file in the data folder. While memory is short, the node moves values there (crdt/memory/spilled-bytes.ts).
  *
  * The file is unlinked as soon as it is open, so the system frees its space when the process ends, even after a crash.
  * Windows cannot do that, so there the file stays until the next start replaces it.
@@ -7,7 +7,7 @@
 import { closeSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
-import type { SpillFile } from '../../crdt/spilled-bytes.js';
+import type { SpillFile } from '../../crdt/memory/spilled-bytes.js';
 import { PRIVATE_FILE } from '../runtime/file-modes.js';
 import { timedFs } from '../runtime/timed-fs.js';
 

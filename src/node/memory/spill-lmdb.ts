@@ -6,7 +6,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
-import type { SpillFile } from '../../crdt/spilled-bytes.js';
+import type { SpillFile } from '../../crdt/memory/spilled-bytes.js';
 import { PRIVATE_FOLDER } from '../runtime/file-modes.js';
 import { PACKAGE_FOLDER } from '../runtime/package-folder.js';
 

@@ -1,5 +1,5 @@
 /** Chooses where values go while memory is short: to a plain file, or to an LMDB database. */
-import type { SpillFile } from '../../crdt/spilled-bytes.js';
+import type { SpillFile } from '../../crdt/memory/spilled-bytes.js';
 import { DiskSpillFile } from './spill-file.js';
 import { LmdbSpill, loadLmdb } from './spill-lmdb.js';
 

@@ -9,7 +9,7 @@
  * Each write moves at least as much as it adds, so a fast writer becomes as slow as the disk instead of being refused.
  * With partitions, each store of the node moves the same share of its values.
  */
-import { SpilledBytes } from '../../crdt/spilled-bytes.js';
+import { SpilledBytes } from '../../crdt/memory/spilled-bytes.js';
 import type { Engine } from '../../store/engine.js';
 import type { SpillStore } from './spill-store.js';
 import { sumOver } from './budgets.js';

@@ -8,7 +8,7 @@
 import { existsSync } from 'node:fs';
 import { readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { syncFolder } from '../../objects/sync-folder.js';
+import { syncFolder } from '../../objects/slices/sync-folder.js';
 import { PARTITIONS_FOLDER } from '../storage/disk.js';
 import { numberOf } from '../storage/journal-file.js';
 import { PRIVATE_FILE } from '../runtime/file-modes.js';

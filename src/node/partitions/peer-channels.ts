@@ -3,7 +3,7 @@
  * (sync/partitions/channels.ts), and limits the rate at which this node sends partitions to their new holders.
  */
 import { onAbort } from '../../base/abort.js';
-import { within } from '../../objects/within.js';
+import { within } from '../../objects/scheduling/within.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import { type Channel, type ChannelEnd, Channels } from '../../sync/partitions/channels.js';
 import { type PartitionMap, partitionsAt } from '../../sync/partitions/partition-map.js';

@@ -1,6 +1,6 @@
-/** Finds the documents that an operation needs from a backing store (objects/unloaded-documents.ts). */
+/** Finds the documents that an operation needs from a backing store (objects/documents/unloaded-documents.ts). */
 import { finish } from '../../base/steps.js';
-import type { UnloadedDocuments } from '../../objects/unloaded-documents.js';
+import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
 import { isWrite, Op, typeOf } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { readTransaction } from '../../protocol/transaction.js';

@@ -26,7 +26,7 @@ export interface NodeWaits {
   waitForToken(token: string, options: WaitOptions): Promise<void>;
   /** Errors: SHUTTING_DOWN. */
   fresh(options: WaitOptions): Promise<Fresh>;
-  /** Errors: those of objects/backed-collections.ts. */
+  /** Errors: those of objects/documents/backed-collections.ts. */
   useBacking<T>(request: BackingRequest, signal: AbortSignal, encode: (result: unknown) => Steps<T>): Promise<T>;
 }
 

@@ -11,10 +11,10 @@
  * may be wrong, and without the window the client's retried writes would count twice. If several running processes have
  * written concurrent versions, the writer of the latest version is responsible (`keeperOf`).
  */
-import { INTERNAL, LIVE } from '../../store/cells.js';
+import { INTERNAL, LIVE } from '../../store/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
 import type { PreviousCopy } from '../../store/handles/moved-shares.js';
-import { SUMS_PREFIX } from '../../store/session-entries.js';
+import { SUMS_PREFIX } from '../../store/counters/session-entries.js';
 import type { FailureRun } from './failure-runs.js';
 
 export interface ResultWindow {

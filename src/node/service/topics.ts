@@ -24,7 +24,7 @@ import { Writer } from '../../base/bytes.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import { MerganserError } from '../../base/error.js';
-import type { Span } from '../../store/calendar.js';
+import type { Span } from '../../base/calendar.js';
 import type { Follower } from '../../store/collections/followers.js';
 import type { Engine } from '../../store/engine.js';
 import { totalLength, type Pieces } from '../../protocol/pieces.js';

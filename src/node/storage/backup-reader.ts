@@ -16,8 +16,8 @@ import { SignedRecords } from './backup-signature.js';
 import { FORMAT, PARTITIONED_FORMAT, SLICES_FORMAT } from './backup.js';
 import { type Readable, RecordReader } from './records.js';
 import { StreamedFile } from './streamed-file.js';
-import { Turn } from '../../objects/turn.js';
-import type { SliceSink } from '../../objects/backup-slices.js';
+import { Turn } from '../../objects/scheduling/turn.js';
+import type { SliceSink } from '../../objects/blobs/backup-slices.js';
 
 /** The first byte of JSON records. No message begins with it. */
 const BRACE = 0x7b;

@@ -25,9 +25,9 @@ import { runAsBackground } from '../runtime/work-clock.js';
 import type { BackupEnd, BackupHeader } from './backup-summary.js';
 import { SignedRecords } from './backup-signature.js';
 import { RecordEncoder } from './records.js';
-import { Turn, TURN_MS } from '../../objects/turn.js';
+import { Turn, TURN_MS } from '../../objects/scheduling/turn.js';
 import { foregroundNow, shareOfLargeFrames } from '../runtime/work-clock.js';
-import type { SliceSource } from '../../objects/backup-slices.js';
+import type { SliceSource } from '../../objects/blobs/backup-slices.js';
 
 /** The number of the format. It rises when older releases can no longer read backups. */
 export const FORMAT = 1;

@@ -12,8 +12,8 @@ import { DocumentFilter } from './document-filter.js';
 import { DownloadLimit } from './download-limit.js';
 import { StreamedFile } from './streamed-file.js';
 import { Undelete } from './undelete.js';
-import type { BackupSlices } from '../../objects/backup-slices.js';
-import type { BackedCollections } from '../../objects/backed-collections.js';
+import type { BackupSlices } from '../../objects/blobs/backup-slices.js';
+import type { BackedCollections } from '../../objects/documents/backed-collections.js';
 import type { RestoredDocuments } from '../../objects/documents/document-restore.js';
 
 export interface BackupsOptions {

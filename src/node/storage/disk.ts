@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, open, readdir, rename, rm, stat, statfs, truncate, type FileHandle } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { MerganserError } from '../../base/error.js';
-import { syncFolder } from '../../objects/sync-folder.js';
+import { syncFolder } from '../../objects/slices/sync-folder.js';
 import { FolderLock, LOCK_NAME } from './folder-lock.js';
 import { PRIVATE_FILE, PRIVATE_FOLDER } from '../runtime/file-modes.js';
 

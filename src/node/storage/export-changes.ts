@@ -5,11 +5,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Batches } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
-import { bounded, boundsOf } from '../../crdt/bounded.js';
-import type { Bounds } from '../../crdt/escrow.js';
-import { Turn } from '../../objects/turn.js';
+import { bounded, boundsOf } from '../../crdt/bounded/bounded.js';
+import type { Bounds } from '../../crdt/bounded/escrow.js';
+import { Turn } from '../../objects/scheduling/turn.js';
 import type { Access } from '../../store/access.js';
-import { ChangedKeys } from '../../store/changed-keys.js';
+import { ChangedKeys } from '../../store/changes/changed-keys.js';
 import { POLICY_PREFIX, type StoredPolicy } from '../../store/collections/policy.js';
 import { dataTypeOf } from '../../store/data-type.js';
 import type { Engine } from '../../store/engine.js';

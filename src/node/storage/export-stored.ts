@@ -1,10 +1,10 @@
 /** Makes an export whole: it ends with the documents that only backing stores have. They do not enter the cache. */
 import { randomUUID } from 'node:crypto';
 import { finish } from '../../base/steps.js';
-import type { BackedCollections } from '../../objects/backed-collections.js';
-import { writeFrom } from '../../objects/document-objects.js';
-import { inParallel } from '../../objects/in-parallel.js';
-import type { SavedRecord } from '../../objects/records.js';
+import type { BackedCollections } from '../../objects/documents/backed-collections.js';
+import { writeFrom } from '../../objects/documents/document-objects.js';
+import { inParallel } from '../../objects/scheduling/in-parallel.js';
+import type { SavedRecord } from '../../objects/records/records.js';
 import { Engine } from '../../store/engine.js';
 import { Register } from '../../store/handles/register.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';

@@ -9,16 +9,16 @@
 import { MerganserError } from '../../base/error.js';
 import { LATER } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
-import { checkIntegers } from '../../store/export/json-encoder.js';
-import { stringify } from '../../store/export/json-text.js';
+import { checkIntegers } from '../../base/json/json-encoder.js';
+import { stringify } from '../../base/json/json-text.js';
 import type { ImportSummary } from '../../store/export/key-import.js';
 import { makeRoomForJson } from '../../store/export/parsed-size.js';
 import { readPlainKey } from '../../store/export/plain-key.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import { linesIn } from './lines.js';
-import { Turn } from '../../objects/turn.js';
-import type { UnloadedDocuments } from '../../objects/unloaded-documents.js';
+import { Turn } from '../../objects/scheduling/turn.js';
+import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
 
 /** An export lists the keys in pages of this size. */
 const KEYS_AT_ONCE = 1000;

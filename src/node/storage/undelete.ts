@@ -7,18 +7,18 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../base/error.js';
 import { LATER, type Steps } from '../../base/steps.js';
-import { bounded, boundsOf } from '../../crdt/bounded.js';
-import type { Bounds } from '../../crdt/escrow.js';
+import { bounded, boundsOf } from '../../crdt/bounded/bounded.js';
+import type { Bounds } from '../../crdt/bounded/escrow.js';
 import { Engine } from '../../store/engine.js';
-import { stringify } from '../../store/export/json-text.js';
+import { stringify } from '../../base/json/json-text.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 import { readPlainKey } from '../../store/export/plain-key.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { NodeLog } from '../runtime/log.js';
-import { inParallel } from '../../objects/in-parallel.js';
-import type { UnloadedDocuments } from '../../objects/unloaded-documents.js';
-import { Turn } from '../../objects/turn.js';
+import { inParallel } from '../../objects/scheduling/in-parallel.js';
+import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
+import { Turn } from '../../objects/scheduling/turn.js';
 
 const KEYS_AT_ONCE = 1000;
 /** Bounded counters wait for the rights of other nodes, until none has received any for RIGHTS_MS. */

@@ -19,11 +19,11 @@ import { createHash, randomUUID } from 'node:crypto';
 import { link, mkdir, open, opendir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
-import { checkCondition } from '../condition.js';
-import { InOrder } from '../in-order.js';
+import { checkCondition } from '../buckets/condition.js';
+import { InOrder } from '../scheduling/in-order.js';
 import type { Condition, ListOptions, ObjectPage } from '../object-store.js';
 import { ignoreMissing, PRIVATE_FILE, PRIVATE_FOLDER } from '../slices/disk-tier.js';
-import { syncFolder } from '../sync-folder.js';
+import { syncFolder } from '../slices/sync-folder.js';
 import type {
   BackedContent,
   BackedInfo,

@@ -3,11 +3,11 @@
  * messages, "it" is the server.
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import { ALGORITHMS } from '../checksums.js';
-import { parseHttpDate } from '../http-date.js';
+import { ALGORITHMS } from '../blobs/checksums.js';
+import { parseHttpDate } from '../buckets/http-date.js';
 import type { NamedChecksum, StoredHeaders } from '../object-store.js';
 import type { BackedInfo, BackedWrite } from './backing-store.js';
-import { STORAGE_HEADERS } from '../storage-headers.js';
+import { STORAGE_HEADERS } from '../buckets/storage-headers.js';
 
 /** Maps stored headers to the parameters with which the SDK sets them. */
 const PARAMETER_BY_HEADER = {

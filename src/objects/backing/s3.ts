@@ -32,13 +32,13 @@ import { Agent, type IncomingHttpHeaders, type IncomingMessage } from 'node:http
 import { Agent as HttpsAgent } from 'node:https';
 import { Readable } from 'node:stream';
 import { MerganserError } from '../../base/error.js';
-import { checkCondition } from '../condition.js';
-import { InOrder } from '../in-order.js';
-import { inParallel } from '../in-parallel.js';
-import { etagOfParts } from '../etag.js';
-import { MIN_PART_BYTES } from '../expected-checksum.js';
+import { checkCondition } from '../buckets/condition.js';
+import { InOrder } from '../scheduling/in-order.js';
+import { inParallel } from '../scheduling/in-parallel.js';
+import { etagOfParts } from '../blobs/etag.js';
+import { MIN_PART_BYTES } from '../blobs/expected-checksum.js';
 import { compareUtf8 } from '../../base/text-order.js';
-import { isCommonPrefix } from '../listing.js';
+import { isCommonPrefix } from '../buckets/listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type {
   BackedContent,
@@ -68,7 +68,7 @@ import {
 } from './s3-headers.js';
 import { ignoringErrors, versionChanged, withKnownErrors, isTransient } from './s3-errors.js';
 import { backoff } from '../../base/backoff.js';
-import { CLASS_HEADER, decodeTags, encodeTags, isStorageHeader, TAGS_HEADER } from '../storage-headers.js';
+import { CLASS_HEADER, decodeTags, encodeTags, isStorageHeader, TAGS_HEADER } from '../buckets/storage-headers.js';
 
 export interface S3Options {
   readonly bucket: string;

@@ -1,7 +1,7 @@
 /** Reads a small object from a backing store (such as S3 or a folder) into memory, and verifies it. */
 import { onAbort } from '../../base/abort.js';
 import { MerganserError } from '../../base/error.js';
-import { expectChecksum } from '../expected-checksum.js';
+import { expectChecksum } from '../blobs/expected-checksum.js';
 import type { StoredHeaders } from '../object-store.js';
 import type { BackingStore } from './backing-store.js';
 import { toBackingError } from './failure.js';

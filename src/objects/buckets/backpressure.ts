@@ -4,7 +4,7 @@
  * time that the queue needs at its recent rate counts too.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { UploadQueue } from '../upload-queue.js';
+import type { UploadQueue } from './upload-queue.js';
 
 /** Writes go on while the store is down, each after this delay. */
 const MAX_DELAY_MS = 2_000;

@@ -4,13 +4,13 @@
  */
 import { MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
-import type { BackedBucket } from '../backed-bucket.js';
+import type { BackedBucket } from '../buckets/backed-bucket.js';
 import type { StoredObject } from '../backing/whole-object.js';
-import type { Cluster } from '../copies.js';
-import { objectKeyOf } from '../document-objects.js';
-import { checkObjectKey, type Records, type SavedRecord } from '../records.js';
-import type { SavedRecords } from '../saved-records.js';
-import { versionOf } from '../store-places.js';
+import type { Cluster } from '../blobs/copies.js';
+import { objectKeyOf } from './document-objects.js';
+import { checkObjectKey, type Records, type SavedRecord } from '../records/records.js';
+import type { SavedRecords } from './saved-records.js';
+import { versionOf } from './store-places.js';
 import { collectionsOf, storedPages } from './document-keys.js';
 
 /** The running node. */

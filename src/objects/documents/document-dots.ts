@@ -1,11 +1,11 @@
 /** Tells by their dots which writes a document or register has. Cost: visits its cells. */
-import { hasDotsBeyond } from '../../crdt/chain.js';
-import { counter } from '../../crdt/counter.js';
-import { REMOVED } from '../../crdt/observed-remove.js';
-import { hasUnresetSum } from '../../crdt/resettable-sums.js';
-import { isActorKind, NO_SLOT } from '../../crdt/slots.js';
+import { hasDotsBeyond } from '../../crdt/merge/chain.js';
+import { counter } from '../../crdt/scalars/counter.js';
+import { REMOVED } from '../../crdt/merge/observed-remove.js';
+import { hasUnresetSum } from '../../crdt/merge/resettable-sums.js';
+import { isActorKind, NO_SLOT } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import { LIVE } from '../../store/cells.js';
+import { LIVE } from '../../store/cells/cells.js';
 import type { Replica } from '../../store/replica.js';
 import { namedVector } from '../../store/tokens/session-token.js';
 

@@ -18,11 +18,11 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import { POLICY_PREFIX } from '../../store/collections/policy.js';
 import type { Engine } from '../../store/engine.js';
 import type { StoredObject } from '../backing/whole-object.js';
-import { completeFrom, isLarge, MAX_DOCUMENT_BYTES, mayBePartial, objectAt, objectKeyOf } from '../document-objects.js';
-import { inParallel } from '../in-parallel.js';
-import { Records } from '../records.js';
-import { isDeletionMarker, SavedRecords } from '../saved-records.js';
-import { timestampIn, withTimestamp } from '../write-order.js';
+import { completeFrom, isLarge, MAX_DOCUMENT_BYTES, mayBePartial, objectAt, objectKeyOf } from './document-objects.js';
+import { inParallel } from '../scheduling/in-parallel.js';
+import { Records } from '../records/records.js';
+import { isDeletionMarker, SavedRecords } from './saved-records.js';
+import { timestampIn, withTimestamp } from '../buckets/write-order.js';
 import {
   type BackedCollection,
   type Documents,

@@ -13,10 +13,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { toMilliseconds } from '../../base/hlc.js';
 import { toBackingError } from '../backing/failure.js';
 import type { StoredObject } from '../backing/whole-object.js';
-import { MAX_DOCUMENT_BYTES, objectAt, objectKeyOf } from '../document-objects.js';
-import { inParallel } from '../in-parallel.js';
-import { Turn } from '../turn.js';
-import { within } from '../within.js';
+import { MAX_DOCUMENT_BYTES, objectAt, objectKeyOf } from './document-objects.js';
+import { inParallel } from '../scheduling/in-parallel.js';
+import { Turn } from '../scheduling/turn.js';
+import { within } from '../scheduling/within.js';
 import {
   type BackedCollection,
   backedCollectionsOf,

@@ -20,11 +20,11 @@ import { existsSync, statSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
-import { InOrder } from '../in-order.js';
+import { InOrder } from '../scheduling/in-order.js';
 import { CHECKSUM_BYTES, checksumOf, isSliceName, type Retention, unseal } from './slice.js';
 import { SliceTable } from './slice-table.js';
 import { SliceSyncs, type SyncOptions } from './slice-syncs.js';
-import { Turn } from '../turn.js';
+import { Turn } from '../scheduling/turn.js';
 
 /** The end of the names of files that are being written. */
 const UNFINISHED = '.new';

@@ -53,10 +53,10 @@
 import { documentPrefix, readDocumentKey } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
 import { finish, LATER, type Steps } from '../../base/steps.js';
-import { map } from '../../crdt/map.js';
+import { map } from '../../crdt/containers/map.js';
 import type { Access } from '../access.js';
-import { CONTESTED, NO_CELL, NO_PARENT } from '../cells.js';
-import { ChangesReader } from '../changes-reader.js';
+import { CONTESTED, NO_CELL, NO_PARENT } from '../cells/cells.js';
+import { ChangesReader } from '../changes/changes-reader.js';
 import { Documents } from './documents.js';
 import { parseField } from './field.js';
 import { COMPARED_PER_STEP, type Follower, Followers } from './followers.js';

@@ -36,9 +36,9 @@ import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../bas
 import { finish, LATER, type Batches, ITEMS_PER_STEP, listInSteps, type Steps } from '../../base/steps.js';
 import type { Value } from '../../base/value.js';
 import { namesOf } from '../../base/wide-objects.js';
-import { map } from '../../crdt/map.js';
+import { map } from '../../crdt/containers/map.js';
 import { type Access, UNUSED_NAME } from '../access.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import {
   checkMemoryForExpiry,
   expireIfLive,

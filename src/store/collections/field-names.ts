@@ -4,8 +4,8 @@
  *
  * Cost: at most 256 names of up to 16 bytes are kept.
  */
-import type { Cells } from '../cells.js';
-import { PARENT_BYTES } from '../name-buffer.js';
+import type { Cells } from '../cells/cells.js';
+import { PARENT_BYTES } from '../cells/name-buffer.js';
 
 const CACHE_SIZE = 256;
 /** Longer names are decoded each time. */

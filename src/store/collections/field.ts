@@ -12,7 +12,7 @@ import { fieldOf, itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
 import type { LazyValue, Value } from '../../base/value.js';
-import { type ChildName, childName } from '../child-name.js';
+import { type ChildName, childName } from '../cells/child-name.js';
 
 export interface Field {
   /** The name as the query or the index spells it, such as `customer.city` or `skills[]`. */

@@ -30,12 +30,12 @@
  * Cost: about 100 bytes per query and document that it tracks.
  */
 import type { Steps } from '../../base/steps.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { Anchors, QUERIES_PER_READ } from './anchors.js';
 import type { Documents } from './documents.js';
 import type { CheckedQuery } from './query.js';
 import { compareValues } from './value-order.js';
-import { MAX_CHANGED_ELEMENTS } from '../watch.js';
+import { MAX_CHANGED_ELEMENTS } from '../changes/watch.js';
 
 /** Tracking this many documents takes about a millisecond. */
 const MAX_TRACKED = 4096;

@@ -30,10 +30,10 @@
 import type { Actor } from '../../base/actor.js';
 import { MAX_KEY_BYTES } from '../../base/limits.js';
 import { utf8 } from '../../base/text.js';
-import { PARTS } from '../../crdt/escrow-parts.js';
-import { map } from '../../crdt/map.js';
+import { PARTS } from '../../crdt/bounded/escrow-parts.js';
+import { map } from '../../crdt/containers/map.js';
 import type { Access } from '../access.js';
-import { isReservedName, LIVE } from '../cells.js';
+import { isReservedName, LIVE } from '../cells/cells.js';
 import { readOwnerships } from '../escrow/ownership-register.js';
 import { Register } from '../handles/register.js';
 import { hashBytes } from '../indexes/key-index.js';

@@ -10,7 +10,7 @@
  * key's hash, so `take` stays correct even if the writer had an outdated view of the owners.
  */
 import { utf8 } from '../../base/text.js';
-import { hasPart, NO_PARTS, PARTS, type PartSet } from '../../crdt/escrow-parts.js';
+import { hasPart, NO_PARTS, PARTS, type PartSet } from '../../crdt/bounded/escrow-parts.js';
 import { hashBytes } from '../indexes/key-index.js';
 
 const PART_SEED = 0x686f;

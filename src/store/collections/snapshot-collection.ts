@@ -17,8 +17,8 @@ import { type NoOptions, NO_OPTIONS, refuseOptions } from '../../base/known-opti
 import { checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
 import { finish, ITEMS_PER_STEP, LATER, sortInSteps, type Steps } from '../../base/steps.js';
-import { map } from '../../crdt/map.js';
-import { NO_CELL } from '../cells.js';
+import { map } from '../../crdt/containers/map.js';
+import { NO_CELL } from '../cells/cells.js';
 import type { SnapshotView } from '../snapshots/snapshot-view.js';
 import { catalogOf } from './catalog.js';
 import type { AnyDocument, Entry } from './collection.js';

@@ -20,7 +20,7 @@
 import { MerganserError } from '../../base/error.js';
 import { ITEMS_PER_STEP, LATER, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-view.js';
 import { catalogOf } from './catalog.js';
 import type { Homes } from './homes.js';

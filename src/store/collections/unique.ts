@@ -17,7 +17,7 @@ import { checkKnown } from '../../base/known-options.js';
 import { MAX_UNIQUE_LOOKUPS } from '../../base/limits.js';
 import { isWellFormed } from '../../base/text.js';
 import { toStorable, type Value } from '../../base/value.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import type { Catalog } from './catalog.js';
 import { type Field, parseField, valueIn } from './field.js';
 import { asDeclared, type StoredPolicy } from './policy.js';

@@ -10,9 +10,9 @@
 import { EncodedPrimitive } from '../../base/encoded-primitive.js';
 import { MAX_CELLS } from '../../base/limits.js';
 import type { Value } from '../../base/value.js';
-import { Cells, NO_CELL, NO_PARENT } from '../cells.js';
+import { Cells, NO_CELL, NO_PARENT } from '../cells/cells.js';
 import type { OrderTree } from '../indexes/order-tree.js';
-import { PARENT_BYTES } from '../name-buffer.js';
+import { PARENT_BYTES } from '../cells/name-buffer.js';
 import { CONSTANT, type Kind, kindOf, NUMBER, orderedPart, rankOfConstant, STRING, UNORDERED } from './value-order.js';
 import { OrderTrees } from '../indexes/order-trees.js';
 

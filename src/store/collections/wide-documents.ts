@@ -24,10 +24,10 @@ import { forEachInSteps, listInSteps, sortInSteps, type Steps } from '../../base
 import { compareUtf16 } from '../../base/text-order.js';
 import { Listing } from '../handles/listing.js';
 import { objectInSteps } from '../../base/wide-objects.js';
-import { map } from '../../crdt/map.js';
-import { register, shownBytes } from '../../crdt/register.js';
+import { map } from '../../crdt/containers/map.js';
+import { register, shownBytes } from '../../crdt/register/register.js';
 import type { Access } from '../access.js';
-import { LIVE, NO_CELL } from '../cells.js';
+import { LIVE, NO_CELL } from '../cells/cells.js';
 import { MapHandle } from '../handles/map.js';
 import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { Fields } from './document-cache.js';

@@ -2,19 +2,19 @@
  * Changes the cell of one element or field. Handles, collections and Redis commands each find cells in their own way,
  * and all write them here.
  */
-import * as counters from '../../crdt/counter.js';
-import * as expiries from '../../crdt/expiry.js';
-import * as flags from '../../crdt/flag.js';
-import * as registers from '../../crdt/register.js';
-import * as sets from '../../crdt/set.js';
-import * as sorted from '../../crdt/sorted.js';
-import { CONTESTED, LIVE } from '../cells.js';
+import * as counters from '../../crdt/scalars/counter.js';
+import * as expiries from '../../crdt/scalars/expiry.js';
+import * as flags from '../../crdt/scalars/flag.js';
+import * as registers from '../../crdt/register/register.js';
+import * as sets from '../../crdt/containers/set.js';
+import * as sorted from '../../crdt/containers/sorted.js';
+import { CONTESTED, LIVE } from '../cells/cells.js';
 import { LARGE_ITEMS } from '../../base/protocol-version.js';
 import type { Storable } from '../../base/value.js';
-import type { CellWriter } from '../cell-writer.js';
+import type { CellWriter } from '../writes/cell-writer.js';
 import type { Replica } from '../replica.js';
-import type { VersionGate } from '../version-gate.js';
-import type { WriteGuard } from '../write-guard.js';
+import type { VersionGate } from '../writes/version-gate.js';
+import type { WriteGuard } from '../writes/write-guard.js';
 
 /** The part of store/access.ts that writes need. */
 export interface Access extends CellWriter {
@@ -96,7 +96,7 @@ export function admitScore({ gate }: Access, score: number): number {
 /**
  * Returns the previous score. The same score is written again, to win over an earlier change in another region.
  * @param score a result of `admitScore`
- * @param isLimit whether an infinite score stands for ±MAX_SCORE (crdt/sorted-slots.ts)
+ * @param isLimit whether an infinite score stands for ±MAX_SCORE (crdt/containers/sorted-slots.ts)
  */
 export function assignScore(access: Access, cell: number, score: number, isLimit: boolean): number | undefined {
   const { cells, clock, self, slots } = access.replica;

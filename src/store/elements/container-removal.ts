@@ -1,7 +1,7 @@
 /** Empties a container in steps, for work in the background: the removal of expired keys, and imports. */
 import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
-import { LIVE } from '../cells.js';
+import { LIVE } from '../cells/cells.js';
 import { removeElement } from './cell-writes.js';
 
 /** Elements that are added during a pause stay. */

@@ -8,13 +8,13 @@ import { MerganserError } from '../../base/error.js';
 import { SMALL_VALUE_BYTES } from '../../base/limits.js';
 import type { Span } from '../../base/span.js';
 import { type Storable, toStorable } from '../../base/value.js';
-import { counter } from '../../crdt/counter.js';
-import { positionAtEnd } from '../../crdt/list-position.js';
-import { map } from '../../crdt/map.js';
-import * as registers from '../../crdt/register.js';
-import { isInteger } from '../../crdt/register-sums.js';
-import * as sorted from '../../crdt/sorted.js';
-import { CONTESTED, LIVE, NO_CELL } from '../cells.js';
+import { counter } from '../../crdt/scalars/counter.js';
+import { positionAtEnd } from '../../crdt/containers/list-position.js';
+import { map } from '../../crdt/containers/map.js';
+import * as registers from '../../crdt/register/register.js';
+import { isInteger } from '../../crdt/register/register-sums.js';
+import * as sorted from '../../crdt/containers/sorted.js';
+import { CONTESTED, LIVE, NO_CELL } from '../cells/cells.js';
 import {
   addToScore,
   addToSet,
@@ -25,10 +25,10 @@ import {
   incrementValue,
   removeElement,
 } from './cell-writes.js';
-import { admitValue } from '../large-items.js';
+import { admitValue } from '../writes/large-items.js';
 import { checkName, type Elements, liveCellsOfField } from './elements.js';
 import { stageText, stageValue, writeText } from './staged-writes.js';
-import { STAGING } from '../../crdt/byte-arena.js';
+import { STAGING } from '../../crdt/memory/byte-arena.js';
 
 /**
  * A value; bytes that are stored as a string if they are valid UTF-8; or a small, valid value, as a record of the

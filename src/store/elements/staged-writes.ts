@@ -2,7 +2,7 @@
 import { ANY_BYTES, ANY_STRING, Writer } from '../../base/bytes.js';
 import { appendSpan, copyShort, type Span, writeSpan } from '../../base/span.js';
 import { isUtf8 } from '../../base/text.js';
-import { STAGING } from '../../crdt/byte-arena.js';
+import { STAGING } from '../../crdt/memory/byte-arena.js';
 
 /** The longest text whose length takes one byte. */
 const MAX_SHORT_BYTES = 127;

@@ -4,11 +4,11 @@ import { MerganserError } from '../../base/error.js';
 import { toMilliseconds } from '../../base/hlc.js';
 import { compareSpans, decodeSpan, type Span, spanOf } from '../../base/span.js';
 import type { Storable } from '../../base/value.js';
-import * as registers from '../../crdt/register.js';
-import { FIRST_ID, idOfSortKey, laterOf, newSortKey, sortKeyOf } from '../../crdt/stream-id.js';
+import * as registers from '../../crdt/register/register.js';
+import { FIRST_ID, idOfSortKey, laterOf, newSortKey, sortKeyOf } from '../../crdt/containers/stream-id.js';
 import { putItem, removeRange } from './element-writes.js';
 import type { Elements } from './elements.js';
-import { METADATA_BYTE } from '../../crdt/stream.js';
+import { METADATA_BYTE } from '../../crdt/containers/stream.js';
 import type { Writer } from '../../base/bytes.js';
 
 /** Begins the names of all cells that are not entries. On its own, it is the name of the trace. */

@@ -1,12 +1,12 @@
 /**
  * The recent demand for rights to move a bounded counter in one direction. A right is the permission to change the
- * counter by one (crdt/escrow.ts). Demand comes from operations of this node, completed or refused, and from requests
+ * counter by one (crdt/bounded/escrow.ts). Demand comes from operations of this node, completed or refused, and from requests
  * of other nodes. rights-policy.ts derives from the demand how many rights to request and to give.
  *
  * Example: after 100 decrements, `recentUse` is 100. Without further operations, it decays to 37 within 5 s (USE_MS),
  * and is cut to 0 after 10 s (IDLE_MS).
  */
-import type { Side } from '../../crdt/escrow.js';
+import type { Side } from '../../crdt/bounded/escrow.js';
 import { IDLE_MS, REFUSED_MS, USE_MS } from './rights-policy.js';
 
 /** The demand for the rights of one counter: to decrement (`down`), and to increment (`up`). */

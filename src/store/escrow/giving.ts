@@ -1,6 +1,6 @@
 /**
  * Answers the requests of other nodes for the rights of a bounded counter. A right is the permission to change the
- * counter by one (crdt/escrow.ts). Requests and gifts are not messages: each node writes them into its own row of the
+ * counter by one (crdt/bounded/escrow.ts). Requests and gifts are not messages: each node writes them into its own row of the
  * counter, and replication carries the rows.
  *
  * Every node sees a request, but not all should answer it. So they take turns, the node with the most unused rights
@@ -10,9 +10,9 @@
  * A counter has separate rights for each `side`: 'up' for increments, 'down' for decrements. A node appears in the rows
  * as its *actor*, the identity under which it writes. `slots` and `head` locate the counter's state in the replica.
  */
-import { rowOf, rowsOf } from '../../crdt/bounded.js';
-import { outstandingRights, rightsOf } from '../../crdt/bounded-rights.js';
-import { position, type Side } from '../../crdt/escrow.js';
+import { rowOf, rowsOf } from '../../crdt/bounded/bounded.js';
+import { outstandingRights, rightsOf } from '../../crdt/bounded/bounded-rights.js';
+import { position, type Side } from '../../crdt/bounded/escrow.js';
 import type { Replica } from '../replica.js';
 import type { Demand } from './demand.js';
 import { type Giver, givingDelay, rightsToGive, unusedRights } from './rights-policy.js';

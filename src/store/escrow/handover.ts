@@ -1,6 +1,6 @@
 /**
  * Keeps the rights of bounded counters usable when this node stops. A right is the permission to change a counter by
- * one. A node publishes a *limit* up to which it may spend rights (crdt/escrow.ts). After a crash, it is unknown how
+ * one. A node publishes a *limit* up to which it may spend rights (crdt/bounded/escrow.ts). After a crash, it is unknown how
  * far the node got, so all rights up to that limit count as lost. An orderly stop avoids this loss.
  *
  * Example: `us` has 30 rights, has spent 10, and has published the limit 15. Before a restart, it lowers the limit to
@@ -12,10 +12,10 @@
  *
  * Cost: visits every cell.
  */
-import { bounded, boundsOf, rowsOf } from '../../crdt/bounded.js';
-import { receivedRights } from '../../crdt/bounded-rights.js';
-import { type Bounds, SIDES } from '../../crdt/escrow.js';
-import type { CellWriter } from '../cell-writer.js';
+import { bounded, boundsOf, rowsOf } from '../../crdt/bounded/bounded.js';
+import { receivedRights } from '../../crdt/bounded/bounded-rights.js';
+import { type Bounds, SIDES } from '../../crdt/bounded/escrow.js';
+import type { CellWriter } from '../writes/cell-writer.js';
 import type { Replica } from '../replica.js';
 import { possibleGivers } from './giving.js';
 import type { PreviousActors } from './previous-actors.js';

@@ -1,7 +1,7 @@
 /**
  * Divides the initial rights of bounded counters among the nodes, before the counters exist.
  *
- * A right is the permission to change a counter by one (crdt/escrow.ts). The rights with which a counter begins consist
+ * A right is the permission to change a counter by one (crdt/bounded/escrow.ts). The rights with which a counter begins consist
  * of 30 equal *parts*. Each part has one owner in the cluster, which takes the part in every new counter without asking
  * the others. So a new counter can be used while members are down. Example: `us`, `eu` and `ap` own ten parts each. A
  * client creates a counter with 90 seats at `us`, which has the rights for 30 of them.
@@ -37,8 +37,8 @@ import {
   reserveOf,
   rightsIn,
   withoutParts,
-} from '../../crdt/escrow-parts.js';
-import type { CellWriter } from '../cell-writer.js';
+} from '../../crdt/bounded/escrow-parts.js';
+import type { CellWriter } from '../writes/cell-writer.js';
 import { isOnlyNode } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
 import {

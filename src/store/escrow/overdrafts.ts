@@ -9,7 +9,7 @@
  */
 import { lastDotOf } from '../../base/issuers.js';
 import { hashText } from '../../base/hash.js';
-import { generationOf } from '../../crdt/bounded-state.js';
+import { generationOf } from '../../crdt/bounded/bounded-state.js';
 import { isOnlyNode } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
 

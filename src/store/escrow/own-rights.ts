@@ -15,11 +15,11 @@
  * the limit 15. It can spend 5 now. If it crashes, the other nodes cannot know whether it has spent these 5, so they
  * count as *lost* until an operator recovers them.
  */
-import { boundsOf, publishedLimits, rowOf, rowsOf, safeLimit, value } from '../../crdt/bounded.js';
-import { rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded-rights.js';
-import * as escrow from '../../crdt/escrow.js';
-import type { Bounds, Row, Side } from '../../crdt/escrow.js';
-import { NO_PARTS, rightsIn } from '../../crdt/escrow-parts.js';
+import { boundsOf, publishedLimits, rowOf, rowsOf, safeLimit, value } from '../../crdt/bounded/bounded.js';
+import { rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded/bounded-rights.js';
+import * as escrow from '../../crdt/bounded/escrow.js';
+import type { Bounds, Row, Side } from '../../crdt/bounded/escrow.js';
+import { NO_PARTS, rightsIn } from '../../crdt/bounded/escrow-parts.js';
 import { isOnlyNode } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
 import type { InitialRights } from './initial-rights.js';

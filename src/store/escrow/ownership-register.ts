@@ -14,10 +14,10 @@
 import type { Actor } from '../../base/actor.js';
 import { compareUtf16 } from '../../base/text-order.js';
 import { toStorable } from '../../base/value.js';
-import { addPart, hasPart, NO_PARTS, PARTS, type PartSet } from '../../crdt/escrow-parts.js';
-import { assign, register, values } from '../../crdt/register.js';
-import type { CellWriter } from '../cell-writer.js';
-import { NO_CELL, NO_PARENT } from '../cells.js';
+import { addPart, hasPart, NO_PARTS, PARTS, type PartSet } from '../../crdt/bounded/escrow-parts.js';
+import { assign, register, values } from '../../crdt/register/register.js';
+import type { CellWriter } from '../writes/cell-writer.js';
+import { NO_CELL, NO_PARENT } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 import { isSpendingKnown } from './spending-proof.js';
 

@@ -7,7 +7,7 @@
  * `eu` has the most, and passes 4.
  */
 import type { Actor } from '../../base/actor.js';
-import { PARTS } from '../../crdt/escrow-parts.js';
+import { PARTS } from '../../crdt/bounded/escrow-parts.js';
 import { isOwnedBy, type Ownership, passOn } from './ownership-register.js';
 
 /** Returns the states of all parts after `self` has passed on its surplus to the `others` that have too few. */

@@ -12,8 +12,8 @@
  *
  * Cost: one look at each actor; while writes are missing, an occasional query to the other nodes.
  */
-import { rowsOf } from '../../crdt/bounded.js';
-import { SIDES } from '../../crdt/escrow.js';
+import { rowsOf } from '../../crdt/bounded/bounded.js';
+import { SIDES } from '../../crdt/bounded/escrow.js';
 import type { Replica } from '../replica.js';
 
 /** Minimum interval between two checks whether the writes are final. */

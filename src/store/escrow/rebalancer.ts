@@ -1,6 +1,6 @@
 /**
  * Moves the rights of a bounded counter to the nodes that use them. Requests and gifts are not messages: each node
- * writes them into its own row of the counter, and replication carries the rows. The terms, from crdt/escrow.ts:
+ * writes them into its own row of the counter, and replication carries the rows. The terms, from crdt/bounded/escrow.ts:
  *
  *   right            the permission to change the counter by one, without asking other nodes
  *   side             `down` for the minimum and decrements, `up` for the maximum and increments
@@ -17,7 +17,7 @@
  *   1. It takes over the unspent rights of this node's earlier actors (previous-actors.ts).
  *   2. It takes this node's parts of the initial rights (initial-rights.ts).
  *   3. It begins to use a higher limit that it has published, once another node has received that limit. Until then,
- *      the older limit binds it (crdt/published-limits.ts).
+ *      the older limit binds it (crdt/bounded/published-limits.ts).
  *   4. It gives rights to nodes that request them (giving.ts).
  *   5. It publishes a new limit, and requests the rights that it will need.
  *
@@ -33,10 +33,10 @@
  * Invariant: no right belongs to two nodes. That depends on steps 1 and 2, in which a node takes rights without a gift
  * from their owner. Steps 4 and 5 only divide unused rights, in amounts that rights-policy.ts chooses.
  */
-import { boundsOf, publishedLimits, rowsOf } from '../../crdt/bounded.js';
-import { hasFreeParts, outstandingRights, receivedRights, rightsOfEnded } from '../../crdt/bounded-rights.js';
-import { type Bounds, hasInitialRights, type Side, SIDES } from '../../crdt/escrow.js';
-import type { CellWriter } from '../cell-writer.js';
+import { boundsOf, publishedLimits, rowsOf } from '../../crdt/bounded/bounded.js';
+import { hasFreeParts, outstandingRights, receivedRights, rightsOfEnded } from '../../crdt/bounded/bounded-rights.js';
+import { type Bounds, hasInitialRights, type Side, SIDES } from '../../crdt/bounded/escrow.js';
+import type { CellWriter } from '../writes/cell-writer.js';
 import type { Replica } from '../replica.js';
 import type { Demand, Demands } from './demand.js';
 import { answerRequests } from './giving.js';

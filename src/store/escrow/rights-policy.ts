@@ -5,7 +5,7 @@
  * A bounded counter, such as a stock of seats, never passes its bounds, because the distance to each bound is divided
  * among the nodes as *rights*. A right is the permission to change the counter by one. Each bound (*side*) has its own
  * rights. The *position* of a node is how far it has moved the value towards the bound. Its *published limit* is the
- * position that it promises not to pass (crdt/escrow.ts).
+ * position that it promises not to pass (crdt/bounded/escrow.ts).
  *
  *   - Publish: the limit is ahead of the position by a quarter of the unused rights, and by up to half of them under
  *     heavy use. The node can spend this amount while it is disconnected; after a crash, the amount counts as lost.

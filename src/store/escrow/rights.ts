@@ -1,6 +1,6 @@
 /**
  * Schedules the background work that moves the rights of bounded counters among the nodes. A right is the permission to
- * change a counter by one without asking other nodes (crdt/escrow.ts). The handle of a counter (handles/bounded.ts)
+ * change a counter by one without asking other nodes (crdt/bounded/escrow.ts). The handle of a counter (handles/bounded.ts)
  * reports here which rights are spent or lacking, and rebalancer.ts moves them. This class decides which counters are
  * rebalanced, and when.
  *
@@ -34,12 +34,12 @@
  * The rights of a node that never returns stay unavailable until the counter is deleted.
  * Cost: nothing for counters that are not in use.
  */
-import { bounded } from '../../crdt/bounded.js';
-import { hasFreeParts } from '../../crdt/bounded-rights.js';
-import { generationOf } from '../../crdt/bounded-state.js';
-import type { Bounds, Side } from '../../crdt/escrow.js';
-import { ALL_PARTS, hasPart, NO_PARTS, type PartSet } from '../../crdt/escrow-parts.js';
-import type { CellWriter } from '../cell-writer.js';
+import { bounded } from '../../crdt/bounded/bounded.js';
+import { hasFreeParts } from '../../crdt/bounded/bounded-rights.js';
+import { generationOf } from '../../crdt/bounded/bounded-state.js';
+import type { Bounds, Side } from '../../crdt/bounded/escrow.js';
+import { ALL_PARTS, hasPart, NO_PARTS, type PartSet } from '../../crdt/bounded/escrow-parts.js';
+import type { CellWriter } from '../writes/cell-writer.js';
 import { startOrEvict } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
 import { Demand, type Demands } from './demand.js';

@@ -1,6 +1,6 @@
 /**
  * Collects several changes of this node's rights in one bounded counter, so that `commit` makes a single write of them.
- * rebalancer.ts decides on the changes. The terms, from crdt/escrow.ts:
+ * rebalancer.ts decides on the changes. The terms, from crdt/bounded/escrow.ts:
  *
  *   right      the permission to change the counter by one
  *   part       one thirtieth of the rights with which a counter begins. Each part has one node as its owner
@@ -14,12 +14,12 @@
  * 20, but the counter is unchanged until `commit`.
  */
 import { addExactly, clamp } from '../../base/exact-sum.js';
-import { isInherited, rowOf, updateRow } from '../../crdt/bounded.js';
-import { rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded-rights.js';
-import * as escrow from '../../crdt/escrow.js';
-import { type Bounds, type Row, type Side, SIDES } from '../../crdt/escrow.js';
-import { NO_PARTS, rightsIn } from '../../crdt/escrow-parts.js';
-import type { CellWriter } from '../cell-writer.js';
+import { isInherited, rowOf, updateRow } from '../../crdt/bounded/bounded.js';
+import { rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded/bounded-rights.js';
+import * as escrow from '../../crdt/bounded/escrow.js';
+import { type Bounds, type Row, type Side, SIDES } from '../../crdt/bounded/escrow.js';
+import { NO_PARTS, rightsIn } from '../../crdt/bounded/escrow-parts.js';
+import type { CellWriter } from '../writes/cell-writer.js';
 import type { InitialRights } from './initial-rights.js';
 import type { Replica } from '../replica.js';
 import { unusedRights } from './rights-policy.js';

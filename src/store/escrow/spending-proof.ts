@@ -7,7 +7,7 @@
  * Only the last writer of a row can have spent under its limit, because a later process first publishes a new one.
  */
 import { issuerOf, lastDotOf } from '../../base/issuers.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Replica } from '../replica.js';
 
 /**

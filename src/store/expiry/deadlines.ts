@@ -15,7 +15,7 @@
  *
  * Cost: 8 bytes per cell. Half of that is allocated in segments of 16 kB, for 4,096 consecutive cell numbers each.
  */
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { CellStack } from './cell-stack.js';
 
 /** The width of the narrowest bucket in milliseconds. Times are counted in this unit. */

@@ -36,19 +36,19 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
-import { bounded } from '../../crdt/bounded.js';
-import { expiry, isPermanent } from '../../crdt/expiry.js';
-import * as registers from '../../crdt/register.js';
+import { bounded } from '../../crdt/bounded/bounded.js';
+import { expiry, isPermanent } from '../../crdt/scalars/expiry.js';
+import * as registers from '../../crdt/register/register.js';
 import type { Access } from '../access.js';
-import { EXPIRED, NO_CELL } from '../cells.js';
+import { EXPIRED, NO_CELL } from '../cells/cells.js';
 import type { Horizon, HorizonScope } from '../cluster-view.js';
 import { dataTypeOf } from '../data-type.js';
 import { usesExpiryCell } from './expiry-index.js';
 import { removeExpiry } from './key-expiry.js';
 import type { Replica } from '../replica.js';
 import { removeRemains } from '../elements/cell-writes.js';
-import { hiddenCounter } from '../numbers.js';
-import { reset } from '../../crdt/counter.js';
+import { hiddenCounter } from '../strings/numbers.js';
+import { reset } from '../../crdt/scalars/counter.js';
 import { clearInSteps } from '../elements/container-removal.js';
 
 /**

@@ -3,7 +3,7 @@
  * expiry-cleanup.ts then removes them everywhere.
  *
  * The expiry time of a key is stored in its *expiry cell*. A register is its own expiry cell. Any other key has a
- * second cell of type `expiry` with the same name (crdt/expiry.ts).
+ * second cell of type `expiry` with the same name (crdt/scalars/expiry.ts).
  *
  * Example: the register `token` contains its expiry time. The map `cart` has two cells, one of type `map` with the
  * fields, and one of type `expiry` with the expiry time.
@@ -34,16 +34,16 @@
  */
 import type { Crdt } from '../../crdt/crdt.js';
 import { NEVER } from '../../base/expiry-time.js';
-import { expiry, isPermanent } from '../../crdt/expiry.js';
-import { map } from '../../crdt/map.js';
-import { NO_SLOT, type Slots } from '../../crdt/slots.js';
+import { expiry, isPermanent } from '../../crdt/scalars/expiry.js';
+import { map } from '../../crdt/containers/map.js';
+import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { type Cells, EXPIRED, EXPIRES, NO_CELL, NO_PARENT, WATCHED, CONTESTED, LIVE } from '../cells.js';
-import type { Changes } from '../changes.js';
+import { type Cells, EXPIRED, EXPIRES, NO_CELL, NO_PARENT, WATCHED, CONTESTED, LIVE } from '../cells/cells.js';
+import type { Changes } from '../changes/changes.js';
 import type { ClusterView } from '../cluster-view.js';
 import { Deadlines } from './deadlines.js';
 import { SteadyClock } from './steady-clock.js';
-import { ORPHANED } from '../../crdt/register-expiry.js';
+import { ORPHANED } from '../../crdt/register/register-expiry.js';
 import { FieldIndex } from './field-index.js';
 
 /** The parts of the replica that the index uses. */

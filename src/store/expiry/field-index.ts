@@ -3,8 +3,8 @@
  * the flag CONTESTED, which keeps the fast paths away. Its map has the flag EXPIRES, so each use of the map first hides
  * the fields that are due. That keeps the size and the existence of the map exact.
  */
-import { type Cells, EXPIRED, EXPIRES, NO_PARENT } from '../cells.js';
-import type { Changes } from '../changes.js';
+import { type Cells, EXPIRED, EXPIRES, NO_PARENT } from '../cells/cells.js';
+import type { Changes } from '../changes/changes.js';
 import { OrderTrees } from '../indexes/order-trees.js';
 
 interface ReplicaParts {

@@ -10,12 +10,12 @@ import { MerganserError } from '../../base/error.js';
 import { type ExpiryOptions, NEVER, expiryTimeOf } from '../../base/expiry-time.js';
 import { NO_OPTIONS, checkEmbeddedOptions } from '../../base/known-options.js';
 import type { TypeName } from '../../crdt/crdt.js';
-import * as expiry from '../../crdt/expiry.js';
-import * as registers from '../../crdt/register.js';
+import * as expiry from '../../crdt/scalars/expiry.js';
+import * as registers from '../../crdt/register/register.js';
 import { typeOfTag } from '../../crdt/registry.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Access } from '../access.js';
-import { LIVE, NO_CELL } from '../cells.js';
+import { LIVE, NO_CELL } from '../cells/cells.js';
 import { type ExpiryIndex, usesExpiryCell } from './expiry-index.js';
 import { EXTENDED_WRITES } from '../../base/protocol-version.js';
 

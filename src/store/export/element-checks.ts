@@ -11,10 +11,10 @@ import { describeValue, isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { DEFAULT_LOG_CAP } from '../../base/limits.js';
 import { toStorable } from '../../base/value.js';
-import { entryBytes } from '../../crdt/log-codec.js';
-import { FIRST_ID, isAfter, laterOf } from '../../crdt/stream-id.js';
+import { entryBytes } from '../../crdt/log/log-codec.js';
+import { FIRST_ID, isAfter, laterOf } from '../../crdt/containers/stream-id.js';
 import { checkId } from '../handles/stream-cells.js';
-import { fromJson } from './json-value.js';
+import { fromJson } from '../../base/json/json-value.js';
 import type { ElementCheck } from './key-format.js';
 
 /** Checks that the identifiers of a stream's entries ascend. The check throws BAD_ARGUMENT. */

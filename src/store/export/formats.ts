@@ -25,16 +25,16 @@ import { toBase64url } from '../../base/base64url.js';
 import { MerganserError } from '../../base/error.js';
 import { DEFAULT_TOP_ITEMS, MAX_TOP_ITEMS } from '../../base/limits.js';
 import { type Batches, ITEMS_PER_STEP, sortInSteps, convertBatches } from '../../base/steps.js';
-import * as docs from '../../crdt/doc.js';
-import { blankDeleted } from '../../crdt/doc-blanking.js';
-import * as logs from '../../crdt/log.js';
-import * as quantileSketches from '../../crdt/quantiles.js';
-import * as sets from '../../crdt/set.js';
-import { NO_SLOT } from '../../crdt/slots.js';
-import { sorted as sortedType } from '../../crdt/sorted.js';
-import { isScore, MAX_SCORE } from '../../crdt/sorted-slots.js';
-import * as uniques from '../../crdt/unique.js';
-import * as windows from '../../crdt/window.js';
+import * as docs from '../../crdt/doc/doc.js';
+import { blankDeleted } from '../../crdt/doc/doc-blanking.js';
+import * as logs from '../../crdt/log/log.js';
+import * as quantileSketches from '../../crdt/sketches/quantiles.js';
+import * as sets from '../../crdt/containers/set.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { sorted as sortedType } from '../../crdt/containers/sorted.js';
+import { isScore, MAX_SCORE } from '../../crdt/containers/sorted-slots.js';
+import * as uniques from '../../crdt/sketches/unique.js';
+import * as windows from '../../crdt/window/window.js';
 import type { Access } from '../access.js';
 import { listedBytesOf } from '../handles/listing.js';
 import type { Counter } from '../handles/counter.js';
@@ -49,9 +49,9 @@ import type { Sorted } from '../handles/sorted.js';
 import { Top } from '../handles/top.js';
 import { addEstimate, type Unique } from '../handles/unique.js';
 import type { Window } from '../handles/window.js';
-import { scaleName } from '../scale-conflicts.js';
+import { scaleName } from '../counters/scale-conflicts.js';
 import { safeBuckets, withinCap, withinSize } from './element-checks.js';
-import { bytesIn, fromJson, toLazyJson } from './json-value.js';
+import { bytesIn, fromJson, toLazyJson } from '../../base/json/json-value.js';
 import { type ElementFormat, type KeyFormat, listOf, pairsIn } from './key-format.js';
 import { sortedNames } from './sorted-names.js';
 import { KeyScale, storedScale } from '../handles/key-scale.js';
@@ -261,7 +261,7 @@ export const sortedFormat: KeyFormat<Sorted> = {
   },
 };
 
-/** JSON has no infinity, and the number ±MAX_SCORE is a limit score (crdt/sorted-slots.ts). So these are texts. */
+/** JSON has no infinity, and the number ±MAX_SCORE is a limit score (crdt/containers/sorted-slots.ts). So these are texts. */
 const TEXT_SCORES: readonly number[] = [Infinity, -Infinity, MAX_SCORE, -MAX_SCORE];
 
 export function exportedScore(score: number): number | string {

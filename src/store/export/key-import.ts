@@ -22,7 +22,7 @@ import { MerganserError } from '../../base/error.js';
 import { describeValue } from '../../base/argument.js';
 import { checkExpiryTime } from '../../base/expiry-time.js';
 import type { Steps } from '../../base/steps.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Access } from '../access.js';
 import { dataTypeOf } from '../data-type.js';
 import { isIncomplete, markIncomplete } from '../expiry/key-expiry.js';
@@ -36,7 +36,7 @@ import {
 } from './partial-key.js';
 import { checkSetting, isImportable, newCheckOfParts, plainWrites } from './plain-key.js';
 import type { PlainKey } from './key-format.js';
-import { scaleName } from '../scale-conflicts.js';
+import { scaleName } from '../counters/scale-conflicts.js';
 import { MAX_TRANSACTION_CHANGES } from '../../base/limits.js';
 import { writeWholeKey } from './whole-key.js';
 

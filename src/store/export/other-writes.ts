@@ -5,7 +5,7 @@
  * A watch (key-watches.ts) reports any change of a key, regardless of the writer. So the key is watched only during the
  * pauses of the import: the watch ends before each step, and a new one begins after the step.
  */
-import type { KeyWatch, KeyWatches } from '../key-watches.js';
+import type { KeyWatch, KeyWatches } from '../changes/key-watches.js';
 import type { Store } from '../store.js';
 
 export interface WatchedStore extends Store {

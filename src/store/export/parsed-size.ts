@@ -8,7 +8,7 @@
  * Cost: some nanoseconds per character outside of strings.
  */
 import type { Replica } from '../replica.js';
-import { endOfString } from './json-encoder.js';
+import { endOfString } from '../../base/json/json-encoder.js';
 
 /** An estimate up to this size is accepted without checking the free memory. */
 const UNCHECKED_BYTES = 1 << 20;

@@ -21,7 +21,7 @@ import type { Access } from '../access.js';
 import { dataTypeOf } from '../data-type.js';
 import { expiryTime } from '../expiry/key-expiry.js';
 import type { Store } from '../store.js';
-import { EncodedJson } from './json-value.js';
+import { EncodedJson } from '../../base/json/json-value.js';
 import type { ElementFormat, KeyFormat, PlainKey } from './key-format.js';
 
 /** The fields of every type. */

@@ -7,7 +7,7 @@
  */
 import { type Batches, forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../base/steps.js';
 import { compareUtf16 } from '../../base/text-order.js';
-import { type Cells, LIVE } from '../cells.js';
+import { type Cells, LIVE } from '../cells/cells.js';
 import type { CellNumbers } from '../indexes/containers.js';
 import type { Replica } from '../replica.js';
 

@@ -3,14 +3,14 @@ import { isPlainObject, wrongArgument } from '../../base/argument.js';
 import { checkKnown } from '../../base/known-options.js';
 import { type Batches, convertBatches } from '../../base/steps.js';
 import { toStorable } from '../../base/value.js';
-import { FIRST_ID, sortKeyOf } from '../../crdt/stream-id.js';
+import { FIRST_ID, sortKeyOf } from '../../crdt/containers/stream-id.js';
 import type { Stream } from '../handles/stream.js';
 import { checkId, StreamCells } from '../handles/stream-cells.js';
 import type { Progress } from '../handles/group-progress.js';
 import type { PendingEntry } from '../handles/stream-group.js';
 import { ascendingIds } from './element-checks.js';
 import { LIST } from './formats.js';
-import { fromJson, toLazyJson } from './json-value.js';
+import { fromJson, toLazyJson } from '../../base/json/json-value.js';
 import { type KeyFormat, listOf } from './key-format.js';
 import type { Trace } from '../elements/stream-entries.js';
 

@@ -14,7 +14,7 @@ import { FEED_RETENTION_MS, MAX_FEEDS } from '../../base/limits.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import { fromUtf8, utf8 } from '../../base/text.js';
 import type { Access } from '../access.js';
-import { INTERNAL, NO_CELL } from '../cells.js';
+import { INTERNAL, NO_CELL } from '../cells/cells.js';
 import { dataTypeOf } from '../data-type.js';
 import { checkPage } from '../snapshots/snapshot.js';
 import { KeyJournal } from './key-journal.js';

@@ -2,7 +2,7 @@
 import { MAX_FEED_ELEMENTS } from '../../base/limits.js';
 import { isSteps } from '../../base/steps.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
-import * as windows from '../../crdt/window.js';
+import * as windows from '../../crdt/window/window.js';
 import type { Access } from '../access.js';
 import { dataTypeOf } from '../data-type.js';
 import type { Handles } from '../handle-source.js';

@@ -2,7 +2,7 @@
  * A frame, the changed cells that another replica has sent, decoded but not yet merged. A small frame lists its cells.
  * The cells of a large frame are in a staging area (staging-area.ts).
  */
-import type { Slots } from '../../crdt/slots.js';
+import type { Slots } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { StagingArea } from './staging-area.js';
 

@@ -28,11 +28,11 @@
 import { NEVER } from '../../base/expiry-time.js';
 import type { ActorTable } from '../../base/actor.js';
 import type { Crdt } from '../../crdt/crdt.js';
-import { NO_SLOT, Slots } from '../../crdt/slots.js';
-import type { SpilledBytes } from '../../crdt/spilled-bytes.js';
+import { NO_SLOT, Slots } from '../../crdt/memory/slots.js';
+import type { SpilledBytes } from '../../crdt/memory/spilled-bytes.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { type Cells, homeOf, NO_CELL } from '../cells.js';
-import type { Changes } from '../changes.js';
+import { type Cells, homeOf, NO_CELL } from '../cells/cells.js';
+import type { Changes } from '../changes/changes.js';
 import type { Containers } from '../indexes/containers.js';
 import type { BeforeImages } from '../snapshots/before-images.js';
 import { AbandonedAreas } from './abandoned-areas.js';

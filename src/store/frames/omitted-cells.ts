@@ -15,10 +15,10 @@
  * Cost: scans all cells in one step, up to the first cell that would lose content.
  */
 import { compareBytes } from '../../base/byte-array.js';
-import { hasDotsWithin } from '../../crdt/chain.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import { hasDotsWithin } from '../../crdt/merge/chain.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { canonical } from '../repair-join.js';
+import { canonical } from '../digests/repair-join.js';
 import type { Replica } from '../replica.js';
 import type { DecodedFrame } from './decoded-frame.js';
 

@@ -22,7 +22,7 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import { RaisedContexts } from './causal-contexts.js';
 import type { DecodedFrame } from './decoded-frame.js';
 import { SEGMENT_CELLS, type StagingArea, UNLISTED_COST } from './staging-area.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 
 /** The functions of the replica into which the frames are merged. */
 export interface MergeTarget {

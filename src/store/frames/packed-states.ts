@@ -4,10 +4,10 @@
  *
  * Cost: a state that is taken out of order decodes the earlier ones of its batch.
  */
-import { ByteArena } from '../../crdt/byte-arena.js';
+import { ByteArena } from '../../crdt/memory/byte-arena.js';
 import type { Crdt } from '../../crdt/crdt.js';
-import { NO_OWNER } from '../../crdt/relocation.js';
-import type { Slots } from '../../crdt/slots.js';
+import { NO_OWNER } from '../../crdt/memory/relocation.js';
+import type { Slots } from '../../crdt/memory/slots.js';
 import { MAX_STATE_BYTES, packState, skipState, unpackState } from '../paging/packed-state.js';
 import { DeltaReader, DeltaWriter } from '../paging/word-deltas.js';
 

@@ -12,7 +12,7 @@
  *   the frame is complete    for each listed cell, either `keepInHome`, or `takeState` and `releaseState`
  *   the frame is abandoned   `releaseStates`, until it returns true
  *
- * A state is a chain of slots, and `head` is its first slot (crdt/slots.ts). Received states are decoded into `slots`,
+ * A state is a chain of slots, and `head` is its first slot (crdt/memory/slots.ts). Received states are decoded into `slots`,
  * a pool apart from the replica's slots. In the replica, each cell has room for one slot inline, its *home* slot. Each
  * cell has an *entry* here, which shows where its received state is:
  *
@@ -32,16 +32,16 @@
  * if the frame is abandoned, cells that were created for it are removed.
  * Cost: 4 bytes per cell, in segments of 4,096 cells that are allocated on demand, and 20 bytes per slot in `slots`.
  */
-import { IS_WHOLE, isSentWhole } from '../../crdt/chain-codec.js';
+import { IS_WHOLE, isSentWhole } from '../../crdt/merge/chain-codec.js';
 import type { Crdt } from '../../crdt/crdt.js';
-import { VACANT } from '../../crdt/slot-layout.js';
-import { CELL, NO_SLOT, type Slots } from '../../crdt/slots.js';
+import { VACANT } from '../../crdt/memory/slot-layout.js';
+import { CELL, NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import { type Cells, homeOf } from '../cells.js';
+import { type Cells, homeOf } from '../cells/cells.js';
 import { isPackable } from '../paging/packed-state.js';
 import type { Pager } from '../paging/pager.js';
 import { PackedStates } from './packed-states.js';
-import { HEAD } from '../../crdt/slot-layout.js';
+import { HEAD } from '../../crdt/memory/slot-layout.js';
 
 const SEGMENT_BITS = 12;
 const MASK = (1 << SEGMENT_BITS) - 1;

@@ -1,5 +1,5 @@
 /**
- * Bounded counter: a number that stays within its bounds in every region (crdt/bounded.ts).
+ * Bounded counter: a number that stays within its bounds in every region (crdt/bounded/bounded.ts).
  *
  * It uses the escrow method: the distance to a bound is divided among the nodes, and each node may spend only its part.
  *
@@ -18,8 +18,8 @@ import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { describeValue, wrongArgument } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
-import * as crdt from '../../crdt/bounded.js';
-import { hasFreeParts, rightsOf, rightsOfEnded } from '../../crdt/bounded-rights.js';
+import * as crdt from '../../crdt/bounded/bounded.js';
+import { hasFreeParts, rightsOf, rightsOfEnded } from '../../crdt/bounded/bounded-rights.js';
 import {
   type Bounds,
   isBounded,
@@ -30,10 +30,10 @@ import {
   withChange,
   withGift,
   withUse,
-} from '../../crdt/escrow.js';
+} from '../../crdt/bounded/escrow.js';
 import { boundsIn, textOfBounds } from '../../crdt/settings.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-view.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';

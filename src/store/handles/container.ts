@@ -11,7 +11,7 @@
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkElement } from '../../base/element.js';
 import { ITEMS_PER_STEP } from '../../base/steps.js';
-import { LIVE, NO_CELL } from '../cells.js';
+import { LIVE, NO_CELL } from '../cells/cells.js';
 import { Handle } from './handle.js';
 import type { OrderTrees } from '../indexes/order-trees.js';
 import { longWork } from '../../base/long-work.js';

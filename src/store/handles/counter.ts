@@ -1,5 +1,5 @@
 /**
- * Counter: integers that all regions can add to concurrently without losing an increment (crdt/counter.ts). A counter
+ * Counter: integers that all regions can add to concurrently without losing an increment (crdt/scalars/counter.ts). A counter
  * with a `scale` counts in units of 10^-scale, such as cents, so that sums of decimals are exact. The scale is stored
  * in a replicated register under a reserved name, which scale-cleanup.ts deletes once the counter is gone.
  *
@@ -12,10 +12,10 @@
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { unitsOf } from '../../base/decimal.js';
 import { clamp } from '../../base/exact-sum.js';
-import * as crdt from '../../crdt/counter.js';
+import * as crdt from '../../crdt/scalars/counter.js';
 import { checkRanges } from '../../crdt/settings.js';
 import { type Access, checkCount } from '../access.js';
-import { LIVE, NO_CELL } from '../cells.js';
+import { LIVE, NO_CELL } from '../cells/cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 import { SessionSums } from './session-sums.js';

@@ -1,6 +1,6 @@
 /**
  * Doc: text, maps and arrays with many concurrent editors, as a Yjs document in every region. The key's cell stores
- * only Yjs updates (crdt/doc.ts). This handle keeps a Yjs document in memory (yjs/live-doc.ts), and loads the cell's
+ * only Yjs updates (crdt/doc/doc.ts). This handle keeps a Yjs document in memory (yjs/live-doc.ts), and loads the cell's
  * new updates into it before each read or write.
  *
  * In the terms of Yjs, a *client* is one editor, an *operation* one insertion, and an *update* an encoded batch of
@@ -24,13 +24,13 @@ import { checkFunction, wrongArgument } from '../../base/argument.js';
 import { isBytes } from '../../base/byte-array.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_DOC_BYTES } from '../../base/limits.js';
-import * as type from '../../crdt/doc.js';
-import { checkStateVector, decodeUpdateInSteps } from '../../crdt/doc-checks.js';
-import { encodeInSteps, encodeSince, encodeStateVector } from '../../crdt/doc-encoder.js';
-import type { Reserve } from '../../crdt/doc-update.js';
+import * as type from '../../crdt/doc/doc.js';
+import { checkStateVector, decodeUpdateInSteps } from '../../crdt/doc/doc-checks.js';
+import { encodeInSteps, encodeSince, encodeStateVector } from '../../crdt/doc/doc-encoder.js';
+import type { Reserve } from '../../crdt/doc/doc-update.js';
 import type { Access } from '../access.js';
 import { finish, joinInSteps, LATER, type Steps } from '../../base/steps.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { docToJsonInSteps } from '../yjs/doc-json.js';
 import { type SortedUpdate, sortUpdate } from '../yjs/doc-sorted-update.js';
 import { LiveDoc, type LocalChange } from '../yjs/live-doc.js';

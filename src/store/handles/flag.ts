@@ -1,8 +1,8 @@
-/** Flag: on or off; an enable wins over a concurrent disable (crdt/flag.ts). */
+/** Flag: on or off; an enable wins over a concurrent disable (crdt/scalars/flag.ts). */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import * as type from '../../crdt/flag.js';
+import * as type from '../../crdt/scalars/flag.js';
 import type { Access } from '../access.js';
-import { LIVE, NO_CELL } from '../cells.js';
+import { LIVE, NO_CELL } from '../cells/cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 

@@ -11,11 +11,11 @@
  */
 import { SESSION_LEDGERS } from '../../base/protocol-version.js';
 import { copyForCaller, toValue } from '../../base/value.js';
-import * as crdt from '../../crdt/presence.js';
-import { nameOf } from '../../crdt/presence-names.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import * as crdt from '../../crdt/shares/presence.js';
+import { nameOf } from '../../crdt/shares/presence-names.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 import { Presence } from './presence.js';
 import { MerganserError } from '../../base/error.js';

@@ -1,6 +1,6 @@
 /**
  * Gauge: a current number, such as open connections. Each node contributes a *share*, and the value is the sum of the
- * shares of all running nodes (crdt/gauge.ts). The share of a node is its own part plus the shares of its client
+ * shares of all running nodes (crdt/shares/gauge.ts). The share of a node is its own part plus the shares of its client
  * sessions. `add`, `set` and a deletion change only the own part, because a session subtracts its share when it ends.
  *
  * Example: the application in a node has called `set(2)`, and a client session has added 5, so the node's share is 7.
@@ -8,7 +8,7 @@
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkSafeInteger } from '../../base/argument.js';
-import * as crdt from '../../crdt/gauge.js';
+import * as crdt from '../../crdt/shares/gauge.js';
 import type { Access } from '../access.js';
 import { Handle } from './handle.js';
 import { countedTwice } from './moved-shares.js';

@@ -3,7 +3,7 @@
  * written concurrently.
  */
 import type { ActorTable } from '../../base/actor.js';
-import { isAfter, laterOf } from '../../crdt/stream-id.js';
+import { isAfter, laterOf } from '../../crdt/containers/stream-id.js';
 import { type LogCursor, readCursor } from '../tokens/log-cursor.js';
 
 /** Records which entries a group has delivered. To *move* a group is to restart it with `startAfter`. */

@@ -9,8 +9,8 @@
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
-import { NO_SLOT } from '../../crdt/slots.js';
-import { isReservedName, LIVE, NO_CELL } from '../cells.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { isReservedName, LIVE, NO_CELL } from '../cells/cells.js';
 import type { Access } from '../access.js';
 import { requestedExpiry, writeExpiring } from '../expiry/key-expiry.js';
 

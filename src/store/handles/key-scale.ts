@@ -5,7 +5,7 @@
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import type { Access } from '../access.js';
-import { scaleName } from '../scale-conflicts.js';
+import { scaleName } from '../counters/scale-conflicts.js';
 import { Register } from './register.js';
 
 export function storedScale(access: Access, key: string): number {

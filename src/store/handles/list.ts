@@ -1,5 +1,5 @@
 /**
- * List: values in an order that the writers choose (crdt/list.ts). Each element has an identifier, which keeps its
+ * List: values in an order that the writers choose (crdt/containers/list.ts). Each element has an identifier, which keeps its
  * meaning when other regions insert or remove elements. An index does not, so writes name elements by identifier.
  *
  * Each element is a cell, named by its identifier, and the list is sorted by these names. The base class finds cells by
@@ -12,10 +12,10 @@ import { MerganserError } from '../../base/error.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { copyForCaller, type LazyValue, type Storable, toStorable } from '../../base/value.js';
-import { positionBetween } from '../../crdt/list-position.js';
-import * as type from '../../crdt/list.js';
+import { positionBetween } from '../../crdt/containers/list-position.js';
+import * as type from '../../crdt/containers/list.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { OrderedValues } from './ordered-values.js';
 import { pushItem } from '../elements/element-writes.js';
 import type { Listing } from './listing.js';

@@ -9,8 +9,8 @@
  */
 import type { ActorTable } from '../../base/actor.js';
 import { hashText, mix } from '../../base/hash.js';
-import { joinDotsInto } from '../../crdt/chain.js';
-import * as crdt from '../../crdt/log.js';
+import { joinDotsInto } from '../../crdt/merge/chain.js';
+import * as crdt from '../../crdt/log/log.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import type { TokenDot } from '../tokens/dot-codec.js';

@@ -1,5 +1,5 @@
 /**
- * Capped log: the N entries with the latest times, identical on every replica (crdt/log.ts).
+ * Capped log: the N entries with the latest times, identical on every replica (crdt/log/log.ts).
  *
  * Readers follow a log with a cursor (log-pages.ts).
  */
@@ -11,15 +11,15 @@ import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../bas
 import { DEFAULT_LOG_CAP, MAX_AHEAD_MS, MAX_LOG_CAP } from '../../base/limits.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { copyForCaller, toLazyValue, toStorable } from '../../base/value.js';
-import * as crdt from '../../crdt/log.js';
-import { entryBytes } from '../../crdt/log-codec.js';
+import * as crdt from '../../crdt/log/log.js';
+import { entryBytes } from '../../crdt/log/log-codec.js';
 import { checkRanges } from '../../crdt/settings.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
-import { isReservedName, NO_CELL } from '../cells.js';
+import { isReservedName, NO_CELL } from '../cells/cells.js';
 import { Handle } from './handle.js';
 import { type LogEntry, type LogPage, type Page, pageSince } from './log-pages.js';
-import { admitValue } from '../large-items.js';
+import { admitValue } from '../writes/large-items.js';
 import { type Listing, listingOf } from './listing.js';
 import { RAISED_CAPS } from '../../base/protocol-version.js';
 

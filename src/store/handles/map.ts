@@ -1,6 +1,6 @@
 /**
  * Map: a record whose fields are registers, counters, flags and sets, each merged by the rules of its type
- * (crdt/map.ts). The first operation on a field determines its type. While the field exists, operations of other types
+ * (crdt/containers/map.ts). The first operation on a field determines its type. While the field exists, operations of other types
  * fail.
  *
  * Example: `us` sets the field `name` to "Ann" while `eu` adds 1 to the field `calls`. Both changes stay.
@@ -23,20 +23,20 @@ import { fieldsOf, itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { decodeLimited } from '../../base/limited-decoding.js';
 import { copyForCaller, type LazyValue, sameValue, type Storable, toStorable, type Value } from '../../base/value.js';
-import * as counters from '../../crdt/counter.js';
-import * as flags from '../../crdt/flag.js';
-import * as maps from '../../crdt/map.js';
-import * as registers from '../../crdt/register.js';
+import * as counters from '../../crdt/scalars/counter.js';
+import * as flags from '../../crdt/scalars/flag.js';
+import * as maps from '../../crdt/containers/map.js';
+import * as registers from '../../crdt/register/register.js';
 import { typeOfTag } from '../../crdt/registry.js';
-import * as sets from '../../crdt/set.js';
+import * as sets from '../../crdt/containers/set.js';
 import { type Access, checkCount } from '../access.js';
-import { CONTESTED, NO_CELL } from '../cells.js';
+import { CONTESTED, NO_CELL } from '../cells/cells.js';
 import { type ExpiryOptions, checkExpiryTime, NEVER, timeAfter } from '../../base/expiry-time.js';
 import { expireIfLive, expiryTime } from '../expiry/key-expiry.js';
 import { ContainerHandle } from './container.js';
-import { admitValue } from '../large-items.js';
-import { withHiddenCounter } from '../numbers.js';
-import { expireAt, expiry } from '../../crdt/expiry.js';
+import { admitValue } from '../writes/large-items.js';
+import { withHiddenCounter } from '../strings/numbers.js';
+import { expireAt, expiry } from '../../crdt/scalars/expiry.js';
 import { FIELD_EXPIRY } from '../../base/protocol-version.js';
 import type { Listing } from './listing.js';
 import { longWork } from '../../base/long-work.js';

@@ -4,10 +4,10 @@
  * order, and `sortedIndex` returns the tree that maps positions to cells, or undefined if there are no values.
  */
 import type { LazyValue, Storable } from '../../base/value.js';
-import * as registers from '../../crdt/register.js';
-import { NO_CELL } from '../cells.js';
+import * as registers from '../../crdt/register/register.js';
+import { NO_CELL } from '../cells/cells.js';
 import { ContainerHandle } from './container.js';
-import { admitValue } from '../large-items.js';
+import { admitValue } from '../writes/large-items.js';
 import { Elements } from '../elements/elements.js';
 import { assignValue } from '../elements/cell-writes.js';
 

@@ -4,7 +4,7 @@
  */
 import { Writer } from '../../base/bytes.js';
 import { EncodedValue } from '../../base/encoded-value.js';
-import { NO_BLOCK } from '../../crdt/slots.js';
+import { NO_BLOCK } from '../../crdt/memory/slots.js';
 import { Register } from './register.js';
 
 /** An encoded object begins with its kind and the number of its fields, which must be below 128 here. */

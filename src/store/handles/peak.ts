@@ -1,8 +1,8 @@
-/** Peak: the highest number reported in any region until it is cleared (crdt/peak.ts). */
+/** Peak: the highest number reported in any region until it is cleared (crdt/scalars/peak.ts). */
 import { checkWhole } from '../../base/argument.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import * as type from '../../crdt/peak.js';
+import * as type from '../../crdt/scalars/peak.js';
 import type { Access } from '../access.js';
 import { Handle } from './handle.js';
 

@@ -1,5 +1,5 @@
 /**
- * Presence: which members, such as users, are online (crdt/presence.ts). A member is announced by one or more sessions,
+ * Presence: which members, such as users, are online (crdt/shares/presence.ts). A member is announced by one or more sessions,
  * each at one node. It disappears when all its sessions have left, or their nodes are down.
  *
  * Each member is a cell, whose state lists the member's sessions per node. A node changes only its own sessions, as the
@@ -15,15 +15,15 @@ import { MAX_META_BYTES } from '../../base/limits.js';
 import { checkElement } from '../../base/element.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { copyForCaller, toValue, type Value, writeValue } from '../../base/value.js';
-import * as crdt from '../../crdt/presence.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import * as crdt from '../../crdt/shares/presence.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { ContainerHandle } from './container.js';
 import { PresenceShare } from './presence-share.js';
 import type { OrderTrees } from '../indexes/order-trees.js';
 import type { Listing } from './listing.js';
-import { type Client, isNameOf, nameOf, timeOf } from '../../crdt/presence-names.js';
+import { type Client, isNameOf, nameOf, timeOf } from '../../crdt/shares/presence-names.js';
 import type { ShareOwner } from '../data-type.js';
 
 /** A member that is present. */

@@ -1,6 +1,6 @@
 /**
  * The store's API for the type `quantiles`: a sketch that estimates the quantiles of a distribution, with a relative
- * error of 1 %. This file validates arguments and finds the key's cell; crdt/quantiles.ts implements the sketch.
+ * error of 1 %. This file validates arguments and finds the key's cell; crdt/sketches/quantiles.ts implements the sketch.
  *
  * The state is a linked list in `slots` that begins at `head`. A write goes through `access.mutate`, which supplies the
  * head and the write's sequence number (`dot`), and records the change for replication. `self` is this node's actor,
@@ -10,12 +10,12 @@ import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkArray, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_QUANTILES } from '../../base/limits.js';
-import { LARGE_SUM } from '../../crdt/counter.js';
-import { LARGEST } from '../../crdt/ddsketch.js';
-import * as type from '../../crdt/quantiles.js';
+import { LARGE_SUM } from '../../crdt/scalars/counter.js';
+import { LARGEST } from '../../crdt/sketches/ddsketch.js';
+import * as type from '../../crdt/sketches/quantiles.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { Handle } from './handle.js';
 
 export class Quantiles extends Handle {

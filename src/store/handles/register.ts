@@ -12,14 +12,14 @@ import { MerganserError } from '../../base/error.js';
 import { type ExpiryOptions, NEVER } from '../../base/expiry-time.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { copyForCaller, type LazyValue, toStorable } from '../../base/value.js';
-import * as registers from '../../crdt/register.js';
-import type { Slots } from '../../crdt/slots.js';
+import * as registers from '../../crdt/register/register.js';
+import type { Slots } from '../../crdt/memory/slots.js';
 import type { Access } from '../access.js';
-import { EXPIRED, EXPIRES } from '../cells.js';
+import { EXPIRED, EXPIRES } from '../cells/cells.js';
 import { requestedExpiry } from '../expiry/key-expiry.js';
 import { Handle } from './handle.js';
-import { admitValue } from '../large-items.js';
-import { withHiddenCounter } from '../numbers.js';
+import { admitValue } from '../writes/large-items.js';
+import { withHiddenCounter } from '../strings/numbers.js';
 import { type Listing, listingOf } from './listing.js';
 
 export class Register<T = unknown> extends Handle {

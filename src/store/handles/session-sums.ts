@@ -22,11 +22,11 @@
  * number of sessions (session-entries.ts).
  */
 import { MerganserError } from '../../base/error.js';
-import { map } from '../../crdt/map.js';
-import * as registers from '../../crdt/register.js';
+import { map } from '../../crdt/containers/map.js';
+import * as registers from '../../crdt/register/register.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells.js';
-import { contributionOf, entryText, readEntry, type SessionEntry, sumsName } from '../session-entries.js';
+import { NO_CELL } from '../cells/cells.js';
+import { contributionOf, entryText, readEntry, type SessionEntry, sumsName } from '../counters/session-entries.js';
 import { ContainerHandle } from './container.js';
 import { assignValue } from '../elements/cell-writes.js';
 

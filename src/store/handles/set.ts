@@ -1,15 +1,15 @@
 /**
- * The API of a set of strings. An add wins over a concurrent removal of the same element (crdt/set.ts).
+ * The API of a set of strings. An add wins over a concurrent removal of the same element (crdt/containers/set.ts).
  *
  * The key is a *container* cell, and each element is a cell of its own. The cell of a removed element can remain as a
  * tombstone, so reads check `isLive`.
  */
 import { withoutIndex } from '../../base/deprecated.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import * as type from '../../crdt/set.js';
+import * as type from '../../crdt/containers/set.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { ContainerHandle } from './container.js';
 import type { Listing } from './listing.js';
 import { addToSet } from '../elements/cell-writes.js';

@@ -1,6 +1,6 @@
 /**
  * Sorted set: members ordered by score. If a score is set and added to concurrently, both changes count
- * (crdt/sorted.ts). Ranks come from a local index (store/indexes/order-tree.ts). Members with equal scores are ordered
+ * (crdt/containers/sorted.ts). Ranks come from a local index (store/indexes/order-tree.ts). Members with equal scores are ordered
  * by the bytes of their names (store/indexes/name-order.ts).
  *
  * Each member is a cell of its own. `expiring` runs a write together with the change of the key's expiry that its
@@ -9,10 +9,10 @@
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkNumber, checkWhole } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
-import * as type from '../../crdt/sorted.js';
+import * as type from '../../crdt/containers/sorted.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { ContainerHandle } from './container.js';
 import { addToScore, admitScore, assignScore } from '../elements/cell-writes.js';
 import type { Listing } from './listing.js';
@@ -39,7 +39,7 @@ export class Sorted extends ContainerHandle {
     assignScore(this.access, this.writableElementCell(member), checked, /* isLimit */ checked !== score);
   }
 
-  /** For imports: sets the limit score (crdt/sorted-slots.ts) with the sign of `score`. */
+  /** For imports: sets the limit score (crdt/containers/sorted-slots.ts) with the sign of `score`. */
   setLimitScore(member: string, score: number): void {
     checkElement(member);
     const infinite = checkScore('score', score) < 0 ? -Infinity : Infinity;

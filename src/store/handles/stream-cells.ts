@@ -3,7 +3,7 @@
  * its metadata in cells that are sorted by name. The *rank* of a cell is its position in this order, from 0. The names
  * are:
  *
- *   c12b5      the entry 12-5. The name is the *sort key* of the identifier (crdt/stream-id.ts)
+ *   c12b5      the entry 12-5. The name is the *sort key* of the identifier (crdt/containers/stream-id.ts)
  *   ~          the *trace*: a summary of the removed entries
  *   ~g GROUP   a consumer group; stream-group.ts describes its other cells
  *
@@ -17,14 +17,14 @@ import { checkElement } from '../../base/element.js';
 import { ITEMS_PER_STEP } from '../../base/steps.js';
 import { temporaryUtf8 } from '../../base/text.js';
 import type { LazyValue, Value } from '../../base/value.js';
-import { REMOVED } from '../../crdt/observed-remove.js';
-import * as registers from '../../crdt/register.js';
-import { isActorKind, NO_SLOT, type Slots } from '../../crdt/slots.js';
-import { isId, sortKeyOf, idBytesOf } from '../../crdt/stream-id.js';
-import { stream } from '../../crdt/stream.js';
+import { REMOVED } from '../../crdt/merge/observed-remove.js';
+import * as registers from '../../crdt/register/register.js';
+import { isActorKind, NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
+import { isId, sortKeyOf, idBytesOf } from '../../crdt/containers/stream-id.js';
+import { stream } from '../../crdt/containers/stream.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import type { Bookmark } from '../indexes/order-tree.js';
 import { OrderedValues } from './ordered-values.js';
 import { entryCountOf, largestIdOf, type Trace, traceOf, writeTrace, rankOfId } from '../elements/stream-entries.js';

@@ -3,7 +3,7 @@
  * until it is acknowledged. If its consumer fails, another one can take it over.
  *
  * The state of a group is stored in cells of the stream, so every region knows it. Their names follow. N is the length
- * of GROUP, and SORT-KEY the sortable form of an entry's identifier (crdt/stream-id.ts):
+ * of GROUP, and SORT-KEY the sortable form of an entry's identifier (crdt/containers/stream-id.ts):
  *
  *   ~g GROUP                which entries were delivered
  *   ~p N : GROUP SORT-KEY   a pending entry: its consumer, the time of its last delivery, and the number of deliveries
@@ -28,10 +28,10 @@ import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { copyForCaller, type LazyValue, toStorable, type Value } from '../../base/value.js';
-import * as registers from '../../crdt/register.js';
-import { FIRST_ID, idOfSortKey, LAST_ID, sortKeyOf, laterOf } from '../../crdt/stream-id.js';
+import * as registers from '../../crdt/register/register.js';
+import { FIRST_ID, idOfSortKey, LAST_ID, sortKeyOf, laterOf } from '../../crdt/containers/stream-id.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import type { Bookmark } from '../indexes/order-tree.js';
 import { writeCursor } from '../tokens/log-cursor.js';
 import { type Progress, progressOf, type StoredProgress, toRecord } from './group-progress.js';

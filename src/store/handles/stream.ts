@@ -1,5 +1,5 @@
 /**
- * Stream: entries in the order of their identifiers, which the stream generates (crdt/stream.ts). Readers remember the
+ * Stream: entries in the order of their identifiers, which the stream generates (crdt/containers/stream.ts). Readers remember the
  * identifier of the last entry that they have received, or share the entries as a group (stream-group.ts).
  *
  * An identifier is a time and a sequence number, such as `1700000000000-5`. Each entry is a cell, named by the *sort
@@ -17,8 +17,8 @@ import { MerganserError } from '../../base/error.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { copyForCaller, type LazyValue, toStorable } from '../../base/value.js';
-import { idOfSortKey, sortKeyOf, laterOf } from '../../crdt/stream-id.js';
-import { NO_CELL } from '../cells.js';
+import { idOfSortKey, sortKeyOf, laterOf } from '../../crdt/containers/stream-id.js';
+import { NO_CELL } from '../cells/cells.js';
 import { CONSUMERS, GROUPS, StreamGroup } from './stream-group.js';
 import { StreamReader } from './stream-reader.js';
 import { checkId, StreamCells, type StreamEntry } from './stream-cells.js';

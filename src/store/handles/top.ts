@@ -1,5 +1,5 @@
 /**
- * Top: estimates which items were added most often, such as search terms, in bounded memory (crdt/top.ts).
+ * Top: estimates which items were added most often, such as search terms, in bounded memory (crdt/sketches/top.ts).
  *
  * It uses the Space-Saving algorithm. Each node counts in a table of limited size, in which a new item replaces the
  * rarest one. A read combines the tables of all nodes.
@@ -9,13 +9,13 @@ import { checkElement, AN_ELEMENT } from '../../base/element.js';
 import { checkWhole, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { DEFAULT_TOP_ITEMS, MAX_TOP_ITEM_BYTES } from '../../base/limits.js';
-import { LARGE_SUM } from '../../crdt/counter.js';
-import type { Estimate } from '../../crdt/space-saving.js';
+import { LARGE_SUM } from '../../crdt/scalars/counter.js';
+import type { Estimate } from '../../crdt/sketches/space-saving.js';
 import { checkRanges } from '../../crdt/settings.js';
-import * as crdt from '../../crdt/top.js';
+import * as crdt from '../../crdt/sketches/top.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { Handle } from './handle.js';
 
 export interface TopOptions {

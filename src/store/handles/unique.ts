@@ -1,6 +1,6 @@
 /**
  * The store's API for the type `unique`: a HyperLogLog sketch that estimates the number of distinct elements. This file
- * validates arguments and finds the key's cell; crdt/unique.ts implements the sketch.
+ * validates arguments and finds the key's cell; crdt/sketches/unique.ts implements the sketch.
  *
  * The state is a linked list in `slots` that begins at `head`. A write goes through `access.mutate`, which supplies the
  * head and the write's sequence number (`dot`), and records the change for replication. `self` is this node's actor,
@@ -9,10 +9,10 @@
 import { withoutIndex } from '../../base/deprecated.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkElement } from '../../base/element.js';
-import * as type from '../../crdt/unique.js';
+import * as type from '../../crdt/sketches/unique.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
-import { NO_CELL } from '../cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { Handle } from './handle.js';
 
 export class Unique extends Handle {
@@ -50,7 +50,7 @@ export class Unique extends Handle {
 
 /**
  * Adds all elements of another estimate to a key. Errors: MALFORMED_MESSAGE, TYPE_CONFLICT, OUT_OF_MEMORY.
- * @param registers the encoded sketch of the other estimate (`registersOf` in crdt/unique.ts)
+ * @param registers the encoded sketch of the other estimate (`registersOf` in crdt/sketches/unique.ts)
  */
 export function addEstimate(access: Access, key: string, registers: Uint8Array): void {
   const { slots, self } = access.replica;

@@ -1,5 +1,5 @@
 /**
- * Window: sums per time bucket, for rates and trends (crdt/window.ts).
+ * Window: sums per time bucket, for rates and trends (crdt/window/window.ts).
  *
  * Example: with buckets of one minute, `add(1)` at 10:00:20 and at 10:00:50 give the bucket of 10:00 the sum 2. Buckets
  * that are older than the retention (`keep`) are dropped.
@@ -21,10 +21,10 @@ import { MerganserError } from '../../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
 import { DEFAULT_BUCKET_MS, DEFAULT_KEEP_MS, MAX_BUCKETS, MAX_DAYS } from '../../base/limits.js';
 import { checkBuckets, spansIn } from '../../crdt/settings.js';
-import * as crdt from '../../crdt/window.js';
+import * as crdt from '../../crdt/window/window.js';
 import type { Access } from '../access.js';
-import { DAY_MS, days, type Span } from '../calendar.js';
-import { LIVE, NO_CELL } from '../cells.js';
+import { DAY_MS, days, type Span } from '../../base/calendar.js';
+import { LIVE, NO_CELL } from '../cells/cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 import { unitsOf } from '../../base/decimal.js';
@@ -193,7 +193,7 @@ export class Window extends Handle {
 
   /**
    * Refuses daily sums that would be wrong: a bucket spans two days, or the oldest day is beyond the retention. Each
-   * day counts as 24 hours here. Buckets are kept an hour longer than `keep` (crdt/window.ts), which covers a day of 25
+   * day counts as 24 hours here. Buckets are kept an hour longer than `keep` (crdt/window/window.ts), which covers a day of 25
    * hours.
    */
   #checkDays(timeZone: string, spans: readonly Span[]): void {

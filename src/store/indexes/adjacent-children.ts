@@ -7,7 +7,7 @@
  * Instead, the parent's *record* (its 64 bytes in the cell table) has one byte for each distance: a *fingerprint* of
  * the child's name, or 0 if the cell at that distance is not its child. Byte 0 is 1 if the container has ever had a
  * child in the hash index. These 16 bytes occupy the *home slot*, the part of a record in which other cells keep their
- * state (crdt/slot-layout.ts). A container has no state, so that space is free.
+ * state (crdt/memory/slot-layout.ts). A container has no state, so that space is free.
  *
  * Example: the map in cell 20 has fields in the cells 21, 22 and 500. Cell 23 belongs to another key.
  *
@@ -21,7 +21,7 @@
  * Source: the control bytes of Swiss tables (Abseil, 2017).
  */
 import { zeroBytes } from '../../base/bits.js';
-import { HOME_WORD } from '../../crdt/slot-layout.js';
+import { HOME_WORD } from '../../crdt/memory/slot-layout.js';
 
 const MAX_DISTANCE = 15;
 /** The 16 bytes are stored in this many Int32 words. */

@@ -13,7 +13,7 @@
 import { DATABASES, markOf } from '../../base/databases.js';
 import { utf8, isWellFormed } from '../../base/text.js';
 import type { Steps } from '../../base/steps.js';
-import { type Cells, CHILD, INTERNAL, LIVE } from '../cells.js';
+import { type Cells, CHILD, INTERNAL, LIVE } from '../cells/cells.js';
 import type { OrderTrees } from './order-trees.js';
 
 /** Number of keys to index before the caller may pause. */

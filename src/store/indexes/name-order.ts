@@ -8,9 +8,9 @@
  * ESCAPE_LEAD (base/escaped-bytes.ts). Members of sorted sets are ordered by their original, unescaped bytes.
  */
 import { compareUnescaped, ESCAPE_LEAD } from '../../base/escaped-bytes.js';
-import { sorted } from '../../crdt/sorted.js';
-import type { Cells } from '../cells.js';
-import { PARENT_BYTES } from '../name-buffer.js';
+import { sorted } from '../../crdt/containers/sorted.js';
+import type { Cells } from '../cells/cells.js';
+import { PARENT_BYTES } from '../cells/name-buffer.js';
 
 /** Negative if the name of `a` comes first. */
 export function compareNames(cells: Cells, a: number, b: number): number {

@@ -36,7 +36,7 @@
  * twenty cache lines.
  * Source: Comer, The Ubiquitous B-Tree (1979).
  */
-import type { Cells } from '../cells.js';
+import type { Cells } from '../cells/cells.js';
 import { compareNames, compareNameWith } from './name-order.js';
 import { INNER_CAPACITY, itemsAt, LEAF_CAPACITY, NO_NODE, type OrderTreeNodes, scoresAt } from './order-tree-nodes.js';
 import { adjacentLeaf, TreeCursor } from './order-tree-cursor.js';

@@ -2,13 +2,13 @@
  * The sorted indexes of all keys of a replica (order-tree.ts). The tree of a small container would take more memory
  * than its packed members, so it exists only from its first reader on, until the container is idle.
  */
-import type { Cells } from '../cells.js';
+import type { Cells } from '../cells/cells.js';
 import { CellTable, type CellValues } from './cell-table.js';
 import type { Containers } from './containers.js';
 import { OrderTree } from './order-tree.js';
 import { LEAF_CAPACITY, NO_NODE, OrderTreeNodes } from './order-tree-nodes.js';
-import { list } from '../../crdt/list.js';
-import { METADATA_BYTE, stream } from '../../crdt/stream.js';
+import { list } from '../../crdt/containers/list.js';
+import { METADATA_BYTE, stream } from '../../crdt/containers/stream.js';
 import { CellMap } from './cell-map.js';
 
 /** The data from which the tree of a container can be built. */

@@ -1,9 +1,9 @@
 /** Moves the record of a cell into delta-encoded words, and back, together with its state, its tail and its columns. */
 import type { Crdt } from '../../crdt/crdt.js';
 import { typeOfTag } from '../../crdt/registry.js';
-import { HEAD, HOME_WORD, NEXT, RECORD_WORDS, recordAt, RECORDS_BITS, VACANT } from '../../crdt/slot-layout.js';
-import { NO_SLOT, type Slots } from '../../crdt/slots.js';
-import { type Cells, CHILD, homeOf, KEY, LENGTH_SHIFT, META, TAIL } from '../cells.js';
+import { HEAD, HOME_WORD, NEXT, RECORD_WORDS, recordAt, RECORDS_BITS, VACANT } from '../../crdt/memory/slot-layout.js';
+import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
+import { type Cells, CHILD, homeOf, KEY, LENGTH_SHIFT, META, TAIL } from '../cells/cells.js';
 import type { CellTable } from '../indexes/cell-table.js';
 import { isPackable, packState, STATE_LANES, unpackState } from './packed-state.js';
 import type { DeltaReader, DeltaWriter } from './word-deltas.js';

@@ -12,11 +12,11 @@
  * the feed visit cells in thousands of pages at once, and must not unpack them.
  */
 import { countBits } from '../../base/bits.js';
-import { HEADER_WORDS, MAX_BLOCK_BYTES, OFFSET_MASK } from '../../crdt/arena-segments.js';
-import { ByteArena, referenceTo } from '../../crdt/byte-arena.js';
-import type { Relocate } from '../../crdt/relocation.js';
-import type { Slots } from '../../crdt/slots.js';
-import { type Cells, CHILD, FEED_ENTRY, META } from '../cells.js';
+import { HEADER_WORDS, MAX_BLOCK_BYTES, OFFSET_MASK } from '../../crdt/memory/arena-segments.js';
+import { ByteArena, referenceTo } from '../../crdt/memory/byte-arena.js';
+import type { Relocate } from '../../crdt/memory/relocation.js';
+import type { Slots } from '../../crdt/memory/slots.js';
+import { type Cells, CHILD, FEED_ENTRY, META } from '../cells/cells.js';
 import { CellTable } from '../indexes/cell-table.js';
 import { packCell, unpackCell } from './packed-cell.js';
 import { type PackedFields, PAGE_BITS, PAGE_CELLS, PAGE_MASK } from './page-table.js';

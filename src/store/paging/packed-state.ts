@@ -6,10 +6,10 @@
  *
  * Unlike the codecs of frames, this one keeps the order of the slots, and needs no version vector.
  */
-import { HEADER_WORDS, OFFSET_MASK } from '../../crdt/arena-segments.js';
+import { HEADER_WORDS, OFFSET_MASK } from '../../crdt/memory/arena-segments.js';
 import { type Crdt, FIRST_REGISTERED_TAG } from '../../crdt/crdt.js';
-import { HOME } from '../../crdt/slot-layout.js';
-import { FIRST_BLOCK, isBaseKind, NO_SLOT, type Slots } from '../../crdt/slots.js';
+import { HOME } from '../../crdt/memory/slot-layout.js';
+import { FIRST_BLOCK, isBaseKind, NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import type { DeltaReader, DeltaWriter } from './word-deltas.js';
 
 const MAX_SLOTS = 4;

@@ -8,7 +8,7 @@
  * Invariants: a fault moves no other page; only `packIfDue`, `trim` and the pager's `step` do. Page 0 never moves, and
  * the empty record of cell 0 stands in for those of absent pages.
  */
-import { type CellRecords, FRONT_WORDS, RECORD_WORDS, recordAt, RECORDS_BITS } from '../../crdt/slot-layout.js';
+import { type CellRecords, FRONT_WORDS, RECORD_WORDS, recordAt, RECORDS_BITS } from '../../crdt/memory/slot-layout.js';
 import type { CellTable } from '../indexes/cell-table.js';
 
 export const PAGE_BITS = 5;

@@ -10,11 +10,11 @@
  * hold no slot or reference: before a change or creation of a cell, and between the cells of a scan.
  * Source: the active and inactive lists of Mach and Linux.
  */
-import type { Slots } from '../../crdt/slots.js';
-import { type Cells, CHILD, META } from '../cells.js';
+import type { Slots } from '../../crdt/memory/slots.js';
+import { type Cells, CHILD, META } from '../cells/cells.js';
 import { PackedPages } from './packed-pages.js';
 import { PAGE_BITS, PAGE_CELLS } from './page-table.js';
-import { RECORD_WORDS } from '../../crdt/slot-layout.js';
+import { RECORD_WORDS } from '../../crdt/memory/slot-layout.js';
 
 /** The least budget of a process, and of each of its stores. Half of it is unmapped. */
 const LEAST_PAGES = 1024;

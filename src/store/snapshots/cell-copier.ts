@@ -3,10 +3,10 @@
  * cell from its before-image if it has one, and otherwise from the live replica.
  */
 import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { SnapshotImages } from './snapshot-images.js';
-import { homeOf, NO_PARENT } from '../cells.js';
+import { homeOf, NO_PARENT } from '../cells/cells.js';
 import type { CellNumbers } from '../indexes/containers.js';
 import type { Replica } from '../replica.js';
 
@@ -87,7 +87,7 @@ export class CellCopier {
     const { slots, head } = this.#images.stateOf(cell);
     if (head === NO_SLOT) return;
     const newCell = this.#createEmptyCell(to, cell, parent);
-    // Lets `merge` use the slot inside the new cell's own record (crdt/slots.ts).
+    // Lets `merge` use the slot inside the new cell's own record (crdt/memory/slots.ts).
     to.slots.home = homeOf(newCell);
     to.cells.setHead(newCell, to.type(newCell).merge(to.slots, NO_SLOT, EMPTY_CONTEXT, slots, head, EMPTY_CONTEXT));
     to.reindex(newCell);

@@ -4,7 +4,7 @@
  * Example: a snapshot is opened while cell 7 has a state and cell 8 has none. Both change. Cell 7 now has a copy of its
  * state as its image, and cell 8 an empty one. The snapshot reads all other cells in the replica itself.
  *
- * A state is a chain of slots, and `head` is its first slot (crdt/slots.ts). An image is stored in one of two pools:
+ * A state is a chain of slots, and `head` is its first slot (crdt/memory/slots.ts). An image is stored in one of two pools:
  *
  *   - A state that consists only of numbers is copied into the snapshot's own slots, which are freed all at once.
  *   - A state that refers to bytes or objects is cloned within the replica's slots, and must be freed by its type.
@@ -15,11 +15,11 @@
  * Cost: 4 bytes per cell in segments with images, 4 to 8 per changed cell, and 20 per copied slot, all off-heap.
  */
 import { MerganserError } from '../../base/error.js';
-import { copyChain } from '../../crdt/chain.js';
+import { copyChain } from '../../crdt/merge/chain.js';
 import type { Crdt } from '../../crdt/crdt.js';
-import { RECORD_WORDS } from '../../crdt/slot-layout.js';
-import { NO_SLOT, Slots } from '../../crdt/slots.js';
-import type { Cells } from '../cells.js';
+import { RECORD_WORDS } from '../../crdt/memory/slot-layout.js';
+import { NO_SLOT, Slots } from '../../crdt/memory/slots.js';
+import type { Cells } from '../cells/cells.js';
 
 const SEGMENT_BITS = 12;
 /** The table of entries is allocated on demand, in *segments* of this many consecutive cell numbers. */

@@ -18,9 +18,9 @@
 import { fromUtf8, utf8 } from '../../base/text.js';
 import { compareBytes } from '../../base/byte-array.js';
 import { LATER, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { SnapshotImages } from './snapshot-images.js';
-import { INTERNAL, NO_CELL } from '../cells.js';
+import { INTERNAL, NO_CELL } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 import { SortedNames } from './sorted-names.js';
 

@@ -39,10 +39,10 @@ import type { UnadoptedTime } from '../expiry/expiry-index.js';
 import { timeLeft } from '../expiry/key-expiry.js';
 import { movedSharesName } from '../handles/moved-shares.js';
 import { Replica } from '../replica.js';
-import { sumsName } from '../session-entries.js';
-import { scaleName } from '../scale-conflicts.js';
+import { sumsName } from '../counters/session-entries.js';
+import { scaleName } from '../counters/scale-conflicts.js';
 import { writeToken } from '../tokens/session-token.js';
-import { versionOf } from '../key-version.js';
+import { versionOf } from '../writes/key-version.js';
 import { ledgerName } from '../handles/gauge-ledger.js';
 
 /** Bounds the cache: above this many cells or keys, it drops its oldest copies. Open handles keep theirs. */

@@ -3,7 +3,7 @@
  */
 import { MAX_CELLS } from '../../base/limits.js';
 import type { Steps } from '../../base/steps.js';
-import { Cells, LIVE, NO_CELL, NO_PARENT } from '../cells.js';
+import { Cells, LIVE, NO_CELL, NO_PARENT } from '../cells/cells.js';
 import { KeyOrder } from '../indexes/key-order.js';
 import { OrderTrees } from '../indexes/order-trees.js';
 

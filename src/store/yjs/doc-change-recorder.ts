@@ -10,7 +10,7 @@
  */
 import * as Y from 'yjs';
 import { finish } from '../../base/steps.js';
-import { addRange, type DocChanges, encodeChanges } from '../../crdt/doc-encoder.js';
+import { addRange, type DocChanges, encodeChanges } from '../../crdt/doc/doc-encoder.js';
 
 export class ChangeRecorder {
   readonly #doc: Y.Doc;

@@ -15,8 +15,8 @@
 import * as Y from 'yjs';
 import { describeValue } from '../../base/argument.js';
 import { isWellFormed } from '../../base/text.js';
-import { checkUpdate, decodeUpdate } from '../../crdt/doc-checks.js';
-import { FlawError } from '../../crdt/doc-flaws.js';
+import { checkUpdate, decodeUpdate } from '../../crdt/doc/doc-checks.js';
+import { FlawError } from '../../crdt/doc/doc-flaws.js';
 
 /**
  * Replaces the values that a change has inserted with the values decoded from its update. Errors: BAD_VALUE if encoding

@@ -27,7 +27,7 @@
  */
 import * as Y from 'yjs';
 import { collectInSteps, sortInSteps, type Steps } from '../../base/steps.js';
-import { type Range, rootOf } from '../../crdt/doc-update-writer.js';
+import { type Range, rootOf } from '../../crdt/doc/doc-update-writer.js';
 import { hasConcurrentInsertions, Placement } from './doc-placement.js';
 import { addSorted, compareRanges, compareStructs, type SortedUpdate, type Struct } from './doc-sorted-update.js';
 import { deleteContent, detachContent } from './doc-deletion.js';

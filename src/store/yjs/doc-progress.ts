@@ -2,7 +2,7 @@
  * Tracks which updates of a cell have reached its Yjs document (live-doc.ts) and the observers, and detects when the
  * cell no longer has them.
  */
-import type { DocLogs, UpdateRange } from '../../crdt/doc-state.js';
+import type { DocLogs, UpdateRange } from '../../crdt/doc/doc-state.js';
 
 /**
  * An update in the cell. The cell has a *log* per actor: a list of `UpdateRange`s, oldest first. Each range holds the

@@ -1,8 +1,8 @@
 /** Sorts the operations and deletions of a Yjs update for doc-integration.ts, which explains the terms. */
 import * as Y from 'yjs';
 import { forEachInSteps, sortInSteps, type Steps } from '../../base/steps.js';
-import type { Range } from '../../crdt/doc-update-writer.js';
-import type { DecodedUpdate } from '../../crdt/doc-update.js';
+import type { Range } from '../../crdt/doc/doc-update-writer.js';
+import type { DecodedUpdate } from '../../crdt/doc/doc-update.js';
 import { valueBytes } from './doc-value-bytes.js';
 
 export type Struct = Y.Item | Y.GC;

@@ -28,7 +28,7 @@
  *   4. The listener in the constructor restores the clients, and fills in `afterState` for the changed clients.
  */
 import * as Y from 'yjs';
-import { addRange, type DocChanges } from '../../crdt/doc-encoder.js';
+import { addRange, type DocChanges } from '../../crdt/doc/doc-encoder.js';
 
 /** The budget of a step. All costs are counted in insertions; one insertion takes a few microseconds. */
 const COST_PER_STEP = 200;

@@ -8,7 +8,7 @@ import * as Y from 'yjs';
 import { decodedBytes, ITEM_BYTES } from '../../base/limited-decoding.js';
 import type { Steps } from '../../base/steps.js';
 import { utf8Length } from '../../base/text.js';
-import { DOCUMENT_BYTES } from '../../crdt/doc-operations.js';
+import { DOCUMENT_BYTES } from '../../crdt/doc/doc-operations.js';
 
 /** `valueBytes` pauses each time that it has measured about this many bytes. */
 const BYTES_PER_STEP = 20_000;
@@ -56,7 +56,7 @@ function bytesOfOtherContent(content: Y.Item['content'] | undefined): number {
 }
 
 /**
- * The encoded length. crdt/doc-operations.ts measures incoming updates in the same way, so a document has the same
+ * The encoded length. crdt/doc/doc-operations.ts measures incoming updates in the same way, so a document has the same
  * estimated size whether it arrives in many updates or in one.
  */
 function lengthOf(content: string | Uint8Array): number {

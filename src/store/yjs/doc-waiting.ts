@@ -10,8 +10,8 @@
  */
 import * as Y from 'yjs';
 import { forEachInSteps, type Steps } from '../../base/steps.js';
-import { disjoint, encodeOperations } from '../../crdt/doc-encoder.js';
-import type { Range } from '../../crdt/doc-update-writer.js';
+import { disjoint, encodeOperations } from '../../crdt/doc/doc-encoder.js';
+import type { Range } from '../../crdt/doc/doc-update-writer.js';
 import type { DocIntegration } from './doc-integration.js';
 
 /** An item is an insertion with its content. A "GC" stands for garbage-collected units, and has only a length. */

@@ -32,7 +32,7 @@ import { stageCells } from '../wire/cell-decoder.js';
 import type { FrameVectors } from '../wire/frame.js';
 import { checkOwnWrites } from '../replication/diverged-writes.js';
 import type { ActorNumbers } from '../wire/actor-numbers.js';
-import { isActorKind, NO_SLOT, type Slots } from '../../crdt/slots.js';
+import { isActorKind, NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 
 /**
  * How often a transfer may repeat each cell, on average. The sender repeats the cells that change during the transfer,

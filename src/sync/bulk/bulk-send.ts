@@ -54,11 +54,11 @@
  */
 import { assert } from '../../base/assert.js';
 import { Writer } from '../../base/bytes.js';
-import { joinDotsInto } from '../../crdt/chain.js';
+import { joinDotsInto } from '../../crdt/merge/chain.js';
 import type { StateParts } from '../../crdt/crdt.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import { NO_CELL } from '../../store/cells.js';
+import { NO_CELL } from '../../store/cells/cells.js';
 import type { Replica } from '../../store/replica.js';
 import { CellBitSet } from '../wire/cell-bit-set.js';
 import { writeChunkStart } from './bulk-message.js';

@@ -3,10 +3,10 @@
  * key. Expired keys, gauges and presences do not count, because they end by themselves.
  * Cost: two bits per cell.
  */
-import { isSentWhole } from '../../crdt/chain-codec.js';
-import { expiry } from '../../crdt/expiry.js';
-import { NO_SLOT, type Slots } from '../../crdt/slots.js';
-import { INTERNAL, LIVE } from '../../store/cells.js';
+import { isSentWhole } from '../../crdt/merge/chain-codec.js';
+import { expiry } from '../../crdt/scalars/expiry.js';
+import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
+import { INTERNAL, LIVE } from '../../store/cells/cells.js';
 import type { Replica } from '../../store/replica.js';
 import { CellBitSet } from '../wire/cell-bit-set.js';
 

@@ -15,7 +15,7 @@
 import { assert } from '../../base/assert.js';
 import { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
-import { Slots } from '../../crdt/slots.js';
+import { Slots } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DecodedFrame } from '../../store/frames/decoded-frame.js';

@@ -20,7 +20,7 @@
 import { assert } from '../../base/assert.js';
 import { asMerganserError, type MerganserError } from '../../base/error.js';
 import { Reader } from '../../base/bytes.js';
-import { Slots } from '../../crdt/slots.js';
+import { Slots } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DecodedFrame } from '../../store/frames/decoded-frame.js';

@@ -1,5 +1,5 @@
 /**
- * Decides when a replica drops its ghosts, the temporary tombstones of removals (store/ghosts.ts). Usually a ghost is
+ * Decides when a replica drops its ghosts, the temporary tombstones of removals (store/cells/ghosts.ts). Usually a ghost is
  * dropped once every member has acknowledged its removals, and the journal of this node has encoded them.
  *
  * A member that stays away, or has a slow link, would make the ghosts pile up. So in four cases the node waits for
@@ -25,7 +25,7 @@
  */
 import { KEPT_RESETS } from '../../base/protocol-version.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { Exemptions } from '../../store/ghosts.js';
+import type { Exemptions } from '../../store/cells/ghosts.js';
 import type { Replica } from '../../store/replica.js';
 import { isAcknowledging, isLinked, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';

@@ -1,6 +1,6 @@
 /**
  * Sends and receives the state of a single cell, to repair two replicas that have the same writes but different data.
- * store/repair.ts decides which state is right. A repair makes no new write, so the version vector does not change.
+ * store/digests/repair.ts decides which state is right. A repair makes no new write, so the version vector does not change.
  *
  * Example: a bit error has erased the increments of `us` in the counter `calls` at `eu`. Both nodes call
  * `encodeForRepair` and exchange the results. `mergeForRepair` then restores the increments at `eu`, and changes
@@ -11,16 +11,16 @@
  */
 import { Reader, Writer } from '../../base/bytes.js';
 import { isUtf8 } from '../../base/text.js';
-import { hasDotsBeyond } from '../../crdt/chain.js';
+import { hasDotsBeyond } from '../../crdt/merge/chain.js';
 import type { Crdt } from '../../crdt/crdt.js';
 import { isContainerCell, mayBeChildOf } from '../../crdt/nesting.js';
 import { typeOfTag } from '../../crdt/registry.js';
-import { NO_SLOT, Slots } from '../../crdt/slots.js';
+import { NO_SLOT, Slots } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import { cellDigest } from '../../store/digest.js';
-import { type CellPath, cellAt } from '../../store/cell-path.js';
-import { NO_CELL } from '../../store/cells.js';
-import { dropImpossible, repair as repairCell } from '../../store/repair.js';
+import { cellDigest } from '../../store/digests/digest.js';
+import { type CellPath, cellAt } from '../../store/cells/cell-path.js';
+import { NO_CELL } from '../../store/cells/cells.js';
+import { dropImpossible, repair as repairCell } from '../../store/digests/repair.js';
 import type { Replica } from '../../store/replica.js';
 import type { Link } from '../link.js';
 

@@ -12,9 +12,9 @@
  *
  * The base class advances `walk` and `list` in steps, and calls `finishWalk` and `finishList` when they are complete.
  */
-import type { Digest } from '../../store/digest.js';
-import { CellList, type DigestWalk } from '../../store/digest-walk.js';
-import type { CellPath } from '../../store/cell-path.js';
+import type { Digest } from '../../store/digests/digest.js';
+import { CellList, type DigestWalk } from '../../store/digests/digest-walk.js';
+import type { CellPath } from '../../store/cells/cell-path.js';
 import type { Replica } from '../../store/replica.js';
 import type { Link } from '../link.js';
 import { bucketsOf, groupDigests, totalOf } from './bucket-digests.js';

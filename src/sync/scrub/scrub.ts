@@ -27,7 +27,7 @@
 import type { Reader } from '../../base/bytes.js';
 import { fromUtf8 } from '../../base/text.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { type CellPath, type ReadableName, readableNameOf } from '../../store/cell-path.js';
+import { type CellPath, type ReadableName, readableNameOf } from '../../store/cells/cell-path.js';
 import type { Replica } from '../../store/replica.js';
 import type { Agreement } from './agreement.js';
 import type { Ask, Comparison, ComparisonResult } from './comparison.js';

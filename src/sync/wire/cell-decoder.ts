@@ -23,11 +23,11 @@ import { MAX_CELLS, MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_RESERVED_KEY_BYTES } f
 import type { Crdt } from '../../crdt/crdt.js';
 import { isContainerCell, mayBeChildOf } from '../../crdt/nesting.js';
 import { typeOfTag } from '../../crdt/registry.js';
-import type { Slots } from '../../crdt/slots.js';
+import type { Slots } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { checkCapacity } from '../../store/capacity.js';
-import { NO_CELL } from '../../store/cells.js';
-import { hashPart } from '../../store/name-buffer.js';
+import { checkCapacity } from '../../store/cells/capacity.js';
+import { NO_CELL } from '../../store/cells/cells.js';
+import { hashPart } from '../../store/cells/name-buffer.js';
 import type { Replica } from '../../store/replica.js';
 import type { ActorNumbers } from './actor-numbers.js';
 import { CellBitSet } from './cell-bit-set.js';

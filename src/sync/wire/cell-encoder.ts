@@ -21,11 +21,11 @@
  * the cell must be defined again at its next use.
  */
 import type { Writer } from '../../base/bytes.js';
-import { hasDotsBeyond } from '../../crdt/chain.js';
+import { hasDotsBeyond } from '../../crdt/merge/chain.js';
 import type { StateParts } from '../../crdt/crdt.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { GHOST, LIVE, NO_CELL } from '../../store/cells.js';
+import { GHOST, LIVE, NO_CELL } from '../../store/cells/cells.js';
 import type { Replica } from '../../store/replica.js';
 import type { CellBitSet } from './cell-bit-set.js';
 

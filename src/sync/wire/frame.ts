@@ -27,7 +27,7 @@
 import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_DOT } from '../../base/limits.js';
-import type { Slots } from '../../crdt/slots.js';
+import type { Slots } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
@@ -37,7 +37,7 @@ import { type PeerNumbers, stageCells } from './cell-decoder.js';
 import { CellEncoder } from './cell-encoder.js';
 import type { CellBitSet } from './cell-bit-set.js';
 import { checkPartition, FRAME, PARTITION } from './message.js';
-import { PREFETCH_BATCH } from '../../store/prefetcher.js';
+import { PREFETCH_BATCH } from '../../store/cells/prefetcher.js';
 
 /** The bit in `flags` that marks a full frame. */
 const FULL = 1;

@@ -7,12 +7,12 @@
  * 4 belong to generation 0, and the 1 to generation 1. The value is 4.
  *
  * A *right* is the permission to change the counter by one towards a bound; a `side` says which bound. Nodes move
- * rights between them (crdt/escrow.ts), which never changes the value. So the model ignores rights. Whether they keep
+ * rights between them (crdt/bounded/escrow.ts), which never changes the value. So the model ignores rights. Whether they keep
  * the counter within its bounds is checked in simulated clusters (`checkBounds`), where stores refuse changes.
  */
-import * as boundedCrdt from '../../crdt/bounded.js';
-import * as escrow from '../../crdt/escrow.js';
-import { NO_SLOT, type Slots } from '../../crdt/slots.js';
+import * as boundedCrdt from '../../crdt/bounded/bounded.js';
+import * as escrow from '../../crdt/bounded/escrow.js';
+import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import type { Engine } from '../../store/engine.js';
 import type { BoundedOptions } from '../../store/handles/bounded.js';
 import { errorCode } from '../declared-setting.js';

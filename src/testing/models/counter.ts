@@ -2,8 +2,8 @@
  * Model of the counter: the sum of the increments that no reset had seen. Example: the counter is at 5. `us` resets it
  * while `eu` adds 2, so it ends at 2.
  */
-import * as type from '../../crdt/counter.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import * as type from '../../crdt/scalars/counter.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Random } from '../random.js';
 import { type Dotted, observedRemoveReference } from '../reference-type.js';
 import { lastOwnDot, type OnStore, type Subject } from '../subject.js';

@@ -4,7 +4,7 @@
  * updates that build on it, even concurrent ones. `remainingWrites` in sketch.ts computes the surviving updates.
  */
 import * as Y from 'yjs';
-import * as docCrdt from '../../crdt/doc.js';
+import * as docCrdt from '../../crdt/doc/doc.js';
 import type { Random } from '../random.js';
 import type { OnStore, Subject } from '../subject.js';
 import type { ActorOrder, Event } from './event.js';

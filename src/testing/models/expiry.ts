@@ -4,12 +4,12 @@
  *
  * Example: two nodes change the expiry 5 at the same time, one to 3 and the other to 4. The key expires at 4.
  *
- * Tests compare the real type (crdt/expiry.ts) with two oracles: `expiryModel` computes the result from the history of
+ * Tests compare the real type (crdt/scalars/expiry.ts) with two oracles: `expiryModel` computes the result from the history of
  * all operations, and `expiryReference` is a naive CRDT that simulations run alongside.
  */
 import { NEVER } from '../../base/expiry-time.js';
-import * as type from '../../crdt/expiry.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import * as type from '../../crdt/scalars/expiry.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { observedRemoveReference } from '../reference-type.js';
 import { lastOwnDot, type OnStore, type RecordedOp, type Subject } from '../subject.js';
 import { type Event, unobserved } from './event.js';

@@ -2,8 +2,8 @@
  * Model of the enable-wins flag. Each operation replaces the operations that its author had seen. The flag is on if an
  * `enable` remains. Example: `us` disables the flag while `eu` concurrently enables it. The flag ends up enabled.
  */
-import * as type from '../../crdt/flag.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import * as type from '../../crdt/scalars/flag.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { observedRemoveReference } from '../reference-type.js';
 import type { OnStore, Subject } from '../subject.js';
 import { unobserved } from './event.js';

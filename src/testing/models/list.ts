@@ -8,7 +8,7 @@
  */
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
 import type { Value } from '../../base/value.js';
-import * as type from '../../crdt/list.js';
+import * as type from '../../crdt/containers/list.js';
 import type { Engine } from '../../store/engine.js';
 import type { OnStore, RecordedOp, Scene, Subject } from '../subject.js';
 import { byName, INCONSISTENT_READS, isFull, liveElements } from './containers.js';

@@ -15,7 +15,7 @@
 import { toMilliseconds } from '../../base/hlc.js';
 import { DEFAULT_LOG_CAP } from '../../base/limits.js';
 import type { Value } from '../../base/value.js';
-import * as logType from '../../crdt/log.js';
+import * as logType from '../../crdt/log/log.js';
 import { checkedSetting } from '../declared-setting.js';
 import type { Random } from '../random.js';
 import { type Dotted, mergeDotted, type ReferenceType } from '../reference-type.js';

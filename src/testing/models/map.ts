@@ -7,7 +7,7 @@
  * third word: "set tags red". The test harness calls any cell below a key an *element*, so `RecordedOp.element` is
  * such a cell name.
  */
-import * as type from '../../crdt/map.js';
+import * as type from '../../crdt/containers/map.js';
 import type { MapHandle } from '../../store/handles/map.js';
 import type { Engine } from '../../store/engine.js';
 import { errorCode } from '../declared-setting.js';

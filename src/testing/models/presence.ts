@@ -13,8 +13,8 @@
  * adapter for the property tests (`presenceSubject`), and the adapter for the cluster simulator (`onStore`). The test
  * harness calls an incarnation a `process`, and a member an `element`.
  */
-import * as crdt from '../../crdt/presence.js';
-import { CELL, NO_SLOT, type Slots } from '../../crdt/slots.js';
+import * as crdt from '../../crdt/shares/presence.js';
+import { CELL, NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import type { Engine } from '../../store/engine.js';
 import { observedRemoveReference } from '../reference-type.js';
 import { containerCell, type OnStore, type RecordedOp, type Scene, type Subject } from '../subject.js';

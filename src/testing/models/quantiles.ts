@@ -3,8 +3,8 @@
  * quantile. The real sketch only counts values per bucket, so the model then rounds its result in the same way: `keyOf`
  * finds the bucket of a value, and `valueOf` returns the value that represents the bucket.
  */
-import { keyOf, valueOf } from '../../crdt/ddsketch.js';
-import * as type from '../../crdt/quantiles.js';
+import { keyOf, valueOf } from '../../crdt/sketches/ddsketch.js';
+import * as type from '../../crdt/sketches/quantiles.js';
 import type { OnStore, Subject } from '../subject.js';
 import type { ActorOrder, Event } from './event.js';
 import { byActor } from './generation.js';

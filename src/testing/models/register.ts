@@ -12,15 +12,15 @@
 import { NEVER } from '../../base/expiry-time.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
 import { toStorable, type Value } from '../../base/value.js';
-import * as type from '../../crdt/register.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import * as type from '../../crdt/register/register.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { type Dotted, observedRemoveReference } from '../reference-type.js';
 import { lastOwnDot, type OnStore, type RecordedOp, type Scene, type Subject } from '../subject.js';
 import { LONGEST_MS } from './expiry.js';
 import { type ActorOrder, type Event, seenBy, unobserved } from './event.js';
-import { addDecimal } from '../../crdt/register-sums.js';
+import { addDecimal } from '../../crdt/register/register-sums.js';
 import { FIXED_ONE } from '../../base/fixed-point.js';
-import { entriesOf, headerOf } from '../../crdt/register-writes.js';
+import { entriesOf, headerOf } from '../../crdt/register/register-writes.js';
 
 export type RegisterOp =
   | {

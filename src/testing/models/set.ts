@@ -2,8 +2,8 @@
  * Model of one element of an add-wins set. Each operation replaces the operations that its author had seen. The element
  * is present if an `add` remains. Example: `us` removes the element while `eu` concurrently adds it again. It stays.
  */
-import * as type from '../../crdt/set.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import * as type from '../../crdt/containers/set.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Engine } from '../../store/engine.js';
 import { observedRemoveReference } from '../reference-type.js';
 import type { OnStore, RecordedOp, Subject } from '../subject.js';

@@ -5,8 +5,8 @@
  *
  * Example: `us` sets the score to 10 while `eu` increments it by 2. The score is 12.
  */
-import { NO_SLOT } from '../../crdt/slots.js';
-import * as type from '../../crdt/sorted.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
+import * as type from '../../crdt/containers/sorted.js';
 import type { Engine } from '../../store/engine.js';
 import { observedRemoveReference } from '../reference-type.js';
 import type { OnStore, RecordedOp, Scene, Subject } from '../subject.js';

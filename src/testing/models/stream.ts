@@ -8,10 +8,10 @@
  * right changes is tested in test/store/streams.test.ts.
  */
 import type { Value } from '../../base/value.js';
-import * as registers from '../../crdt/register.js';
-import { NO_SLOT } from '../../crdt/slots.js';
-import { idOfSortKey } from '../../crdt/stream-id.js';
-import * as type from '../../crdt/stream.js';
+import * as registers from '../../crdt/register/register.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { idOfSortKey } from '../../crdt/containers/stream-id.js';
+import * as type from '../../crdt/containers/stream.js';
 import type { Engine } from '../../store/engine.js';
 import { METADATA_PREFIX } from '../../store/elements/stream-entries.js';
 import { containerCell, type OnStore, type RecordedOp, type Scene, type Subject } from '../subject.js';

@@ -9,8 +9,8 @@
  * `unlistedMax` is then 2: an item that is not in the list, like bob, was counted at most twice.
  */
 import { MAX_TOP_ITEMS } from '../../base/limits.js';
-import type { Estimate } from '../../crdt/space-saving.js';
-import * as type from '../../crdt/top.js';
+import type { Estimate } from '../../crdt/sketches/space-saving.js';
+import * as type from '../../crdt/sketches/top.js';
 import type { OnStore, Subject } from '../subject.js';
 import type { ActorOrder, Event } from './event.js';
 import { byActor } from './generation.js';

@@ -3,8 +3,8 @@
  * register of the sketch, and yields a *rank*. Each register keeps the highest rank among the elements that no clear
  * has removed. Adding an element that raises no register is a no-op, and is not recorded as an operation.
  */
-import { indexOf, entryOf, entryWith, rankOf, Registers } from '../../crdt/hyperloglog.js';
-import * as type from '../../crdt/unique.js';
+import { indexOf, entryOf, entryWith, rankOf, Registers } from '../../crdt/sketches/hyperloglog.js';
+import * as type from '../../crdt/sketches/unique.js';
 import type { Random } from '../random.js';
 import type { OnStore, Subject } from '../subject.js';
 import type { Event } from './event.js';

@@ -11,8 +11,8 @@
  * An *event* is an operation with its author (`actor`), its sequence number (`dot`), and the version vector of the
  * operations that its author had seen (`context`).
  */
-import { NO_SLOT } from '../../crdt/slots.js';
-import * as windows from '../../crdt/window.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
+import * as windows from '../../crdt/window/window.js';
 import type { WindowOptions } from '../../store/handles/window.js';
 import { checkedSetting } from '../declared-setting.js';
 import type { ReferenceType } from '../reference-type.js';

@@ -12,10 +12,10 @@
  * the writes that it has seen.
  */
 import { Writer } from '../../base/bytes.js';
-import { rowsOf } from '../../crdt/bounded.js';
+import { rowsOf } from '../../crdt/bounded/bounded.js';
 import type { Crdt } from '../../crdt/crdt.js';
-import { withGift, type Row, SIDES } from '../../crdt/escrow.js';
-import { NO_SLOT } from '../../crdt/slots.js';
+import { withGift, type Row, SIDES } from '../../crdt/bounded/escrow.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
 import type { Break } from './break.js';

@@ -4,13 +4,13 @@
  * exports its own `CURRENT`, so a simulation can mix both releases, as a rolling upgrade does (scripts/previous.ts).
  */
 import type { Issuers } from '../../base/issuers.js';
-import * as logs from '../../crdt/log.js';
+import * as logs from '../../crdt/log/log.js';
 import { typeOfName } from '../../crdt/registry.js';
 import { TYPE_NAMES } from '../../crdt/schema.js';
-import * as windows from '../../crdt/window.js';
+import * as windows from '../../crdt/window/window.js';
 import type { TypeName } from '../../crdt/crdt.js';
-import { NO_SLOT } from '../../crdt/slots.js';
-import { LIVE, NO_CELL } from '../../store/cells.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { LIVE, NO_CELL } from '../../store/cells/cells.js';
 import type { ReplicaOptions } from '../../store/replica.js';
 import { Engine } from '../../store/engine.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';

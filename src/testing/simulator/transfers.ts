@@ -3,8 +3,8 @@
  * change is *needed* if the receiver lacked it, and redundant otherwise. For comparison: if every node forwarded
  * everything, each change would arrive 1.6 times in a mesh of three nodes, and 6 times in a mesh of eight.
  */
-import { counter } from '../../crdt/counter.js';
-import { CELL, NO_SLOT, type Slots } from '../../crdt/slots.js';
+import { counter } from '../../crdt/scalars/counter.js';
+import { CELL, NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Plan } from './plan.js';
 import type { Process } from './process.js';

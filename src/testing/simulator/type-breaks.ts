@@ -5,8 +5,8 @@
  * In an entry, `introduce` patches a process, `bias` selects the kind of simulated cluster that exposes the bug, and
  * `from` is the first seed to try.
  */
-import { NO_SLOT } from '../../crdt/slots.js';
-import { EXPIRED } from '../../store/cells.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { EXPIRED } from '../../store/cells/cells.js';
 import type { Break } from './break.js';
 import type { Process } from './process.js';
 

@@ -8,11 +8,11 @@
  * `Plan` lists the keys, faults and omitted operations of this simulation. `random.chance` takes a percentage.
  */
 import type { TypeName } from '../../crdt/crdt.js';
-import { register } from '../../crdt/register.js';
-import { NO_PARENT } from '../../store/cells.js';
+import { register } from '../../crdt/register/register.js';
+import { NO_PARENT } from '../../store/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
 import { INITIAL_RIGHTS } from '../../store/escrow/ownership-register.js';
-import * as expiries from '../../crdt/expiry.js';
+import * as expiries from '../../crdt/scalars/expiry.js';
 import { errorCode } from '../declared-setting.js';
 import { REMOVE_EXPIRY } from '../models/expiry.js';
 import { lastOwnDot, type RecordedOp, type Scene, type Subject } from '../subject.js';

@@ -14,7 +14,7 @@ import { ClusterSecret, newSecret } from '../../../src/node/access/secret.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
-import { RawClient } from '../redis/raw-client.js';
+import { RawClient } from '../frontends/redis/raw-client.js';
 import { administer, aClosedNode, aToken, SECRET } from './credentials.js';
 
 /** An open connection or request. The promise resolves when the node has ended it. */

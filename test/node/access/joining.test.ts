@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { FailedAttempts } from '../../../src/node/access/failed-attempts.js';
-import { httpTo, rawAnswer } from '../http/data/http.js';
+import { httpTo, rawAnswer } from '../frontends/rest/http.js';
 import { urlOf } from '../nodes.js';
 import { aClosedNode, aToken } from './credentials.js';
 import { Service } from '../../../src/node/service/service.js';

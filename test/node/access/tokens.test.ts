@@ -17,7 +17,7 @@ import { CLIENT_PROTOCOL, encodeBye, encodeHello } from '../../../src/protocol/r
 import { engineOf } from '../../../src/store/engine.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { operation, RawClient, SESSION } from '../raw-client.js';
-import { httpTo } from '../http/data/http.js';
+import { httpTo } from '../frontends/rest/http.js';
 import { administer, aClosedNode, ask, aToken, SECRET } from './credentials.js';
 
 const DAY_MS = 86_400_000;

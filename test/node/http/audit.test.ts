@@ -4,7 +4,7 @@ import type { MerganserNode } from '../../../src/node/index.js';
 import { type NodeLog, silentLog } from '../../../src/node/runtime/log.js';
 import { aClosedNode, administer, ask, aToken, SECRET } from '../access/credentials.js';
 import { aNode, urlOf } from '../nodes.js';
-import { RawClient } from '../redis/raw-client.js';
+import { RawClient } from '../frontends/redis/raw-client.js';
 
 /** A log that keeps the lines of the audit log, except the first one: `aNode` declares the cluster new. */
 function auditLog(): { readonly log: NodeLog; readonly lines: () => object[]; readonly text: () => string } {

@@ -5,7 +5,7 @@ import { Listener } from '../../../src/node/assembly/listener.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { aClosedNode } from '../access/credentials.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
-import { httpTo } from './data/http.js';
+import { httpTo } from '../frontends/rest/http.js';
 
 /** Sends the head of a request, and resolves when the answer begins. */
 async function answered(node: MerganserNode, ...lines: string[]): Promise<Socket> {

@@ -13,7 +13,7 @@ import { CLIENT_PROTOCOL, encodeHello } from '../../../src/protocol/request.js';
 import { administer, aClosedNode, aToken } from '../access/credentials.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient } from '../raw-client.js';
-import { requestOf } from '../redis/raw-client.js';
+import { requestOf } from '../frontends/redis/raw-client.js';
 
 const limit = vi.hoisted(() => ({ count: 0, cause: 'memory', remedy: 'wait' }));
 vi.mock('../../../src/node/memory/budgets.js', async (original) => ({

@@ -23,7 +23,7 @@ import { Cluster } from '../../../src/testing/real/cluster.js';
 import { aClosedNode, SECRET } from '../access/credentials.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { operation, RawClient } from '../raw-client.js';
-import { anEditor } from '../yjs/editors.js';
+import { anEditor } from '../frontends/yjs/editors.js';
 
 /** Returns consumers of the given sizes. A released consumer holds no memory. */
 function budgetOf(budget: number, ...sizes: number[]): { memory: ConnectionMemory; reasons: (string | undefined)[] } {

@@ -9,7 +9,7 @@ import { Cluster } from '../../../src/testing/real/cluster.js';
 import { freePort } from '../../../src/testing/real/free-port.js';
 import { RegionProcess } from '../../../src/testing/real/region-process.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
-import { RawClient } from '../redis/raw-client.js';
+import { RawClient } from '../frontends/redis/raw-client.js';
 import { extent } from '../../../property-tests/runs.js';
 
 const PATIENT = { timeout: 60_000, interval: 200 };

@@ -4,7 +4,7 @@ import { readEvents } from '../../../src/cli/data/event-reader.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { type Attempt, ReadPace } from '../../../src/node/memory/read-pace.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
-import { RawClient } from '../redis/raw-client.js';
+import { RawClient } from '../frontends/redis/raw-client.js';
 
 const MB = 1e6;
 

@@ -9,7 +9,7 @@ import type { NodeExit } from '../../../src/node/assembly/node-exit.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { administer, aToken, SECRET } from '../access/credentials.js';
 import { aClient, aFolder, atTheEnd, urlOf } from '../nodes.js';
-import { anS3Client } from '../s3/clients.js';
+import { anS3Client } from '../frontends/s3/clients.js';
 import { aHolder, aKeyAt, aRegion, partitionsOf, settled, storesOf } from './region.js';
 
 const IDS = Array.from({ length: 12 }, (_, i) => `${i}`);

@@ -4,7 +4,7 @@ import type { MerganserNode } from '../../../src/node/index.js';
 import { Forwarder } from '../../../src/node/partitions/http/forwarder.js';
 import { NodeUnreachable } from '../../../src/node/partitions/node-requests.js';
 import { administer, aToken, SECRET } from '../access/credentials.js';
-import { eventsAt, type Http, httpTo, nextOf } from '../http/data/http.js';
+import { eventsAt, type Http, httpTo, nextOf } from '../frontends/rest/http.js';
 import { aFolder, aNode } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled } from './region.js';
 

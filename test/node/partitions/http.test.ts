@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { joinTokens, splitToken } from '../../../src/protocol/partitions/compound-token.js';
 import { administer, aToken, SECRET } from '../access/credentials.js';
-import { eventsAt, type Http, httpTo, nextOf } from '../http/data/http.js';
+import { eventsAt, type Http, httpTo, nextOf } from '../frontends/rest/http.js';
 import { aFolder, withoutFailureDetection } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled } from './region.js';
 

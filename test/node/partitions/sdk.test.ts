@@ -9,7 +9,7 @@ import { CLIENT_PROTOCOL, encodeHello } from '../../../src/protocol/request.js';
 import { root } from '../../example-code.js';
 import { aToken, SECRET } from '../access/credentials.js';
 import { aClient, atTheEnd, urlOf } from '../nodes.js';
-import { anEditor, textOf, until } from '../yjs/editors.js';
+import { anEditor, textOf, until } from '../frontends/yjs/editors.js';
 import { aHolder, aKeyAt, aRegion, partitionsOf, settled, storesOf } from './region.js';
 
 const forPages = (await import(join(root, 'dist/browser/client.js'))) as typeof forNode;

@@ -5,7 +5,7 @@ import type { MerganserNode } from '../../../src/node/index.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aToken, SECRET } from '../access/credentials.js';
 import { urlOf } from '../nodes.js';
-import { RawClient } from '../redis/raw-client.js';
+import { RawClient } from '../frontends/redis/raw-client.js';
 import { aHolder, partitionsOf, settled, storesOf } from './region.js';
 
 const [CALLS, AGENTS] = ['{k}calls'.padEnd(MAX_KEY_BYTES, '.'), '{k}agents'];

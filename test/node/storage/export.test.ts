@@ -4,7 +4,7 @@ import { EncodedValue } from '../../../src/base/encoded-value.js';
 import { MerganserError } from '../../../src/base/error.js';
 import { finish, type Steps } from '../../../src/base/steps.js';
 import { TYPE_NAMES } from '../../../src/crdt/schema.js';
-import { set } from '../../../src/crdt/set.js';
+import { set } from '../../../src/crdt/containers/set.js';
 import { exportKeys, ImportMemory, importKeys } from '../../../src/node/storage/export.js';
 import type { Engine } from '../../../src/store/engine.js';
 import type { PlainKey } from '../../../src/store/export/key-format.js';

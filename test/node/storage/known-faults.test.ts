@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { enable, flag } from '../../../src/crdt/flag.js';
+import { enable, flag } from '../../../src/crdt/scalars/flag.js';
 import { registerType } from '../../../src/protocol/register-type.js';
 import { Handle } from '../../../src/store/handles/handle.js';
 import { Folder } from '../../../src/node/storage/disk.js';

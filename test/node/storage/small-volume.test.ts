@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { Folder } from '../../../src/node/storage/disk.js';
 import { Random } from '../../../src/testing/random.js';
 import { aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
-import { RawClient } from '../redis/raw-client.js';
+import { RawClient } from '../frontends/redis/raw-client.js';
 import { FailingDisk } from './failing-disk.js';
 import { Machine } from './machine.js';
 

@@ -7,7 +7,7 @@ import type { MerganserNode } from '../../../src/node/index.js';
 import { run } from '../../cli/run.js';
 import { aClient, aCluster, aFolder, aNode, urlOf } from '../nodes.js';
 import { aRegion } from '../partitions/region.js';
-import { RawClient } from '../redis/raw-client.js';
+import { RawClient } from '../frontends/redis/raw-client.js';
 import { expectSamples, writeSamples } from '../samples.js';
 
 async function aBackup(node: MerganserNode): Promise<() => Readable> {

@@ -6,7 +6,7 @@ import { finish, isSteps, listAll, type Steps } from '../../../src/base/steps.js
 import { writeDocument } from '../../../src/node/service/collections.js';
 import { Op } from '../../../src/protocol/methods.js';
 import type { Operation } from '../../../src/protocol/operands.js';
-import { Cells } from '../../../src/store/cells.js';
+import { Cells } from '../../../src/store/cells/cells.js';
 import type { AnyDocument, Collection } from '../../../src/store/collections/collection.js';
 import { Documents } from '../../../src/store/collections/documents.js';
 import type { Query } from '../../../src/store/collections/query.js';

@@ -3,7 +3,7 @@ import { Catalog } from '../../../src/store/collections/catalog.js';
 import type { Collection } from '../../../src/store/collections/collection.js';
 import { Engine } from '../../../src/store/engine.js';
 import { code } from '../../error-code.js';
-import { eventsAt, httpTo, nextOf } from '../../node/http/data/http.js';
+import { eventsAt, httpTo, nextOf } from '../../node/frontends/rest/http.js';
 import { aClient, aNode, urlOf } from '../../node/nodes.js';
 import { pair } from '../../sync/lab.js';
 import { store } from '../a-store.js';

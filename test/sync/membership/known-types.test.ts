@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import * as flags from '../../../src/crdt/flag.js';
+import * as flags from '../../../src/crdt/scalars/flag.js';
 import { registerType } from '../../../src/protocol/register-type.js';
 import { Handle } from '../../../src/store/handles/handle.js';
 import { Lab, type LabNode } from '../lab.js';

@@ -1,8 +1,8 @@
 /** Damages the memory of one replica. Comparisons must find, name and repair the damage without harm to other writes. */
 import { describe, expect, it, vi } from 'vitest';
 import { MAX_RESERVED_KEY_BYTES } from '../../../src/base/limits.js';
-import { Entries } from '../../../src/crdt/log-entries.js';
-import type { LogState } from '../../../src/crdt/log-state.js';
+import { Entries } from '../../../src/crdt/log/log-entries.js';
+import type { LogState } from '../../../src/crdt/log/log-state.js';
 import * as Y from 'yjs';
 import type { Engine } from '../../../src/store/engine.js';
 import type { Member } from '../../../src/sync/membership/member.js';

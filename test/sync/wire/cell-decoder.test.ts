@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Reader, Writer } from '../../../src/base/bytes.js';
-import { Slots } from '../../../src/crdt/slots.js';
-import { SpilledBytes } from '../../../src/crdt/spilled-bytes.js';
+import { Slots } from '../../../src/crdt/memory/slots.js';
+import { SpilledBytes } from '../../../src/crdt/memory/spilled-bytes.js';
 import { ActorNumbers } from '../../../src/sync/wire/actor-numbers.js';
 import { stageCells } from '../../../src/sync/wire/cell-decoder.js';
 import { CellEncoder } from '../../../src/sync/wire/cell-encoder.js';

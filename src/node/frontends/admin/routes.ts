@@ -11,7 +11,7 @@
  */
 import { Hono } from 'hono';
 import type { MerganserError } from '../../../base/error.js';
-import type { ExactDigest } from '../../../store/exact-digest.js';
+import type { ExactDigest } from '../../../store/digests/exact-digest.js';
 import type { NodeLog } from '../../runtime/log.js';
 import { type NodeStatus, unreadyState } from '../../cluster/status.js';
 import { type AdminSource, adminApp, sameOrigin } from './admin.js';

@@ -30,7 +30,7 @@ import { ValueEncoder } from '../../../protocol/value-encoder.js';
 import type { Collection } from '../../../store/collections/collection.js';
 import type { Condition, Scalar } from '../../../store/collections/query.js';
 import type { Engine } from '../../../store/engine.js';
-import { fromJson } from '../../../store/export/json-value.js';
+import { fromJson } from '../../../base/json/json-value.js';
 import { Target } from '../../service/target.js';
 import { type Address, type Parameters, refuseParameters, takeSwitch } from '../../http/address.js';
 import { withoutInfiniteLimit } from '../../../base/query-options.js';

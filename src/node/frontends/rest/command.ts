@@ -33,7 +33,7 @@ import { checkMayExpire, isWrite, type Method, Op } from '../../../protocol/meth
 import { operationOf } from '../../../protocol/operation-codec.js';
 import type { Operation } from '../../../protocol/operands.js';
 import type { Engine } from '../../../store/engine.js';
-import { bytesIn, fromJson } from '../../../store/export/json-value.js';
+import { bytesIn, fromJson } from '../../../base/json/json-value.js';
 import { Target } from '../../service/target.js';
 import { type Address, refuseParameters } from '../../http/address.js';
 import { concernsElement, type Kind, KINDS, namesOf } from './operand-kinds.js';

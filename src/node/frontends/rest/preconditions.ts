@@ -11,7 +11,7 @@ import type { VersionCondition } from '../../../base/transaction-conditions.js';
 import { checkKey } from '../../../base/key.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import type { Engine } from '../../../store/engine.js';
-import type { VersionReader } from '../../../store/key-version.js';
+import type { VersionReader } from '../../../store/writes/key-version.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Command } from './command.js';
 

@@ -9,7 +9,7 @@ import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
 import type { Steps } from '../../../base/steps.js';
-import { parseJsonInSteps } from '../../../store/export/json-encoder.js';
+import { parseJsonInSteps } from '../../../base/json/json-encoder.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { PIECE_BYTES } from '../../runtime/private-apis/node/unread-body.js';
 

@@ -9,7 +9,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
-import { ALGORITHMS, type Checksum } from '../../../objects/checksums.js';
+import { ALGORITHMS, type Checksum } from '../../../objects/blobs/checksums.js';
 import type { Xml } from './xml.js';
 import { S3Error, type S3Code } from './s3-error.js';
 

@@ -12,8 +12,8 @@ import { decodeUri } from './query.js';
 import { S3Error } from './s3-error.js';
 import type { Xml } from './xml.js';
 import { storageOptions } from './storage-options.js';
-import { type OpenObject, withTags } from '../../../objects/object-edits.js';
-import { isStorageHeader, TAGS_HEADER } from '../../../objects/storage-headers.js';
+import { type OpenObject, withTags } from '../../../objects/buckets/object-edits.js';
+import { isStorageHeader, TAGS_HEADER } from '../../../objects/buckets/storage-headers.js';
 
 export async function copyObject(exchange: Exchange): Promise<void> {
   const { store, request, response, bucket, key, permissions, signal } = exchange;

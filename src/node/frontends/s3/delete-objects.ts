@@ -1,6 +1,6 @@
 /** DeleteObject and DeleteObjects, with their conditions. objects.ts describes how handlers work. */
 import { setImmediate } from 'node:timers/promises';
-import { parseHttpDate } from '../../../objects/http-date.js';
+import { parseHttpDate } from '../../../objects/buckets/http-date.js';
 import type { ObjectInfo } from '../../../objects/object-store.js';
 import { httpDate } from '../../http/objects/object-answer.js';
 import { etagsIn } from '../../http/objects/read-conditions.js';

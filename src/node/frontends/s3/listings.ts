@@ -10,7 +10,7 @@ import { permissionKey } from '../../access/permission-key.js';
 import { type Exchange, numberIn, sendXml } from './exchange.js';
 import { S3Error } from './s3-error.js';
 import type { Xml } from './xml.js';
-import { CLASS_HEADER } from '../../../objects/storage-headers.js';
+import { CLASS_HEADER } from '../../../objects/buckets/storage-headers.js';
 
 const MAX_LISTED = 1000;
 /** Every object belongs to the cluster. */

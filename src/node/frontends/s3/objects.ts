@@ -21,7 +21,7 @@ import { headerValue } from './query.js';
 import { S3Error } from './s3-error.js';
 import { asMerganserError } from '../../../base/error.js';
 import type { Xml } from './xml.js';
-import { CLASS_HEADER } from '../../../objects/storage-headers.js';
+import { CLASS_HEADER } from '../../../objects/buckets/storage-headers.js';
 import { describeOptions, storageOptions } from './storage-options.js';
 
 /** The version id that S3 gives to unversioned objects. Merganser supports no other. */

@@ -12,7 +12,7 @@
 import type { IncomingMessage } from 'node:http';
 import { getCanonicalHeaders, getCanonicalQuery } from '@smithy/signature-v4';
 import { ALGORITHM, encodePathPart, sign, signedTime, UNSIGNED_PAYLOAD } from './signing.js';
-import { parseHttpDate } from '../../../objects/http-date.js';
+import { parseHttpDate } from '../../../objects/buckets/http-date.js';
 import { constantTimeEqual } from '../../access/secret.js';
 import { S3Error } from './s3-error.js';
 

@@ -8,7 +8,7 @@ import {
   encodeTags,
   STORAGE_HEADERS,
   TAGS_HEADER,
-} from '../../../objects/storage-headers.js';
+} from '../../../objects/buckets/storage-headers.js';
 import { S3Error } from './s3-error.js';
 
 const NAMES = Object.keys(STORAGE_HEADERS);

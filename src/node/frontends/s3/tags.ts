@@ -1,6 +1,6 @@
 /** GetObjectTagging, PutObjectTagging and DeleteObjectTagging. objects.ts describes how handlers work. */
-import type { OpenObject } from '../../../objects/object-edits.js';
-import { decodeTags } from '../../../objects/storage-headers.js';
+import type { OpenObject } from '../../../objects/buckets/object-edits.js';
+import { decodeTags } from '../../../objects/buckets/storage-headers.js';
 import { permissionKey } from '../../access/permission-key.js';
 import { type Exchange, readXml, sendXml } from './exchange.js';
 import { noSuchKey } from './objects.js';

@@ -9,7 +9,7 @@
  * joins these checksums into the checksum of the object.
  */
 import { MerganserError } from '../../../base/error.js';
-import { isCommonPrefix, listedName } from '../../../objects/listing.js';
+import { isCommonPrefix, listedName } from '../../../objects/buckets/listing.js';
 import type { ObjectInfo, Part, StoredHeaders, Upload } from '../../../objects/object-store.js';
 import { permissionKey } from '../../access/permission-key.js';
 import {

@@ -50,7 +50,7 @@ import { PROGRESS_PING, Outlet, type OutletEvents, type SharedOutput } from './o
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { ClientRequests, type RequestGateway } from './requests.js';
 import { TurnShare } from '../../runtime/turn-share.js';
-import { within } from '../../../objects/within.js';
+import { within } from '../../../objects/scheduling/within.js';
 
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that a connection needs. */
 export interface ConnectionGateway extends RequestGateway {

@@ -15,7 +15,7 @@
 import { MerganserError } from '../../../base/error.js';
 import { isSteps, ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import type { TypeName } from '../../../crdt/crdt.js';
-import type { PartSet } from '../../../crdt/escrow-parts.js';
+import type { PartSet } from '../../../crdt/bounded/escrow-parts.js';
 import type { HandleOptions } from '../../../protocol/key-target.js';
 import { Op } from '../../../protocol/methods.js';
 import { blankOperation, type Operation } from '../../../protocol/operands.js';
@@ -38,9 +38,9 @@ import { type Target, Targets } from '../../service/target.js';
 import { ClientWrites } from './writes.js';
 import type { Service } from '../../service/service.js';
 import { RefusedLogin } from '../../service/login.js';
-import type { UnloadedDocuments } from '../../../objects/unloaded-documents.js';
+import type { UnloadedDocuments } from '../../../objects/documents/unloaded-documents.js';
 import { loadFor } from '../../service/read-through.js';
-import { Turn } from '../../../objects/turn.js';
+import { Turn } from '../../../objects/scheduling/turn.js';
 import { type Caller, NotLoaded } from '../../service/caller.js';
 
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that requests need. */

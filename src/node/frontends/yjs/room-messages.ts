@@ -1,7 +1,7 @@
 /** Encodes the messages of y-websocket that a room sends to its editors. room.ts explains the protocol. */
 import { joinBytes } from '../../../base/byte-array.js';
 import type { Steps } from '../../../base/steps.js';
-import { encodeNumbers } from '../../../crdt/doc-update-writer.js';
+import { encodeNumbers } from '../../../crdt/doc/doc-update-writer.js';
 import type { Editor } from './editor.js';
 import { divideUpdate } from './update-parts.js';
 

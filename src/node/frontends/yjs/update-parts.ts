@@ -16,9 +16,15 @@ import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
 import { joinInSteps, type Steps } from '../../../base/steps.js';
 import { fromUtf8 } from '../../../base/text.js';
-import { encodeNumbers } from '../../../crdt/doc-update-writer.js';
-import { UpdateReader } from '../../../crdt/doc-flaws.js';
-import { headOfPiece, openSequence, type Position, skipOperation, skipPiece } from '../../../crdt/doc-operations.js';
+import { encodeNumbers } from '../../../crdt/doc/doc-update-writer.js';
+import { UpdateReader } from '../../../crdt/doc/doc-flaws.js';
+import {
+  headOfPiece,
+  openSequence,
+  type Position,
+  skipOperation,
+  skipPiece,
+} from '../../../crdt/doc/doc-operations.js';
 
 /** The length of the pieces of a long text or array, and the bytes that are handled in one step. */
 const PIECE_BYTES = 8192;

@@ -1,11 +1,11 @@
 /**
  * Cancels the work of a request when its connection closes. The abort signal also identifies the request: the object
- * store records held memory by signal (objects/held-memory.ts), which lets `objectBytes` find it for a connection.
+ * store records held memory by signal (objects/blobs/held-memory.ts), which lets `objectBytes` find it for a connection.
  */
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../../base/error.js';
-import { heldBytes } from '../../../objects/held-memory.js';
+import { heldBytes } from '../../../objects/blobs/held-memory.js';
 
 /** The most recently created signal of each connection. */
 const signals = new WeakMap<Socket, AbortSignal>();

@@ -10,7 +10,7 @@ import { MerganserError } from '../../../base/error.js';
 import { mergeCounts, mergeEntries, mergeExplanations, mergeKeys } from '../../../protocol/partitions/merge.js';
 import type { AnyDocument, Entry } from '../../../store/collections/collection.js';
 import type { Explanation } from '../../../store/collections/search.js';
-import { stringify } from '../../../store/export/json-text.js';
+import { stringify } from '../../../base/json/json-text.js';
 import type { Address } from '../../http/address.js';
 import { withNextPage } from '../../frontends/rest/pages.js';
 import { PAGE_KEYS } from '../../frontends/rest/store-commands.js';

@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../../base/error.js';
-import { stringify } from '../../../store/export/json-text.js';
+import { stringify } from '../../../base/json/json-text.js';
 import type { Address } from '../../http/address.js';
 import { HEADERS } from '../../frontends/rest/event-stream.js';
 import { problemEvent } from '../../http/problem.js';

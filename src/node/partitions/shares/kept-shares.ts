@@ -12,7 +12,7 @@ import { MerganserError } from '../../../base/error.js';
 import type { Engine } from '../../../store/engine.js';
 import { GaugeShare } from '../../../store/handles/gauge.js';
 import { PresenceShare } from '../../../store/handles/presence-share.js';
-import { ownShares } from '../../../store/own-shares.js';
+import { ownShares } from '../../../store/shares/own-shares.js';
 import type { PartitionMap } from '../../../sync/partitions/partition-map.js';
 import type { Shares } from '../../service/shares.js';
 import type { NodeParts } from '../../assembly/node-parts.js';

@@ -1,7 +1,7 @@
 /** Some reads change with the clock alone, which no watcher reports. */
 import { Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
-import { days, type Span } from '../../../store/calendar.js';
+import { days, type Span } from '../../../base/calendar.js';
 
 /** The remaining time of an expiry changes all the time, and is read again at this interval. */
 const COUNTDOWN_MS = 250;

@@ -24,7 +24,7 @@ import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { replaceMembers } from './sorted-sets.js';
-import { sorted as sortedType } from '../../../../crdt/sorted.js';
+import { sorted as sortedType } from '../../../../crdt/containers/sorted.js';
 import { setScore } from '../../../../store/elements/element-writes.js';
 import { spanOf } from '../../../../base/span.js';
 

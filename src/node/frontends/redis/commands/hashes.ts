@@ -3,7 +3,7 @@
  * SDK clients can also create fields that are sets or flags; Redis clients see these as JSON.
  */
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
-import { map as mapType } from '../../../../crdt/map.js';
+import { map as mapType } from '../../../../crdt/containers/map.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { MapHandle } from '../../../../store/handles/map.js';
 import { atLeast, type Command, type Commands, ONE_KEY } from '../execution/command.js';

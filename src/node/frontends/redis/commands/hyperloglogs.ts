@@ -3,8 +3,8 @@
  *
  * PFCOUNT of several keys and PFMERGE export each sketch, and merge the sketches in a temporary `JointEstimate`.
  */
-import { JointEstimate } from '../../../../crdt/unique.js';
-import { bytesIn } from '../../../../store/export/json-value.js';
+import { JointEstimate } from '../../../../crdt/sketches/unique.js';
+import { bytesIn } from '../../../../base/json/json-value.js';
 import type { PlainKey } from '../../../../store/export/key-format.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { checkNames } from '../execution/request-keys.js';

@@ -14,7 +14,7 @@ import {
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { checkValues, storedValueOf } from '../strings/stored-text.js';
-import { list as listType } from '../../../../crdt/list.js';
+import { list as listType } from '../../../../crdt/containers/list.js';
 import { toStorable } from '../../../../base/value.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { commandsOn, currentText, replyValue } from '../containers/elements.js';

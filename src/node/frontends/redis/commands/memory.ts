@@ -10,7 +10,7 @@ import { FIRST_PAGE, scanElements } from '../keys/scan.js';
 import { textOf } from '../strings/stored-text.js';
 import { isString } from '../strings/strings.js';
 
-/** The fixed memory of each key or element (store/cells.ts). */
+/** The fixed memory of each key or element (store/cells/cells.ts). */
 const CELL_BYTES = 64;
 /** MEMORY USAGE measures this many elements by default, and assumes the same average size for the others. */
 const DEFAULT_SAMPLES = 5;

@@ -1,5 +1,5 @@
 /** Commands for sets. */
-import { set as setType } from '../../../../crdt/set.js';
+import { set as setType } from '../../../../crdt/containers/set.js';
 import {
   ALL_KEYS,
   atLeast,

@@ -3,7 +3,7 @@ import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../
 import { bytesOfName } from '../keys/names.js';
 import { beginPopped, blockingMultiPop, blockingPop, multiPop, popCount, type Popping } from '../containers/pops.js';
 import { beginMembers, type Layout, replySelected } from '../containers/sorted-replies.js';
-import { sorted as sortedType } from '../../../../crdt/sorted.js';
+import { sorted as sortedType } from '../../../../crdt/containers/sorted.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { removeRange } from '../../../../store/elements/element-writes.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';

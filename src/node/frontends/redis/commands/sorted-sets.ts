@@ -5,7 +5,7 @@
  * and `selectRanks` finds the members with these ranks. Example: in { a: 1, b: 5, c: 9 }, the scores 2 to 9 are the ranks
  * [1, 3), which are the members b and c.
  */
-import { sorted as sortedType } from '../../../../crdt/sorted.js';
+import { sorted as sortedType } from '../../../../crdt/containers/sorted.js';
 import type { Scored } from '../../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../execution/command.js';
 import { storeItems } from '../execution/full-memory.js';

@@ -6,7 +6,7 @@
  * the reply item of each entry, which can fail, but changes nothing. `commit` then claims the entries. The reply is
  * assembled from the items of the entries that were really claimed.
  */
-import { FIRST_ID } from '../../../../crdt/stream-id.js';
+import { FIRST_ID } from '../../../../crdt/containers/stream-id.js';
 import type { PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';
 import type { Stream } from '../../../../store/handles/stream.js';
 import { atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';

@@ -3,7 +3,7 @@
  *
  * `reply.map(n)` announces n pairs of a name and a value, and the following calls must write exactly that many.
  */
-import { FIRST_ID } from '../../../../crdt/stream-id.js';
+import { FIRST_ID } from '../../../../crdt/containers/stream-id.js';
 import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
 import type { Progress } from '../../../../store/handles/group-progress.js';
 import type { Consumer, PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';

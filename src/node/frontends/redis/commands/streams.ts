@@ -12,7 +12,7 @@
  *   effects     the permissions that the client needs for these keys
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
  */
-import { FIRST_ID, isAfter, isNumber, nextId } from '../../../../crdt/stream-id.js';
+import { FIRST_ID, isAfter, isNumber, nextId } from '../../../../crdt/containers/stream-id.js';
 import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
 import type { Stream } from '../../../../store/handles/stream.js';
 import {
@@ -39,7 +39,7 @@ import {
   rankOfId,
   removeOldest,
 } from '../../../../store/elements/stream-entries.js';
-import { stream as streamType } from '../../../../crdt/stream.js';
+import { stream as streamType } from '../../../../crdt/containers/stream.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 
 const REMOVAL_NOTE = 'removes the entries that have arrived in this region; concurrent ones survive';

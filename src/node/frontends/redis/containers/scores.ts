@@ -1,5 +1,5 @@
 /** Writes the scores of sorted sets as Redis does. */
-import { MAX_SCORE } from '../../../../crdt/sorted.js';
+import { MAX_SCORE } from '../../../../crdt/containers/sorted.js';
 import type { Engine } from '../../../../store/engine.js';
 import { RedisError } from '../resp/redis-error.js';
 import { LARGE_ITEMS } from '../../../../base/protocol-version.js';

@@ -7,9 +7,9 @@
 import { toBase64url } from '../../../../base/base64url.js';
 import { MAX_TRANSACTION_WRITES } from '../../../../base/limits.js';
 import { checkSize } from '../../../../base/value.js';
-import { FIRST_ID } from '../../../../crdt/stream-id.js';
-import { encodeRegisters } from '../../../../crdt/unique.js';
-import { toJson } from '../../../../store/export/json-value.js';
+import { FIRST_ID } from '../../../../crdt/containers/stream-id.js';
+import { encodeRegisters } from '../../../../crdt/sketches/unique.js';
+import { toJson } from '../../../../base/json/json-value.js';
 import type { PlainKey } from '../../../../store/export/key-format.js';
 import { nameOf } from '../keys/names.js';
 import { storedValueOf } from '../strings/stored-text.js';

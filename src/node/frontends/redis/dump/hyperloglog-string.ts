@@ -12,7 +12,7 @@
  *   01nnnnnn nnnnnnnn    the same, for a longer run
  *   1rrrrrnn             n + 1 registers have the rank r + 1
  */
-import { entryWith, indexOf, MAX_RANK, rankOf, REGISTERS, Registers } from '../../../../crdt/hyperloglog.js';
+import { entryWith, indexOf, MAX_RANK, rankOf, REGISTERS, Registers } from '../../../../crdt/sketches/hyperloglog.js';
 
 const MAGIC = 'HYLL';
 const [DENSE, SPARSE] = [0, 1];

@@ -4,8 +4,8 @@
  *
  * Redis has bytes where the store has names and values: `redisName` and `redisValue` convert them.
  */
-import { decodeRegisters } from '../../../../crdt/unique.js';
-import { bytesIn } from '../../../../store/export/json-value.js';
+import { decodeRegisters } from '../../../../crdt/sketches/unique.js';
+import { bytesIn } from '../../../../base/json/json-value.js';
 import type { PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';
 import type { Stream } from '../../../../store/handles/stream.js';
 import type { Context } from '../execution/command.js';

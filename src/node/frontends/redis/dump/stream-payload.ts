@@ -21,7 +21,7 @@
  * integers in the variable-length encoding of payload-reader.ts. Sources: rdb.c and t_stream.c in Valkey.
  */
 import { totalLength } from '../../../../protocol/pieces.js';
-import { FIRST_ID, isAfter } from '../../../../crdt/stream-id.js';
+import { FIRST_ID, isAfter } from '../../../../crdt/containers/stream-id.js';
 import { integerIn } from '../resp/request.js';
 import { listpackItems, listpackOf } from './packed-lists.js';
 import { lengthBytes, type PayloadReader } from './payload-reader.js';

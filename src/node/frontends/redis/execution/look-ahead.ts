@@ -1,8 +1,8 @@
 /**
- * Prefetches the keys that the next requests of a pipeline name (store/prefetcher.ts). The requests are
+ * Prefetches the keys that the next requests of a pipeline name (store/cells/prefetcher.ts). The requests are
  * not validated yet, and a wrong guess only costs time.
  */
-import { PREFETCH_BATCH } from '../../../../store/prefetcher.js';
+import { PREFETCH_BATCH } from '../../../../store/cells/prefetcher.js';
 import { Request } from '../resp/request.js';
 import { NOT_SHORT, readShortRequest } from '../resp/short-request.js';
 import { findCommand } from './command-table.js';

@@ -1,5 +1,5 @@
 /** What a client has set on its connection. It moves with the connection from node to node, as JSON. */
-import type { KeyWatch } from '../../../../store/key-watches.js';
+import type { KeyWatch } from '../../../../store/changes/key-watches.js';
 import type { Client, SubscriptionKind } from '../connections/client.js';
 import type { Context } from '../execution/command.js';
 import { encodeRequest, RequestReader } from '../resp/request-reader.js';

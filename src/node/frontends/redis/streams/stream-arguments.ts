@@ -2,7 +2,7 @@
  * Reads the IDs of stream entries, and ranges of IDs, from requests. An ID is a time in milliseconds and a sequence
  * number, such as `1700000000000-3`.
  */
-import { FIRST_ID, isId, LAST_ID } from '../../../../crdt/stream-id.js';
+import { FIRST_ID, isId, LAST_ID } from '../../../../crdt/containers/stream-id.js';
 import type { Stream } from '../../../../store/handles/stream.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';

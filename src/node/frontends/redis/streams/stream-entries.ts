@@ -12,7 +12,7 @@ import type { Request } from '../resp/request.js';
 import { storedValueOf, type Text, textOf } from '../strings/stored-text.js';
 import { ANY_OBJECT, Writer, ANY_BYTES, ANY_STRING } from '../../../../base/bytes.js';
 import { type Storable, toStorable } from '../../../../base/value.js';
-import { idBytesOf } from '../../../../crdt/stream-id.js';
+import { idBytesOf } from '../../../../crdt/containers/stream-id.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { replyName } from '../containers/elements.js';
 import { writeText } from '../../../../store/elements/staged-writes.js';

@@ -12,8 +12,8 @@ import { EncodedValue } from '../../../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
 import { decodeShort } from '../../../../base/text.js';
 import { checkSize as checkEncodedSize } from '../../../../base/value.js';
-import { jsonPieces } from '../../../../store/export/json-text.js';
-import { toJson } from '../../../../store/export/json-value.js';
+import { jsonPieces } from '../../../../base/json/json-text.js';
+import { toJson } from '../../../../base/json/json-value.js';
 import type { Request } from '../resp/request.js';
 
 /** A value up to this length needs no exact size check: even when encoded, it stays well below the limit. */

@@ -17,10 +17,10 @@ import { type StoredNumber, textOfCount } from './increments.js';
 import { wrongType } from '../resp/redis-error.js';
 import { bytesOf, type Text, textOf } from './stored-text.js';
 import { contentOf, encodedEdit } from './string-edits.js';
-import { isInteger } from '../../../../crdt/register-sums.js';
+import { isInteger } from '../../../../crdt/register/register-sums.js';
 import { isUtf8 } from 'node:buffer';
 import { decodeSpan, isAsciiSpan, type Span, spanOf } from '../../../../base/span.js';
-import { NO_CELL } from '../../../../store/cells.js';
+import { NO_CELL } from '../../../../store/cells/cells.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 

@@ -1,0 +1,120 @@
+/**
+ * Computes the rights of an actor in a bounded counter. A right is the permission to change the counter by one. An
+ * actor spends only its own rights, so the counter stays within its bounds without coordination (escrow).
+ *
+ * Each actor writes only its own *row* (escrow.ts), so the rights of one actor are a sum over all rows. A row has:
+ *
+ *   parts            a bit mask: which of the 30 parts of the counter's initial rights the actor has taken
+ *   given            the rights that it has given away, by receiver. The receiver records nothing
+ *   takenOver        the unspent rights that it has claimed from ended actors of its node, by ended actor
+ *   lost             the rights that it may have spent in writes that a crash has lost
+ *   requested        the total that it wants to have received
+ *   publishedLimit   its promise to spend no more than this. `position` returns how much it is known to have spent
+ *
+ * Example: `us` and `eu` have each taken parts worth 45 rights. The row of `eu` states that it has given 10 to `us`. So
+ * `us` has 55 rights, and `eu` 35.
+ *
+ * The totals in the rows only grow, so their sums can leave the safe integers although the value is small. They are
+ * added exactly, and a larger result counts as 2^53 − 1, so no actor ever counts more rights than it has.
+ *
+ * A counter is passed as `slots` and `head` (slots.ts). `side` selects the rights to decrement or to increment; all
+ * fields but `parts` exist once per side.
+ */
+import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
+import { rowOf, rowsOf } from './bounded.js';
+import { type BoundedState, stateOf } from './bounded-state.js';
+import { type Bounds, hasInitialRights, initialRights, position, type Row, type Side } from './escrow.js';
+import { ALL_PARTS, NO_PARTS, type PartSet, rightsIn, withoutParts } from './escrow-parts.js';
+import type { Slots } from '../memory/slots.js';
+
+/**
+ * The total rights of an actor, spent or not: initial + received − given − lost, adjusted for takeovers.
+ *
+ * Only the rows that have arrived here count. For this replica's own actor, later rows can only raise the total.
+ * @param row replaces the actor's stored row, so that the caller can include crash losses that are not stored yet
+ */
+export function rightsOf(
+  slots: Slots,
+  head: number,
+  actor: number,
+  side: Side,
+  row: Row = rowOf(slots, head, actor),
+): number {
+  const state = stateOf(slots, head);
+  if (state === undefined) return 0;
+  const account = row[side];
+  let sum: ExactSum = rightsIn(partsOf(slots, state, actor), initialRights(state.bounds, side));
+  for (const given of account.given.values()) sum = addExactly(sum, -given);
+  for (const takenOver of account.takenOver.values()) sum = addExactly(sum, takenOver);
+  for (const other of state.rows.values()) {
+    sum = addExactly(sum, other[side].given.get(actor) ?? 0);
+    // The rights that later actors of the same node have taken over from this one.
+    sum = addExactly(sum, -(other[side].takenOver.get(actor) ?? 0));
+  }
+  const rights = clamp(addExactly(sum, -account.lost));
+  // `lost` saturates at MAX_SAFE_INTEGER, so the true loss may be larger. In that case, assume that all unspent rights
+  // are lost: the actor keeps only its `position`, the rights that it has already spent.
+  return account.lost === Number.MAX_SAFE_INTEGER ? Math.min(rights, position(row, side)) : rights;
+}
+
+/** All rights that other actors gave to this one, up to 2^53 − 1. */
+export function receivedRights(slots: Slots, head: number, actor: number, side: Side): number {
+  let sum = 0;
+  for (const row of rowsOf(slots, head).values()) sum += row[side].given.get(actor) ?? 0;
+  return Math.min(sum, Number.MAX_SAFE_INTEGER);
+}
+
+/** The rights that an actor has requested and not received yet; 0 or less if it waits for none. */
+export function outstandingRights(slots: Slots, head: number, actor: number, side: Side): number {
+  return rowOf(slots, head, actor)[side].requested - receivedRights(slots, head, actor, side);
+}
+
+/** The rights that an actor left behind when its process ended. */
+export interface RightsOfEnded {
+  /** May have been spent by writes that a crash has lost. */
+  readonly lost: number;
+  /** Certainly not spent. */
+  readonly unspent: number;
+}
+
+/**
+ * Divides the remaining rights of an ended actor into lost and unspent ones. Example: an actor with 30 rights is known
+ * to have spent 10, and has published that it spends at most 15. So 5 rights are lost, and 15 unspent.
+ * @param isExact whether the row is known to contain all spending
+ */
+export function rightsOfEnded(slots: Slots, head: number, actor: number, side: Side, isExact = false): RightsOfEnded {
+  const row = rowOf(slots, head, actor);
+  const rights = rightsOf(slots, head, actor, side);
+  const maxSpent = isExact ? position(row, side) : Math.max(row[side].publishedLimit, position(row, side));
+  const possiblySpent = addExactly(Math.min(maxSpent, rights), -position(row, side));
+  return {
+    lost: Math.max(0, clamp(addExactly(row[side].lost, possiblySpent))),
+    unspent: Math.max(0, clamp(addExactly(rights, -maxSpent))),
+  };
+}
+
+/** The parts of the initial rights that any actor has taken. */
+export function takenParts(slots: Slots, head: number): PartSet {
+  let parts = NO_PARTS;
+  for (const row of rowsOf(slots, head).values()) parts |= row.parts;
+  return parts;
+}
+
+/** Whether a counter with these bounds has initial rights that no actor has taken. */
+export function hasFreeParts(slots: Slots, head: number, bounds: Bounds): boolean {
+  return hasInitialRights(bounds) && takenParts(slots, head) !== ALL_PARTS;
+}
+
+/**
+ * The parts of the initial rights that belong to an actor. Two actors can have taken the same part only while their
+ * clusters were separate. The part then belongs to the actor whose name comes first.
+ */
+function partsOf(slots: Slots, state: BoundedState, actor: number): PartSet {
+  let parts = state.rows.get(actor)?.parts ?? NO_PARTS;
+  if (parts === NO_PARTS) return NO_PARTS;
+  for (const [other, row] of state.rows) {
+    const hasSamePart = other !== actor && (row.parts & parts) !== NO_PARTS;
+    if (hasSamePart && slots.actors.compare(other, actor) < 0) parts = withoutParts(parts, row.parts);
+  }
+  return parts;
+}

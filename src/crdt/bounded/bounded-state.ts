@@ -1,0 +1,59 @@
+/**
+ * The state of a bounded counter (bounded.ts). Like every state, it is a linked list of *slots* that begins at `head`.
+ * One slot, under the pseudo-actor CELL, refers to the `BoundedState` object. Each real actor (writer) has a further
+ * slot, with the dot of its last change.
+ *
+ * Example: of 90 seats, `us` has sold 10 and `eu` 5.
+ *
+ *   { bounds: { min: 0, initial: 90 }, rows: { us → { net: −10, … }, eu → { net: −5, … } } }
+ *
+ * The *generation* is 0 at first, and each delete begins the next one. It is stored as the value of every actor's slot
+ * instead of in the object, so that a deleted counter needs no object.
+ */
+import { cellObject } from '../memory/cell-object.js';
+import type { Bounds, Row } from './escrow.js';
+import type { PublishedLimits } from './published-limits.js';
+import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
+
+export interface BoundedState {
+  bounds: Bounds;
+  /**
+   * One row per actor: its net change of the counter, and its *rights*, which limit how far it may change the counter.
+   */
+  readonly rows: Map<number, Row>;
+  /**
+   * The spending limits that this process has announced to other nodes in its own row; undefined until it first writes
+   * the row. This is the only field that is not replicated.
+   */
+  ownLimits: PublishedLimits | undefined;
+}
+
+export function stateWithoutRows(bounds: Bounds): BoundedState {
+  return { bounds, rows: new Map(), ownLimits: undefined };
+}
+
+export function generationOf(slots: Slots, head: number): number {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (slots.actor(slot) !== CELL) return slots.value(slot);
+  return 0;
+}
+
+/**
+ * Stores the generation in every actor's slot, and returns the head. Call it after each change that can add a slot,
+ * because `generationOf` reads whichever slot comes first.
+ */
+export function setGeneration(slots: Slots, head: number, generation: number): number {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (slots.actor(slot) !== CELL) slots.setValue(slot, generation);
+  return head;
+}
+
+/** The state that begins at the slot `head`; undefined if this generation has no operations yet. */
+export function stateOf(slots: Slots, head: number): BoundedState | undefined {
+  return cellObject<BoundedState>(slots, head);
+}
+
+/** A copy that later changes of the state do not affect. Rows are immutable, so the copy shares them. */
+export function copyState(state: BoundedState): BoundedState {
+  return { ...state, rows: new Map(state.rows), ownLimits: state.ownLimits?.copy() };
+}

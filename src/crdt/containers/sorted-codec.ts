@@ -1,0 +1,143 @@
+/**
+ * Encodes the state of a member of a sorted set, always as a whole. Each actor has a slot with the sum of its
+ * additions. It may also have a BASE slot, which holds either a score that the actor has set or the removed part of its
+ * sum (sorted-slots.ts). The layout in a message:
+ *
+ *   count       of the actors, and for each of them:
+ *     actor     its number × FLAGS_LIMIT + flags
+ *     dot       as the distance below `top`, the sender's version vector
+ *     sum
+ *     with HAS_BASE: the dot of its BASE slot, and the *base value*: the score or the removed part of the sum
+ *     with HAS_SCORE: the time at which the score was set
+ *
+ * An infinite score is written as the integer ±MAX_SCORE, as in protocol 1. So that finite score is written as a double.
+ */
+import type { Reader, Writer } from '../../base/bytes.js';
+import { MerganserError } from '../../base/error.js';
+import { actorsInOrder } from '../merge/chain.js';
+import { checkNewInChain, readDot, writeActor, writeDot } from '../merge/chain-codec.js';
+import type { WireContext } from '../crdt.js';
+import { hasUnresetSum } from '../merge/resettable-sums.js';
+import { baseKindOf, isActorKind, NO_SLOT, type Slots } from '../memory/slots.js';
+import { addedBy, isScore, MAX_SCORE, NO_SCORE, numberAt, timeAt } from './sorted-slots.js';
+import type { VersionVector } from '../version-vector.js';
+
+/** The actor has a BASE slot. */
+const HAS_BASE = 1;
+/** The BASE slot holds a score that was set, rather than a removed sum. */
+const HAS_SCORE = 2;
+/** The sum, or the base value, is a double instead of an integer. */
+const DOUBLE_SUM = 4;
+const DOUBLE_BASE = 8;
+/** All combinations of flags are below this value, so they can share one integer with the actor's number. */
+const FLAGS_LIMIT = 16;
+/** An encoded actor has at least its number, its dot and its sum. */
+const MIN_ACTOR_BYTES = 3;
+
+/** Encodes the state that starts at the slot `head`. */
+export function write(slots: Slots, head: number, w: Writer, top: VersionVector): void {
+  let count = 0;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (isActorKind(slots.actor(slot))) count++;
+  w.uint(count);
+  for (let slot = head; count > 0;) {
+    const { actor, dot, value: sum, next } = slots.load(slot);
+    slot = next;
+    // Skip BASE slots: each is written below, together with the sum of its actor.
+    if (!isActorKind(actor)) continue;
+    count--;
+    const base = slots.find(next, baseKindOf(actor)) || slots.find(head, baseKindOf(actor));
+    const pair = base === NO_SLOT ? 0 : slots.value(base);
+    const number = base === NO_SLOT ? 0 : slots.pairs.first(pair);
+    const time = base === NO_SLOT ? NO_SCORE : slots.pairs.second(pair);
+    // As an integer, MAX_SCORE stands for infinity.
+    const isDouble = !Number.isSafeInteger(toFinite(number)) || Math.abs(number) === MAX_SCORE;
+    const baseFlags = (base === NO_SLOT ? 0 : HAS_BASE) | (time === NO_SCORE ? 0 : HAS_SCORE);
+    const formFlags = (Number.isSafeInteger(sum) ? 0 : DOUBLE_SUM) | (isDouble ? DOUBLE_BASE : 0);
+    w.uint(actor * FLAGS_LIMIT + baseFlags + formFlags);
+    writeDot(w, actor, dot, top);
+    writeNumber(w, sum);
+    if (base === NO_SLOT) continue;
+    writeDot(w, actor, slots.dot(base), top);
+    if (isDouble) w.float(number);
+    else w.int(toFinite(number));
+    if (time !== NO_SCORE) w.uint(time);
+  }
+}
+
+function toFinite(n: number): number {
+  return Number.isFinite(n) ? n : Math.sign(n) * MAX_SCORE;
+}
+
+function readScore(r: Reader, isDouble: boolean): number {
+  const n = isDouble ? r.float() : r.int();
+  if (!Number.isFinite(n)) throw new MerganserError('MALFORMED_MESSAGE', 'a score is not a finite number');
+  // Adding 0 turns −0 into 0.
+  return !isDouble && Math.abs(n) === MAX_SCORE ? n * Number.POSITIVE_INFINITY : n + 0;
+}
+
+function writeNumber(w: Writer, n: number): void {
+  if (Number.isSafeInteger(n)) w.int(n);
+  else w.float(n);
+}
+
+function readNumber(r: Reader, isDouble: boolean): number {
+  const n = isDouble ? r.float() : r.int();
+  // Written as a negated `<=`, so that NaN is rejected too.
+  if (!(Math.abs(n) <= MAX_SCORE)) throw new MerganserError('MALFORMED_MESSAGE', 'a sum lies beyond ±2^53');
+  // Turns −0 into 0.
+  return n === 0 ? 0 : n;
+}
+
+/** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
+export function read(slots: Slots, r: Reader, context: WireContext): number {
+  let head = NO_SLOT;
+  for (let left = r.count(MIN_ACTOR_BYTES); left > 0; left--) {
+    const actorAndFlags = r.uint();
+    const flags = actorAndFlags % FLAGS_LIMIT;
+    // Translate the sender's number for the actor into the local one, and reject an actor that appears twice.
+    const actor = context.actor(Math.floor(actorAndFlags / FLAGS_LIMIT));
+    checkNewInChain(slots, head, actor);
+    const dot = readDot(r, actor, context);
+    const sum = readNumber(r, (flags & DOUBLE_SUM) !== 0);
+    if ((flags & HAS_BASE) !== 0) {
+      const baseDot = readDot(r, actor, context);
+      if (baseDot > dot)
+        throw new MerganserError('MALFORMED_MESSAGE', 'a BASE slot is later than the last dot of its actor');
+      const baseValue = ((flags & HAS_SCORE) === 0 ? readNumber : readScore)(r, (flags & DOUBLE_BASE) !== 0);
+      const time = (flags & HAS_SCORE) === 0 ? NO_SCORE : r.uint();
+      // A slot holds only one number, so the base value and the time go into `pairs`, and the slot gets their index.
+      head = slots.push(head, baseKindOf(actor), baseDot, slots.pairs.add(baseValue, time));
+    }
+    head = slots.push(head, actor, dot, sum);
+  }
+  return head;
+}
+
+/** In the canonical form: the actor has additions that were not removed. */
+const HAS_ADDITIONS = 1;
+
+/**
+ * Encodes the state for digests, which compare replicas. Equal states must give equal bytes, so this form lists the
+ * actors by name, in order, and omits everything that does not contribute to the score.
+ */
+export function canonical(slots: Slots, head: number, w: Writer): void {
+  for (const actor of actorsInOrder(slots, head)) {
+    const slot = slots.find(head, actor);
+    const base = slots.find(head, baseKindOf(actor));
+    const hasAdditions = hasUnresetSum(slots, head, slot);
+    const hasScore = base !== NO_SLOT && isScore(slots, base);
+    if (!hasAdditions && !hasScore) continue;
+    writeActor(slots, actor, w);
+    w.byte((hasAdditions ? HAS_ADDITIONS : 0) | (hasScore ? HAS_SCORE : 0));
+    if (hasAdditions) {
+      w.uint(slots.dot(slot));
+      // Adding 0 turns −0 into 0.
+      w.float(addedBy(slots, head, slot) + 0);
+    }
+    if (hasScore) {
+      w.uint(slots.dot(base));
+      w.float(toFinite(numberAt(slots, base)));
+      w.uint(timeAt(slots, base));
+    }
+  }
+}

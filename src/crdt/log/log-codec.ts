@@ -1,0 +1,276 @@
+/**
+ * Encodes the state of a capped log (log-state.ts) for messages and digests. In a message:
+ *
+ *   marks     the last dot of each actor, and up to which dot it was cleared (deletion-marks.ts)
+ *   caps      the maximum length declared by each actor with uncleared writes. Without such actors, nothing follows
+ *   lift      milliseconds added to the time of new entries, so that they sort after an entry from a wrong clock
+ *   count     of the trims that the receiver lacks, and for each of them its id and its dots
+ *   dots      of the last entry of each actor that a trim has removed; omitted if the count above is 0
+ *   count     of the entries that the receiver lacks, and for each of them, in ascending order:
+ *     id      time, actor, and the dot as its distance below `top`, the sender's version vector
+ *     lift    only if the log has one
+ *     value
+ *
+ * A *trim* tells other replicas which old entries an append has displaced. Example: a log with the cap 3 has entries
+ * from 10:00, 10:01 and 10:02. The trim of the next append means "remove the entries before 10:01 (`below`) that the
+ * writer had seen (`dots`)".
+ *
+ * In memory, the marks are a linked list of slots that begins at `head`. Everything else is in one `LogState` object,
+ * which `cellObject` returns. A completely cleared log has only marks: it is a tombstone (`isGhost`).
+ *
+ * A long log is sent in several *parts* (`divide`). Each part has the format above, with some of the entries.
+ */
+import type { Reader, Writer } from '../../base/bytes.js';
+import { EncodedValue } from '../../base/encoded-value.js';
+import { MerganserError } from '../../base/error.js';
+import { MAX_LOG_CAP } from '../../base/limits.js';
+import type { Steps } from '../../base/steps.js';
+import { utf8Length } from '../../base/text.js';
+import { readLazyValue, type Storable, writeValue } from '../../base/value.js';
+import { addObject, cellObject } from '../memory/cell-object.js';
+import { readDot, writeActor, writeDot } from '../merge/chain-codec.js';
+import type { StateParts, WireContext } from '../crdt.js';
+import { hasWrites, isGhost, markOf, readMarks, writeLastWrites, writeMarks } from '../merge/deletion-marks.js';
+import { compareIds, Entries, type Entry, type EntryParts, type Id } from './log-entries.js';
+import { NO_SLOT, type Slots } from '../memory/slots.js';
+import { VersionVector } from '../version-vector.js';
+import { RAISED, capIn, emptyLog, type LogState, type Trim } from './log-state.js';
+
+/** The least size of an encoded trim: its id, and the number of its dots. */
+const MIN_TRIM_BYTES = 11;
+/** An actor and a dot. */
+const MIN_DOT_BYTES = 2;
+/** The least size of an encoded entry: eight bytes for its time, and one each for its actor, dot and value. */
+const MIN_ENTRY_BYTES = 11;
+/** The maximum size of an encoded number. */
+const NUMBER_BYTES = 9;
+/** The memory of an entry without its value. */
+const ENTRY_OBJECT_BYTES = 100;
+/** `canonicalInSteps` pauses after entries with this much memory. */
+const BYTES_PER_STEP = 64 << 10;
+
+/** About the memory that an entry with this value takes. */
+export function entryBytes(value: Storable): number {
+  if (EncodedValue.is(value)) return ENTRY_OBJECT_BYTES + value.encoded.length;
+  return ENTRY_OBJECT_BYTES + (typeof value === 'string' ? utf8Length(value) : NUMBER_BYTES);
+}
+
+/** Encodes the changes that the receiver lacks, or the whole log if `receiverHas` is undefined. */
+export function write(
+  slots: Slots,
+  head: number,
+  w: Writer,
+  top: VersionVector,
+  receiverHas: VersionVector | undefined,
+): void {
+  const entries = cellObject<LogState>(slots, head)?.entries;
+  const lacking = receiverHas === undefined ? entries?.all() : entries?.newerThan(receiverHas);
+  writeLogWithEntries(lacking ?? [], slots, head, w, top, receiverHas);
+}
+
+/** Encodes the log in the format above, but includes only the given entries. */
+function writeLogWithEntries(
+  entries: readonly Entry[],
+  slots: Slots,
+  head: number,
+  w: Writer,
+  top: VersionVector,
+  receiverHas: VersionVector | undefined,
+): void {
+  writeMarks(slots, head, w, top);
+  if (isGhost(slots, head)) return;
+  const { caps, lift, trims, droppedByCap } = cellObject<LogState>(slots, head) ?? emptyLog();
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (hasWrites(slots, slot)) w.uint(caps[slots.actor(slot)] ?? MAX_LOG_CAP);
+  w.uint(lift);
+  const lacking = trims.filter(({ dots }) => receiverHas === undefined || !receiverHas.covers(dots));
+  w.uint(lacking.length);
+  for (const { below, dots } of lacking) {
+    writeId(below, w, top);
+    writeDots(dots, w, top);
+  }
+  if (lacking.length > 0) writeDots(droppedByCap, w, top);
+  w.uint(entries.length);
+  for (const entry of entries) {
+    writeId(entry, w, top);
+    if (lift > 0) w.uint(entry.lift);
+    writeValue(w, entry.value);
+  }
+}
+
+function writeDots(dots: VersionVector, w: Writer, top: VersionVector): void {
+  w.uint(dots.dots.reduce((count, dot) => count + (dot > 0 ? 1 : 0), 0));
+  dots.dots.forEach((dot, actor) => {
+    if (dot === 0) return;
+    w.uint(actor);
+    writeDot(w, actor, dot, top);
+  });
+}
+
+function readTrim(r: Reader, context: WireContext): Trim {
+  return { below: readId(r, context), dots: readDots(r, context) };
+}
+
+function readDots(r: Reader, context: WireContext): VersionVector {
+  const dots = new VersionVector();
+  for (let left = r.count(MIN_DOT_BYTES); left > 0; left--) {
+    const actor = context.actor(r.uint());
+    dots.raise(actor, readDot(r, actor, context));
+  }
+  return dots;
+}
+
+/**
+ * Divides a long log into parts of about `partBytes`; returns undefined if one part is enough. Each call of `writeNext`
+ * encodes one part, and returns whether more follow.
+ *
+ * The log may change between the parts. Their entries are fixed by this call, which is cheap because it copies none.
+ * Their marks, caps and trims are read anew for each part.
+ */
+export function divide(
+  slots: Slots,
+  head: number,
+  receiverHas: VersionVector | undefined,
+  partBytes: number,
+): StateParts | undefined {
+  const state = cellObject<LogState>(slots, head);
+  if (state === undefined || estimateEncodedBytes(state.entries.bytes, state.entries.length) <= partBytes)
+    return undefined;
+  const covered = receiverHas?.clone() ?? new VersionVector();
+  const entries = notCovered(state.entries.partsNewerThan(covered), covered);
+  let next = entries.next();
+  return {
+    writeNext(presentHead, w, top) {
+      const part: Entry[] = [];
+      let bytes = 0;
+      while (next.done !== true && estimateEncodedBytes(bytes, part.length) < partBytes) {
+        part.push(next.value);
+        bytes += next.value.bytes;
+        next = entries.next();
+      }
+      writeLogWithEntries(part, slots, presentHead, w, top, covered);
+      return next.done !== true;
+    },
+  };
+}
+
+/**
+ * Estimates the encoded length of `count` entries from their memory, `bytes`. The values are assumed to take the same
+ * space in both forms, so only the overhead per entry is exchanged.
+ */
+function estimateEncodedBytes(bytes: number, count: number): number {
+  return bytes + count * (MIN_ENTRY_BYTES - ENTRY_OBJECT_BYTES);
+}
+
+function* notCovered(chunks: EntryParts, covered: VersionVector): Generator<Entry, void> {
+  for (const chunk of chunks) for (const entry of chunk) if (entry.n > covered.get(entry.actor)) yield entry;
+}
+
+/** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
+export function read(slots: Slots, r: Reader, context: WireContext): number {
+  const head = readMarks(slots, r, context);
+  if (isGhost(slots, head)) return head;
+  const caps = readCaps(slots, head, r);
+  const lift = r.uint();
+  const trims = Array.from({ length: r.count(MIN_TRIM_BYTES) }, () => readTrim(r, context));
+  const droppedByCap = trims.length > 0 ? readDots(r, context) : new VersionVector();
+  const count = r.count(MIN_ENTRY_BYTES);
+  const entries: Entry[] = [];
+  for (let i = 0; i < count; i++) {
+    const { time, actor, n } = readId(r, context);
+    const entryLift = lift === 0 ? 0 : r.uint();
+    const start = r.position;
+    const value = readLazyValue(r);
+    const bytes = ENTRY_OBJECT_BYTES + r.position - start;
+    // List the fields instead of spreading the id: an object that begins with a spread takes several times the memory.
+    const entry = { time, actor, n, lift: entryLift, value, bytes, arrival: i + 1 };
+    const previous = entries.at(-1);
+    if (previous !== undefined && compareIds(slots, previous, entry) >= 0)
+      throw new MerganserError('MALFORMED_MESSAGE', 'the entries of a log are out of order');
+    // Drop cleared entries. A part of a long log contains them if the clear happened after the log was divided.
+    if (n > markOf(slots, head, actor)) entries.push(entry);
+  }
+  const state: LogState = { caps, entries: Entries.of(entries), trims, lift, droppedByCap, lastArrival: count };
+  return addObject(slots, head, state);
+}
+
+/** Returns the caps by actor. The message lists them without actors, in the order of its marks. */
+function readCaps(slots: Slots, head: number, r: Reader): number[] {
+  const writers: number[] = [];
+  // The decoded chain has the reverse order of the encoded one.
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (hasWrites(slots, slot)) writers.push(slots.actor(slot));
+  const caps: number[] = [];
+  for (const actor of writers.reverse()) {
+    const cap = r.uint();
+    if (cap === 0 || cap > RAISED + MAX_LOG_CAP)
+      throw new MerganserError('MALFORMED_MESSAGE', `a log of ${cap} entries is out of range`);
+    caps[actor] = cap;
+  }
+  return caps;
+}
+
+function writeId(id: Id, w: Writer, top: VersionVector): void {
+  w.float(id.time);
+  w.uint(id.actor);
+  writeDot(w, id.actor, id.n, top);
+}
+
+function readId(r: Reader, context: WireContext): Id {
+  const time = r.float();
+  if (!Number.isFinite(time)) throw new MerganserError('MALFORMED_MESSAGE', 'a log entry has no valid time');
+  const actor = context.actor(r.uint());
+  return { time, actor, n: readDot(r, actor, context) };
+}
+
+/** Encodes the state for digests, with actors by name, because their numbers differ between replicas. */
+export function canonical(slots: Slots, head: number, w: Writer): void {
+  const state = cellObject<LogState>(slots, head);
+  if (state === undefined) return;
+  w.uint(capIn(slots, head, state));
+  for (const entry of state.entries.all()) writeCanonicalEntry(slots, entry, w);
+}
+
+/** Like `canonical`, with pauses. Returns undefined for a small log, for which the caller uses `canonical`. */
+export function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> | undefined {
+  const state = cellObject<LogState>(slots, head);
+  if (state === undefined || state.entries.bytes <= BYTES_PER_STEP) return undefined;
+  return writeCanonicalInSteps(slots, head, state, w);
+}
+
+function* writeCanonicalInSteps(slots: Slots, head: number, state: LogState, w: Writer): Steps<void> {
+  w.uint(capIn(slots, head, state));
+  let bytes = 0;
+  // `newest` returns immutable chunks, so writes during a pause do not affect the result.
+  for (const chunk of state.entries.newest(state.entries.length))
+    for (const entry of chunk) {
+      writeCanonicalEntry(slots, entry, w);
+      bytes += entry.bytes;
+      if (bytes < BYTES_PER_STEP) continue;
+      bytes = 0;
+      yield;
+    }
+}
+
+/**
+ * Encodes just enough to detect any change of the log (`Crdt.version`): the number of entries, and each actor's last
+ * dot. An append changes a last dot. A clear either removes a last dot or lowers the number of entries.
+ */
+export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
+  const state = cellObject<LogState>(slots, head);
+  if (state === undefined) return;
+  w.uint(state.entries.length);
+  writeLastWrites(slots, head, w);
+}
+
+function writeCanonicalEntry(slots: Slots, entry: Entry, w: Writer): void {
+  writeCanonicalId(slots, entry, w);
+  w.uint(entry.lift);
+  writeValue(w, entry.value);
+}
+
+function writeCanonicalId(slots: Slots, id: Id, w: Writer): void {
+  w.float(id.time);
+  writeActor(slots, id.actor, w);
+  w.uint(id.n);
+}

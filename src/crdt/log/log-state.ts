@@ -1,0 +1,157 @@
+/**
+ * The state of a capped log (log.ts), and the *trims* by which appends remove the entries that they displace. Entries
+ * are ordered by their ids, which begin with a time (log-entries.ts).
+ *
+ * Example: a log with the cap 3 has entries from 10:00, 10:01 and 10:02. An append at 10:03 removes the first one. Its
+ * trim tells other replicas to remove the entries before 10:01 that this replica had seen.
+ *
+ * A *dot* identifies a write by its actor and its sequence number; the dot of an entry is (`actor`, `n`). Beside the
+ * `LogState`, a log has a chain of slots (`slots`, `head`). Each slot has an actor's last dot on the log, and the dot
+ * up to which a clear has removed that actor's entries (`markOf`).
+ */
+import { MAX_LOG_CAP } from '../../base/limits.js';
+import { joinDotsInto } from '../merge/chain.js';
+import { hasWrites, markOf } from '../merge/deletion-marks.js';
+import { compareIds, Entries, type Entry, type Id } from './log-entries.js';
+import { NO_SLOT, type Slots } from '../memory/slots.js';
+import { VersionVector } from '../version-vector.js';
+
+/** Removes each entry that meets two conditions: it is below an id, and a version vector covers its dot. */
+export interface Trim {
+  below: Id;
+  /** The writes that the trimming replica had seen: each actor's last dot on the log, including the trim's own. */
+  readonly dots: VersionVector;
+}
+
+export interface LogState {
+  /** By actor: the cap (maximum number of entries) that its last write declared. Ignored once that write is cleared. */
+  readonly caps: number[];
+  /** The entries that no operation has removed. After concurrent appends, they can be more than the cap. */
+  entries: Entries;
+  /**
+   * The trims to forward to peers, and to apply to late entries. A trim is discarded when another one subsumes it, so
+   * there is about one trim for each actor that appended concurrently.
+   */
+  trims: readonly Trim[];
+  /**
+   * Milliseconds that are added to the time of each new entry, so that it sorts after an entry from a clock that was
+   * far ahead (log.ts). No entry has a larger lift. After a clear, the number can differ between replicas.
+   */
+  lift: number;
+  /**
+   * For each actor, the highest dot among its entries that a trim has removed at any replica. It is replicated with the
+   * trims. Its only use is to tell a reader that follows the log whether it has missed entries.
+   */
+  readonly droppedByCap: VersionVector;
+  /** The sequence number of the entry that became visible last. It is local, and not replicated. */
+  lastArrival: number;
+}
+
+const NO_TRIMS: readonly Trim[] = [];
+
+export function emptyLog(): LogState {
+  return {
+    caps: [],
+    entries: new Entries(),
+    trims: NO_TRIMS,
+    lift: 0,
+    droppedByCap: new VersionVector(),
+    lastArrival: 0,
+  };
+}
+
+/** Added to a declared cap that `raiseCap` has set. */
+export const RAISED: number = MAX_LOG_CAP;
+
+/** The declaration that applies: of the actors with uncleared writes, the largest raised one, or else the smallest. */
+export function declaredCap(slots: Slots, head: number, { caps }: LogState): number {
+  let [smallest, largest] = [MAX_LOG_CAP, 0];
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    const cap = hasWrites(slots, slot) ? caps[slots.actor(slot)] : undefined;
+    if (cap === undefined) continue;
+    smallest = Math.min(smallest, cap);
+    largest = Math.max(largest, cap);
+  }
+  return largest > RAISED ? largest : smallest;
+}
+
+/** The number of entries that a declaration keeps. */
+export function lengthOfCap(declared: number): number {
+  return declared > RAISED ? declared - RAISED : declared;
+}
+
+export function capIn(slots: Slots, head: number, state: LogState): number {
+  return lengthOfCap(declaredCap(slots, head, state));
+}
+
+/**
+ * Removes all but the newest `n` entries (`n` ≥ 1), and records a trim. The trim takes its dots from the slots, so the
+ * caller must first store the dot of the current operation there (`recordWrite`).
+ */
+export function trimTo(slots: Slots, head: number, state: LogState, n: number): void {
+  const { entries } = state;
+  if (entries.length <= n) return;
+  entries.keepNewest(n, state.droppedByCap);
+  const below = entries.first as Entry;
+  const only = state.trims.length === 1 ? state.trims[0] : undefined;
+  // Usually the log has a single trim, which the new trim subsumes. Update it in place, to save an allocation in each
+  // append to a full log.
+  const isReused = only !== undefined && compareIds(slots, only.below, below) <= 0;
+  const trim = isReused ? only : { below, dots: new VersionVector() };
+  trim.below = below;
+  joinDotsInto(slots, head, trim.dots);
+  if (!isReused) addTrim(slots, state, trim);
+}
+
+/** Applies a trim from another replica, and stores it so that it is forwarded to peers. */
+export function applyTrim(slots: Slots, state: LogState, trim: Trim): void {
+  if (state.trims.some((known) => subsumes(slots, known, trim))) return;
+  addTrim(slots, state, copyTrim(trim));
+  removeTrimmed(slots, state, trim);
+}
+
+export function removeTrimmed(slots: Slots, { entries }: LogState, { below, dots }: Trim): void {
+  entries.removeUpTo(slots, below, (actor) => dots.get(actor));
+}
+
+function addTrim(slots: Slots, state: LogState, trim: Trim): void {
+  const trims = [trim];
+  for (const known of state.trims) if (!subsumes(slots, trim, known)) trims.push(known);
+  state.trims = trims;
+}
+
+function copyTrim({ below, dots }: Trim): Trim {
+  return { below, dots: dots.clone() };
+}
+
+/** Whether a trim removes all entries that the other one removes. */
+function subsumes(slots: Slots, trim: Trim, other: Trim): boolean {
+  return trim.dots.covers(other.dots) && compareIds(slots, trim.below, other.below) >= 0;
+}
+
+/** Whether a known trim removes this entry, for example an entry that arrives late. */
+export function isTrimmed(slots: Slots, { trims }: LogState, entry: Entry): boolean {
+  return trims.some(({ below, dots }) => entry.n <= dots.get(entry.actor) && compareIds(slots, entry, below) < 0);
+}
+
+/** Whether a clear has removed all entries that the trim covers. */
+export function isObsolete(slots: Slots, head: number, { dots }: Trim): boolean {
+  return dots.dots.every((dot, actor) => dot <= markOf(slots, head, actor));
+}
+
+/** Removes cleared entries and obsolete trims. An actor's entries are cleared up to the dot that `markOf` returns. */
+export function removeCleared(slots: Slots, head: number, state: LogState): void {
+  state.entries.removeUpTo(slots, /* below */ undefined, (actor) => markOf(slots, head, actor));
+  state.trims = state.trims.filter((trim) => !isObsolete(slots, head, trim));
+}
+
+/** A copy that later changes of the state do not affect. */
+export function copyState(state: LogState): LogState {
+  return {
+    ...state,
+    caps: state.caps.slice(),
+    entries: state.entries.clone(),
+    trims: state.trims.map(copyTrim),
+    droppedByCap: state.droppedByCap.clone(),
+  };
+}

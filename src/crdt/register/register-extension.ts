@@ -1,0 +1,101 @@
+/**
+ * The parts of a register's write that need protocol 2 (register-codec.ts):
+ *
+ *   flags, [count, (actor, dot, sum) …] [decimal sum as a text] [stamp, value dot, count, replaced stamp …]
+ */
+import type { Reader, Writer } from '../../base/bytes.js';
+import { MerganserError } from '../../base/error.js';
+import { formatFixed, MAX_DECIMAL_CHARACTERS, parseFixed } from '../../base/fixed-point.js';
+import { MAX_NAME_BYTES } from '../../base/limits.js';
+
+/** What an actor had added to a counter up to a dot. The actor has a name, because its number is local. */
+export type Counted = readonly [actor: string, dot: number, sum: number];
+
+/** A change of the expiry (register-expiry.ts). */
+export interface Touch {
+  /** A hybrid timestamp that identifies the touch, and exceeds all that it replaces. */
+  readonly stamp: number;
+  /** The dot with which the actor last changed the value in its slot, or NO_VALUE. */
+  readonly valueDot: number;
+  /** The times of the writes, and the stamps of the touches, whose expiries no longer apply. */
+  readonly replaces: readonly number[];
+}
+
+/** The `valueDot` of a *bare* touch, whose slot has no value. */
+export const NO_VALUE: number = 0;
+
+export interface Extension {
+  /** Set for an initial write (register-sums.ts). Lists the parts of the counter that it has replaced, if any. */
+  readonly initial?: readonly Counted[] | undefined;
+  /** The sum of the actor's increments with fractions or beyond ±2^53, in fixed point. */
+  readonly decimal?: bigint | undefined;
+  readonly touch?: Touch | undefined;
+}
+
+const [INITIAL, DECIMAL] = [1, 2];
+export const TOUCH = 4;
+
+/** Undefined if no part is present, so that the write keeps the form of protocol 1. */
+export function unlessEmpty(extension: Extension): Extension | undefined {
+  return flagsOf(extension) === 0 ? undefined : extension;
+}
+
+function flagsOf({ initial, decimal, touch }: Extension): number {
+  return (
+    (initial === undefined ? 0 : INITIAL) | (decimal === undefined ? 0 : DECIMAL) | (touch === undefined ? 0 : TOUCH)
+  );
+}
+
+export function writeExtension(w: Writer, extension: Extension): void {
+  const { initial, decimal, touch } = extension;
+  w.uint(flagsOf(extension));
+  if (initial !== undefined) w.uint(initial.length);
+  for (const [actor, dot, sum] of initial ?? []) {
+    w.string(actor);
+    w.uint(dot);
+    w.int(sum);
+  }
+  if (decimal !== undefined) w.string(formatFixed(decimal));
+  if (touch === undefined) return;
+  w.uint(touch.stamp);
+  w.uint(touch.valueDot);
+  w.uint(touch.replaces.length);
+  for (const stamp of touch.replaces) w.uint(stamp);
+}
+
+/** Errors: MALFORMED_MESSAGE. */
+export function readExtension(r: Reader): Extension {
+  const flags = r.uint();
+  if (flags === 0 || flags > (INITIAL | DECIMAL | TOUCH)) throw malformed('unknown flags');
+  return {
+    initial: (flags & INITIAL) === 0 ? undefined : readCounted(r),
+    decimal: (flags & DECIMAL) === 0 ? undefined : readDecimal(r),
+    touch: (flags & TOUCH) === 0 ? undefined : readTouch(r),
+  };
+}
+
+function readCounted(r: Reader): Counted[] {
+  const parts: Counted[] = [];
+  for (let left = r.count(3); left > 0; left--) parts.push([r.string(2 * MAX_NAME_BYTES), r.uint(), r.int()]);
+  return parts;
+}
+
+function readDecimal(r: Reader): bigint {
+  const text = r.string(MAX_DECIMAL_CHARACTERS);
+  const decimal = parseFixed(text);
+  if (decimal === undefined || formatFixed(decimal) !== text) throw malformed('a sum that is no number');
+  return decimal;
+}
+
+function readTouch(r: Reader): Touch {
+  const stamp = r.uint();
+  const valueDot = r.uint();
+  const replaces: number[] = [];
+  for (let left = r.count(1); left > 0; left--) replaces.push(r.uint());
+  if (replaces.some((other) => other >= stamp)) throw malformed('an expiry that replaces a later one');
+  return { stamp, valueDot, replaces };
+}
+
+function malformed(what: string): MerganserError {
+  return new MerganserError('MALFORMED_MESSAGE', `a write has ${what}`);
+}

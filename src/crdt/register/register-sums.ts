@@ -1,0 +1,210 @@
+/**
+ * Increments of the number in a register (register.ts). Concurrent increments add up. An increment belongs to the write
+ * that it changes: if another write wins, it has no effect.
+ *
+ * Each actor keeps the sum of its increments in its own slot, together with the write. To increment another actor's
+ * write, it first stores a *copy* of that write with the same time. The register shows the written number plus all
+ * sums with this time.
+ *
+ * Example: `us` writes 10 at the time 7, and then both regions increment it:
+ *
+ *   slot of `us`   time 7, value 10, added 1
+ *   slot of `eu`   time 7, value 10, added 1, a copy
+ *
+ * All replicas show 12. If `eu` writes 50 instead of its increment, they show 50.
+ *
+ * An *initial* write creates a number only because there is none, as SET NX does. Concurrent initial writes mean the
+ * same number, so the increments of all of them count.
+ *
+ * An increment survives a concurrent deletion, together with its copy of the write. The deletion still removes the
+ * writes of other actors that it has seen, and so their sums.
+ *
+ * A state is a linked list of slots in `slots`, which begins at `head`. Each slot refers to one encoded write: a
+ * *header* (`time`, `added`, `isCopy`, …) and the written value. The *shown* slot has the write that wins. A change
+ * encodes a write with `storeWrite`, and puts it into the actor's slot under the new sequence number `dot`.
+ * `replaceOwn` keeps the writes of other actors, and `overwrite` removes them. Their argument BYTES tells them how to
+ * free a write.
+ */
+import { MerganserError } from '../../base/error.js';
+import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
+import { NEVER } from '../../base/expiry-time.js';
+import { FIRST_TIMESTAMP } from '../../base/hlc.js';
+import type { Value } from '../../base/value.js';
+import { BYTES, overwrite, replaceOwn } from '../merge/observed-remove.js';
+import { hasValue, headerOf, shownSlot, storeWrite, writtenValue, touchOf, untilOf } from './register-writes.js';
+import { NO_SLOT, type Slots } from '../memory/slots.js';
+import { type Counted, unlessEmpty } from './register-extension.js';
+import { hasEndedBefore } from './register-expiry.js';
+import { type WriteHeader } from './register-codec.js';
+import { FIXED_ONE, formatFixed, parseFixed } from '../../base/fixed-point.js';
+
+/** A text that counts as a number: an integer in its shortest form. */
+const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/;
+
+/** Makes an initial write. @param counted the parts of a counter that are added to the value */
+export function initialize(
+  slots: Slots,
+  head: number,
+  actor: number,
+  dot: number,
+  write: Pick<WriteHeader, 'time' | 'until' | 'isCached'>,
+  value: number | string,
+  counted: readonly Counted[] = [],
+): number {
+  const header = { ...write, added: 0, isCopy: false, extension: { initial: counted } };
+  return overwrite(slots, head, actor, dot, storeWrite(slots, header, value), BYTES);
+}
+
+/** Adds to the decimal number that the register shows. @param n in fixed point */
+export function addDecimal(slots: Slots, head: number, actor: number, dot: number, n: bigint): number {
+  return addToWrite(slots, head, shownSlot(slots, head), actor, dot, n);
+}
+
+/**
+ * Adds to the integer that the register shows, or to 0 if it has no value. Returns the new head. Errors:
+ * COUNTER_OVERFLOW; then nothing has changed.
+ * @param until if the register has no value: when the new one expires
+ * @param isCached if the register has no value: whether replicas may evict the new one
+ */
+export function increment(
+  slots: Slots,
+  head: number,
+  actor: number,
+  dot: number,
+  n: number,
+  until: number = NEVER,
+  isCached = false,
+): number {
+  const shown = shownSlot(slots, head);
+  if (shown !== NO_SLOT) return addToWrite(slots, head, shown, actor, dot, n);
+  // The register has no value. Every actor then acts as if it copied the same write, 0 at the earliest possible time,
+  // so that concurrent increments add up.
+  const written = 0;
+  checkOverflow(written, n, n);
+  const header = { time: FIRST_TIMESTAMP, until, isCached, added: n, isCopy: true };
+  // Remove all other writes. A write whose value a cache has evicted keeps its time, and would win over this write.
+  return overwrite(slots, head, actor, dot, storeWrite(slots, header, written), BYTES);
+}
+
+/** Adds to the actor's sum for the write in the slot `shown`. @param n an integer, or a bigint in fixed point */
+function addToWrite(slots: Slots, head: number, shown: number, actor: number, dot: number, n: number | bigint): number {
+  const shownHeader = headerOf(slots, shown);
+  // Continue the actor's sum if it counts for the shown write. Otherwise start a copy, with the sum 0.
+  const own = slots.find(head, actor);
+  const hasSum = own !== NO_SLOT && hasValue(slots, own) && countsFor(slots, head, headerOf(slots, own), shownHeader);
+  const { time, until, isCached, isCopy, added: sum, extension } = hasSum ? headerOf(slots, own) : shownHeader;
+  let added = hasSum ? sum : 0;
+  let decimal = hasSum ? extension?.decimal : undefined;
+  if (typeof n === 'bigint') decimal = (decimal ?? 0n) + n;
+  else {
+    added += n;
+    checkOverflow(valueWithSums(slots, head, shown) as number | string, n, added);
+  }
+  const ownTouch = own === NO_SLOT ? undefined : touchOf(slots, own);
+  const keepsTouch = ownTouch !== undefined && (hasSum || ownTouch.replaces.includes(time));
+  const touch = keepsTouch ? { ...ownTouch, valueDot: dot } : undefined;
+  const header = {
+    time,
+    until: keepsTouch ? untilOf(slots, own) : until,
+    isCached,
+    added,
+    isCopy: isCopy || !hasSum,
+    extension: unlessEmpty({ initial: extension?.initial, decimal, touch }),
+  };
+  const written = writtenValue(slots, hasSum ? own : shown) as number | string;
+  return replaceOwn(slots, head, actor, dot, storeWrite(slots, header, written), BYTES);
+}
+
+/** Whether the increments in `header` are added to the value of `write`. */
+export function countsFor(slots: Slots, head: number, header: WriteHeader, write: WriteHeader): boolean {
+  if (header.time === write.time) return true;
+  const areInitial = header.extension?.initial !== undefined && write.extension?.initial !== undefined;
+  return areInitial && header.time < write.time && !hasEndedBefore(slots, head, header, write);
+}
+
+/**
+ * Errors: COUNTER_OVERFLOW if `shown` + `n`, or the actor's own sum, is out of range.
+ * @param added the sum of the actor's increments, including `n`
+ */
+function checkOverflow(shown: number | string, n: number, added: number): void {
+  if (!Number.isSafeInteger(added) || !isInteger(typeof shown === 'number' ? shown + n : plus(shown, n)))
+    throw new MerganserError('COUNTER_OVERFLOW', `adding ${n} would leave the safe integers`);
+}
+
+export function isInteger(value: Value): boolean {
+  return typeof value === 'string' ? INTEGER.test(value) : Number.isSafeInteger(value);
+}
+
+/** The value of the write in a slot, with the increments of all actors. */
+export function valueWithSums(slots: Slots, head: number, slot: number): Value {
+  const written = writtenValue(slots, slot);
+  return mayHaveSums(written) ? withSums(slots, head, headerOf(slots, slot), written) : written;
+}
+
+/** Whether a value of this type can have increments. Texts can, because a number may be written as a text. */
+export function mayHaveSums(written: Value): written is number | string {
+  return typeof written === 'number' || typeof written === 'string';
+}
+
+/** Adds all increments of a write to its value. */
+export function withSums(slots: Slots, head: number, write: WriteHeader, written: number | string): number | string {
+  let sum: ExactSum = 0;
+  let decimal: bigint | undefined;
+  let counted: Map<string, Counted> | undefined;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    if (!hasValue(slots, slot)) continue;
+    const header = headerOf(slots, slot);
+    if (!countsFor(slots, head, header, write)) continue;
+    sum = addExactly(sum, header.added);
+    const { extension } = header;
+    if (extension === undefined) continue;
+    if (extension.decimal !== undefined) decimal = (decimal ?? 0n) + extension.decimal;
+    for (const part of extension.initial ?? []) keepLatest((counted ??= new Map<string, Counted>()), part);
+  }
+  if (counted !== undefined) for (const [, , n] of counted.values()) sum = addExactly(sum, n);
+  return decimal === undefined ? plus(written, sum) : plusDecimal(written, decimal + BigInt(sum) * FIXED_ONE);
+}
+
+/** Regions may replace the same counter at once. Each part of it must count once. */
+function keepLatest(counted: Map<string, Counted>, part: Counted): void {
+  const [actor, dot, sum] = part;
+  const [, knownDot, knownSum] = counted.get(actor) ?? part;
+  if (dot > knownDot || (dot === knownDot && sum >= knownSum)) counted.set(actor, part);
+}
+
+/** Like `plus`, for a sum in fixed point. A number becomes a text if it would be rounded. */
+export function plusDecimal(written: number | string, sum: bigint): number | string {
+  const before = parseFixed(`${written}`);
+  if (before === undefined) return written;
+  const text = formatFixed(before + sum);
+  return typeof written === 'number' && `${Number(text)}` === text ? Number(text) : text;
+}
+
+/** Whether the value of a write may differ from the one that was written. */
+export function isIncremented(slots: Slots, head: number, write: WriteHeader): boolean {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    if (!hasValue(slots, slot)) continue;
+    const { time, added, isCopy, extension } = headerOf(slots, slot);
+    if (time === write.time && (added !== 0 || isCopy || (extension?.decimal ?? extension?.initial) !== undefined))
+      return true;
+  }
+  return false;
+}
+
+/**
+ * Adds increments to a written number; the result is clamped to the safe integers. A number that was written as a text
+ * stays a text, and may have 64 bits. Any other text stays as it is: the increments then belong to a different write
+ * that happens to have the same time.
+ */
+export function plus(written: number | string, sum: ExactSum): number | string {
+  if (sum === 0) return written;
+  if (typeof written === 'number')
+    return Number.isSafeInteger(written) ? clamp(addExactly(written, sum)) : written + Number(sum);
+  return INTEGER.test(written) ? `${BigInt(written) + BigInt(sum)}` : written;
+}
+
+/** Whether the register shows an initial write. */
+export function isInitial(slots: Slots, head: number): boolean {
+  const shown = shownSlot(slots, head);
+  return shown !== NO_SLOT && headerOf(slots, shown).extension?.initial !== undefined;
+}

@@ -1,0 +1,134 @@
+/**
+ * Encodes the state of a windowed counter (window-state.ts) for messages and digests.
+ *
+ * The state has one *contribution* per actor: the actor's sum for each time bucket, and its *drop records*, which are
+ * range tombstones. The record { below: 11:00, dot: 8 } removes the actor's sums before 11:00 that have a dot up to 8.
+ * In memory, the state is a chain of slots that begins at `head`: one slot per actor with its last dot, and the
+ * attached `WindowState` (`cellObject`).
+ *
+ * The format in a message:
+ *
+ *   mods      the last dot of each actor (cell-object.ts)
+ *   count     of the actors, with a flag that is set if no sums are left out (`isWhole`); then for each actor:
+ *     actor
+ *     keep    how long buckets are kept
+ *     drops   a count, and for each drop record its dot and `below`, the time before which it removes buckets
+ *     sums    a count, and for each bucket its start, dot and sum. Sums that the receiver has are left out
+ *
+ * A dot is encoded as its distance below `top`, the sender's version vector.
+ */
+import type { Reader, Writer } from '../../base/bytes.js';
+import { MerganserError } from '../../base/error.js';
+import { hasFlag, withFlag, withoutFlag } from '../../base/flagged-number.js';
+import { addObject, cellObject, readMods, writeMods } from '../memory/cell-object.js';
+import { readDot, writeActor, writeDot } from '../merge/chain-codec.js';
+import type { WireContext } from '../crdt.js';
+import { NO_SLOT, type Slots } from '../memory/slots.js';
+import type { VersionVector } from '../version-vector.js';
+import { ALL_TIMES, applyDrop, contributionOf, mergeSum, type Contribution, type WindowState } from './window-state.js';
+
+/**
+ * The smallest encodings of a drop record (two numbers) and a sum (three). `Reader.count` checks counts against them.
+ */
+const MIN_DROP_BYTES = 2;
+const MIN_SUM_BYTES = 3;
+
+/** Encodes the state. @param since the dots that the receiver already has; undefined to encode all sums */
+export function write(
+  slots: Slots,
+  head: number,
+  w: Writer,
+  top: VersionVector,
+  since: VersionVector | undefined,
+): void {
+  writeMods(slots, head, w, top);
+  // Leave out actors without a slot, because `read` rejects their sums. An actor can lose its slot when damaged memory
+  // is repaired (store/digests/repair.ts).
+  const contributions = [...(cellObject<WindowState>(slots, head)?.contributions ?? [])].filter(
+    ([actor]) => slots.find(head, actor) !== NO_SLOT,
+  );
+  w.uint(withFlag(contributions.length, since === undefined));
+  for (const [actor, { keep, drops, sums }] of contributions) {
+    const sinceDot = since?.get(actor) ?? 0;
+    const changed = [...sums].filter(([, sum]) => sum.dot > sinceDot);
+    w.uint(actor);
+    w.uint(keep);
+    w.uint(drops.length);
+    for (const { below, dot } of drops) {
+      writeDot(w, actor, dot, top);
+      w.int(below);
+    }
+    w.uint(changed.length);
+    for (const [start, sum] of changed) {
+      w.int(start);
+      writeDot(w, actor, sum.dot, top);
+      w.int(sum.n);
+    }
+  }
+}
+
+/** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
+export function read(slots: Slots, r: Reader, context: WireContext): number {
+  const head = readMods(slots, r, context);
+  const countAndFlag = r.uint();
+  const state: WindowState = { contributions: new Map(), isWhole: hasFlag(countAndFlag) };
+  for (let left = withoutFlag(countAndFlag); left > 0; left--) {
+    const actor = context.actor(r.uint());
+    const contribution = contributionOf(state, actor);
+    contribution.keep = r.uint();
+    if (slots.find(head, actor) === NO_SLOT) throw malformed('an actor has sums in a window, but no dot');
+    for (let dropsLeft = r.count(MIN_DROP_BYTES); dropsLeft > 0; dropsLeft--) {
+      const dot = readDot(r, actor, context);
+      applyDrop(contribution, { below: r.int(), dot });
+    }
+    for (let sumsLeft = r.count(MIN_SUM_BYTES); sumsLeft > 0; sumsLeft--) {
+      const start = r.int();
+      // A clear drops the buckets below ALL_TIMES, so a later bucket could never be removed.
+      if (start >= ALL_TIMES) throw malformed('the start of a bucket is out of range');
+      mergeSum(contribution, start, { dot: readDot(r, actor, context), n: r.int() });
+    }
+  }
+  return addObject(slots, head, state);
+}
+
+function malformed(message: string): MerganserError {
+  return new MerganserError('MALFORMED_MESSAGE', message);
+}
+
+/**
+ * Encodes the state for digests, in an order that is the same on all replicas. It omits the drop records, because a
+ * replica that has dropped the tombstone of the window lacks them.
+ */
+export function canonical(slots: Slots, head: number, w: Writer): void {
+  for (const [actor, { keep, sums }] of sortedContributions(slots, head)) {
+    writeActor(slots, actor, w);
+    w.uint(keep);
+    w.uint(sums.size);
+    for (const [start, { dot, n }] of [...sums].sort((a, b) => a[0] - b[0])) {
+      w.int(start);
+      w.uint(dot);
+      w.int(n);
+    }
+  }
+}
+
+/**
+ * A cheaper `canonical`, from which the version of the key is computed. In place of the sums, it encodes their number
+ * and the start of the `oldest` bucket. The result still changes with every write: an addition raises the dot of its
+ * actor, and a removal lowers the number of sums.
+ */
+export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
+  for (const [actor, { sums, oldest }] of sortedContributions(slots, head)) {
+    writeActor(slots, actor, w);
+    w.uint(slots.dot(slots.find(head, actor)));
+    w.uint(sums.size);
+    w.int(oldest);
+  }
+}
+
+/** The contributions that have sums, sorted by the names of their actors. */
+function sortedContributions(slots: Slots, head: number): [actor: number, Contribution][] {
+  return [...(cellObject<WindowState>(slots, head)?.contributions ?? [])]
+    .filter(([, { sums }]) => sums.size > 0)
+    .sort(([a], [b]) => slots.actors.compare(a, b));
+}

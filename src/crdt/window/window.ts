@@ -1,0 +1,246 @@
+/**
+ * Windowed counter: a sum per time bucket, such as calls per minute or revenue per day. A bucket is identified by its
+ * start in milliseconds. A query sums the buckets that start in its range and reads nothing else.
+ *
+ * The state has a *contribution* per actor: the sum of that actor's additions in each bucket. Each sum carries the dot
+ * that last changed it, and a merge keeps the sum with the later dot.
+ *
+ * Old buckets are dropped by an observed removal, like a clear: a *drop record* (below, dot) drops the sums of buckets
+ * that start before `below` and were last changed at `dot` or earlier. An addition that the dropping replica had not
+ * seen has a later dot and counts. Therefore no clock, however wrong, can make a window refuse later additions.
+ *
+ * An addition that creates a bucket also drops expired buckets (`expiryLimits`). The retention time is called `keep`.
+ * The current time alone must not decide, because one wrong reading of the clock would drop data early. So age is
+ * measured from a *witness*: a newer bucket, whose start shows that a writer's clock had reached that time before.
+ *
+ *   buckets of         witness                                     dropped if they start before
+ *   the adding actor   its newest bucket at least `keep` old       witness − keep
+ *   all other actors   the newest bucket of any of these actors    min(now, witness) − keep − grace
+ *
+ * The grace allows for time zones: about two hours (WINDOW_GRACE_MS), but at most `keep`.
+ *
+ * Example: `keep` is one hour, and `us` adds at 13:01. If `us` has a bucket of 12:00, it drops its own buckets from
+ * before 11:00. If `eu` has a bucket of 13:00, `us` also drops the buckets of `eu` from before 11:00.
+ *
+ * A clock that stays wrong for longer than `keep` affects only the additions of its own node. If actors declare
+ * different values of `keep`, the smallest one counts, as long as its actor has sums.
+ *
+ * A window without sums is a tombstone. Once all members have its drop records, a replica discards the window. Version
+ * vectors then replace the records: if a replica has seen the dot of a sum but lacks the sum, the sum was removed.
+ *
+ * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
+ * The slots hold only each actor's last dot (`recordDot`), and a reference to the `WindowState` (`cellObject`).
+ *
+ * Source: single-writer sums under the later dot, with observed removals (Shapiro et al., SSS 2011) that are bounded in
+ * time.
+ * Cost: a Map entry per bucket and actor, for at most twice `keep` while the actor adds; each new bucket visits all
+ * others once.
+ */
+import { MerganserError } from '../../base/error.js';
+import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
+import { DEFAULT_KEEP_MS, WINDOW_GRACE_MS } from '../../base/limits.js';
+import { addObject, cellObject, objectInCell, recordDot } from '../memory/cell-object.js';
+import { mergeLatest } from '../merge/chain.js';
+import type { Crdt } from '../crdt.js';
+import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
+import type { VersionVector } from '../version-vector.js';
+import { canonical, canonicalVersion, read, write } from './window-codec.js';
+import {
+  ALL_TIMES,
+  applyDrop,
+  contributionOf,
+  copyState,
+  deleteSums,
+  keepIn,
+  mergeSum,
+  setSum,
+  UNDECLARED,
+  type WindowState,
+} from './window-state.js';
+
+/** An addition drops the buckets that start before these times: `own` for its actor, `others` for all other actors. */
+export interface ExpiryLimits {
+  readonly own: number;
+  readonly others: number;
+}
+
+export const NO_EXPIRY: ExpiryLimits = { own: Number.NEGATIVE_INFINITY, others: Number.NEGATIVE_INFINITY };
+
+/**
+ * Decides which buckets have expired when `actor` adds to the bucket at `start`. `now` is the clock of its node; all
+ * times are in milliseconds since 1970.
+ */
+export function expiryLimits(slots: Slots, head: number, actor: number, start: number, now: number): ExpiryLimits {
+  const state = cellObject<WindowState>(slots, head);
+  if (state === undefined) return NO_EXPIRY;
+  const hasBucket = state.contributions.get(actor)?.sums.has(start) ?? false;
+  if (hasBucket) return NO_EXPIRY;
+  const keep = keepIn(state) ?? DEFAULT_KEEP_MS;
+  const { contributions } = state;
+  const grace = Math.min(keep, WINDOW_GRACE_MS);
+  // No witness can yield a higher limit than this. If no bucket is that old, skip the search for the witnesses.
+  const highestLimit = (writer: number): number => (writer === actor ? now - 2 * keep : now - keep - grace);
+  const hasOldBucket = [...contributions].some(([writer, { oldest }]) => oldest < highestLimit(writer));
+  if (!hasOldBucket) return NO_EXPIRY;
+  // Find the two witnesses (see the table in the header).
+  let ownWitness = Number.NEGATIVE_INFINITY;
+  let othersWitness = Number.NEGATIVE_INFINITY;
+  for (const [writer, { sums }] of contributions)
+    for (const bucket of sums.keys()) {
+      if (writer !== actor) othersWitness = Math.max(othersWitness, bucket);
+      else if (bucket <= now - keep) ownWitness = Math.max(ownWitness, bucket);
+    }
+  return { own: ownWitness - keep, others: Math.min(Math.floor(now), othersWitness) - keep - grace };
+}
+
+/** For each actor, drops the buckets that this replica has seen and that start before `belowOf(actor)`. */
+function dropVisible(slots: Slots, head: number, state: WindowState, belowOf: (actor: number) => number): void {
+  for (const [actor, contribution] of state.contributions) {
+    const below = belowOf(actor);
+    if (contribution.oldest < below) applyDrop(contribution, { below, dot: lastDot(slots, head, actor) });
+  }
+}
+
+/** An addition to a bucket. */
+export interface Addition {
+  /** The start of the bucket in milliseconds since 1970, a safe integer. */
+  readonly start: number;
+  /** A safe integer. */
+  readonly n: number;
+  /** How long the window keeps buckets, in milliseconds; undefined if no writer has declared that. */
+  readonly keep: number | undefined;
+  /** The buckets to drop first, see `expiryLimits`. */
+  readonly limits: ExpiryLimits;
+}
+
+/** Drops expired buckets, and adds to one bucket. Errors: COUNTER_OVERFLOW; then nothing has changed. */
+export function add(
+  slots: Slots,
+  head: number,
+  actor: number,
+  dot: number,
+  { start, n, keep, limits }: Addition,
+): number {
+  let state = cellObject<WindowState>(slots, head);
+  // A bucket that this addition drops counts from zero again.
+  const previousSum = start < limits.own ? 0 : (state?.contributions.get(actor)?.sums.get(start)?.n ?? 0);
+  const sum = previousSum + n;
+  if (!Number.isSafeInteger(sum))
+    throw new MerganserError('COUNTER_OVERFLOW', 'the bucket would leave the safe integers');
+  if (state !== undefined) dropVisible(slots, head, state, (writer) => (writer === actor ? limits.own : limits.others));
+  let newHead = recordDot(slots, head, actor, dot);
+  if (state === undefined) {
+    state = { contributions: new Map() };
+    newHead = addObject(slots, newHead, state);
+  }
+  const contribution = contributionOf(state, actor);
+  contribution.keep = keep ?? UNDECLARED;
+  setSum(contribution, start, { dot, n: sum });
+  return newHead;
+}
+
+/** Drops all additions that this replica has seen. */
+export function clear(slots: Slots, head: number, actor: number, dot: number): number {
+  const state = cellObject<WindowState>(slots, head);
+  if (state === undefined) return head;
+  dropVisible(slots, head, state, () => ALL_TIMES);
+  return recordDot(slots, head, actor, dot);
+}
+
+/** How long the window keeps buckets, in milliseconds; undefined if it has no sums, or no writer has declared it. */
+export function keepOf(slots: Slots, head: number): number | undefined {
+  const state = cellObject<WindowState>(slots, head);
+  return state === undefined ? undefined : keepIn(state);
+}
+
+/** Sums per bucket start in [from, to), unordered, and clamped to the safe integers. */
+export function buckets(slots: Slots, head: number, from: number, to: number): Map<number, number> {
+  const sumsByStart = new Map<number, number>();
+  // Keep exact totals for the buckets beyond the safe integers, because another actor's sum may bring them back.
+  let exactSums: Map<number, ExactSum> | undefined;
+  for (const { sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? []) {
+    for (const [start, { n }] of sums) {
+      if (start >= from && start < to) {
+        const sum = addExactly(exactSums?.get(start) ?? sumsByStart.get(start) ?? 0, n);
+        if (typeof sum === 'bigint') {
+          exactSums ??= new Map();
+          exactSums.set(start, sum);
+        } else exactSums?.delete(start);
+        sumsByStart.set(start, clamp(sum));
+      }
+    }
+  }
+  return sumsByStart;
+}
+
+/** Merges a received state into the local one, and returns the new head. A context is a replica's version vector. */
+function merge(
+  slots: Slots,
+  head: number,
+  localContext: VersionVector,
+  otherSlots: Slots,
+  otherHead: number,
+  otherContext: VersionVector,
+): number {
+  const theirs = cellObject<WindowState>(otherSlots, otherHead);
+  if (theirs === undefined) return mergeLatest(slots, head, localContext, otherSlots, otherHead);
+  // A missing sum proves a removal only if the sender has sent its whole state, and not just the changed sums.
+  if (theirs.isWhole === true) deleteRemoved(slots, head, otherContext, theirs);
+  const mine = cellObject<WindowState>(slots, head) ?? { contributions: new Map() };
+  for (const [actor, { keep, drops, sums }] of theirs.contributions) {
+    const contribution = contributionOf(mine, actor);
+    // Take the received `keep`, unless this replica has a later write of the actor. This comparison must come before
+    // `mergeLatest`, which merges the actors' last dots.
+    const isOutdated =
+      contribution.sums.size > 0 && lastDot(otherSlots, otherHead, actor) < lastDot(slots, head, actor);
+    if (!isOutdated) contribution.keep = keep;
+    for (const drop of drops) applyDrop(contribution, drop);
+    // Skip sums that this replica has seen before: it either still has them, or has removed them.
+    for (const [start, sum] of sums) if (sum.dot > localContext.get(actor)) mergeSum(contribution, start, sum);
+  }
+  const newHead = mergeLatest(slots, head, localContext, otherSlots, otherHead);
+  // If `mine` was created above, attach it to the cell. The CELL slot holds the reference to the state object.
+  const needsObject = mine.contributions.size > 0 && slots.find(newHead, CELL) === NO_SLOT;
+  return needsObject ? addObject(slots, newHead, mine) : newHead;
+}
+
+function lastDot(slots: Slots, head: number, actor: number): number {
+  return slots.dot(slots.find(head, actor));
+}
+
+/**
+ * Deletes the sums that another replica has removed: `otherContext` covers their dots, but `theirs` lacks them.
+ * @param theirs the other replica's whole state; undefined if it no longer has the window
+ */
+function deleteRemoved(slots: Slots, head: number, otherContext: VersionVector, theirs?: WindowState): void {
+  for (const [actor, contribution] of cellObject<WindowState>(slots, head)?.contributions ?? []) {
+    const theirSums = theirs?.contributions.get(actor)?.sums;
+    deleteSums(contribution, (start, dot) => dot <= otherContext.get(actor) && theirSums?.has(start) !== true);
+  }
+}
+
+export function isLive(slots: Slots, head: number): boolean {
+  for (const { sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? [])
+    if (sums.size > 0) return true;
+  return false;
+}
+
+export const window: Crdt = {
+  ...objectInCell(copyState),
+  tag: 6,
+  name: 'window',
+  isLive,
+  // A ghost is a tombstone.
+  hasGhosts: true,
+  isGhost: (slots, head) => !isLive(slots, head),
+  // Called when a peer has sent all of its cells, and this window was not among them.
+  forget(slots, head, otherContext) {
+    deleteRemoved(slots, head, otherContext);
+    return head;
+  },
+  merge,
+  write,
+  read,
+  canonical,
+  version: { canonical: canonicalVersion },
+};

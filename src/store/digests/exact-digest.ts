@@ -1,0 +1,170 @@
+/**
+ * Computes the digest of the whole replica at one moment, in slices, while writes continue. (digest.ts does the same
+ * without a pause, which takes ten seconds for ten million cells.)
+ *
+ * A *slice* is one call of `step`; writes happen only between slices. The result, the *sum*, is the XOR of the digests
+ * of all cells. A first pass reads every cell and remembers its digest. Cells that changed meanwhile are read again,
+ * and their new digests replace the old ones in the sum. This repeats until the remaining changes fit into one slice,
+ * so the sum describes the replica at the end of that slice.
+ *
+ * If writes outpace the reads, that point is never reached. The rest is then read without a pause.
+ *
+ * Example: while ten million cells are read, 50,000 of them change. These are read again, and 300 of them change
+ * meanwhile. The last slice reads those 300, and no write can happen until it ends.
+ *
+ * A large cell can take several slices by itself. A generator computes its digest in *hash steps*, and a slice runs
+ * about STEPS_PER_SLICE of them.
+ *
+ * Invariant: the sum matches the remembered digests, and no outdated digest is overlooked: its cell is being read, or
+ * is still in `#changed`. A dropped cell is removed from the sum at once, because a new cell may reuse its number.
+ * Cost: 8 bytes per cell during the computation, and the time to hash every cell.
+ */
+import type { Steps } from '../../base/steps.js';
+import { cellDigest, cellDigestInSteps, type Digest, hex, STEPS_PER_SLICE } from './digest.js';
+import { ChangesReader } from '../changes/changes-reader.js';
+import type { Replica } from '../replica.js';
+
+/** The computation stops pausing once its rereads amount to more than this many passes over all cells. */
+const MAX_ROUNDS = 8;
+/** It also stops pausing once more than this many reads of the same large cell have each used up a slice. */
+const MAX_LONG_READS = 8;
+/** Each segment of `#digests` holds 2 ** SEGMENT_BITS cells. */
+const SEGMENT_BITS = 14;
+const SEGMENT_MASK = (1 << SEGMENT_BITS) - 1;
+
+/** The result, as nodes report it (node/cluster/digests.ts). */
+export interface ExactDigest {
+  /** 16 hexadecimal digits. */
+  readonly digest: string;
+  /** The version vector that the digest belongs to. */
+  readonly vv: Readonly<Record<string, number>>;
+}
+
+/** The outcome of reading a cell: 'slice over' if large cells have used up the hash steps of the current slice. */
+type ReadOutcome = 'go on' | 'slice over';
+
+/** One computation. Call `step` repeatedly until `result` is set. */
+export class DigestRun {
+  /** The digest in hexadecimal digits; undefined until it is complete. */
+  result: string | undefined;
+  readonly #replica: Replica;
+  /** The listener for `replica.onDrop`: removes freed cells from the sum. */
+  readonly #removeDropped: (dropped: ReadonlySet<number>) => void;
+  /** The remembered digests, in segments: two 32-bit halves per cell. */
+  readonly #digests: (Int32Array | undefined)[] = [];
+  /** The first pass reads the cells below this number. Later cells appear in the changes feed. */
+  readonly #firstPassEnd: number;
+  /** The two halves of the sum: the XOR of all remembered digests. */
+  #high = 0;
+  #low = 0;
+  /** The next cell of the first pass. Cell numbers start at 1. */
+  #next = 1;
+  /** Number of cells that were read again. */
+  #rereadCount = 0;
+  /** The cells that have changed since the beginning and are not read again yet. */
+  readonly #changed: ChangesReader;
+  /** A large cell whose digest is in progress. The next slice continues it. */
+  #unfinished: { readonly cell: number; readonly steps: Steps<Digest> } | undefined;
+  /** How many more hash steps the current slice may spend on the digests of large cells. */
+  #hashStepsLeft = 0;
+  /** Large cell → the number of its reads that used up the hash steps of their slice. */
+  readonly #longReads = new Map<number, number>();
+  /** Whether a cell changes faster than it can be read. */
+  #isOutpaced = false;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    // `seal` returns the current end of the changes feed, so the reader returns only cells that change from now on.
+    this.#changed = new ChangesReader(replica.changes, replica.changes.seal());
+    this.#firstPassEnd = replica.cells.end;
+    this.#removeDropped = (dropped) => {
+      for (const cell of dropped) this.#replaceDigest(cell, 0, 0);
+      if (this.#unfinished !== undefined && dropped.has(this.#unfinished.cell)) this.#unfinished = undefined;
+    };
+    replica.onDrop.add(this.#removeDropped);
+  }
+
+  /**
+   * Runs one slice, which reads about `maxCells` cells. Sets `result` when done. Does nothing while a large frame from
+   * a peer is only partly merged, because the cells do not match the version vector until then.
+   */
+  step(maxCells: number): void {
+    if (this.#replica.unmergedCells > 0 || this.result !== undefined) return;
+    const mustEnd = this.#isOutpaced || this.#rereadCount > MAX_ROUNDS * this.#firstPassEnd;
+    this.#hashStepsLeft = mustEnd ? Number.POSITIVE_INFINITY : STEPS_PER_SLICE;
+    if (this.#continueRead() === 'slice over') return;
+    // The first pass.
+    let cellsLeft = maxCells;
+    for (; cellsLeft > 0 && this.#next < this.#firstPassEnd; cellsLeft--) {
+      const cell = this.#next++;
+      if (this.#read(cell) === 'slice over') return;
+    }
+    if (this.#next < this.#firstPassEnd) return;
+    // Reread the changed cells. The last slice must read all of them.
+    const isLast = this.#changed.left <= maxCells || mustEnd;
+    if (isLast) cellsLeft = Number.POSITIVE_INFINITY;
+    for (; cellsLeft > 0; cellsLeft--) {
+      const cell = this.#changed.next();
+      if (cell === undefined) break;
+      this.#rereadCount++;
+      if (this.#read(cell) === 'slice over') return;
+    }
+    if (!isLast) return;
+    this.result = hex(this.#high) + hex(this.#low);
+    this.stop();
+  }
+
+  /** Unregisters from the replica. Call it to abandon the computation; `step` calls it on completion. */
+  stop(): void {
+    this.#replica.onDrop.delete(this.#removeDropped);
+  }
+
+  /** Updates the sum with the current digest of a cell. */
+  #read(cell: number): ReadOutcome {
+    if (!this.#replica.cells.exists(cell)) return 'go on';
+    const steps = cellDigestInSteps(this.#replica, cell);
+    if (steps === undefined) {
+      const { high, low } = cellDigest(this.#replica, cell);
+      this.#replaceDigest(cell, high, low);
+      return 'go on';
+    }
+    this.#unfinished = { cell, steps };
+    if (this.#continueRead() === 'go on') return 'go on';
+    const count = (this.#longReads.get(cell) ?? 0) + 1;
+    this.#longReads.set(cell, count);
+    this.#isOutpaced ||= count > MAX_LONG_READS;
+    return 'slice over';
+  }
+
+  /**
+   * Continues the digest in `#unfinished`, if any. Always runs at least one hash step, because the first one captures
+   * the cell's state, and so must run before the cell can change.
+   */
+  #continueRead(): ReadOutcome {
+    if (this.#unfinished === undefined) return 'go on';
+    const { cell, steps } = this.#unfinished;
+    let step = steps.next();
+    while (--this.#hashStepsLeft > 0 && step.done !== true) step = steps.next();
+    if (step.done !== true) return 'slice over';
+    this.#unfinished = undefined;
+    this.#replaceDigest(cell, step.value.high, step.value.low);
+    return this.#hashStepsLeft > 0 ? 'go on' : 'slice over';
+  }
+
+  /** Replaces the remembered digest of a cell, and its contribution to the sum. */
+  #replaceDigest(cell: number, high: number, low: number): void {
+    const i = cell >>> SEGMENT_BITS;
+    let segment = this.#digests[i];
+    if (segment === undefined) {
+      if (high === 0 && low === 0) return;
+      while (this.#digests.length < i) this.#digests.push(undefined);
+      segment = new Int32Array(2 << SEGMENT_BITS);
+      this.#digests[i] = segment;
+    }
+    const at = 2 * (cell & SEGMENT_MASK);
+    this.#high ^= (segment[at] as number) ^ high;
+    this.#low ^= (segment[at + 1] as number) ^ low;
+    segment[at] = high;
+    segment[at + 1] = low;
+  }
+}

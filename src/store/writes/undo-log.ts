@@ -1,0 +1,91 @@
+/**
+ * Rollback of transactions. Before a transaction first changes a cell, a copy of its state is saved. A commit releases
+ * the copies; a rollback restores them and takes back the dots, so that no trace of the transaction remains.
+ *
+ * Example: a transaction increments a counter from 5 to 6, and then throws. The counter is 5 again, and the next write
+ * gets the dot that the increment had.
+ *
+ * Each transaction creates an `UndoLog`, and ends it with either `commit` or `rollback`. A *dot* is the sequence number
+ * of a write. The state of a cell is a linked list of *slots*, and its *head* is the first slot.
+ */
+import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { homeOf } from '../cells/cells.js';
+import type { Replica } from '../replica.js';
+import { MerganserError } from '../../base/error.js';
+
+/** The memory of a saved state besides its values. */
+const SAVED_BYTES = 80;
+const CHECK_INTERVAL_BYTES = 256 << 10;
+/** The capacity of a `Map` in V8. */
+const MAX_SAVED = 2 ** 24;
+
+export class UndoLog {
+  #replica: Replica;
+  /** The last dot of this node before the transaction. */
+  #dotAtStart: number;
+  /** Cell → the first slot of the copy of its state; NO_SLOT if the state was empty. */
+  #saved = new Map<number, number>();
+  #bytes = 0;
+  #checkedBytes = 0;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    this.#dotAtStart = replica.vv.get(replica.self);
+  }
+
+  /** Number of cells that have changed. */
+  get size(): number {
+    return this.#saved.size;
+  }
+
+  /** Must be called before the cell's state changes. Errors: OUT_OF_MEMORY. */
+  save(cell: number): void {
+    if (this.#saved.has(cell)) return;
+    const { cells, slots } = this.#replica;
+    const head = cells.head(cell);
+    this.#reserve(SAVED_BYTES + (this.#replica.type(cell).content === 'bytes per slot' ? slots.valueBytes(head) : 0));
+    // `clone` allocates from `slots.home` first, the slot within a cell's own record. Turn that off, because the copy
+    // may outlive the state of that cell.
+    slots.home = NO_SLOT;
+    this.#saved.set(cell, head === NO_SLOT ? NO_SLOT : this.#replica.type(cell).clone(slots, head));
+  }
+
+  #reserve(bytes: number): void {
+    if (this.#saved.size === MAX_SAVED)
+      throw new MerganserError('OUT_OF_MEMORY', 'the transaction changes too many elements to be undone; divide it');
+    this.#bytes += bytes;
+    if (this.#bytes - this.#checkedBytes < CHECK_INTERVAL_BYTES) return;
+    this.#checkedBytes = this.#bytes;
+    this.#replica.checkLastRoomForCommand(this.#bytes);
+  }
+
+  /** Keeps the changes: discards the saved copies and the rollback callbacks. */
+  commit(): void {
+    const { slots, onRollback } = this.#replica;
+    if (onRollback.length > 0) onRollback.length = 0;
+    for (const [cell, copy] of this.#saved) if (copy !== NO_SLOT) this.#replica.type(cell).free(slots, copy);
+  }
+
+  /**
+   * Restores the saved states and this node's dot. Then runs the callbacks in `Replica.onRollback`, which undo changes
+   * outside of cells.
+   */
+  rollback(): void {
+    const { cells, changes, slots, vv, self } = this.#replica;
+    for (const [cell, copy] of this.#saved) {
+      const head = cells.head(cell);
+      const type = this.#replica.type(cell);
+      if (head !== NO_SLOT) type.free(slots, head);
+      // The state is copied once more, so that it can use the slot in the cell's record again.
+      slots.home = homeOf(cell);
+      cells.setHead(cell, copy === NO_SLOT ? NO_SLOT : type.clone(slots, copy));
+      if (copy !== NO_SLOT) type.free(slots, copy);
+      this.#replica.reindex(cell);
+      // Report the rollback as a change, because a reader of the feed may have seen the uncommitted state.
+      changes.touch(cell);
+    }
+    vv.set(self, this.#dotAtStart);
+    // Latest first, so that the oldest saved value wins.
+    for (const undo of this.#replica.onRollback.splice(0).toReversed()) undo();
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * The version gate: a new encoding or merge rule is used only once every member has announced its protocol version.
+ *
+ * An upgrade alone changes nothing, so it can be rolled back. The first write that needs a version also writes a
+ * reserved register, the *mark* of that version. Causal order carries the mark to every replica, journal and backup
+ * that gets the write. A replica with the mark keeps the gate open, also after a restart, and refuses older nodes.
+ *
+ * Source: the cluster version of etcd; the feature flags of ZFS, which are active from their first use.
+ * Cost: one look-up; until the first use, also a pass over the members.
+ */
+import { MerganserError } from '../../base/error.js';
+import { NEVER } from '../../base/expiry-time.js';
+import { OLDEST_PROTOCOL, PROTOCOL } from '../../base/protocol-version.js';
+import * as registers from '../../crdt/register/register.js';
+import type { CellWriter } from './cell-writer.js';
+import { LIVE } from '../cells/cells.js';
+import type { Replica } from '../replica.js';
+
+interface Access extends CellWriter {
+  readonly replica: Replica;
+  writableCell(tag: number, key: string): number;
+}
+
+const MARKS: readonly string[] = Array.from({ length: PROTOCOL + 1 }, (_, version) => `\u0000protocol ${version}`);
+
+/** The oldest protocol version that can handle the data of this replica. */
+export function requiredProtocol(replica: Replica): number {
+  for (let version = PROTOCOL; version > OLDEST_PROTOCOL; version--) {
+    const cell = replica.cells.findKey(registers.register.tag, MARKS[version] as string);
+    replica.resolveTree(cell);
+    if (replica.cells.hasFlag(cell, LIVE)) return version;
+  }
+  return OLDEST_PROTOCOL;
+}
+
+/** Each method overwrites the look-up buffer of `cells`. */
+export class VersionGate {
+  readonly #access: Access;
+
+  constructor(access: Access) {
+    this.#access = access;
+  }
+
+  /** Whether `tryUse` would succeed. Writes nothing, so an older node can still join and close the gate again. */
+  allows(version: number): boolean {
+    const { replica } = this.#access;
+    if (requiredProtocol(replica) >= version) return true;
+    // A joining node may not know all members yet.
+    const hasJoined = replica.cluster.isServing() || replica.cluster.isEnding();
+    return hasJoined && replica.cluster.membersBelow(version).length === 0;
+  }
+
+  /** Call it before each write that needs the version. If it returns false, the caller must use the old form. */
+  tryUse(version: number): boolean {
+    const access = this.#access;
+    if (requiredProtocol(access.replica) >= version) return true;
+    if (!this.allows(version)) return false;
+    const { slots, self, clock } = access.replica;
+    const cell = access.writableCell(registers.register.tag, MARKS[version] as string);
+    access.mutate(cell, (head, dot) => registers.assign(slots, head, self, dot, clock.next(), true, NEVER, false));
+    return true;
+  }
+
+  /**
+   * Like `tryUse`, for a write without an old form. Errors: UNSUPPORTED_VERSION.
+   * @param feature the subject of the message, such as "a value over 1 MB"
+   */
+  use(version: number, feature: string): void {
+    if (this.tryUse(version)) return;
+    const older = this.#access.replica.cluster.membersBelow(version);
+    const remedy = older.length > 0 ? `upgrade or evict ${older.join(', ')}` : 'wait until this node has joined';
+    throw new MerganserError(
+      'UNSUPPORTED_VERSION',
+      `${feature} needs version ${version} of the protocol at every member: ${remedy}`,
+    );
+  }
+}

@@ -1,0 +1,64 @@
+import { randomBytes } from 'node:crypto';
+import { describe, expect, it, vi } from 'vitest';
+import { Deflation } from '../../../../src/node/cluster/peers/deflate.js';
+import { aNode, urlOf } from '../../nodes.js';
+import { engineOf } from '../../../../src/store/engine.js';
+
+const text = new TextEncoder().encode('{"agent":"Müller","state":"free"}'.repeat(40));
+
+describe('compression', () => {
+  it('can be reversed', () => {
+    const deflation = new Deflation(true);
+    const packed = deflation.packer()(text)!;
+    expect(packed.length).toBeLessThan(text.length / 5);
+    expect(deflation.unpack(packed, text.length)).toEqual(Buffer.from(text));
+  });
+
+  it('skips short messages, and those that do not become smaller', () => {
+    const pack = new Deflation(true).packer();
+    expect(pack(text.subarray(0, 500))).toBeUndefined();
+    expect(pack(randomBytes(2000))).toBeUndefined();
+    expect(pack(text)).toBeDefined();
+  });
+
+  it('pauses after it had no effect, and then tries again', () => {
+    const pack = new Deflation(true).packer();
+    for (let i = 0; i < 8; i++) pack(randomBytes(2000));
+    let skipped = 0;
+    while (pack(text) === undefined) skipped++;
+    expect(skipped).toBe(256);
+    expect(pack(text)).toBeDefined();
+  });
+
+  it('uses no more than its share of a turn', async () => {
+    const pack = new Deflation(true).packer();
+    const large = new Uint8Array(1_200_000);
+    expect([1, 2, 3, 4, 5].map(() => pack(large) === undefined)).toEqual([false, false, false, true, true]);
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(pack(large)).toBeDefined();
+  });
+});
+
+describe('nodes of two regions', () => {
+  it('exchange fewer bytes, report the ratio, and become equal with messages of any size', async () => {
+    const us = await aNode({ region: 'us' });
+    const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
+    const plain = await aNode({ region: 'ap', join: [urlOf(us)], compress: false });
+    for (let i = 0; i < 3_000; i++) us.store.register(`agent:${i}`).set({ name: `agent ${i}`, state: 'free' });
+    eu.store.register('large').set('x'.repeat(200_000));
+    plain.store.register('also large').set('x'.repeat(200_000));
+    await vi.waitFor(
+      () => {
+        const digests = [us, eu, plain].map((node) => engineOf(node.store).digest());
+        expect([us.store.size, ...digests]).toEqual([3_002, digests[0], digests[0], digests[0]]);
+      },
+      { timeout: 100_000 },
+    );
+    const saved = (node: typeof us, region: string): boolean => {
+      const peer = node.status().peers.find((one) => one.region === region)!;
+      return peer.sentPlainBytes > 2 * peer.sentBytes;
+    };
+    expect([saved(us, 'eu'), saved(us, 'ap'), saved(eu, 'us')]).toEqual([true, true, true]);
+    expect(plain.status().peers.map(({ sentBytes, sentPlainBytes }) => sentPlainBytes - sentBytes)).toEqual([0, 0]);
+  });
+});

@@ -1,0 +1,51 @@
+import { expect, it } from 'vitest';
+import { urlOf } from '../../nodes.js';
+import { RawClient, type Reply } from './raw-client.js';
+import { twoRegions } from './regions.js';
+
+const [T1, T2, T3] = [4e9, 4e9 + 1, 4e9 + 2];
+const BIG = 2n ** 60n;
+
+/** What both regions have seen, what each does during a cut, and a read afterwards. */
+const CASES: readonly (readonly [before: string, one: string, other: string, read: string, expected: Reply])[] = [
+  ['SET k v EX 100', 'EXPIRE k 200', 'DEL k', 'EXISTS k', 0],
+  ['SET k v EX 100; EXPIRE k 150', 'PERSIST k', 'DEL k', 'EXISTS k', 0],
+  ['SET k v', `EXPIREAT k ${T3}`, `SET k w EXAT ${T1}`, 'EXPIRETIME k', T1],
+  [`SET k v EXAT ${T2}`, `EXPIREAT k ${T1}`, `EXPIREAT k ${T3}`, 'EXPIRETIME k', T3],
+  ['SET k 1; INCR k', 'INCR k; EXPIRE k 100', 'INCR k; EXPIRE k 100; INCR k', 'GET k', '5'],
+  ['SET k 1', `EXPIREAT k ${T1}`, 'INCR k', 'EXPIRETIME k', T1],
+  ['DEL k', 'SET k 0 EX 100 NX; INCRBY k 50', 'SETNX k 0; INCRBY k 3', 'GET k', '53'],
+  ['DEL k', 'INCRBYFLOAT k 0.1', 'INCRBYFLOAT k 0.2', 'GET k', '0.3'],
+  ['SET k 1.5e1', 'INCRBYFLOAT k 0.25', 'INCRBYFLOAT k -1', 'GET k', '14.25'],
+  ['INCRBY k 10', 'INCR k; INCRBYFLOAT k 0.5', 'INCRBY k 2; INCRBYFLOAT k 0.25', 'GET k', '13.75'],
+  ['INCRBY k 10', `INCRBY k ${BIG}`, 'INCR k', 'GET k', `${BIG + 11n}`],
+  [`SET k ${BIG}`, 'INCR k', `INCRBY k ${BIG}`, 'GET k', `${2n * BIG + 1n}`],
+  ['DEL k', 'INCRBY k 9000000000000000', `INCRBY k ${9e15 + 1}`, 'GET k', '18000000000000001'],
+  ['DEL k', 'HINCRBYFLOAT k f 0.25', 'HINCRBYFLOAT k f 0.25', 'HGET k f', '0.5'],
+  ['HINCRBY k f 1', 'HINCRBYFLOAT k f 0.5', 'HINCRBY k f 1', 'HGETALL k', ['f', '2.5']],
+  ['HSET k f v', 'HEXPIRE k 100 FIELDS 1 f', 'HDEL k f', 'EXISTS k', 0],
+  ['HSETEX k EX 100 FIELDS 1 f v', 'HEXPIRE k 200 FIELDS 1 f', 'HSET k f w', 'HTTL k FIELDS 1 f', [-1]],
+  ['DEL k', 'HINCRBY k f 2; HEXPIRE k 100 FIELDS 1 f', 'HINCRBY k f 3; HEXPIRE k 100 FIELDS 1 f', 'HGET k f', '5'],
+];
+
+it('concurrent commands merge as the program means them, whichever region wrote the key', async () => {
+  const { us, eu, link, synchronised } = await twoRegions();
+  const clients = await Promise.all([us, eu].map((node) => RawClient.open(urlOf(node))));
+  const cases = CASES.flatMap((each) => [each, each]);
+  const run = async (region: number, commands: string, i: number): Promise<Reply> => {
+    let reply: Reply = null;
+    for (const command of commands.split('; ')) {
+      reply = await (clients[region % 2] as RawClient).call(...command.split(' ').with(1, `k${i}`));
+      expect(reply).not.toBeInstanceOf(Error);
+    }
+    return reply;
+  };
+  for (const [i, [before]] of cases.entries()) await run(0, before, i);
+  await synchronised();
+  link.cut();
+  for (const [i, [, one, other]] of cases.entries()) await Promise.all([run(i, one, i), run(i + 1, other, i)]);
+  link.heal();
+  await synchronised();
+  for (const [i, [, one, other, read, expected]] of cases.entries())
+    expect.soft([await run(0, read, i), await run(1, read, i)], `${one} | ${other}`).toEqual([expected, expected]);
+});
