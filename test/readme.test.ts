@@ -26,8 +26,9 @@ describe('the README with the start pages', () => {
       code.replaceAll('ws://127.0.0.1:7400', urlOf(us)).replaceAll('ws://127.0.0.1:7401', urlOf(eu));
     try {
       expect(await background(here(block('js', 'durable: 1')))).toBe(block('text', 'calls: 3'));
-      expect(await background(here(block('js', 'subscribe')))).toMatch(/calls: 4\n$/);
+      expect(await background(here(block('js', 'calls/last')))).toMatch(/calls: 4\n$/);
       expect(us.store.log('calls/last').last(1)[0]?.value).toEqual({ from: '+3612345678' });
+      expect(await background(here(block('js', 'shop/orders')))).toMatch(/orders: [1-4]\n.*latest: \[ '/s);
     } finally {
       await Promise.all([us, eu].map((node) => node.close()));
     }
