@@ -15,6 +15,7 @@ import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { maskedAddress } from '../base/masked-address.js';
 import { readGreeting, readNodeMessage, type Welcome } from '../protocol/answer.js';
+import { MAX_ACCESS_TOKEN_BYTES } from '../protocol/request.js';
 import { backoffMs } from './backoff.js';
 import { isFulfilledWithin } from './call-options.js';
 import type { Settings } from './connect-options.js';
@@ -289,7 +290,12 @@ export class Connection {
 
   async #accessToken(): Promise<string | undefined> {
     const { token } = this.#settings;
-    return typeof token === 'function' ? token() : token;
+    if (typeof token !== 'function') return token;
+    const text = await token();
+    // The node would answer MALFORMED_MESSAGE, which ends the client.
+    if (new TextEncoder().encode(text).length > MAX_ACCESS_TOKEN_BYTES)
+      throw new TypeError(`it returned more than ${MAX_ACCESS_TOKEN_BYTES} bytes`);
+    return text;
   }
 
   /** Requests the access token from the application, and sends HELLO if the socket is still in use by then. */

@@ -1,11 +1,14 @@
 /** Replaces the access token of an open connection before it expires, and reports a token that keeps failing. */
 import { MerganserError } from '../base/error.js';
 import { MAX_TIMER_MS } from '../base/limits.js';
+import { MAX_ACCESS_TOKEN_BYTES } from '../protocol/request.js';
 
 /** A function that returns the same token again is asked ever more often until the expiry, but not faster than this. */
 const MIN_DELAY_MS = 250;
 /** So many failures in a row are reported. */
 const REPORTED_FAILURES = 3;
+/** The characters of stored tokens and of JWTs. */
+const TOKEN = /^[\w.-]+$/;
 
 export class TokenRenewal {
   readonly #token: unknown;
@@ -31,7 +34,10 @@ export class TokenRenewal {
       try {
         const renewed: unknown = await token();
         if (typeof renewed !== 'string') throw new TypeError('it returned no string');
-        if (this.#timer === timer) this.#send(renewed);
+        const text = renewed.trim();
+        // The node would end the connection for an error page, although the present token is still valid.
+        if (text.length > MAX_ACCESS_TOKEN_BYTES || !TOKEN.test(text)) throw new TypeError('it returned no token');
+        if (this.#timer === timer) this.#send(text);
       } catch (error) {
         if (this.#timer !== timer) return;
         this.schedule(leftMs - delayMs);

@@ -226,6 +226,25 @@ describe('renewal', () => {
     expect(error).toMatchObject({ code: 'NOT_AUTHENTICATED', message: expect.stringMatching(/logged out|claim aud/) });
   });
 
+  it.each([1, 1000])('keeps the connection if the function returns an error page of %i lines', async (lines) => {
+    const { issuer, node } = await aSetting();
+    let made = 0;
+    const page = '<h1>502 Bad Gateway</h1>\n'.repeat(lines);
+    const db = await aClient(node, () => (++made === 2 ? page : issuer.sign({}, made === 1 ? 4 : 600)));
+    const events: unknown[] = [];
+    db.on('disconnected', (event) => events.push(event));
+    db.on('error', (error) => events.push(error));
+    await expect.poll(() => made === 3 || events.length > 0).toBe(true);
+    expect(events).toEqual([]);
+  });
+
+  it('connects again if the function returns a long error page', async () => {
+    const { issuer, node } = await aSetting();
+    let made = 0;
+    const db = await aClient(node, () => (made++ === 0 ? 'ä'.repeat(5000) : issuer.sign()));
+    expect(await db.counter('stats/calls').value()).toBe(0);
+  });
+
   it('keeps the presence of a Redis client for the same user only, and ends it with the token', async () => {
     const { issuer, node } = await aSetting();
     const redis = aRedis(node, await issuer.sign());
