@@ -102,6 +102,8 @@ function parseClaimRule(rule: string): ClaimRule {
   } catch {
     throw wrong('it has any of read, write, delete and join with keys, like read,write:agents/{sub}/*');
   }
+  // The user `objects` would otherwise own all buckets.
+  if (parts[0] === '') throw wrong('begin with a fixed text, such as users/{sub}/*');
   for (let i = 0; i < parts.length; i += 2) {
     const text = parts[i] as string;
     if (/[{}]/.test(text)) throw wrong('braces enclose the name of a claim');

@@ -175,8 +175,13 @@ describe('JWTs', () => {
     await expect(aClosedNode({ ...RULES, jwksUrl, jwtAudience: '' })).rejects.toThrow('--jwt-audience');
     await expect(aClosedNode({ ...RULES, jwksUrl: 'file:///keys' })).rejects.toThrow('https://');
     await expect(aClosedNode({ ...RULES, jwtSecretFile: aFile('short') })).rejects.toThrow('32 bytes');
-    for (const rule of ['admin', 'monitor', 'read', 'read:a/{sub}*', 'read:{a}{b}/*', 'read:{sub', '{effect}:*'])
+    for (const rule of ['admin', 'monitor', 'read', 'read:a/{sub}*', 'read:a/{a}{b}/*', 'read:{sub', '{effect}:*'])
       expect(() => new ClaimRules([rule])).toThrow('is no rule');
+  });
+
+  it('refuses a rule that begins with a claim', () => {
+    for (const rule of ['read:{sub}/*', '[role=boss]join:{sub}'])
+      expect(() => new ClaimRules([rule])).toThrow('begin with a fixed text');
   });
 
   it('lets no claim widen a pattern', () => {
