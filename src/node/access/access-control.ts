@@ -72,7 +72,7 @@ const EVERYONE: Identity = {
   follow: () => () => undefined,
 };
 
-/** The expiry of a JWT is checked at least this often, because the clock may be corrected. */
+/** A JWT is checked at least this often, because the clock may be corrected, or its key removed. */
 const CLOCK_CHECK_MS = 60_000;
 
 /** The maximum number of token names in one log line. */
@@ -255,12 +255,14 @@ export class AccessControl {
     return this.#identityOfToken(valid);
   }
 
-  #identityOfJwt({ subject, hash, until, permissions }: ValidJwt): Identity {
+  #identityOfJwt({ subject, hash, until, permissions, isTrusted }: ValidJwt): Identity {
     const leftMs = (): number => until - this.tokens.now();
+    const isValid = (): boolean => leftMs() > 0 && isTrusted();
     const watch = (): (() => void) => {
       const check = (): void => {
-        if (leftMs() > 0) cancel = this.timers.after(Math.min(leftMs(), CLOCK_CHECK_MS), check);
-        else this.#dependants.end(hash, new MerganserError('NOT_AUTHENTICATED', 'the JWT has expired'));
+        const problem = isTrusted() ? 'has expired' : 'is signed with a removed key';
+        if (isValid()) cancel = this.timers.after(Math.min(leftMs(), CLOCK_CHECK_MS), check);
+        else this.#dependants.end(hash, new MerganserError('NOT_AUTHENTICATED', `the JWT ${problem}`));
       };
       let cancel = this.timers.after(1, check);
       return () => cancel();
@@ -271,7 +273,7 @@ export class AccessControl {
       permissions,
       credential: hash,
       until,
-      isValid: () => leftMs() > 0,
+      isValid,
       follow: (dependant, end) => this.#dependants.add(hash, dependant, end, watch),
     };
   }

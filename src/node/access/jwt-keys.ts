@@ -85,6 +85,10 @@ export class IssuerKeys {
     clearInterval(this.#timer);
   }
 
+  has(key: IssuerKey): boolean {
+    return this.keys.some((known) => known === key || isSame(known, key));
+  }
+
   /** Reads the keys again, after the cooldown. Never rejects. */
   refresh(): Promise<void> {
     return (this.#refreshing ??= this.#readAfterCooldown().finally(() => (this.#refreshing = undefined)));

@@ -20,6 +20,12 @@ export interface ValidJwt {
   /** The expiry, in milliseconds since 1970. */
   readonly until: number;
   readonly permissions: Permissions;
+  /** Whether the issuer still has the key that signed the token. */
+  readonly isTrusted: () => boolean;
+}
+
+interface Verified extends Pick<ValidJwt, 'isTrusted'> {
+  readonly claims: JWTPayload;
 }
 
 const MAX_CACHED = 10_000;
@@ -78,12 +84,12 @@ export class Jwts {
 
   async #verifyAndCache(text: string, hash: string, now: number): Promise<void> {
     try {
-      const claims = await this.#verify(text, now);
+      const { claims, isTrusted } = await this.#verify(text, now);
       const { sub: subject, exp = 0 } = claims;
       if (typeof subject !== 'string' || !SUBJECT.test(subject))
         throw refusal('needs the claim sub, a text of 1 to 255 characters');
       const permissions = this.#rules.permissionsOf(subject, claims);
-      remember(this.#valid, hash, { subject, hash, until: exp * 1000, permissions });
+      remember(this.#valid, hash, { subject, hash, until: exp * 1000, permissions, isTrusted });
       this.#refusals.delete(hash);
     } catch (error) {
       remember(this.#refusals, hash, explain(error));
@@ -91,9 +97,9 @@ export class Jwts {
     this.#pending.delete(hash);
   }
 
-  async #verify(text: string, now: number): Promise<JWTPayload> {
-    const claims = await this.#verifyWithKnownKeys(text, now);
-    if (claims !== undefined) return claims;
+  async #verify(text: string, now: number): Promise<Verified> {
+    const verified = await this.#verifyWithKnownKeys(text, now);
+    if (verified !== undefined) return verified;
     await this.keys.refresh();
     const retried = await this.#verifyWithKnownKeys(text, now);
     if (retried !== undefined) return retried;
@@ -102,7 +108,7 @@ export class Jwts {
   }
 
   /** Undefined if no key fits the signature. */
-  async #verifyWithKnownKeys(text: string, now: number): Promise<JWTPayload | undefined> {
+  async #verifyWithKnownKeys(text: string, now: number): Promise<Verified | undefined> {
     const { alg = '', kid } = decodeProtectedHeader(text);
     for (const candidate of this.keys.keys) {
       const { key, id = kid, algorithms } = candidate;
@@ -115,7 +121,8 @@ export class Jwts {
           currentDate: new Date(now),
           clockTolerance: CLOCK_TOLERANCE_S,
         });
-        if (this.keys.keys.includes(candidate)) return payload;
+        const isTrusted = (): boolean => this.keys.has(candidate);
+        if (isTrusted()) return { claims: payload, isTrusted };
       } catch (error) {
         // jose examines the claims only after the signature.
         if (error instanceof errors.JWTClaimValidationFailed || error instanceof errors.JWTExpired) throw error;

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { exportJWK, exportSPKI, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from 'jose';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect, type ConnectOptions } from '../../../src/client/index.js';
 import { ClaimRules } from '../../../src/node/access/claim-rules.js';
@@ -155,6 +155,23 @@ describe('JWTs', () => {
     issuer.stop();
     expect((await get(node, old)).body.code).toBe('NOT_READY');
     expect((await get(node, await issuer.sign({ sub: 'bob' }))).status).toBe(200);
+  });
+
+  it('ends the connections of a removed key, and no others', async () => {
+    // Hastens the check that runs every minute.
+    const { setTimeout: after } = globalThis;
+    const hasten = (work: () => void, ms?: number, ...rest: []) => after(work, ms === 60_000 ? 100 : ms, ...rest);
+    const spy = vi.spyOn(globalThis, 'setTimeout').mockImplementation(hasten as typeof setTimeout);
+    onTestFinished(() => spy.mockRestore());
+    const [removed, kept, added] = ['a'.repeat(32), 'b'.repeat(32), 'c'.repeat(32)];
+    const jwtSecretFile = aFile(`${removed}\n${kept}`);
+    const node = await aClosedNode({ ...RULES, jwtSecretFile });
+    const [ending, staying] = [aRedis(node, await withSecret(removed)), aRedis(node, await withSecret(kept))];
+    await Promise.all([ending.ping(), staying.ping()]);
+    writeFileSync(jwtSecretFile, `${kept}\n${added}`);
+    expect((await get(node, await withSecret(added))).status).toBe(200);
+    await expect.poll(() => ending.status, { timeout: 5000 }).toBe('end');
+    expect(await staying.ping()).toBe('PONG');
   });
 
   it('takes public keys and secrets from files, also after a change', async () => {
