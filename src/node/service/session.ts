@@ -29,6 +29,7 @@ import type { FailedRun } from '../../protocol/answer.js';
 import { Op } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
+import type { Permissions } from '../access/permissions.js';
 import { FailureRuns } from './failure-runs.js';
 import type { Target } from './target.js';
 import { type ResultWindow, SESSION_PREFIX } from './result-window.js';
@@ -88,6 +89,8 @@ export class ClientSession {
   page: string;
   /** The name of the session's access token; empty if there is none. */
   #owner = '';
+  /** The permissions with which the shares were made. */
+  #permissions: Permissions | undefined;
   /** The number of the last write that is known to be executed or refused, here or at another node. */
   done = 0;
   /** The number of the last write whose answer the client has received. */
@@ -159,6 +162,12 @@ export class ClientSession {
       throw new MerganserError('NOT_ALLOWED', 'this session belongs to another access token');
     this.#owner = tokenName;
     this.#plainSavedAt = 0;
+  }
+
+  /** Drops the shares if the permissions have changed. The client resends them, and each is checked anew. */
+  bindPermissions(permissions: Permissions): void {
+    if (this.#permissions?.equals(permissions) === false) this.dropShares();
+    this.#permissions = permissions;
   }
 
   /** The name of the access token with which the session began; empty if the node required none. */

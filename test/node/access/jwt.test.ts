@@ -237,6 +237,21 @@ describe('renewal', () => {
     expect(await error).toMatchObject({ code: 'NOT_ALLOWED' });
   });
 
+  it('ends the shares that a new token does not permit, and keeps the others', async () => {
+    const { issuer, node } = await aSetting({ jwtAllow: [...RULES.jwtAllow, '[role=boss]join:stats/bosses'] });
+    let made = 0;
+    const db = await aClient(node, () => (made++ === 0 ? issuer.sign({ role: 'boss' }, 3) : issuer.sign()));
+    db.on('error', () => undefined);
+    for (const key of ['online', 'stats/bosses']) await db.presence(key).join('ann');
+    for (const key of ['agents/ann/calls', 'stats/open']) await db.gauge(key).set(2);
+    const shown = () =>
+      Promise.all([
+        ...['online', 'stats/bosses'].map((key) => db.presence(key).has('ann')),
+        ...['agents/ann/calls', 'stats/open'].map((key) => db.gauge(key).value()),
+      ]);
+    await expect.poll(shown, { timeout: 8000 }).toEqual([true, false, 2, 0]);
+  });
+
   it.each(['throws', 'is refused'])('reports a function that %s', async (fault) => {
     const { issuer, node } = await aSetting();
     let made = 0;

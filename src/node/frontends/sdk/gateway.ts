@@ -77,7 +77,7 @@ export class Gateway implements Frontend, ConnectionGateway {
   }
 
   /** Finds or creates the session that a client names, and assigns it to the connection. */
-  openSession(hello: ClientHello, connection: SessionConnection, { name, succeeds }: Identity): FoundSession {
+  openSession(hello: ClientHello, connection: SessionConnection, { name, succeeds, permissions }: Identity): FoundSession {
     const error = this.service.refusal;
     if (error !== undefined) throw error;
     this.#checkRegions();
@@ -95,6 +95,8 @@ export class Gateway implements Frontend, ConnectionGateway {
     if (hello.isResumed && isUnknown && this.#isSettling()) {
       throw new MerganserError('NOT_READY', 'the node has just started and has not received this session yet');
     }
+    // Before `attach`, which completes the removal of dropped shares.
+    session.bindPermissions(permissions);
     // `page` identifies a browser tab across reloads, so that the presences of the tab's earlier session can end early.
     this.service.sessions.attach(session, connection, hello.page);
     // The client may still wait for writes from its previous node to become durable, but this node tracks
