@@ -11,6 +11,7 @@ import { connect, type ConnectOptions } from '../../../src/client/index.js';
 import { ClaimRules } from '../../../src/node/access/claim-rules.js';
 import type { MerganserNode, NodeOptions } from '../../../src/node/index.js';
 import { aNode, urlOf } from '../nodes.js';
+import { RawClient } from '../redis/raw-client.js';
 import { aClosedNode, ask } from './credentials.js';
 
 const RULES = {
@@ -292,5 +293,17 @@ describe('renewal', () => {
     await expect.poll(() => redis.call('mg.presence.count', 'online')).toBe(0);
     await redis.auth(await issuer.sign({}, 3));
     await expect.poll(() => redis.status).toBe('end');
+  });
+
+  it('refuses other permissions for a Redis subscriber, which stays subscribed', async () => {
+    const { issuer, node } = await aSetting();
+    const boss = await issuer.sign({ role: 'boss' });
+    for (const version of ['2', '3']) {
+      const client = await RawClient.open(urlOf(node));
+      await client.call('HELLO', version, 'AUTH', 'default', await issuer.sign());
+      await client.call('SUBSCRIBE', `stats/${version}`);
+      expect(await client.call('AUTH', boss)).toEqual(new Error('ERR the new token has other permissions; connect again'));
+      expect(await aRedis(node, boss).publish(`stats/${version}`, 'news')).toBe(1);
+    }
   });
 });

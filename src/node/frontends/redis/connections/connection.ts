@@ -282,7 +282,12 @@ export class RedisConnection implements ClientConnection, Movable {
       throw identity.error;
     }
     // A client that logs in again with the same or a renewed token keeps its subscriptions and shares.
-    if (this.#identity !== undefined && isRenewal(this.#identity, identity)) this.#unfollowToken?.();
+    const isRenewed = this.#identity !== undefined && isRenewal(this.#identity, identity);
+    // A subscriber that means to renew its token would not notice the end of its subscriptions.
+    const meansToRenew = this.client.respVersion === 2 || this.#identity?.name === identity.name;
+    if (!isRenewed && meansToRenew && this.client.isSubscribed)
+      throw new RedisError('ERR the new token has other permissions; connect again');
+    if (isRenewed) this.#unfollowToken?.();
     else this.#dropCredentials();
     this.#identity = identity;
     this.client.permissions = identity.permissions;
