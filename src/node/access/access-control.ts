@@ -45,7 +45,7 @@ export interface Identity {
   readonly credential: string;
   /** When the credential expires, in milliseconds since 1970. */
   readonly until?: number | undefined;
-  /** Whether this identity may continue the sessions of the identity with another name. */
+  /** Whether this identity may replace one with another name, on a connection that is still open. */
   readonly succeeds?: (name: string) => boolean;
   /** Checks the credential again. Returns false if it has ended since the authentication. */
   isValid(): boolean;

@@ -5,6 +5,7 @@ import { ClusterSecret } from '../../../src/node/access/secret.js';
 import { Tokens } from '../../../src/node/access/tokens.js';
 import { Engine } from '../../../src/store/engine.js';
 import { urlOf } from '../nodes.js';
+import { RawClient } from '../raw-client.js';
 import { aClosedNode, administer, ask, aToken, SECRET } from './credentials.js';
 
 function someTokens(now: () => number = Date.now) {
@@ -80,6 +81,15 @@ it('renews with a token of another name, on the open connection', async () => {
   await expect.poll(() => made).toBe(3);
   await db.counter('calls').increment();
   expect(disconnects).toBe(0);
+});
+
+it('lets no other token with equal rules resume the session of an expiring token', async () => {
+  const node = await aClosedNode();
+  const open = async (name: string) =>
+    RawClient.returns(urlOf(node), 0, 'a-session-of-one-token', await aToken(node, name, ['read:*'], 600_000));
+  await (await open('one')).hears('welcome');
+  const other = await open('two');
+  await expect.poll(() => other.of('closingError')[0]?.[1], { timeout: 5000 }).toBe('NOT_ALLOWED');
 });
 
 it('names the regions that have not confirmed a revocation', async () => {

@@ -77,14 +77,14 @@ export class Gateway implements Frontend, ConnectionGateway {
   }
 
   /** Finds or creates the session that a client names, and assigns it to the connection. */
-  openSession(hello: ClientHello, connection: SessionConnection, { name, succeeds, permissions }: Identity): FoundSession {
+  openSession(hello: ClientHello, connection: SessionConnection, { name, permissions }: Identity): FoundSession {
     const error = this.service.refusal;
     if (error !== undefined) throw error;
     this.#checkRegions();
     // `isCurrent`: this process was the last one to serve the session. `session.isStored`: its record has been here.
     const { session, isCurrent } = this.service.sessions.find(hello.session, hello.acked, hello.lastProcess);
     // Throws if the session belongs to another access token.
-    session.bindOwner(name, succeeds);
+    session.bindOwner(name);
     session.checkOpen();
     // Throws if the node closed the previous connection without being able to deliver the reason.
     session.throwCloseReasonOnce();

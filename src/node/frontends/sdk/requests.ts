@@ -172,6 +172,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
         new MerganserError('NOT_READY', 'the new token has other permissions; connect again'),
       );
     session.bindOwner(identity.name, identity.succeeds);
+    // Other nodes admit only the name that the window has.
+    if (identity.name !== former.name && session.isStored && !this.#service.store.isFenced) session.save();
     this.#closeWhenAccessEnds(identity);
     this.#announceExpiry(identity);
   }
