@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { ClusterSecret } from '../../../src/node/access/secret.js';
 import { Tokens } from '../../../src/node/access/tokens.js';
-import { Engine } from '../../../src/store/engine.js';
+import { Engine, engineOf } from '../../../src/store/engine.js';
 import { urlOf } from '../nodes.js';
 import { RawClient } from '../raw-client.js';
 import { aClosedNode, administer, ask, aToken, SECRET } from './credentials.js';
@@ -99,6 +99,17 @@ it('names the regions that have not confirmed a revocation', async () => {
   expect(await revoke('a')).toEqual({ name: 'a' });
   link('pause');
   expect(await revoke('b')).toEqual({ name: 'b', unconfirmed: ['eu'] });
+});
+
+it('rotates and revokes a token whose name looks like a token', async () => {
+  const node = await aClosedNode();
+  expect(await aToken(node, 'mgt_app.prod', ['read:*'])).toContain('mgt_app.prod');
+  const name = 'mgt_app.production-in-all-regions';
+  new Tokens(engineOf(node.store), Date.now, new ClusterSecret([SECRET])).create(name, ['read:*']);
+  for (const path of ['rotate', 's3', 'revoke'])
+    expect((await administer(node, `/v1/admin/tokens/${path}`, { name })).status).toBe(200);
+  const long = await administer(node, '/v1/admin/tokens/revoke', { name: `mgt_a.${'x'.repeat(8000)}` });
+  expect(JSON.stringify(long.body)).toContain('a token itself');
 });
 
 it('repeats no token in an error', async () => {
