@@ -2,7 +2,7 @@
  * The keys of the issuer of JWTs, from a file or a JWKS address. They are read regularly, and when no key fits a token.
  * If that fails, the known keys stay.
  */
-import { createPublicKey, createSecretKey, type JsonWebKey, type KeyObject } from 'node:crypto';
+import { createPublicKey, createSecretKey, type JsonWebKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createRemoteJWKSet, type JWK } from 'jose';
@@ -28,6 +28,7 @@ const WITH_PUBLIC_KEY = [
 /** RFC 7518, section 3.2. */
 const MIN_SECRET_BYTES = 32;
 const PEM_BLOCK = /-----BEGIN ((?:RSA )?PUBLIC KEY|CERTIFICATE)-----[^]*?-----END \1-----/g;
+const JSON_START = /^(?:\[\s*)?\{\s*"/;
 
 const FILE_MS = 5000;
 const ADDRESS_MS = 60_000;
@@ -136,10 +137,28 @@ function readerOfAddress(address: string): () => Promise<IssuerKey[]> {
 
 function secretsIn(text: string): IssuerKey[] {
   const secrets = text.split('\n').flatMap((line) => (line.trim() === '' ? [] : [Buffer.from(line.trim())]));
-  if (text.includes('-----BEGIN') || text.startsWith('{"')) throw new Error('public keys belong in --jwt-key-file');
+  const isPublic = text.includes('-----BEGIN') || JSON_START.test(text) || [text, ...text.split('\n')].some(isBareKey);
+  if (isPublic) throw new Error('public keys belong in --jwt-key-file');
   if (secrets.some(({ length }) => length < MIN_SECRET_BYTES))
     throw new Error(`a secret needs at least ${MIN_SECRET_BYTES} bytes`);
   return secrets.map((secret) => ({ key: createSecretKey(secret), algorithms: WITH_SECRET }));
+}
+
+/** Whether a text is a public key or a certificate in base64, without the lines that PEM puts around it. */
+function isBareKey(text: string): boolean {
+  const key = Buffer.from(text, 'base64');
+  return [
+    (): unknown => createPublicKey({ key, format: 'der', type: 'spki' }),
+    (): unknown => createPublicKey({ key, format: 'der', type: 'pkcs1' }),
+    (): unknown => new X509Certificate(key),
+  ].some((parse) => {
+    try {
+      parse();
+      return true;
+    } catch {
+      return false;
+    }
+  });
 }
 
 function publicKeysIn(text: string): IssuerKey[] {

@@ -187,6 +187,14 @@ describe('JWTs', () => {
     expect((await get(node, await withSecret(second))).status).toBe(200);
   });
 
+  it('takes no public key as a secret', async () => {
+    const { publicKey } = await generateKeyPair('ES256');
+    const bare = (await exportSPKI(publicKey)).replaceAll(/-----.*-----/g, '').trim();
+    const set = `{ "keys": [${JSON.stringify(await exportJWK(publicKey))}] }`;
+    for (const text of [set, bare, bare.replaceAll('\n', '')])
+      await expect(aClosedNode({ ...RULES, jwtSecretFile: aFile(text) })).rejects.toThrow('belong in --jwt-key-file');
+  });
+
   it('refuses unsafe settings', async () => {
     const jwksUrl = 'http://127.0.0.1:1/';
     await expect(aNode({ ...RULES, jwksUrl })).rejects.toThrow('--secret-file');
