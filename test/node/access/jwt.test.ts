@@ -162,7 +162,7 @@ describe('JWTs', () => {
     // Hastens the check that runs every minute.
     const { setTimeout: after } = globalThis;
     const hasten = (work: () => void, ms?: number, ...rest: []) => after(work, ms === 60_000 ? 100 : ms, ...rest);
-    const spy = vi.spyOn(globalThis, 'setTimeout').mockImplementation(hasten as typeof setTimeout);
+    const spy = vi.spyOn(globalThis, 'setTimeout').mockImplementation(hasten);
     onTestFinished(() => spy.mockRestore());
     const [removed, kept, added] = ['a'.repeat(32), 'b'.repeat(32), 'c'.repeat(32)];
     const jwtSecretFile = aFile(`${removed}\n${kept}`);
@@ -310,7 +310,9 @@ describe('renewal', () => {
       const client = await RawClient.open(urlOf(node));
       await client.call('HELLO', version, 'AUTH', 'default', await issuer.sign());
       await client.call('SUBSCRIBE', `stats/${version}`);
-      expect(await client.call('AUTH', boss)).toEqual(new Error('ERR the new token has other permissions; connect again'));
+      expect(await client.call('AUTH', boss)).toEqual(
+        new Error('ERR the new token has other permissions; connect again'),
+      );
       expect(await aRedis(node, boss).publish(`stats/${version}`, 'news')).toBe(1);
     }
   });
