@@ -43,7 +43,8 @@ async function aLimitedClient(
 /** Calls a method that the node must refuse, and returns the error. */
 async function refusalOf(object: object, name: string, args: readonly unknown[], errors: unknown[]): Promise<unknown> {
   const before = errors.length;
-  const result = (object as Readonly<Record<string, (...given: readonly unknown[]) => unknown>>)[name]!(...args);
+  const returned = (object as Readonly<Record<string, (...given: readonly unknown[]) => unknown>>)[name]!(...args);
+  const result = name === 'changes' ? (returned as AsyncIterator<unknown>).next() : returned;
   if (result instanceof Promise)
     return result.then(
       () => `${name} was permitted`,
