@@ -50,6 +50,9 @@ it('all types are relayed, moved, journalled and restored', async () => {
   await a.leave();
   expect(await readAll(db)).toEqual(expected);
   await db.close();
+  // Shares that a stopping node still has would linger for the grace period.
+  const other = await aClient(urlOf(b));
+  await expect.poll(() => Promise.all([other.presence('k').count(), other.gauge('b').value()])).toEqual([0, 0]);
   await b.close();
   const [restarted, restored] = [await aHolder('b', undefined, { data }), await aHolder('new')];
   await restored.restore(restarted.backup());

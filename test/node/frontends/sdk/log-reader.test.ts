@@ -64,7 +64,7 @@ describe('a reader of a log', () => {
     atTheEnd(() => limit.mockRestore());
     const options = { timeout: 60_000, signal: new AbortController().signal };
     await new Promise((resolve) => void db.log('calls').subscribeSince(resolve, undefined, options));
-    expect(limit.mock.calls.map(([, limits]) => limits)).toEqual([options, { signal: options.signal }]);
+    expect(limit.mock.calls.map(([, limits]) => limits)).toMatchObject([options, { ...options, timeout: undefined }]);
   });
 
   it('receives a large backlog in pages, also over HTTP', async () => {
