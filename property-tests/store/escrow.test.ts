@@ -66,8 +66,8 @@ vi.mock('../../src/crdt/bounded/bounded-rights.js', async (original) => {
 vi.mock('../../src/store/escrow/initial-rights.js', async (original) => {
   const real = await original<typeof initialRights>();
   class InitialRights extends real.InitialRights {
-    constructor(...[replica, access]: ConstructorParameters<typeof initialRights.InitialRights>) {
-      super(replica, access);
+    constructor(...[replica, ...rest]: ConstructorParameters<typeof initialRights.InitialRights>) {
+      super(replica, ...rest);
       injected.owners.set(replica, this);
     }
 
