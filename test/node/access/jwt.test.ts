@@ -11,7 +11,7 @@ import { connect, type ConnectOptions } from '../../../src/client/index.js';
 import { ClaimRules } from '../../../src/node/access/claim-rules.js';
 import type { MerganserNode, NodeOptions } from '../../../src/node/index.js';
 import { aNode, urlOf } from '../nodes.js';
-import { RawClient } from '../redis/raw-client.js';
+import { RawClient } from '../frontends/redis/raw-client.js';
 import { aClosedNode, ask } from './credentials.js';
 
 const RULES = {
