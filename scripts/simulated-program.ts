@@ -38,6 +38,8 @@ const STUBS: readonly Edit[] = [
   stub('node/memory/system-memory.ts', 'systemMemory', '{ processBytes: 1e8, limitBytes: 1e10, availableBytes: 1e10 }'),
   // Without a record of spending, the rights of a crashed process stay frozen.
   ['node/storage/spending-file.ts', /\b(?:load|begin)\(\): void \{/g, '$& return;'],
+  stub('node/storage/overdraft-file.ts', 'load', 'undefined'),
+  ['node/storage/overdraft-file.ts', /#write\(bytes: .*\{/, '$& return;'],
   ['node/runtime/incarnation.ts', /(?<!let )\bnewest\b/g, 'simulated().loop.current.newestIncarnation'],
 ];
 

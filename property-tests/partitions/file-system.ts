@@ -44,6 +44,9 @@ export class FileSystem {
     readdir: (path: string) => [...this.#get(path).entries.keys()],
     stat: (path: string) => ({ dev: 0, ino: this.#get(path).ino }),
     statfs: () => ({ bsize: 4096, blocks: 1e9, bfree: 1e9, bavail: 1e9 }),
+    truncate: (path: string, length: number) => {
+      this.#get(path).bytes = this.#get(path).bytes.subarray(0, length);
+    },
     rename: (from: string, to: string) => {
       this.#get(dirname(to)).entries.set(basename(to), this.#get(from));
       this.#get(dirname(from)).entries.delete(basename(from));

@@ -60,7 +60,10 @@ async function begin(world: World): Promise<void> {
     if (random.chance(50)) await loop.pass(random.below(1_500));
   }
   const first = world.running[0] as Process;
-  while (first.isReady !== true) await loop.pass(250);
+  while (first.isReady !== true) {
+    if (loop.now > SETTLE_MS) throw new CheckFailed(`starts: ${first.name} is not ready`);
+    await loop.pass(250);
+  }
   world.runIn(first, () => first.node?.bootstrap());
   await settle(world);
   for (const ledger of ledgers) {
