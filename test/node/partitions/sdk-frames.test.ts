@@ -91,7 +91,8 @@ it('stops executing the requests of a channel whose short answers pile up, until
   const [a] = await aRegion(['a']);
   const gateway = partitionsOf(a).host.endpoints.gateway!;
   const accept = vi.spyOn(gateway, 'accept');
-  const register = (await aClient(urlOf(a))).register('note');
+  // A heartbeat would abandon the corked connection on a busy machine.
+  const register = (await aClient(urlOf(a), { heartbeat: Number.POSITIVE_INFINITY })).register('note');
   const text = 'x'.repeat(900);
   await register.set(text);
   const [socket] = accept.mock.lastCall!;
