@@ -130,12 +130,14 @@ export class EventStream {
 
   pushChanges(): void {
     if (this.#response.closed) return;
-    // Makes the event one write, which then counts towards the scheduler's time.
-    this.#response.cork();
+    // Makes the event one write, which then counts towards the scheduler's time. The socket is corked instead of
+    // the response, because on Node.js 24 a response that ends while corked loses its last chunks.
+    const { socket } = this.#response;
+    socket?.cork();
     try {
       this.#timeSlicer.execute(() => this.#send());
     } finally {
-      this.#response.uncork();
+      socket?.uncork();
     }
   }
 
