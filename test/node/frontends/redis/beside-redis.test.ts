@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { seeds } from '../../../../property-tests/runs.js';
 import { aNode, urlOf } from '../../nodes.js';
+import { LUA_ARGUMENTS, LUA_CASES } from './lua-cases.js';
 import { randomCommands } from './random-commands.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 
@@ -33,6 +34,12 @@ function comparable([name = '']: readonly string[], reply: Reply): unknown {
     ? items.sort()
     : reply.map((item: Reply) => comparable([], item));
 }
+
+it('Redis has the results that the tests of scripts expect', async () => {
+  const redis = await aRedis();
+  for (const [script, result] of LUA_CASES)
+    expect([script, await redis.call('EVAL', script, '0', ...LUA_ARGUMENTS)]).toEqual([script, result]);
+});
 
 it.each([
   ['small', 4, 60],

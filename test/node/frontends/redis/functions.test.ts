@@ -25,6 +25,29 @@ it('a function is loaded in one region and called in both', async () => {
   await vi.waitFor(async () => expect(await clients[0].call('FCALL', 'count', '1', 'page')).toEqual(notFound));
 });
 
+it('the variables of a library keep their values until it is replaced', async () => {
+  const [us, eu] = await aCluster('us', 'eu');
+  const [client, other] = [await RawClient.open(urlOf(us!)), await RawClient.open(urlOf(eu!))];
+  const counter = `#!lua name=counter
+local n = 0
+redis.register_function('next', function() n = n + 1; return n end)
+redis.register_function('fail', function() n = n + 10; error('failed') end)`;
+  const next = (): Promise<unknown> => client.call('FCALL', 'next', '0');
+  await client.call('FUNCTION', 'LOAD', counter);
+  expect([await next(), await next()]).toEqual([1, 2]);
+  expect(String(await client.call('FCALL', 'fail', '0'))).toMatch('user_function:4: failed');
+  await client.call('EVAL', 'return 1', '0');
+  await client.call('SCRIPT', 'FLUSH');
+  await other.call('FUNCTION', 'LOAD', LIBRARY);
+  await vi.waitFor(async () => expect(await client.call('FCALL', 'visit', '1', 'page', '0')).toBe(0));
+  expect(await next()).toBe(13);
+  await client.call('FUNCTION', 'LOAD', 'REPLACE', counter);
+  expect(await next()).toBe(1);
+  await eu!.waitFor(us!.store.token());
+  await other.call('FUNCTION', 'LOAD', 'REPLACE', counter.replace('n = 0', 'n = -1e6'));
+  await vi.waitFor(async () => expect(await next()).toBe(-999_999));
+});
+
 it('an invalid library is refused, and the others stay', async () => {
   const [node] = await aCluster('us');
   const client = await RawClient.open(urlOf(node!));

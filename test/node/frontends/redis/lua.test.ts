@@ -1,21 +1,23 @@
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { silentLog } from '../../../../src/node/runtime/log.js';
 import { scriptBudget } from '../../../../src/node/memory/budgets.js';
-import { CopyBudget } from '../../../../src/node/frontends/redis/scripts/copy-budget.js';
-import { decodeJson, encodeJson } from '../../../../src/node/frontends/redis/scripts/json.js';
+import { decodeJson } from '../../../../src/node/frontends/redis/scripts/json-decoder.js';
+import { encodeJson } from '../../../../src/node/frontends/redis/scripts/json-encoder.js';
+import { JSON_DEFAULTS } from '../../../../src/node/frontends/redis/scripts/json-settings.js';
 import { Lua, ScriptTimeout } from '../../../../src/node/frontends/redis/scripts/lua.js';
 import { compileLua } from '../../../../src/node/frontends/redis/scripts/lua-module.js';
-import { decodeMessagePack, encodeMessagePack } from '../../../../src/node/frontends/redis/scripts/message-pack.js';
-import { plainAt } from '../../../../src/node/frontends/redis/scripts/plain-values.js';
+import { MESSAGE_PACK_FUNCTIONS } from '../../../../src/node/frontends/redis/scripts/message-pack.js';
 import { writeResult } from '../../../../src/node/frontends/redis/scripts/replies.js';
 import { Scripts } from '../../../../src/node/frontends/redis/scripts/scripts.js';
 import { ReplyWriter } from '../../../../src/node/frontends/redis/resp/reply-writer.js';
 import { spanOf } from '../../../../src/base/span.js';
 
+const NO_LIBRARIES = { redis: {}, cjson: {}, math: {} };
+
 it('Lua itself reaches neither files nor other programs nor the environment', async () => {
   const compiled = await compileLua();
   const run = (script: string): number => {
-    const lua = new Lua(compiled, { null: () => 0 }, 128 << 20);
+    const lua = new Lua(compiled, NO_LIBRARIES, 128 << 20);
     expect(lua.compile(Buffer.from(script), 'test')).toBe(true);
     lua.call(0, 1);
     return lua.stack.number(-1);
@@ -41,7 +43,7 @@ function withinLimit(lua: Lua, work: () => unknown): void {
 const LONG_CONDITION = `local a; if ${'a or '.repeat(60_000)} a then end`;
 
 async function aLua(): Promise<Lua> {
-  return new Lua(await compileLua(), { null: () => 0 }, 128 << 20);
+  return new Lua(await compileLua(), NO_LIBRARIES, 128 << 20);
 }
 
 it.each([
@@ -73,16 +75,29 @@ it.each([
   expect(() => withinLimit(lua, () => lua.call(0, 0))).toThrow(ScriptTimeout);
 });
 
-const MANY = Array.from({ length: 150_000 }, () => 1);
-
-it.each<[string, (budget: CopyBudget) => unknown]>([
-  ['cjson.encode', (budget) => encodeJson(MANY, budget)],
-  ['cjson.decode', (budget) => decodeJson(JSON.stringify(MANY), budget)],
-  ['cmsgpack.pack', (budget) => encodeMessagePack(MANY, budget)],
-  ['cmsgpack.unpack', (budget) => decodeMessagePack(Buffer.from(MANY), budget)],
-])('one call of %s is interrupted', async (_, call) => {
+/** An interpreter whose stack has only the result of a script. */
+async function aLuaWith(script: string): Promise<Lua> {
   const lua = await aLua();
-  expect(() => withinLimit(lua, () => call(new CopyBudget(lua)))).toThrow(ScriptTimeout);
+  lua.stack.size = 0;
+  lua.compile(Buffer.from(script), 'test');
+  expect(lua.call(0, 1)).toBe(true);
+  return lua;
+}
+
+const MANY = 'local t = {}; for i = 1, 15e4 do t[i] = 1 end; return t';
+
+it.each<[string, string, (lua: Lua) => unknown]>([
+  ['cjson.encode', MANY, ({ stack }) => encodeJson(stack, JSON_DEFAULTS)],
+  ['cjson.decode', 'return "[" .. ("1,"):rep(3e5) .. "1]"', ({ stack }) => decodeJson(stack, JSON_DEFAULTS)],
+  ['cmsgpack.pack', MANY, ({ stack }) => MESSAGE_PACK_FUNCTIONS['pack']!(stack)],
+  [
+    'cmsgpack.unpack',
+    String.raw`return "\221\0\4\0\0" .. ("\1"):rep(2^18)`,
+    ({ stack }) => MESSAGE_PACK_FUNCTIONS['unpack']!(stack),
+  ],
+])('one call of %s is interrupted', async (_, argument, call) => {
+  const lua = await aLuaWith(argument);
+  expect(() => withinLimit(lua, () => call(lua))).toThrow(ScriptTimeout);
 });
 
 it('the compiler is interrupted', async () => {
@@ -92,7 +107,7 @@ it('the compiler is interrupted', async () => {
 
 it.each([
   ['a reply', ({ stack }: Lua): unknown => writeResult(new ReplyWriter(), stack, false)],
-  ['JavaScript', ({ stack }: Lua): unknown => plainAt(stack, -1)],
+  ['JSON', ({ stack }: Lua): unknown => encodeJson(stack, JSON_DEFAULTS)],
 ])('converting tables that share their items to %s is interrupted', async (_, convert) => {
   const lua = await aLua();
   lua.compile(Buffer.from('local t = {}; for _ = 1, 22 do t = { t, t } end; return t'), 'test');
@@ -117,6 +132,8 @@ describe('the scripts of a node with little memory', () => {
   it.each([
     ['values', fill(300, 's .. i'), 'not enough memory'],
     ['copies', `${fill(300, 's')}; cjson.encode(t)`, 'more than 1 MB'],
+    ['decoded JSON', 'cjson.decode("[" .. ("{},"):rep(1e5) .. "1]")', 'not enough memory'],
+    ['unpacked values', String.raw`cmsgpack.unpack("\221\0\2\0\0" .. ("\144"):rep(2^17))`, 'not enough memory'],
     ['replies', `${fill(300, 's')}; return t`, 'more than 2 MB'],
     ['code', `local f; ${'f = function() end '.repeat(30_000)}`, 'not enough memory'],
   ])('have less room for their %s, and the next one has all of it again', (_, source, error) => {
@@ -143,8 +160,8 @@ describe('the scripts of a node with little memory', () => {
   });
 });
 
-it('encodes a table with a gap and more entries than a function can have arguments', () => {
-  const table = new Map(Array.from({ length: 140_000 }, (_, i) => [i + 2, true]));
-  const unlimited = { countValue: () => undefined } as unknown as CopyBudget;
-  expect(encodeJson(table, unlimited).slice(0, 11)).toBe('[null,true,');
+it('encodes a table with a gap and more entries than a function can have arguments', async () => {
+  const { stack } = await aLuaWith('local t = {}; for i = 2, 14e4 do t[i] = true end; return t');
+  encodeJson(stack, JSON_DEFAULTS);
+  expect(stack.bytes(-1).toString('latin1', 0, 11)).toBe('[null,true,');
 });

@@ -4,6 +4,7 @@ import { Interpreter } from '../../../../src/node/frontends/redis/scripts/interp
 import { SCRIPT_TIME } from '../../../../src/node/frontends/redis/scripts/time-limit.js';
 import { administer, aClosedNode, aToken } from '../../access/credentials.js';
 import { aCluster, aNode, urlOf } from '../../nodes.js';
+import { LUA_ARGUMENTS, LUA_CASES } from './lua-cases.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 
 let client: RawClient;
@@ -296,8 +297,6 @@ it.each([
   'cjson.encode(texts)',
   'cmsgpack.pack(unpack(texts))',
   'cjson.encode(("\\1"):rep(12e6))',
-  'cjson.decode("[" .. ("1,"):rep(6e5) .. "1]")',
-  'cmsgpack.unpack(("\\1"):rep(6e5))',
 ])('a script cannot fill the memory outside of its interpreter: %s', async (call) => {
   stopClock();
   const texts = 'local text, texts = ("x"):rep(1e6), {}; for i = 1, 70 do texts[i] = text end';
@@ -322,7 +321,7 @@ it('a text is repeated up to the limit of memory, however often', async () => {
 
 it('a table that contains itself is no reply', async () => {
   expect(String(await run('local t = {}; t[1] = t; return t'))).toMatch('stack limit');
-  expect(String(await run('local t = {}; t[1] = t; return cjson.encode(t)'))).toMatch('too many nested tables');
+  expect(String(await run('local t = {}; t[1] = t; return cjson.encode(t)'))).toMatch('excessive nesting (1001)');
   expect(await run('local t = {}; t[1] = t; return cmsgpack.pack(t)')).toBe('\ufffd'.repeat(17));
   expect(await run('return "next"')).toBe('next');
 });
@@ -401,10 +400,15 @@ it('the settings of cjson hold until the script ends', async () => {
   expect(await run(`cjson.encode_invalid_numbers('null'); return cjson.encode({ 1/0 })`)).toBe('[null]');
   const shallow = 'cjson.encode_max_depth(2); cjson.decode_max_depth(2); return ';
   expect(await run(`${shallow} cjson.encode(cjson.decode('[[1],["[["]]'))`)).toBe('[[1],["[["]]');
-  expect(String(await run(`${shallow} cjson.encode({ { { 1 } } })`))).toMatch('too many nested tables');
-  expect(String(await run(`${shallow} cjson.decode('[[[1]]]')`))).toMatch('too many nested tables');
+  expect(String(await run(`${shallow} cjson.encode({ { { 1 } } })`))).toMatch('excessive nesting (3)');
+  expect(String(await run(`${shallow} cjson.decode('[[[1]]]')`))).toMatch('too many nested data structures (3)');
   expect(String(await run('cjson.encode_number_precision(0)'))).toMatch('between 1 and 14');
   expect(await run('return { cjson.encode_max_depth(), cjson.encode_number_precision() }')).toEqual([1000, 14]);
+});
+
+it('seeds, numeric texts and JSON give the results of Redis', async () => {
+  for (const [script, result] of LUA_CASES)
+    expect.soft([script, await run(script, [], LUA_ARGUMENTS)]).toEqual([script, result]);
 });
 
 it('cjson, cmsgpack and bit have the results of Redis', async () => {
@@ -433,7 +437,9 @@ it('cjson, cmsgpack and bit have the results of Redis', async () => {
     ['redis.sha1hex("")', 'da39a3ee5e6b4b0d3255bfef95601890afd80709'],
   ];
   for (const [script, result] of cases) expect([script, await run(`return ${script}`)]).toEqual([script, result]);
-  expect(String(await run('local value = cjson.decode("{"); return value'))).toMatch('user_script:1: Expected value');
+  expect(String(await run('local value = cjson.decode("{"); return value'))).toMatch(
+    'user_script:1: Expected object key',
+  );
   expect(String(await run('return cjson.encode(print)'))).toMatch('nonexistent');
   expect(String(await run('return cmsgpack.unpack("\\221\\255\\255")'))).toMatch('Missing bytes');
 });

@@ -94,14 +94,13 @@ function changeLibraries(arity: number, run: (context: Context, request: Request
  * Looks up the function that FCALL names. Errors: ERR if it is unknown, or if FCALL_RO calls a function without the
  * flag `no-writes`.
  */
-function functionIn({ server, client }: Context, request: Request, mustBeReadOnly: boolean): Callee {
+function functionIn({ server }: Context, request: Request, mustBeReadOnly: boolean): Callee {
   const functionName = request.word(1);
-  // `find` also adds the function's library to the script cache on behalf of this client. `hash` identifies it there.
-  const { hash, found } = server.functions.find(functionName, client.credential);
+  const { library, found } = server.functions.find(functionName);
   const isReadOnly = found.flags.includes(NO_WRITES);
   if (mustBeReadOnly && !isReadOnly)
     throw new RedisError('ERR Can not execute a script with write flag using *_ro command.');
-  return { hash, functionName, flags: found.flags };
+  return { hash: library.hash, library: library.source, functionName, flags: found.flags };
 }
 
 /** FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE] */

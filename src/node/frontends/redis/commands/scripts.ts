@@ -93,6 +93,8 @@ function scriptByHash(_: Context, request: Request): Callee {
 export interface Callee {
   /** The SHA-1 of the script or library. */
   readonly hash: string;
+  /** The source of a library, and the function to call. */
+  readonly library?: Buffer;
   readonly functionName?: string;
   /** The flags of a function. Absent for a script, which declares its flags in a shebang line: `#!lua flags=…`. */
   readonly flags?: readonly string[];
@@ -124,7 +126,8 @@ export function scriptCommand(
       const execute = commandCallerFor(context, mustOnlyRead);
       client.ignoresMaxMemory = allowsOom;
       if (!client.isInExec) client.hasLackedRoom = false;
-      const call = { hash: script.hash, functionName: script.functionName, keys, parameters, execute };
+      const { hash, library, functionName } = script;
+      const call = { hash, library, functionName, keys, parameters, execute };
       const run = (): void => server.scripts.run(client.credential, call, reply);
       try {
         if (mustOnlyRead) run();

@@ -1,7 +1,7 @@
 /**
  * Limits the JavaScript memory that a script allocates through one call such as `redis.call` or `cjson.encode`. Each
  * call creates its own budget. Lua's memory limit does not cover these copies, and they can be huge: a small table can
- * refer to the same string many times, and a short JSON text can decode to very many values.
+ * refer to the same string many times.
  *
  * The budget also checks the script's time limit, because the interpreter cannot do so while JavaScript runs.
  */

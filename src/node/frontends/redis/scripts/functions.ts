@@ -5,15 +5,14 @@
  * The sources are stored in a reserved map, a key that is hidden from clients. Each library is a field of its own, so
  * two regions can change different libraries at the same time.
  *
- * A call executes the library from its beginning, and then the function. Variables of a library therefore never keep
- * values from one call to the next.
+ * The variables of a library keep their values from one call to the next, in each interpreter that has used it.
  */
 import { SMALL_VALUE_BYTES } from '../../../../base/limits.js';
 import type { Engine } from '../../../../store/engine.js';
 import { unpooled } from '../../../runtime/unpooled.js';
 import { RedisError } from '../resp/redis-error.js';
 import { bytesOf, storedValueOf, type Text } from '../strings/stored-text.js';
-import type { Plain } from './plain-values.js';
+import { sha1 } from './interpreter.js';
 import type { Scripts } from './scripts.js';
 
 /** The reserved name of the map. */
@@ -35,6 +34,8 @@ export interface LibraryFunction {
 export interface Library {
   readonly name: string;
   readonly source: Buffer;
+  /** The SHA-1 of the source. */
+  readonly hash: string;
   readonly functions: readonly LibraryFunction[];
 }
 
@@ -42,33 +43,44 @@ export class Functions {
   readonly #store: Engine;
   /** The script cache, which compiles Lua and runs it in a separate interpreter for each client credential. */
   readonly #scripts: Scripts;
-  /** A cache of the parsed libraries, by name; undefined after the map has changed. */
-  #libraries: ReadonlyMap<string, Library> | undefined;
+  /** A cache of the parsed libraries, by name. */
+  #libraries: ReadonlyMap<string, Library> = new Map();
+  /** Whether the map has changed since. */
+  #isStale = true;
 
   constructor(store: Engine, scripts: Scripts) {
     this.#store = store;
     this.#scripts = scripts;
-    store.watchReserved('map', LIBRARIES, () => (this.#libraries = undefined));
+    store.watchReserved('map', LIBRARIES, () => (this.#isStale = true));
   }
 
   /** The libraries by name. Lua must be loaded (`Scripts.isReady`). */
   get libraries(): ReadonlyMap<string, Library> {
-    if (this.#libraries !== undefined) return this.#libraries;
-    const fields = this.#store.reservedMap(LIBRARIES).entries();
-    const libraries = fields.map(([, source]) => this.#load(bytesOf(source as Text)));
-    this.#libraries = new Map(libraries.map((library) => [library.name, library]));
+    if (!this.#isStale) return this.#libraries;
+    const libraries = this.#store
+      .reservedMap(LIBRARIES)
+      .entries()
+      .map(([field, stored]) => {
+        const source = bytesOf(stored as Text);
+        const known = this.#libraries.get(field.slice(FIELD_PREFIX.length));
+        return known?.source.equals(source) === true ? known : this.#load(source);
+      });
+    this.#remember(new Map(libraries.map((library) => [library.name, library])));
     return this.#libraries;
   }
 
-  /**
-   * Finds a function, and adds its library to the script cache. Also returns the library's SHA-1. Errors: ERR.
-   * @param name in lower case
-   * @param credential of the client that calls the function
-   */
-  find(name: string, credential: string): { readonly hash: string; readonly found: LibraryFunction } {
-    for (const { source, functions } of this.libraries.values()) {
-      const found = functions.find((each) => each.name.toLowerCase() === name);
-      if (found !== undefined) return { hash: this.#scripts.add(credential, source), found };
+  #remember(libraries: ReadonlyMap<string, Library>): void {
+    for (const [name, library] of this.#libraries)
+      if (libraries.get(name) !== library) this.#scripts.forgetLibrary(library.source);
+    this.#libraries = libraries;
+    this.#isStale = false;
+  }
+
+  /** Errors: ERR. @param name in lower case */
+  find(name: string): { readonly library: Library; readonly found: LibraryFunction } {
+    for (const library of this.libraries.values()) {
+      const found = library.functions.find((each) => each.name.toLowerCase() === name);
+      if (found !== undefined) return { library, found };
     }
     throw new RedisError('ERR Function not found');
   }
@@ -122,7 +134,7 @@ export class Functions {
       for (const field of map.fields()) if (!libraries.has(field.slice(FIELD_PREFIX.length))) map.delete(field);
       for (const { name, source } of added) map.set(FIELD_PREFIX + name, storedValueOf(source));
     });
-    this.#libraries = libraries;
+    this.#remember(libraries);
   }
 
   /** Checks the first line of a library, and runs the library to learn its functions. Errors: ERR if it is invalid. */
@@ -138,15 +150,15 @@ export class Functions {
       throw new RedisError(
         'ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long',
       );
-    const hash = this.#scripts.add(LOADER, source);
-    const functions = functionsIn(this.#scripts.functionsOf(LOADER, hash));
+    const hash = sha1(source);
+    const functions = functionsIn(this.#scripts.functionsOf(LOADER, hash, source));
     if (functions.length === 0) throw new RedisError('ERR No functions registered');
-    return { name, source, functions };
+    return { name, source, hash, functions };
   }
 }
 
-/** Converts the Lua value from `Scripts.functionsOf`: a list with [name, description, flags] for each function. */
-function functionsIn(described: Plain): LibraryFunction[] {
+/** Converts the result of `Scripts.functionsOf`: a list with [name, description, flags] for each function. */
+function functionsIn(described: unknown): LibraryFunction[] {
   return itemsOf(described).map((each) => {
     const [name, description, flags = []] = itemsOf(each);
     return {
@@ -157,7 +169,7 @@ function functionsIn(described: Plain): LibraryFunction[] {
   });
 }
 
-/** The items of a Lua list. An empty Lua table is converted to a Map, so anything but an array counts as empty. */
-function itemsOf(value: Plain): readonly Plain[] {
-  return Array.isArray(value) ? (value as readonly Plain[]) : [];
+/** The items of a Lua list. An empty Lua table is encoded as an object, so anything but an array counts as empty. */
+function itemsOf(value: unknown): readonly unknown[] {
+  return Array.isArray(value) ? (value as readonly unknown[]) : [];
 }

@@ -8,9 +8,8 @@
  * The owner calls `run` or `compile` inside `withTimeLimit`, and calls `clean` afterwards.
  *
  * Values pass between JavaScript and Lua on a stack, as in Lua's C API. A function of the node finds its arguments at
- * the indexes 1 to `stack.size`, pushes its results, and returns their number. `plainAt` copies a Lua value to
- * JavaScript, and `pushPlain` copies one back. Lua's memory limit does not cover JavaScript values, so each call limits
- * them with a `CopyBudget`.
+ * the indexes 1 to `stack.size`, pushes its results, and returns their number. Lua's memory limit does not cover JavaScript
+ * values, so each call limits them with a `CopyBudget`.
  *
  * After any error but a `RedisError`, the interpreter is in an undefined state and must not be used again.
  */
@@ -19,31 +18,31 @@ import type { NodeLog } from '../../../runtime/log.js';
 import { RedisError, ScriptMemoryError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
-import { BIT_OPERATIONS } from './bits.js';
-import { CopyBudget } from './copy-budget.js';
-import { decodeJson, encodeJson, JSON_DEFAULTS, type JsonSettings } from './json.js';
+import { BIT_FUNCTIONS } from './bits.js';
+import { decodeJson } from './json-decoder.js';
+import { encodeJson } from './json-encoder.js';
+import { JSON_DEFAULTS, jsonSettingFunctions } from './json-settings.js';
 import { formatInteger } from './long-integers.js';
-import { BOOLEAN, type LuaFunction, type LuaStack, STRING, TABLE, TOP } from './lua-stack.js';
-import { Lua } from './lua.js';
+import { type LuaFunction, type LuaStack, NUMBER, STRING, TABLE, TOP } from './lua-stack.js';
+import { type HostLibraries, Lua } from './lua.js';
 import type { CompiledLua } from './lua-module.js';
-import { decodeMessagePack, encodeMessagePack, MAX_ENCODED_DEPTH } from './message-pack.js';
-import { plainAt, pushPlain } from './plain-values.js';
+import { MESSAGE_PACK_FUNCTIONS } from './message-pack.js';
+import { randomFunctions } from './random-numbers.js';
 import { ERROR, lineAtTop, pushReply, textField } from './replies.js';
 import { STRUCT_FUNCTIONS } from './struct.js';
 import type { TimeLimit } from './time-limit.js';
 import { type Span, spanOf } from '../../../../base/span.js';
-import { argumentAt, requestIn } from './call-request.js';
-import { latin1Of } from '../keys/names.js';
+import { requestIn } from './call-request.js';
 
 /** The cache of compiled scripts is cleared when their sources exceed this fraction of the memory limit. */
 const COMPILED_SHARE = 1 / 32;
 /** Estimated memory overhead of a script, in addition to its source. */
 export const SCRIPT_BYTES = 1024;
 /**
- * The indexes of two values that always stay on Lua's stack: the prelude's function that executes a script, and the
- * table of compiled scripts.
+ * The indexes of the values that always stay on Lua's stack: the prelude's function that executes a script, and the
+ * tables of compiled libraries and scripts.
  */
-const [EXECUTE, COMPILED] = [1, 2];
+const [EXECUTE, LIBRARIES, COMPILED] = [1, 2, 3];
 /** Begins an optional first line such as `#!lua flags=no-writes`, which the callers have already validated. */
 const SHEBANG = Buffer.from('#!');
 /** The first byte of Lua bytecode. It is refused, because forged bytecode could damage the interpreter. */
@@ -52,7 +51,6 @@ const BYTECODE = 0x1b;
 const LEVELS = ['debug', 'debug', 'info', 'warn'] as const;
 /** A text of `redis.log` is cut to this length, as in Redis. */
 const MAX_LOGGED_BYTES = 1024;
-const MAX_INT32 = 2 ** 31 - 1;
 /** Matches the out-of-memory errors of Lua and `CopyBudget`. Only their text survives the way through Lua. */
 const LACK_OF_MEMORY = /not enough memory|pass less at once/;
 
@@ -64,7 +62,9 @@ export interface ScriptCall {
   readonly keys: readonly Span[];
   /** The table ARGV. */
   readonly parameters: readonly Span[];
-  /** Set for a library (FUNCTION LOAD): the function to call, in lower case, or '' to list the library's functions. */
+  /** The source of a library (FUNCTION LOAD). Calls with the same buffer share the library's variables. */
+  readonly library?: Buffer | undefined;
+  /** Set for a library: the function to call, in lower case, or '' to list the library's functions. */
   readonly functionName?: string | undefined;
   /**
    * Executes a command for the script, and returns its reply in this version of the protocol, valid until the next one.
@@ -84,6 +84,9 @@ export class Interpreter {
   #compiledBytes = 0;
   /** The index of each script in the table of compiled ones, by its hash. */
   readonly #indexes = new Map<string, number>();
+  /** The index of each library in the table of libraries, by its source. */
+  readonly #libraries = new Map<Buffer, number>();
+  #lastLibraryIndex = 0;
   /** Set by `run`, and cleared by `clean`. */
   #runningScript: ScriptCall | undefined;
   /** The settings of `cjson`. `run` resets them, so that one script cannot affect the next. */
@@ -93,8 +96,9 @@ export class Interpreter {
 
   constructor(compiled: CompiledLua, log: NodeLog, maxBytes: number) {
     this.#log = log;
-    this.#lua = new Lua(compiled, this.#functions(), maxBytes);
-    // The prelude has left its function at the index EXECUTE. Push the empty cache above it, at the index COMPILED.
+    this.#lua = new Lua(compiled, this.#hostLibraries(), maxBytes);
+    // The prelude has left its function at the index EXECUTE.
+    this.#lua.stack.pushTable();
     this.#lua.stack.pushTable();
   }
 
@@ -115,15 +119,15 @@ export class Interpreter {
 
   /** Executes a script. Errors: those of the script, and of `Lua.call`. */
   run<T>(script: ScriptCall, source: Buffer, readResult: ResultReader<T>): T {
-    const { hash, keys, parameters, functionName } = script;
-    const index = this.compile(hash, source);
+    const { hash, keys, parameters, library, functionName } = script;
+    const index = library === undefined ? this.compile(hash, source) : this.#compileLibrary(library);
     const { stack } = this.#lua;
     this.#runningScript = script;
     this.#json.settings = JSON_DEFAULTS;
     this.#respVersion = 2;
     // Calls execute(script, keys, parameters, functionName).
     stack.pushCopy(EXECUTE);
-    stack.pushItem(COMPILED, index);
+    stack.pushItem(library === undefined ? COMPILED : LIBRARIES, index);
     pushTexts(stack, keys);
     pushTexts(stack, parameters);
     if (functionName !== undefined) stack.pushText(functionName);
@@ -135,24 +139,48 @@ export class Interpreter {
   compile(hash: string, source: Buffer): number {
     const known = this.#indexes.get(hash);
     if (known !== undefined) return known;
-    const { stack } = this.#lua;
-    if (source[0] === BYTECODE) throw new RedisError('ERR a script must be a text');
     this.#compiledBytes += source.length + SCRIPT_BYTES;
     if (this.#compiledBytes > COMPILED_SHARE * this.#lua.maxBytes) this.#forgetCompiled();
-    stack.pushCopy(COMPILED);
-    if (!this.#lua.compile(withoutShebang(source), 'user_script'))
-      throw errorOf(`ERR Error compiling script (new function): ${lineAtTop(stack)}`);
     const index = this.#indexes.size + 1;
-    stack.setItem(index);
-    stack.pop();
+    this.#compileInto(COMPILED, index, source, 'user_script');
     this.#indexes.set(hash, index);
     return index;
+  }
+
+  #compileLibrary(source: Buffer): number {
+    const known = this.#libraries.get(source);
+    if (known !== undefined) return known;
+    this.#compileInto(LIBRARIES, ++this.#lastLibraryIndex, source, 'user_function');
+    this.#libraries.set(source, this.#lastLibraryIndex);
+    return this.#lastLibraryIndex;
+  }
+
+  #compileInto(table: number, index: number, source: Buffer, name: string): void {
+    const { stack } = this.#lua;
+    if (source[0] === BYTECODE) throw new RedisError('ERR a script must be a text');
+    stack.pushCopy(table);
+    if (!this.#lua.compile(withoutShebang(source), name))
+      throw errorOf(`ERR Error compiling script (new function): ${lineAtTop(stack)}`);
+    stack.setItem(index);
+    stack.pop();
+  }
+
+  /** Frees a library with its variables. */
+  forgetLibrary(source: Buffer): void {
+    const index = this.#libraries.get(source);
+    if (index === undefined) return;
+    const { stack } = this.#lua;
+    stack.pushCopy(LIBRARIES);
+    stack.pushNil();
+    stack.setItem(index);
+    stack.pop();
+    this.#libraries.delete(source);
   }
 
   #forgetCompiled(): void {
     const { stack } = this.#lua;
     // Truncate the stack to drop the table at the index COMPILED, and push an empty table in its place.
-    stack.size = EXECUTE;
+    stack.size = LIBRARIES;
     stack.pushTable();
     this.#compiledBytes = 0;
     this.#indexes.clear();
@@ -174,12 +202,32 @@ export class Interpreter {
       // A request with invalid arguments fails like a command.
       reply = spanOf(`-ERR ${error.message}\r\n`);
     }
-    pushReply(stack, reply.bytes, reply.start);
+    pushReply(stack, reply, reply.start);
     return reply.bytes[reply.start] === ERROR;
   }
 
   /** The functions of the node, which the prelude passes on to scripts. Each returns its number of results. */
-  #functions(): Readonly<Record<string, LuaFunction>> {
+  #hostLibraries(): HostLibraries {
+    const withSettings =
+      (name: string, convert: typeof encodeJson): LuaFunction =>
+      (stack) => {
+        if (stack.size !== 1) throw new RedisError(`bad argument #1 to '${name}' (expected 1 argument)`);
+        convert(stack, this.#json.settings);
+        return 1;
+      };
+    const conversions = { encode: withSettings('encode', encodeJson), decode: withSettings('decode', decodeJson) };
+    return {
+      redis: this.#redisFunctions(),
+      cjson: { ...conversions, ...jsonSettingFunctions(this.#json) },
+      cmsgpack: MESSAGE_PACK_FUNCTIONS,
+      struct: STRUCT_FUNCTIONS,
+      bit: BIT_FUNCTIONS,
+      math: randomFunctions(),
+      string: { formatInteger },
+    };
+  }
+
+  #redisFunctions(): HostLibraries[string] {
     return {
       call: (stack) => {
         if (!this.#callCommand(stack)) return 1;
@@ -199,108 +247,32 @@ export class Interpreter {
       log: (stack) => {
         const level = LEVELS[stack.number(1)] ?? 'info';
         // Log the text as a field, which gets quoted, so that a script cannot forge an entry of the audit log.
-        const text =
-          stack.type(2) === STRING ? Buffer.from(stack.view(2).subarray(0, MAX_LOGGED_BYTES)).toString() : '';
-        this.#log[level]({ text }, 'a script has logged a text');
+        this.#log[level]({ text: loggedText(stack) }, 'a script has logged a text');
         return 0;
-      },
-      null: (stack) => {
-        stack.pushNull();
-        return 1;
       },
       sha1hex: (stack) => {
         if (stack.size !== 1) throw new RedisError('wrong number of arguments');
-        stack.pushText(sha1(textIn(stack, 1)));
+        stack.pushName(sha1(isText(stack, 1) ? stack.view(1) : Buffer.alloc(0)));
         return 1;
       },
-      formatInteger,
-      ...STRUCT_FUNCTIONS,
-      ...jsonFunctions(this.#json),
-      encodeMessagePack: (stack) => {
-        const limits = { maxDepth: MAX_ENCODED_DEPTH, budget: new CopyBudget(stack) };
-        let packed = '';
-        for (let i = 1; i <= stack.size; i++) packed += encodeMessagePack(plainAt(stack, i, limits), limits.budget);
-        stack.pushLatin1(packed);
-        return 1;
-      },
-      decodeMessagePack: (stack) => unpackMessages(stack, /* withOffset */ true),
-      unpackMessagePack: (stack) => unpackMessages(stack, /* withOffset */ false),
-      ...Object.fromEntries(Object.entries(BIT_OPERATIONS).map(([name, work]) => [name, numericFunction(work)])),
     };
   }
 }
 
-/**
- * Arguments: the bytes, and optionally the maximum number of values and the start offset. Results: if wanted, the offset
- * after the last value (-1 if no bytes are left), and then the values.
- */
-function unpackMessages(stack: LuaStack, withOffset: boolean): number {
-  const { size } = stack;
-  const count = size >= 2 ? stack.number(2) : undefined;
-  const start = size >= 3 ? stack.number(3) : undefined;
-  const { values, end } = decodeMessagePack(textIn(stack, 1), new CopyBudget(stack), start, count);
-  if (withOffset) stack.pushNumber(end);
-  for (const value of values) pushPlain(stack, value);
-  return values.length + (withOffset ? 1 : 0);
+function isText(stack: LuaStack, index: number): boolean {
+  return stack.type(index) === STRING || stack.type(index) === NUMBER;
 }
 
-/** The functions of `cjson`. A settings function stores its argument, if any, and returns the current value. */
-function jsonFunctions(json: { settings: Readonly<JsonSettings> }): Readonly<Record<string, LuaFunction>> {
-  const numberSetting =
-    (name: 'encodeDepth' | 'decodeDepth' | 'digits', max: number): LuaFunction =>
-    (stack) => {
-      const n = stack.size === 0 ? json.settings[name] : Math.trunc(stack.number(1));
-      if (!(n >= 1 && n <= max)) throw new RedisError(`expected integer between 1 and ${max}`);
-      json.settings = { ...json.settings, [name]: n };
-      stack.pushNumber(n);
-      return 1;
-    };
-  return {
-    encodeJson(stack) {
-      const { settings } = json;
-      const value = plainAt(stack, 1, { refusedDepth: settings.encodeDepth, budget: new CopyBudget(stack) });
-      stack.pushLatin1(encodeJson(value, new CopyBudget(stack), settings));
-      return 1;
-    },
-    decodeJson(stack) {
-      pushPlain(stack, decodeJson(latin1In(stack, 1), new CopyBudget(stack), json.settings));
-      return 1;
-    },
-    encodeDepth: numberSetting('encodeDepth', MAX_INT32),
-    decodeDepth: numberSetting('decodeDepth', MAX_INT32),
-    digits: numberSetting('digits', JSON_DEFAULTS.digits),
-    invalidNumbers(stack) {
-      if (stack.size > 0) json.settings = { ...json.settings, invalidNumbers: invalidNumbersIn(stack) };
-      const { settings } = json;
-      if (settings.invalidNumbers === 'null') stack.pushText('null');
-      else stack.pushBoolean(settings.invalidNumbers === 'text');
-      return 1;
-    },
-  };
-}
-
-/**
- * Reads the argument of `cjson.encode_invalid_numbers`, which chooses how NaN and infinity are encoded: as text, as
- * null, or not at all ('error'). Errors: ERR.
- */
-function invalidNumbersIn(stack: LuaStack): JsonSettings['invalidNumbers'] {
-  if (stack.type(1) === BOOLEAN) return stack.boolean(1) ? 'text' : 'error';
-  const word = stack.type(1) === STRING ? stack.bytes(1).toString() : '';
-  if (word === 'on' || word === 'off') return word === 'on' ? 'text' : 'error';
-  if (word === 'null') return word;
-  throw new RedisError("expected a boolean, 'on', 'off' or 'null'");
-}
-
-/** Makes a function of numbers callable from Lua. */
-function numericFunction(work: (...values: number[]) => number | string): LuaFunction {
-  return (stack) => {
-    const values: number[] = [];
-    for (let i = 1, { size } = stack; i <= size; i++) values.push(stack.checkedNumber(i));
-    const result = work(...values);
-    if (typeof result === 'string') stack.pushText(result);
-    else stack.pushNumber(result);
-    return 1;
-  };
+/** The strings and numbers after the level of `redis.log`, with spaces between. */
+function loggedText(stack: LuaStack): string {
+  const parts: Buffer[] = [];
+  for (let i = 2, left = MAX_LOGGED_BYTES; i <= stack.size && left > 0; i++) {
+    if (!isText(stack, i)) continue;
+    const part = Buffer.from(stack.view(i).subarray(0, left));
+    parts.push(part);
+    left -= part.length + 1;
+  }
+  return parts.join(' ');
 }
 
 export function sha1(text: Uint8Array): string {
@@ -320,19 +292,6 @@ function pushTexts(stack: LuaStack, texts: readonly Span[]): void {
     stack.pushSpan(texts[i] as Span);
     stack.setItem(i + 1);
   }
-}
-
-/** Like `argumentAt`, with one character for each byte. */
-function latin1In(stack: LuaStack, index: number): string {
-  if (stack.type(index) !== STRING) return textIn(stack, index).toString('latin1');
-  const { bytes, start, end } = stack.span(index);
-  return latin1Of(bytes, start, end);
-}
-
-/** Like `argumentAt`, as a buffer. */
-function textIn(stack: LuaStack, index: number): Buffer {
-  const { bytes, start, end } = argumentAt(stack, index);
-  return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
 }
 
 /** Converts the error at the top of the stack: a text, or the table `{ err = … }` of a command that has failed. */

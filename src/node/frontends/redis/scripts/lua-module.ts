@@ -34,7 +34,13 @@ export interface LuaFunctions {
   lua_error(state: number): never;
   lua_type(state: number, index: number): number;
   lua_toboolean(state: number, index: number): number;
-  lua_isnumber(state: number, index: number): number;
+  lua_typename(state: number, type: number): number;
+  lua_objlen(state: number, index: number): number;
+  lua_insert(state: number, index: number): void;
+  lua_getmetatable(state: number, index: number): number;
+  lua_setmetatable(state: number, index: number): number;
+  luaL_checknumber(state: number, index: number): number;
+  luaL_checklstring(state: number, index: number, length: number): number;
   lua_tonumber(state: number, index: number): number;
   lua_tolstring(state: number, index: number, length: number): number;
   lua_pushnil(state: number): void;
@@ -116,14 +122,14 @@ export class LuaInstance {
   /** The entries of the function table that were used. Reading the table takes longer than a short script. */
   readonly #callees = new Map<number, (...values: number[]) => void>();
   #bytes: Buffer;
-  #words: Uint32Array;
+  #view: DataView;
 
   /** @param checkTime is called regularly during all work of the instance, and may throw to end it */
   constructor(module: CompiledLua, checkTime: () => void) {
     const { exports } = new WebAssembly.Instance(module, this.#imports(module, checkTime));
     this.functions = this.#exports = exports as Exports;
     this.#bytes = Buffer.from(this.#exports.memory.buffer);
-    this.#words = new Uint32Array(this.#exports.memory.buffer);
+    this.#view = new DataView(this.#exports.memory.buffer);
     this.#exports.emscripten_stack_init();
     this.#exports.__wasm_call_ctors();
   }
@@ -133,9 +139,9 @@ export class LuaInstance {
     return this.#bytes;
   }
 
-  /** The memory as unsigned integers with 32 bits. */
-  get words(): Uint32Array {
-    return this.#words;
+  /** A view of `bytes`. */
+  get view(): DataView {
+    return this.#view;
   }
 
   /**
@@ -190,7 +196,7 @@ export class LuaInstance {
       return 0;
     }
     this.#bytes = Buffer.from(memory.buffer);
-    this.#words = new Uint32Array(memory.buffer);
+    this.#view = new DataView(memory.buffer);
     return 1;
   }
 

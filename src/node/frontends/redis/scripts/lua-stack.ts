@@ -1,16 +1,16 @@
 /** The stack through which Lua and the node exchange values. Wraps that part of Lua's C interface. */
-import { RedisError } from '../resp/redis-error.js';
 import type { LuaInstance } from './lua-module.js';
 import { assert } from '../../../../base/assert.js';
-import { copySpan, type Span, spanOf } from '../../../../base/span.js';
+import type { Writer } from '../../../../base/bytes.js';
+import { copyShort, copySpan, type Span, spanOf } from '../../../../base/span.js';
 import { charCodeAt } from '../../../../base/text.js';
 
 /** Size of the scratch buffer in Lua's memory. Strings up to this size are passed through it without an allocation. */
 export const SCRATCH_BYTES: number = 64 << 10;
 /** The stack slots needed to read or write one level of nested tables. */
 const LEVEL_VALUES = 4;
-/** Up to this length, a loop is faster than the native encoder. */
-const SHORT_CHARACTERS = 48;
+/** Up to this length, a loop copies faster than a call of `set`. */
+export const SHORT_BYTES = 160;
 
 /** The index of the value at the top of the stack. */
 export const TOP = -1;
@@ -91,9 +91,33 @@ export class LuaStack {
 
   /** A parameter that is a number, or a string with one. Errors: an error for the script. */
   checkedNumber(index: number): number {
-    if (index > this.size || this.#instance.functions.lua_isnumber(this.#state, index) === 0)
-      throw new RedisError(`bad argument #${index} (number expected)`);
-    return this.number(index);
+    return this.#instance.functions.luaL_checknumber(this.#state, index);
+  }
+
+  /** Like `span`, for a parameter. Errors: an error for the script, unless it is a string or number. */
+  checkedSpan(index: number): Span {
+    return this.#spanFrom(this.#instance.functions.luaL_checklstring(this.#state, index, this.#scratch));
+  }
+
+  /** Like `checkedSpan`, as a view. */
+  checkedView(index: number): Buffer {
+    const { start, end } = this.checkedSpan(index);
+    return this.memory.subarray(start, end);
+  }
+
+  typeName(index: number): string {
+    const start = this.#instance.functions.lua_typename(this.#state, this.type(index));
+    return this.memory.toString('latin1', start, this.memory.indexOf(0, start));
+  }
+
+  /** The result of Lua's operator `#`. */
+  length(index: number): number {
+    return this.#instance.functions.lua_objlen(this.#state, index);
+  }
+
+  /** The memory of Lua, until it allocates more. A string keeps its position while it is on the stack. */
+  get memory(): Buffer {
+    return this.#instance.bytes;
   }
 
   /** A copy of the string at an index. */
@@ -108,14 +132,17 @@ export class LuaStack {
   }
 
   /** Like `view`. */
-  span(index: number): Span & { readonly bytes: Buffer } {
-    // Lua writes the length into the first word of the scratch buffer.
-    const start = this.#instance.functions.lua_tolstring(this.#state, index, this.#scratch);
-    const { bytes, words } = this.#instance;
-    const end = start + (words[this.#scratch >> 2] as number);
+  span(index: number): Span {
+    return this.#spanFrom(this.#instance.functions.lua_tolstring(this.#state, index, this.#scratch));
+  }
+
+  /** Lua has written the length into the first word of the scratch buffer. */
+  #spanFrom(start: number): Span {
+    const { bytes, view } = this.#instance;
+    const end = start + view.getUint32(this.#scratch, true);
     // A script may have damaged the memory (lua-module.ts).
     assert(start >= 0 && end <= bytes.length, 'a string lies within the memory of Lua');
-    return { bytes, start, end, view: undefined };
+    return { bytes, start, end, view };
   }
 
   /** Raises the value at the top as an error of the script. */
@@ -147,36 +174,52 @@ export class LuaStack {
     this.pushSpan(spanOf(bytes));
   }
 
+  pushWritten({ buffer, length, view }: Writer): void {
+    this.pushSpan({ bytes: buffer, start: 0, end: length, view });
+  }
+
   pushSpan(span: Span): void {
-    const { functions } = this.#instance;
     const length = span.end - span.start;
-    const isShort = length <= SCRATCH_BYTES;
-    const start = isShort ? this.#scratch : functions.malloc(length);
+    if (length > SHORT_BYTES) return this.#pushLongSpan(span, length);
+    copyShort(span, this.#instance.view, this.#scratch);
+    this.pushRange(this.#scratch, this.#scratch + length);
+  }
+
+  #pushLongSpan(span: Span, length: number): void {
+    const { functions } = this.#instance;
+    const start = length <= SCRATCH_BYTES ? this.#scratch : functions.malloc(length);
     try {
-      copySpan(span, this.#instance.bytes, start);
-      functions.lua_pushlstring(this.#state, start, length);
+      copySpan(span, this.memory, start);
+      this.pushRange(start, start + length);
     } finally {
-      if (!isShort) functions.free(start);
+      if (start !== this.#scratch) functions.free(start);
     }
+  }
+
+  /** Pushes a part of `memory` as a string. */
+  pushRange(start: number, end: number): void {
+    this.#instance.functions.lua_pushlstring(this.#state, start, end - start);
   }
 
   pushText(text: string): void {
     this.pushBytes(Buffer.from(text));
   }
 
-  /** Pushes a string with one byte for each character. */
-  pushLatin1(text: string): void {
-    const { length } = text;
-    if (length > SCRATCH_BYTES) return this.pushBytes(Buffer.from(text, 'latin1'));
-    const { bytes, functions } = this.#instance;
-    const start = this.#scratch;
-    if (length > SHORT_CHARACTERS) bytes.write(text, start, 'latin1');
-    else for (let i = 0; i < length; i++) bytes[start + i] = charCodeAt.call(text, i);
-    functions.lua_pushlstring(this.#state, start, length);
+  /** Pushes a short text in ASCII. */
+  pushName(name: string): void {
+    const { memory } = this;
+    for (let i = 0; i < name.length; i++) memory[this.#scratch + i] = charCodeAt.call(name, i);
+    this.pushRange(this.#scratch, this.#scratch + name.length);
   }
 
-  pushTable(items = 0): void {
-    this.#instance.functions.lua_createtable(this.#state, items, 0);
+  /** Pushes an empty table with room for this many items and fields. */
+  pushTable(items = 0, fields = 0): void {
+    this.#instance.functions.lua_createtable(this.#state, items, fields);
+  }
+
+  /** Moves the value at the top to an index, and the values from there on up. */
+  moveTopTo(index: number): void {
+    this.#instance.functions.lua_insert(this.#state, index);
   }
 
   /** Pushes an item of a table. */
@@ -186,7 +229,7 @@ export class LuaStack {
 
   /** Pushes a field of the table at the top. */
   pushField(name: string): void {
-    this.pushLatin1(name);
+    this.pushName(name);
     this.#instance.functions.lua_rawget(this.#state, SECOND_FROM_TOP);
   }
 
@@ -206,5 +249,46 @@ export class LuaStack {
    */
   next(): boolean {
     return this.#instance.functions.lua_next(this.#state, SECOND_FROM_TOP) !== 0;
+  }
+
+  /** The number of keys in the table at the top. */
+  countFields(): number {
+    let count = 0;
+    for (this.pushNil(); this.next(); this.pop()) count++;
+    return count;
+  }
+
+  /** The number of keys in the table at the top, and the largest; undefined unless all are positive integers. */
+  arrayShape(): { readonly count: number; readonly last: number } | undefined {
+    let count = 0;
+    let last = 0;
+    for (this.pushNil(); this.next(); count++) {
+      this.pop();
+      const key = this.type(TOP) === NUMBER ? this.number(TOP) : 0;
+      if (key < 1 || !Number.isInteger(key)) {
+        this.pop();
+        return undefined;
+      }
+      last = Math.max(last, key);
+    }
+    return { count, last };
+  }
+
+  /** Whether the table at the top has a metatable in which this field is true. */
+  hasMetafield(name: string): boolean {
+    if (this.#instance.functions.lua_getmetatable(this.#state, TOP) === 0) return false;
+    this.pushField(name);
+    const isSet = this.boolean(TOP);
+    this.size = THIRD_FROM_TOP;
+    return isSet;
+  }
+
+  /** Gives the table at the top a new metatable in which this field is true. */
+  setMetafield(name: string): void {
+    this.pushTable();
+    this.pushName(name);
+    this.pushBoolean(true);
+    this.setField();
+    this.#instance.functions.lua_setmetatable(this.#state, SECOND_FROM_TOP);
   }
 }

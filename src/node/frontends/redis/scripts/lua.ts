@@ -9,7 +9,6 @@
  *
  * Cost: 10 ms and 1 MB. The memory grows up to `maxBytes` and is freed only with the interpreter.
  */
-import { randomInt } from 'node:crypto';
 import { RedisError } from '../resp/redis-error.js';
 import { type CompiledLua, LuaInstance } from './lua-module.js';
 import { type LuaFunction, LuaStack, SCRATCH_BYTES } from './lua-stack.js';
@@ -25,6 +24,9 @@ const NO_ERROR_HANDLER = 0;
 
 /** Thrown through the interpreter when a script has used its time. */
 export class ScriptTimeout extends Error {}
+
+/** The functions of the node, by the name of their library. */
+export type HostLibraries = Readonly<Record<string, Readonly<Record<string, LuaFunction>>>>;
 
 export class Lua {
   readonly stack: LuaStack;
@@ -48,9 +50,9 @@ export class Lua {
 
   /**
    * The stack of a new interpreter contains the function that executes a script.
-   * @param functions for the prelude, which passes them on to scripts
+   * @param libraries for the prelude, which passes them on to scripts
    */
-  constructor(compiled: CompiledLua, functions: Readonly<Record<string, LuaFunction>>, maxBytes: number) {
+  constructor(compiled: CompiledLua, libraries: HostLibraries, maxBytes: number) {
     this.maxBytes = maxBytes;
     const instance = (this.#instance = new LuaInstance(compiled, () => this.checkTime()));
     const lua = instance.functions;
@@ -63,19 +65,24 @@ export class Lua {
     this.#state = lua.lua_newstate(allocate, 0);
     this.stack = new LuaStack(instance, this.#state, this.#scratch, this);
     lua.luaL_openlibs(this.#state);
-    this.#runPrelude(functions);
+    this.#runPrelude(libraries);
   }
 
-  /** Calls the prelude with a table of the host functions, and a random seed. Its result stays on the stack. */
-  #runPrelude(functions: Readonly<Record<string, LuaFunction>>): void {
+  /** Calls the prelude with a table of the host functions, and `cjson.null`. Its result stays on the stack. */
+  #runPrelude(libraries: HostLibraries): void {
     this.compile(Buffer.from(PRELUDE), 'prelude');
     this.stack.pushTable();
-    for (const [name, work] of Object.entries(functions)) {
-      this.stack.pushText(name);
-      this.#pushHostFunction(work);
+    for (const [library, functions] of Object.entries(libraries)) {
+      this.stack.pushName(library);
+      this.stack.pushTable();
+      for (const [name, work] of Object.entries(functions)) {
+        this.stack.pushName(name);
+        this.#pushHostFunction(work);
+        this.stack.setField();
+      }
       this.stack.setField();
     }
-    this.stack.pushNumber(randomInt(2 ** 31));
+    this.stack.pushNull();
     const [parameterCount, resultCount] = [2, 1];
     this.#instance.functions.lua_pcall(this.#state, parameterCount, resultCount, NO_ERROR_HANDLER);
   }

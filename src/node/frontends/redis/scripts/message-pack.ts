@@ -1,19 +1,20 @@
 /**
- * Implements the library `cmsgpack` for scripts. Lua strings are bytes, so each character of a string here is one byte
- * (Latin-1). The first byte of each encoded value names its format. Source: the specification at msgpack.org.
- *
- * The values are `Plain`: JavaScript copies of Lua values, in which a table is an array or a `Map`. A `CopyBudget`
- * counts the work, and throws if the call takes too much memory or exceeds the script's time limit.
+ * Implements the library `cmsgpack` for scripts. The first byte of each encoded value names its format. Source: the
+ * specification at msgpack.org.
  */
+import { Writer } from '../../../../base/bytes.js';
+import { appendSpan } from '../../../../base/span.js';
 import { RedisError } from '../resp/redis-error.js';
-import type { CopyBudget } from './copy-budget.js';
-import type { Plain } from './plain-values.js';
-import { latin1Of } from '../keys/names.js';
+import { CopyBudget } from './copy-budget.js';
+import { BOOLEAN, type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua-stack.js';
 
-const [NIL, FALSE, TRUE, FLOAT_32, FLOAT_64] = [0xc0, 0xc2, 0xc3, 0xca, 0xcb];
+const [NOTHING, FALSE, TRUE, FLOAT_32, FLOAT_64] = [0xc0, 0xc2, 0xc3, 0xca, 0xcb];
 /** The format bytes of 8-bit integers. Add 1, 2 or 3 for integers of 16, 32 or 64 bits. */
 const [UNSIGNED, SIGNED] = [0xcc, 0xd0];
-const INTEGER_SIZE_COUNT = 4;
+/** The first format bytes that a length follows: of 8 bits for binary and text, else of 16. Add 1 for twice as many. */
+const [BINARY, TEXT, ARRAY, MAP] = [0xc4, 0xd9, 0xdc, 0xde];
+/** A small length is added to these. Example: a text of 3 bytes begins with 0xa0 + 3. */
+const [SHORT_MAP, SHORT_ARRAY, SHORT_TEXT] = [0x80, 0x90, 0xa0];
 const TWO_32 = 2 ** 32;
 /** An integer from -32 to 127 is encoded as its own lowest byte. */
 const [MIN_SHORT_INTEGER, MAX_SHORT_INTEGER] = [-32, 127];
@@ -21,181 +22,192 @@ const [MIN_SHORT_INTEGER, MAX_SHORT_INTEGER] = [-32, 127];
 /** The maximum nesting depth of arrays and maps when decoding. */
 const MAX_DEPTH = 1000;
 /** Deeper tables are encoded as nil, as the library does. */
-export const MAX_ENCODED_DEPTH = 16;
+const MAX_ENCODED_DEPTH = 16;
 
-/** How the length of a string, array or map is encoded. Example: a text of 3 bytes begins with 0xa0 + 3. */
-interface Lengths {
-  /** A length below `shortLimit` is added to this to give the first byte. */
-  readonly short: number;
-  readonly shortLimit: number;
-  /** The other formats: the first byte, and the size of the length that follows it. */
-  readonly long: readonly (readonly [first: number, bytes: 1 | 2 | 4])[];
-}
+const packed = new Writer();
 
-const TEXT: Lengths = { short: 0xa0, shortLimit: 32, long: [[0xd9, 1], [0xda, 2], [0xdb, 4]] }; // prettier-ignore
-const BINARY: Lengths = { short: 0, shortLimit: 0, long: [[0xc4, 1], [0xc5, 2], [0xc6, 4]] }; // prettier-ignore
-const ARRAY: Lengths = { short: 0x90, shortLimit: 16, long: [[0xdc, 2], [0xdd, 4]] }; // prettier-ignore
-const MAP: Lengths = { short: 0x80, shortLimit: 16, long: [[0xde, 2], [0xdf, 4]] }; // prettier-ignore
-
-/** A reused buffer for one format byte and a number or length of up to 8 bytes. */
-const SCRATCH = Buffer.alloc(9);
-
-export function encodeMessagePack(value: Plain, budget: CopyBudget): string {
-  const parts: string[] = [];
-  encode(value, parts, budget);
-  return parts.join('');
-}
-
-/** Appends the encoding of a value to `parts`. They are strings, because a Buffer per small value would be slow. */
-function encode(value: Plain, parts: string[], budget: CopyBudget): void {
-  budget.countStep();
-  if (value === null || value === undefined) parts.push(String.fromCharCode(NIL));
-  else if (typeof value === 'boolean') parts.push(String.fromCharCode(value ? TRUE : FALSE));
-  else if (typeof value === 'number') parts.push(numberBytes(value));
-  else if (typeof value === 'string') parts.push(lengthBytes(TEXT, value.length), value);
-  else if (value instanceof Map && value.size > 0) {
-    parts.push(lengthBytes(MAP, value.size));
-    for (const [key, item] of value as ReadonlyMap<string | number, Plain>) {
-      encode(key, parts, budget);
-      encode(item, parts, budget);
+export const MESSAGE_PACK_FUNCTIONS: Readonly<Record<string, LuaFunction>> = {
+  pack(stack) {
+    const budget = new CopyBudget(stack);
+    try {
+      for (let i = 1, { size } = stack; i <= size; i++) encode(stack, i, 0, budget);
+      stack.pushWritten(packed);
+    } finally {
+      packed.restart();
     }
-  } else {
-    // An array, or an empty table, which arrives as a map and is encoded as an empty array.
-    const items = [...(value as readonly Plain[])];
-    parts.push(lengthBytes(ARRAY, items.length));
-    for (const item of items) encode(item, parts, budget);
-  }
+    return 1;
+  },
+  unpack: (stack) => new Decoder(stack, 0).pushValues(Number.POSITIVE_INFINITY),
+  unpack_one: (stack) => unpackSome(stack, 1, 2),
+  unpack_limit: (stack) => unpackSome(stack, stack.checkedNumber(2), 3),
+};
+
+/** Results: the offset after the last value (-1 if no bytes are left), and then the values. */
+function unpackSome(stack: LuaStack, limit: number, offsetIndex: number): number {
+  const offset = stack.type(offsetIndex) > NIL ? Math.trunc(stack.checkedNumber(offsetIndex)) : 0;
+  if (!(limit >= 0 && offset >= 0))
+    throw new RedisError('Invalid request to unpack with an offset or a limit below 0.');
+  const decoder = new Decoder(stack, offset);
+  const count = decoder.pushValues(Math.trunc(limit));
+  stack.pushNumber(decoder.offset);
+  stack.moveTopTo(TOP - count);
+  return count + 1;
 }
 
-function lengthBytes({ short, shortLimit, long }: Lengths, length: number): string {
-  if (length < shortLimit) return String.fromCharCode(short + length);
-  const [first, size] = long.find(([, bytes]) => length < 2 ** (8 * bytes)) as readonly [number, number];
-  SCRATCH.writeUIntBE(length, 1, size);
-  return scratchWith(first, size);
+/** Appends the value at an index to `packed`. @param depth the number of tables around it */
+function encode(stack: LuaStack, index: number, depth: number, budget: CopyBudget): void {
+  const type = stack.type(index);
+  if (type === STRING) {
+    const span = stack.span(index);
+    const length = span.end - span.start;
+    budget.countValue(length);
+    if (length < 32) packed.byte(SHORT_TEXT + length);
+    else writeSized(TEXT, 0, length, length);
+    return appendSpan(packed, span);
+  }
+  budget.countValue();
+  if (type === NUMBER) writeNumber(stack.number(index));
+  else if (type === BOOLEAN) packed.byte(stack.boolean(index) ? TRUE : FALSE);
+  else if (type === TABLE && depth < MAX_ENCODED_DEPTH) {
+    if (!stack.reserve()) throw new RedisError('too many values');
+    stack.pushCopy(index);
+    encodeTable(stack, depth + 1, budget);
+    stack.pop();
+  } else packed.byte(NOTHING);
 }
 
-/** The first byte, followed by the `size` bytes that were written to `SCRATCH` from position 1 on. */
-function scratchWith(first: number, size: number): string {
-  SCRATCH[0] = first;
-  return latin1Of(SCRATCH, 0, 1 + size);
-}
-
-function numberBytes(n: number): string {
-  if (!Number.isInteger(n) || n < -(2 ** 63) || n >= 2 ** 63) {
-    const fitsFloat32 = Math.fround(n) === n;
-    if (fitsFloat32) SCRATCH.writeFloatBE(n, 1);
-    else SCRATCH.writeDoubleBE(n, 1);
-    return fitsFloat32 ? scratchWith(FLOAT_32, 4) : scratchWith(FLOAT_64, 8);
-  }
-  if (n >= MIN_SHORT_INTEGER && n <= MAX_SHORT_INTEGER) return String.fromCharCode(n & 0xff);
-  const isSigned = n < 0;
-  // A negative number needs one more bit, for its sign.
-  const magnitude = isSigned ? -2 * n - 1 : n;
-  let sizeIndex = 0;
-  for (let limit = 256; sizeIndex < INTEGER_SIZE_COUNT - 1 && magnitude >= limit; limit *= limit) sizeIndex++;
-  const size = 1 << sizeIndex;
-  if (size === 8) {
-    SCRATCH.writeInt32BE(Math.floor(n / TWO_32), 1);
-    SCRATCH.writeUInt32BE(n >>> 0, 5);
-  } else if (isSigned) SCRATCH.writeIntBE(n, 1, size);
-  else SCRATCH.writeUIntBE(n, 1, size);
-  return scratchWith((isSigned ? SIGNED : UNSIGNED) + sizeIndex, size);
-}
-
-/**
- * Decodes up to `count` consecutive values from position `start` on. `end` is the position after them, or -1 if no
- * bytes are left. Errors: ERR.
- */
-export function decodeMessagePack(
-  bytes: Buffer,
-  budget: CopyBudget,
-  start = 0,
-  count: number = Number.POSITIVE_INFINITY,
-): { readonly values: readonly Plain[]; readonly end: number } {
-  if (count < 0 || start < 0) throw new RedisError('Invalid request to unpack with an offset or a limit below 0.');
-  if (start > bytes.length) throw new RedisError(`Start offset ${start} greater than input length ${bytes.length}.`);
-  const reader = new Reader(bytes, budget);
-  reader.at = start;
-  const values: Plain[] = [];
-  try {
-    while (reader.at < bytes.length && values.length < count) values.push(reader.value(0));
-  } catch (error) {
-    if (error instanceof RangeError) throw new RedisError('Missing bytes in input.');
-    throw error;
-  }
-  return { values, end: reader.at < bytes.length ? reader.at : -1 };
-}
-
-/** Errors: `RangeError` if bytes are missing. */
-class Reader {
-  at = 0;
-  readonly #bytes: Buffer;
-  readonly #budget: CopyBudget;
-
-  constructor(bytes: Buffer, budget: CopyBudget) {
-    this.#budget = budget;
-    this.#bytes = bytes;
-  }
-
-  value(depth: number): Plain {
-    this.#budget.countValue();
-    const first = this.#bytes.readUInt8(this.at++);
-    // Read the byte as signed. All format bytes (0x80 to 0xdf) then lie below MIN_SHORT_INTEGER.
-    const shortInteger = first > MAX_SHORT_INTEGER ? first - 0x100 : first;
-    if (shortInteger >= MIN_SHORT_INTEGER) return shortInteger;
-    if (first === NIL) return undefined;
-    if (first === FALSE || first === TRUE) return first === TRUE;
-    if (first === FLOAT_32) return this.#bytes.readFloatBE(this.#consume(4));
-    if (first === FLOAT_64) return this.#bytes.readDoubleBE(this.#consume(8));
-    if (first >= UNSIGNED && first < SIGNED + INTEGER_SIZE_COUNT) return this.#integer(first);
-    const textLength = this.#length(TEXT, first) ?? this.#length(BINARY, first);
-    if (textLength !== undefined) return this.#text(textLength);
-    if (depth > MAX_DEPTH) throw new RedisError('too many nested values');
-    const itemCount = this.#length(ARRAY, first);
-    if (itemCount !== undefined) return this.#items(itemCount, () => this.value(depth + 1));
-    const fieldCount = this.#length(MAP, first);
-    if (fieldCount === undefined) throw new RedisError('Bad data format in input.');
-    const fields = new Map<string, Plain>();
-    for (let left = fieldCount; left > 0; left--) fields.set(this.value(depth + 1) as string, this.value(depth + 1));
-    return fields;
-  }
-
-  #integer(first: number): number {
-    const sizeIndex = (first - UNSIGNED) % INTEGER_SIZE_COUNT;
-    const size = 1 << sizeIndex;
-    const start = this.#consume(size);
-    if (size === 8) {
-      const high = this.#bytes.readInt32BE(start);
-      return (first >= SIGNED ? high : high >>> 0) * TWO_32 + this.#bytes.readUInt32BE(start + 4);
+function encodeTable(stack: LuaStack, depth: number, budget: CopyBudget): void {
+  const shape = stack.arrayShape();
+  const isArray = shape !== undefined && shape.count === shape.last;
+  const count = shape?.count ?? stack.countFields();
+  if (count < 16) packed.byte((isArray ? SHORT_ARRAY : SHORT_MAP) + count);
+  else writeSized((isArray ? ARRAY : MAP) - 1, 1, count, count);
+  if (isArray)
+    for (let i = 1; i <= count; i++) {
+      stack.pushItem(TOP, i);
+      encode(stack, TOP, depth, budget);
+      stack.pop();
     }
-    return first >= SIGNED ? this.#bytes.readIntBE(start, size) : this.#bytes.readUIntBE(start, size);
+  else
+    for (stack.pushNil(); stack.next(); stack.pop()) {
+      encode(stack, TOP - 1, depth, budget);
+      encode(stack, TOP, depth, budget);
+    }
+}
+
+function writeNumber(n: number): void {
+  if (Number.isInteger(n) && n >= -(2 ** 63) && n < 2 ** 63) {
+    if (n >= MIN_SHORT_INTEGER && n <= MAX_SHORT_INTEGER) packed.byte(n & 0xff);
+    // A negative number needs one more bit, for its sign.
+    else if (n < 0) writeSized(SIGNED, 0, -2 * n - 1, n);
+    else writeSized(UNSIGNED, 0, n, n);
+    return;
+  }
+  const isShort = Math.fround(n) === n;
+  packed.byte(isShort ? FLOAT_32 : FLOAT_64);
+  const at = packed.extend(isShort ? 4 : 8);
+  if (isShort) packed.view.setFloat32(at, n);
+  else packed.view.setFloat64(at, n);
+}
+
+/** Writes the byte `format + power`, and `n` in the fewest 2^power bytes that hold `magnitude`. */
+function writeSized(format: number, minPower: number, magnitude: number, n: number): void {
+  let power = minPower;
+  while (power < 3 && magnitude >= 256 ** (1 << power)) power++;
+  packed.byte(format + power);
+  for (let i = (1 << power) - 1; i >= 0; i--) packed.byte(Math.floor(n / 256 ** i) & 0xff);
+}
+
+/** Builds the values of the string at index 1 in Lua, within Lua's limits of memory and time. */
+class Decoder {
+  readonly #stack: LuaStack;
+  /** Positions in Lua's memory. */
+  readonly #start: number;
+  readonly #end: number;
+  #at: number;
+
+  constructor(stack: LuaStack, offset: number) {
+    const { start, end } = stack.checkedSpan(1);
+    if (offset > end - start) throw new RedisError(`Start offset ${offset} greater than input length ${end - start}.`);
+    this.#stack = stack;
+    this.#start = start;
+    this.#end = end;
+    this.#at = start + offset;
   }
 
-  /** Reads the length of a string, array or map. Undefined if `first` is not a format byte of the given kind. */
-  #length({ short, shortLimit, long }: Lengths, first: number): number | undefined {
-    if (first >= short && first < short + shortLimit) return first - short;
-    const size = long.find((format) => format[0] === first)?.[1];
-    return size === undefined ? undefined : this.#bytes.readUIntBE(this.#consume(size), size);
+  /** -1 if no bytes are left. */
+  get offset(): number {
+    return this.#at < this.#end ? this.#at - this.#start : -1;
   }
 
-  #text(length: number): string {
-    const start = this.#consume(length);
-    this.#budget.countStep(length);
-    return latin1Of(this.#bytes, start, this.at);
+  /** Returns the number of values. */
+  pushValues(limit: number): number {
+    let count = 0;
+    for (; this.#at < this.#end && count < limit; count++) {
+      if (!this.#stack.reserve())
+        throw new RedisError('too many return values at once; use unpack_one or unpack_limit instead.');
+      this.#pushValue(0);
+    }
+    return count;
   }
 
-  /** Reads `count` values. Does not preallocate the array, because `count` comes from untrusted input. */
-  #items<T>(count: number, read: () => T): T[] {
-    const items: T[] = [];
-    while (items.length < count) items.push(read());
-    return items;
+  #pushValue(depth: number): void {
+    const stack = this.#stack;
+    const first = this.#unsigned(1);
+    if (first <= MAX_SHORT_INTEGER) stack.pushNumber(first);
+    else if (first < SHORT_ARRAY) this.#pushTable(first - SHORT_MAP, true, depth);
+    else if (first < SHORT_TEXT) this.#pushTable(first - SHORT_ARRAY, false, depth);
+    else if (first < NOTHING) this.#pushText(first - SHORT_TEXT);
+    else if (first - 0x100 >= MIN_SHORT_INTEGER) stack.pushNumber(first - 0x100);
+    else if (first >= ARRAY) this.#pushTable(this.#unsigned(2 << (first & 1)), first >= MAP, depth);
+    else if (first >= TEXT) this.#pushText(this.#unsigned(1 << (first - TEXT)));
+    else if (first >= FLOAT_32 && first < SIGNED + 4) stack.pushNumber(this.#number(first));
+    else if (first >= BINARY && first < BINARY + 3) this.#pushText(this.#unsigned(1 << (first - BINARY)));
+    else if (first === FALSE || first === TRUE) stack.pushBoolean(first === TRUE);
+    else if (first === NOTHING) stack.pushNil();
+    else throw new RedisError('Bad data format in input.');
+  }
+
+  /** Does not allocate the table in advance, because `count` comes from untrusted input. */
+  #pushTable(count: number, isMap: boolean, depth: number): void {
+    const stack = this.#stack;
+    if (depth > MAX_DEPTH || !stack.reserve()) throw new RedisError('too many nested values');
+    stack.pushTable();
+    for (let i = 1; i <= count; i++) {
+      this.#pushValue(depth + 1);
+      if (isMap) {
+        this.#pushValue(depth + 1);
+        stack.setField();
+      } else stack.setItem(i);
+    }
+  }
+
+  #pushText(length: number): void {
+    this.#stack.pushRange(this.#consume(length), this.#at);
+  }
+
+  #number(first: number): number {
+    const { memory } = this.#stack;
+    if (first === FLOAT_32) return memory.readFloatBE(this.#consume(4));
+    if (first === FLOAT_64) return memory.readDoubleBE(this.#consume(8));
+    const size = 1 << (first & 3);
+    const highSize = Math.min(size, 4);
+    const high = first >= SIGNED ? memory.readIntBE(this.#consume(highSize), highSize) : this.#unsigned(highSize);
+    return size === 8 ? high * TWO_32 + this.#unsigned(4) : high;
+  }
+
+  #unsigned(size: number): number {
+    const { memory } = this.#stack;
+    let n = 0;
+    for (let at = this.#consume(size); at < this.#at; at++) n = 256 * n + (memory[at] as number);
+    return n;
   }
 
   /** Advances by `bytes`, and returns the position at which the caller can read them. */
   #consume(bytes: number): number {
-    const start = this.at;
-    this.at += bytes;
-    if (this.at > this.#bytes.length) throw new RangeError('bytes are missing');
+    const start = this.#at;
+    this.#at += bytes;
+    if (this.#at > this.#end) throw new RedisError('Missing bytes in input.');
     return start;
   }
 }

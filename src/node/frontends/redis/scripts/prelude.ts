@@ -41,18 +41,15 @@ const VERSION_NUMBER = REDIS_VERSION.split('.').reduce((sum, part) => 256 * sum 
  * - `pairs` iterates over a copy of a proxy's content, because it returns the iterated table to the script.
  *
  * Section 4
- * - A global name is looked up in `current` (an empty proxy), then in the script's `globals` (such as KEYS), and then
- *   in `libraries`, which raises an error for an unknown name.
- * - Here, `library` is a user's function library. Each FCALL runs its code again to register its functions, and then
- *   calls one of them.
+ * - A global name is looked up in `current` (an empty proxy), and then in its `globals`, which raise an error for an
+ *   unknown name.
+ * - Here, `library` is a user's function library. The first FCALL runs its code, which registers its functions.
  */
 export const PRELUDE: string = String.raw`
-local host, seed = ...
+local host, null = ...
 local pairs, select, setfenv, tonumber, type = pairs, select, setfenv, tonumber, type
 -- The global variables of the script that is executed.
 local current
--- The library that is executed.
-local currentLibrary
 -- Tables that scripts cannot change, with their content.
 local protected = setmetatable({}, { __mode = 'kv' })
 
@@ -73,18 +70,15 @@ end
 -- For functions that ignore metatables.
 local function checkChange(table) if protected[table] then error(readOnly, 3) end end
 
--- Otherwise the scripts of all regions would draw the same numbers.
-math.randomseed(seed)
-
 -- 1. Libraries
 
 -- The empty functions accept settings that have no effect here.
 local redis = {
-  call = host.call,
-  pcall = host.pcall,
-  sha1hex = host.sha1hex,
-  log = host.log,
-  setresp = host.setresp,
+  call = host.redis.call,
+  pcall = host.redis.pcall,
+  sha1hex = host.redis.sha1hex,
+  log = host.redis.log,
+  setresp = host.redis.setresp,
   set_repl = function() end,
   replicate_commands = function() return true end,
   REDIS_VERSION = '${REDIS_VERSION}', REDIS_VERSION_NUM = ${VERSION_NUMBER},
@@ -108,46 +102,31 @@ end
 
 local libraries = {
   redis = redis,
-  cjson = {
-    encode = host.encodeJson,
-    decode = host.decodeJson,
-    null = host.null(),
-    encode_max_depth = host.encodeDepth,
-    decode_max_depth = host.decodeDepth,
-    encode_number_precision = host.digits,
-    encode_invalid_numbers = host.invalidNumbers,
-    encode_sparse_array = function() end,
-    encode_keep_buffer = function() end,
-    decode_invalid_numbers = function() end,
-  },
-  cmsgpack = {
-    pack = host.encodeMessagePack,
-    unpack = host.unpackMessagePack,
-    unpack_one = function(bytes, start) return host.decodeMessagePack(bytes, 1, start or 0) end,
-    unpack_limit = function(bytes, count, start) return host.decodeMessagePack(bytes, count, start or 0) end,
-  },
-  struct = { pack = host.packStruct, unpack = host.unpackStruct, size = host.measureStruct },
-  bit = {},
+  cjson = host.cjson, cmsgpack = host.cmsgpack, struct = host.struct, bit = host.bit,
   string = string, table = table, math = math, coroutine = coroutine,
   os = { clock = os.clock },
   _VERSION = _VERSION,
 }
 -- Scripts for Valkey use this name.
 libraries.server = redis
+libraries.cjson.null = null
 
 -- 2. Replacements for standard functions
+
+math.random, math.randomseed = host.math.random, host.math.randomseed
 
 -- The original unpack computes the number of results with 32 bits, and writes beyond its stack on overflow.
 local originalUnpack = unpack
 function unpack(list, from, to)
-  local first, last = from or 1, to or #list
-  if not (last - first < 8000 and first > -2^31 and last < 2^31) then error('too many results to unpack') end
   -- Omitting the bounds leaves more room: parameters and results share 8000 places on the stack.
+  if from == nil and to == nil then return originalUnpack(list) end
+  local first, last = tonumber(from or 1), tonumber(to or #list)
+  if not (first and last) then error("bad argument #" .. (first and 3 or 2) .. " to 'unpack' (number expected)", 2) end
+  if not (last - first < 8000 and first > -2^31 and last < 2^31) then error('too many results to unpack', 2) end
   if first == 1 and last == #list then return originalUnpack(list) end
   return originalUnpack(list, first, last)
 end
 
-table.foreach, table.foreachi = nil, nil
 local rep, insert, sort = string.rep, table.insert, table.sort
 
 -- The original rep is slow for very many repetitions. So a short text is first repeated to a piece of this size.
@@ -178,7 +157,7 @@ function string.format(pattern, ...)
     if letter == '%' then return end
     i = i + 1
     if not (letter:find('[diouxX]') and isLong(values[i])) then return end
-    values[i] = host.formatInteger(tonumber(values[i]), flags, width, precision, letter)
+    values[i] = host.string.formatInteger(tonumber(values[i]), flags, width, precision, letter)
     return '%s'
   end)
   return format(pattern, originalUnpack(values, 1, count))
@@ -214,11 +193,6 @@ function table.sort(list, isBefore)
   return sort(list, isBefore)
 end
 
-for _, name in pairs({
-  'arshift', 'band', 'bnot', 'bor', 'bswap', 'bxor', 'lshift', 'rol', 'ror', 'rshift', 'tobit', 'tohex',
-}) do
-  libraries.bit[name] = host[name]
-end
 for _, name in pairs({
   'assert', 'error', 'getmetatable', 'ipairs', 'next', 'pairs', 'rawequal', 'rawget', 'rawset', 'select',
   'setmetatable', 'tostring', 'type', 'unpack', 'xpcall',
@@ -260,29 +234,24 @@ for name, library in pairs(libraries) do
   if type(library) == 'table' then libraries[name] = protect(library) end
 end
 
-setmetatable(libraries, {
+local unknownNames = {
   __index = function(_, name)
     error('Script attempted to access nonexistent global variable \'' .. tostring(name) .. '\'', 2)
   end,
-})
-local libraryIndex = { __index = libraries }
+}
 
 -- 4. Execution
 
 -- These global variables and the libraries, all of them read-only.
 local function environmentOf(globals)
-  globals._G = protect(setmetatable(globals, libraryIndex))
+  for name, value in pairs(libraries) do globals[name] = globals[name] or value end
+  globals._G = protect(setmetatable(globals, unknownNames))
   return globals._G
 end
 
 -- Scripts cannot change their environment, so all of them share one.
 local scriptGlobals = {}
 local scriptEnvironment = environmentOf(scriptGlobals)
-
-local function executeLibrary(library, globals)
-  current, currentLibrary = environmentOf(globals), library
-  return setfenv(library, current)()
-end
 
 -- Reads the arguments of redis.register_function: a name and a function, or a table.
 local parameters = { function_name = 'string', callback = 'function', description = 'string', flags = 'table' }
@@ -304,7 +273,7 @@ local function functionIn(...)
   return definition
 end
 
--- Executes the code of a library, which registers its functions and cannot use commands yet. Returns the functions.
+-- Executes the code of a library, which registers its functions and cannot use commands yet. Returns what it keeps.
 local function register(library)
   local functions = {}
   local api = { log = redis.log, sha1hex = redis.sha1hex }
@@ -319,11 +288,13 @@ local function register(library)
     functions[name:lower()] = definition
   end
   local visible = protect(api)
-  executeLibrary(library, { redis = visible, server = visible })
+  local environment = environmentOf({ redis = visible, server = visible })
+  current = environment
+  setfenv(library, environment)()
   -- The library is loaded. From now on its functions can use commands, but register no further functions.
   for name, value in pairs(redis) do api[name] = value end
   api.register_function = function() error('redis.register_function can only be called on FUNCTION LOAD command', 2) end
-  return functions
+  return { functions = functions, environment = environment }
 end
 
 local function describe(functions)
@@ -331,23 +302,22 @@ local function describe(functions)
   for _, definition in pairs(functions) do
     list[#list + 1] = { definition.function_name, definition.description or false, definition.flags or {} }
   end
-  return list
+  return host.cjson.encode(list)
 end
 
--- Executes a script, or a library and one of its functions. An empty name returns a description of all functions.
+-- The results of register, for as long as the node keeps the compiled library.
+local loaded = setmetatable({}, { __mode = 'k' })
+
+-- Executes a script, or a function of a library. An empty name returns a description of all functions in JSON.
 return function(script, keys, arguments, name)
-  -- A compiled library stays in the cache, where it would keep its variables alive.
-  if currentLibrary then
-    setfenv(currentLibrary, scriptEnvironment)
-    currentLibrary = nil
-  end
   if not name then
     current, scriptGlobals.KEYS, scriptGlobals.ARGV = scriptEnvironment, keys, arguments
     return setfenv(script, current)()
   end
   scriptGlobals.KEYS, scriptGlobals.ARGV = nil, nil
-  local functions = register(script)
-  if name == '' then return describe(functions) end
-  return functions[name].callback(keys, arguments)
+  if name == '' then return describe(register(script).functions) end
+  local library = loaded[script] or register(script)
+  loaded[script], current = library, library.environment
+  return library.functions[name].callback(keys, arguments)
 end
 `;

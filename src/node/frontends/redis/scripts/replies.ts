@@ -56,11 +56,12 @@ const WRAPPER_SLOTS = 8;
  * status, `-` for an error, `:` for an integer, `*` for an array and `$` for a string. RESP 3 adds `_` for null, `#`
  * for a boolean, `,` for a float, `%` for a map and `~` for a set.
  */
-export function pushReply(stack: LuaStack, reply: Uint8Array, at: number): number {
-  const kind = reply[at] as number;
+export function pushReply(stack: LuaStack, reply: Span, at: number): number {
+  const { bytes, view } = reply;
+  const kind = bytes[at] as number;
   let lineEnd = at + 1;
-  while (lineEnd < reply.length && reply[lineEnd] !== CR) lineEnd++;
-  const line = { bytes: reply, start: at + 1, end: lineEnd, view: undefined };
+  while (lineEnd < reply.end && bytes[lineEnd] !== CR) lineEnd++;
+  const line = { bytes, start: at + 1, end: lineEnd, view };
   const next = lineEnd + LINE_END_BYTES;
   if (kind === INTEGER) stack.pushNumber(numberIn(line));
   else if (kind === BULK || kind === ARRAY) {
@@ -68,22 +69,22 @@ export function pushReply(stack: LuaStack, reply: Uint8Array, at: number): numbe
     if (length < 0) stack.pushBoolean(false);
     else if (kind === ARRAY) return pushArray(stack, reply, next, length);
     else {
-      stack.pushSpan({ bytes: reply, start: next, end: next + length, view: undefined });
+      stack.pushSpan({ bytes, start: next, end: next + length, view });
       return next + length + LINE_END_BYTES;
     }
   } else if (kind === NULL) stack.pushNil();
-  else if (kind === TRUTH) stack.pushBoolean(reply[at + 1] === LETTER_T);
-  else return pushWrapped(stack, kind, line);
+  else if (kind === TRUTH) stack.pushBoolean(bytes[at + 1] === LETTER_T);
+  else return pushWrapped(stack, reply, kind, line);
   return next;
 }
 
 /** Pushes a table with one field, such as `{ ok = line }`. */
-function pushWrapped(stack: LuaStack, kind: number, line: Span): number {
+function pushWrapped(stack: LuaStack, reply: Span, kind: number, line: Span): number {
   let next = line.end + LINE_END_BYTES;
   stack.reserve(WRAPPER_SLOTS);
-  stack.pushTable();
-  stack.pushLatin1(WRAPPER_FIELDS.get(kind) as string);
-  if (kind === MAP || kind === SET) next = pushPairs(stack, line.bytes, next, numberIn(line), kind === MAP);
+  stack.pushTable(0, 1);
+  stack.pushName(WRAPPER_FIELDS.get(kind) as string);
+  if (kind === MAP || kind === SET) next = pushPairs(stack, reply, next, numberIn(line), kind === MAP);
   else if (kind === DOUBLE) stack.pushNumber(floatIn(decodeSpan(line)) ?? Number.NaN);
   else stack.pushSpan(line);
   stack.setField();
@@ -102,7 +103,7 @@ function numberIn(line: Span): number {
   return isNegative ? -n : n;
 }
 
-function pushArray(stack: LuaStack, reply: Uint8Array, start: number, count: number): number {
+function pushArray(stack: LuaStack, reply: Span, start: number, count: number): number {
   let at = start;
   stack.reserve();
   stack.pushTable(count);
@@ -114,7 +115,7 @@ function pushArray(stack: LuaStack, reply: Uint8Array, start: number, count: num
 }
 
 /** Pushes a table with the pairs of a map, or with the members of a set as its keys. */
-function pushPairs(stack: LuaStack, reply: Uint8Array, start: number, count: number, hasValues: boolean): number {
+function pushPairs(stack: LuaStack, reply: Span, start: number, count: number, hasValues: boolean): number {
   let at = start;
   stack.pushTable();
   for (let i = 0; i < count; i++) {
@@ -179,11 +180,7 @@ function tryWriteWrapped(reply: ReplyWriter, stack: LuaStack, isResp3: boolean):
 }
 
 function writePairs(reply: ReplyWriter, stack: LuaStack, kind: 'map' | 'set', isResp3: boolean): void {
-  // Iterate twice, because the reply begins with the count. Starting from `nil`, `next` replaces the key at the top
-  // with the next key and its value. The value must be popped before the next call.
-  let count = 0;
-  for (stack.pushNil(); stack.next(); stack.pop()) count++;
-  reply[kind](count);
+  reply[kind](stack.countFields());
   for (stack.pushNil(); stack.next();) {
     // Write a copy of the key, because `writeResult` pops its value, and `next` needs the key to continue.
     stack.pushCopy(TOP - 1);

@@ -18,7 +18,6 @@ import { Interpreter, type ResultReader, type ScriptCall } from './interpreter.j
 import { TOP } from './lua-stack.js';
 import { ScriptTimeout } from './lua.js';
 import { type CompiledLua, compileLua } from './lua-module.js';
-import { plainAt, type Plain } from './plain-values.js';
 import { writeResult } from './replies.js';
 import { SourceCache } from './source-cache.js';
 import { type BusyReplies, SCRIPT_TIME, TimeLimit } from './time-limit.js';
@@ -169,22 +168,29 @@ export class Scripts {
     }
   }
 
-  /** Lists the names, descriptions and flags of the functions in a library of FUNCTION LOAD. Errors: ERR. */
-  functionsOf(credential: string, hash: string): Plain {
+  /** The names, descriptions and flags of the functions in a library of FUNCTION LOAD, as parsed JSON. Errors: ERR. */
+  functionsOf(credential: string, hash: string, library: Buffer): unknown {
     const execute: ScriptCall['execute'] = () => {
       throw new RedisError('ERR commands cannot be used while a library is loaded');
     };
-    // The empty `functionName` requests a description of the functions instead of a call. `plainAt` converts that
-    // description from the top of the Lua stack to a JavaScript value.
-    const script = { hash, keys: [], parameters: [], functionName: '', execute };
-    return this.#execute(credential, script, (stack) => plainAt(stack, TOP));
+    const script = { hash, library, keys: [], parameters: [], functionName: '', execute };
+    try {
+      return JSON.parse(this.#execute(credential, script, (stack) => stack.bytes(TOP).toString()));
+    } finally {
+      this.forgetLibrary(library);
+    }
+  }
+
+  /** Frees the variables of a library in all interpreters. */
+  forgetLibrary(source: Buffer): void {
+    for (const interpreter of this.#interpreters.values()) interpreter.forgetLibrary(source);
   }
 
   /** Runs a cached script, and turns a timeout, kill or stack overflow into an error for the client. */
   #execute<T>(credential: string, script: ScriptCall, readResult: ResultReader<T>): T {
-    const { hash } = script;
-    const source = this.textOf(hash);
-    this.sources.noteUsed(hash, source);
+    const { hash, library } = script;
+    const source = library ?? this.textOf(hash);
+    if (library === undefined) this.sources.noteUsed(hash, source);
     try {
       return this.#withInterpreter(credential, (interpreter) => interpreter.run(script, source, readResult));
     } catch (error) {

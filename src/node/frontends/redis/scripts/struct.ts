@@ -19,7 +19,7 @@
  */
 import { RedisError } from '../resp/redis-error.js';
 import { CopyBudget } from './copy-budget.js';
-import { type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TOP } from './lua-stack.js';
+import { type LuaFunction, type LuaStack, NIL, TOP } from './lua-stack.js';
 
 interface Field {
   readonly option: string;
@@ -39,9 +39,9 @@ const MAX_INTEGER_BYTES = 32;
 const DEFAULT_ALIGNMENT = 8;
 
 export const STRUCT_FUNCTIONS: Readonly<Record<string, LuaFunction>> = {
-  packStruct: pack,
-  unpackStruct: unpack,
-  measureStruct: measure,
+  pack,
+  unpack,
+  size: measure,
 };
 
 /** struct.pack(format, value, …) */
@@ -63,9 +63,9 @@ function pack(stack: LuaStack): number {
 }
 
 function packField(stack: LuaStack, index: number, { option, size, isBigEndian }: Field): Buffer {
-  if (option === 's') return Buffer.concat([stringAt(stack, index), Buffer.alloc(1)]);
+  if (option === 's') return Buffer.concat([stack.checkedView(index), Buffer.alloc(1)]);
   if (option === 'c') {
-    const text = stringAt(stack, index);
+    const text = stack.checkedView(index);
     if (text.length < size) throw new RedisError(`bad argument #${index} (string too short)`);
     return Buffer.from(size === 0 ? text : text.subarray(0, size));
   }
@@ -83,7 +83,7 @@ function packField(stack: LuaStack, index: number, { option, size, isBigEndian }
 
 /** struct.unpack(format, data, position): the values, and the position after them. Positions count from 1. */
 function unpack(stack: LuaStack): number {
-  const data = Buffer.from(stringAt(stack, 2));
+  const data = Buffer.from(stack.checkedView(2));
   // An absent argument has the type -1, which is below NIL.
   const hasPosition = stack.type(3) > NIL;
   let at = hasPosition ? Math.trunc(stack.checkedNumber(3)) - 1 : 0;
@@ -95,9 +95,8 @@ function unpack(stack: LuaStack): number {
     at += paddingAt(at, field);
     if (option === 'c' && size === 0) {
       // `c0` takes its length from the previously unpacked value, and removes that value from the results.
-      if (stack.size === parameterCount || stack.type(TOP) !== NUMBER)
-        throw new RedisError("format 'c0' needs a previous size");
-      size = Math.trunc(stack.number(TOP));
+      if (stack.size === parameterCount) throw new RedisError("format 'c0' needs a previous size");
+      size = Math.trunc(stack.checkedNumber(TOP));
       stack.pop();
     } else if (option === 's') {
       size = data.indexOf(0, at) + 1 - at;
@@ -139,7 +138,7 @@ function measure(stack: LuaStack): number {
 function* fieldsIn(stack: LuaStack, budget: CopyBudget): Generator<Field> {
   let isBigEndian = false;
   let maxAlignment = 1;
-  for (const [text] of Buffer.from(stringAt(stack, 1)).toString('latin1').matchAll(OPTIONS)) {
+  for (const [text] of Buffer.from(stack.checkedView(1)).toString('latin1').matchAll(OPTIONS)) {
     budget.countValue(text.length);
     const option = text.charAt(0);
     const n = text.length > 1 ? Number(text.slice(1)) : undefined;
@@ -161,11 +160,4 @@ function* fieldsIn(stack: LuaStack, budget: CopyBudget): Generator<Field> {
 /** The number of bytes from `position` to the next multiple of `alignment`, if that is a power of 2. */
 function paddingAt(position: number, { alignment }: Field): number {
   return -position & (alignment - 1);
-}
-
-/** The bytes of a string or number, not copied. Errors: an error for the script. */
-function stringAt(stack: LuaStack, index: number): Uint8Array {
-  const type = index <= stack.size ? stack.type(index) : NIL;
-  if (type !== STRING && type !== NUMBER) throw new RedisError(`bad argument #${index} (string expected)`);
-  return stack.view(index);
 }
