@@ -24,5 +24,9 @@ export const FIELD_EXPIRY: number = 2;
 export const SESSION_LEDGERS: number = 3;
 /** Raised caps of logs (crdt/log/log-state.ts). */
 export const RAISED_CAPS: number = 3;
+/** Scores that only rise or only fall (crdt/containers/sorted-slots.ts). */
+export const BEST_SCORES: number = 3;
+/** Edits of the bits of strings (crdt/register/register-bits.ts). */
+export const BIT_EDITS: number = 3;
 /** Nodes choose primaries, and relay Redis clients over their links (node/primary). */
 export const REDIS_RELAY_PROTOCOL: number = 2;

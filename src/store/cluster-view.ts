@@ -36,6 +36,8 @@ export interface ClusterView {
    * those nodes had at that moment have arrived here.
    */
   isKnownToAll(dot: number): boolean;
+  /** The part of `vv` that is causally stable, whoever wrote it. */
+  stable(vv: VersionVector): VersionVector;
   /** The part of `vv` that all connected members have acknowledged. Ignores joining members that lag behind. */
   acknowledged(vv: VersionVector): VersionVector;
   /** Whether this node is connected to every member. Otherwise `isKnownToAll` cannot become true here. */
@@ -125,6 +127,7 @@ export function startOrEvict(nodes: readonly string[]): string {
 export const NO_CLUSTER: ClusterView = {
   ensureBackedUp: () => true,
   isKnownToAll: () => true,
+  stable: (vv) => vv,
   acknowledged: (vv) => vv,
   isLinkedToAll: () => true,
   unreachable: () => [],

@@ -8,7 +8,8 @@
  *     dot       as the distance below `top`, the sender's version vector
  *     sum
  *     with HAS_BASE: the dot of its BASE slot, and the *base value*: the score or the removed part of the sum
- *     with HAS_SCORE: the time at which the score was set
+ *     with HAS_SCORE: the time at which the score was set. For a bounded score, which needs protocol 3, the flags are
+ *       HAS_SCORE without HAS_BASE, and the same parts follow
  *
  * An infinite score is written as the integer ±MAX_SCORE, as in protocol 1. So that finite score is written as a double.
  */
@@ -51,7 +52,7 @@ export function write(slots: Slots, head: number, w: Writer, top: VersionVector)
     const time = base === NO_SLOT ? NO_SCORE : slots.pairs.second(pair);
     // As an integer, MAX_SCORE stands for infinity.
     const isDouble = !Number.isSafeInteger(toFinite(number)) || Math.abs(number) === MAX_SCORE;
-    const baseFlags = (base === NO_SLOT ? 0 : HAS_BASE) | (time === NO_SCORE ? 0 : HAS_SCORE);
+    const baseFlags = (base === NO_SLOT || time < NO_SCORE ? 0 : HAS_BASE) | (time === NO_SCORE ? 0 : HAS_SCORE);
     const formFlags = (Number.isSafeInteger(sum) ? 0 : DOUBLE_SUM) | (isDouble ? DOUBLE_BASE : 0);
     w.uint(actor * FLAGS_LIMIT + baseFlags + formFlags);
     writeDot(w, actor, dot, top);
@@ -60,7 +61,7 @@ export function write(slots: Slots, head: number, w: Writer, top: VersionVector)
     writeDot(w, actor, slots.dot(base), top);
     if (isDouble) w.float(number);
     else w.int(toFinite(number));
-    if (time !== NO_SCORE) w.uint(time);
+    if (time !== NO_SCORE) w.uint(Math.abs(time));
   }
 }
 
@@ -73,6 +74,13 @@ function readScore(r: Reader, isDouble: boolean): number {
   if (!Number.isFinite(n)) throw new MerganserError('MALFORMED_MESSAGE', 'a score is not a finite number');
   // Adding 0 turns −0 into 0.
   return !isDouble && Math.abs(n) === MAX_SCORE ? n * Number.POSITIVE_INFINITY : n + 0;
+}
+
+function readTime(r: Reader, isBounded: boolean): number {
+  const time = r.uint();
+  if (isBounded && -time >= NO_SCORE)
+    throw new MerganserError('MALFORMED_MESSAGE', `${time} is not the time of a score`);
+  return isBounded ? -time : time;
 }
 
 function writeNumber(w: Writer, n: number): void {
@@ -99,12 +107,12 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
     checkNewInChain(slots, head, actor);
     const dot = readDot(r, actor, context);
     const sum = readNumber(r, (flags & DOUBLE_SUM) !== 0);
-    if ((flags & HAS_BASE) !== 0) {
+    if ((flags & (HAS_BASE | HAS_SCORE)) !== 0) {
       const baseDot = readDot(r, actor, context);
       if (baseDot > dot)
         throw new MerganserError('MALFORMED_MESSAGE', 'a BASE slot is later than the last dot of its actor');
       const baseValue = ((flags & HAS_SCORE) === 0 ? readNumber : readScore)(r, (flags & DOUBLE_BASE) !== 0);
-      const time = (flags & HAS_SCORE) === 0 ? NO_SCORE : r.uint();
+      const time = (flags & HAS_SCORE) === 0 ? NO_SCORE : readTime(r, (flags & HAS_BASE) === 0);
       // A slot holds only one number, so the base value and the time go into `pairs`, and the slot gets their index.
       head = slots.push(head, baseKindOf(actor), baseDot, slots.pairs.add(baseValue, time));
     }
@@ -115,6 +123,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
 
 /** In the canonical form: the actor has additions that were not removed. */
 const HAS_ADDITIONS = 1;
+const IS_BOUNDED = 4;
 
 /**
  * Encodes the state for digests, which compare replicas. Equal states must give equal bytes, so this form lists the
@@ -128,7 +137,8 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
     const hasScore = base !== NO_SLOT && isScore(slots, base);
     if (!hasAdditions && !hasScore) continue;
     writeActor(slots, actor, w);
-    w.byte((hasAdditions ? HAS_ADDITIONS : 0) | (hasScore ? HAS_SCORE : 0));
+    const isBounded = hasScore && timeAt(slots, base) < 0;
+    w.byte((hasAdditions ? HAS_ADDITIONS : 0) | (hasScore ? HAS_SCORE : 0) | (isBounded ? IS_BOUNDED : 0));
     if (hasAdditions) {
       w.uint(slots.dot(slot));
       // Adding 0 turns −0 into 0.
@@ -137,7 +147,7 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
     if (hasScore) {
       w.uint(slots.dot(base));
       w.float(toFinite(numberAt(slots, base)));
-      w.uint(timeAt(slots, base));
+      w.uint(Math.abs(timeAt(slots, base)));
     }
   }
 }

@@ -15,6 +15,10 @@
  * write. In a BASE slot, the actor field holds `baseKindOf(actor)`, which `actorOfKind` reverses, and the value is an
  * index into `slots.pairs`.
  *
+ * A score can be *bounded*: it was set because it is higher, or lower, than the previous one. Concurrent scores apply in
+ * the order of their times, and a bounded one only if it is still higher or lower. Its time is stored negated, and is
+ * odd for `lowest`, so that other scores need no room for this.
+ *
  * Protocol 1 has one form for ±MAX_SCORE and ±Infinity. Such a *limit score* is stored and ordered as infinite, which is
  * how Redis clients read it. Other clients read it, and add to it, as ±MAX_SCORE.
  */
@@ -27,6 +31,14 @@ import { actorOfKind, baseKindOf, isBaseKind, NO_SLOT, type Slots } from '../mem
 export const MAX_SCORE: number = Number.MAX_SAFE_INTEGER;
 /** Stored as the time of a BASE slot that holds a removed sum rather than a score. */
 export const NO_SCORE = -1;
+
+export type Bound = 'highest' | 'lowest';
+
+/** What is stored as the time of a score that is set at the hybrid timestamp `time`. */
+export function boundedTime(time: number, bound: Bound | undefined): number {
+  if (bound === undefined) return time;
+  return -(time + ((time + (bound === 'lowest' ? 1 : 0)) % 2));
+}
 
 /**
  * The sum with which an actor marks its score as truly infinite. Protocol 1 keeps a sum at the dot of the score without
@@ -95,7 +107,7 @@ function scoreInOrder(slots: Slots, head: number, setScore: number = latestSetSc
   return sum;
 }
 
-/** Of the scores that were set concurrently, the one with the largest (time, actor); 0 if none was set. */
+/** Of the scores that were set concurrently, the one that applies last; 0 if none was set. */
 function latestSetScore(slots: Slots, head: number): number {
   const latest = latestScoreSlot(slots, head);
   return latest === NO_SLOT ? 0 : numberAt(slots, latest);
@@ -105,11 +117,21 @@ function latestScoreSlot(slots: Slots, head: number): number {
   let latest = NO_SLOT;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
     if (isScore(slots, slot) && (latest === NO_SLOT || isSetLater(slots, slot, latest))) latest = slot;
-  return latest;
+  return latest === NO_SLOT || timeAt(slots, latest) >= 0 ? latest : bestScoreSlot(slots, head);
+}
+
+function bestScoreSlot(slots: Slots, head: number): number {
+  const scores: number[] = [];
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (isScore(slots, slot)) scores.push(slot);
+  scores.sort((a, b) => (isSetLater(slots, a, b) ? 1 : -1));
+  return scores.reduce((best, slot) => {
+    const [time, before, after] = [timeAt(slots, slot), numberAt(slots, best), numberAt(slots, slot)];
+    return time >= 0 || (time % 2 === 0 ? after > before : after < before) ? slot : best;
+  });
 }
 
 function isSetLater(slots: Slots, a: number, b: number): boolean {
-  const difference = timeAt(slots, a) - timeAt(slots, b);
+  const difference = Math.abs(timeAt(slots, a)) - Math.abs(timeAt(slots, b));
   if (difference !== 0) return difference > 0;
   return slots.actors.compare(actorOfKind(slots.actor(a)), actorOfKind(slots.actor(b))) > 0;
 }
@@ -131,7 +153,7 @@ export function numberAt(slots: Slots, base: number): number {
   return slots.pairs.first(slots.value(base));
 }
 
-/** The time in a BASE slot, or NO_SCORE. */
+/** The time in a BASE slot, as `boundedTime` has returned it, or NO_SCORE. */
 export function timeAt(slots: Slots, base: number): number {
   return slots.pairs.second(slots.value(base));
 }

@@ -3,8 +3,8 @@
  * member is a cell of its own, so a change to a large set sends only the changed members.
  *
  * Setting or removing a member cancels all scores and additions that the writing replica has seen. Concurrent additions
- * survive. If several scores are set concurrently, readers see the score with the largest (hybrid clock, actor); the
- * others are kept until a later set or removal has seen them.
+ * survive. If several scores are set concurrently, readers see the score with the largest (hybrid clock, actor), unless
+ * it is bounded (sorted-slots.ts); the others are kept until a later set or removal has seen them.
  *
  * Each actor has up to two slots:
  *
@@ -50,10 +50,12 @@ import {
 } from './sorted-slots.js';
 import type { VersionVector } from '../version-vector.js';
 
+export { type Bound, boundedTime } from './sorted-slots.js';
 export { hasLimitScore, MAX_SCORE, score };
 
 /**
  * Sets the score and replaces everything observed. Concurrent additions survive.
+ * @param time a hybrid timestamp, or a result of `boundedTime`
  * @param isLimit whether an infinite `score` stands for a limit score (sorted-slots.ts)
  */
 export function assign(

@@ -121,9 +121,23 @@ export function lastToExpire(slots: Slots, head: number): number {
   let last = NO_SLOT;
   for (const slot of attached.length === 0 ? entries : attached) {
     if (replaced.length > 0 && replaced.includes(touchOf(slots, slot)?.stamp ?? headerOf(slots, slot).time)) continue;
+    if (replaced.length > 0 && sharesReplacedExpiry(slots, head, slot, replaced)) continue;
     if (last === NO_SLOT || untilOf(slots, slot) > untilOf(slots, last)) last = slot;
   }
   return last;
+}
+
+/** Regions that create a bitmap at once mean the same one, so a touch of one initial write applies to all of them. */
+function sharesReplacedExpiry(slots: Slots, head: number, slot: number, replaced: readonly number[]): boolean {
+  const isBitmap = ({ extension }: WriteHeader): boolean =>
+    extension?.initial !== undefined && extension.edits !== undefined;
+  const write = headerOf(slots, slot);
+  if (!isBitmap(write) || write.extension?.touch !== undefined) return false;
+  return entriesOf(slots, head).some((each) => {
+    const other = headerOf(slots, each);
+    if (!isBitmap(other) || !replaced.includes(other.time)) return false;
+    return !hasEndedBefore(slots, head, other, write) && !hasEndedBefore(slots, head, write, other);
+  });
 }
 
 /** Milliseconds since 1970, NEVER, or ORPHANED. */

@@ -1,7 +1,7 @@
 /**
- * The parts of a register's write that need protocol 2 (register-codec.ts):
+ * The parts of a register's write that need protocol 2 or 3 (register-codec.ts):
  *
- *   flags, [count, (actor, dot, sum) …] [decimal sum as a text] [stamp, value dot, count, replaced stamp …]
+ *   flags, [count, (actor, dot, sum) …] [decimal sum as a text] [stamp, value dot, count, replaced stamp …] [log]
  */
 import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -30,9 +30,11 @@ export interface Extension {
   /** The sum of the actor's increments with fractions or beyond ±2^53, in fixed point. */
   readonly decimal?: bigint | undefined;
   readonly touch?: Touch | undefined;
+  /** The encoded log of a string whose bits were edited (bit-edits.ts). Needs protocol 3. */
+  readonly edits?: Uint8Array | undefined;
 }
 
-const [INITIAL, DECIMAL] = [1, 2];
+const [INITIAL, DECIMAL, EDITS] = [1, 2, 8];
 export const TOUCH = 4;
 
 /** Undefined if no part is present, so that the write keeps the form of protocol 1. */
@@ -40,14 +42,17 @@ export function unlessEmpty(extension: Extension): Extension | undefined {
   return flagsOf(extension) === 0 ? undefined : extension;
 }
 
-function flagsOf({ initial, decimal, touch }: Extension): number {
+function flagsOf({ initial, decimal, touch, edits }: Extension): number {
   return (
-    (initial === undefined ? 0 : INITIAL) | (decimal === undefined ? 0 : DECIMAL) | (touch === undefined ? 0 : TOUCH)
+    (initial === undefined ? 0 : INITIAL) |
+    (decimal === undefined ? 0 : DECIMAL) |
+    (touch === undefined ? 0 : TOUCH) |
+    (edits === undefined ? 0 : EDITS)
   );
 }
 
 export function writeExtension(w: Writer, extension: Extension): void {
-  const { initial, decimal, touch } = extension;
+  const { initial, decimal, touch, edits } = extension;
   w.uint(flagsOf(extension));
   if (initial !== undefined) w.uint(initial.length);
   for (const [actor, dot, sum] of initial ?? []) {
@@ -56,7 +61,11 @@ export function writeExtension(w: Writer, extension: Extension): void {
     w.int(sum);
   }
   if (decimal !== undefined) w.string(formatFixed(decimal));
-  if (touch === undefined) return;
+  if (touch !== undefined) writeTouch(w, touch);
+  if (edits !== undefined) w.bytes(edits);
+}
+
+function writeTouch(w: Writer, touch: Touch): void {
   w.uint(touch.stamp);
   w.uint(touch.valueDot);
   w.uint(touch.replaces.length);
@@ -66,11 +75,13 @@ export function writeExtension(w: Writer, extension: Extension): void {
 /** Errors: MALFORMED_MESSAGE. */
 export function readExtension(r: Reader): Extension {
   const flags = r.uint();
-  if (flags === 0 || flags > (INITIAL | DECIMAL | TOUCH)) throw malformed('unknown flags');
+  if (flags === 0 || flags > (INITIAL | DECIMAL | TOUCH | EDITS)) throw malformed('unknown flags');
   return {
     initial: (flags & INITIAL) === 0 ? undefined : readCounted(r),
     decimal: (flags & DECIMAL) === 0 ? undefined : readDecimal(r),
     touch: (flags & TOUCH) === 0 ? undefined : readTouch(r),
+    // A copy, because a header can outlive the block of its write.
+    edits: (flags & EDITS) === 0 ? undefined : new Uint8Array(r.view(r.left)),
   };
 }
 

@@ -26,7 +26,9 @@ import { type LazyValue, readCheckedValue, type Storable, type Value, writeValue
 import { MAX_BLOCK_BYTES, HEADER_WORDS, OFFSET_MASK } from '../memory/arena-segments.js';
 import { REMOVED } from '../merge/observed-remove.js';
 import { NOT_PLAIN, plainValueAt, SHORT_STRING_AT, shortStringLength, readHeader } from './register-codec.js';
-import { isInteger, mayHaveSums, valueWithSums, countsFor, isIncremented, withSums } from './register-sums.js';
+import { isInteger, mayHaveSums, valueWithSums, isIncremented, withSums } from './register-sums.js';
+import { withEdits } from './register-bits.js';
+import { countsFor } from './register-lineage.js';
 import { hasValue, headerOf, isLater, readerOf, recentWrite, shownSlot, showsValue } from './register-writes.js';
 import { NO_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
 import { type Span, prefixedSpan } from '../../base/span.js';
@@ -66,6 +68,7 @@ export function valueOnce(slots: Slots, head: number, maxDecoded: number = MAX_D
   if (isPrimitive) return primitive.value;
   const slot = shownSlot(slots, head);
   if (slot === NO_SLOT) return undefined;
+  if (withEdits(slots, head, slot) !== slot) return lazyValueAt(slots, head, slot);
   const isCached = recentWrite(slots, slots.value(slot)) !== undefined;
   // A cached value needs no decoding, so its size matters only if the caller has lowered the limit.
   if (isCached && maxDecoded >= MAX_DECODED_BYTES) return valueWithSums(slots, head, slot);
@@ -145,7 +148,10 @@ export function lazyValues(slots: Slots, head: number): LazyValue[] {
 }
 
 function lazyValueAt(slots: Slots, head: number, slot: number): LazyValue {
-  const stored = slots.value(slot);
+  const edited = withEdits(slots, head, slot);
+  if (typeof edited !== 'number')
+    return edited.encoded.length < LARGE_BYTES ? valueWithSums(slots, head, slot) : edited;
+  const stored = slots.value(edited);
   const decoded = recentWrite(slots, stored)?.value;
   const isCachedPrimitive = decoded !== undefined && (typeof decoded !== 'object' || decoded === null);
   if (isCachedPrimitive) return valueWithSums(slots, head, slot);
@@ -153,7 +159,8 @@ function lazyValueAt(slots: Slots, head: number, slot: number): LazyValue {
   if (bytes.length < LARGE_BYTES) return valueWithSums(slots, head, slot);
   const r = new Reader(bytes);
   readHeader(r);
-  return encodedValueFrom(r);
+  // A log of edits can make the write of a short number large.
+  return r.left < LARGE_BYTES ? valueWithSums(slots, head, slot) : encodedValueFrom(r);
 }
 
 /**
@@ -242,7 +249,7 @@ function concurrentWrites(slots: Slots, head: number): number[] {
   const isPartOf = (slot: number, other: number): boolean => {
     const header = headerOf(slots, slot);
     return (
-      (header.isCopy || header.extension?.initial !== undefined) &&
+      (header.isCopy || (header.extension?.initial ?? header.extension?.edits) !== undefined) &&
       countsFor(slots, head, header, headerOf(slots, other))
     );
   };

@@ -10,7 +10,7 @@
  * an evicted write is the winner, the register has no value. Example: `us` writes `a`, `eu` concurrently writes the
  * later `b`, and then evicts it. When `a` arrives at `eu`, it must not appear, because the other replicas show `b`.
  */
-import type { Reader, Writer } from '../../base/bytes.js';
+import { ANY_BYTES, ANY_STRING, type Reader, type Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
 import { skipValue } from '../../base/value.js';
@@ -18,6 +18,7 @@ import type { Crdt } from '../crdt.js';
 import { evictedAt, isEvicted, timeOfEvicted } from '../memory/evicted.js';
 import { BYTES, mergeDots, REMOVED, forgetDots, removeEntry } from '../merge/observed-remove.js';
 import { stateWithContent, writeCanonicalEntries } from '../merge/observed-remove-codec.js';
+import { decodeLog } from './bit-edits.js';
 import { EVICTED, readHeader } from './register-codec.js';
 import { hasAnyValue, headerOf, isAnyEvicted, showsValue, hasEntry } from './register-writes.js';
 import { FIRST_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
@@ -105,11 +106,18 @@ function readContent(slots: Slots, r: Reader, isKnown: boolean): number {
   if (first === EVICTED) return evictedAt(checkTime(r.uint()));
   const { time, extension } = readHeader(r, first);
   checkTime(time);
+  if (extension?.edits !== undefined) checkEdited(extension.edits, r.source[r.position]);
   skipValue(r);
   // The merge needs the value dot even of a known touch.
   const hasTouch = extension?.touch !== undefined;
   slots.mayHaveTouches ||= hasTouch;
   return isKnown && !hasTouch ? evictedAt(time) : slots.storeBytes(r.source, start, r.position - start);
+}
+
+function checkEdited(log: Uint8Array, kind: number | undefined): void {
+  decodeLog(log);
+  if (kind !== ANY_STRING && kind !== ANY_BYTES)
+    throw new MerganserError('MALFORMED_MESSAGE', 'a write has edits, but no string');
 }
 
 function checkTime(time: number): number {

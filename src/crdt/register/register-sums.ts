@@ -25,16 +25,18 @@
  * `replaceOwn` keeps the writes of other actors, and `overwrite` removes them. Their argument BYTES tells them how to
  * free a write.
  */
+import { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
-import type { Value } from '../../base/value.js';
+import { readCheckedValue, type Value } from '../../base/value.js';
 import { BYTES, overwrite, replaceOwn } from '../merge/observed-remove.js';
-import { hasValue, headerOf, shownSlot, storeWrite, writtenValue, touchOf, untilOf } from './register-writes.js';
+import { hasValue, headerOf, shownSlot, storeWrite, writtenValue } from './register-writes.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { type Counted, unlessEmpty } from './register-extension.js';
-import { hasEndedBefore } from './register-expiry.js';
+import { withEdits } from './register-bits.js';
+import { continuation, countsFor } from './register-lineage.js';
 import { type WriteHeader } from './register-codec.js';
 import { FIXED_ONE, formatFixed, parseFixed } from '../../base/fixed-point.js';
 
@@ -88,38 +90,17 @@ export function increment(
 
 /** Adds to the actor's sum for the write in the slot `shown`. @param n an integer, or a bigint in fixed point */
 function addToWrite(slots: Slots, head: number, shown: number, actor: number, dot: number, n: number | bigint): number {
-  const shownHeader = headerOf(slots, shown);
-  // Continue the actor's sum if it counts for the shown write. Otherwise start a copy, with the sum 0.
-  const own = slots.find(head, actor);
-  const hasSum = own !== NO_SLOT && hasValue(slots, own) && countsFor(slots, head, headerOf(slots, own), shownHeader);
-  const { time, until, isCached, isCopy, added: sum, extension } = hasSum ? headerOf(slots, own) : shownHeader;
-  let added = hasSum ? sum : 0;
-  let decimal = hasSum ? extension?.decimal : undefined;
+  const { source, header: before } = continuation(slots, head, shown, actor, dot);
+  let { added } = before;
+  let decimal = before.extension?.decimal;
   if (typeof n === 'bigint') decimal = (decimal ?? 0n) + n;
   else {
     added += n;
     checkOverflow(valueWithSums(slots, head, shown) as number | string, n, added);
   }
-  const ownTouch = own === NO_SLOT ? undefined : touchOf(slots, own);
-  const keepsTouch = ownTouch !== undefined && (hasSum || ownTouch.replaces.includes(time));
-  const touch = keepsTouch ? { ...ownTouch, valueDot: dot } : undefined;
-  const header = {
-    time,
-    until: keepsTouch ? untilOf(slots, own) : until,
-    isCached,
-    added,
-    isCopy: isCopy || !hasSum,
-    extension: unlessEmpty({ initial: extension?.initial, decimal, touch }),
-  };
-  const written = writtenValue(slots, hasSum ? own : shown) as number | string;
-  return replaceOwn(slots, head, actor, dot, storeWrite(slots, header, written), BYTES);
-}
-
-/** Whether the increments in `header` are added to the value of `write`. */
-export function countsFor(slots: Slots, head: number, header: WriteHeader, write: WriteHeader): boolean {
-  if (header.time === write.time) return true;
-  const areInitial = header.extension?.initial !== undefined && write.extension?.initial !== undefined;
-  return areInitial && header.time < write.time && !hasEndedBefore(slots, head, header, write);
+  const header = { ...before, added, extension: unlessEmpty({ ...before.extension, decimal }) };
+  const written = slots.actor(source) === actor ? writtenValue(slots, source) : editedValue(slots, head, source);
+  return replaceOwn(slots, head, actor, dot, storeWrite(slots, header, written as number | string), BYTES);
 }
 
 /**
@@ -135,10 +116,15 @@ export function isInteger(value: Value): boolean {
   return typeof value === 'string' ? INTEGER.test(value) : Number.isSafeInteger(value);
 }
 
-/** The value of the write in a slot, with the increments of all actors. */
+/** The value of the write in a slot, with the edits and increments of all actors. */
 export function valueWithSums(slots: Slots, head: number, slot: number): Value {
-  const written = writtenValue(slots, slot);
+  const written = editedValue(slots, head, slot);
   return mayHaveSums(written) ? withSums(slots, head, headerOf(slots, slot), written) : written;
+}
+
+function editedValue(slots: Slots, head: number, slot: number): Value {
+  const edited = withEdits(slots, head, slot);
+  return typeof edited === 'number' ? writtenValue(slots, edited) : readCheckedValue(new Reader(edited.encoded));
 }
 
 /** Whether a value of this type can have increments. Texts can, because a number may be written as a text. */
@@ -185,7 +171,10 @@ export function isIncremented(slots: Slots, head: number, write: WriteHeader): b
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     if (!hasValue(slots, slot)) continue;
     const { time, added, isCopy, extension } = headerOf(slots, slot);
-    if (time === write.time && (added !== 0 || isCopy || (extension?.decimal ?? extension?.initial) !== undefined))
+    if (
+      time === write.time &&
+      (added !== 0 || isCopy || (extension?.decimal ?? extension?.initial ?? extension?.edits) !== undefined)
+    )
       return true;
   }
   return false;

@@ -15,6 +15,7 @@
  *
  *   register-reads.ts    reading the value
  *   register-sums.ts     increments of a number, which add up if they are concurrent
+ *   register-bits.ts     edits of the bits of a string, which all stay if they are concurrent
  *   register-expiry.ts   changes of the expiry
  *   register-state.ts    merging, and eviction from caches
  *   register-writes.ts   where a write is kept, and which one wins

@@ -98,13 +98,27 @@ export function admitScore({ gate }: Access, score: number): number {
  * @param score a result of `admitScore`
  * @param isLimit whether an infinite score stands for ±MAX_SCORE (crdt/containers/sorted-slots.ts)
  */
-export function assignScore(access: Access, cell: number, score: number, isLimit: boolean): number | undefined {
+export function assignScore(
+  access: Access,
+  cell: number,
+  score: number,
+  isLimit: boolean,
+  bound?: sorted.Bound,
+): number | undefined {
   const { cells, clock, self, slots } = access.replica;
   const before = cells.hasFlag(cell, LIVE) ? sorted.score(slots, cells.head(cell)) : undefined;
   const isSame =
     before === score && (Number.isFinite(score) || isLimit === sorted.hasLimitScore(slots, cells.head(cell)));
   const dot = access.beginChange(cell);
-  const head = sorted.assign(slots, cells.head(cell), self, dot, clock.next(), score, isLimit);
+  const head = sorted.assign(
+    slots,
+    cells.head(cell),
+    self,
+    dot,
+    sorted.boundedTime(clock.next(), bound),
+    score,
+    isLimit,
+  );
   if (isSame) access.endRepetition(cell, head, dot);
   else access.endChange(cell, head, dot);
   return before;

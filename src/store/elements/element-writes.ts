@@ -95,12 +95,12 @@ export function addElement(set: Elements, name: Span): boolean {
   return addToSet(set.access, set.cell);
 }
 
-/** Returns the previous score. */
-export function setScore(members: Elements, name: Span, score: number): number | undefined {
+/** Returns the previous score. A `bound` requires that BEST_SCORES has passed the version gate. */
+export function setScore(members: Elements, name: Span, score: number, bound?: sorted.Bound): number | undefined {
   // Adding 0 turns −0 into 0.
   const admitted = admitScore(members.access, score + 0);
   prepareElement(members, members.tag, name);
-  return assignScore(members.access, members.cell, admitted, /* isLimit */ admitted !== score);
+  return assignScore(members.access, members.cell, admitted, /* isLimit */ admitted !== score, bound);
 }
 
 /** Returns the new score. If that is NaN, nothing has changed. */

@@ -9,11 +9,15 @@ import { ANY_BYTES, ANY_STRING } from '../../base/bytes.js';
 import { type ExpiryOptions, expiryTimeOf, NEVER } from '../../base/expiry-time.js';
 import { checkKey } from '../../base/key.js';
 import { MAX_KEY_BYTES } from '../../base/limits.js';
+import { BIT_EDITS } from '../../base/protocol-version.js';
+import type { EncodedValue } from '../../base/encoded-value.js';
 import { checkSize } from '../../base/value.js';
 import * as counters from '../../crdt/scalars/counter.js';
 import { expiry } from '../../crdt/scalars/expiry.js';
 import * as registers from '../../crdt/register/register.js';
 import { encodeHeader } from '../../crdt/register/register-codec.js';
+import { createBits, editBits, logBefore, type WrittenRange } from '../../crdt/register/register-bits.js';
+import { showsValue } from '../../crdt/register/register-writes.js';
 import type { Access } from '../access.js';
 import { CONTESTED, EXPIRED, EXPIRES, LIVE, NO_CELL, NO_PARENT } from '../cells/cells.js';
 import { checkMemoryForExpiry, setExpiry, setRegisterExpiry, timeLeftIn } from '../expiry/key-expiry.js';
@@ -143,6 +147,32 @@ export class ByteKeys {
     } else access.mutate(cell, this.#assignWrite);
     // Releases the buffer of a large value.
     STAGING.restart();
+    return true;
+  }
+
+  /**
+   * Stores a string in which only the `ranges` of bits have changed, and keeps its expiry. Returns false, and leaves the
+   * key alone, if the caller must `set` it instead.
+   */
+  editBits(key: Span, value: EncodedValue, ranges: readonly WrittenRange[]): boolean {
+    const access = this.#access;
+    const { caches, cells, clock, cluster, self, slots, vv } = access.replica;
+    if (this.hasOtherType(key) || !access.gate.allows(BIT_EDITS)) return false;
+    admitValueOfSize(access, value.encoded.length);
+    const shown = this.find(key);
+    const log = logBefore(slots, cells.head(shown), { value, ranges }, cluster.stable(vv));
+    if (log === undefined || !access.gate.tryUse(BIT_EDITS)) return false;
+    const cell = this.#writableRegister(key);
+    const name = cells.name(cell);
+    const until = access.defaultTime(name);
+    const isCached = caches?.marksWrite(name, until !== NEVER || cells.hasFlag(cell, EXPIRES)) === true;
+    if (isCached) caches.noteWrite(cell);
+    const [time, edit] = [clock.next(), { value, ranges, log }];
+    access.mutate(cell, (head, dot) =>
+      shown !== NO_CELL && showsValue(slots, head)
+        ? editBits(slots, head, self, dot, time, edit)
+        : createBits(slots, head, self, dot, { time, until, isCached }, edit),
+    );
     return true;
   }
 

@@ -22,7 +22,7 @@
  */
 import type { Actor } from '../../base/actor.js';
 import { DEFAULT_MAX_SKEW_MS } from '../../base/limits.js';
-import type { VersionVector } from '../../crdt/version-vector.js';
+import { VersionVector } from '../../crdt/version-vector.js';
 import type { ClusterView, Horizon, HorizonScope } from '../../store/cluster-view.js';
 import type { Replica } from '../../store/replica.js';
 import { isAcknowledging, isLinked, isIndirectlyConnected, type Member } from '../membership/member.js';
@@ -84,6 +84,11 @@ export class MemberClusterView implements ClusterView {
       if (acknowledged.get(self) < dot || !vv.covers(acknowledged)) return false;
     // The loop covers only known members, so make sure that the data contains no writes of an unknown node.
     return knowsAllWriters(this.#replica, this.#membership);
+  }
+
+  stable(vv: VersionVector): VersionVector {
+    const { members, savedMembers } = this.#membership;
+    return savedMembers.unmet.length > 0 ? new VersionVector() : members.stableVector(vv, this.#replica.node);
   }
 
   /** The part of `vv` that all connected members have acknowledged. Joining members that lag behind are ignored. */

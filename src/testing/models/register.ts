@@ -7,19 +7,25 @@
  * of its own increments. A write and its copies have the same `time`. Example: `us` writes 10, and then `eu` adds 2 and
  * `ap` adds 3. The register has the write and two copies, and shows 15. Concurrent *initial* writes count as one.
  *
+ * An *edit* of bits applies to the winning write in the same way (bits.ts).
+ *
  * A *touch* changes only the expiry, so the model of the value ignores it.
  */
 import { NEVER } from '../../base/expiry-time.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
 import { toStorable, type Value } from '../../base/value.js';
 import * as type from '../../crdt/register/register.js';
-import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { type Dotted, observedRemoveReference } from '../reference-type.js';
 import { lastOwnDot, type OnStore, type RecordedOp, type Scene, type Subject } from '../subject.js';
 import { LONGEST_MS } from './expiry.js';
 import { type ActorOrder, type Event, seenBy, unobserved } from './event.js';
 import { addDecimal } from '../../crdt/register/register-sums.js';
 import { FIXED_ONE } from '../../base/fixed-point.js';
+import { spanOf } from '../../base/span.js';
+import { createBits, editBits, logBefore } from '../../crdt/register/register-bits.js';
+import { VersionVector } from '../../crdt/version-vector.js';
+import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
+import * as bits from './bits.js';
 import { entriesOf, headerOf } from '../../crdt/register/register-writes.js';
 
 export type RegisterOp =
@@ -33,7 +39,10 @@ export type RegisterOp =
       readonly isCached?: boolean;
       /** The model has no initial writes that expire. */
       readonly isInitial?: boolean;
+      /** The first edit of an absent string, as the initial write of an empty one. */
+      readonly bits?: bits.BitsOp;
     }
+  | { readonly kind: 'edit'; readonly time: number; readonly bits: bits.BitsOp }
   | { readonly kind: 'touch'; readonly time: number; readonly until: number }
   | { readonly kind: 'delete' }
   | { readonly kind: 'increment'; readonly n: number };
@@ -49,6 +58,14 @@ interface Entry {
   readonly isCopy: boolean;
   /** The sum of this actor's increments. */
   readonly sum: number;
+  readonly edited?: bits.EditedString | undefined;
+}
+
+/** An operation that belongs to the write that its author saw. */
+type Change = Extract<RegisterOp, { kind: 'increment' | 'edit' }>;
+
+function isChange(op: RegisterOp): op is Change {
+  return op.kind === 'increment' || op.kind === 'edit';
 }
 
 /**
@@ -67,21 +84,42 @@ export function registerModel(events: readonly Event<RegisterOp>[], order: Actor
  */
 function survivingEntries(all: readonly Event<RegisterOp>[], order: ActorOrder): Entry[] {
   const events = all.filter(({ op }) => op.kind !== 'touch');
-  const writesAndDeletes = events.filter(({ op }) => op.kind !== 'increment');
+  const writesAndDeletes = events.filter(({ op }) => !isChange(op));
   const isLastOfActor = ({ actor, dot }: Event<RegisterOp>): boolean =>
     !events.some((other) => other.actor === actor && other.dot > dot);
   const surviving = unobserved(events, writesAndDeletes).filter(isLastOfActor);
   return surviving.flatMap((event) => {
-    const { actor, op } = event;
+    const { actor, dot, op } = event;
     if (op.kind === 'delete' || op.kind === 'touch') return [];
-    if (op.kind === 'set') return [{ actor, ...op, isCopy: false, sum: 0 }];
-    // An increment: reconstruct the entries that its author saw, and apply it to them.
+    if (op.kind === 'set') return [entryOfWrite(op, actor, dot)];
+    // A change: reconstruct the entries that its author saw, and apply it to them.
     const entry =
       ENTRY_OF_INCREMENT.get(event) ??
-      entryAfterIncrement(survivingEntries(seenBy(event, events), order), actor, op.n, order);
+      entryAfter(survivingEntries(seenBy(event, events), order), op, actor, dot, order);
     ENTRY_OF_INCREMENT.set(event, entry);
     return [entry];
   });
+}
+
+function entryOfWrite(op: Extract<RegisterOp, { kind: 'set' }>, actor: number, dot: number): Entry {
+  const { time, value, isInitial } = op;
+  const edited = op.bits && { written: new Uint8Array(0), ops: [{ ...op.bits, time, actor, dot }] };
+  return { actor, time, value, isInitial, isCopy: false, sum: 0, edited };
+}
+
+function entryAfter(before: readonly Entry[], op: Change, actor: number, dot: number, order: ActorOrder): Entry {
+  if (op.kind === 'increment') return entryAfterIncrement(before, actor, op.n, order);
+  const winner = winnerFirst(before, order)[0] as Entry;
+  const string = editedString(before, winner) ?? { written: bits.bytesOf(winner.value as string), ops: [] };
+  const edited = bits.withOp(string, { ...op.bits, time: op.time, actor, dot });
+  return { ...entryAfterIncrement(before, actor, 0, order), value: '', edited };
+}
+
+/** The string of a write with the edits of all entries; undefined if it has none. */
+function editedString(entries: readonly Entry[], write: Entry): bits.EditedString | undefined {
+  const edited = entries.filter((entry) => entry.edited !== undefined && countsFor(entry, write));
+  if (!bits.isString(write.value) || !edited.some(({ time }) => time === write.time)) return undefined;
+  return bits.joinStrings(edited.map((entry) => entry.edited as bits.EditedString));
 }
 
 /** The imaginary write of 0 to which increments of an empty register are added. */
@@ -114,10 +152,15 @@ function shownValues(entries: readonly Entry[], order: ActorOrder): Value[] {
     entries.reduce((sum, entry) => sum + (countsFor(entry, write) ? entry.sum : 0), 0);
   const sorted = winnerFirst(entries, order);
   const isPartOfPrevious = (entry: Entry, i: number): boolean =>
-    (entry.isCopy || entry.isInitial === true) && sorted.slice(0, i).some((other) => countsFor(entry, other));
+    (entry.isCopy || entry.isInitial === true || entry.edited !== undefined) &&
+    sorted.slice(0, i).some((other) => countsFor(entry, other));
   return sorted
     .filter((entry, i) => !isPartOfPrevious(entry, i))
-    .map((entry) => (typeof entry.value === 'number' ? entry.value + sumOf(entry) : entry.value));
+    .map((entry) => {
+      const edited = editedString(entries, entry);
+      if (edited !== undefined) return bits.valueOfString(edited, order);
+      return typeof entry.value === 'number' ? entry.value + sumOf(entry) : entry.value;
+    });
 }
 
 /** The expiry that an actor's last event has left. */
@@ -140,7 +183,7 @@ function entryOf(event: Event<RegisterOp>, events: readonly Event<RegisterOp>[])
 
 function survivingLeases(events: readonly Event<RegisterOp>[]): Lease[] {
   const removals = events.filter((event) =>
-    event.op.kind === 'increment' ? entryOf(event, events).source === undefined : event.op.kind !== 'touch',
+    isChange(event.op) ? entryOf(event, events).source === undefined : event.op.kind !== 'touch',
   );
   return events.flatMap((event) => {
     if (event.op.kind === 'delete' || events.some(({ actor, dot }) => actor === event.actor && dot > event.dot))
@@ -181,10 +224,19 @@ function expiryTimeOf(events: readonly Event<RegisterOp>[]): number {
   );
 }
 
-/** Touches, initializes or adds a fraction, if the state allows it. */
+/** Edits bits, touches, initializes or adds a fraction, if the state allows it. */
 function performExtended({ store, random, allows }: Scene, key: string): RegisterOp | undefined {
   const { cells, clock, expiryIndex, slots } = store.replica;
   const shown = store.register(key).get();
+  if (allows('assign') && random.chance(50) && (shown === undefined || bits.isString(shown as Value))) {
+    const op = bits.drawBits(random);
+    const { value, ranges } = bits.editOf((shown as string | undefined) ?? '', op);
+    if (!store.byteKeys.editBits(spanOf(key), value, ranges)) return undefined;
+    const time = clock.last;
+    return shown === undefined
+      ? { kind: 'set', time, value: '', isInitial: true, bits: op }
+      : { kind: 'edit', time, bits: op };
+  }
   if (shown === undefined) {
     if (!allows('assign') || random.chance(50)) return undefined;
     store.numbers.initialize(key, 0);
@@ -255,11 +307,9 @@ const reference = observedRemoveReference<RegisterOp, ReferenceEntry>(
   (dots, op, id, order) => {
     if (op.kind === 'delete') return [];
     if (op.kind === 'touch') return dots;
-    if (op.kind === 'set')
-      return [{ ...id, value: { isInitial: op.isInitial, time: op.time, value: op.value, isCopy: false, sum: 0 } }];
-    const { time, value, isCopy, isInitial, sum } = entryAfterIncrement(asEntries(dots), id.process, op.n, order);
+    if (op.kind === 'set') return [{ ...id, value: entryOfWrite(op, id.process, id.n) }];
     const ofOthers = dots.filter(({ process }) => process !== id.process);
-    return [...ofOthers, { ...id, value: { time, value, isCopy, isInitial, sum } }];
+    return [...ofOthers, { ...id, value: entryAfter(asEntries(dots), op, id.process, id.n, order) }];
   },
   // Returns the values that readers see.
   (dots, order) => shownValues(asEntries(dots), order),
@@ -271,7 +321,7 @@ const onStore: OnStore<RegisterOp> = {
     if (op.kind === 'set') store.register(key).set(op.value);
     else if (op.kind === 'increment') store.register<number>(key).increment(Math.ceil(op.n));
     else if (op.kind === 'touch') store.expireAt(key, op.until);
-    else store.register(key).delete();
+    else if (op.kind === 'delete') store.register(key).delete();
   },
   value: (store, key) => store.register(key).values(),
   deletionOps: () => [{ op: { kind: 'delete' } }],
@@ -284,6 +334,26 @@ const onStore: OnStore<RegisterOp> = {
     lastOwnDot(store, type.register.tag, key) === dot ? { op: { kind: 'delete' } } : undefined,
 };
 
+/** Returns undefined if the register shows no string that can be edited. */
+function performEdit(
+  slots: Slots,
+  head: number,
+  self: number,
+  dot: number,
+  op: RegisterOp & { time: number },
+  edit: bits.BitsOp,
+): number | undefined {
+  const isFirst = op.kind === 'set';
+  const shown = isFirst ? '' : type.value(slots, head);
+  if (!bits.isString(shown)) return undefined;
+  const change = bits.editOf(shown, edit);
+  const log = logBefore(slots, isFirst ? NO_SLOT : head, change, new VersionVector());
+  if (log === undefined) return undefined;
+  return isFirst
+    ? createBits(slots, head, self, dot, { time: op.time, until: NEVER, isCached: false }, { ...change, log })
+    : editBits(slots, head, self, dot, op.time, { ...change, log });
+}
+
 /**
  * The adapter for the test harness. The property tests (laws.ts) `draw` random operations, `perform` them directly on a
  * CRDT state (`slots` and `head`), and compare its `value` with the result of `model`.
@@ -291,6 +361,10 @@ const onStore: OnStore<RegisterOp> = {
 export const registerSubject: Subject<RegisterOp> = {
   crdt: type.register,
   draw(random) {
+    if (random.chance(30)) {
+      const edit = { time: FIRST_TIMESTAMP + random.below(5), bits: bits.drawBits(random) };
+      return random.chance(25) ? { kind: 'set', value: '', isInitial: true, ...edit } : { kind: 'edit', ...edit };
+    }
     if (random.chance(25)) return { kind: 'delete' };
     if (random.chance(40)) return { kind: 'increment', n: random.chance(20) ? 0.5 : random.between(-2, 3) };
     const time = FIRST_TIMESTAMP + random.below(5);
@@ -305,6 +379,8 @@ export const registerSubject: Subject<RegisterOp> = {
     };
   },
   perform(slots, head, self, dot, op) {
+    if ((op.kind === 'edit' || op.kind === 'set') && op.bits !== undefined)
+      return performEdit(slots, head, self, dot, op, op.bits);
     if (op.kind === 'touch')
       return type.isCleared(slots, head) ? undefined : type.touch(slots, head, self, dot, op.until, op.time);
     if (op.kind === 'increment' && op.n === 0.5)

@@ -1,10 +1,12 @@
 /**
  * Model of one member of a sorted set. A `set` or `remove` cancels all operations that its author had seen. Of the
- * remaining `set` operations, the one with the largest (time, actor) gives the score, and the remaining increments are
- * added to it. The member exists if any `set` or increment remains.
+ * remaining `set` operations, the one with the largest (time, actor) gives the score, unless its bound refuses it.
+ * The remaining increments are added. The member exists if any `set` or increment remains.
  *
  * Example: `us` sets the score to 10 while `eu` increments it by 2. The score is 12.
  */
+import { spanOf } from '../../base/span.js';
+import { setScore } from '../../store/elements/element-writes.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import * as type from '../../crdt/containers/sorted.js';
 import type { Engine } from '../../store/engine.js';
@@ -14,7 +16,7 @@ import { INCONSISTENT_READS, liveElements } from './containers.js';
 import { type ActorOrder, type Event, unobserved } from './event.js';
 
 export type SortedOp =
-  | { readonly kind: 'set'; readonly time: number; readonly score: number }
+  | { readonly kind: 'set'; readonly time: number; readonly score: number; readonly bound?: type.Bound | undefined }
   | { readonly kind: 'increment'; readonly n: number }
   | { readonly kind: 'remove' };
 
@@ -25,10 +27,20 @@ export function memberModel(events: readonly Event<SortedOp>[], order: ActorOrde
   const surviving = unobserved(events, cancelling).filter(({ op }) => op.kind !== 'remove');
   if (surviving.length === 0) return undefined;
   const sets = surviving.flatMap(({ actor, op }) => (op.kind === 'set' ? [{ actor, ...op }] : []));
-  const winner = sets.sort((a, b) => a.time - b.time || order(a.actor, b.actor)).at(-1);
   const added = surviving.reduce((sum, { op }) => sum + (op.kind === 'increment' ? op.n : 0), 0);
-  return (winner?.score ?? 0) + added;
+  return scoreAfter(sets, order) + added;
 }
+
+/** Applies concurrent `set` operations one after the other, as a single server would. */
+function scoreAfter(sets: (Extract<SortedOp, { kind: 'set' }> & { actor: number })[], order: ActorOrder): number {
+  const timeOf = ({ time, bound }: (typeof sets)[number]): number => Math.abs(type.boundedTime(time, bound));
+  let result: number | undefined;
+  for (const { score, bound } of sets.sort((a, b) => timeOf(a) - timeOf(b) || order(a.actor, b.actor)))
+    result = bound === undefined ? score : (bound === 'highest' ? Math.max : Math.min)(result ?? score, score);
+  return result ?? 0;
+}
+
+const BOUNDS = [undefined, 'highest', 'lowest'] as const;
 
 /** How the cluster simulator writes and reads this type through the public API of a store. */
 const onStore: OnStore<SortedOp> = {
@@ -68,13 +80,19 @@ export const sortedSubject: Subject<SortedOp> = {
   draw(random) {
     const dice = random.below(100);
     if (dice < 50) return { kind: 'increment', n: random.pick([1, 2, 5, -3, 0, 0.5]) };
-    if (dice < 80) return { kind: 'set', time: random.between(1, 5), score: random.pick([10, 20, 0, -7, 2.5]) };
+    if (dice < 80)
+      return {
+        kind: 'set',
+        time: random.between(2, 6),
+        score: random.pick([10, 20, 0, -7, 2.5]),
+        bound: random.pick(BOUNDS),
+      };
     return { kind: 'remove' };
   },
   perform(slots, head, self, dot, op) {
     // As in the real handle, `hasDroppedSums` tells `add` that a tombstone of this member may have been dropped.
     if (op.kind === 'increment') return type.add(slots, head, self, dot, op.n, slots.hasDroppedSums);
-    if (op.kind === 'set') return type.assign(slots, head, self, dot, op.time, op.score);
+    if (op.kind === 'set') return type.assign(slots, head, self, dot, type.boundedTime(op.time, op.bound), op.score);
     return head === NO_SLOT ? undefined : type.remove(slots, head, self, dot);
   },
   value: (slots, head) => (type.sorted.isLive(slots, head) ? type.score(slots, head) : undefined),
@@ -89,10 +107,11 @@ export const sortedSubject: Subject<SortedOp> = {
     },
     (survivors, order) => {
       if (survivors.length === 0) return undefined;
-      const sets = survivors.flatMap(({ process, value }) => (value.kind === 'set' ? [{ process, ...value }] : []));
-      const winner = sets.sort((a, b) => b.time - a.time || order(b.process, a.process))[0];
+      const sets = survivors.flatMap(({ process, value }) =>
+        value.kind === 'set' ? [{ actor: process, ...value }] : [],
+      );
       const added = survivors.reduce((sum, { value }) => sum + (value.kind === 'increment' ? value.n : 0), 0);
-      return (winner?.score ?? 0) + added;
+      return scoreAfter(sets, order) + added;
     },
   ),
 };
@@ -101,7 +120,10 @@ export const sortedSubject: Subject<SortedOp> = {
  * Calls a random method of the sorted set, and returns its operations for the model. `dice` selects the method. If this
  * simulation has disabled that method, control falls through to the next method.
  */
-function performRandom({ store, random, elements, allows }: Scene, key: string): readonly RecordedOp<SortedOp>[] {
+function performRandom(
+  { store, random, elements, allows, isUpgraded }: Scene,
+  key: string,
+): readonly RecordedOp<SortedOp>[] {
   const sorted = store.sorted(key);
   const element = `m${random.below(elements)}`;
   const dice = random.below(100);
@@ -116,8 +138,10 @@ function performRandom({ store, random, elements, allows }: Scene, key: string):
   }
   if (dice < 50 && allows('set')) {
     const score = random.between(-3, 9) * 1.5;
-    sorted.set(element, score);
-    return [{ op: { kind: 'set', time: store.replica.clock.last, score }, element }];
+    const bound = isUpgraded === true ? random.pick(BOUNDS) : undefined;
+    if (bound === undefined) sorted.set(element, score);
+    else setScore(store.elements(type.sorted.tag, spanOf(key)), spanOf(element), score, bound);
+    return [{ op: { kind: 'set', time: store.replica.clock.last, score, bound }, element }];
   }
   if (!allows('increment')) return [];
   const n = random.pick([0, 1, 2, -3, 0.5]);

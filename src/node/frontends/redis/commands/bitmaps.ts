@@ -5,7 +5,7 @@
  */
 import { checkKeyCount } from '../execution/request-limits.js';
 import { bitfield } from '../strings/bitfield.js';
-import { BAD_OFFSET, bitAt, copyWithRoomFor, LAST_WINS, MAX_BITS, setBit } from '../strings/bits.js';
+import { BAD_OFFSET, bitAt, BITS_STAY, copyWithRoomFor, MAX_BITS, setBit, writtenRanges } from '../strings/bits.js';
 import { atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
@@ -15,7 +15,7 @@ export const BITMAPS: Commands = {
     arity: 4,
     keys: ONE_KEY,
     effects: ['read', 'write'],
-    mergeNote: LAST_WINS,
+    mergeNote: BITS_STAY,
     run({ strings, reply }, request) {
       const [key, offset] = [request.key(1), offsetIn(request, 2)];
       const bit = request.integer(3, 'ERR bit is not an integer or out of range');
@@ -23,7 +23,7 @@ export const BITMAPS: Commands = {
       const bytes = copyWithRoomFor(strings.bytes(key), offset + 1);
       const before = bitAt(bytes, offset);
       setBit(bytes, offset, bit);
-      strings.setKeepingExpiry(key, bytes);
+      strings.editBits(key, bytes, writtenRanges(offset, 1, bit !== before, bit === 0));
       reply.integer(before);
     },
   },
@@ -52,7 +52,7 @@ export const BITMAPS: Commands = {
     arity: atLeast(4),
     keys: { first: 2, last: -1 },
     effects: ['read', 'write'],
-    mergeNote: LAST_WINS,
+    mergeNote: 'the last write wins, for the whole string',
     run: (context, request) => context.reply.integer(bitop(context, request)),
   },
   bitfield: bitfield({ isReadOnly: false }),

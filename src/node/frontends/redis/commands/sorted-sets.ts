@@ -14,7 +14,7 @@ import { checkNames } from '../execution/request-keys.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import { textOfFloat } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
-import { addToScore, checkScore } from '../containers/scores.js';
+import { addToScore, boundOf, checkScore } from '../containers/scores.js';
 import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
 import { type RangeOptions, rangeOptions, ranksIn, type Selection, selectRanks } from '../containers/sorted-ranges.js';
 import { replyScore, beginMembers, layoutFor, replySelected } from '../containers/sorted-replies.js';
@@ -28,7 +28,8 @@ import { decodeSpan, type Span, spanOf } from '../../../../base/span.js';
 type Order = 'ascending' | 'descending';
 
 const REMOVAL_NOTE = 'removes the score that has arrived; a concurrent ZINCRBY survives with its own amount';
-const ADD_NOTE = 'of two scores that are set the last wins; increments add up';
+const ADD_NOTE =
+  'of two scores that are set the last wins, with GT the higher and with LT the lower; increments add up';
 const LAST_DIGIT = 0x39;
 const ADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'];
 /** The estimated memory of a listed member besides its name. */
@@ -165,6 +166,7 @@ function zadd({ store, reply, client }: Context, request: Request): void {
   if (isIncrement) client.permissions.check('read', request.key(1));
   const scores = parseScores(request, from);
   for (const score of scores) checkScore(store, score);
+  const bound = isIncrement ? undefined : boundOf(store, options);
   const sorted = store.elements(sortedType.tag, request.keySpan(1));
   let count = 0;
   for (let i = 0; i < scores.length; i++) {
@@ -175,7 +177,7 @@ function zadd({ store, reply, client }: Context, request: Request): void {
       if (!optionsAllow(options, current, isIncrement ? (current ?? 0) + n : n)) continue;
     }
     if (isIncrement) return reply.double(addToScore(sorted, name, n));
-    const before = setScore(sorted, name, n);
+    const before = setScore(sorted, name, n, bound);
     if (before === undefined || (before !== n && options.includes('ch'))) count++;
   }
   if (isIncrement) reply.null();

@@ -1,8 +1,8 @@
 /** Writes the scores of sorted sets as Redis does. */
-import { MAX_SCORE } from '../../../../crdt/containers/sorted.js';
+import { type Bound, MAX_SCORE } from '../../../../crdt/containers/sorted.js';
 import type { Engine } from '../../../../store/engine.js';
 import { RedisError } from '../resp/redis-error.js';
-import { LARGE_ITEMS } from '../../../../base/protocol-version.js';
+import { BEST_SCORES, LARGE_ITEMS } from '../../../../base/protocol-version.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { incrementScore } from '../../../../store/elements/element-writes.js';
 import type { Span } from '../../../../base/span.js';
@@ -12,6 +12,12 @@ export function addToScore(members: Elements, name: Span, n: number): number {
   const sum = incrementScore(members, name, n);
   if (Number.isNaN(sum)) throw new RedisError('ERR resulting score is not a number (NaN)');
   return sum;
+}
+
+/** How the scores of a ZADD with these options merge. Until the version gate opens, the last one wins. */
+export function boundOf(store: Engine, options: readonly string[]): Bound | undefined {
+  const bound = options.includes('gt') ? 'highest' : options.includes('lt') ? 'lowest' : undefined;
+  return bound !== undefined && store.gate.tryUse(BEST_SCORES) ? bound : undefined;
 }
 
 /** Lets a command refuse a score before it changes anything. Errors: UNSUPPORTED_VERSION. */

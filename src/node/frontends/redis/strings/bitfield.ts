@@ -1,5 +1,6 @@
 /** BITFIELD and BITFIELD_RO, which read and write integers of 1 to 64 bits at any bit offset of a string. */
-import { BAD_OFFSET, bitAt, copyWithRoomFor, LAST_WINS, MAX_BITS, setBit } from './bits.js';
+import { BAD_OFFSET, bitAt, BITS_STAY, copyWithRoomFor, MAX_BITS, setBit, writtenRanges } from './bits.js';
+import type { WrittenRange } from '../../../../crdt/register/register-bits.js';
 import { atLeast, type Command, ONE_KEY } from '../execution/command.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
@@ -29,12 +30,12 @@ export function bitfield({ isReadOnly }: { readonly isReadOnly: boolean }): Comm
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write'],
-    ...(!isReadOnly && { mergeNote: LAST_WINS }),
+    ...(!isReadOnly && { mergeNote: BITS_STAY }),
     run({ strings, reply }, request) {
       const key = request.key(1);
       const operations = operationsIn(request, isReadOnly);
-      const { results, changed } = applyAll(operations, strings.bytes(key));
-      if (changed !== undefined) strings.setKeepingExpiry(key, changed);
+      const { results, changed, ranges } = applyAll(operations, strings.bytes(key));
+      if (changed !== undefined) strings.editBits(key, changed, ranges);
       reply.array(results.length);
       for (const result of results)
         if (result === undefined) reply.null();
@@ -47,12 +48,13 @@ export function bitfield({ isReadOnly }: { readonly isReadOnly: boolean }): Comm
 function applyAll(
   operations: readonly FieldOperation[],
   before: Buffer,
-): { readonly results: (bigint | undefined)[]; readonly changed: Buffer | undefined } {
+): { readonly results: (bigint | undefined)[]; readonly changed: Buffer | undefined; readonly ranges: WrittenRange[] } {
   const writes = operations.filter(({ name }) => name !== 'get');
   // As in Redis, the string also grows for a write that OVERFLOW FAIL prevents.
   const end = writes.reduce((most, write) => Math.max(most, endOf(write)), 0);
   const changed = writes.length === 0 ? undefined : copyWithRoomFor(before, end);
-  return { results: operations.map((operation) => apply(operation, changed ?? before)), changed };
+  const ranges: WrittenRange[] = [];
+  return { results: operations.map((operation) => apply(operation, changed ?? before, ranges)), changed, ranges };
 }
 
 /** Reads the operations of BITFIELD. Errors: ERR. */
@@ -86,9 +88,13 @@ function endOf({ offset, type }: FieldOperation): number {
 
 /**
  * Executes an operation. GET and SET return the old value, INCRBY the new one. Returns undefined if OVERFLOW FAIL
- * prevents the write.
+ * prevents the write. Adds what it writes to `ranges`.
  */
-function apply({ name, type, offset, operand, overflow }: FieldOperation, bytes: Uint8Array): bigint | undefined {
+function apply(
+  { name, type, offset, operand, overflow }: FieldOperation,
+  bytes: Uint8Array,
+  ranges: WrittenRange[],
+): bigint | undefined {
   const before = integerAt(bytes, offset, type);
   if (name === 'get') return before;
   // Redis reads a negative value for an unsigned type as a very large one.
@@ -96,6 +102,7 @@ function apply({ name, type, offset, operand, overflow }: FieldOperation, bytes:
   const value = fitToType(name === 'incrby' ? before + operand : given, type, overflow);
   if (value === undefined) return undefined;
   writeInteger(bytes, offset, type, value);
+  ranges.push(...writtenRanges(offset, type.size, value !== before, value === 0n));
   return name === 'set' ? before : value;
 }
 

@@ -18,6 +18,7 @@ import { wrongType } from '../resp/redis-error.js';
 import { bytesOf, type Text, textOf } from './stored-text.js';
 import { contentOf, encodedEdit } from './string-edits.js';
 import { isInteger } from '../../../../crdt/register/register-sums.js';
+import type { WrittenRange } from '../../../../crdt/register/register-bits.js';
 import { isUtf8 } from 'node:buffer';
 import { decodeSpan, isAsciiSpan, type Span, spanOf } from '../../../../base/span.js';
 import { NO_CELL } from '../../../../store/cells/cells.js';
@@ -142,6 +143,13 @@ export class Strings {
     if (isLong && !this.#store.byteKeys.hasOtherType(spanOf(key)))
       this.#store.register(key).set(encodedEdit(value), this.expiryOf(key));
     else this.set(key, value, this.expiryOf(key));
+  }
+
+  /** Like `setKeepingExpiry`, if only these ranges of bits were written. Concurrent edits of other bits then stay. */
+  editBits(key: string, value: Uint8Array, ranges: readonly WrittenRange[]): void {
+    const encoded = encodedEdit(value);
+    if (!this.#store.byteKeys.editBits(spanOf(key), encoded, ranges))
+      this.setKeepingExpiry(key, contentOf(encoded) as Uint8Array);
   }
 
   /** The options with which a write keeps the expiry of a key. */
