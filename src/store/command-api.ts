@@ -165,6 +165,10 @@ export class CommandApi {
     this.#replica.expiryIndex.onExpired = report;
   }
 
+  set onFieldExpired(report: ((key: string) => void) | undefined) {
+    this.#replica.expiryIndex.fields.onExpired = report;
+  }
+
   /** The size of the index of keys, which decides whether `prefetch` pays. */
   get indexedKeys(): number {
     return this.#replica.cells.keyCount;

@@ -16,7 +16,7 @@ export interface KeyValue {
 
 /** Special replies of PTTL. */
 const [NO_KEY, NO_EXPIRY] = [-2, -1];
-/** The first byte of a hash in the DUMP of a node, which lacks the expiries of fields. */
+/** The first byte of a hash in the DUMP of a node up to release 0.3, which lacks the expiries of fields. */
 const PLAIN_HASH = 4;
 /** A RESTORE that takes longer has noticeably delayed the expiry. */
 const SLOW_MS = 500;
@@ -49,12 +49,19 @@ export async function writeKey(server: Redis, key: Buffer, { content, payload, e
   const began = Date.now();
   // RESTORE takes 0 for "no expiry".
   const ttl = (): number => (Number.isFinite(expireAt) ? Math.max(1, expireAt - Date.now()) : 0);
-  const bytes = payload ?? payloadOf(content, () => undefined);
+  const bytes = payload ?? payloadOf(withoutFieldExpiries(content), () => undefined);
   await server.restore(key, ttl(), bytes, 'REPLACE');
   if (ttl() > 0 && Date.now() - began > SLOW_MS) await server.pexpire(key, ttl());
   if (content.type !== 'hash') return;
   for (const fields of batchesOf(content.fields.filter(([, , time]) => time !== undefined)))
     await Promise.all(fields.map(([name, , time]) => server.call('HPEXPIREAT', key, `${time}`, 'FIELDS', 1, name)));
+}
+
+/** Redis and Valkey refuse each other's form of expiring fields. */
+function withoutFieldExpiries(content: Content): Content {
+  return content.type === 'hash'
+    ? { type: 'hash', fields: content.fields.map(([name, value]) => [name, value]) }
+    : content;
 }
 
 function decode(payload: Buffer): Content | Error {

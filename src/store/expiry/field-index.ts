@@ -3,7 +3,7 @@
  * the flag CONTESTED, which keeps the fast paths away. Its map has the flag EXPIRES, so each use of the map first hides
  * the fields that are due. That keeps the size and the existence of the map exact.
  */
-import { type Cells, EXPIRED, EXPIRES, NO_PARENT } from '../cells/cells.js';
+import { type Cells, EXPIRED, EXPIRES, LIVE, NO_PARENT } from '../cells/cells.js';
 import type { Changes } from '../changes/changes.js';
 import { OrderTrees } from '../indexes/order-trees.js';
 
@@ -15,6 +15,8 @@ interface ReplicaParts {
 }
 
 export class FieldIndex {
+  /** Called with the name of a map whenever one of its fields has expired. It must not use the store. */
+  onExpired: ((key: string) => void) | undefined;
   readonly #replica: ReplicaParts;
   /** For each map, the expiry cells that are not yet due, by their time. Created with the first of them. */
   #pending: OrderTrees | undefined;
@@ -49,6 +51,7 @@ export class FieldIndex {
     for (const cell of cells.cellsWithNameOf(expiryCell)) {
       cells.setFlag(cell, EXPIRED, isExpired);
       if (cell === expiryCell) continue;
+      if (isExpired && cells.hasFlag(cell, LIVE) && !cells.hasFlag(map, EXPIRED)) this.onExpired?.(cells.name(map));
       this.#replica.reindex(cell);
       // For watchers, and the indexes of collections.
       changes.touch(cell);

@@ -62,6 +62,11 @@ it('each key that a command changes has the event that Redis gives it', async ()
     ['GETEX text PERSIST', '0__:persist text'],
     ['MOVE text 2', '0__:move_from text', '2__:move_to text'],
     ['DEL near near', '0__:del near'],
+    ['HSETEX h FIELDS 3 a 1 b 2 px 3 EX 100', '0__:hset h', '0__:hexpire h'],
+    ['HGETEX h FIELDS 1 a PERSIST', '0__:hpersist h'],
+    ['HPEXPIRE h 0 FIELDS 1 a', '0__:hdel h'],
+    ['HGETEX h EXAT 1 FIELDS 2 b px', '0__:hdel h', '0__:del h'],
+    ['HSETEX h PXAT 1 FIELDS 1 a 1', '0__:hset h', '0__:hdel h', '0__:del h'],
   ] as const) {
     await writer.call(...command.split(' '));
     await writer.call('PUBLISH', '__keyevent@end', 'end');
@@ -82,6 +87,29 @@ it('an expired key has an event, also if no client asks for it', async () => {
   await subscriber.call('SUBSCRIBE', '__keyspace@0__:session');
   await writer.call('SET', 'session', 'x', 'PX', '20');
   expect(await subscriber.reply()).toEqual(['message', '__keyspace@0__:session', 'expired']);
+});
+
+it('expired fields have an event in each region, and the last of them deletes the hash', async () => {
+  const [us, eu] = await aCluster('us', 'eu');
+  const writer = await RawClient.open(urlOf(us!));
+  await writer.call('HSET', 'h', 'a', '1', 'b', '2', 'c', '3');
+  await writer.call('CONFIG', 'SET', 'notify-keyspace-events', 'Khg');
+  await eu!.waitFor(us!.store.token());
+  const subscribers = [await RawClient.open(urlOf(us!)), await RawClient.open(urlOf(eu!))];
+  for (const subscriber of subscribers) await subscriber.call('SUBSCRIBE', '__keyspace@0__:h');
+  for (const [fields, events] of [
+    [['a'], ['hexpired']],
+    [
+      ['b', 'c'],
+      ['hexpired', 'del'],
+    ],
+  ] as const) {
+    // A write of the store itself has no event.
+    const time = Date.now() + 100;
+    for (const field of fields) us!.store.map('h').expireAt(field, time);
+    for (const subscriber of subscribers)
+      for (const event of events) expect(await subscriber.reply()).toEqual(['message', '__keyspace@0__:h', event]);
+  }
 });
 
 it('a client that waits for a list ignores a key of another type', async () => {

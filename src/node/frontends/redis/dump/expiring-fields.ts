@@ -1,6 +1,6 @@
-/** Reads the three forms of a hash whose fields can expire. Sources: rdb.c in Redis 7.4 and in Valkey 9. */
+/** Reads the three forms of a hash whose fields can expire, and writes one. Sources: rdb.c in Redis 7.4 and in Valkey 9. */
 import { listpackItems } from './packed-lists.js';
-import type { PayloadReader } from './payload-reader.js';
+import { lengthBytes, type PayloadReader } from './payload-reader.js';
 
 /** `expireAt` is in milliseconds since 1970. */
 export type HashField = readonly [name: Buffer, value: Buffer, expireAt?: number];
@@ -21,6 +21,18 @@ export function* redisFields(reader: PayloadReader): Generator<HashField, void> 
   for (let left = reader.readLength(); left > 0; left--) {
     const distance = reader.readLength();
     yield hashField(reader.readString(), reader.readString(), distance === 0 ? 0 : earliest + distance - 1);
+  }
+}
+
+/** The inverse of `redisFields`. */
+export function* writeRedisFields(fields: readonly HashField[]): Generator<Buffer, void> {
+  const earliest = fields.reduce((least, [, , time = Infinity]) => Math.min(least, Math.ceil(time)), Infinity);
+  const start = Buffer.alloc(8);
+  start.writeBigInt64LE(BigInt(earliest));
+  yield* [start, lengthBytes(fields.length)];
+  for (const [name, value, time] of fields) {
+    yield lengthBytes(time === undefined ? 0 : Math.ceil(time) - earliest + 1);
+    yield* [lengthBytes(name.length), name, lengthBytes(value.length), value];
   }
 }
 

@@ -4,7 +4,8 @@
  *   form (1 byte), content, version of the format (2 bytes), checksum (8 bytes)
  *
  * Each data type has several forms, such as a set as a list of strings or as an intset. This file reads all forms of
- * Redis 2.6 to 8.8. It writes only the plain ones, which every version since Redis 4 understands.
+ * Redis 2.6 to 8.8. It writes only the plain ones, which every version since Redis 4 understands, and for a hash
+ * with expiring fields that of Redis 7.4.
  *
  * Intsets, ziplists and listpacks are Redis' ways of packing many small items into one string (packed-lists.ts). A
  * quicklist is a list of such strings.
@@ -18,7 +19,7 @@ import { crc64 } from './crc64.js';
 import { intsetItems, listpackItems, ziplistItems } from './packed-lists.js';
 import { type CountMemory, lengthBytes, PayloadReader, scoreOf } from './payload-reader.js';
 import { readStream, STREAM, type StreamContent, writeStream } from './stream-payload.js';
-import { type HashField, packedRedisFields, redisFields, valkeyFields } from './expiring-fields.js';
+import { type HashField, packedRedisFields, redisFields, valkeyFields, writeRedisFields } from './expiring-fields.js';
 
 /** A value as Redis knows it. */
 export type Content =
@@ -28,8 +29,8 @@ export type Content =
   | { readonly type: 'zset'; readonly members: readonly (readonly [name: Buffer, score: number])[] }
   | StreamContent;
 
-/** DUMP writes RDB version 8. RESTORE accepts versions up to 80, which Valkey 9 writes. */
-const [WRITTEN_VERSION, NEWEST_VERSION] = [8, 80];
+/** DUMP writes RDB version 8, or 12 for expiring fields. RESTORE accepts versions up to 80, which Valkey 9 writes. */
+const [WRITTEN_VERSION, FIELD_EXPIRY_VERSION, NEWEST_VERSION] = [8, 12, 80];
 const [VERSION_BYTES, CHECKSUM_BYTES] = [2, 8];
 /** The forms that are written. */
 const STRING = 0;
@@ -37,6 +38,7 @@ const LIST = 1;
 const SET = 2;
 const HASH = 4;
 const SORTED = 5;
+const EXPIRING_HASH = 24;
 /** The forms that are only read. */
 const SORTED_WITH_TEXT_SCORES = 3;
 const LIST_ZIPLIST = 10;
@@ -51,7 +53,6 @@ const SET_LISTPACK = 20;
 const STREAM_2 = 19;
 const STREAM_3 = 21;
 const EXPIRING_HASH_OF_VALKEY = 22;
-const EXPIRING_HASH = 24;
 const EXPIRING_HASH_LISTPACK = 25;
 const STREAM_4 = 26;
 const STREAM_5 = 27;
@@ -136,13 +137,20 @@ export function payloadOf(content: Content, checkSize: (bytes: number) => void):
     checkSize(bytes);
     if (parts.push(part) === PARTS_PER_BLOCK) blocks.push(Buffer.concat(parts.splice(0)));
   }
-  return withTrailer([...blocks, ...parts]);
+  return withTrailer([...blocks, ...parts], hasExpiringFields(content) ? FIELD_EXPIRY_VERSION : WRITTEN_VERSION);
+}
+
+function hasExpiringFields(content: Content): boolean {
+  return content.type === 'hash' && content.fields.some(([, , time]) => time !== undefined);
 }
 
 /** The form and the content of a payload, as a sequence of small buffers. */
 function* partsOf(content: Content): Generator<Buffer, void> {
   if (content.type === 'string') yield* [Buffer.of(STRING), ...textParts(content.value)];
-  else if (content.type === 'hash') {
+  else if (content.type === 'hash' && hasExpiringFields(content)) {
+    yield Buffer.of(EXPIRING_HASH);
+    yield* writeRedisFields(content.fields);
+  } else if (content.type === 'hash') {
     yield* [Buffer.of(HASH), lengthBytes(content.fields.length)];
     for (const [name, value] of content.fields) yield* [name, value].flatMap(textParts);
   } else if (content.type === 'zset') {
@@ -182,9 +190,9 @@ export function payloadOfLibraries(sources: readonly Buffer[]): Buffer {
 }
 
 /** Joins the parts of a payload, and appends the version and the checksum. */
-export function withTrailer(parts: readonly Buffer[]): Buffer {
+export function withTrailer(parts: readonly Buffer[], version: number = WRITTEN_VERSION): Buffer {
   // The version has two bytes, in little-endian order.
-  const content = Buffer.concat([...parts, Buffer.of(WRITTEN_VERSION, 0)]);
+  const content = Buffer.concat([...parts, Buffer.of(version, 0)]);
   return Buffer.concat([content, crc64(content)]);
 }
 

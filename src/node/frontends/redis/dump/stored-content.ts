@@ -14,6 +14,7 @@ import { RedisError } from '../resp/redis-error.js';
 import { bytesOf, textOf } from '../strings/stored-text.js';
 import { isString } from '../strings/strings.js';
 import { textsOf } from '../streams/stream-entries.js';
+import { type HashField, hashField } from './expiring-fields.js';
 import { stringOf } from './hyperloglog-string.js';
 import type { Content } from './payload.js';
 import type { GroupContent, StreamContent } from './stream-payload.js';
@@ -33,9 +34,10 @@ export function readContent(context: Context, key: string): Content | undefined 
     return { type: 'set', items: store.set(key).listValues().toArray().map(redisName) };
   }
   if (type === 'map') {
-    const fields: [Buffer, Buffer][] = [];
-    for (const [name, value] of store.map(key).listEntries().toArray())
-      fields.push([redisName(name), redisValue(value)]);
+    const map = store.map(key);
+    const fields: HashField[] = [];
+    for (const [name, value] of map.listEntries().toArray())
+      fields.push(hashField(redisName(name), redisValue(value), map.expiryTime(name) ?? 0));
     return { type: 'hash', fields };
   }
   if (type === 'stream') return readStream(store.stream(key));

@@ -8,7 +8,7 @@
  */
 import { DATABASES, markOf } from '../../../../base/databases.js';
 import type { Engine } from '../../../../store/engine.js';
-import { UNITS } from '../keys/expiry-options.js';
+import { AT_MILLISECOND, AT_SECOND, MILLISECONDS, SECONDS, type TimeUnit, UNITS } from '../keys/expiry-options.js';
 import type { Request } from '../resp/request.js';
 
 export const DEL = 'del';
@@ -33,9 +33,6 @@ const EVENTS: Readonly<Record<string, readonly string[]>> = {
   hmset: ['hset'],
   hsetnx: ['hset'],
   hgetdel: ['hdel'],
-  hpexpire: ['hexpire'],
-  hexpireat: ['hexpire'],
-  hpexpireat: ['hexpire'],
   lpushx: ['lpush'],
   rpushx: ['rpush'],
   smove: ['srem', 'sadd'],
@@ -92,7 +89,8 @@ export function eventsOf(
     // LMPOP and its variants name the end after their keys. The others drop their B: BLPOP has the event `lpop`.
     const event = command.endsWith('mpop') ? (POP_AT.get(end) ?? NO_EVENT) : command.slice(1);
     events = key === undefined ? [] : [[key, event]];
-  } else events = eventsByArguments(command, request) ?? keys.map((key, i) => [key, eventFromTables(command, i)]);
+  } else
+    events = eventsByArguments(store, command, request) ?? keys.map((key, i) => [key, eventFromTables(command, i)]);
   const byKey = new Map<string, string[]>();
   for (const [key, event] of events) {
     const known = byKey.get(key) ?? [];
@@ -102,7 +100,7 @@ export function eventsOf(
 }
 
 /** The events of a command whose arguments select them; undefined for other commands. */
-function eventsByArguments(command: string, request: Request): readonly KeyEvent[] | undefined {
+function eventsByArguments(store: Engine, command: string, request: Request): readonly KeyEvent[] | undefined {
   const onFirstKey = (...events: string[]): KeyEvent[] => events.map((event) => [request.key(1), event]);
   const listMoveEvents = (from: string, to: string): KeyEvent[] => [
     [request.key(2), to === 'left' ? 'lpush' : 'rpush'],
@@ -117,10 +115,15 @@ function eventsByArguments(command: string, request: Request): readonly KeyEvent
       return onFirstKey('set', 'expire');
     case 'getex':
       return onFirstKey(request.word(2) === 'persist' ? 'persist' : 'expire');
+    case 'hexpire':
+    case 'hpexpire':
+    case 'hexpireat':
+    case 'hpexpireat':
+      return onFirstKey(fieldTimeEvent(store, request, 2, UNITS_OF_COMMANDS[command]));
     case 'hgetex':
-      return onFirstKey(request.word(2) === 'persist' ? 'hpersist' : 'hexpire');
+      return onFirstKey(fieldOptionEvent(store, request, 1));
     case 'hsetex':
-      return [2, 3].some((i) => UNITS.has(request.word(i))) ? onFirstKey('hset', 'hexpire') : onFirstKey('hset');
+      return onFirstKey('hset', fieldOptionEvent(store, request, 2));
     case 'zadd': {
       // The options end at the first score.
       let i = 2;
@@ -150,6 +153,31 @@ function eventsByArguments(command: string, request: Request): readonly KeyEvent
     default:
       return undefined;
   }
+}
+
+const UNITS_OF_COMMANDS = {
+  hexpire: SECONDS,
+  hpexpire: MILLISECONDS,
+  hexpireat: AT_SECOND,
+  hpexpireat: AT_MILLISECOND,
+};
+
+/** The event for the time in argument `i`. A time in the past deletes the fields. */
+function fieldTimeEvent(store: Engine, request: Request, i: number, { ms, isAbsolute }: TimeUnit): string {
+  const now = isAbsolute ? Math.ceil(store.commands.nowForWrite()) : 0;
+  return Number(request.word(i)) * ms <= now ? 'hdel' : 'hexpire';
+}
+
+/** The event for the expiry option, which may also follow the fields. @param step arguments per field */
+function fieldOptionEvent(store: Engine, request: Request, step: number): string {
+  for (let i = 2; i < request.count; i++) {
+    const word = request.word(i);
+    const unit = UNITS.get(word);
+    if (unit !== undefined) return fieldTimeEvent(store, request, i + 1, unit);
+    if (word === 'persist') return 'hpersist';
+    if (word === 'fields') i += 1 + step * Math.max(0, Number(request.word(i + 1)));
+  }
+  return NO_EVENT;
 }
 
 /**

@@ -33,12 +33,13 @@ const ALL_CLASSES = 'g$lshzxetd';
 const [KEYSPACE, KEYEVENT] = ['K', 'E'];
 /** The classes of events that occur for keys of any type. */
 const [GENERIC, EXPIRED, NEW] = ['g', 'x', 'n'];
+const HASH = 'h';
 /** The class of the events of each type. */
 const CLASS_OF_TYPE: Readonly<Record<string, string>> = {
   string: '$',
   list: 'l',
   set: 's',
-  hash: 'h',
+  hash: HASH,
   zset: 'z',
   stream: 't',
 };
@@ -66,7 +67,9 @@ export class KeyEvents {
   /** The letters of the setting, with `A` replaced by its classes. */
   #letters = '';
   /** Names of keys that have just expired. */
-  #expired: string[] = [];
+  readonly #expired: string[] = [];
+  /** Names of hashes in which fields have just expired. */
+  readonly #withExpiredFields = new Set<string>();
   /** Set for the copy of a partition. */
   readonly #copy: CopyEvents | undefined;
   /** The events of the node's copies, which follow its setting. */
@@ -112,6 +115,8 @@ export class KeyEvents {
   #applySetting(): void {
     this.#letters = (this.#copy?.ofNode ?? this).setting.replace('A', ALL_CLASSES);
     this.#store.commands.onExpired = this.#hasLetter(EXPIRED) ? (key) => this.#queueExpired(key) : undefined;
+    const reportsFields = this.#hasLetter(HASH) || this.#hasLetter(GENERIC);
+    this.#store.commands.onFieldExpired = reportsFields ? (key) => this.#queueExpiredField(key) : undefined;
     for (const events of this.#ofCopies) events.#applySetting();
   }
 
@@ -141,6 +146,8 @@ export class KeyEvents {
       typeBefore: store.type(key),
       consumersBefore: events.includes(NEW_CONSUMER) ? this.#countConsumers(key) : undefined,
     }));
+    // The look-ups may have found expiries, whose events come first.
+    this.#sendExpiries();
     return () => {
       if (countWrites() === writesBefore) return;
       for (const { key, events, typeBefore, consumersBefore } of expected)
@@ -160,13 +167,14 @@ export class KeyEvents {
     const type = this.#store.type(key);
     const existed = typeBefore !== undefined;
     const exists = type !== undefined;
-    if (!existed && !exists) return;
+    // HSETEX with a time in the past creates a hash, and deletes it again.
+    if (!existed && !exists && !events.includes('hset')) return;
     if (!existed) this.#send(NEW, 'new', key);
     for (const event of events) {
       // Skip `del`, which is sent last. Also skip an event that `del` replaces: an expiry time in the past, or an empty
       // result of a command such as SINTERSTORE, only deletes the key.
       const isOnlyDeleted = event === DEL || (!exists && /^expire$|^set$|store$/.test(event));
-      if (!isOnlyDeleted) this.#send(classOf(event, type ?? typeBefore), event, key);
+      if (!isOnlyDeleted) this.#send(classOf(event, type ?? typeBefore ?? 'map'), event, key);
     }
     // The source key of RENAME or MOVE gets `rename_from` or `move_from` instead of `del`.
     const wasMovedAway = events.some((event) => event.endsWith('_from'));
@@ -178,16 +186,28 @@ export class KeyEvents {
   }
 
   #queueExpired(key: string): void {
-    this.#expired.push(key);
     // The store is in the middle of an operation, so the messages follow later. One microtask sends all of them.
-    if (this.#expired.length === 1)
-      queueMicrotask(() => {
-        const expired = this.#expired;
-        this.#expired = [];
-        if (this.#copy?.reportsExpiry() === false) return;
-        const reach = this.#copy === undefined ? 'this node' : 'all nodes';
-        for (const each of expired) this.#send(EXPIRED, 'expired', each, reach);
-      });
+    if (this.#expired.push(key) === 1) queueMicrotask(() => this.#sendExpiries());
+  }
+
+  #queueExpiredField(key: string): void {
+    if (this.#withExpiredFields.size === 0) queueMicrotask(() => this.#sendExpiries());
+    this.#withExpiredFields.add(key);
+  }
+
+  #sendExpiries(): void {
+    if (this.#expired.length + this.#withExpiredFields.size === 0) return;
+    const reach = this.#copy === undefined ? 'this node' : 'all nodes';
+    const reports = this.#copy?.reportsExpiry() !== false;
+    // A fenced store can refuse reads.
+    if (reports && !this.#store.isFenced)
+      for (const key of this.#withExpiredFields) {
+        const isGone = this.#store.type(key) === undefined;
+        this.#send(HASH, 'hexpired', key, reach);
+        if (isGone) this.#send(GENERIC, DEL, key, reach);
+      }
+    this.#withExpiredFields.clear();
+    for (const key of this.#expired.splice(0)) if (reports) this.#send(EXPIRED, 'expired', key, reach);
   }
 
   #send(eventClass: string, event: string, key: string, reach: 'all nodes' | 'this node' = 'all nodes'): void {
