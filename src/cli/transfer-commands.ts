@@ -6,7 +6,7 @@ import type { ExportFlags, ImportFlags } from './export.js';
 import type { RecordFlags } from './records.js';
 import type { RedisFlags } from './redis/copy.js';
 import { oneOf } from './settings/option-values.js';
-import { isRdbFile } from './files.js';
+import { isRdbFile, STDIO } from './files.js';
 
 type Flags = ExportFlags & ImportFlags & RecordFlags & RedisFlags;
 
@@ -98,7 +98,8 @@ async function runImport(source: string, flags: Flags): Promise<void> {
     const token = process.env.MERGANSER_SOURCE_TOKEN?.trim() ?? null;
     return (await import('./cluster-copy/copy.js')).copyCluster({ address: source, token }, flags);
   }
-  const kind = checkOptions((await isRdbFile(source)) ? 'rdb' : kindOf(source, flags), flags);
+  const mayBeRdb = source !== STDIO || !('collection' in flags);
+  const kind = checkOptions(mayBeRdb && (await isRdbFile(source)) ? 'rdb' : kindOf(source, flags), flags);
   if (kind === 'rdb') return (await import('./redis/rdb-import.js')).importRdb(source, flags);
   if (kind === 'redis') return (await import('./redis/copy.js')).copyFromRedis(source, flags);
   if (kind === 'records') return (await import('./records.js')).importRecords(source, flags);

@@ -2,7 +2,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { MerganserError } from '../base/error.js';
-import { beginsRdb, STDIO } from './files.js';
+import { APPEND_ONLY_REMEDY, beginsAppendOnlyLog, beginsRdb, standardInput, STDIO } from './files.js';
 import { bar, type ProgressLine } from './progress-line.js';
 import { requestStream, requestWhole } from './request.js';
 import { bytes } from './table.js';
@@ -79,7 +79,7 @@ export async function* contentOf(
     const stats = await source?.stat();
     // Only a regular file has a known length. A named pipe or a device reports the size 0.
     const size = stats?.isFile() === true ? stats.size : undefined;
-    const chunks = source?.createReadStream({ highWaterMark: 1 << 18, autoClose: false }) ?? process.stdin;
+    const chunks = source?.createReadStream({ highWaterMark: 1 << 18, autoClose: false }) ?? standardInput();
     for await (const chunk of chunks as AsyncIterable<Buffer>) {
       if (readBytes === 0 && !(readsGzip && chunk.toString('hex', 0, 2) === '1f8b'))
         refuseOtherFormats(nameOf(file), chunk);
@@ -107,8 +107,10 @@ function refuseOtherFormats(name: string, firstChunk: Buffer): void {
   if (beginsRdb(firstChunk))
     throw new MerganserError(
       'BAD_ARGUMENT',
-      `${name} is a dump of Redis; load it from a file, with merganser import FILE`,
+      `${name} is a dump of Redis; load it with merganser import FILE, or from standard input with merganser import -`,
     );
+  if (beginsAppendOnlyLog(firstChunk))
+    throw new MerganserError('BAD_ARGUMENT', `${name} is part of an append-only log of Redis; ${APPEND_ONLY_REMEDY}`);
   const digits = firstChunk.toString('hex', 0, 4);
   const start = Object.keys(DECOMPRESSORS).find((first) => digits.startsWith(first));
   if (start === undefined) return;

@@ -1,17 +1,18 @@
 /** `merganser import` from real servers, Redis 8.8 and Valkey 9, and from their dumps. */
-import { execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { createServer as createTlsServer } from 'node:tls';
+import { promisify } from 'node:util';
 import { Redis } from 'ioredis';
 import { describe, expect, it, vi } from 'vitest';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
-import { following, run } from './run.js';
+import { COMMAND, following, run } from './run.js';
 
 const EQUAL = { code: 0, out: expect.stringContaining('are equal') as string, err: '' };
 const LATER = 4_000_000_000_000;
@@ -59,6 +60,7 @@ const WRITES = [
   `SADD set ${MANY}`,
   `ZADD sorted inf top 0.1 low ${MANY}`,
   'PFADD seen a b',
+  'PFADD unseen',
   'HSET small a 1 b 2',
   `HSET large ${MANY}`,
   'GEOADD places 13.4 52.5 berlin',
@@ -77,6 +79,7 @@ const READS = [
   'SCARD set',
   'ZRANGE sorted 0 -1',
   'PFCOUNT seen',
+  'PFCOUNT unseen',
   'HLEN large',
   'STRLEN c',
   'XRANGE events - +',
@@ -118,6 +121,32 @@ describe.each(['redis-server', 'valkey-server'])('from %s', (program) => {
     expect(await send(target, ['HPEXPIRETIME h FIELDS 2 a b'])).toEqual([[LATER, -1]]);
   });
 
+  it('no part of an append-only log is taken for the whole', async () => {
+    const [{ source, dump }, { target, at }] = [await aSource(program, '--appendonly', 'yes'), await aTarget()];
+    await source.set('a', 1);
+    const folder = join(dirname(dump), 'appendonlydir');
+    const parts = (await readdir(folder)).sort().map((name) => join(folder, name));
+    await copyFile(parts[0] as string, dump);
+    expect(parts).toHaveLength(3);
+    for (const file of [...parts, dump])
+      expect(await run(['import', file, ...at])).toMatchObject({
+        code: 1,
+        err: expect.stringMatching(/append-only log.* run SAVE/) as string,
+      });
+    expect(await target.dbsize()).toBe(0);
+  });
+
+  it('the output of redis-cli --rdb is read from a pipe', async () => {
+    const { source, port } = await aSource(program, '--repl-diskless-sync-delay', '0');
+    const { target, at } = await aTarget();
+    const long = randomBytes(300_000).toString('hex');
+    await source.set('a', long);
+    const line = `redis-cli -p ${port} --rdb - | "$@"`;
+    const args = ['-c', line, 'sh', process.execPath, COMMAND, 'import', '-', ...at];
+    expect((await promisify(execFile)('sh', args)).stdout).toMatch(/wrote after 20.*\n.*are equal/);
+    expect((await target.get('a')) === long).toBe(true);
+  });
+
   it('changes are followed without CONFIG, and those without a notification are found at the end', async () => {
     const { source, url } = await aSource(program, '--notify-keyspace-events', 'KA', '--rename-command', 'CONFIG', '');
     const { target, at } = await aTarget();
@@ -128,6 +157,15 @@ describe.each(['redis-server', 'valkey-server'])('from %s', (program) => {
     await send(source, ['FLUSHALL', 'SET late 1']);
     expect([(await stop()).code, await target.keys('*')]).toEqual([0, ['late']]);
   });
+});
+
+it('Redis restores the expiries of fields from the DUMP of a node', async () => {
+  const [{ source: redis }, { target: node }] = [await aSource('redis-server'), await aTarget()];
+  await send(node, ['HSET h a 1 b 2 c 3', `HPEXPIREAT h ${LATER} FIELDS 1 a`, 'HPEXPIREAT h 3000000000000 FIELDS 1 c']);
+  for (const server of [redis, node]) {
+    await server.restore('copy', 0, await node.dumpBuffer('h'));
+    expect(await send(server, ['HPEXPIRETIME copy FIELDS 3 a b c', 'HGET copy c'])).toEqual([[LATER, -1, 3e12], '3']);
+  }
 });
 
 it('a cluster that announces no hosts keeps its databases', async () => {

@@ -12,12 +12,18 @@ export function differenceOf(source: KeyValue | undefined, target: KeyValue | un
   // What is about to expire can already be gone on one side.
   const soon = Date.now() + TOLERANCE_MS;
   if (!outlasts(source, soon) && !outlasts(target, soon)) return undefined;
+  // At a node, an empty HyperLogLog does not exist.
+  if ([source, target].every((value) => value === undefined || isEmptyHyperLogLog(value.content))) return undefined;
   if (source === undefined) return 'only the target has it';
   if (target === undefined) return 'the target lacks it';
   if (digestOf(source.content, soon) !== digestOf(target.content, soon)) return 'the target has another value';
   const tolerance = TOLERANCE_MS + source.slackMs + target.slackMs;
   if (source.expireAt === target.expireAt || Math.abs(source.expireAt - target.expireAt) <= tolerance) return undefined;
   return 'the target has another expiry';
+}
+
+function isEmptyHyperLogLog(content: Content): boolean {
+  return content.type === 'string' && registersIn(content.value)?.used === 0;
 }
 
 export function outlasts(value: KeyValue | undefined, time: number): boolean {

@@ -2,12 +2,13 @@
  * Reads a dump.rdb of Redis or Valkey: a header, records that each begin with an opcode or the form of a value, and a
  * checksum. Cost: the memory for the largest key. Sources: rdb.h and rdb.c in Redis and Valkey.
  */
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { fstatSync, readSync } from 'node:fs';
 import { MerganserError } from '../../base/error.js';
 import { crc64 } from '../../node/frontends/redis/dump/crc64.js';
 import { PayloadReader } from '../../node/frontends/redis/dump/payload-reader.js';
 import { readForm, withTrailer } from '../../node/frontends/redis/dump/payload.js';
 import { RedisError } from '../../node/frontends/redis/resp/redis-error.js';
+import { APPEND_ONLY_REMEDY } from '../files.js';
 import type { KeyValue } from './key-value.js';
 
 export interface RdbKey {
@@ -22,9 +23,13 @@ const [MODULE, ARRAY] = [7, 28];
 const [SLOT_INFO, LIBRARY, MODULE_AUX, IDLE, FREQUENCY, AUX, SIZES] = [244, 245, 247, 248, 249, 250, 251];
 const [EXPIRY_MS, EXPIRY_SECONDS, DATABASE, END] = [252, 253, 254, 255];
 const [MIN_WINDOW_BYTES, MAX_WINDOW_BYTES] = [1 << 20, 1 << 30];
+/** A server that sends its dump without a disk ends it with random digits, which `redis-cli --rdb -` passes on. */
+const END_MARK = /^[\da-f]{40}$/;
+const END_MARK_BYTES = 40;
 
 export class RdbFile {
   readonly #name: string;
+  readonly #descriptor: number;
   /** The bytes of the file from `#position` on. */
   #window: Buffer = Buffer.alloc(0);
   #position = 0;
@@ -35,9 +40,12 @@ export class RdbFile {
   #hasEnded = false;
   /** The sources of the functions that were read so far. */
   readonly libraries: Buffer[] = [];
+  /** When the server saved the dump, once its header was read. */
+  savedAt: Date | undefined;
 
-  constructor(name: string) {
+  constructor(name: string, descriptor: number) {
     this.#name = name;
+    this.#descriptor = descriptor;
   }
 
   /** From 0 to 1. */
@@ -47,27 +55,27 @@ export class RdbFile {
 
   /** Can be called once. Errors: BAD_ARGUMENT. */
   *keys(): Generator<RdbKey> {
-    const file = openSync(this.#name, 'r');
-    try {
-      this.#size = fstatSync(file).size;
-      this.#next(file, (reader) => reader.take(HEADER_BYTES));
-      while (!this.#hasEnded) {
-        const key = this.#next(file, (reader) => this.#readRecord(reader));
-        if (key !== undefined) yield key;
-      }
-      const computed = this.#checksum;
-      const stored = this.#next(file, (reader) => reader.take(computed.length));
-      // With "rdbchecksum no", the checksum is zero.
-      if (stored.some(Boolean) && !stored.equals(computed))
-        throw this.#error('the checksum is wrong; copy the file again');
-      if (this.#position < this.#size) throw this.#error('more follows the dump, as in an append-only file; use SAVE');
-    } finally {
-      closeSync(file);
+    // A replica of Valkey uses the dump of its primary as the base, so only the name tells.
+    if (/\.\d+\.base\.rdb$/.test(this.#name)) throw this.#baseError();
+    this.#size = fstatSync(this.#descriptor).size;
+    this.#next((reader) => reader.take(HEADER_BYTES));
+    while (!this.#hasEnded) {
+      const key = this.#next((reader) => this.#readRecord(reader));
+      if (key !== undefined) yield key;
     }
+    const computed = this.#checksum;
+    const stored = this.#next((reader) => reader.take(computed.length));
+    // With "rdbchecksum no", the checksum is zero.
+    if (stored.some(Boolean) && !stored.equals(computed))
+      throw this.#error('the checksum is wrong; copy the file again');
+    const rest = this.#size - this.#position;
+    const isMark = rest === END_MARK_BYTES && END_MARK.test(this.#next((reader) => reader.take(rest)).toString());
+    if (rest > 0 && !isMark)
+      throw this.#error(`more follows the dump, as in an append-only log; ${APPEND_ONLY_REMEDY}`);
   }
 
   /** Records do not state their length, so `read` is repeated with more bytes until they suffice. */
-  #next<T>(file: number, read: (reader: PayloadReader) => T): T {
+  #next<T>(read: (reader: PayloadReader) => T): T {
     for (;;) {
       const reader = new PayloadReader(this.#window, () => undefined, MAX_WINDOW_BYTES);
       try {
@@ -82,7 +90,7 @@ export class RdbFile {
         if (!(error instanceof RangeError)) throw error;
       }
       const larger = Buffer.allocUnsafe(Math.min(MAX_WINDOW_BYTES, MIN_WINDOW_BYTES + 4 * this.#window.length));
-      const length = readSync(file, larger, 0, larger.length, this.#position);
+      const length = readSync(this.#descriptor, larger, 0, larger.length, this.#position);
       if (length <= this.#window.length) throw this.#error('the file is incomplete or damaged, or a key exceeds 1 GB');
       this.#window = larger.subarray(0, length);
     }
@@ -100,9 +108,19 @@ export class RdbFile {
     else if (code === IDLE) reader.skipLengths(1);
     else if (code === SIZES) reader.skipLengths(2);
     else if (code === SLOT_INFO) reader.skipLengths(3);
-    else if (code === AUX) for (let i = 0; i < 2; i++) reader.readString();
+    else if (code === AUX) this.#noteProperty(reader.readString().toString(), reader.readString().toString());
     else return this.#readKey(reader, code);
     return undefined;
+  }
+
+  #noteProperty(name: string, value: string): void {
+    if (name === 'aof-base' && value === '1') throw this.#baseError();
+    if (name === 'ctime' && /^\d{1,11}$/.test(value)) this.savedAt = new Date(1000 * Number(value));
+  }
+
+  #baseError(): MerganserError {
+    const cause = `${this.#name} is the base of an append-only log, and lacks all later writes`;
+    return new MerganserError('BAD_ARGUMENT', `${cause}; ${APPEND_ONLY_REMEDY}`);
   }
 
   #readKey(reader: PayloadReader, form: number): RdbKey {
