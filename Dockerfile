@@ -20,7 +20,7 @@ RUN ln -s /opt/merganser/dist/cli/merganser.js /usr/local/bin/merganser \
   && mkdir /data \
   && chown 1000:1000 /data
 ENV NODE_ENV=production \
-  MERGANSER_LISTEN=0.0.0.0:7400 \
+  MERGANSER_LISTEN=[::]:7400 \
   MERGANSER_DATA=/data
 WORKDIR /data
 VOLUME /data

@@ -374,6 +374,13 @@ describe('merganser service', () => {
   });
 });
 
+it('a service waits for the mounts of its files and data', () => {
+  const unit = { file: '/srv/merganser.toml', user: 'merganser', command: [], ports: [], stopMs: 0 };
+  expect(unitText({ ...unit, files: ['/keys/secret'], folders: ['/mnt/100% data'] }).split('[Service]')[0]).toContain(
+    '\nRequiresMountsFor="/srv/merganser.toml" "/keys/secret" "/mnt/100%% data"\n',
+  );
+});
+
 it('a service has a private /tmp, unless that would hide its own files', () => {
   const unit = { user: 'merganser', command: ['/usr/bin/merganser'], files: [], folders: [], ports: [7400], stopMs: 0 };
   expect(unitText({ ...unit, file: '/srv/merganser/merganser.toml' })).toContain('PrivateTmp=yes');

@@ -192,7 +192,7 @@ it('settings keep their values, and ports, probes and the network policy follow 
   expect(readSettings({}, await environmentOf('ports-merganser'))).toMatchObject({
     jsonLogs: false,
     node: {
-      listen: { host: '0.0.0.0', port: 7500 },
+      listen: { host: '::', port: 7500 },
       advertise: ['ws://ports-merganser-0.ports-merganser-nodes.shop.svc:7500/peer'],
       maxMemory: 2e9,
       allowHosts: expect.arrayContaining(['db.example', 'ports-merganser.shop.svc.cluster.local']),

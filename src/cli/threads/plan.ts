@@ -2,7 +2,7 @@
  * Derives the number of threads, and the options of each, from the settings of a server. Thread 0 has the name, the
  * ports and the data folder of a server without threads, so the number can change with any restart.
  */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
@@ -17,6 +17,7 @@ import {
   WILDCARD_HOSTS,
 } from '../../node/runtime/config.js';
 import { processLimit } from '../../node/memory/budgets.js';
+import { ControlGroups } from '../../node/runtime/control-groups.js';
 import { hostForOthers } from '../../node/runtime/reachability.js';
 import type { ListeningOptions, Settings } from '../settings/settings.js';
 
@@ -52,11 +53,8 @@ export function planThreads({ node, threads = 1 }: Settings): ThreadPlan | undef
 }
 
 /** The cores of the machine, or the CPU quota of the container, which Node.js 20 does not consider. */
-export function usableCores(cgroup = '/sys/fs/cgroup'): number {
-  const files = ['cpu.max', 'cpu/cpu.cfs_quota_us', 'cpu/cpu.cfs_period_us'].map((name) => join(cgroup, name));
-  const words = files.flatMap((file) => (existsSync(file) ? readFileSync(file, 'utf8').trim().split(' ') : []));
-  const quota = Math.ceil(Number(words[0]) / Number(words[1]));
-  return quota > 0 ? Math.min(quota, availableParallelism()) : availableParallelism();
+export function usableCores(cgroup?: string): number {
+  return Math.min(Math.ceil(new ControlGroups(cgroup).cpuQuota()), availableParallelism());
 }
 
 function threadsOnDisk(data: string | undefined): number[] {

@@ -392,7 +392,10 @@ async function listen(server: TcpServer, { host, port }: ListenAddress, option: 
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
       // Without `exclusive`, the workers of a Node.js cluster would share the address, each with a store of its own.
-      server.listen({ port, host, exclusive: true, backlog: BACKLOG }, () => resolve());
+      // Without a host, Node.js listens on all addresses of IPv6 and IPv4, or only on the latter if IPv6 is turned off.
+      server.listen({ port, host: host === '::' ? undefined : host, exclusive: true, backlog: BACKLOG }, () =>
+        resolve(),
+      );
     });
   } catch (error) {
     throw listenError(error as NodeJS.ErrnoException, { host, port }, option);

@@ -10,9 +10,10 @@
  *
  * With `--threads`, each thread sees its part of the process, and an equal share of the limits.
  *
- * Cost: 20 µs.
+ * Cost: 20 µs, and a read of each limit of the control groups.
  */
 import { freemem, platform, totalmem } from 'node:os';
+import { ControlGroups } from '../runtime/control-groups.js';
 import { ownPartOf, thisThread } from '../runtime/this-thread.js';
 
 export interface SystemMemory {
@@ -31,6 +32,8 @@ const RESERVE_SHARE = 0.25;
 const MAX_RESERVE_BYTES = 1 << 30;
 /** The reserve leaves at least this much, so that a node in the smallest container still accepts writes. */
 const LEAST_LIMIT_BYTES = 128 << 20;
+
+const groups = new ControlGroups();
 
 /** The last values, for a process that cannot read new ones. */
 let last: SystemMemory | undefined;
@@ -68,5 +71,5 @@ function unusedBytes(): number {
 /** The memory limit of the container, or else the memory of the machine. */
 export function totalBytes(): number {
   const constrained = process.constrainedMemory();
-  return constrained > 0 ? Math.min(constrained, totalmem()) : totalmem();
+  return Math.min(constrained > 0 ? constrained : Infinity, groups.memoryLimit(), totalmem());
 }

@@ -66,7 +66,7 @@ that in the StatefulSet, and with tools that only render charts, the node finds 
 {{- /* merge would drop the values false and 0. */}}
 {{- range $setting, $value := $given }}{{ $_ := set $settings $setting $value }}{{ end }}
 {{- /* A port alone would mean the loopback address, which no probe reaches. */}}
-{{- if regexMatch "^[0-9]+$" (toString $given.listen) }}{{ $_ := set $settings "listen" (printf "0.0.0.0:%d" $port) }}{{ end }}
+{{- if regexMatch "^[0-9]+$" (toString $given.listen) }}{{ $_ := set $settings "listen" (printf "[::]:%d" $port) }}{{ end }}
 
 {{- /* All names of the service and the pod, for the certificates that the nodes issue. */}}
 {{- $hosts := get $given "allow-host" | default list }}
