@@ -28,5 +28,7 @@ export const RAISED_CAPS: number = 3;
 export const BEST_SCORES: number = 3;
 /** Edits of the bits of strings (crdt/register/register-bits.ts). */
 export const BIT_EDITS: number = 3;
+/** Nodes tell each other their Sentinel ports (node/primary/relay-message.ts). */
+export const SENTINEL_PORTS: number = 3;
 /** Nodes choose primaries, and relay Redis clients over their links (node/primary). */
 export const REDIS_RELAY_PROTOCOL: number = 2;

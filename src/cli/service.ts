@@ -42,7 +42,7 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
   const { listen, redisPort, s3Port, data, objects = [], secretFile, tlsCert, tlsKey, tlsCa, stopMs = 0 } = node;
   const files = defined(secretFile, tlsCert, tlsKey, tlsCa);
   const folders = defined(data, ...backingFolders(objects));
-  const ports = defined(listen.port, redisPort, node.globalRedisPort, s3Port);
+  const ports = defined(listen.port, redisPort, node.globalRedisPort, node.sentinelPort, s3Port);
   const user = owner === ROOT_UID ? SYSTEM_USER : userNameOf(owner, file);
   const unit = unitText({ file, user, command: PROGRAM, files, folders, ports, stopMs });
   if (print) {

@@ -165,6 +165,20 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     read: ([text]) => ({ redisPrimary: !isOn(text) }),
   },
   {
+    name: 'sentinel-port',
+    value: '<port>',
+    help: 'a further port on which the node is only a Redis Sentinel',
+    withoutValue: 'none',
+    read: ([port]) => ({ sentinelPort: portIn(port) }),
+  },
+  {
+    name: 'sentinel-name',
+    value: '<name>',
+    help: 'the name of the master for Sentinel clients',
+    withoutValue: 'mymaster, or any other',
+    read: ([name]) => ({ sentinelName: checkName(name) }),
+  },
+  {
     name: 's3-port',
     value: '<port>',
     help: 'a further port for S3 clients, which can also use that of --listen',

@@ -92,6 +92,11 @@ export class Permissions {
     return this.isAdmin || this.#rules.some(isGranted);
   }
 
+  /** The rules that concern keys. */
+  get keyRules(): readonly Rule[] {
+    return this.#rules;
+  }
+
   /** The prefixes whose keys may be listed. */
   get readablePrefixes(): string[] {
     return this.isAdmin

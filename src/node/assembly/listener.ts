@@ -54,6 +54,7 @@ export interface ListenerRules extends HostRules {
   /** A further port, on the same host, for Redis clients only. */
   readonly redisPort?: number | undefined;
   readonly globalRedisPort?: number | undefined;
+  readonly sentinelPort?: number | undefined;
   /** A further port, on the same host, for S3 clients only. */
   readonly s3Port?: number | undefined;
   /** Connections are encrypted only if the credentials contain a certificate. */
@@ -192,13 +193,14 @@ export class Listener {
     });
     await listen(server, address, '--listen');
     const listener = new Listener(server, newConnections, address.host, rules);
-    const { redisPort, globalRedisPort, s3Port } = rules;
-    newConnections.redisPorts = [redisPort, globalRedisPort];
+    const { redisPort, globalRedisPort, sentinelPort, s3Port } = rules;
+    newConnections.redisPorts = [redisPort, globalRedisPort, sentinelPort];
     // Tell the node when a dialling node claims, in its TLS handshake, that this node is a member of its cluster.
     newConnections.memberDialled = (from) => listener.#handlers?.memberDialled(from);
     if (redisPort !== undefined) await listener.#openPort({ ...address, port: redisPort }, '--redis-port');
     if (globalRedisPort !== undefined)
       await listener.#openPort({ ...address, port: globalRedisPort }, '--global-redis-port');
+    if (sentinelPort !== undefined) await listener.#openPort({ ...address, port: sentinelPort }, '--sentinel-port');
     if (s3Port !== undefined) await listener.#openPort({ ...address, port: s3Port }, '--s3-port');
     return listener;
   }

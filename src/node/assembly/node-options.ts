@@ -82,6 +82,10 @@ export interface NodeOptions extends JwtOptions {
    * has a fixed port.
    */
   readonly redisPrimary?: boolean;
+  /** A further port, on which the node is only a Redis Sentinel. Not with partitions. */
+  readonly sentinelPort?: number;
+  /** The name of the master for Sentinel clients. By default, it is listed as `mymaster`, and any name is accepted. */
+  readonly sentinelName?: string;
   /** A further port, whose Redis clients use the primary of `primaryRegion`. */
   readonly globalRedisPort?: number;
   /** The region that serves `globalRedisPort` until the first failover. The same at all nodes. */
@@ -264,6 +268,8 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   formerNode: TEXT,
   redisPort: PORT,
   redisPrimary: SWITCH,
+  sentinelPort: PORT,
+  sentinelName: TEXT,
   globalRedisPort: PORT,
   primaryRegion: TEXT,
   failoverAfterMs: MILLISECONDS,
@@ -403,12 +409,13 @@ export function resolveOptions(options: NodeOptions): ResolvedOptions {
   checkName(resolved.cluster);
   for (const prefix of [...Object.keys(ttl), ...cache]) checkPrefix(prefix);
   if (maxBandwidth !== undefined) checkBandwidth(maxBandwidth);
-  for (const port of ['redisPort', 'globalRedisPort', 's3Port'] as const)
+  for (const port of ['redisPort', 'globalRedisPort', 'sentinelPort', 's3Port'] as const)
     if (defined[port] !== undefined && defined.listen === undefined)
       throw new MerganserError('BAD_CONFIG', `${port} needs \`listen\`, whose host it uses`);
   if ((defined.redisMaxmemory ?? defined.maxmemoryPolicy) !== undefined && defined.listen === undefined)
     throw new MerganserError('BAD_CONFIG', 'redisMaxmemory and maxmemoryPolicy need `listen`; without it, use `cache`');
   checkPrimaryRegion(resolved);
+  checkSentinel(resolved);
   checkPartitioning(resolved);
   return resolved;
 }
@@ -427,6 +434,15 @@ function checkPrimaryRegion({ primaryRegion, globalRedisPort, failoverAfterMs }:
 }
 
 /** Errors: BAD_CONFIG. */
+function checkSentinel({ sentinelPort, sentinelName, partitions }: ResolvedOptions): void {
+  if (sentinelName !== undefined) checkName(sentinelName);
+  if (partitions > 1 && (sentinelPort ?? sentinelName) !== undefined)
+    throw new MerganserError(
+      'BAD_CONFIG',
+      "each partition has its own master: remove --sentinel-port and --sentinel-name, and use your client's cluster mode",
+    );
+}
+
 function checkPartitioning({ partitions, weight, machine, moveRate, listen }: ResolvedOptions): void {
   checkBandwidth(moveRate);
   if (weight !== undefined) checkWeight(weight);

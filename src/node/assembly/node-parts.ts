@@ -193,7 +193,7 @@ export class NodeParts {
     // The parts behind the methods of the node, and behind its start and stop.
     const { driver, replicator, isSibling } = this;
     this.waits = new Waits(engine, driver);
-    this.primaries = new Primaries(this, options);
+    this.primaries = new Primaries(this, options, listening?.port);
     this.digests = new Digests(engine);
     this.admin = new ClusterAdmin(engine, replicator.membership, driver, log, dropAfterMs);
     this.departure = new Departure({

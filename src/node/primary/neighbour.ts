@@ -23,6 +23,8 @@ export class Neighbour implements Carrier, LeasePeer {
   readonly tunnels: Map<number, Tunnel> = new Map();
   link: number | undefined;
   standing: Standing = NO_STANDING;
+  /** 0 for none. */
+  sentinelPort = 0;
   clockOffset: number = Number.NEGATIVE_INFINITY;
   /** The setting that it has reported; 0 for none. */
   failoverAfterMs = 0;
@@ -63,11 +65,12 @@ export class Neighbour implements Carrier, LeasePeer {
     for (const tunnel of this.tunnels.values()) tunnel.destroy();
   }
 
-  /** Sends this node's standing at once, unless the neighbour has it. */
-  tell(standing: Standing): void {
+  /** Sends this node's standing at once, unless the neighbour has it. @param sentinelPort 0 for none */
+  tell(standing: Standing, sentinelPort: number): void {
     // NO_STANDING itself is the standing of a node that has never had another.
     if (standing === this.#told || standing === NO_STANDING) return;
     this.#told = standing;
+    if (sentinelPort !== 0) this.add({ kind: 'sentinel', port: sentinelPort });
     this.add({ kind: 'standing', standing });
     this.flush();
   }

@@ -75,6 +75,7 @@ export class Neighbours {
         from.standing = item.standing;
         this.#events.standingChanged();
       } else if (item.kind === 'lease') this.#events.leaseReported(from, item.report);
+      else if (item.kind === 'sentinel') from.sentinelPort = item.port;
       else if (item.kind === 'script') this.sendScript(item.path, item.bytes);
       else {
         const opened = from.receive(item);

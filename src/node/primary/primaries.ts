@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { MerganserError } from '../../base/error.js';
+import { SENTINEL_PORTS } from '../../base/protocol-version.js';
 import type { RedisStatus } from '../cluster/status.js';
 import type { Waits } from '../cluster/waits.js';
 import type { NodeLog } from '../runtime/log.js';
@@ -27,7 +28,7 @@ const RECALL_MS = 3000;
 /** Where commands run: at this node, nowhere yet, at the end of a path, or nowhere for a reason. */
 export type Place = 'here' | 'wait' | { readonly path: readonly string[] } | { readonly refusal: string };
 
-export type PortKind = 'main' | 'redis' | 'global';
+export type PortKind = 'main' | 'redis' | 'global' | 'sentinel';
 
 /** The front end for Redis clients. */
 export interface PrimaryClients extends Omit<NeighbourEvents, 'standingChanged' | 'leaseReported'> {
@@ -46,6 +47,8 @@ export interface PrimaryOptions {
   readonly failoverAfterMs?: number;
   readonly redisPort?: number;
   readonly globalRedisPort?: number;
+  readonly sentinelPort?: number;
+  readonly sentinelName?: string;
   readonly log: NodeLog;
 }
 
@@ -68,6 +71,7 @@ export class Primaries {
   regional: Place = 'wait';
   global: Place = 'wait';
   isLeaving = false;
+  readonly #listenPort: number;
   #standing = NO_STANDING;
   #updatedAt = performance.now();
   #wasServing = false;
@@ -77,7 +81,8 @@ export class Primaries {
   #release: { readonly id: string; readonly isDue: () => boolean } | undefined;
   #handover: Promise<void> | undefined;
 
-  constructor(host: Host, options: PrimaryOptions) {
+  constructor(host: Host, options: PrimaryOptions, listenPort = 0) {
+    this.#listenPort = listenPort;
     this.host = host;
     this.options = options;
     this.neighbours = new Neighbours(host.replicator, host.driver, {
@@ -108,7 +113,16 @@ export class Primaries {
   kindOf(port: number | undefined): PortKind {
     if (port === undefined) return 'main';
     if (port === this.options.globalRedisPort) return 'global';
+    if (port === this.options.sentinelPort) return 'sentinel';
     return port === this.options.redisPort ? 'redis' : 'main';
+  }
+
+  /** The port on which this node listens for a kind of clients. */
+  ownPort(kind: PortKind): number {
+    const { redisPort, globalRedisPort, sentinelPort } = this.options;
+    return (
+      { main: undefined, redis: redisPort, global: globalRedisPort, sentinel: sentinelPort }[kind] ?? this.#listenPort
+    );
   }
 
   /** Where clients of a kind of port find a node: at the first host that it advertises. */
@@ -121,7 +135,8 @@ export class Primaries {
     const main = Number(given || (hasTls ? 443 : 80));
     const { redisPort, globalRedisPort } =
       node === own.node ? this.#standing : (this.neighbours.get(node)?.standing ?? NO_STANDING);
-    const port = { main, redis: redisPort || main, global: globalRedisPort }[kind];
+    const sentinel = (node === own.node ? this.options : this.neighbours.get(node))?.sentinelPort ?? 0;
+    const port = { main, redis: redisPort || main, global: globalRedisPort, sentinel }[kind];
     // Redis writes an IPv6 address without brackets.
     return port === 0 ? undefined : { host: hostname.replaceAll(/[[\]]/g, ''), port, hasTls };
   }
@@ -253,14 +268,15 @@ export class Primaries {
     }
     this.regional = this.#placeFor('regional', this.isRegional ? this.#find(options.region) : [], now);
     this.global = this.#placeFor('global', this.#findGlobal(), now);
-    const roles = JSON.stringify([this.regional, this.global, region.name, election.state, this.isLeaving]);
+    const linked = election.candidates().flatMap(({ node, link }) => (link === undefined ? [] : node));
+    const roles = JSON.stringify([this.regional, this.global, region.name, election.state, this.isLeaving, linked]);
     if (roles !== this.#roles) clients.placesChanged();
     this.#roles = roles;
   }
 
   /** A change of this node's own role is sent at once, and news of others with the next routine update. */
   #announce(isCandidate: boolean, isRoutine: boolean): void {
-    const { redisPort = 0, globalRedisPort = 0 } = this.options;
+    const { redisPort = 0, globalRedisPort = 0, sentinelPort = 0 } = this.options;
     const claims = [...this.election.claims.values()].filter((claim) => !this.isLeaving || isOwn(claim));
     const standing: Standing = { isCandidate, redisPort, globalRedisPort, claims };
     const isUrgent =
@@ -268,7 +284,9 @@ export class Primaries {
       isCandidate !== this.#standing.isCandidate ||
       !isDeepStrictEqual(claims.find(isOwn), this.#standing.claims.find(isOwn));
     if ((isRoutine || isUrgent) && !isDeepStrictEqual(standing, this.#standing)) this.#standing = standing;
-    for (const neighbour of this.neighbours.all()) neighbour.tell(this.#standing);
+    const { table } = this.host.replicator.membership;
+    for (const neighbour of this.neighbours.all())
+      neighbour.tell(this.#standing, (table.get(neighbour.node)?.protocol ?? 0) >= SENTINEL_PORTS ? sentinelPort : 0);
   }
 
   #placeFor(port: 'regional' | 'global', found: readonly string[] | string, now: number): Place {

@@ -3,6 +3,7 @@
  *
  *   standing   the sender's part in the choice of primaries (election.ts)
  *   lease      what the sender knows of the regions' support for the primary region (lease.ts)
+ *   sentinel   the sender's Sentinel port
  *   script     a cached script for the next primary, which is at the end of `path`
  *   segment    a numbered part of a tunnel (tunnel.ts)
  *   ack        the number of segments of a tunnel that the sender has consumed
@@ -73,11 +74,12 @@ export type RelayItem =
   | Segment
   | { readonly kind: 'standing'; readonly standing: Standing }
   | { readonly kind: 'lease'; readonly report: LeaseReport }
+  | { readonly kind: 'sentinel'; readonly port: number }
   | { readonly kind: 'script'; readonly path: readonly string[]; readonly bytes: Uint8Array }
   | { readonly kind: 'ack'; readonly tunnel: number; readonly seq: number }
   | { readonly kind: 'reset'; readonly tunnel: number };
 
-const KINDS: readonly RelayItem['kind'][] = ['segment', 'standing', 'script', 'ack', 'reset', 'lease'];
+const KINDS: readonly RelayItem['kind'][] = ['segment', 'standing', 'script', 'ack', 'reset', 'lease', 'sentinel'];
 
 export function writeRelayItem(w: Writer, item: RelayItem): void {
   w.byte(KINDS.indexOf(item.kind));
@@ -87,6 +89,7 @@ export function writeRelayItem(w: Writer, item: RelayItem): void {
   else if (item.kind === 'script') writePath(w, item.path);
   else if (item.kind === 'standing') writeStanding(w, item.standing);
   else if (item.kind === 'lease') writeLeaseReport(w, item.report);
+  else if (item.kind === 'sentinel') w.uint(item.port);
   if ('bytes' in item) w.bytes(item.bytes);
 }
 
@@ -95,6 +98,7 @@ export function readRelayItem(r: Reader): RelayItem {
   const kind = KINDS[r.byte()] ?? malformed('kind');
   if (kind === 'standing') return { kind, standing: readStanding(r) };
   if (kind === 'lease') return { kind, report: readLeaseReport(r) };
+  if (kind === 'sentinel') return { kind, port: r.uint() };
   if (kind === 'script') return { kind, path: readPath(r), bytes: r.view(MAX_PEER_MESSAGE_BYTES) };
   const tunnel = r.uint();
   if (kind === 'reset') return { kind, tunnel };

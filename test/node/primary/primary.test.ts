@@ -25,8 +25,12 @@ const portOf = (node: MerganserNode): string => new URL(urlOf(node)).port;
 const globalPortOf = (node: MerganserNode): number | undefined => node.parts.primaries.options.globalRedisPort;
 const clientAt = (node: MerganserNode): Promise<RawClient> => RawClient.open(urlOf(node));
 const globalAt = (node: MerganserNode): Promise<RawClient> => RawClient.open(`redis://127.0.0.1:${globalPortOf(node)}`);
-const serverOf = async (client: RawClient): Promise<unknown> =>
-  /run_id:(.*)@/.exec((await client.call('info')) as string)?.[1];
+/** INFO describes the node of the client's socket, except in a transaction. */
+async function serverOf(client: RawClient): Promise<unknown> {
+  await client.call('multi');
+  await client.call('info');
+  return /run_id:(.*)@/.exec(String(await client.call('exec')))?.[1];
+}
 const anError = (text: string): unknown => expect.objectContaining({ message: expect.stringContaining(text) });
 const failOver = (node: MerganserNode, body: object): Promise<Response> =>
   fetch(`${urlOf(node)}/v1/admin/failover`, { method: 'POST', body: JSON.stringify(body) });
@@ -100,8 +104,9 @@ describe('a region', () => {
       await queuer.call(...line.split(' '));
     for (const line of ['watch k', 'multi', 'set k 1']) await watcher.call(...line.split(' '));
     await subscriber.call('subscribe', 'news');
+    const direct = await clientAt(first);
     const blocked = [popper.call('brpop', 'jobs', '0'), reader.call('xread', 'block', '0', 'streams', 's', '$')];
-    await vi.waitFor(async () => expect(await other.call('info')).toContain('blocked_clients:2'));
+    await vi.waitFor(async () => expect(await direct.call('info')).toContain('blocked_clients:2'));
     const handover = first.parts.primaries.handOver();
     const id = second.store.stream('s').add({ n: '1' });
     await handover;
@@ -141,12 +146,16 @@ describe('a region', () => {
   it('reads locally after READONLY, and does everything locally without redisPrimary', async () => {
     const [first, second] = await aPair();
     const client = await clientAt(second);
-    expect(await serverOf(client)).toBe('us-1');
+    const hits = (): number[] => [first, second].map(({ parts }) => parts.endpoints.service?.recorder.hits ?? 0);
     await client.call('readonly');
     await client.call('incr', 'n');
-    expect([first.store.counter('n').value(), await serverOf(client)]).toEqual([1, 'us-2']);
+    expect(first.store.counter('n').value()).toBe(1);
+    await second.waitFor(first.store.token());
+    await client.call('get', 'n');
+    expect(hits()).toEqual([0, 1]);
     await client.call('readwrite');
-    expect(await serverOf(client)).toBe('us-1');
+    await client.call('get', 'n');
+    expect(hits()).toEqual([1, 1]);
     expect(await serverOf(await clientAt(await aServer('us-3', first, { redisPrimary: false })))).toBe('us-3');
   });
 
@@ -158,7 +167,7 @@ describe('a region', () => {
     await sentinel.call('subscribe', '+switch-master');
     const db = new Redis({ sentinels: [{ host: '127.0.0.1', port: Number(portOf(second)) }], name: 'mymaster' });
     atTheEnd(() => db.disconnect());
-    expect(await db.on('error', () => undefined).role()).toEqual(['master', 0, []]);
+    expect(await db.on('error', () => undefined).role()).toEqual(['master', 0, [['127.0.0.1', portOf(second), '0']]]);
     await expect(db.publish('+switch-master', 'x')).rejects.toThrow('only nodes');
     await first.close();
     expect(await sentinel.reply()).toContain(`mymaster 127.0.0.1 ${portOf(first)} 127.0.0.1 ${portOf(second)}`);

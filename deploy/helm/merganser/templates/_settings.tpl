@@ -6,7 +6,7 @@
 {{/* The ports of the node by name, as JSON. Each further thread takes the next number. */}}
 {{- define "merganser.ports" -}}
 {{- $ports := dict "merganser" (.Values.settings.listen | default "" | toString | regexFind "(^|:)[0-9]+$" | trimPrefix ":" | default 7400 | int) }}
-{{- range list "redis" "global-redis" "s3" }}
+{{- range list "redis" "global-redis" "sentinel" "s3" }}
 {{- $port := get $.Values.settings (printf "%s-port" .) }}
 {{- if $port }}{{ $_ := set $ports . (int $port) }}{{ end }}
 {{- end }}

@@ -58,7 +58,10 @@ export class RedisClients implements Frontend {
       // The roles can change while a connection works.
       placesChanged: () =>
         service.turns.add(() => {
-          this.#server.sentinel.announceSwitch(this.#server.clients.values());
+          // Paused connections could not follow the role to another node.
+          const hasRole = primaries.election.state !== 'following';
+          if (primaries.isLeaving || (primaries.isRegional && !hasRole)) this.#server.pause.end();
+          this.#server.sentinel.announceChanges(this.#server.clients.values());
           for (const { placement } of this.#connections) placement?.review();
         }),
     };
@@ -92,7 +95,7 @@ export class RedisClients implements Frontend {
       // The connection calls this when its memory grows, so that the budget is checked. `consumer` is defined below.
       noteGrowth: (): void => this.#memory.noteGrowth(consumer),
     };
-    server.connectionCount++;
+    if (session === undefined) server.connectionCount++;
     server.lastClientId++;
     const connection = new RedisConnection(shared, socket, server.lastClientId, session);
     const { client } = connection;
@@ -128,6 +131,7 @@ export class RedisClients implements Frontend {
   disconnect(): void {
     this.#server.hasSentClientsAway = this.#server.primaries.isLeaving;
     for (const connection of this.#connections) connection.end();
+    this.#server.pause.end();
   }
 
   get size(): number {

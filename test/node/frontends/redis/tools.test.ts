@@ -142,6 +142,9 @@ it('COMMAND GETKEYS finds the keys of a command', async () => {
   expect(await keysOf('EVAL return 2 a b c')).toEqual(['a', 'b']);
   expect(await keysOf('XREADGROUP GROUP g c STREAMS s t > >')).toEqual(['s', 't']);
   expect(await keysOf('OBJECT ENCODING a')).toEqual(['a']);
+  expect(await keysOf('EVAL return 0')).toEqual([]);
+  expect(await keysOf('SORT a GET store STORE b')).toEqual(['a', 'b']);
+  expect(await keysOf('GEORADIUS a 15 37 200 km STOREDIST b')).toEqual(['a', 'b']);
   expect(await keysOf('PING')).toEqual(new Error('ERR The command has no key arguments'));
   expect(await keysOf('GET')).toEqual(new Error('ERR Invalid number of arguments specified for command'));
   expect(await keysOf('NOTHING a')).toEqual(new Error('ERR Invalid command specified'));

@@ -42,7 +42,7 @@ const SUBCOMMANDS: Commands = {
       reply.ok();
     },
   },
-  info: { arity: 2, run: ({ client, reply }) => reply.bulk(`${describe(client)}\n`) },
+  info: { arity: 2, run: ({ client, reply }) => reply.bulk(`${describeClient(client)}\n`) },
   list: { arity: atLeast(2), isAdministrative: true, run: list },
   kill: { arity: atLeast(3), isAdministrative: true, run: kill },
   unblock: {
@@ -57,6 +57,27 @@ const SUBCOMMANDS: Commands = {
       // Without an error, the blocked command ends as if it had timed out.
       const wasBlocked = target?.connection.interrupt(error) === true;
       reply.oneOrZero(wasBlocked);
+    },
+  },
+  pause: {
+    arity: atLeast(3),
+    isAdministrative: true,
+    run({ server, reply }, request) {
+      if (request.count > 4) throw syntaxError();
+      if (!request.endsWithOptional(3, 'write', 'all'))
+        throw new RedisError('ERR CLIENT PAUSE mode must be WRITE or ALL');
+      const ms = request.integer(2, 'ERR timeout is not an integer or out of range');
+      if (ms < 0) throw new RedisError('ERR timeout is negative');
+      if (ms > 0) server.pause.begin(ms, /* holdsReads */ request.word(3) !== 'write');
+      reply.ok();
+    },
+  },
+  unpause: {
+    arity: 2,
+    isAdministrative: true,
+    run({ server, reply }) {
+      server.pause.end();
+      reply.ok();
     },
   },
   reply: {
@@ -105,7 +126,7 @@ export function userOf({ credential, permissions }: Client): string {
 }
 
 /** The line of a client in CLIENT LIST and CLIENT INFO, with the field names of Redis. */
-function describe(client: Client): string {
+export function describeClient(client: Client): string {
   const { idleMs, isBlocked, inputBytes, outputBytes } = client.connection.state;
   // The flags of Redis: P = subscriber, x = within MULTI, b = blocked, N = none of these.
   const flags = [client.isSubscribed && 'P', client.queue !== undefined && 'x', isBlocked && 'b'].filter(Boolean);
@@ -156,7 +177,7 @@ function list({ server, reply }: Context, request: Request): void {
   } else if (request.count > 2) throw syntaxError();
   reply.bulk(
     connected(server, isWanted)
-      .map((client) => `${describe(client)}\n`)
+      .map((client) => `${describeClient(client)}\n`)
       .join(''),
   );
 }

@@ -9,11 +9,12 @@
  *   isNeverQueued      runs at once, even after MULTI
  *   mergeNote          text for docs/build/redis.md, here about a difference from Redis
  */
-import { atLeast, type Commands, type Context, withSubcommands } from '../execution/command.js';
+import { atLeast, type Commands, type Context } from '../execution/command.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import { REDIS_VERSION } from '../server/redis-version.js';
+import { shownRole } from '../server/replication-info.js';
 import type { Request } from '../resp/request.js';
-import { nameIn, userOf } from './clients.js';
+import { nameIn } from './clients.js';
 
 export const CONNECTION: Commands = {
   auth: {
@@ -65,10 +66,6 @@ export const CONNECTION: Commands = {
       reply.status('RESET');
     },
   },
-  // Access tokens take the place of users.
-  acl: withSubcommands(() => ({
-    whoami: { arity: 2, run: ({ client, reply }) => reply.bulk(userOf(client)) },
-  })),
 };
 
 /** The access token in AUTH or HELLO; undefined for other requests. */
@@ -104,16 +101,11 @@ function hello({ client, reply, server }: Context, request: Request): void {
     );
   client.respVersion = version;
   reply.respVersion = version;
-  // Six fields, and the empty list of modules.
-  reply.map(7);
-  reply.fields({
-    server: 'redis',
-    version: REDIS_VERSION,
-    proto: version,
-    id: client.id,
-    mode: server.mode,
-    role: 'master',
-  });
+  const role = shownRole(server.sentinel, client).name === 'master' ? 'master' : 'replica';
+  const mode = server.modeFor(client);
+  const fields = { server: 'redis', version: REDIS_VERSION, proto: version, id: client.id, mode };
+  reply.map(mode === 'sentinel' ? 6 : 7);
+  reply.fields(mode === 'sentinel' ? fields : { ...fields, role });
   reply.bulk('modules');
   reply.array(0);
 }

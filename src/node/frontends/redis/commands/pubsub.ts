@@ -7,13 +7,14 @@
  */
 import { MAX_SUBSCRIPTIONS } from '../../../../base/limits.js';
 import { finish } from '../../../../base/steps.js';
+import type { Permissions } from '../../../access/permissions.js';
 import type { SubscriptionKind } from '../connections/client.js';
 import { atLeast, type Command, type Commands, type Context, isMerged, withSubcommands } from '../execution/command.js';
 import { Glob } from '../keys/glob.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
-import { SWITCH_CHANNEL } from '../server/sentinel.js';
+import { isSentinelChannel } from '../server/sentinel-channels.js';
 
 /** The note in docs/build/redis.md on how publishing differs from Redis. */
 const EVERYWHERE = 'subscribers in all regions receive the message at most once; the reply counts those of this node';
@@ -40,14 +41,28 @@ const SUBCOMMANDS: Commands = {
   numpat: { arity: 2, run: countPatterns },
 };
 
+/** Checks the permissions for the channels of a request, if it publishes or subscribes. Errors: NOT_ALLOWED. */
+export function checkChannels(permissions: Permissions, request: Request): void {
+  if (permissions.isAdmin) return;
+  const word = request.word(0);
+  if (word.endsWith('publish')) permissions.check('write', request.name(1));
+  if (!/^[ps]?subscribe$/.test(word)) return;
+  for (const name of request.names(1)) {
+    if (isSentinelChannel(name)) continue;
+    // A pattern needs the permission for all names with its literal prefix: `news.` for `news.*`.
+    if (word === 'psubscribe') permissions.checkAll('read', new Glob(name).prefix);
+    else permissions.check('read', name);
+  }
+}
+
 function publish(kind: 'channel' | 'shard'): Command {
   return {
     arity: 3,
     mergeNote: EVERYWHERE,
     run({ server, client, reply }, request) {
       const channel = request.name(1);
-      client.permissions.check('write', channel);
-      if (channel === SWITCH_CHANNEL) throw new RedisError(`ERR only nodes publish to ${channel}; use another channel`);
+      checkChannels(client.permissions, request);
+      if (isSentinelChannel(channel)) throw new RedisError(`ERR only nodes publish to ${channel}; use another channel`);
       reply.integer(finish(server.channels.publish(kind, channel, request.bytesAt(2))));
       // Backpressure: if the outbox of published messages is full, the client's next request waits for room.
       client.hasFilledOutbox = server.channels.outbox.isFull();
@@ -68,11 +83,8 @@ function subscribe(kind: SubscriptionKind, commandName: string): Command {
       if (names.length + client.subscriptionCount > MAX_SUBSCRIPTIONS)
         throw new RedisError(`ERR a client can have at most ${MAX_SUBSCRIPTIONS} subscriptions`);
       if (kind === 'pattern') checkPatternLength(client.subscriptions.pattern, names);
-      for (const name of names) {
-        // A pattern needs the permission for all names with its literal prefix: `news.` for `news.*`.
-        if (kind === 'pattern') client.permissions.checkAll('read', new Glob(name).prefix);
-        else if (name !== SWITCH_CHANNEL) client.permissions.check('read', name);
-      }
+      // The Sentinel port delivers only Sentinel's events.
+      if (client.port !== 'sentinel') checkChannels(client.permissions, request);
       for (const name of names) {
         server.channels.subscribe(client, kind, name);
         confirm({ client, reply }, kind, commandName, name);

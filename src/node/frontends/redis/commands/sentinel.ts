@@ -1,9 +1,9 @@
 /** The commands with which clients find the primary of their region, or read without it. */
-import { type Command, type Commands, type Context, withSubcommands } from '../execution/command.js';
+import { type Command, type Commands, type Context, refused, withSubcommands } from '../execution/command.js';
 import { RedisError } from '../resp/redis-error.js';
-import { type Address, MASTER_NAME } from '../server/sentinel.js';
+import type { Instance } from '../server/sentinel.js';
 
-const NOTE = 'see [queues and locks](queues.md)';
+const NOTE = 'see [queues and locks](queues.md#sentinel-clients)';
 
 export const SENTINEL: Commands = {
   sentinel: withSubcommands(() => SUBCOMMANDS, NOTE),
@@ -12,26 +12,40 @@ export const SENTINEL: Commands = {
   readwrite: readMode(false),
 };
 
-const REPLICAS = query(3, (context) => {
-  const { sentinel } = context.server;
-  listOthers(context, sentinel.primaryFor(context.client) ?? sentinel.self, 'slave');
-});
+const REPLICAS = aboutMaster(listReplicas);
+const SETUP = refused('nodes watch the primary of their region by themselves, and `--sentinel-name` names it');
 
 const SUBCOMMANDS: Commands = {
-  'get-master-addr-by-name': query(3, ({ server, client, reply }) =>
-    reply.bulks(server.sentinel.masterFor(client).map(String)),
-  ),
-  master: query(3, describeMaster),
-  masters: query(2, (context, name) => {
+  'get-master-addr-by-name': query(3, ({ server: { sentinel }, client, reply }, request) => {
+    if (sentinel.acceptName(request.text(2))) reply.bulks(sentinel.masterFor(client).address.map(String));
+    else reply.nullArray();
+  }),
+  master: aboutMaster(describeMaster),
+  masters: query(2, (context) => {
+    const { client, server, reply } = context;
     // Redis Insight would take the node for a mere Sentinel, and not open it as a database.
-    if (context.client.name.startsWith('redisinsight'))
+    if (client.name.startsWith('redisinsight') && client.port !== 'sentinel')
       throw new RedisError("ERR unknown command 'sentinel' for Redis Insight: add the node as a single server");
-    context.reply.array(1);
-    describeMaster(context, name);
+    reply.array(1);
+    describeMaster(context, server.sentinel.name);
   }),
   replicas: REPLICAS,
   slaves: REPLICAS,
-  sentinels: query(3, (context) => listOthers(context, context.server.sentinel.self, 'sentinel')),
+  sentinels: aboutMaster((context) => {
+    const others = context.server.sentinel.otherSentinelsFor(context.client);
+    context.reply.array(others.length);
+    for (const other of others) describe(context, other, { flags: 'sentinel' });
+  }),
+  myid: query(2, ({ server: { sentinel }, reply }) => reply.bulk(sentinel.runIdOf(sentinel.self))),
+  ckquorum: aboutMaster(({ server, client, reply }) => {
+    const count = server.sentinel.otherSentinelsFor(client).length + 1;
+    reply.status(`OK ${count} usable Sentinels. Quorum and failover authorization can be reached`);
+  }),
+  failover: refused('the primary hands its role over when it stops or is drained'),
+  monitor: SETUP,
+  remove: SETUP,
+  reset: SETUP,
+  set: SETUP,
 };
 
 function readMode(readsLocally: boolean): Command {
@@ -47,23 +61,28 @@ function readMode(readsLocally: boolean): Command {
 
 /** Sentinel clients check that the address which they were given is a master. There are no replication offsets. */
 function role({ server: { sentinel }, client, reply }: Context): void {
-  const primary = sentinel.primaryFor(client);
-  if (primary === undefined || (primary === sentinel.self && !client.isGuest)) {
-    reply.array(3);
-    reply.bulk('master');
-    reply.integer(0);
-    return reply.array(0);
+  if (client.port === 'sentinel') {
+    reply.array(2);
+    reply.bulk('sentinel');
+    return reply.bulks([sentinel.name]);
   }
-  const [host, port] = sentinel.masterFor(client);
-  reply.array(5);
-  reply.bulk('slave');
+  const own = sentinel.roleFor(client);
+  reply.array(own.name === 'master' ? 3 : 5);
+  reply.bulk(own.name);
+  if (own.name === 'master') {
+    reply.integer(0);
+    reply.array(own.replicas.length);
+    for (const { address } of own.replicas) reply.bulks([...address.map(String), '0']);
+    return undefined;
+  }
+  const [host, port] = own.master ?? ['?', 0];
   reply.bulk(host);
   reply.integer(port);
-  reply.bulk('connected');
-  reply.integer(0);
+  reply.bulk(own.isLinked ? 'connected' : 'connect');
+  return reply.integer(0);
 }
 
-function query(arity: number, answer: (context: Context, name: string) => void): Command {
+function query(arity: number, answer: Command['run']): Command {
   return {
     arity,
     run(context, request) {
@@ -71,34 +90,52 @@ function query(arity: number, answer: (context: Context, name: string) => void):
         throw new RedisError(
           "ERR each partition has its own master: use your client's cluster mode instead of Sentinel",
         );
-      const name = request.count > 2 ? request.text(2) : MASTER_NAME;
-      context.server.sentinel.noteName(name);
-      answer(context, name);
+      answer(context, request);
     },
   };
 }
 
-function describeMaster(context: Context, name: string): void {
-  const { sentinel } = context.server;
-  const others = `${sentinel.nodes().length - 1}`;
-  const fields = { name, flags: 'master', 'num-slaves': others, 'num-other-sentinels': others, quorum: '1' };
-  describe(context, sentinel.masterFor(context.client), fields);
+function aboutMaster(answer: (context: Context, name: string) => void): Command {
+  return query(3, (context, request) => {
+    const name = request.text(2);
+    if (!context.server.sentinel.acceptName(name)) throw new RedisError('ERR No such master with that name');
+    answer(context, name);
+  });
 }
 
-function listOthers(context: Context, except: string, flags: 'slave' | 'sentinel'): void {
+function describeMaster(context: Context, name: string): void {
+  const { client, server } = context;
+  const { sentinel } = server;
+  describe(context, sentinel.masterFor(client), {
+    name,
+    flags: 'master',
+    'role-reported': 'master',
+    'num-slaves': `${sentinel.replicasFor(client).length}`,
+    'num-other-sentinels': `${sentinel.otherSentinelsFor(client).length}`,
+    quorum: '1',
+  });
+}
+
+function listReplicas(context: Context): void {
   const { server, client, reply } = context;
-  const nodes = server.sentinel.nodes().filter((node) => node !== except);
-  const addresses = nodes.map((node) => server.sentinel.addressOf(node, client)).filter((one) => one !== undefined);
-  reply.array(addresses.length);
-  for (const address of addresses)
-    describe(context, address, {
-      name: address.join(':'),
-      flags,
-      ...(flags === 'slave' && { 'master-link-status': 'ok' }),
+  const [host, port] = server.sentinel.masterFor(client).address;
+  const replicas = server.sentinel.replicasFor(client);
+  reply.array(replicas.length);
+  for (const replica of replicas)
+    describe(context, replica, {
+      flags: 'slave',
+      'role-reported': 'slave',
+      'master-link-status': 'ok',
+      'master-host': host,
+      'master-port': `${port}`,
+      'slave-priority': '100',
+      'slave-repl-offset': '0',
     });
 }
 
-function describe({ reply }: Context, [ip, port]: Address, fields: Readonly<Record<string, string>>): void {
-  reply.map(Object.keys(fields).length + 2);
-  reply.fields({ ...fields, ip, port: `${port}` });
+function describe({ server, reply }: Context, { node, address }: Instance, more: Record<string, string>): void {
+  const [ip, port] = address;
+  const fields = { name: address.join(':'), ip, port: `${port}`, runid: server.sentinel.runIdOf(node), ...more };
+  reply.map(Object.keys(fields).length);
+  reply.fields(fields);
 }

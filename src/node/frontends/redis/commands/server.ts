@@ -12,27 +12,33 @@ import {
   type Commands,
   type Context,
   KEY_OF_SUBCOMMAND,
+  refused,
   withSubcommands,
 } from '../execution/command.js';
 import { infoText } from '../server/info.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
-import { REDIS_VERSION } from '../server/redis-version.js';
 import { COMMAND } from './command-info.js';
 import type { Service } from '../../../service/service.js';
 import { countForWait, levelOfWait } from '../../../cluster/durability.js';
 import { SAVING } from './saving.js';
 import { coverMovedWrites } from '../relay/session.js';
 
+const NO_FILES = refused('a node with `--data` saves all the time, and `merganser backup` writes a backup');
+const NO_REPLICAS = refused(
+  '`merganser export redis://HOST` copies the data to Redis, and `merganser backup` to a file',
+);
+const NO_MASTER = refused('a node joins others with `--join`, and `merganser import redis://HOST` copies from Redis');
+
 export const SERVER: Commands = {
   info: {
     arity: atLeast(1),
     // Served even while the node starts, because client libraries check the field `loading` before other commands.
     isAlwaysServed: true,
-    run({ server, reply, client: { permissions } }, request) {
+    run({ server, reply, client }, request) {
       const wanted = Array.from({ length: request.count - 1 }, (_, i) => request.word(i + 1));
-      reply.bulk(infoText(server, REDIS_VERSION, { wanted, mayMonitor: permissions.mayMonitor }));
+      reply.bulk(infoText(server, client, wanted));
     },
   },
   wait: {
@@ -56,23 +62,17 @@ export const SERVER: Commands = {
   latency: withSubcommands(() => LATENCY),
   module: withSubcommands(() => MODULE),
   ...SAVING,
-  save: refused('a node with `--data` saves all the time, and `merganser backup` writes a backup'),
+  save: NO_FILES,
+  bgrewriteaof: NO_FILES,
   shutdown: refused('the signal SIGTERM stops a node'),
+  sync: NO_REPLICAS,
+  psync: NO_REPLICAS,
+  replconf: NO_REPLICAS,
+  migrate: NO_REPLICAS,
+  replicaof: NO_MASTER,
+  slaveof: NO_MASTER,
+  failover: refused('the primary hands its role over when it stops or is drained'),
 };
-
-/** Builds a command that always fails. `remedy` explains how to do the same thing with Merganser. */
-function refused(remedy: string): Command {
-  return {
-    arity: atLeast(1),
-    isAdministrative: true,
-    // Not allowed in transactions and scripts.
-    mustRunAlone: true,
-    mergeNote: `always refused: ${remedy}`,
-    run(_, request) {
-      throw new RedisError(`ERR ${request.word(0).toUpperCase()} is not supported: ${remedy}`);
-    },
-  };
-}
 
 /**
  * WAIT NUMREPLICAS TIMEOUT. Replies with the number of other regions that have all earlier writes of this node, or of
@@ -154,6 +154,7 @@ const CONFIG: Commands = {
       if (!client.isInExec && !client.isInScript) server.eviction.makeRoom();
     },
   },
+  rewrite: refused('give lasting settings to `merganser start`'),
   resetstat: {
     arity: 2,
     isAdministrative: true,

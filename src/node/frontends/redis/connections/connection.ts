@@ -187,7 +187,7 @@ export class RedisConnection implements ClientConnection, Movable {
     else this.#destroyAfter(AUTHENTICATION_MS);
     this.client.isGuest = session !== undefined;
     this.client.port = session?.port ?? server.primaries.kindOf(socket.localPort);
-    if (server.primaries.isRegional || this.client.isGuest || this.client.port === 'global')
+    if (server.primaries.isRegional || this.client.isGuest || ['global', 'sentinel'].includes(this.client.port))
       this.placement = new Placement(this.#context, this, socket);
     if (!this.client.isGuest) socket.setNoDelay(true).setKeepAlive(true, PROBE_AFTER_MS);
     this.#direct = new DirectSocket(socket, (bytes) => this.#receive(bytes));
@@ -548,7 +548,7 @@ export class RedisConnection implements ClientConnection, Movable {
       this.#isPostponed = this.placement.isHeld;
       return !this.#isPostponed;
     }
-    this.#isPostponed = !server.service.access.isOpen && this.#pauseForToken();
+    this.#isPostponed = this.#obeyClientPause() || (!server.service.access.isOpen && this.#pauseForToken());
     if (this.#isPostponed) return false;
     // CLIENT REPLY sets the mode: 'on', 'off', or 'skip', which suppresses only the next reply.
     const modeBefore = client.replyMode;
@@ -577,6 +577,13 @@ export class RedisConnection implements ClientConnection, Movable {
     this.#sendOwnMessages();
     this.#serveBlockedClients();
     return true;
+  }
+
+  /** Returns whether CLIENT PAUSE holds back the next request. */
+  #obeyClientPause(): boolean {
+    const ended = this.#host.server.pause.endFor(this.#context, this.#reader.request);
+    if (ended !== undefined) this.pauseUntil(ended);
+    return ended !== undefined;
   }
 
   /** Pauses while the access token in the next request is verified. Returns whether it has paused. */

@@ -2,6 +2,7 @@
  * The table of all commands, and the lookup of a request's command. To add a family of commands, add its table here.
  */
 import { type Command, type Commands, changesData, subcommandOf } from './command.js';
+import { ACL } from '../commands/acl.js';
 import { BITMAPS } from '../commands/bitmaps.js';
 import { CLIENTS } from '../commands/clients.js';
 import { CLUSTER } from '../commands/cluster.js';
@@ -54,7 +55,7 @@ export const FAMILIES: Readonly<Record<string, Commands>> = {
   scripts: { ...SCRIPTS, ...FUNCTIONS },
   messages: PUBSUB,
   connection: { ...CONNECTION, ...CLIENTS },
-  server: { ...SERVER, ...MEMORY, ...CLUSTER, ...SENTINEL },
+  server: { ...SERVER, ...ACL, ...MEMORY, ...CLUSTER, ...SENTINEL },
 };
 
 export interface NamedCommand {
@@ -97,6 +98,7 @@ function withAllFields(command: Command): Command {
     isForSubscribers: command.isForSubscribers,
     subcommands: command.subcommands,
     mergeNote: command.mergeNote,
+    family: command.family,
     isReady: command.isReady,
     run: command.run,
   } satisfies Record<keyof Command, unknown> as Command;
@@ -111,9 +113,9 @@ const CAPITAL_Z = 0x5a;
 
 /** All commands by name. */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map(
-  Object.values(FAMILIES)
-    .flatMap(Object.entries<Command>)
-    .map(([name, command]) => [name, withAllFields(command)]),
+  Object.entries(FAMILIES).flatMap(([family, commands]) =>
+    Object.entries(commands).map(([name, command]) => [name, withAllFields({ ...command, family })] as const),
+  ),
 );
 
 /** The commands by the hash of their name. No two of them have the same hash: a test checks it. */

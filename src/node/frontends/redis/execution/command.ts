@@ -169,6 +169,8 @@ export interface Command {
    * Redis. In these texts, "both" means the commands of the two regions.
    */
   readonly mergeNote?: string;
+  /** The heading under which command-table.ts lists the command. */
+  readonly family?: string;
   /** Whether the command can begin. Until then, its connection repeats the request in each turn. */
   isReady?(this: void, context: Context): boolean;
   /**
@@ -229,6 +231,19 @@ export function withSubcommands(table: () => Commands, mergeNote?: string): Comm
   // `run` is a placeholder, because a request executes the `run` of its subcommand.
   const command: Command = { arity: atLeast(2), subcommands, run: () => undefined };
   return mergeNote === undefined ? command : { ...command, mergeNote };
+}
+
+/** A command or subcommand that always fails. `remedy` explains how to do the same thing with Merganser. */
+export function refused(remedy: string): Command {
+  return {
+    arity: atLeast(1),
+    isAdministrative: true,
+    mustRunAlone: true,
+    mergeNote: `always refused: ${remedy}`,
+    run({ client }) {
+      throw new RedisError(`ERR ${client.lastCommand.replace('|', ' ').toUpperCase()} is not supported: ${remedy}`);
+    },
+  };
 }
 
 /** Whether all large transfers from other nodes are merged. With partitions, a command uses two stores. */

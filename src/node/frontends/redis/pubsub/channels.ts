@@ -119,12 +119,15 @@ export class Channels {
     // Clean up as many bytes of ended subscriptions as the new one takes, so that they cannot pile up. This must
     // precede `open`, because removing the last ended subscription closes the inbox.
     this.#cleanups.free(bytes);
-    this.#inbox.open();
+    // Clients of the Sentinel port get no published messages, only the events of server/sentinel.ts.
+    const getsMessages = client.port !== 'sentinel';
+    if (getsMessages) this.#inbox.open();
     client.subscriptionBytes += bytes;
+    client.subscriptions[kind].add(name);
+    if (!getsMessages) return;
     const names = this.#subscribers[kind];
     const subscribers = names.get(name) ?? new Set();
     names.set(name, subscribers.add(client));
-    client.subscriptions[kind].add(name);
     if (kind === 'pattern' && !this.#patterns.has(name)) this.#patterns.set(name, new Glob(name));
   }
 

@@ -11,7 +11,7 @@ import { changesData, type Context } from '../execution/command.js';
 import { findCommand, findSubcommand } from '../execution/command-table.js';
 import { textOfError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
-import { SWITCH_CHANNEL } from '../server/sentinel.js';
+import { hearsSentinel, watchesSentinel } from '../server/sentinel-channels.js';
 import { GuestSocket } from './guest-socket.js';
 import { Relay, type Returned } from './relay.js';
 import { decodeSession, encodeSession, MOVED_WATCH, restoreSession, type Session } from './session.js';
@@ -21,6 +21,10 @@ const ANYWHERE = /^(?:auth|hello|quit|reset|select|readonly|readwrite|multi|disc
 /** After READONLY, these run at home besides the commands that declare a read, and those never do. */
 const ALSO_READS = /^(?:keys|scan|dbsize|info|ping)$/;
 const NO_READS = /^(?:watch|sort|georadius|georadiusbymember)$/;
+/** These concern the node that the client has reached. */
+const ABOUT_NODE = /^(?:info|role|sentinel|config\|resetstat)$/;
+const AT_SENTINEL_PORT =
+  /^(?:auth|hello|ping|quit|reset|info|role|sentinel|command|acl|p?(?:un)?subscribe|client\|(?:setinfo|setname|getname|id|info|list|kill))$/;
 const RETRY_MS = 5;
 
 /** What a placement needs of its connection. */
@@ -63,6 +67,10 @@ export class Placement {
   /** Returns true if the request may run now. Otherwise holds the connection, or replies with an error. */
   admit(request: Request): boolean {
     const { client, reply } = this.#context;
+    if (client.port === 'sentinel' && !AT_SENTINEL_PORT.test(nameOf(request))) {
+      reply.error(`ERR unknown command '${request.word(0).slice(0, 128)}' on the Sentinel port: ask it for the master`);
+      return false;
+    }
     const place = this.#placeOf(request);
     if (place === 'here') return true;
     if (typeof place === 'string' || 'path' in place) {
@@ -189,29 +197,49 @@ export class Placement {
 
   #needsPrimary(request: Request | undefined, place: Exclude<Place, 'here'>): boolean {
     const { client, server } = this.#context;
-    const watchesSwitches = client.subscriptions.channel.has(SWITCH_CHANNEL);
     if (request === undefined)
       return (
-        (client.isSubscribed && !watchesSwitches) || server.monitors.has(client) || server.tracking.involves(client)
+        (client.isSubscribed && client.port !== 'sentinel' && !watchesSentinel(client)) ||
+        server.monitors.has(client) ||
+        server.tracking.involves(client)
       );
-    const word = request.word(0);
-    if (ANYWHERE.test(word === 'client' ? `client|${request.word(1)}` : word)) return false;
-    if (word === 'role' || word === 'sentinel') return place === 'wait' || 'refusal' in place;
-    // Clients that get no INFO would not connect, and so would hide the cause of a refusal.
-    if (word === 'info' && place !== 'wait' && 'refusal' in place) return false;
-    if (word === 'subscribe' && request.hasWord(SWITCH_CHANNEL, 1)) return false;
-    if (watchesSwitches && findCommand(request)?.command.isForSubscribers === true) return false;
+    const name = nameOf(request);
+    if (ANYWHERE.test(name)) return false;
+    if (name === 'role' || name === 'sentinel') return place === 'wait' || 'refusal' in place;
+    if (client.port === 'sentinel' || (ABOUT_NODE.test(name) && client.queue === undefined)) return false;
+    // The events of a switch must reach a subscriber although the primary has failed.
+    if (subscribesToSentinel(request)) return false;
+    if (findCommand(request)?.command.isForSubscribers === true && watchesSentinel(client)) return false;
     return !this.#runsAtHome(request);
   }
 
   #runsAtHome(request: Request | undefined): boolean {
     const { client, server } = this.#context;
-    if (request === undefined || !client.readsLocally) return false;
+    const found = request && findCommand(request);
+    if (request === undefined || found === undefined) return false;
+    // The first test keeps the others away from the commands for data.
+    const isAboutHome =
+      found.command.keys === undefined &&
+      this.#guest?.homeAnswersAboutItself === true &&
+      client.streamReaders.size === 0 &&
+      (ABOUT_NODE.test(nameOf(request)) || subscribesToSentinel(request));
+    if (!isAboutHome && !client.readsLocally) return false;
     const isBound = client.queue !== undefined || client.watched.size > 0 || client.isSubscribed;
-    const named = findCommand(request);
-    if (named === undefined || isBound || this.#hasLocalState() || server.monitors.has(client)) return false;
-    const { name, command } = findSubcommand(named, request) ?? named;
+    if (isBound || this.#hasLocalState() || server.monitors.has(client)) return false;
+    if (isAboutHome) return true;
+    const { name, command } = findSubcommand(found, request) ?? found;
     const isRead = command.effects?.includes('read') === true && !changesData(command) && !NO_READS.test(name);
     return isRead || ALSO_READS.test(name);
   }
+}
+
+function nameOf(request: Request): string {
+  const word = request.word(0);
+  return word === 'client' || word === 'config' ? `${word}|${request.word(1)}` : word;
+}
+
+function subscribesToSentinel(request: Request): boolean {
+  const word = request.word(0);
+  if (word !== 'subscribe' && word !== 'psubscribe') return false;
+  return request.names(1).some((name) => hearsSentinel(word === 'subscribe' ? 'channel' : 'pattern', name));
 }

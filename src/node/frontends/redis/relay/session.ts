@@ -25,6 +25,8 @@ export interface Session extends Pick<
   readonly localAddress: string;
   readonly subscriptions: readonly (readonly [SubscriptionKind, string])[];
   readonly isMonitor: boolean;
+  /** Absent if the home has release 0.3, and so would send INFO and the like back to the primary. */
+  readonly answersAboutItself?: true;
   readonly watched: readonly string[];
   /** The requests since MULTI, in Base64. */
   readonly queue: string | undefined;
@@ -42,6 +44,7 @@ export function encodeSession({ client, server }: Context): Buffer {
     localAddress: connection.localAddress,
     subscriptions: KINDS.flatMap((kind) => Array.from(client.subscriptions[kind], (name) => [kind, name] as const)),
     isMonitor: server.monitors.has(client),
+    answersAboutItself: true,
     watched: [...client.watched.keys()],
     queue: queue && Buffer.concat(queue.map((request) => encodeRequest(request.all()))).toString('base64'),
   };

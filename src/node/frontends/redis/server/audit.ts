@@ -7,14 +7,24 @@ import { logAction } from '../../../runtime/audit.js';
 import type { Context } from '../execution/command.js';
 import type { NamedCommand } from '../execution/command-table.js';
 import type { Request } from '../resp/request.js';
+import { describeClient, userOf } from '../commands/clients.js';
+import { deniedBy } from './denials.js';
 
 const MAX_SUBJECT_CHARACTERS = 256;
 
 /** Administrative commands that are not logged: they change nothing, and monitoring programs repeat them. */
-const READ_ONLY: ReadonlySet<string> = new Set(['client|list', 'slowlog|get', 'slowlog|len']);
+const READ_ONLY: ReadonlySet<string> = new Set([
+  'client|list',
+  'slowlog|get',
+  'slowlog|len',
+  'acl|users',
+  'acl|list',
+  'acl|getuser',
+  'acl|dryrun',
+]);
 
 /**
- * Logs a command if it is administrative.
+ * Logs a command if it is administrative, and notes a denial for ACL LOG.
  * @param error why the command failed; undefined if it succeeded
  */
 export function auditCommand(
@@ -23,6 +33,7 @@ export function auditCommand(
   request: Request,
   error?: unknown,
 ): void {
+  if (error instanceof MerganserError) noteDenial(client, server, name, error);
   const isAudited = command.isAdministrative === true && !READ_ONLY.has(name);
   if (!isAudited || !client.isAuthenticated) return;
   // The audit log contains addresses without a port.
@@ -36,6 +47,14 @@ export function auditCommand(
   logAction(server.service.log, action, requester, error === undefined ? undefined : code);
 }
 
+function noteDenial(client: Context['client'], server: Context['server'], name: string, error: MerganserError): void {
+  const denied = deniedBy(error, name);
+  if (denied === undefined) return;
+  const inTransaction = client.isInExec || client.queue !== undefined ? 'multi' : 'toplevel';
+  const context = client.isInScript ? 'lua' : inTransaction;
+  server.denials.add({ ...denied, context, username: userOf(client) }, describeClient(client), Date.now());
+}
+
 /** What a command concerns. It omits the values of settings and the code of functions, which may contain secrets. */
 function subjectOf(name: string, request: Request): string {
   const texts = (step: number): string[] => {
@@ -45,5 +64,5 @@ function subjectOf(name: string, request: Request): string {
   };
   if (name === 'config|set') return texts(2).join(' ');
   if (name === 'function|load') return /^#!.*\bname=(\w+)/.exec(texts(1).at(-1) ?? '')?.[1] ?? '';
-  return ['client|kill', 'client|unblock', 'function|delete'].includes(name) ? texts(1).join(' ') : '';
+  return ['client|kill', 'client|unblock', 'client|pause', 'function|delete'].includes(name) ? texts(1).join(' ') : '';
 }

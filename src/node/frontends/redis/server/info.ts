@@ -1,29 +1,36 @@
 /**
  * The text of INFO: sections of lines with a name and a value, which clients and exporters read.
  *
- * A node presents itself as a Redis master. Fields for features of Redis that it lacks, such as RDB files,
- * have fixed values.
+ * It describes the node that the client has reached (relay/placement.ts). Fields for features of Redis that a node
+ * lacks, such as RDB files, have fixed values.
  */
 import { DATABASES } from '../../../../base/databases.js';
 import { sumOver } from '../keys/keyspace.js';
+import type { Client } from '../connections/client.js';
+import { REDIS_VERSION } from './redis-version.js';
+import { replicationFields, sentinelFields } from './replication-info.js';
 import type { Server } from './server.js';
 
 type Section = Readonly<Record<string, string | number>>;
 
-const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) => Section>> = {
-  Server: ({ service, startedAt, mode }, redisVersion) => ({
-    redis_version: redisVersion,
+const SECTIONS: Readonly<Record<string, (server: Server, client: Client) => Section>> = {
+  Server: (server, client) => ({
+    redis_version: REDIS_VERSION,
     server_name: 'merganser',
-    redis_mode: mode,
+    redis_mode: server.modeFor(client),
     os: `${process.platform} ${process.arch}`,
     arch_bits: 64,
     process_id: process.pid,
-    run_id: `${service.identity.node}@${service.identity.incarnation}`,
-    uptime_in_seconds: Math.floor((Date.now() - startedAt) / 1000),
-    uptime_in_days: Math.floor((Date.now() - startedAt) / 86_400_000),
+    run_id: server.sentinel.runIdOf(server.sentinel.self),
+    tcp_port: server.primaries.ownPort(client.port),
+    uptime_in_seconds: Math.floor((Date.now() - server.startedAt) / 1000),
+    uptime_in_days: Math.floor((Date.now() - server.startedAt) / 86_400_000),
   }),
   Clients: ({ clients, keyspaces, tracking }) => ({
-    connected_clients: clients.size,
+    // A relayed client counts at the node that has its socket.
+    connected_clients: countOf(clients, ({ isGuest }) => !isGuest),
+    pubsub_clients: countOf(clients, ({ isSubscribed }) => isSubscribed),
+    watching_clients: countOf(clients, ({ watched }) => watched.size > 0),
     tracking_clients: tracking.clientCount,
     blocked_clients: sumOver(keyspaces, ({ waiting }) => waiting.count),
     total_blocking_keys: sumOver(keyspaces, ({ waiting }) => waiting.keyCount),
@@ -65,7 +72,9 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     tracking_total_keys: tracking.keyCount,
     total_error_replies: errorCounts.total,
   }),
-  Replication: () => ({ role: 'master', connected_slaves: 0 }),
+  Replication: ({ sentinel }, client) => replicationFields(sentinel, client),
+  Sentinel: ({ sentinel, primaries: { regional } }, client) =>
+    sentinelFields(sentinel, client, regional === 'here' || (regional !== 'wait' && 'path' in regional)),
   CPU(): Section {
     const { system, user } = process.cpuUsage();
     const seconds = (microseconds: number): string => (microseconds / 1e6).toFixed(6);
@@ -96,28 +105,31 @@ const PUBLIC_FIELDS: ReadonlySet<string> = new Set([
   'redis_mode',
   'maxmemory_policy',
   'loading',
-  'role',
   'cluster_enabled',
 ]);
 
-interface InfoOptions {
-  /** Names of sections in lower case; an empty list stands for the default sections. */
-  readonly wanted: readonly string[];
-  /** Whether the client has the permission `monitor`. */
-  readonly mayMonitor: boolean;
-}
+/** SENTINEL shows every client as much. */
+const PUBLIC_SECTIONS = /^(?:Replication|Sentinel)$/;
+const SECTIONS_OF_SENTINEL = /^(?:Server|Clients|Stats|CPU|Sentinel)$/;
 
-export function infoText(server: Server, redisVersion: string, { wanted, mayMonitor }: InfoOptions): string {
+/** @param wanted names of sections in lower case; an empty list stands for the default sections */
+export function infoText(server: Server, client: Client, wanted: readonly string[]): string {
   const wantsAll = wanted.includes('all') || wanted.includes('everything');
   const wantsDefault = wanted.length === 0 || wanted.includes('default');
   return Object.entries(SECTIONS)
+    .filter(([name]) => (client.port === 'sentinel' ? SECTIONS_OF_SENTINEL.test(name) : name !== 'Sentinel'))
     .filter(([name]) => wantsAll || (wantsDefault && name !== 'Commandstats') || wanted.includes(name.toLowerCase()))
     .map(([name, read]) => {
-      const fields = Object.entries(read(server, redisVersion)).filter(([key]) => mayMonitor || PUBLIC_FIELDS.has(key));
+      const showsAll = client.permissions.mayMonitor || PUBLIC_SECTIONS.test(name);
+      const fields = Object.entries(read(server, client)).filter(([key]) => showsAll || PUBLIC_FIELDS.has(key));
       const lines = fields.map(([key, value]) => `${key}:${value}\r\n`);
       return `# ${name}\r\n${lines.join('')}`;
     })
     .join('\r\n');
+}
+
+function countOf(clients: Server['clients'], isCounted: (client: Client) => boolean): number {
+  return [...clients.values()].filter(isCounted).length;
 }
 
 /** A size in bytes, and in a form such as `1.50M`. */

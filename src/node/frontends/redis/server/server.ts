@@ -6,6 +6,8 @@ import { heapLimit } from '../../../memory/heap-limit.js';
 import { Channels } from '../pubsub/channels.js';
 import type { Client } from '../connections/client.js';
 import type { ClusterView } from './cluster-ports.js';
+import { ClientPause } from './client-pause.js';
+import { Denials } from './denials.js';
 import { CommandRate } from './command-rate.js';
 import { ErrorCounts } from './error-counts.js';
 import { KeyEvents } from '../pubsub/key-events.js';
@@ -32,6 +34,8 @@ export class Server {
   readonly connectionMemory: ConnectionMemory;
   readonly primaries: Primaries;
   readonly sentinel: Sentinel;
+  readonly pause: ClientPause;
+  readonly denials: Denials = new Denials();
   /** Whether a stop or drain has ended the connections. Later ones are refused, not held. */
   hasSentClientsAway = false;
   /** Pub/sub. */
@@ -72,7 +76,8 @@ export class Server {
   constructor(service: Service, connectionMemory: ConnectionMemory, options: RedisOptions, primaries: Primaries) {
     const { maxMemory } = options;
     this.primaries = primaries;
-    this.sentinel = new Sentinel(primaries);
+    this.sentinel = new Sentinel(primaries, service.timers);
+    this.pause = new ClientPause(service.timers);
     this.service = service;
     this.statistics = new Statistics(service.recorder);
     this.tracking = new Tracking(this.clients, Math.min(maxMemory, heapLimit()) / 32);
@@ -98,7 +103,8 @@ export class Server {
     return [this.keyspace, ...(this.cluster?.served() ?? [])];
   }
 
-  get mode(): 'standalone' | 'cluster' {
+  modeFor({ port }: Client): 'standalone' | 'cluster' | 'sentinel' {
+    if (port === 'sentinel') return port;
     return this.cluster === undefined ? 'standalone' : 'cluster';
   }
 
