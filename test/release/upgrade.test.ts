@@ -9,6 +9,7 @@ import { RegionProcess } from '../../src/testing/real/region-process.js';
 import { PROGRAM } from '../../src/node/assembly/server-process.js';
 import { waitUntilLinked, waitUntilEqual } from '../../src/testing/real/status.js';
 import { aClient, atTheEnd } from '../node/nodes.js';
+import { RawClient } from '../node/frontends/redis/raw-client.js';
 import { aPreviousClient, PREVIOUS_PROGRAM as PREVIOUS } from './previous-build.js';
 
 const REGIONS = ['a', 'b', 'c'] as const;
@@ -124,6 +125,28 @@ describe('nodes of the previous release and of the present build', () => {
     },
     300_000,
   );
+
+  it('relay INFO to a present primary, which has a Sentinel port', async () => {
+    const taken = new Set<number>();
+    const newPort = async (): Promise<number> => {
+      const port = await freePort(taken);
+      taken.add(port);
+      return port;
+    };
+    const [first, second, sentinel] = [await newPort(), await newPort(), await newPort()];
+    for (const options of [
+      { node: 'new', port: first, program: PROGRAM, join: [], flags: ['--sentinel-port', `${sentinel}`] },
+      { node: 'old', port: second, program: PREVIOUS, join: [`127.0.0.1:${first}`], flags: [] },
+    ]) {
+      const node = new RegionProcess({ ...options, region: 'eu', cluster: 'relays' }, (reason) => {
+        throw reason;
+      });
+      atTheEnd(() => node.kill());
+      await node.start();
+    }
+    const client = await RawClient.open(`redis://127.0.0.1:${second}`);
+    expect(await client.call('info')).toContain('run_id:new@');
+  });
 
   it('hand their partitions to each other, and count each write once, in a rolling upgrade', async () => {
     const first = await freePort(new Set());
