@@ -1,9 +1,10 @@
 /** Redis as a cache: tracking, eviction and their statistics. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../../src/node/index.js';
+import { DirectSocket } from '../../../../src/node/runtime/private-apis/node/direct-socket.js';
 import { engineOf } from '../../../../src/store/engine.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
-import { aNode, urlOf } from '../../nodes.js';
+import { aNode, atTheEnd, urlOf } from '../../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';
 import { twoRegions } from './regions.js';
 
@@ -31,6 +32,16 @@ it('a key that was read is invalidated once, by a write of any region, an expiry
   await call('MULTI; HLEN brief; PEXPIRE brief 1; HLEN brief; EXEC');
   expect(await next()).toEqual(['invalidate', ['brief']]);
   expect([await call('FLUSHALL'), await next()]).toEqual(['OK', ['invalidate', null]]);
+});
+
+it('an invalidation leaves before the reply to its write', async () => {
+  const node = await aNode();
+  await open(node, 'HELLO 3; CLIENT TRACKING ON; GET k');
+  const writer = await open(node);
+  const write = vi.spyOn(DirectSocket.prototype, 'write');
+  atTheEnd(() => write.mockRestore());
+  await writer.call('SET k 1');
+  expect(String(write.mock.calls[0]?.[0])).toContain('invalidate');
 });
 
 it.each([

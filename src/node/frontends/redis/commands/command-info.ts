@@ -104,14 +104,14 @@ function describeAll(context: Context): void {
 }
 
 /** The flags of a command, as Redis names them. */
-function flagsOf({ effects = [], keys, isAdministrative, allowsAnonymous }: Command): string[] {
+function flagsOf(name: string, { effects = [], keys, isAdministrative, allowsAnonymous }: Command): string[] {
   const flags: string[] = [];
   if (effects.includes('write') || effects.includes('delete')) flags.push('write');
   if (effects.length === 1 && effects[0] === 'read') flags.push('readonly');
   if (isAdministrative === true) flags.push('admin');
   if (allowsAnonymous === true) flags.push('no_auth');
-  // The positions of the keys vary if they follow an argument NUMKEYS (`countAt`) or the word STREAMS (`streamsFrom`).
-  if (keys?.countAt !== undefined || keys?.streamsFrom !== undefined) flags.push('movablekeys');
+  // The positions of the keys vary if they follow an argument NUMKEYS (`countAt`) or a word such as STREAMS or STORE.
+  if (keys?.countAt !== undefined || keys?.streamsFrom !== undefined || OPTIONS_AT.has(name)) flags.push('movablekeys');
   return flags;
 }
 
@@ -122,7 +122,7 @@ function describeCommand(context: Context, name: string, command: Command): void
   reply.array(10);
   reply.bulk(name);
   reply.integer(arity);
-  const flags = flagsOf(command);
+  const flags = flagsOf(name, command);
   if (command.family === 'messages') flags.push('pubsub');
   reply.set(flags.length);
   for (const flag of flags) reply.status(flag);

@@ -51,6 +51,8 @@ export interface ClientConnection {
   readonly state: ConnectionState;
   /** Sends a message that answers no request, such as one of a subscription. It arrives between two replies. */
   push(write: (reply: ReplyWriter) => void): void;
+  /** Sends the pushed messages now, instead of after the turn. */
+  flush(): void;
   /**
    * Ends a blocked command such as BLPOP soon: with `error`, or else as after its timeout. Returns whether a command is
    * blocked.

@@ -352,6 +352,10 @@ export class RedisConnection implements ClientConnection, Movable {
     if (Math.floor(this.#unsentBytes() / CHECKED_BYTES) > Math.floor(before / CHECKED_BYTES)) this.#host.noteGrowth();
   }
 
+  flush(): void {
+    this.#output.flush();
+  }
+
   /** Queues the replies so far for sending, followed by the messages that were held back in `#ownMessages`. */
   #sendOwnMessages(): void {
     if (this.#ownMessages.length === 0) return;
@@ -523,6 +527,7 @@ export class RedisConnection implements ClientConnection, Movable {
     this.#turnShare.endWork(ended);
     this.#isWorking = false;
     if (this.#blocked === undefined) this.#context.route?.release();
+    server.tracking.flush();
     // Messages can be left if an error has ended the loop.
     this.#sendOwnMessages();
     const isGrouped = !this.#mustWait() && this.#host.outputs.shouldGroup(this.client.id, replies.size, began, ended);

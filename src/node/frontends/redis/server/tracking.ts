@@ -31,6 +31,8 @@ export class Tracking {
   /** The IDs of the clients that may have cached each key, oldest key first. */
   readonly #readers = new Map<string, Set<number>>();
   readonly #feeds = new Map<Keyspace, { position: number; readonly vanished: Set<string>; end(): void }>();
+  /** The clients whose invalidations may not have been sent yet. */
+  readonly #unflushed = new Set<number>();
   #bytes = 0;
 
   /** @param maxBytes beyond this memory, the oldest keys are invalidated early */
@@ -99,6 +101,13 @@ export class Tracking {
     feed.vanished.clear();
   }
 
+  /** Call it before a writer gets its replies. Otherwise it could go on to read the old value from a cache. */
+  flush(): void {
+    if (this.#unflushed.size === 0) return;
+    for (const id of this.#unflushed) this.#clients.get(id)?.connection.flush();
+    this.#unflushed.clear();
+  }
+
   /** Tells all clients to empty their caches. */
   invalidateAll(): void {
     this.#readers.clear();
@@ -155,8 +164,10 @@ export class Tracking {
     if (shown?.length === 0) return;
     if (receiver === undefined) {
       if (client.respVersion === 3) client.connection.push((reply) => writeBrokenRedirect(reply, options.redirect));
-    } else if (receiver.respVersion === 3 || receiver.isSubscribed)
+    } else if (receiver.respVersion === 3 || receiver.isSubscribed) {
       receiver.connection.push((reply) => reply.withoutLimit(() => writeInvalidation(reply, shown)));
+      this.#unflushed.add(receiver.id);
+    }
   }
 }
 
