@@ -38,6 +38,7 @@ import { type Blocked, changesData, type Context, type Route } from '../executio
 import { COMMANDS } from '../execution/command-table.js';
 import { DirectSocket } from '../../../runtime/private-apis/node/direct-socket.js';
 import { attempt, commandOf, execute, executeNested, NOT_READY } from '../execution/execution.js';
+import { endOfPause } from '../execution/paused-requests.js';
 import { BATCH_BYTES, Output, type Outputs } from './output.js';
 import { RedisError, textOfError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
@@ -586,7 +587,7 @@ export class RedisConnection implements ClientConnection, Movable {
 
   /** Returns whether CLIENT PAUSE holds back the next request. */
   #obeyClientPause(): boolean {
-    const ended = this.#host.server.pause.endFor(this.#context, this.#reader.request);
+    const ended = endOfPause(this.#context, this.#reader.request);
     if (ended !== undefined) this.pauseUntil(ended);
     return ended !== undefined;
   }
