@@ -8,8 +8,10 @@
  *     dot       as the distance below `top`, the sender's version vector
  *     sum
  *     with HAS_BASE: the dot of its BASE slot, and the *base value*: the score or the removed part of the sum
- *     with HAS_SCORE: the time at which the score was set. For a bounded score, which needs protocol 3, the flags are
- *       HAS_SCORE without HAS_BASE, and the same parts follow
+ *     with HAS_SCORE: the time at which the score was set
+ *
+ * A bounded score needs protocol 3. It has the flag DOUBLE_BASE, and begins with an infinite double, which older
+ * releases refuse. A byte with the true value of that flag follows, and then the score.
  *
  * An infinite score is written as the integer ±MAX_SCORE, as in protocol 1. So that finite score is written as a double.
  */
@@ -32,6 +34,7 @@ const DOUBLE_SUM = 4;
 const DOUBLE_BASE = 8;
 /** All combinations of flags are below this value, so they can share one integer with the actor's number. */
 const FLAGS_LIMIT = 16;
+const BOUNDED = Number.POSITIVE_INFINITY;
 /** An encoded actor has at least its number, its dot and its sum. */
 const MIN_ACTOR_BYTES = 3;
 
@@ -52,13 +55,18 @@ export function write(slots: Slots, head: number, w: Writer, top: VersionVector)
     const time = base === NO_SLOT ? NO_SCORE : slots.pairs.second(pair);
     // As an integer, MAX_SCORE stands for infinity.
     const isDouble = !Number.isSafeInteger(toFinite(number)) || Math.abs(number) === MAX_SCORE;
-    const baseFlags = (base === NO_SLOT || time < NO_SCORE ? 0 : HAS_BASE) | (time === NO_SCORE ? 0 : HAS_SCORE);
-    const formFlags = (Number.isSafeInteger(sum) ? 0 : DOUBLE_SUM) | (isDouble ? DOUBLE_BASE : 0);
+    const isBounded = time < NO_SCORE;
+    const baseFlags = (base === NO_SLOT ? 0 : HAS_BASE) | (time === NO_SCORE ? 0 : HAS_SCORE);
+    const formFlags = (Number.isSafeInteger(sum) ? 0 : DOUBLE_SUM) | (isDouble || isBounded ? DOUBLE_BASE : 0);
     w.uint(actor * FLAGS_LIMIT + baseFlags + formFlags);
     writeDot(w, actor, dot, top);
     writeNumber(w, sum);
     if (base === NO_SLOT) continue;
     writeDot(w, actor, slots.dot(base), top);
+    if (isBounded) {
+      w.float(BOUNDED);
+      w.byte(isDouble ? DOUBLE_BASE : 0);
+    }
     if (isDouble) w.float(number);
     else w.int(toFinite(number));
     if (time !== NO_SCORE) w.uint(Math.abs(time));
@@ -74,6 +82,15 @@ function readScore(r: Reader, isDouble: boolean): number {
   if (!Number.isFinite(n)) throw new MerganserError('MALFORMED_MESSAGE', 'a score is not a finite number');
   // Adding 0 turns −0 into 0.
   return !isDouble && Math.abs(n) === MAX_SCORE ? n * Number.POSITIVE_INFINITY : n + 0;
+}
+
+/** Skips the prefix of a bounded score, if there is one. */
+function skipsBounded(r: Reader, flags: number): boolean {
+  if ((flags & HAS_SCORE) === 0 || (flags & DOUBLE_BASE) === 0) return false;
+  const start = r.position;
+  if (r.float() === BOUNDED) return true;
+  r.position = start;
+  return false;
 }
 
 function readTime(r: Reader, isBounded: boolean): number {
@@ -107,12 +124,14 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
     checkNewInChain(slots, head, actor);
     const dot = readDot(r, actor, context);
     const sum = readNumber(r, (flags & DOUBLE_SUM) !== 0);
-    if ((flags & (HAS_BASE | HAS_SCORE)) !== 0) {
+    if ((flags & HAS_BASE) !== 0) {
       const baseDot = readDot(r, actor, context);
       if (baseDot > dot)
         throw new MerganserError('MALFORMED_MESSAGE', 'a BASE slot is later than the last dot of its actor');
-      const baseValue = ((flags & HAS_SCORE) === 0 ? readNumber : readScore)(r, (flags & DOUBLE_BASE) !== 0);
-      const time = (flags & HAS_SCORE) === 0 ? NO_SCORE : readTime(r, (flags & HAS_BASE) === 0);
+      const isBounded = skipsBounded(r, flags);
+      const isDouble = ((isBounded ? r.byte() : flags) & DOUBLE_BASE) !== 0;
+      const baseValue = ((flags & HAS_SCORE) === 0 ? readNumber : readScore)(r, isDouble);
+      const time = (flags & HAS_SCORE) === 0 ? NO_SCORE : readTime(r, isBounded);
       // A slot holds only one number, so the base value and the time go into `pairs`, and the slot gets their index.
       head = slots.push(head, baseKindOf(actor), baseDot, slots.pairs.add(baseValue, time));
     }
