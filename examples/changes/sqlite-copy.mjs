@@ -6,6 +6,7 @@ import { createClient } from 'merganser/client';
 const [url, prefix, file] = process.argv.slice(2);
 const sql = new DatabaseSync(file);
 sql.exec(`
+  PRAGMA busy_timeout = 10000;
   PRAGMA journal_mode = WAL;
   CREATE TABLE IF NOT EXISTS keys (key TEXT PRIMARY KEY, value TEXT, listing INTEGER);
   CREATE TABLE IF NOT EXISTS progress (id INTEGER PRIMARY KEY, cursor TEXT, listing INTEGER);
