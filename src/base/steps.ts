@@ -21,6 +21,11 @@ export type Steps<T> = Generator<typeof LATER | undefined, T, undefined>;
  */
 export type Batches<T> = Generator<readonly T[] | typeof LATER | undefined, void, undefined>;
 
+/** Tells background work whether it may continue. */
+export type HasTime = () => boolean;
+export const ALWAYS: HasTime = () => true;
+export const NO_TIME: HasTime = () => false;
+
 /** Items of a list that are handled before the caller may pause. */
 export const ITEMS_PER_STEP = 64;
 

@@ -17,7 +17,7 @@ import { checkString, checkWhole } from '../base/argument.js';
 import { checkCollectionName } from '../base/collection-name.js';
 import type { MerganserError } from '../base/error.js';
 import { type ExpiryOptions, NEVER } from '../base/expiry-time.js';
-import { finish, isSteps, LATER, type Steps } from '../base/steps.js';
+import { ALWAYS, finish, type HasTime, isSteps, LATER, type Steps } from '../base/steps.js';
 import { utf8 } from '../base/text.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { register as registerType } from '../crdt/register/register.js';
@@ -530,12 +530,12 @@ export class Engine extends Store {
    * requests for documents, and indexes. If a task throws, the others still run, and the last error is passed on.
    * @param now milliseconds of a monotonic clock
    */
-  runBackgroundWork(now: number): void {
+  runBackgroundWork(now: number, hasTime: HasTime = ALWAYS): void {
     this.replica.cells.trimBuffer();
     let failure: { readonly error: unknown } | undefined;
     for (const task of this.#backgroundTasks) {
       try {
-        task(now);
+        task(now, hasTime);
       } catch (error) {
         failure = { error };
       }
@@ -543,20 +543,24 @@ export class Engine extends Store {
     if (failure !== undefined) throw failure.error;
   }
 
-  readonly #backgroundTasks: readonly ((now: number) => void)[] = [
+  readonly #backgroundTasks: readonly ((now: number, hasTime: HasTime) => void)[] = [
     (now) => this.rights.run(now),
     (now) => this.#presenceCleanup.run(now),
     (now) => this.#feeds?.closeUnused(now),
     () => this.#scaleCleanup.run(),
     () => this.eviction.flushes.run(),
-    (now) => this.removeExpiredKeys(now),
+    (now, hasTime) => this.removeExpiredKeys(now, hasTime),
     (now) => catalogOf(this.#access).homes.run(now),
     () => this.updateIndexes(),
   ];
 
   /** Removes a portion of the expired keys. @param now as for `runBackgroundWork` */
-  removeExpiredKeys(now: number): void {
-    this.#expiryCleanup.removeDueKeys(now);
+  removeExpiredKeys(now: number, hasTime: HasTime): void {
+    this.#expiryCleanup.removeDueKeys(now, hasTime);
+  }
+
+  get hasDueKeys(): boolean {
+    return this.#expiryCleanup.hasDueKeys;
   }
 
   /** An upper bound of the number of expired keys that wait for unreachable members. */

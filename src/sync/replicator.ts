@@ -24,6 +24,7 @@
  * Source: delta-state anti-entropy by Almeida, Shoker, Baquero (JPDC 2018), algorithm 2; DottedDB (SRDS 2017); the
  * shape is that of etcd's raft library.
  */
+import { ALWAYS, type HasTime } from '../base/steps.js';
 import { Reader } from '../base/bytes.js';
 import { asMerganserError, MerganserError } from '../base/error.js';
 import { MAX_PEER_MESSAGE_BYTES } from '../base/limits.js';
@@ -279,8 +280,13 @@ export class Replicator {
    * dropped cells can no longer be reported to them.
    * @param journaled covers the removals that may be dropped: those that watchers and the journal have received
    */
-  collectGhosts(now: number, journaled: VersionVector = this.#store.replica.vv): void {
-    this.#ghostCollection.collect(now, journaled);
+  collectGhosts(now: number, journaled: VersionVector = this.#store.replica.vv, hasTime: HasTime = ALWAYS): void {
+    this.#ghostCollection.collect(now, journaled, hasTime);
+  }
+
+  /** Whether `collectGhosts` has left tombstones to inspect. */
+  get isInspectingGhosts(): boolean {
+    return this.#ghostCollection.isInRound;
   }
 
   /** Whether `collectGhosts` has left tombstones that it can probably drop now. */

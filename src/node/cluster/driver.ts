@@ -5,10 +5,8 @@
  * The work is done in steps. Each step sends new changes to other regions, begins to write them to disk, and notifies
  * watchers, in this order. A write or a message from a peer requests a step.
  *
- * Steps are throttled, so that under load many writes share one frame (a message with changes). The next step waits for
- * twenty times the duration of the last one: at least 1 ms, but never longer than `flushMs`. Example: a step takes
- * 0.1 ms, so the next step begins 2 ms later, and sends everything that was written in between. Under heavy
- * load, the pause is longer (step-pace.ts).
+ * Steps are throttled, so that under load many writes share one frame (a message with changes). The pause between them
+ * grows with the load, from half a millisecond to `flushMs` (step-pace.ts).
  *
  *   a local write              `wake`: schedules `step`
  *   a write of an object       `hurry`: schedules `step` without the pause, because the answer waits for a peer
@@ -17,12 +15,14 @@
  *   no step for IDLE_MS        `step`, for heartbeats and timeouts
  *   work too large for a step  `#continueLargeWork`: does a few milliseconds of it in each turn, or more if the turns
  *                              are long. Example: merging a frame of a million keys
- *   writers outrun the cleanup `#cleanUp`: removes expired keys and tombstones between steps, until it has caught up
+ *   many expired keys or       `#cleanUp`: removes them in the background (runtime/background.ts)
+ *   tombstones
  *
  * Invariants: a step never interrupts other code, so everything written in one turn (one callback of the event loop)
  * leaves together. Only the driver passes messages and the time to the replicator, and it carries out the outputs after
  * each of these calls.
  */
+import { type HasTime, NO_TIME } from '../../base/steps.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Engine } from '../../store/engine.js';
 import type { Barrier } from '../../sync/replication/barrier.js';
@@ -32,12 +32,12 @@ import type { Member } from '../../sync/membership/member.js';
 import type { Membership } from '../../sync/membership/membership.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { Replicator } from '../../sync/replicator.js';
-import { CleanupPace } from './cleanup-pace.js';
 import { StepPace } from './step-pace.js';
 import { type DriverGroup, type GroupedDriver, IDLE_MS, pauseAfter, SLICE_MS } from './driver-group.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
 import type { Journal } from '../storage/journal.js';
 import type { MemberFile } from '../storage/member-file.js';
+import { background, type BackgroundTask } from '../runtime/background.js';
 import { foregroundNow, runAsBackground, shareOfLargeFrames } from '../runtime/work-clock.js';
 import { thisThread } from '../runtime/this-thread.js';
 import { ACK, RELAY } from '../../sync/wire/message.js';
@@ -88,6 +88,7 @@ export class Driver implements TransportEvents, GroupedDriver {
   #immediateStep: NodeJS.Immediate | undefined;
   /** A requested step that runs after the pause. */
   #delayedStep: NodeJS.Timeout | undefined;
+  #delayedUntil = 0;
   /** Runs a step after IDLE_MS without one. Each step restarts this timer. */
   #idleTimer: NodeJS.Timeout | undefined;
   /** The next notification of watchers outside a step. */
@@ -96,8 +97,10 @@ export class Driver implements TransportEvents, GroupedDriver {
   #nextLargeWork: NodeJS.Immediate | undefined;
   #cellsPerSlice = FIRST_SLICE_CELLS;
   #lastStepBeganAt = Number.NEGATIVE_INFINITY;
-  /** The shortest time between the beginnings of two steps, in milliseconds. */
-  #pauseMs = 0;
+  /** The time that the event loop had spent waiting when the last step began. */
+  #steppedIdleMs = 0;
+  /** The least pause that the number of links demands. */
+  #linkPauseMs = 0;
   readonly #stepPace: StepPace;
   /** The number of this node's last write at the last step. */
   #steppedDot = 0;
@@ -108,8 +111,10 @@ export class Driver implements TransportEvents, GroupedDriver {
    * removal from its tombstone. `#notify` sets the vector, and `#dropGhosts` lowers it if the journal lags behind.
    */
   #droppableUpTo = new VersionVector();
-  /** Calls `#cleanUp` between steps if expired keys or tombstones pile up. */
-  readonly #cleanupPace: CleanupPace;
+  readonly #cleanup: BackgroundTask = {
+    run: (hasTime) => this.#cleanUp(hasTime),
+    isOutrun: () => this.#options.store.hasExpiryBacklog || this.#options.replicator.hasGhostBacklog,
+  };
   #isStopped = false;
   /** The number of writes at the last `pollRest`, and how many calls have seen that number. */
   #polledWrites = 0;
@@ -118,10 +123,6 @@ export class Driver implements TransportEvents, GroupedDriver {
   constructor(options: DriverOptions) {
     this.#options = options;
     this.#stepPace = new StepPace(options.flushMs);
-    this.#cleanupPace = new CleanupPace({
-      hasBacklog: () => options.store.hasExpiryBacklog || options.replicator.hasGhostBacklog,
-      runPortion: () => this.#cleanUp(),
-    });
   }
 
   start(): void {
@@ -154,7 +155,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     clearImmediate(this.#nextLargeWork);
     clearInterval(this.#idleTimer);
     this.#options.group?.remove(this);
-    this.#cleanupPace.stop();
+    background.delete(this.#cleanup);
   }
 
   /**
@@ -163,27 +164,38 @@ export class Driver implements TransportEvents, GroupedDriver {
    * changes.
    */
   step(): void {
-    const { store, replicator, journal, isAwaited } = this.#options;
+    const { store, replicator, isAwaited } = this.#options;
     this.#cancelRequestedStep();
     if (this.#isStopped) return;
     this.#idleTimer?.refresh();
-    const previousBeganAt = this.#lastStepBeganAt;
-    this.#lastStepBeganAt = performance.now();
-    this.#runReportingErrors(() => store.runBackgroundWork(this.now()));
+    const began = performance.now();
+    const { idleTime } = performance.nodeTiming;
+    const interval = {
+      ms: Math.min(began - this.#lastStepBeganAt, IDLE_MS),
+      idleMs: Math.min(idleTime - this.#steppedIdleMs, IDLE_MS),
+      writes: store.dot - this.#steppedDot,
+    };
+    this.#lastStepBeganAt = began;
+    this.#steppedIdleMs = idleTime;
+    // Sending the removals of the cleanup must not earn it longer slices.
+    runAsBackground(() => this.#sendChanges());
+    const tookMs = performance.now() - began;
+    this.#stepPace.afterStep(tookMs, interval, isAwaited?.() === true);
+    this.#steppedDot = store.dot;
+    this.#linkPauseMs = pauseAfter(tookMs, this.#pauseForLinksMs());
+    this.#notify();
+    // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it, or if it is late.
+    if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
+  }
+
+  #sendChanges(): void {
+    const { store, replicator, journal } = this.#options;
+    this.#runReportingErrors(() => store.runBackgroundWork(this.now(), NO_TIME));
     replicator.tick(this.now());
     if (this.#confirmer !== undefined) replicator.barriers.requestConfirmation(this.#confirmer);
     this.#confirmer = undefined;
     this.#carryOutOutputs();
     journal?.step();
-    const tookMs = performance.now() - this.#lastStepBeganAt;
-    const intervalMs = this.#lastStepBeganAt - previousBeganAt;
-    const pauseMs = this.#stepPace.afterStep(tookMs, store.dot - this.#steppedDot, intervalMs, isAwaited?.() === true);
-    this.#steppedDot = store.dot;
-    this.#pauseMs = Math.max(pauseMs, pauseAfter(tookMs, this.#pauseForLinksMs()));
-    this.#notify();
-    this.#cleanupPace.noteStep(this.#lastStepBeganAt);
-    // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it, or if it is late.
-    if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
   }
 
   /** The monotonic clock of the replicator, in milliseconds. */
@@ -191,11 +203,15 @@ export class Driver implements TransportEvents, GroupedDriver {
     return performance.now();
   }
 
-  /** Schedules a step for the end of the current pause, unless a step is already scheduled. */
-  wake(): void {
-    if (this.#immediateStep !== undefined || this.#delayedStep !== undefined || this.#isStopped) return;
+  /** Schedules a step for the end of the pause, unless an earlier one is scheduled. */
+  wake(pauseMs: number = this.#stepPace.pauseMs): void {
+    if (this.#immediateStep !== undefined || this.#isStopped) return;
+    const dueAt = this.#lastStepBeganAt + Math.max(pauseMs, this.#linkPauseMs);
+    if (this.#delayedStep !== undefined && this.#delayedUntil <= dueAt) return;
     if (this.#options.group !== undefined) return this.#options.group.requestStep(this);
-    const wait = this.#lastStepBeganAt + this.#pauseMs - performance.now();
+    this.#cancelRequestedStep();
+    this.#delayedUntil = dueAt;
+    const wait = dueAt - performance.now();
     if (wait <= 0) this.#immediateStep = setImmediate(() => this.step());
     else this.#delayedStep = setTimeout(() => this.step(), wait);
   }
@@ -267,9 +283,10 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (items !== undefined) return this.#options.onChannels?.(link, items);
     if (bytes[0] === RELAY) return this.#options.onRelay?.(link, bytes);
     if (mayWait) return;
-    this.wake();
-    // A busy node leaves an acknowledgement that nobody awaits to its next step.
-    if (bytes[0] === ACK && this.#stepPace.isHeavy && this.#options.isAwaited?.() === false) return;
+    const isAck = bytes[0] === ACK;
+    this.wake(isAck ? this.#stepPace.relaxedMs : this.#stepPace.pauseMs);
+    // An acknowledgement that nobody awaits is left to the next step.
+    if (isAck && this.#options.isAwaited?.() === false) return;
     if (this.#pauseForLinksMs() === 0) this.notifySoon();
   }
 
@@ -425,22 +442,29 @@ export class Driver implements TransportEvents, GroupedDriver {
       // Finish the step even if a watcher of the embedding application throws. The error then reaches the application.
       this.#options.finishStep();
       this.#droppableUpTo = notified;
-      this.#dropGhosts();
+      this.#dropGhosts(NO_TIME);
+      if (this.#hasCleanup()) background.add(this.#cleanup);
     }
   }
 
   /** Drops a portion of the tombstones that watchers, the journal and the other members no longer need. */
-  #dropGhosts(): void {
+  #dropGhosts(hasTime: HasTime): void {
     const { journal, replicator } = this.#options;
     // `meet` lowers the vector in place, to the minimum of both vectors.
     if (journal !== undefined) this.#droppableUpTo.meet(journal.encodedRemovals);
-    replicator.collectGhosts(this.now(), this.#droppableUpTo);
+    replicator.collectGhosts(this.now(), this.#droppableUpTo, hasTime);
   }
 
-  /** Removes a portion of the expired keys and of the tombstones, outside a step. */
-  #cleanUp(): void {
-    this.#runReportingErrors(() => this.#options.store.removeExpiredKeys(this.now()));
-    this.#dropGhosts();
+  /** Removes expired keys and tombstones, outside a step. Returns whether more are due. */
+  #cleanUp(hasTime: HasTime): boolean {
+    const { store } = this.#options;
+    if (store.hasDueKeys) this.#runReportingErrors(() => store.removeExpiredKeys(this.now(), hasTime));
+    this.#dropGhosts(hasTime);
+    return this.#hasCleanup();
+  }
+
+  #hasCleanup(): boolean {
+    return !this.#isStopped && (this.#options.store.hasDueKeys || this.#options.replicator.isInspectingGhosts);
   }
 
   #runReportingErrors(work: () => void): void {

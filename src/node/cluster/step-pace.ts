@@ -1,45 +1,62 @@
 /**
  * Chooses the pause between the steps of a driver (driver.ts).
  *
- * A step has a fixed cost of some hundred microseconds: two system calls, an acknowledgement, and code that has left the
- * CPU cache. So a node under heavy write load collects writes for the whole of `flushMs`. Any other node has CPU time to
- * spare, and prefers a short lag.
+ * A step has a fixed cost of about a hundred microseconds: system calls, an acknowledgement, and code that has left the
+ * CPU cache. A node with time to spare pays it for a short lag. The busier its event loop is, the longer it collects
+ * writes, up to `flushMs`.
  */
 import { pauseAfter } from './driver-group.js';
 
-/** The load is heavy from this many local writes per millisecond. */
-const HEAVY_WRITES_PER_MS = 5;
-/** The weight of a millisecond in the moving average of that rate, so that a single batch is no heavy load. */
-const WEIGHT_PER_MS = 1 / 100;
-/** Without heavy load, the pause is at most this long, or this share of a long `flushMs`. */
-const LIGHT_MS = 4;
-const LIGHT_SHARE = 1 / 3;
+/** Between these utilisations of the event loop, the pause grows from the shortest to the longest. */
+const SPARE_BELOW = 0.5;
+const BUSY_FROM = 0.8;
+/** The time constant of the moving average of the utilisation, so that a single batch is no load. */
+const AVERAGED_MS = 100;
+/** The shortest pause is this multiple of the duration of a step, and at least MIN_PAUSE_MS. */
+const SPARE_FACTOR = 5;
+const MIN_PAUSE_MS = 0.5;
+/** A node counts as a writer for this long after its last write. Other nodes only have acknowledgements to send. */
+const WRITER_MS = 1000;
+/** The limit of `relaxedMs`: this long, or this share of a long `flushMs`. */
+const RELAXED_MS = 4;
+const RELAXED_SHARE = 1 / 3;
 /** This many writes amortise the fixed cost. More might not fit into one frame. */
 const FULL_STEP_WRITES = 6000;
 
+/** What has happened from the beginning of the previous step to that of the last one. */
+export interface StepInterval {
+  readonly ms: number;
+  /** The part of `ms` in which the event loop waited for events. */
+  readonly idleMs: number;
+  /** The number of local writes. */
+  readonly writes: number;
+}
+
 export class StepPace {
-  /** Whether the last step found heavy load. */
-  isHeavy = false;
+  /** The shortest time from the beginning of a step to the next one. */
+  pauseMs = 0;
+  /** Like `pauseMs`, for a step that sends no writes. */
+  relaxedMs = 0;
   readonly #flushMs: number;
-  #writesPerMs = 0;
+  #utilisation = 0;
+  #sinceWriteMs = Number.POSITIVE_INFINITY;
 
   constructor(flushMs: number) {
     this.#flushMs = flushMs;
   }
 
-  /**
-   * Returns the shortest time from the beginning of a step to the next one.
-   * @param writes the local writes during `intervalMs`, the time since the previous step began
-   * @param isAwaited whether a client waits for the next steps
-   */
-  afterStep(tookMs: number, writes: number, intervalMs: number, isAwaited: boolean): number {
+  /** @param isAwaited whether a client waits for the next steps */
+  afterStep(tookMs: number, { ms, idleMs, writes }: StepInterval, isAwaited: boolean): void {
     const flushMs = this.#flushMs;
-    const rate = writes / Math.max(intervalMs, 1);
-    this.#writesPerMs +=
-      Math.min(intervalMs * WEIGHT_PER_MS, 1 / 4) * (Math.min(rate, 3 * HEAVY_WRITES_PER_MS) - this.#writesPerMs);
-    const lightMs = pauseAfter(tookMs, Math.min(flushMs, Math.max(LIGHT_MS, flushMs * LIGHT_SHARE)));
-    this.isHeavy = Math.min(rate, this.#writesPerMs) >= HEAVY_WRITES_PER_MS;
-    if (isAwaited || !this.isHeavy) return lightMs;
-    return Math.min(flushMs, Math.max(lightMs, FULL_STEP_WRITES / rate));
+    if (ms > 0) this.#utilisation += Math.min(ms / AVERAGED_MS, 1 / 2) * (1 - idleMs / ms - this.#utilisation);
+    this.#sinceWriteMs = writes > 0 ? 0 : this.#sinceWriteMs + ms;
+    const relaxedMs = pauseAfter(tookMs, Math.min(flushMs, Math.max(RELAXED_MS, flushMs * RELAXED_SHARE)));
+    const isWriter = this.#sinceWriteMs < WRITER_MS;
+    const shortest = isWriter ? Math.min(relaxedMs, Math.max(MIN_PAUSE_MS, SPARE_FACTOR * tookMs)) : relaxedMs;
+    const fillsMs = writes === 0 || isAwaited ? 0 : (FULL_STEP_WRITES * Math.max(ms, 1)) / writes;
+    const longest = Math.min(flushMs, Math.max(relaxedMs, fillsMs));
+    const load = Math.min(1, Math.max(0, (this.#utilisation - SPARE_BELOW) / (BUSY_FROM - SPARE_BELOW)));
+    this.pauseMs = shortest + load * (longest - shortest);
+    this.relaxedMs = Math.max(this.pauseMs, relaxedMs);
   }
 }

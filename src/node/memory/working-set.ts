@@ -1,5 +1,7 @@
 /** Decides how much memory the unpacked elements and fields of a node's stores may take (store/paging/pager.ts). */
+import { NO_TIME } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
+import { background, type BackgroundTask } from '../runtime/background.js';
 import type { MemorySource } from './process-memory.js';
 
 const INTERVAL_MS = 100;
@@ -19,6 +21,9 @@ export class WorkingSet {
   readonly #engines: ReadonlySet<Engine>;
   readonly #source: MemorySource;
   #dueAt = 0;
+  readonly #packing: BackgroundTask = {
+    run: (hasTime) => [...this.#engines].some(({ replica }) => replica.pager.shrink(hasTime)),
+  };
 
   constructor(engines: ReadonlySet<Engine>, source: MemorySource) {
     this.#engines = engines;
@@ -34,6 +39,7 @@ export class WorkingSet {
     const { usedBytes, limitBytes } = this.#source.measureProcess();
     const room = (MAX_SHARE * limitBytes - usedBytes) / pagers.length;
     const granted = isFull ? 0 : (GRANTED_SHARE * limitBytes) / pagers.length;
-    for (const pager of pagers) pager.step(now, Math.max(granted, pager.unpackedBytes + room));
+    for (const pager of pagers)
+      if (pager.step(now, Math.max(granted, pager.unpackedBytes + room), NO_TIME)) background.add(this.#packing);
   }
 }

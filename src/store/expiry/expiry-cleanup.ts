@@ -32,10 +32,10 @@
  * background work removes that cell too. The write that removes the element cannot do so: if two regions each remove
  * one of the last two elements, neither sees an empty key.
  *
- * Cost: about a microsecond per register and some for each cell of another key; a few milliseconds per step.
+ * Cost: about a microsecond per register and some for each cell of another key.
  */
 import { MerganserError } from '../../base/error.js';
-import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { finish, type HasTime, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { bounded } from '../../crdt/bounded/bounded.js';
 import { expiry, isPermanent } from '../../crdt/scalars/expiry.js';
 import * as registers from '../../crdt/register/register.js';
@@ -56,6 +56,8 @@ import { clearInSteps } from '../elements/container-removal.js';
  * separate budget of the same size.
  */
 const CELLS_PER_CALL = 1000;
+/** A call asks for more time after this many keys. */
+const PORTION = 8;
 /**
  * Due keys count as a backlog only if a key was removed within this time. Otherwise they are waiting for other members,
  * and more calls would not help.
@@ -82,10 +84,8 @@ const UNREACHABLE_AFTER_MS = 5000;
 type Horizons = (scope: HorizonScope) => Horizon | undefined;
 
 export class ExpiryCleanup {
-  /**
-   * Whether the last call of `removeDueKeys` has left keys that can probably be removed now. If so, the node makes
-   * additional calls.
-   */
+  /** Whether the last call of `removeDueKeys` has left keys to examine; and whether they can probably be removed. */
+  hasDueKeys = false;
   hasBacklog = false;
   /** Whether keys have recently been found to wait for an unreachable member. */
   isBlocked = false;
@@ -99,6 +99,7 @@ export class ExpiryCleanup {
   #lastUnreachableAt = Number.NEGATIVE_INFINITY;
   /** Number of keys in the current call that wait for an unreachable member. */
   #blockedCount = 0;
+  #examinedCount = 0;
   /** The absent members, if so many keys wait that `#maxRetryMs` is raised; and when one of them last returned. */
   #absent: readonly string[] = [];
   #returnedAt = Number.NEGATIVE_INFINITY;
@@ -124,24 +125,22 @@ export class ExpiryCleanup {
   }
 
   /** Runs one step of the background work. @param now milliseconds of a monotonic clock */
-  removeDueKeys(now: number): void {
-    this.hasBacklog = false;
-    this.#blockedCount = 0;
-    const { changes, expiryIndex, overlay } = this.#replica;
+  removeDueKeys(now: number, hasTime: HasTime): void {
+    this.hasDueKeys = this.hasBacklog = false;
+    this.#blockedCount = this.#examinedCount = 0;
+    const { expiryIndex, overlay } = this.#replica;
     expiryIndex.updateClock(now);
     // Wait while a large frame from a peer is only partly merged (`overlay`). Expired keys stay invisible meanwhile,
     // because each read checks the time.
     if (overlay !== undefined) return;
-    if (this.#backgroundRemoval !== undefined) this.#continueInBackground(now);
+    if (this.#backgroundRemoval !== undefined) this.#continueInBackground(now, hasTime);
     this.#paceRetries(now);
-    const hasMoreKeys = this.#examineDueKeys(now);
+    this.hasDueKeys = this.#examineDueKeys(now, hasTime) || this.#backgroundRemoval !== undefined;
     this.isBlocked = now - this.#lastUnreachableAt < 2 * this.#maxRetryMs;
-    if (hasMoreKeys) changes.requestStep();
     // A backlog takes time from the application. So report none if most keys only wait for an unreachable member, even
     // if a register is removed now and then.
-    const isMostlyBlocked = this.#blockedCount >= CELLS_PER_CALL / 2;
-    const makesProgress = now - this.#lastProgressAt < PROGRESS_MS && !isMostlyBlocked;
-    this.hasBacklog = (hasMoreKeys || this.#backgroundRemoval !== undefined) && makesProgress;
+    const isMostlyBlocked = this.#blockedCount > this.#examinedCount / 2;
+    this.hasBacklog = this.hasDueKeys && now - this.#lastProgressAt < PROGRESS_MS && !isMostlyBlocked;
   }
 
   /** Keeps the cost of waiting keys constant during an outage, and wakes them when a member returns or is evicted. */
@@ -161,14 +160,15 @@ export class ExpiryCleanup {
   }
 
   /** Hides and removes a portion of the keys that are due. Returns whether more may be due. */
-  #examineDueKeys(now: number): boolean {
+  #examineDueKeys(now: number, hasTime: HasTime): boolean {
     const { cluster, self, vv } = this.#replica;
     /** Computed once, and only if a key is due, because the computation visits all members. */
     const known: Partial<Record<HorizonScope, Horizon | undefined>> = {};
     const horizons: Horizons = (scope) => (scope in known ? known[scope] : (known[scope] = cluster.horizon(scope)));
     // Each removed cell advances this node's entry in the version vector by one, so that entry measures the work.
     const dotLimit = vv.get(self) + CELLS_PER_CALL;
-    for (let left = CELLS_PER_CALL; left > 0 && vv.get(self) < dotLimit; left--) {
+    while (this.#examinedCount < CELLS_PER_CALL && vv.get(self) < dotLimit) {
+      if (++this.#examinedCount % PORTION === 0 && !hasTime()) break;
       const expiryCell = this.#takeDue();
       if (expiryCell === NO_CELL) return false;
       const isExpired = this.#hideKeyIfDue(expiryCell);
@@ -179,7 +179,7 @@ export class ExpiryCleanup {
       }
       // While a large key is being removed, other keys are only hidden.
       if (this.#backgroundRemoval !== undefined) this.#postpone(expiryCell);
-      else this.#removeIfSafe(expiryCell, horizons, now);
+      else this.#removeIfSafe(expiryCell, horizons, now, hasTime);
     }
     return true;
   }
@@ -231,7 +231,7 @@ export class ExpiryCleanup {
   }
 
   /** Removes an expired key if that is safe now and this node is responsible. Otherwise schedules another attempt. */
-  #removeIfSafe(expiryCell: number, horizons: Horizons, now: number): void {
+  #removeIfSafe(expiryCell: number, horizons: Horizons, now: number, hasTime: HasTime): void {
     const { cells, expiryIndex, slots } = this.#replica;
     const expiresAt = expiryIndex.timeOf(expiryCell);
     const wallNow = expiryIndex.timeToCompareWith(expiryCell);
@@ -257,7 +257,7 @@ export class ExpiryCleanup {
     }
     const key = cells.name(expiryCell);
     this.#backgroundRemoval = { key, steps: this.#deletionSteps(key) };
-    return this.#continueInBackground(now);
+    return this.#continueInBackground(now, hasTime);
   }
 
   /** Whether the key has expired for the members that are present, and no other member can lose a write with it. */
@@ -291,15 +291,13 @@ export class ExpiryCleanup {
   }
 
   /** Advances `#backgroundRemoval` by about CELLS_PER_CALL cells, and clears the field when the removal has ended. */
-  #continueInBackground(now: number): void {
+  #continueInBackground(now: number, hasTime: HasTime): void {
     const { key, steps } = this.#backgroundRemoval as { key: string; steps: Steps<void> };
     this.#lastProgressAt = now;
     this.#withExpiredVisible(() => {
       for (let left = CELLS_PER_CALL / ITEMS_PER_STEP; left > 0; left--) {
-        const hasMoreSteps = this.#runOneStep(key, steps);
-        if (hasMoreSteps) continue;
-        this.#backgroundRemoval = undefined;
-        return;
+        if (!this.#runOneStep(key, steps)) this.#backgroundRemoval = undefined;
+        if (this.#backgroundRemoval === undefined || !hasTime()) return;
       }
     });
   }

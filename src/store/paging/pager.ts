@@ -10,6 +10,7 @@
  * hold no slot or reference: before a change or creation of a cell, and between the cells of a scan.
  * Source: the active and inactive lists of Mach and Linux.
  */
+import { ALWAYS, type HasTime } from '../../base/steps.js';
 import type { Slots } from '../../crdt/memory/slots.js';
 import { type Cells, CHILD, META } from '../cells/cells.js';
 import { PackedPages } from './packed-pages.js';
@@ -29,6 +30,8 @@ const HEAT_MS = 60_000;
 const HOT_CREDIT = 8;
 /** The time constant with which the budget decays. */
 const DECAY_MS = 200_000;
+/** `shrink` asks for more time after this many pages. */
+const PORTION = 4;
 /** The mark of a page has this flag, and below it the number of its faults. */
 const QUEUED = 0x80;
 
@@ -93,12 +96,11 @@ export class Pager {
   }
 
   /**
-   * Packs pages that have left the working set, and releases their memory. Must be called between commands.
+   * Lets the budget decay, and calls `shrink`. Must be called between commands.
    * @param maxBytes the limit of `unpackedBytes` from now on, unless the least budget is higher
    */
-  step(now: number, maxBytes: number): void {
+  step(now: number, maxBytes: number, hasTime: HasTime = ALWAYS): boolean {
     this.#maxBudget = maxBytes / PAGE_BYTES;
-    const backlog = Math.max(0, this.#count() - this.#budget);
     const before = this.#steppedAt ?? now;
     this.#steppedAt = now;
     if (Math.floor(now / HEAT_MS) !== Math.floor(before / HEAT_MS)) this.#cool();
@@ -106,14 +108,25 @@ export class Pager {
     // The budget falls gradually, so that a step stays short.
     const lowest = Math.max(this.#leastBudget, decayed - LEAST_PAGES);
     this.#budget = Math.max(lowest, Math.min(decayed, this.#maxBudget));
-    const packedBefore = this.packed.count;
-    this.packSome(2 * (backlog + LEAST_PAGES));
-    this.#cells.records.trim();
-    // Without writes, nothing else would close the gaps that the packed values have left.
-    for (let left = 4 * (this.packed.count - packedBefore); left > 0; left--) {
-      this.#slots.compact();
-      this.#cells.compactTails();
+    return this.shrink(hasTime);
+  }
+
+  /** Packs pages that have left the working set, and releases their memory. Returns whether time was too short. */
+  shrink(hasTime: HasTime): boolean {
+    // Bounded, because compaction uses pages again.
+    for (let left = 2 * (this.#count() - this.#budget + LEAST_PAGES); left > 0 && this.#count() > this.#budget;) {
+      const packedBefore = this.packed.count;
+      this.packSome(PORTION);
+      left -= PORTION;
+      // Without writes, nothing else would close the gaps that the packed values have left.
+      for (let gaps = 4 * (this.packed.count - packedBefore); gaps > 0; gaps--) {
+        this.#slots.compact();
+        this.#cells.compactTails();
+      }
+      if (this.#count() > this.#budget && !hasTime()) return true;
     }
+    this.#cells.records.trim();
+    return false;
   }
 
   /** Must be called with each new element or field. */
@@ -136,7 +149,7 @@ export class Pager {
   }
 
   /** @param pages by default so few that a page in use outlasts the safe points of one operation */
-  packSome(pages: number = 2 + this.#leastBudget / 16): void {
+  packSome(pages: number = 2 + Math.min(this.#leastBudget, this.#count() - this.#budget) / 16): void {
     const { records } = this.#cells;
     for (let left = pages; left > 0 && this.#count() > this.#budget; left--) {
       if (this.#inactive.length > this.#leastBudget / 2) this.#packIfIdle(this.#inactive.shift());

@@ -19,11 +19,10 @@
  * seen a reset still sends its old sum, and only the ghost records how much of that sum must be subtracted. If such a
  * writer has ended, the ghost waits for all members, because any of them may have its last sum.
  *
- * Once per heartbeat, a *round* inspects all ghosts, spread over several calls of `collect`. A call that drops ghosts
- * requests the next step of the driver, so that the round continues at once. Example: 5,000 ghosts exist, and all must
- * stay. The first call inspects 2,048 of them, and the next two calls inspect the others.
+ * Once per heartbeat, a *round* inspects all ghosts, spread over several calls of `collect`.
  */
 import { KEPT_RESETS } from '../../base/protocol-version.js';
+import type { HasTime } from '../../base/steps.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Exemptions } from '../../store/cells/ghosts.js';
 import type { Replica } from '../../store/replica.js';
@@ -34,11 +33,8 @@ import { settle } from './member-progress.js';
 
 /** A call inspects at most this many ghosts. Dropping them takes 25 ms, with ten million keys. */
 const MAX_PER_CALL = 2048;
-/**
- * A call inspects portions of this size. It ends early once it has dropped more than twice as many ghosts as were added
- * since the last call, which is enough to keep up with the removals.
- */
-const PORTION = 256;
+/** Ghosts that are inspected and dropped together. */
+const PORTION = 32;
 /**
  * A round begins early once the ghosts have doubled and grown by this number. A busy queue then reuses the same few
  * cells, which stay in the CPU cache.
@@ -97,13 +93,19 @@ export class GhostCollection {
     this.#options = options;
   }
 
+  get isInRound(): boolean {
+    return this.#leftToInspect > 0;
+  }
+
   /**
-   * Inspects the next ghosts, and drops those that are no longer needed.
+   * Inspects the next ghosts, and drops those that are no longer needed. Even without time, it inspects as many as were
+   * added since the last call, to keep up with the removals.
    * @param journaled the writes that watchers and the journal have processed. The ghosts of later removals must stay
    */
-  collect(now: number, journaled: VersionVector): void {
+  collect(now: number, journaled: VersionVector, hasTime: HasTime): void {
     const { ghosts } = this.#replica;
-    this.#inspect(now, journaled, Math.max(0, ghosts.count - this.#previousCount));
+    const newCount = ghosts.count - this.#previousCount;
+    this.#inspect(now, journaled, (inspected) => inspected < newCount || hasTime());
     this.#previousCount = ghosts.count;
     // Usually the next round resets this time. Reset it here too, because no round begins without ghosts.
     if (ghosts.count === 0) this.#fullOfGhostsSince = Number.POSITIVE_INFINITY;
@@ -136,9 +138,9 @@ export class GhostCollection {
 
   /**
    * Continues the current round, or begins a new one if that is due.
-   * @param newCount the number of ghosts that were added since the last call
+   * @param mayContinue gets the number of ghosts that were inspected so far
    */
-  #inspect(now: number, journaled: VersionVector, newCount: number): void {
+  #inspect(now: number, journaled: VersionVector, mayContinue: (inspected: number) => boolean): void {
     const replica = this.#replica;
     const { heartbeatMs, maxGhosts, memory } = this.#options;
     if (!this.#hasInspectionsDue(now)) return;
@@ -169,7 +171,13 @@ export class GhostCollection {
       seenByPresent: this.#seenBy(journaled, (one) => !one.down && isAwaited(one)),
     };
     const exemptions = { absence, settled: this.#settledByActor() };
-    this.#dropPortions(now, newCount, () => replica.ghosts.collect(seen, stable, PORTION, exemptions));
+    let inspected = 0;
+    do {
+      if (replica.ghosts.collect(seen, stable, PORTION, exemptions) > 0) this.#droppedAt = now;
+      this.#leftToInspect -= PORTION;
+      inspected += PORTION;
+    } while (this.isInRound && inspected < MAX_PER_CALL && mayContinue(inspected));
+    this.#oldCount = replica.ghosts.count;
   }
 
   /** The writes in `vv` that all awaited members have. */
@@ -209,22 +217,5 @@ export class GhostCollection {
         settled.set(actor, settle(this.#replica, member));
     }
     return settled;
-  }
-
-  /** Inspects the next ghosts of the round. @param dropPortion returns how many it has dropped */
-  #dropPortions(now: number, newCount: number, dropPortion: () => number): void {
-    const replica = this.#replica;
-    let droppedCount = 0;
-    for (let left = MAX_PER_CALL; left > 0 && this.#leftToInspect > 0; left -= PORTION) {
-      droppedCount += dropPortion();
-      this.#leftToInspect -= PORTION;
-      const outpacesRemovals = droppedCount > 2 * newCount;
-      if (outpacesRemovals) break;
-    }
-    this.#oldCount = replica.ghosts.count;
-    if (droppedCount > 0) this.#droppedAt = now;
-    // Request the next step at once. An idle node runs only ten steps a second, and at that rate ten million deleted
-    // keys would hold their memory for an hour.
-    if (droppedCount > 0 && this.#leftToInspect > 0) replica.changes.requestStep();
   }
 }

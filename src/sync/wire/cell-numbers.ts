@@ -33,7 +33,7 @@ import { CellBitSet } from './cell-bit-set.js';
 const PAGE_BITS = 7;
 const PAGE_MASK = (1 << PAGE_BITS) - 1;
 /** Each drop cleans CLEANED_PAGES pages, and one more per DROPPED_PER_EXTRA_PAGE dropped cells. */
-const CLEANED_PAGES = 64;
+const CLEANED_PAGES = 8;
 const DROPPED_PER_EXTRA_PAGE = 4;
 
 const NO_PAGE = -1;

@@ -94,6 +94,7 @@ describe('a driver', () => {
     const work = (): boolean => (loop.now += 6) > 0;
     vi.spyOn(db.replica, 'hasDeferredWork', 'get').mockReturnValue(true);
     vi.spyOn(db.replica, 'runDeferredWork').mockImplementation(work);
+    vi.spyOn(db, 'hasDueKeys', 'get').mockReturnValue(true);
     vi.spyOn(db, 'hasExpiryBacklog', 'get').mockReturnValue(true);
     vi.spyOn(db, 'removeExpiredKeys').mockImplementation(() => void work());
     const driver = driverOf(db);

@@ -2,29 +2,40 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { StepPace } from '../../../src/node/cluster/step-pace.js';
 import { aNode } from '../nodes.js';
 
-function underLoad(pace: StepPace, writes: number, tookMs = 0.5, isAwaited = false): number | undefined {
-  return Array.from({ length: 50 }, () => pace.afterStep(tookMs, writes, 10, isAwaited)).at(-1);
+/** The pause after half a second in which the event loop was busy for the share `busy` of the time. */
+function underLoad(pace: StepPace, busy: number, writes = 500, isAwaited = false): number {
+  for (let i = 0; i < 50; i++) pace.afterStep(0.25, { ms: 10, idleMs: 10 * (1 - busy), writes }, isAwaited);
+  return pace.pauseMs;
 }
 
 describe('the pause between steps', () => {
-  it('reaches its limit only under lasting heavy load', () => {
+  it('follows how busy the node is, not its rate of writes', () => {
     const pace = new StepPace(12);
-    expect(pace.afterStep(0.5, 5000, 100, false)).toBe(4);
-    expect([underLoad(pace, 40), underLoad(pace, 500)]).toEqual([4, 12]);
-    expect(pace.afterStep(0.5, 1, 12, false)).toBe(4);
+    expect([underLoad(pace, 0.3, 1), underLoad(pace, 0.3, 500), underLoad(pace, 0.9, 1)]).toEqual([1.25, 1.25, 12]);
+    expect(underLoad(pace, 0.65)).toBeCloseTo((1.25 + 12) / 2, 0);
+  });
+
+  it('stays short after a single batch', () => {
+    const pace = new StepPace(12);
+    pace.afterStep(0.25, { ms: 100, idleMs: 0, writes: 5000 }, false);
+    expect(pace.pauseMs).toBe(1.25);
+  });
+
+  it('is longer on a node that only acknowledges', () => {
+    expect(underLoad(new StepPace(12), 0.3, 0)).toBe(4);
   });
 
   it('stays short if a client waits, if frames are full, or if the limit is low', () => {
-    expect(underLoad(new StepPace(12), 500, 0.5, true)).toBe(4);
-    expect(underLoad(new StepPace(12), 12_000)).toBe(5);
-    expect(underLoad(new StepPace(0), 500)).toBe(0);
+    expect(underLoad(new StepPace(12), 1, 500, true)).toBe(4);
+    expect(underLoad(new StepPace(12), 1, 12_000)).toBe(5);
+    expect(underLoad(new StepPace(0), 1)).toBe(0);
   });
 });
 
 it('the steps of a node are awaited only while a user watches a key', async () => {
   const afterStep = vi.spyOn(StepPace.prototype, 'afterStep');
   onTestFinished(() => afterStep.mockRestore());
-  const isAwaited = (): boolean | undefined => afterStep.mock.lastCall?.[3];
+  const isAwaited = (): boolean | undefined => afterStep.mock.lastCall?.[2];
   const unwatch = (await aNode()).store.watch('counter', 'calls', () => undefined);
   await expect.poll(isAwaited).toBe(true);
   unwatch();

@@ -56,7 +56,7 @@ export class Deflation implements Compression {
     return (message) => {
       if (!this.#compressesOutgoing || message.length < MIN_MESSAGE_BYTES) return undefined;
       if (savings.consumeSkip() || !this.#trySpend(message.length)) return undefined;
-      const deflated = deflateRawSync(message, { level: LEVEL });
+      const deflated = deflateRawSync(message, { level: LEVEL, chunkSize: Math.min(message.length, MAX_CHUNK) });
       savings.add(message.length, deflated.length);
       return deflated.length < message.length * (1 - MIN_SAVING) ? deflated : undefined;
     };
