@@ -83,7 +83,7 @@ export function laterOf(id: string, other: string): string {
 /**
  * The sort key of a new identifier after the sort key `last`, valid until the next call; undefined if none is left.
  * @param now milliseconds since 1970
- * @param mark a pseudo-random number below 2^32
+ * @param mark a number below 2^32 that other nodes are unlikely to choose
  */
 export function newSortKey(last: Span, now: number, mark: number): Span | undefined {
   const { bytes, start, end } = last;

@@ -31,7 +31,7 @@ const splitWords = new Int32Array(2 * SPLIT_WORDS);
 
 export class ElementIndex {
   bytes = 0;
-  #directory: Table[] = [];
+  #directory: Table[];
   #depth = FIRST_DEPTH;
   /** Where `first` or `next` has stopped. */
   #foundAt = 0;
@@ -39,8 +39,8 @@ export class ElementIndex {
   constructor() {
     const count = 1 << FIRST_DEPTH;
     // With equal sizes, all tables would be half empty at the same time.
-    for (let i = 0; i < count; i++)
-      this.#directory.push(this.#newTable(2 * Math.round((FIRST_WORDS / 2) * 2 ** (i / count)), FIRST_DEPTH));
+    const wordsOf = (i: number): number => 2 * Math.round((FIRST_WORDS / 2) * 2 ** (i / count));
+    this.#directory = Array.from({ length: count }, (_, i) => this.#newTable(wordsOf(i), FIRST_DEPTH));
   }
 
   /** A cell with this hash, or 0. */

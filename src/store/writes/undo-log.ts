@@ -16,15 +16,14 @@ import { MerganserError } from '../../base/error.js';
 /** The memory of a saved state besides its values. */
 const SAVED_BYTES = 80;
 const CHECK_INTERVAL_BYTES = 256 << 10;
-/** The capacity of a `Map` in V8. */
 const MAX_SAVED = 2 ** 24;
 
 export class UndoLog {
   #replica: Replica;
   /** The last dot of this node before the transaction. */
   #dotAtStart: number;
-  /** Cell → the first slot of the copy of its state; NO_SLOT if the state was empty. */
-  #saved = new Map<number, number>();
+  /** Pairs of a cell and the first slot of the copy of its state; NO_SLOT if the state was empty. */
+  #saved: number[] = [];
   #bytes = 0;
   #checkedBytes = 0;
 
@@ -35,23 +34,26 @@ export class UndoLog {
 
   /** Number of cells that have changed. */
   get size(): number {
-    return this.#saved.size;
+    return this.#saved.length / 2;
   }
 
   /** Must be called before the cell's state changes. Errors: OUT_OF_MEMORY. */
   save(cell: number): void {
-    if (this.#saved.has(cell)) return;
-    const { cells, slots } = this.#replica;
+    const { cells, slots, self } = this.#replica;
     const head = cells.head(cell);
-    this.#reserve(SAVED_BYTES + (this.#replica.type(cell).content === 'bytes per slot' ? slots.valueBytes(head) : 0));
+    // A dot of the transaction shows that the cell was saved.
+    for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+      if (slots.actor(slot) === self && slots.dot(slot) > this.#dotAtStart) return;
+    const type = this.#replica.type(cell);
+    this.#reserve(SAVED_BYTES + (type.content === 'bytes per slot' ? slots.valueBytes(head) : 0));
     // `clone` allocates from `slots.home` first, the slot within a cell's own record. Turn that off, because the copy
     // may outlive the state of that cell.
     slots.home = NO_SLOT;
-    this.#saved.set(cell, head === NO_SLOT ? NO_SLOT : this.#replica.type(cell).clone(slots, head));
+    this.#saved.push(cell, head === NO_SLOT ? NO_SLOT : type.clone(slots, head));
   }
 
   #reserve(bytes: number): void {
-    if (this.#saved.size === MAX_SAVED)
+    if (this.size === MAX_SAVED)
       throw new MerganserError('OUT_OF_MEMORY', 'the transaction changes too many elements to be undone; divide it');
     this.#bytes += bytes;
     if (this.#bytes - this.#checkedBytes < CHECK_INTERVAL_BYTES) return;
@@ -63,7 +65,9 @@ export class UndoLog {
   commit(): void {
     const { slots, onRollback } = this.#replica;
     if (onRollback.length > 0) onRollback.length = 0;
-    for (const [cell, copy] of this.#saved) if (copy !== NO_SLOT) this.#replica.type(cell).free(slots, copy);
+    const saved = this.#saved;
+    for (let i = 0; i < saved.length; i += 2)
+      if (saved[i + 1] !== NO_SLOT) this.#replica.type(saved[i] as number).free(slots, saved[i + 1] as number);
   }
 
   /**
@@ -72,7 +76,9 @@ export class UndoLog {
    */
   rollback(): void {
     const { cells, changes, slots, vv, self } = this.#replica;
-    for (const [cell, copy] of this.#saved) {
+    // Latest first, so that the oldest saved value wins.
+    while (this.#saved.length > 0) {
+      const [cell, copy] = this.#saved.splice(-2) as [number, number];
       const head = cells.head(cell);
       const type = this.#replica.type(cell);
       if (head !== NO_SLOT) type.free(slots, head);
@@ -85,7 +91,6 @@ export class UndoLog {
       changes.touch(cell);
     }
     vv.set(self, this.#dotAtStart);
-    // Latest first, so that the oldest saved value wins.
     for (const undo of this.#replica.onRollback.splice(0).toReversed()) undo();
   }
 }

@@ -31,6 +31,8 @@ export class WriteGuard {
   #memoryCheck = (): number => Number.POSITIVE_INFINITY;
   /** How many more writes `checkMemory` lets pass before it runs the memory check again. */
   #allowance = Number.POSITIVE_INFINITY;
+  /** The number of open calls of `withReplicationMemoryLimit`. */
+  #higherLimits = 0;
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -157,7 +159,23 @@ export class WriteGuard {
    * a counter that this node has incremented before. Errors: OUT_OF_MEMORY.
    */
   checkMemory(): void {
-    if (--this.#allowance < 0) this.#allowance = this.#memoryCheck();
+    if (--this.#allowance < 0) this.#allowance = this.#admit();
+  }
+
+  #admit(): number {
+    try {
+      return this.#memoryCheck();
+    } catch (refusal) {
+      if (this.#higherLimits === 0) throw refusal;
+      try {
+        this.#replica.checkMemoryForFrame();
+      } catch {
+        // Throw the first error, which tells the client the memory in use and the remedy. The second is about frames.
+        throw refusal;
+      }
+      // Admit only this write, so that the next one is checked again.
+      return 0;
+    }
   }
 
   /**
@@ -165,27 +183,11 @@ export class WriteGuard {
    * `Replica.checkMemoryForFrame` would accept the frames of other nodes.
    */
   withReplicationMemoryLimit<T>(work: () => T): T {
-    const admit = this.#memoryCheck;
-    const admitAnyway = (): number => {
-      try {
-        return admit();
-      } catch (refusal) {
-        try {
-          this.#replica.checkMemoryForFrame();
-        } catch {
-          // Throw the first error, which tells the client the memory in use and the remedy. The second is about frames.
-          throw refusal;
-        }
-        // Admit only this write, so that the next one is checked again.
-        return 0;
-      }
-    };
-    this.#memoryCheck = admitAnyway;
+    this.#higherLimits++;
     try {
       return work();
     } finally {
-      // Restore the usual check, unless `work` has installed another one.
-      if (this.#memoryCheck === admitAnyway) this.#memoryCheck = admit;
+      this.#higherLimits--;
     }
   }
 

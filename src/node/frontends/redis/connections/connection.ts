@@ -35,7 +35,7 @@ import { LONG_ANSWER_BYTES } from '../../../memory/read-pace.js';
 import { answerWhileBusy } from './busy-replies.js';
 import { Client, type ClientConnection, type ConnectionState } from './client.js';
 import { type Blocked, changesData, type Context, type Route } from '../execution/command.js';
-import { COMMANDS } from '../execution/command-table.js';
+import { COMMANDS, findCommand } from '../execution/command-table.js';
 import { DirectSocket } from '../../../runtime/private-apis/node/direct-socket.js';
 import { attempt, commandOf, execute, executeNested, NOT_READY } from '../execution/execution.js';
 import { endOfPause } from '../execution/paused-requests.js';
@@ -181,6 +181,7 @@ export class RedisConnection implements ClientConnection, Movable {
       client: this.client,
       server,
       commands: COMMANDS,
+      findCommand,
       call: (request) => executeNested(this.#context, request),
     };
     this.#context.route = host.newRoute?.(this.#context);

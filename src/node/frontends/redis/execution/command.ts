@@ -50,6 +50,8 @@ export interface Context {
   readonly server: Server;
   /** All commands by name, for COMMAND, scripts and transactions. */
   readonly commands: ReadonlyMap<string, Command>;
+  /** Finds the command of a request among them, without creating a string. */
+  readonly findCommand: (request: Request) => { readonly name: string; readonly command: Command } | undefined;
   /** Executes another request within the current command, for EXEC and scripts. That request writes its own reply. */
   call(this: void, request: Request): void;
 }

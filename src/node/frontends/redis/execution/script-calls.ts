@@ -9,7 +9,7 @@ import type { ScriptCall } from '../scripts/interpreter.js';
  * The callback then cuts that reply out of the writer, and returns the bytes to the script.
  */
 export function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['execute'] {
-  const { server, reply, client, commands, call } = context;
+  const { server, reply, client, findCommand, call } = context;
   return (request, scriptRespVersion) => {
     const { respVersion, size: replyStart, errorCounts } = reply;
     reply.respVersion = scriptRespVersion;
@@ -17,7 +17,7 @@ export function commandCallerFor(context: Context, isReadOnly: boolean): ScriptC
     reply.errorCounts = undefined;
     client.isInScript = true;
     try {
-      checkCommand(commands, request, isReadOnly);
+      checkCommand(findCommand(request), request, isReadOnly);
       // Limit the reply to the size that Lua can receive, so that a larger pop fails before it removes anything.
       reply.withLimit(server.scripts.maxReplyBytes, () => call(request));
     } catch (error) {
@@ -43,10 +43,9 @@ function isAllowedInScript(name: string, command: Command): boolean {
 }
 
 /** Errors: ERR if the script may not send this request. */
-function checkCommand(commands: Context['commands'], request: Request, isReadOnly: boolean): void {
-  const name = request.word(0);
-  const command = commands.get(name);
-  if (command === undefined) throw new RedisError('ERR Unknown command called from script');
+function checkCommand(found: ReturnType<Context['findCommand']>, request: Request, isReadOnly: boolean): void {
+  if (found === undefined) throw new RedisError('ERR Unknown command called from script');
+  const { name, command } = found;
   if (!isAllowedInScript(name, command)) throw new RedisError('ERR This Redis command is not allowed from script');
   if (!acceptsCount(command, request.count))
     throw new RedisError('ERR Wrong number of args calling command from script');

@@ -52,11 +52,16 @@ export class ReplyWriter {
   checkMemory: ((bytes: number) => void) | undefined;
   #hasLimit = true;
   #maxBytes = MAX_REPLY_BYTES;
-  #block: Buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES);
+  #block: Buffer = Buffer.alloc(0);
   #view: DataView = new DataView(this.#block.buffer);
   /** The replies that were not taken yet are the bytes of `#block` in [#start, #end). */
   #start = 0;
   #end = 0;
+
+  /** Replaces the block once, because V8 would discard the code of all commands when that happens for the first time. */
+  constructor() {
+    this.#moveToNewBlock();
+  }
 
   /** Bytes that were not taken yet. */
   get size(): number {

@@ -1,5 +1,6 @@
 /** Builds a request from the arguments of `redis.call`. */
-import { copyShort, copySpan, type Span, spanOf, viewOf } from '../../../../base/span.js';
+import { copyShort, copySpan, type Span, viewOf } from '../../../../base/span.js';
+import { charCodeAt } from '../../../../base/text.js';
 import { RedisError } from '../resp/redis-error.js';
 import { textOfFloat } from '../resp/reply-writer.js';
 import { Request } from '../resp/request.js';
@@ -8,6 +9,9 @@ import { type LuaStack, NUMBER, SHORT_BYTES, STRING } from './lua-stack.js';
 
 const SLAB_BYTES = 32 << 10;
 const MAX_REUSED_ARGUMENTS = 256;
+/** Room for the text of any number. */
+const DIGITS = Buffer.alloc(32);
+const DIGITS_VIEW = viewOf(DIGITS);
 
 /** Serves all short requests. They follow each other in its `bytes`, because a command may keep views of them. */
 const reused = new Request();
@@ -54,8 +58,15 @@ function tryFill(request: Request, stack: LuaStack, count: number): boolean {
 function argumentAt(stack: LuaStack, index: number): Span {
   const type = stack.type(index);
   if (type === STRING) return stack.span(index);
-  if (type === NUMBER) return spanOf(textOfNumber(stack.number(index)));
+  if (type === NUMBER) return spanOfNumber(stack.number(index));
   throw new RedisError('Command arguments must be strings or integers');
+}
+
+/** Valid until the next call. */
+function spanOfNumber(n: number): Span {
+  const text = textOfNumber(n);
+  for (let i = 0; i < text.length; i++) DIGITS[i] = charCodeAt.call(text, i);
+  return { bytes: DIGITS, start: 0, end: text.length, view: DIGITS_VIEW };
 }
 
 /** An integer that fits into 64 bits is written with all its digits, and never with an exponent. */
