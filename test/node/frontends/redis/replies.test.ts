@@ -66,6 +66,13 @@ it.each<[string, readonly Exchange[]]>([
     ],
   ],
   [
+    'a set of 128 members is listed in one page',
+    [
+      [`SADD s ${Array.from({ length: 128 }, (_, i) => `m${i}`).join(' ')}`, 128],
+      ['SSCAN s 0 COUNT 5', ['0', Array.from({ length: 128 }, (_, i) => `m${i}`)]],
+    ],
+  ],
+  [
     'a time of expiry has 64 bits',
     [
       ['SET k v', 'OK'],

@@ -31,10 +31,10 @@ const LARGEST_RANGE = 512;
 /** With a pattern, a page visits this many elements for each one that it may list. */
 const VISITED_PER_MATCH = 8;
 /**
- * The minimum COUNT for elements, which ensures that a small key is listed in one page. A small key cannot be resumed
+ * The minimum COUNT for elements, so that a small key is listed in one page, as in Redis. A small key cannot be resumed
  * at a cursor, because only larger keys keep their elements sorted by cell number.
  */
-const SMALL_KEY_ELEMENTS = 64;
+const SMALL_KEY_ELEMENTS = 128;
 /** The cursor with which a scan begins and ends. */
 export const NO_CURSOR = 0;
 
