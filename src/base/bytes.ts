@@ -224,7 +224,7 @@ export class Writer {
     this.#roomFor(length + 3);
     const { view } = this;
     const end = this.#length + length;
-    for (let at = this.#length, i = start; at < end; at += 4) view.setInt32(at, words[i++] as number, true);
+    for (let at = this.#length, i = start; at < end; at += 4) view.setUint32(at, words[i++] as number, true);
     this.#length = end;
   }
 

@@ -139,7 +139,7 @@ function writeAscii(view: DataView, at: number, text: string): number {
     const c = charCodeAt.call(text, i + 2);
     const d = charCodeAt.call(text, i + 3);
     bits |= a | b | c | d;
-    view.setInt32(at + 2 + i, a | (b << 8) | (c << 16) | (d << 24), true);
+    view.setUint32(at + 2 + i, a | (b << 8) | (c << 16) | (d << 24), true);
   }
   for (; i < length; i++) {
     const code = charCodeAt.call(text, i);

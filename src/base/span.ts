@@ -43,11 +43,11 @@ export function copyShort({ bytes, start, end, view }: Span, target: DataView, a
     // The last word may overlap the one before.
     const last = end - 4;
     bits = view.getInt32(last, true);
-    target.setInt32(last + shift, bits, true);
+    target.setUint32(last + shift, bits, true);
     for (let i = start; i < last; i += 4) {
       const word = view.getInt32(i, true);
       bits |= word;
-      target.setInt32(i + shift, word, true);
+      target.setUint32(i + shift, word, true);
     }
   }
   return (bits & HIGH_BITS) === 0;

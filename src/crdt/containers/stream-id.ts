@@ -132,8 +132,8 @@ function writeNumber(n: number, at: number): number {
 
 function writeEightDigits(n: number, at: number): void {
   const high = (n / 10_000) | 0;
-  DIGITS_VIEW.setInt32(at, fourDigits(high), true);
-  DIGITS_VIEW.setInt32(at + 4, fourDigits(n - high * 10_000), true);
+  DIGITS_VIEW.setUint32(at, fourDigits(high), true);
+  DIGITS_VIEW.setUint32(at + 4, fourDigits(n - high * 10_000), true);
 }
 
 /** SWAR: divides both pairs of digits by ten at once, as a multiplication by 103 / 1024. */

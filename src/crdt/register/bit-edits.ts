@@ -166,6 +166,6 @@ export function mergeBits(versions: readonly Version[]): Uint8Array {
 function addBits(target: Uint8Array, source: Uint8Array): void {
   const [to, from] = [new DataView(target.buffer), new DataView(source.buffer, source.byteOffset)];
   let at = 0;
-  for (; at + 4 <= source.length; at += 4) to.setInt32(at, to.getInt32(at, true) | from.getInt32(at, true), true);
+  for (; at + 4 <= source.length; at += 4) to.setUint32(at, to.getInt32(at, true) | from.getInt32(at, true), true);
   for (; at < source.length; at++) to.setUint8(at, to.getUint8(at) | from.getUint8(at));
 }

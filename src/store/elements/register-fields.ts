@@ -87,8 +87,8 @@ export class RegisterFields {
       field.start = encoded.extend(SHORT_WRITE_BYTES);
       const valueStart = field.start + timeBytes;
       const { view } = encoded;
-      view.setInt32(field.start, timeLow, true);
-      view.setInt32(field.start + 4, timeHigh, true);
+      view.setUint32(field.start, timeLow, true);
+      view.setUint32(field.start + 4, timeHigh, true);
       const end = writeShortPrimitive(view, valueStart, values[i]);
       // Gives back the unused room.
       encoded.extend((end === NOT_WRITTEN ? valueStart : end) - encoded.length);

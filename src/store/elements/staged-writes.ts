@@ -47,6 +47,6 @@ function stageTime(time: number): void {
   STAGING.extend(header.length);
   const from = header.view;
   const to = STAGING.view;
-  to.setInt32(0, from.getInt32(0, true), true);
-  to.setInt32(4, from.getInt32(4, true), true);
+  to.setUint32(0, from.getInt32(0, true), true);
+  to.setUint32(4, from.getInt32(4, true), true);
 }

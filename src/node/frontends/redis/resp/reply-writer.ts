@@ -217,7 +217,7 @@ export class ReplyWriter {
     const content = first + (length < 10 ? 4 : 5);
     const isAscii = copyShort(span, view, content);
     // With one digit, the next statement overwrites the leading zero.
-    view.setInt32(content - 4, (ZERO + ((length / 10) | 0)) | ((ZERO + (length % 10)) << 8) | (CRLF << 16), true);
+    view.setUint32(content - 4, (ZERO + ((length / 10) | 0)) | ((ZERO + (length % 10)) << 8) | (CRLF << 16), true);
     view.setUint8(first, BULK);
     view.setUint16(content + length, CRLF, true);
     this.#end = content + length + 2;
@@ -293,7 +293,7 @@ export class ReplyWriter {
   #numberLine(kind: number, n: number): void {
     this.#reserve(NUMBER_BYTES);
     if (n >= 0 && n <= 9) {
-      this.#view.setInt32(this.#end, kind | ((ZERO + n) << 8) | (CRLF << 16), true);
+      this.#view.setUint32(this.#end, kind | ((ZERO + n) << 8) | (CRLF << 16), true);
       this.#end += 4;
       return;
     }
