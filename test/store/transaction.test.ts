@@ -34,6 +34,18 @@ describe('a transaction', () => {
     expect([db.counter('calls').value(), db.set('agents').values(), db.log('last').size()]).toEqual([5, ['ann'], 1]);
   });
 
+  it('counts a key of any type once, however often it changes it', () => {
+    const db = store();
+    writeEverything(db);
+    const work = (limit: number) => (): void =>
+      db.transaction((tx) => {
+        db.limitTransaction(limit);
+        for (let i = 0; i < 20; i++) writeEverything(tx);
+      });
+    expect(work(5)).toThrow('a transaction can change 5 keys');
+    expect(work(6)).not.toThrow();
+  });
+
   it('that throws notifies no watchers and sends nothing to peers', () => {
     const { lab, a, b } = pair();
     let told = 0;

@@ -157,17 +157,15 @@ function isSpan(content: Content): content is Span {
 }
 
 function admit({ access }: Elements, content: Content): Exclude<Content, Tuple> {
-  if (Array.isArray(content)) return encodeTuple(content);
+  if (Array.isArray(content)) {
+    tupleWriter.restart();
+    tupleWriter.any(content);
+    return tupleWriter;
+  }
   if (content instanceof Writer || (isSpan(content) && content.end - content.start <= SMALL_TEXT_BYTES)) return content;
   const value = isSpan(content) ? encodeLongText(content) : content;
   admitValue(access, value);
   return value;
-}
-
-function encodeTuple(tuple: Tuple): Writer {
-  tupleWriter.restart();
-  tupleWriter.any(tuple);
-  return tupleWriter;
 }
 
 function encodeLongText(text: Span): Storable {

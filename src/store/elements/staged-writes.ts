@@ -45,8 +45,6 @@ function stageTime(time: number): void {
   }
   STAGING.restart();
   STAGING.extend(header.length);
-  const from = header.view;
-  const to = STAGING.view;
-  to.setUint32(0, from.getInt32(0, true), true);
-  to.setUint32(4, from.getInt32(4, true), true);
+  STAGING.view.setUint32(0, header.view.getInt32(0, true), true);
+  STAGING.view.setUint32(4, header.view.getInt32(4, true), true);
 }

@@ -3,8 +3,6 @@ import { utf8 } from '../../base/text.js';
 import { hashBytes } from '../indexes/key-index.js';
 import type { Replica } from '../replica.js';
 
-const LIMIT = 2 ** 48;
-
 export class UniqueNumbers {
   readonly #replica: Replica;
   #incarnation = -1;
@@ -25,6 +23,6 @@ export class UniqueNumbers {
       this.#incarnation = incarnation;
     }
     const sum = this.#first + vv.get(self);
-    return sum < LIMIT ? sum : sum % LIMIT;
+    return sum < 2 ** 48 ? sum : sum % 2 ** 48;
   }
 }

@@ -37,10 +37,9 @@ export class ElementIndex {
   #foundAt = 0;
 
   constructor() {
-    const count = 1 << FIRST_DEPTH;
     // With equal sizes, all tables would be half empty at the same time.
-    const wordsOf = (i: number): number => 2 * Math.round((FIRST_WORDS / 2) * 2 ** (i / count));
-    this.#directory = Array.from({ length: count }, (_, i) => this.#newTable(wordsOf(i), FIRST_DEPTH));
+    const wordsOf = (i: number): number => 2 * Math.round((FIRST_WORDS / 2) * 2 ** (i / 2 ** FIRST_DEPTH));
+    this.#directory = Array.from({ length: 2 ** FIRST_DEPTH }, (_, i) => this.#newTable(wordsOf(i), FIRST_DEPTH));
   }
 
   /** A cell with this hash, or 0. */

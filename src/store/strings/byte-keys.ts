@@ -194,13 +194,19 @@ export class ByteKeys {
     return this.hasOtherType(key) ? NO_CELL : access.writableCell(REGISTER, decodeSpan(key));
   }
 
-  /** Adds to a counter that this node has incremented before. Returns the sum, or undefined if nothing has changed. */
+  /** Adds to an existing counter in the usual cases. Returns the sum, or undefined if nothing has changed. */
   increment(key: Span, n: number): number | undefined {
+    const { guard, replica } = this.#access;
     this.#likelyTag = COUNTER;
     const cell = this.find(key);
     const count = this.countIn(cell);
     if (count === undefined || !Number.isSafeInteger(count + n)) return undefined;
-    return this.#access.incrementInPlace(cell, n) ? count + n : undefined;
+    if (this.#access.incrementInPlace(cell, n)) return count + n;
+    // That always fails in a transaction or script.
+    const mayOverflow = replica.slots.hasLargeSums || Math.abs(n) > counters.LARGE_SUM;
+    if (mayOverflow || guard.mayLackMemory || replica.cells.hasFlag(cell, CONTESTED)) return undefined;
+    guard.withCheckedMemory(() => this.#access.incrementCell(cell, n));
+    return count + n;
   }
 
   /** Errors: KEY_TOO_LONG. */

@@ -19,13 +19,12 @@ const CHECK_INTERVAL_BYTES = 256 << 10;
 const MAX_SAVED = 2 ** 24;
 
 export class UndoLog {
-  #replica: Replica;
+  readonly #replica: Replica;
   /** The last dot of this node before the transaction. */
-  #dotAtStart: number;
+  readonly #dotAtStart: number;
   /** Pairs of a cell and the first slot of the copy of its state; NO_SLOT if the state was empty. */
-  #saved: number[] = [];
+  readonly #saved: number[] = [];
   #bytes = 0;
-  #checkedBytes = 0;
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -56,17 +55,14 @@ export class UndoLog {
     if (this.size === MAX_SAVED)
       throw new MerganserError('OUT_OF_MEMORY', 'the transaction changes too many elements to be undone; divide it');
     this.#bytes += bytes;
-    if (this.#bytes - this.#checkedBytes < CHECK_INTERVAL_BYTES) return;
-    this.#checkedBytes = this.#bytes;
-    this.#replica.checkLastRoomForCommand(this.#bytes);
+    if (this.#bytes % CHECK_INTERVAL_BYTES < bytes) this.#replica.checkLastRoomForCommand(this.#bytes);
   }
 
   /** Keeps the changes: discards the saved copies and the rollback callbacks. */
   commit(): void {
     const { slots, onRollback } = this.#replica;
     if (onRollback.length > 0) onRollback.length = 0;
-    const saved = this.#saved;
-    for (let i = 0; i < saved.length; i += 2)
+    for (let i = 0, saved = this.#saved; i < saved.length; i += 2)
       if (saved[i + 1] !== NO_SLOT) this.#replica.type(saved[i] as number).free(slots, saved[i + 1] as number);
   }
 

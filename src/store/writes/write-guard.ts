@@ -159,12 +159,9 @@ export class WriteGuard {
    * a counter that this node has incremented before. Errors: OUT_OF_MEMORY.
    */
   checkMemory(): void {
-    if (--this.#allowance < 0) this.#allowance = this.#admit();
-  }
-
-  #admit(): number {
+    if (--this.#allowance >= 0) return;
     try {
-      return this.#memoryCheck();
+      this.#allowance = this.#memoryCheck();
     } catch (refusal) {
       if (this.#higherLimits === 0) throw refusal;
       try {
@@ -174,7 +171,7 @@ export class WriteGuard {
         throw refusal;
       }
       // Admit only this write, so that the next one is checked again.
-      return 0;
+      this.#allowance = 0;
     }
   }
 

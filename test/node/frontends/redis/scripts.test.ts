@@ -31,6 +31,14 @@ it('a script calls commands with its keys and arguments', async () => {
   expect(await client.call('GET', 'n')).toBe('7');
 });
 
+it('a script adds to a counter exactly, and keeps its expiry', async () => {
+  const script = `redis.call('INCR', 'n'); redis.call('EXPIRE', 'n', 1000)
+    for _, n in ipairs(ARGV) do redis.call('INCRBY', 'n', n) end
+    return { redis.call('GET', 'n'), redis.call('TTL', 'n') }`;
+  expect(await run(script, [], ['5', '-2'])).toEqual(['4', 1000]);
+  expect(await run(script, [], [`${2 ** 53 - 10}`, '20'])).toEqual([`${2n ** 53n + 15n}`, 1000]);
+});
+
 it('scripts of the same length are told apart, and none sees the arguments of another', async () => {
   for (const n of [1, 2, 1, 3]) expect(await run(`return ${n}`, ['k'], ['a'])).toBe(n);
   expect(await run('return #KEYS + #ARGV')).toBe(0);
