@@ -23,27 +23,19 @@ import type { Crdt } from '../../crdt/crdt.js';
 import type { Slots } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { BeforeImages } from '../snapshots/before-images.js';
-import { type Cells, EXPIRES, isReservedName, LIVE, NO_CELL, WATCHED } from '../cells/cells.js';
-import type { ClusterView } from '../cluster-view.js';
+import { EXPIRES, isReservedName, LIVE, NO_CELL, WATCHED } from '../cells/cells.js';
 import { EvictionOrder } from './eviction-order.js';
 import { hashBytes } from '../indexes/key-index.js';
 import type { Overlay } from '../frames/overlay.js';
 import { isUserKey, KeyCursor } from '../cells/key-cursor.js';
 import { headIn } from '../../crdt/memory/slot-layout.js';
+import type { ReplicaCore } from '../replica-core.js';
 
 /** The parts of the replica that this file uses. */
-interface ReplicaParts {
-  readonly cells: Cells;
-  readonly slots: Slots;
+interface ReplicaParts extends ReplicaCore {
   readonly beforeImages: BeforeImages;
   readonly overlay: Overlay | undefined;
-  readonly vv: VersionVector;
-  readonly cluster: ClusterView;
   readonly expiryIndex: { expiryCellOf(cell: number): number; timeOf(expiryCell: number): number };
-  /** The data type of a cell. Its member `cache` is defined only if values of the type can be evicted. */
-  type(cell: number): Crdt;
-  /** Updates the replica's indexes after the state of a cell has changed. */
-  reindex(cell: number): void;
 }
 
 /** Seed for hashing key names. The eviction order uses the hash to recognise a key that returns after its eviction. */

@@ -15,25 +15,16 @@
  * Cost: one number per ghost.
  */
 import { hasDotsBeyond, hasDotsWithin, joinDotsInto } from '../../crdt/merge/chain.js';
-import type { Crdt } from '../../crdt/crdt.js';
 import { isResetKnownToWriters } from '../../crdt/merge/resettable-sums.js';
-import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { type Cells, GHOST, INTERNAL, WATCHED } from './cells.js';
-import type { Changes } from '../changes/changes.js';
-import type { Containers } from '../indexes/containers.js';
+import { GHOST, INTERNAL, WATCHED } from './cells.js';
 import type { KeyOrder } from '../indexes/key-order.js';
 import type { BeforeImages } from '../snapshots/before-images.js';
+import type { ReplicaCore } from '../replica-core.js';
 
 /** The parts of the replica from which ghosts are removed. */
-interface ReplicaParts {
-  readonly cells: Cells;
-  readonly slots: Slots;
-  readonly ghostFloor: VersionVector;
-  /** The feed of changed cells, from which frames are sent. */
-  readonly changes: Changes;
-  /** The children of each set, map or other container. */
-  readonly containers: Containers;
+interface ReplicaParts extends ReplicaCore {
   /** The sorted indexes of users' keys and of reserved keys. */
   readonly keyOrder: KeyOrder;
   readonly reservedKeyOrder: KeyOrder;
@@ -43,9 +34,6 @@ interface ReplicaParts {
   readonly onDrop: ReadonlySet<(dropped: ReadonlySet<number>) => void>;
   /** Large frames whose cells are still being merged. `resolve` merges one cell now. */
   readonly overlay: { resolve(cell: number): void } | undefined;
-  type(cell: number): Crdt;
-  /** Updates everything that is derived from the cell's state, which includes queueing it if it is a ghost. */
-  reindex(cell: number): void;
   /** Whether an unfinished frame for a peer contains the cell. */
   isInTransfer(cell: number): boolean;
   /** One callback per running backup: whether that backup still needs the cell. */
@@ -69,8 +57,6 @@ export interface Exemptions {
 const SHORT_NAME_BYTES = 24;
 
 export class Ghosts {
-  /** A ghost stays while one of these returns true for it. They must not write. */
-  readonly pins: Set<(cell: number) => boolean> = new Set();
   /** The length of the ghosts' long names, which are outside their records. */
   nameBytes = 0;
   readonly #replica: ReplicaParts;
@@ -163,10 +149,9 @@ export class Ghosts {
     return head === NO_SLOT ? containers.size(cell) === 0 : this.#replica.type(cell).isGhost(slots, head);
   }
 
-  /** Whether a pin, a snapshot, a backup or an unfinished frame refers to the cell by its number. */
+  /** Whether a snapshot, a backup or an unfinished frame refers to the cell by its number. */
   #isReferenced(cell: number): boolean {
     const replica = this.#replica;
-    for (const isPinned of this.pins) if (isPinned(cell)) return true;
     for (const isInBackup of replica.backups) if (isInBackup(cell)) return true;
     return replica.beforeImages.isReferenced(cell) || replica.merger.isArriving(cell) || replica.isInTransfer(cell);
   }

@@ -36,31 +36,13 @@ import type { Crdt } from '../../crdt/crdt.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { expiry, isPermanent } from '../../crdt/scalars/expiry.js';
 import { map } from '../../crdt/containers/map.js';
-import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
-import type { VersionVector } from '../../crdt/version-vector.js';
-import { type Cells, EXPIRED, EXPIRES, NO_CELL, NO_PARENT, WATCHED, CONTESTED, LIVE } from '../cells/cells.js';
-import type { Changes } from '../changes/changes.js';
-import type { ClusterView } from '../cluster-view.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { EXPIRED, EXPIRES, NO_CELL, NO_PARENT, WATCHED, CONTESTED, LIVE } from '../cells/cells.js';
 import { Deadlines } from './deadlines.js';
 import { SteadyClock } from './steady-clock.js';
 import { ORPHANED } from '../../crdt/register/register-expiry.js';
 import { FieldIndex } from './field-index.js';
-
-/** The parts of the replica that the index uses. */
-interface ReplicaParts {
-  readonly cells: Cells;
-  readonly slots: Slots;
-  readonly changes: Changes;
-  readonly vv: VersionVector;
-  /** The actor as which this node writes. */
-  readonly self: number;
-  readonly cluster: ClusterView;
-  type(cell: number): Crdt;
-  /** Merges pending large frames into the cell. */
-  resolveTree(cell: number): void;
-  /** Updates the indexes and flags that derive from the cell's state. For an expiry cell, this calls `update`. */
-  reindex(cell: number): void;
-}
+import type { ReplicaCore } from '../replica-core.js';
 
 /** The flags of a key that does not expire. */
 const NO_EXPIRY = 0;
@@ -97,14 +79,14 @@ export class ExpiryIndex {
   #hiddenCount = 0;
   /** This node's last write before the steady clock was last set. */
   #dotAtJump = 0;
-  readonly #replica: ReplicaParts;
+  readonly #replica: ReplicaCore;
   /** A queue of the expiry cells, by the time of the steady clock at which each must be examined. */
   readonly #deadlines: Deadlines;
   /** Set when this node first writes an expiry by the new time. `updateClock` clears it once both clocks agree. */
   unadoptedTime: UnadoptedTime | undefined;
 
   /** @param wall milliseconds since 1970 */
-  constructor(replica: ReplicaParts, wall: () => number) {
+  constructor(replica: ReplicaCore, wall: () => number) {
     this.#replica = replica;
     this.fields = new FieldIndex(replica);
     this.clock = new SteadyClock(wall);

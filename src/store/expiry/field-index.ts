@@ -3,25 +3,18 @@
  * the flag CONTESTED, which keeps the fast paths away. Its map has the flag EXPIRES, so each use of the map first hides
  * the fields that are due. That keeps the size and the existence of the map exact.
  */
-import { type Cells, EXPIRED, EXPIRES, LIVE, NO_PARENT } from '../cells/cells.js';
-import type { Changes } from '../changes/changes.js';
+import { EXPIRED, EXPIRES, LIVE, NO_PARENT } from '../cells/cells.js';
 import { OrderTrees } from '../indexes/order-trees.js';
-
-interface ReplicaParts {
-  readonly cells: Cells;
-  readonly changes: Changes;
-  resolveTree(cell: number): void;
-  reindex(cell: number): void;
-}
+import type { ReplicaCore } from '../replica-core.js';
 
 export class FieldIndex {
   /** Called with the name of a map whenever one of its fields has expired. It must not use the store. */
   onExpired: ((key: string) => void) | undefined;
-  readonly #replica: ReplicaParts;
+  readonly #replica: ReplicaCore;
   /** For each map, the expiry cells that are not yet due, by their time. Created with the first of them. */
   #pending: OrderTrees | undefined;
 
-  constructor(replica: ReplicaParts) {
+  constructor(replica: ReplicaCore) {
     this.#replica = replica;
   }
 

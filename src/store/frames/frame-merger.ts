@@ -31,41 +31,29 @@ import type { Crdt } from '../../crdt/crdt.js';
 import { NO_SLOT, Slots } from '../../crdt/memory/slots.js';
 import type { SpilledBytes } from '../../crdt/memory/spilled-bytes.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { type Cells, homeOf, NO_CELL } from '../cells/cells.js';
-import type { Changes } from '../changes/changes.js';
-import type { Containers } from '../indexes/containers.js';
+import { homeOf, NO_CELL } from '../cells/cells.js';
 import type { BeforeImages } from '../snapshots/before-images.js';
-import { AbandonedAreas } from './abandoned-areas.js';
 import { RaisedContexts } from './causal-contexts.js';
 import type { DecodedFrame } from './decoded-frame.js';
 import { type MergeTarget, Overlay } from './overlay.js';
 import { StagingArea } from './staging-area.js';
 import type { Pager } from '../paging/pager.js';
+import type { ReplicaCore } from '../replica-core.js';
 
 /** The parts of the replica into which frames are merged. */
-interface ReplicaParts {
+interface ReplicaParts extends ReplicaCore {
   readonly actors: ActorTable;
-  readonly cells: Cells;
-  readonly slots: Slots;
   readonly pager: Pager;
-  readonly vv: VersionVector;
-  /** Covers all ghosts that were dropped. */
-  readonly ghostFloor: VersionVector;
-  /** The feed of changed cells, for peers, watchers and the journal. `touch` adds a cell to it. */
-  readonly changes: Changes;
-  /** The child cells of each set, map or other container. */
-  readonly containers: Containers;
   /** Earlier states of cells, for open snapshots. `save` must be called before a cell changes. */
   readonly beforeImages: BeforeImages;
   /** Bounded counters that have changed, so that their rights may have to be redistributed among the nodes. */
   readonly countersToRebalance: Set<number>;
   /** The place on disk to which values can move when memory is short; undefined without a data folder. */
   readonly disk: SpilledBytes | undefined;
-  type(cell: number): Crdt;
-  isContainer(cell: number): boolean;
-  /** Updates the flags and indexes of a cell. Lists an empty cell as a ghost, so that it is dropped later. */
-  reindex(cell: number): void;
 }
+
+/** If more abandoned frames wait for cleanup, the oldest is cleaned up at once. */
+const MAX_ABANDONED = 8;
 
 export class FrameMerger implements MergeTarget {
   /** Large frames that are applied but not yet merged. */
@@ -74,11 +62,11 @@ export class FrameMerger implements MergeTarget {
   readonly #replica: ReplicaParts;
   /** The staging areas of large frames that are still arriving. Their cells must not be dropped. */
   readonly #openAreas = new Set<StagingArea>();
-  /** The staging areas of frames that will never be applied. `advance` cleans them up in the background. */
-  readonly #abandoned = new AbandonedAreas(
-    (cell) => this.#replica.reindex(cell),
-    (area) => this.#openAreas.delete(area),
-  );
+  /**
+   * The staging areas of frames that will never be applied, oldest first. Their values must be released, and the cells
+   * that were created for them removed. A frame can have millions of cells, so `advance` does that in the background.
+   */
+  readonly #abandoned: StagingArea[] = [];
 
   constructor(replica: ReplicaParts) {
     this.#replica = replica;
@@ -193,12 +181,12 @@ export class FrameMerger implements MergeTarget {
 
   /** Whether cells must still be merged, or cleaned up after an abandoned frame. */
   get hasWork(): boolean {
-    return this.overlay !== undefined || this.#abandoned.hasAreas;
+    return this.overlay !== undefined || this.#abandoned.length > 0;
   }
 
   /** Does one slice of background work, for about `maxCells` cells. Merging takes priority over cleanup. */
   advance(maxCells: number): void {
-    if (this.overlay === undefined) return this.#abandoned.cleanUp(maxCells);
+    if (this.overlay === undefined) return this.#cleanUpAbandoned(maxCells);
     this.overlay.advance(maxCells);
     if (this.overlay.pending === 0) this.overlay = undefined;
   }
@@ -231,8 +219,17 @@ export class FrameMerger implements MergeTarget {
    * @param cells the cells of the frame
    */
   abandon(cells: StagingArea | readonly number[]): void {
-    if (cells instanceof StagingArea) this.#abandoned.add(cells);
+    if (cells instanceof StagingArea) this.#abandoned.push(cells);
     else for (const cell of cells) this.#replica.reindex(cell);
+    if (this.#abandoned.length > MAX_ABANDONED) this.#cleanUpAbandoned(Number.POSITIVE_INFINITY);
+  }
+
+  /** Cleans up about `maxCells` cells of the oldest abandoned frame. */
+  #cleanUpAbandoned(maxCells: number): void {
+    const [area] = this.#abandoned;
+    if (area === undefined || !area.releaseStates(maxCells, (cell) => this.#replica.reindex(cell))) return;
+    this.#abandoned.shift();
+    this.#openAreas.delete(area);
   }
 
   // Callbacks for the overlay (`MergeTarget`).

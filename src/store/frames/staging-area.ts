@@ -33,15 +33,15 @@
  * Cost: 4 bytes per cell, in segments of 4,096 cells that are allocated on demand, and 20 bytes per slot in `slots`.
  */
 import { IS_WHOLE, isSentWhole } from '../../crdt/merge/chain-codec.js';
-import type { Crdt } from '../../crdt/crdt.js';
 import { VACANT } from '../../crdt/memory/slot-layout.js';
 import { CELL, NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import { type Cells, homeOf } from '../cells/cells.js';
+import { homeOf } from '../cells/cells.js';
 import { isPackable } from '../paging/packed-state.js';
 import type { Pager } from '../paging/pager.js';
 import { PackedStates } from './packed-states.js';
 import { HEAD } from '../../crdt/memory/slot-layout.js';
+import type { ReplicaCore } from '../replica-core.js';
 
 const SEGMENT_BITS = 12;
 const MASK = (1 << SEGMENT_BITS) - 1;
@@ -68,11 +68,8 @@ export const UNLISTED_COST: number = 1 / 64;
 const NO_CONTEXT = new VersionVector();
 
 /** The replica for which a frame arrives. */
-interface ReplicaParts {
-  readonly cells: Cells;
-  readonly slots: Slots;
+interface ReplicaParts extends ReplicaCore {
   readonly pager: Pager;
-  type(cell: number): Crdt;
 }
 
 export class StagingArea {

@@ -16,10 +16,9 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { copyChain } from '../../crdt/merge/chain.js';
-import type { Crdt } from '../../crdt/crdt.js';
 import { RECORD_WORDS } from '../../crdt/memory/slot-layout.js';
 import { NO_SLOT, Slots } from '../../crdt/memory/slots.js';
-import type { Cells } from '../cells/cells.js';
+import type { ReplicaCore } from '../replica-core.js';
 
 const SEGMENT_BITS = 12;
 /** The table of entries is allocated on demand, in *segments* of this many consecutive cell numbers. */
@@ -44,12 +43,9 @@ const NO_CELLS = new Int32Array(0);
 const FIRST_CHANGED_CELLS = 16;
 
 /** The replica that is copied. */
-export interface ImagedReplica {
-  readonly cells: Cells;
-  readonly slots: Slots;
+export interface ImagedReplica extends ReplicaCore {
   /** The *overlay*: large frames that already count as applied, while their cells are still being merged. */
   readonly overlay: { readonly id: number } | undefined;
-  type(cell: number): Crdt;
 }
 
 /** A state of a cell, and where it is stored. */
