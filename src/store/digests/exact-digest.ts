@@ -23,14 +23,12 @@ import type { Steps } from '../../base/steps.js';
 import { cellDigest, cellDigestInSteps, type Digest, hex, STEPS_PER_SLICE } from './digest.js';
 import { ChangesReader } from '../changes/changes-reader.js';
 import type { Replica } from '../replica.js';
+import { CellTable } from '../indexes/cell-table.js';
 
 /** The computation stops pausing once its rereads amount to more than this many passes over all cells. */
 const MAX_ROUNDS = 8;
 /** It also stops pausing once more than this many reads of the same large cell have each used up a slice. */
 const MAX_LONG_READS = 8;
-/** Each segment of `#digests` holds 2 ** SEGMENT_BITS cells. */
-const SEGMENT_BITS = 14;
-const SEGMENT_MASK = (1 << SEGMENT_BITS) - 1;
 
 /** The result, as nodes report it (node/cluster/digests.ts). */
 export interface ExactDigest {
@@ -50,8 +48,9 @@ export class DigestRun {
   readonly #replica: Replica;
   /** The listener for `replica.onDrop`: removes freed cells from the sum. */
   readonly #removeDropped: (dropped: ReadonlySet<number>) => void;
-  /** The remembered digests, in segments: two 32-bit halves per cell. */
-  readonly #digests: (Int32Array | undefined)[] = [];
+  /** The two halves of each cell's remembered digest. */
+  readonly #highs = new CellTable();
+  readonly #lows = new CellTable();
   /** The first pass reads the cells below this number. Later cells appear in the changes feed. */
   readonly #firstPassEnd: number;
   /** The two halves of the sum: the XOR of all remembered digests. */
@@ -153,18 +152,9 @@ export class DigestRun {
 
   /** Replaces the remembered digest of a cell, and its contribution to the sum. */
   #replaceDigest(cell: number, high: number, low: number): void {
-    const i = cell >>> SEGMENT_BITS;
-    let segment = this.#digests[i];
-    if (segment === undefined) {
-      if (high === 0 && low === 0) return;
-      while (this.#digests.length < i) this.#digests.push(undefined);
-      segment = new Int32Array(2 << SEGMENT_BITS);
-      this.#digests[i] = segment;
-    }
-    const at = 2 * (cell & SEGMENT_MASK);
-    this.#high ^= (segment[at] as number) ^ high;
-    this.#low ^= (segment[at + 1] as number) ^ low;
-    segment[at] = high;
-    segment[at + 1] = low;
+    this.#high ^= this.#highs.get(cell) ^ high;
+    this.#low ^= this.#lows.get(cell) ^ low;
+    this.#highs.set(cell, high);
+    this.#lows.set(cell, low);
   }
 }

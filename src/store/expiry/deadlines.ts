@@ -17,15 +17,13 @@
  */
 import { NO_CELL } from '../cells/cells.js';
 import { CellStack } from './cell-stack.js';
+import { CellTable } from '../indexes/cell-table.js';
 
 /** The width of the narrowest bucket in milliseconds. Times are counted in this unit. */
 const UNIT_MS = 64;
 /** The width of a bucket, relative to its distance. */
 const PRECISION = 1 / 8;
 const MAX_WIDTH = 2 ** 30;
-/** `#unitOfCell` is split into segments. A cell number's high bits select the segment, and MASK the entry in it. */
-const SEGMENT_BITS = 12;
-const MASK = (1 << SEGMENT_BITS) - 1;
 /** A bucket is dissolved once its stale entries exceed the others by this number. */
 const TOLERATED_STALE = 1024;
 /** Each time any entry becomes stale, this many entries are removed from a bucket that is being dissolved. */
@@ -45,7 +43,7 @@ export class Deadlines {
   /** By the unit in which they are due. */
   readonly #buckets = new Map<number, Bucket>();
   /** Cell → the unit for which it is scheduled, or NO_UNIT. */
-  readonly #unitOfCell: (Uint32Array | undefined)[] = [];
+  readonly #unitOfCell = new CellTable();
   /** The units of the buckets that are being dissolved. */
   readonly #dissolving = new Set<number>();
   /** The unit of the *open* bucket, which `take` is emptying; NO_UNIT if there is none. */
@@ -70,8 +68,7 @@ export class Deadlines {
     // Add 1, so that the bucket is due when the rounded unit has ended. A time in the past also goes to the next unit,
     // because `take` may be emptying the bucket of the present unit, which must not grow meanwhile.
     const unit = Math.min(LAST_UNIT, Math.max(roundedUnit, this.#unitAt(now)) + 1);
-    const segment = this.#segmentOf(cell);
-    const scheduledUnit = segment[cell & MASK] as number;
+    const scheduledUnit = this.#unitOf(cell);
     if (scheduledUnit !== NO_UNIT && scheduledUnit <= unit) return;
     this.#unschedule(cell);
     this.#add(unit, cell);
@@ -125,9 +122,8 @@ export class Deadlines {
   }
 
   get bytes(): number {
-    let bytes = 0;
+    let { bytes } = this.#unitOfCell;
     for (const bucket of this.#buckets.values()) bytes += bucket.bytes;
-    for (const segment of this.#unitOfCell) bytes += segment?.byteLength ?? 0;
     return bytes;
   }
 
@@ -138,7 +134,7 @@ export class Deadlines {
       this.#buckets.set(unit, bucket);
     }
     this.#earliestUnit = Math.min(this.#earliestUnit, unit);
-    this.#segmentOf(cell)[cell & MASK] = unit;
+    this.#unitOfCell.set(cell, unit);
     bucket.push(cell);
     bucket.scheduled++;
   }
@@ -146,9 +142,8 @@ export class Deadlines {
   /** Takes a cell that is scheduled in this bucket; NO_CELL if there is none. */
   #takeFrom(bucket: Bucket, unit: number): number {
     for (let cell = bucket.pop(); cell !== undefined; cell = bucket.pop()) {
-      const segment = this.#segmentOf(cell);
-      if (segment[cell & MASK] !== unit) continue;
-      segment[cell & MASK] = NO_UNIT;
+      if (this.#unitOf(cell) !== unit) continue;
+      this.#unitOfCell.set(cell, NO_UNIT);
       bucket.scheduled--;
       return cell;
     }
@@ -157,10 +152,9 @@ export class Deadlines {
 
   /** Makes the entry of a cell stale, if it has one. */
   #unschedule(cell: number): void {
-    const segment = this.#segmentOf(cell);
-    const unit = segment[cell & MASK] as number;
+    const unit = this.#unitOf(cell);
     if (unit === NO_UNIT) return;
-    segment[cell & MASK] = NO_UNIT;
+    this.#unitOfCell.set(cell, NO_UNIT);
     const bucket = this.#buckets.get(unit) as Bucket;
     bucket.scheduled--;
     const staleCount = bucket.length - bucket.scheduled;
@@ -182,7 +176,7 @@ export class Deadlines {
     }
     for (let left = DISSOLVED_AT_ONCE; left > 0 && bucket.scheduled > 0; left--) {
       const cell = bucket.pop() as number;
-      if (this.#segmentOf(cell)[cell & MASK] !== unit) continue;
+      if (this.#unitOf(cell) !== unit) continue;
       bucket.scheduled--;
       this.#add(unit - 1, cell);
     }
@@ -207,9 +201,8 @@ export class Deadlines {
     return Math.max(0, Math.floor((time - this.#originMs) / UNIT_MS));
   }
 
-  #segmentOf(cell: number): Uint32Array {
-    const at = cell >>> SEGMENT_BITS;
-    while (this.#unitOfCell.length <= at) this.#unitOfCell.push(undefined);
-    return (this.#unitOfCell[at] ??= new Uint32Array(MASK + 1));
+  /** Units are unsigned, unlike the values of the table. */
+  #unitOf(cell: number): number {
+    return this.#unitOfCell.get(cell) >>> 0;
   }
 }

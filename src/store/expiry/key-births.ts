@@ -6,16 +6,15 @@
  *
  * Cost: 4 bytes per cell while a member is away, and nothing otherwise.
  */
-const SEGMENT_BITS = 10;
-const SEGMENT_CELLS = 1 << SEGMENT_BITS;
+import { CellTable } from '../indexes/cell-table.js';
 
 export class KeyBirths {
   /** 0 while nothing is recorded. */
   #period = 0;
-  readonly #segments = new Map<number, Uint32Array>();
+  readonly #periods = new CellTable();
 
   get bytes(): number {
-    return this.#segments.size * SEGMENT_CELLS * Uint32Array.BYTES_PER_ELEMENT;
+    return this.#periods.bytes;
   }
 
   /** Returns the number of the new period. */
@@ -27,21 +26,15 @@ export class KeyBirths {
   clear(): void {
     if (this.#period === 0) return;
     this.#period = 0;
-    this.#segments.clear();
+    this.#periods.truncate(0);
   }
 
   /** Must be called with each new cell. */
   note(cell: number): void {
-    if (this.#period === 0) return;
-    let segment = this.#segments.get(cell >>> SEGMENT_BITS);
-    if (segment === undefined) {
-      segment = new Uint32Array(SEGMENT_CELLS);
-      this.#segments.set(cell >>> SEGMENT_BITS, segment);
-    }
-    segment[cell % SEGMENT_CELLS] = this.#period;
+    if (this.#period !== 0) this.#periods.set(cell, this.#period);
   }
 
   periodOf(cell: number): number {
-    return this.#segments.get(cell >>> SEGMENT_BITS)?.[cell % SEGMENT_CELLS] ?? 0;
+    return this.#periods.get(cell);
   }
 }
