@@ -7,11 +7,12 @@ import type { Span } from '../base/span.js';
 import { finish } from '../base/steps.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { checkCapacity } from './cells/capacity.js';
-import { type Cells, CHILD, EXPIRED, INTERNAL, LIVE, NO_CELL, NO_PARENT } from './cells/cells.js';
+import { type Cells, EXPIRED, LIVE, NO_CELL, NO_PARENT } from './cells/cells.js';
 import { VersionReader } from './writes/key-version.js';
 import type { Moment } from './writes/moment.js';
 import type { Replica } from './replica.js';
 import { writeToken } from './tokens/session-token.js';
+import { isUserKey } from './cells/key-cursor.js';
 
 export class CommandApi {
   /** The clock and the temporary memory of the running command. */
@@ -126,7 +127,7 @@ export class CommandApi {
     const range = cells.hashRange(from, size);
     return {
       ...range,
-      cells: range.cells.filter(({ cell }) => (cells.flags(cell) & (LIVE | CHILD | INTERNAL)) === LIVE),
+      cells: range.cells.filter(({ cell }) => isUserKey(cells, cell)),
     };
   }
 

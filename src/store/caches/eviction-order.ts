@@ -89,15 +89,6 @@ export class EvictionOrder {
     return this.#kept.size === this.size;
   }
 
-  /** Memory in bytes. */
-  get bytes(): number {
-    // Each cell has one byte for its state and two Int32 for its neighbours.
-    return this.#segments.reduce(
-      (sum, segment) => sum + (segment === undefined ? 0 : 9 * SEGMENT_CELLS),
-      4 * this.#departed.length,
-    );
-  }
-
   /** Queues a new entry: in the long queue if its name was evicted recently, otherwise in the short one. */
   add(entry: number): void {
     const hash = this.#hashOf(entry) >>> 0;

@@ -5,8 +5,7 @@ import { type Cells, LIVE, NO_PARENT } from './cells.js';
 export function noteConflict(cells: Cells, conflicts: Set<string>, cell: number): void {
   const parent = cells.parent(cell);
   const name = cells.name(cell);
-  const sameName = cells.cellsNamed(cells.encode(name, parent), parent);
-  const live = sameName.filter((other) => cells.hasFlag(other, LIVE));
+  const live = cells.cellsWithNameOf(cell).filter((other) => cells.hasFlag(other, LIVE));
   const label = parent === NO_PARENT ? name : `${cells.name(parent)}[${name}]`;
   if (live.length > 1) conflicts.add(label);
   else conflicts.delete(label);

@@ -53,8 +53,6 @@ const NOT_LISTED = 0;
 const WITH_EQUAL = true;
 const WITHOUT_EQUAL = false;
 const DESCENDING: readonly Kind[] = ASCENDING.toReversed();
-/** Larger than every byte of UTF-8. A prefix followed by this byte sorts after all strings with that prefix. */
-const AFTER_ALL_BYTES = 0xff;
 /** The batch sizes of `visitBackwards`. The first batch is small, because a query with a limit may need no more. */
 const FIRST_BATCH = 16;
 const BATCH = 1024;
@@ -126,8 +124,6 @@ export class ValueIndex {
   readonly #queuedLists = new Map<number, 'put' | 'remove'>();
   /** The document of `#queuedLists` that is being processed, with its paused work. */
   #listInProgress: { readonly document: number; readonly steps: Steps<void> } | undefined;
-  /** Number of documents in `#positions`. */
-  #positionCount = 0;
   /** Number of places in `#listPlaces`. */
   #listedElements = 0;
 
@@ -141,11 +137,6 @@ export class ValueIndex {
   /** Whether it has exactly these fields, in this order. */
   hasFields(names: readonly string[]): boolean {
     return names.length === this.fields.length && this.fields.every(({ name }, i) => name === names[i]);
-  }
-
-  /** Number of listed documents. */
-  get size(): number {
-    return this.#listPlaces?.size ?? this.#positionCount;
   }
 
   /** Whether a document can be missing or listed several times, because a field is an array. */
@@ -208,8 +199,7 @@ export class ValueIndex {
     else this.#documents.add(position, document);
     // Leave the old place last. Leaving prunes empty ancestors, and could otherwise prune one that the new position
     // needs.
-    if (oldPosition === NOT_LISTED) this.#positionCount++;
-    else this.#leave(oldPosition, document);
+    if (oldPosition !== NOT_LISTED) this.#leave(oldPosition, document);
   }
 
   /** Loads the entries of these documents into the processor's cache. */
@@ -223,7 +213,6 @@ export class ValueIndex {
     const position = this.#positions.get(document);
     if (position === NOT_LISTED) return;
     this.#positions.set(document, NOT_LISTED);
-    this.#positionCount--;
     this.#removeNumber(position, document);
     this.#leave(position, document);
   }
@@ -537,11 +526,9 @@ function countBefore(tree: OrderTree, value: number | string, orEqual: boolean):
 
 /** The ranks (offsets in the sorted index) of the first member in a range, and of the first member after it. */
 function rankRange(tree: OrderTree, { low, high, prefix }: Range): [from: number, to: number] {
-  let from = low === undefined ? 0 : countBefore(tree, low.value, !low.isIncluded);
-  let to = high === undefined ? tree.size : countBefore(tree, high.value, high.isIncluded);
-  if (prefix !== undefined) {
-    from = Math.max(from, countBefore(tree, prefix, WITHOUT_EQUAL));
-    to = Math.min(to, tree.countNamesBefore(Uint8Array.of(...utf8(prefix), AFTER_ALL_BYTES), WITHOUT_EQUAL));
-  }
-  return [from, to];
+  const from = low === undefined ? 0 : countBefore(tree, low.value, !low.isIncluded);
+  const to = high === undefined ? tree.size : countBefore(tree, high.value, high.isIncluded);
+  if (prefix === undefined) return [from, to];
+  const [first, end] = tree.ranksWithPrefix(utf8(prefix));
+  return [Math.max(from, first), Math.min(to, end)];
 }

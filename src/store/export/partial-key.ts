@@ -41,14 +41,13 @@ export function markComplete(store: WatchedStore, access: Access, { key, expireA
   if (time !== NEVER) store.expireAt(key, time);
 }
 
-/** Runs the steps of a deletion until others write the key. Returns whether the deletion was completed. */
-export function* deleteUnlessWritten(deletion: Steps<void>, others: OtherWrites): Steps<boolean> {
+/** Runs the steps of a deletion until others write the key. */
+export function* deleteUnlessWritten(deletion: Steps<void>, others: OtherWrites): Steps<void> {
   try {
     while (!others.wereDetected()) {
-      if (others.runUnwatched(() => deletion.next()).done === true) return true;
+      if (others.runUnwatched(() => deletion.next()).done === true) return;
       yield;
     }
-    return false;
   } finally {
     deletion.return();
   }

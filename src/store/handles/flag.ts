@@ -2,7 +2,7 @@
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import * as type from '../../crdt/scalars/flag.js';
 import type { Access } from '../access.js';
-import { LIVE, NO_CELL } from '../cells/cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 
@@ -24,8 +24,8 @@ export class Flag extends Handle {
   /** Switches the flag off. A concurrent enable that this replica has not seen survives. Errors: TYPE_CONFLICT. */
   disable(options?: NoOptions): void {
     refuseOptions(options);
-    const cell = this.readableCell();
-    if (!this.#isOn(cell)) return;
+    const cell = this.liveCell;
+    if (cell === NO_CELL) return;
     const { slots, self } = this.access.replica;
     this.access.mutate(cell, (head, dot) => type.disable(slots, head, self, dot));
   }
@@ -33,10 +33,6 @@ export class Flag extends Handle {
   /** Whether the flag is on. A flag that was never enabled is off. */
   enabled(options?: NoOptions): boolean {
     refuseOptions(options);
-    return this.#isOn(this.readableCell());
-  }
-
-  #isOn(cell: number): boolean {
-    return cell !== NO_CELL && this.access.replica.cells.hasFlag(cell, LIVE);
+    return this.liveCell !== NO_CELL;
   }
 }

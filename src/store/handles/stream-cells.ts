@@ -31,9 +31,6 @@ import { entryCountOf, largestIdOf, type Trace, traceOf, writeTrace, rankOfId } 
 import { compareSpans, decodeSpan, spanOf } from '../../base/span.js';
 import { removeRange } from '../elements/element-writes.js';
 
-/** Larger than every byte of UTF-8. A prefix followed by this byte sorts after all names with that prefix. */
-const AFTER_ALL_BYTES = 0xff;
-
 export interface StreamEntry<T = unknown> {
   /** A time in milliseconds since 1970 and a number: `1700000000000-5`. The same in every region. */
   readonly id: string;
@@ -84,13 +81,7 @@ export abstract class StreamCells extends OrderedValues {
 
   /** The ranks of the cells whose names begin with a prefix, as [from, to). */
   protected rangeOf(prefix: string): [from: number, to: number] {
-    const index = this.sortedIndex();
-    if (index === undefined) return [0, 0];
-    const bytes = temporaryUtf8(prefix);
-    return [
-      index.countNamesBefore(bytes, /* orEqual */ false),
-      index.countNamesBefore(Uint8Array.of(...bytes, AFTER_ALL_BYTES), /* orEqual */ false),
-    ];
+    return this.sortedIndex()?.ranksWithPrefix(temporaryUtf8(prefix)) ?? [0, 0];
   }
 
   /** All concurrent values of a cell. */

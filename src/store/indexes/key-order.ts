@@ -23,8 +23,6 @@ const FIRST_CELL = 1;
 const KEYS_PER_PREFETCH = 256;
 /** Number of cells that `#update` scans in one batch. */
 const CELLS_PER_SCAN = 1024;
-/** This byte never occurs in UTF-8, so it sorts after every name that starts with the prefix. */
-const AFTER_ALL_BYTES = 0xff;
 /** Scores for `OrderTrees.update`. All keys get the same score, so they sort by name. REMOVE deletes the key. */
 const SAME_SCORE = 0;
 const REMOVE = undefined;
@@ -86,16 +84,9 @@ export class KeyOrder {
     const found: string[] = [];
     const tree = this.#trees.treeOf(this.#kind.tree);
     if (tree === undefined || !isWellFormed(prefix)) return found;
-    const first = utf8(prefix);
-    const afterPrefix = new Uint8Array(first.length + 1);
-    afterPrefix.set(first);
-    afterPrefix[first.length] = AFTER_ALL_BYTES;
-    const end = tree.countNamesBefore(afterPrefix, EXCLUSIVE);
+    const [first, end] = tree.ranksWithPrefix(utf8(prefix));
     // Start at the first name that is ≥ `prefix` and > `after`.
-    let from = Math.max(
-      tree.countNamesBefore(first, EXCLUSIVE),
-      after === '' ? 0 : tree.countNamesBefore(utf8(after), INCLUSIVE),
-    );
+    let from = Math.max(first, after === '' ? 0 : tree.countNamesBefore(utf8(after), INCLUSIVE));
     while (from < end && found.length < limit) {
       const to = Math.min(end, from + Math.min(limit - found.length, KEYS_PER_PREFETCH));
       const cells: number[] = [];

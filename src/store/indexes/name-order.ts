@@ -11,6 +11,7 @@ import { compareUnescaped, ESCAPE_LEAD } from '../../base/escaped-bytes.js';
 import { sorted } from '../../crdt/containers/sorted.js';
 import type { Cells } from '../cells/cells.js';
 import { PARENT_BYTES } from '../cells/name-buffer.js';
+import { lowestBit } from '../../base/bits.js';
 
 /** Negative if the name of `a` comes first. */
 export function compareNames(cells: Cells, a: number, b: number): number {
@@ -25,10 +26,8 @@ function compareWhole(cells: Cells, a: number, b: number): number {
     const wordA = cells.keyWord(a, i);
     const wordB = cells.keyWord(b, i);
     if (wordA === wordB) continue;
-    // Find the first byte that differs. `x & -x` isolates the lowest set bit, and `& ~7` rounds down to a whole byte.
-    const differentBits = wordA ^ wordB;
-    const lowestBit = 31 - Math.clz32(differentBits & -differentBits);
-    const startOfByte = lowestBit & ~7;
+    // Find the first byte that differs. `& ~7` rounds down to a whole byte.
+    const startOfByte = lowestBit(wordA ^ wordB) & ~7;
     const byteA = (wordA >>> startOfByte) & 0xff;
     const byteB = (wordB >>> startOfByte) & 0xff;
     // Escapes matter only for non-ASCII bytes in the members of a sorted set.

@@ -191,6 +191,14 @@ export class OrderTree {
     return this.size > 0 && isBefore(this.#root, 0) ? this.#countWhile(isBefore) : 0;
   }
 
+  /** The ranks [from, to) of the names that begin with `prefix`, if all members have the same score. */
+  ranksWithPrefix(prefix: Uint8Array): [from: number, to: number] {
+    // The byte 0xff never occurs in UTF-8, so `end` sorts after every name with the prefix.
+    const end = new Uint8Array(prefix.length + 1).fill(0xff, prefix.length);
+    end.set(prefix);
+    return [this.countNamesBefore(prefix, /* orEqual */ false), this.countNamesBefore(end, /* orEqual */ false)];
+  }
+
   /**
    * Counts the leading members that satisfy `holds`, by a binary search on each level. `holds` tests the first member
    * of entry `i` of a node. It must be true up to some member, and false for all later members.

@@ -6,8 +6,7 @@
  * snapshot reads the copy. The increment to 7 copies nothing.
  *
  * When snapshots take too much memory, the largest one is closed by force. There are two limits: writes check the
- * images against `limitBytes`, and the node's memory control calls `limitKeptBytes`, which also counts deleted data. A
- * *pinned* snapshot is never closed by force, because its reader would otherwise lose data.
+ * images against `limitBytes`, and the node's memory control calls `limitKeptBytes`, which also counts deleted data.
  *
  * Invariants:
  *   - a cell without a before-image still has the state that it had when the snapshot was opened;
@@ -96,8 +95,8 @@ export class BeforeImages {
 
   /**
    * Closes the largest snapshot if all snapshots together exceed `maxBytes`, counting their images and the deleted
-   * data that they keep in memory. Exempt are brief snapshots, which close after copying one
-   * key, so that commands such as PFCOUNT work on a full node.
+   * data that they keep in memory. Brief snapshots, which close after copying one key, are exempt, so that a wide
+   * document can be read on a full node.
    */
   limitKeptBytes(maxBytes: number): void {
     const sizeOf = ({ bytes, keptBytes, isBrief }: SnapshotImages): number => (isBrief ? 0 : bytes + keptBytes);

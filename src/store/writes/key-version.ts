@@ -18,8 +18,6 @@ import type { Replica } from '../replica.js';
 
 /** The version of a key that does not exist. */
 const MISSING = '0';
-/** For `work`: hashing one element takes about as long as hashing this many bytes. */
-const BYTES_PER_ELEMENT = 512;
 
 /** The version of one key, which the caller has validated. Errors: BAD_ARGUMENT if the key is too large. */
 export function versionOf(replica: Replica, key: string): string {
@@ -37,11 +35,6 @@ export class VersionReader {
 
   constructor(replica: Replica) {
     this.#replica = replica;
-  }
-
-  /** The cost of all reads so far, in bytes hashed. Each element counts as BYTES_PER_ELEMENT more. */
-  get work(): number {
-    return MAX_VERSIONED_BYTES - this.#bytesLeft + BYTES_PER_ELEMENT * (MAX_VERSIONED_ELEMENTS - this.#elementsLeft);
   }
 
   /**
