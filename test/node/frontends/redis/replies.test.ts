@@ -73,6 +73,13 @@ it.each<[string, readonly Exchange[]]>([
     ],
   ],
   [
+    'a set with long members is listed in several pages',
+    [
+      [`SADD s ${Array.from({ length: 72 }, (_, i) => `${i}`.padEnd(65, 'x')).join(' ')}`, 72],
+      ["EVAL return(#redis.call('SSCAN','s',0,'COUNT',50)[2]) 0", 64],
+    ],
+  ],
+  [
     'a time of expiry has 64 bits',
     [
       ['SET k v', 'OK'],

@@ -31,10 +31,12 @@ const LARGEST_RANGE = 512;
 /** With a pattern, a page visits this many elements for each one that it may list. */
 const VISITED_PER_MATCH = 8;
 /**
- * The minimum COUNT for elements, so that a small key is listed in one page, as in Redis. A small key cannot be resumed
+ * The minimum COUNT for elements, which ensures that a small key is listed in one page. A small key cannot be resumed
  * at a cursor, because only larger keys keep their elements sorted by cell number.
  */
-const SMALL_KEY_ELEMENTS = 128;
+const SMALL_KEY_ELEMENTS = 64;
+/** Redis lists a key in one page if it has at most this many names, and none is longer. Programs rely on both limits. */
+const [COMPACT_ELEMENTS, COMPACT_NAME_LENGTH] = [128, 64];
 /** The cursor with which a scan begins and ends. */
 export const NO_CURSOR = 0;
 
@@ -101,11 +103,15 @@ export function scanOptions(request: Request, from: number, noValuesOption?: str
  * @param tag type of the key
  */
 export function scanElements({ commands }: Engine, tag: number, key: string, options: ScanOptions): Page {
-  const count = Math.max(options.count, SMALL_KEY_ELEMENTS);
+  const count = Math.max(options.count, COMPACT_ELEMENTS);
   const maxVisited = Math.min(MAX_VISITED_ELEMENTS, options.pattern === undefined ? count : count * VISITED_PER_MATCH);
   const { cells, next = NO_CURSOR } = commands.elementsFrom(tag, key, options.cursor, maxVisited);
   const candidates = cells.map((cell) => ({ position: cell, name: commands.nameOf(cell) }));
-  return pageOf(candidates, next, { ...options, count });
+  const isCompact = candidates.every(({ name }) => name.length <= COMPACT_NAME_LENGTH);
+  return pageOf(candidates, next, {
+    ...options,
+    count: isCompact ? count : Math.max(options.count, SMALL_KEY_ELEMENTS),
+  });
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Implements `math.random` and `math.randomseed` with the generator `rand48` of POSIX, so that a seed gives the same
+ * Implements `math.random` and `math.randomseed` with the 48-bit generator of POSIX, so that a seed gives the same
  * numbers as in Redis. As there, only the lowest 32 bits of an argument count.
  */
 import { randomInt } from 'node:crypto';
