@@ -21,7 +21,12 @@ export default defineConfig({
       external: ['react', 'ws', /handshake-failure/],
       checks: { pluginTimings: false },
       optimization: { inlineConst: { mode: 'all', pass: 3 } },
-      output: { chunkFileNames: 'chunks/[name].js', comments: { jsdoc: false } },
+      output: {
+        chunkFileNames: 'chunks/[name].js',
+        comments: { jsdoc: false },
+        // Only the code for partitions calls its hash functions, but unused imports would put it into the first file.
+        codeSplitting: { groups: [{ name: 'key-index', test: /key-index\.js$/ }] },
+      },
     },
   },
 });

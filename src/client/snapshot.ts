@@ -8,7 +8,7 @@ import type { AnyDocument } from '../store/collections/collection.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
-import { writeSnapshotRead } from '../protocol/snapshot-read.js';
+import { writeSnapshotRead } from '../protocol/snapshot-read-writer.js';
 import type { CallOptions } from './call-options.js';
 import { Collection } from './collection.js';
 import { Calls, type CallSink } from './calls.js';

@@ -229,9 +229,29 @@ function newExecution(code: number): Execution {
   return { shape: READERS[method.takes ?? 'none'], handleMethod: method.servedBy ?? method.handleMethod ?? name };
 }
 
+/**
+ * Reads the number of the target and the operands into `operation`, whose code is set. Mirrors `encodeOperands`.
+ * Errors: MALFORMED_MESSAGE.
+ */
+export function decodeOperands(reader: Reader, operation: Operation): void {
+  clear(operation);
+  operation.targetNumber = reader.uint();
+  readOperands(reader, operation);
+}
+
 /** Reads the operands of the operation's code. Errors: MALFORMED_MESSAGE. */
 export function readOperands(reader: Reader, operation: Operation): void {
   executionOf(operation.code).shape.read(reader, operation);
+}
+
+/** Resets the operands and the expiry, because a node reuses one object for decoding many operations. */
+function clear(operation: Operation): void {
+  operation.n = 0;
+  operation.at = undefined;
+  operation.step = 0;
+  operation.value = undefined;
+  operation.name = '';
+  operation.expiry = undefined;
 }
 
 /** Executes an operation on a handle. */

@@ -15,7 +15,7 @@ import { MerganserError } from '../base/error.js';
 import { checkTtl, type ExpiryOptions } from '../base/expiry-time.js';
 import { hasFlag, withFlag, withoutFlag } from '../base/flagged-number.js';
 import { entryOf, isShare, isWrite, ItemCode } from './methods.js';
-import { readOperands } from './operand-reader.js';
+import { decodeOperands } from './operand-reader.js';
 import { blankOperation, type Operand, type Operation, SHAPES } from './operands.js';
 
 /** Returns an operation with the caller's arguments, which are validated and copied. Errors: those of the operands. */
@@ -85,21 +85,4 @@ export function encodeOperands(writer: Writer, operation: Operation): void {
   writer.uint(operation.targetNumber);
   for (const { field, write } of SHAPES[entryOf(operation.code).method.takes ?? 'none'])
     write(writer, operation[field]);
-}
-
-/** Reads the number of the target and the operands into `operation`, whose code is set. Mirrors `encodeOperands`. */
-export function decodeOperands(reader: Reader, operation: Operation): void {
-  clear(operation);
-  operation.targetNumber = reader.uint();
-  readOperands(reader, operation);
-}
-
-/** Resets the operands and the expiry, because a node reuses one object for decoding many operations. */
-function clear(operation: Operation): void {
-  operation.n = 0;
-  operation.at = undefined;
-  operation.step = 0;
-  operation.value = undefined;
-  operation.name = '';
-  operation.expiry = undefined;
 }

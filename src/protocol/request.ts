@@ -29,7 +29,8 @@ import { IN_PAGE } from '../base/in-page.js';
 import { MAX_NAME_BYTES, MAX_TOKEN_CHARACTERS } from '../base/limits.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { beginsWrite, isRead, isShare, ItemCode, Op } from './methods.js';
-import { decodeOperands, decodeWrite, encodeOperands, encodeWrite } from './operation-codec.js';
+import { decodeOperands } from './operand-reader.js';
+import { decodeWrite, encodeOperands, encodeWrite } from './operation-codec.js';
 import { blankOperation, type Operation } from './operands.js';
 import { type HandleOptions, readTarget, writeTarget } from './key-target.js';
 

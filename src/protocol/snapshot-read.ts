@@ -1,14 +1,14 @@
 /**
- * Encodes a read from a snapshot, a point-in-time view that the client has opened earlier. The bytes become the operand
+ * Decodes a read from a snapshot, a point-in-time view that the client has opened earlier. The bytes are the operand
  * of `Op.store.snapshotRead`. They hold the snapshot's id, the target (type, key and options), and the code and
- * operands of the read.
+ * operands of the read. snapshot-read-writer.ts encodes them.
  */
-import { Reader, Writer } from '../base/bytes.js';
+import { Reader } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { MAX_TOKEN_CHARACTERS } from '../base/limits.js';
-import { type KeyTarget, readTarget, writeTarget } from './key-target.js';
+import { type KeyTarget, readTarget } from './key-target.js';
 import { isRead, Op, typeOf } from './methods.js';
-import { decodeOperands, encodeOperands } from './operation-codec.js';
+import { decodeOperands } from './operand-reader.js';
 import { blankOperation, type Operation } from './operands.js';
 
 export interface SnapshotRead {
@@ -22,15 +22,6 @@ export const STORE_READS: readonly number[] = [Op.store.keys, Op.store.version, 
 
 /** The methods of collections that a snapshot supports. */
 export const COLLECTION_READS: readonly number[] = [Op.store.find, Op.store.findUnique, Op.store.count, Op.store.ids];
-
-export function writeSnapshotRead({ id, target, operation }: SnapshotRead): Uint8Array {
-  const writer = new Writer();
-  writer.string(id);
-  writeTarget(writer, target);
-  writer.byte(operation.code);
-  encodeOperands(writer, operation);
-  return writer.finish();
-}
 
 /** Errors: MALFORMED_MESSAGE, UNKNOWN_TYPE. */
 export function readSnapshotRead(bytes: Uint8Array): SnapshotRead {

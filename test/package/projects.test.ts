@@ -252,7 +252,7 @@ describe('the package runs', () => {
     expect(await node(join('bundle/dist', file))).toBe('500\n');
   });
 
-  it('on a page that Vite bundles, with at most 33 kB of compressed code', async () => {
+  it('on a page that Vite bundles, with at most 30 kB of compressed code', async () => {
     write('page/index.html', '<script type="module" src="main.js"></script>');
     write(
       'page/main.js',
@@ -269,6 +269,6 @@ describe('the package runs', () => {
     const html = readFileSync(join(folder, '../index.html'), 'utf8');
     const loadedAtOnce = readdirSync(folder).filter((file) => html.includes(file));
     const sizes = loadedAtOnce.map((file) => gzipSync(readFileSync(join(folder, file))).length);
-    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(33_000);
+    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(30_000);
   });
 });

@@ -6,7 +6,8 @@ import { Reader, Writer } from '../../src/base/bytes.js';
 import { EncodedValue } from '../../src/base/encoded-value.js';
 import { isRead, isShare, isWrite, ItemCode, Op, typeOf } from '../../src/protocol/methods.js';
 import { perform } from '../../src/protocol/operand-reader.js';
-import { decodeOperands, encodeOperands, operationOf } from '../../src/protocol/operation-codec.js';
+import { decodeOperands } from '../../src/protocol/operand-reader.js';
+import { encodeOperands, operationOf } from '../../src/protocol/operation-codec.js';
 import { blankOperation, type Operation } from '../../src/protocol/operands.js';
 import { tagOf } from '../../src/protocol/key-target.js';
 

@@ -3,7 +3,7 @@ import { finish, listAll } from '../../src/base/steps.js';
 import { ClientSnapshots } from '../../src/node/service/snapshots.js';
 import { Op } from '../../src/protocol/methods.js';
 import { blankOperation } from '../../src/protocol/operands.js';
-import { writeSnapshotRead } from '../../src/protocol/snapshot-read.js';
+import { writeSnapshotRead } from '../../src/protocol/snapshot-read-writer.js';
 import { ValueEncoder } from '../../src/protocol/value-encoder.js';
 import type { Engine } from '../../src/store/engine.js';
 import { readPlainKey } from '../../src/store/export/plain-key.js';
