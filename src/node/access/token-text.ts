@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto';
 export const TEXT_PREFIX = 'mgt_';
 /** Three parts in base64url, of which the first is a JSON object. */
 const JWT = /^e[wy][\w-]{14,}\.[\w-]+\.[\w-]*$/;
+const RANDOM_PART = /\.[\w-]{20}/;
 
 export function isJwt(text: string): boolean {
   return JWT.test(text);
@@ -13,6 +14,11 @@ export function isJwt(text: string): boolean {
 /** Whether a text looks like an access token. */
 export function isToken(text: string): boolean {
   return text.startsWith(TEXT_PREFIX) || isJwt(text);
+}
+
+/** Tells a token, even a truncated one, from a name such as `mgt_app.prod`. */
+export function mayBeSecret(text: string): boolean {
+  return isToken(text) && RANDOM_PART.test(text);
 }
 
 /** Hashes a text. A slow password hash is unnecessary, because the text is random and cannot be guessed. */

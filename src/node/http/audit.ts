@@ -10,7 +10,7 @@ import type { HttpBindings } from '@hono/node-server';
 import type { Context, MiddlewareHandler } from 'hono';
 import { MAX_KEY_BYTES } from '../../base/limits.js';
 import type { AccessControl } from '../access/access-control.js';
-import { isToken } from '../access/token-text.js';
+import { mayBeSecret } from '../access/token-text.js';
 import { logAction } from '../runtime/audit.js';
 import type { NodeLog } from '../runtime/log.js';
 
@@ -96,7 +96,7 @@ function subjectOf(body: Readonly<Record<string, unknown>>, hasSucceeded: boolea
   // An eviction has a `key` too, which identifies a process. It is recognised by its field `node`.
   const concernsObject = key !== undefined && node === undefined;
   if (hasSucceeded && concernsObject) return { bucket, key };
-  const isName = typeof name === 'string' && name.length <= MAX_KEY_BYTES && !isToken(name.trim());
+  const isName = typeof name === 'string' && name.length <= MAX_KEY_BYTES && !mayBeSecret(name.trim());
   return { ...(isName && { subject: name }), ...(hasSucceeded && allow !== undefined && { allow }) };
 }
 

@@ -49,6 +49,18 @@ it('logs who changed members and tokens, from which address, and whether that wa
   for (const credential of [SECRET, ops, web]) expect(text()).not.toContain(credential);
 });
 
+it('logs a name that only begins like a token, but not a truncated token', async () => {
+  const { log, lines } = auditLog();
+  const node = await aClosedNode({ log });
+  const token = await aToken(node, 'mgt_app.prod', ['admin']);
+  await send(node, '/v1/admin/tokens/revoke', token, { name: token.slice(0, -5) });
+  await send(node, '/v1/admin/tokens/revoke', token, { name: 'mgt_other' });
+  await send(node, '/v1/export?prefix=mgt_', token);
+  await send(node, `/v1/export?prefix=${token}`, token);
+  const subjects = lines().map((line) => ('subject' in line ? line.subject : undefined));
+  expect(subjects).toEqual(['mgt_app.prod', undefined, 'mgt_other', 'mgt_', undefined]);
+});
+
 it('names the member in an eviction that another node has passed on', async () => {
   const { log, lines } = auditLog();
   const us = await aNode({ node: 'us', log });

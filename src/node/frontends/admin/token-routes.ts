@@ -11,7 +11,7 @@ import { MerganserError } from '../../../base/error.js';
 import { MAX_NAME_BYTES } from '../../../base/limits.js';
 import type { AccessControl } from '../../access/access-control.js';
 import type { Tokens } from '../../access/tokens.js';
-import { isToken } from '../../access/token-text.js';
+import { mayBeSecret } from '../../access/token-text.js';
 import { problem } from '../../http/problem.js';
 import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
 
@@ -19,9 +19,6 @@ import { answerWithProblems, readJsonBody, withFields } from './json-request.js'
  * The longest `ttl` or `overlap`: 1,000 years. An expiry beyond the range of `Date` would break `merganser token list`.
  */
 const MAX_MS = 1000 * 365 * 86_400_000;
-
-/** Tells a token, even a truncated one, from a name such as `mgt_app.prod`. */
-const RANDOM_PART = /\.[\w-]{20}/;
 
 /** How long `revoke` waits for the other nodes. */
 const CONFIRM_MS = 3000;
@@ -37,7 +34,7 @@ export function tokenApp(source: TokenSource): Hono {
   const { access } = source;
   const app = new Hono();
   const isName = (text: string): boolean => text.length <= MAX_NAME_BYTES && access.tokens.status(text) !== undefined;
-  const isSecret = (text: string): boolean => isToken(text) && RANDOM_PART.test(text) && !isName(text);
+  const isSecret = (text: string): boolean => mayBeSecret(text) && !isName(text);
   // Errors quote their arguments, and a common mistake is to pass a token in place of its name.
   app.post('*', async (c, next) => {
     const texts = Object.values(await readJsonBody(c)).flat();
