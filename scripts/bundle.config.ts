@@ -71,6 +71,8 @@ function outputWith(extension: string): Rolldown.OutputOptions {
     entryFileNames: `[name].${extension}`,
     chunkFileNames: `chunks/[name].${extension}`,
     comments: false,
+    // V8 keeps the text of each file, with two bytes per character if a single one needs them.
+    minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
     codeSplitting: { groups: chunksOf('dist') },
     // Vite would turn all constants into variables, whose values V8 has to load again at each use.
     topLevelVar: false,

@@ -1,5 +1,6 @@
 /** Starts the node of a server, with the settings of Node.js that are right only where no application runs beside it. */
 import { permitMoreInlining } from '../node/runtime/compiler.js';
+import { loadRoutesOnFirstUse } from '../node/frontends/admin/admin-requests.js';
 import type { NodeLog } from '../node/runtime/log.js';
 import type { MerganserNode } from '../node/assembly/node.js';
 import { collectSmallHeapLessOften } from './collector.js';
@@ -8,6 +9,7 @@ import type { ServerNode } from './server-node.js';
 /** Errors: as `createNode`. */
 export async function startDedicated(server: ServerNode, log: NodeLog): Promise<MerganserNode> {
   permitMoreInlining();
+  loadRoutesOnFirstUse();
   const node = await server.start();
   // `uploads` has one entry for each bucket with a backing store.
   collectSmallHeapLessOften(Object.keys(node.status().objects.uploads).length > 0);

@@ -183,7 +183,6 @@ export class Endpoints implements Transport {
   /** Like `openStore`, and creates all other handlers for a listener. */
   async open(source: EndpointsSource, primaries: Primaries): Promise<ListenerHandlers> {
     const { RedisClients } = await import('../frontends/redis/redis-clients.js');
-    const { openApi } = await import('../frontends/rest/openapi.js');
     const { objects, log, connectionMemory, options } = this.#host;
     const transport = await this.#loadTransport();
     const ofStore = await this.openStore(source);
@@ -203,7 +202,7 @@ export class Endpoints implements Transport {
       }),
       objectStore: objects,
       metrics: metricsLoader(service, source),
-      openApi,
+      openApi: async (release) => (await import('../frontends/rest/openapi.js')).openApi(release),
       login: service.login,
       unavailable: () => service.refusal,
       connected: (socket) => this.#countHttpMemory(socket),

@@ -18,13 +18,12 @@
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import { type AddressInfo, createServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { getRequestListener } from '@hono/node-server';
-import type { Hono } from 'hono';
 import { MerganserError } from '../../base/error.js';
 import { type ListenAddress, urlHost } from '../runtime/config.js';
 import { OpenFiles } from '../runtime/open-files.js';
 import { isPublicRequest, operatorRefusal } from '../http/endpoint-access.js';
-import { httpApp, type HttpSource, publicApp } from '../frontends/admin/routes.js';
+import { AdminRequests } from '../frontends/admin/admin-requests.js';
+import type { HttpSource } from '../frontends/admin/routes.js';
 import { isDataUrl } from '../http/address.js';
 import type { Routed } from '../frontends/rest/requests.js';
 import { STARTING_STATUS } from '../cluster/peers/peer-socket.js';
@@ -33,7 +32,7 @@ import { sendHeldAnswers } from '../http/held-answers.js';
 import { type HostRules, Hosts } from '../http/hosts.js';
 import { NewConnections } from '../http/new-connections.js';
 import { allowPage, Origins } from '../http/origins.js';
-import { problem, sendProblem } from '../http/problem.js';
+import { sendProblem } from '../http/problem.js';
 import { inOrder } from '../http/request-order.js';
 import { requireMinimumRate } from '../http/slow-bodies.js';
 import { bearerOf } from '../access/access-control.js';
@@ -273,8 +272,7 @@ export class Listener {
   serve(handlers: ListenerHandlers): void {
     this.#handlers = handlers;
     this.#hasServed = true;
-    const answerOperator = responder(httpApp(handlers));
-    const answerPublic = responder(publicApp(handlers));
+    const admin = new AdminRequests(handlers);
     const route: RequestListener = (request, response) => {
       const { socket } = request;
       if (isDataUrl(request.url ?? '')) return handlers.data(request, response, this.#loggedOriginRefusal(request));
@@ -285,13 +283,13 @@ export class Listener {
         response.once('close', unfollow);
         // Other nodes use slice requests to read and store the parts of large objects.
         if (isSliceRequest(request)) void answerSlice(handlers, request, response);
-        else answerOperator(request, response);
+        else admin.answer('operator', request, response);
       } else if (isPublicRequest(request, refusal)) {
         const cancel = handlers.access.timers.after(PUBLIC_TIMEOUT_MS, () => response.destroy());
         response.once('close', cancel);
         // Also shorten the keep-alive timeout of the connection.
         closeWhenIdle(response);
-        answerPublic(request, response);
+        admin.answer('public', request, response);
       } else refuseCredentials(request, response, refusal, handlers);
     };
     this.#answer = (request, response) => {
@@ -375,17 +373,6 @@ export class Listener {
 
 function destroyResponse(this: ServerResponse): void {
   this.destroy();
-}
-
-/** Adapts a Hono application to a request listener of Node.js. */
-export function responder(app: Hono): RequestListener {
-  const answer = getRequestListener(app.fetch, {
-    overrideGlobalObjects: false,
-    // Used for requests without a host, such as the health checks of HAProxy, which use HTTP/1.0.
-    hostname: 'localhost',
-    errorHandler: () => problem('MALFORMED_MESSAGE', 400, 'the request cannot be read'),
-  });
-  return (request, response) => void answer(request, response).catch(() => response.destroy());
 }
 
 /** Errors: ADDRESS_IN_USE, BAD_CONFIG. @param option the command-line option that the error recommends */

@@ -3,17 +3,19 @@
  * (RFC 9457) with a code.
  *
  * listener.ts checks the credentials first. It passes authorised requests to `httpApp`, and requests for the public
- * endpoints without sufficient credentials to `publicApp`.
+ * endpoints without sufficient credentials to `publicApp`. It loads this module for the first such request, and
+ * passes `/livez` and `/readyz` to probes.ts.
  *
  * A node is *ready* if it serves clients, and *healthy* if it has no problems to report. A peer that is down affects
  * only health, because the node can serve its region alone. The status codes of both `/readyz` and `/healthz` depend
  * only on readiness; `/healthz` reports health in its body.
  */
+import type { RequestListener } from 'node:http';
+import { getRequestListener } from '@hono/node-server';
 import { Hono } from 'hono';
 import type { MerganserError } from '../../../base/error.js';
 import type { ExactDigest } from '../../../store/digests/exact-digest.js';
 import type { NodeLog } from '../../runtime/log.js';
-import { type NodeStatus, unreadyState } from '../../cluster/status.js';
 import { type AdminSource, adminApp, sameOrigin } from './admin.js';
 import { auditRequests } from '../../http/audit.js';
 import { backupApp, type BackupSource } from './backup.js';
@@ -23,29 +25,26 @@ import { consoleRoutes, type ConsoleSource } from './console-routes.js';
 import type { Metrics } from './metrics.js';
 import { acceptanceApp } from './invitation-routes.js';
 import { hasOption, refuseOtherParameters } from './parameters.js';
+import type { Audience, ProbeSource } from './probes.js';
 import { problem } from '../../http/problem.js';
 import { RELEASE } from '../../runtime/package-folder.js';
 
-export interface HttpSource extends AdminSource, BackupSource, ConsoleSource {
+export interface HttpSource extends AdminSource, BackupSource, ConsoleSource, ProbeSource {
   /** The name of this node. */
   readonly node: string;
   readonly log: NodeLog;
-  /** Much cheaper than `status`, which reads every copy of a partition. */
-  isReady(): boolean;
-  /** The part of `status` that explains `isReady`, and is as cheap. */
-  readiness(): Pick<NodeStatus, 'ready' | 'joining' | 'refused' | 'stopping' | 'seeds'>;
-  /** Counts and logs an unexpected exception. Returns the error for the client. */
-  reportError(error: unknown): MerganserError;
   /** The version vector: for each writer, the number of its last write that this node has. */
   vv(): Readonly<Record<string, number>>;
   /** The memory use, lag and traffic of all nodes during the last hour. */
   history(): HistoryReport;
   metrics(): Promise<Metrics>;
   /** Describes the REST front end. */
-  openApi(release: string): unknown;
+  openApi(release: string): Promise<unknown>;
   /** A checksum of all data. Takes several seconds for large stores. Errors: SHUTTING_DOWN. */
   digest(): Promise<ExactDigest>;
 }
+
+export type Routes = Readonly<Record<Audience, RequestListener>>;
 
 /** The OpenAPI document as JSON, built on first use. */
 let apiDescription: string | undefined;
@@ -53,8 +52,8 @@ let apiDescription: string | undefined;
 const consolePages = consoleApp();
 
 function webPages(source: Pick<HttpSource, 'openApi'>): Hono {
-  return new Hono().route('/', consolePages).get('/openapi.json', (c) => {
-    apiDescription ??= JSON.stringify(source.openApi(RELEASE));
+  return new Hono().route('/', consolePages).get('/openapi.json', async (c) => {
+    apiDescription ??= JSON.stringify(await source.openApi(RELEASE));
     return c.body(apiDescription, 200, { 'content-type': 'application/json' });
   });
 }
@@ -63,17 +62,6 @@ function webPages(source: Pick<HttpSource, 'openApi'>): Hono {
 export function httpApp(source: HttpSource): Hono {
   const app = new Hono();
   app.use('/v1/*', auditRequests(source.access, source.log));
-  app.get('/livez', (c) => c.text('ok\n'));
-  app.get('/readyz', (c) => {
-    const isVerbose = c.req.query('verbose') !== undefined;
-    if (!isVerbose && source.isReady()) return c.text('ok\n');
-    const { ready, joining, refused, stopping, seeds } = source.readiness();
-    const reasons = { joining, refused, stopping };
-    if (isVerbose) return c.json({ ready, ...reasons, seeds }, ready ? 200 : 503);
-    // The state is `joining`, `refused` or `stopping`: the name of the reason that applies.
-    const state = unreadyState(reasons);
-    return c.text(`${state}: ${reasons[state]}\n`, 503);
-  });
   app.get('/healthz', (c) => {
     const { ready, healthy, problems } = source.status();
     return c.json({ ready, healthy, problems }, ready ? 200 : 503);
@@ -98,20 +86,12 @@ export function httpApp(source: HttpSource): Hono {
 }
 
 /**
- * The endpoints that need no credentials: accepting an invitation, the console's page, and health checks. The health
- * checks give no reasons here, because reasons contain names and addresses.
+ * The endpoints that need no credentials: accepting an invitation, the console's page, and `/healthz`. That
+ * gives no reasons here, because reasons contain names and addresses.
  */
-export function publicApp(
-  source: Pick<HttpSource, 'isReady' | 'readiness' | 'status' | 'reportError' | 'access' | 'log' | 'openApi'>,
-): Hono {
+function publicApp(source: Pick<HttpSource, 'status' | 'reportError' | 'access' | 'log' | 'openApi'>): Hono {
   const app = new Hono();
   app.route('/v1/join', acceptanceApp(source));
-  app.get('/livez', (c) => c.text('ok\n'));
-  app.get('/readyz', (c) => {
-    if (source.isReady()) return c.text('ok\n');
-    const status = source.readiness();
-    return c.text(`${unreadyState(status)}: only an access token with the permission monitor shows the reason\n`, 503);
-  });
   app.get('/healthz', (c) => {
     const { ready, healthy } = source.status();
     return c.json({ ready, healthy }, ready ? 200 : 503);
@@ -120,6 +100,22 @@ export function publicApp(
   app.onError((error) => errorResponse(source.reportError(error)));
   app.notFound((c) => problem('NOT_AUTHENTICATED', 401, `${c.req.method} ${c.req.path} requires an access token`));
   return app;
+}
+
+/** The two applications, as request listeners of Node.js. */
+export function routesOf(source: HttpSource): Routes {
+  return { operator: responder(httpApp(source)), public: responder(publicApp(source)) };
+}
+
+/** Adapts a Hono application to a request listener of Node.js. */
+function responder(app: Hono): RequestListener {
+  const answer = getRequestListener(app.fetch, {
+    overrideGlobalObjects: false,
+    // Used for requests without a host, such as the health checks of HAProxy, which use HTTP/1.0.
+    hostname: 'localhost',
+    errorHandler: () => problem('MALFORMED_MESSAGE', 400, 'the request cannot be read'),
+  });
+  return (request, response) => void answer(request, response).catch(() => response.destroy());
 }
 
 function errorResponse({ code, message }: MerganserError): Response {
