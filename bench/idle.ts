@@ -1,12 +1,12 @@
 /** Measures an idle node: time until it is ready, CPU, memory, and the size of its dependencies. */
-import { execFileSync, spawn } from 'node:child_process';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { freePort } from '../src/testing/real/free-port.js';
 import { cpuMs } from './cpu.js';
 import { type Benchmark, type Figure, median } from './figure.js';
+import { nodeWords, residentBytes, withServer } from './ready-server.js';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const STARTS = 5;
@@ -22,32 +22,20 @@ interface Start {
   readonly cpu: number;
 }
 
-async function start(): Promise<Start> {
-  const port = await freePort(new Set());
-  const begin = performance.now();
-  const words = [join(ROOT, 'dist/cli/merganser.js'), 'start', '--listen', `127.0.0.1:${port}`];
-  const child = spawn(process.execPath, words, { stdio: 'ignore' });
-  try {
-    for (;;) {
-      if (child.exitCode !== null) throw new Error(`the node ended with status ${child.exitCode}`);
-      if (performance.now() - begin > 20_000) throw new Error('the node was not ready within 20 s');
-      try {
-        if ((await fetch(`http://127.0.0.1:${port}/readyz`)).ok) break;
-      } catch {
-        await pause(2);
-      }
-    }
-    const seconds = (performance.now() - begin) / 1000;
+async function start(wordsFor: (port: number) => string[]): Promise<Start> {
+  return withServer(wordsFor, async ({ pid, seconds }) => {
     await pause(SETTLE_MS);
-    const before = cpuMs(child.pid as number);
+    const before = cpuMs(pid);
     const idleFrom = performance.now();
     await pause(IDLE_MS);
-    const cpu = (cpuMs(child.pid as number) - before) / (performance.now() - idleFrom);
-    const status = readFileSync(`/proc/${child.pid}/status`, 'utf8');
-    return { seconds, rss: Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1]) * 1024, cpu };
-  } finally {
-    child.kill();
-  }
+    const cpu = (cpuMs(pid) - before) / (performance.now() - idleFrom);
+    return { seconds, rss: residentBytes(pid), cpu };
+  });
+}
+
+/** The arguments for the least that Node.js needs to answer requests. */
+function httpServerWords(port: number): string[] {
+  return ['-e', `require('node:http').createServer((_, response) => response.end()).listen(${port}, '127.0.0.1')`];
 }
 
 /** Returns the disk space of a package without its nested packages. */
@@ -73,9 +61,14 @@ function dependencies(): { count: number; bytes: number } {
 
 async function run(): Promise<Figure[]> {
   const starts: Start[] = [];
-  for (let i = 0; i < STARTS; i++) starts.push(await start());
+  const httpServers: Start[] = [];
+  for (let i = 0; i < STARTS; i++) {
+    starts.push(await start(nodeWords));
+    httpServers.push(await start(httpServerWords));
+  }
   const { count, bytes } = dependencies();
   const rss = median(starts.map((one) => one.rss));
+  const httpRss = median(httpServers.map((one) => one.rss));
   return [
     { name: 'from the command to ready', value: median(starts.map(({ seconds }) => seconds)), unit: 's', atMost: 0.5 },
     {
@@ -85,6 +78,13 @@ async function run(): Promise<Figure[]> {
       atMost: 1,
     },
     { name: 'resident when idle', value: rss / MEBIBYTE, unit: 'MiB', atMost: 80 },
+    {
+      name: 'resident when idle, beside an HTTP server of Node.js',
+      value: rss / httpRss,
+      unit: '×',
+      atMost: 1.5,
+      note: `${Math.round(httpRss / MEBIBYTE)} MiB for that server`,
+    },
     {
       name: 'production dependencies on disk',
       value: bytes / MEBIBYTE,

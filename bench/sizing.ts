@@ -1,19 +1,24 @@
 /**
  * Compares the costs from which `merganser plan` computes with simulations of up to 20 regions of 100 nodes. It takes
- * several minutes; `--row=NAME` runs one part: links, moves, copies or regions.
+ * several minutes; `--row=NAME` runs one part: links, moves, copies, regions, or small, which fills a real node of
+ * 128 MB.
  */
+import { randomBytes } from 'node:crypto';
+import { connect, type Database, MerganserError } from '../src/client/index.js';
 import { workloadOf } from '../src/cli/plan/command.js';
 import { bytesOfLinks, bytesPerKey, planFor, trafficOfCopy, trafficOfLinks } from '../src/cli/plan/sizing.js';
 import type { Benchmark, Figure } from './figure.js';
 import { type Cost, simulateNode } from './large-node.js';
 import { simulateMoves } from './large-placement.js';
 import { measureKeyBytes, simulateTraffic } from './partition-group.js';
+import { nodeWords, residentBytes, withServer } from './ready-server.js';
 
 /** The largest supported example of docs/operate/sizing.md, with its regions enlarged to 100 nodes. */
 const LARGEST = workloadOf({ keys: '2800m', regions: '20', writes: '1m', nodeMemory: '64gb' });
 const PLAN = planFor(LARGEST);
 const SHAPE = { ...LARGEST, nodesPerRegion: 100, partitions: PLAN.partitions };
 const SECONDS = 20;
+const BATCH = 200;
 
 function compare(name: string, planned: number, simulated: number, unit: string): Figure {
   const note = `${Math.round(simulated)} ${unit} simulated`;
@@ -84,7 +89,32 @@ async function oneNode(): Promise<Figure[]> {
   ];
 }
 
+/** Writes keys of 18 bytes to a node of 128 MB until it refuses one. */
+function fillSmallNode(name: string, write: (db: Database, key: string) => Promise<unknown>): Promise<Figure> {
+  const wordsFor = (port: number): string[] => [...nodeWords(port), '--max-memory', '128mb'];
+  return withServer(wordsFor, async ({ pid, port }) => {
+    const db = await connect(`ws://127.0.0.1:${port}`);
+    let keys = 0;
+    try {
+      for (; ; keys += BATCH) {
+        const batch = Array.from({ length: BATCH }, (_, i) => `key:${String(keys + i).padStart(14, '0')}`);
+        await Promise.all(batch.map((key) => write(db, key)));
+      }
+    } catch (error) {
+      if (!(error instanceof MerganserError) || error.code !== 'OUT_OF_MEMORY') throw error;
+    } finally {
+      await db.close();
+    }
+    const note = `${Math.round(residentBytes(pid) / 1e6)} MB resident`;
+    return { name: `a node of 128 MB: ${name}`, value: keys, unit: 'keys', note };
+  });
+}
+
 const ROWS = {
+  small: async () => [
+    await fillSmallNode('counters', (db, key) => db.counter(key).increment()),
+    await fillSmallNode('registers of 100 bytes', (db, key) => db.register(key).set(randomBytes(50).toString('hex'))),
+  ],
   links: oneNode,
   moves: allMoves,
   copies: onePartition,
