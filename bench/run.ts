@@ -209,7 +209,7 @@ options
   --large       cost: also with ten million keys; objects: all readers read the whole object; small-objects: on disk
   --keys=N      heal, durability, checkpoint, small-objects, partitions: number of keys
   --row=NAME    partitions: only operations, memory, idle, balance, join or forwarding
-                sizing: only links, moves, copies or regions
+                sizing: only small, links, moves, copies or regions
                 commands, shapes, programs, growth: only the row of this name
   --scale=X     commands, shapes, programs, growth, regions: multiplies counts and durations; 0.1 for a trial
   -h, --help    print this help`;
