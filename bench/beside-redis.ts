@@ -12,6 +12,8 @@ import { clientOf, startRedis } from './redis.js';
 export interface Server {
   readonly port: number;
   readonly pid: number;
+  /** The address for the SDK, if the server is a node. */
+  readonly url?: string;
   readonly stop: () => unknown;
 }
 
@@ -35,7 +37,7 @@ export async function ifRedisIsInstalled(run: () => Promise<Figure[]>): Promise<
 async function startNode(seedPort?: number): Promise<Server> {
   const join = seedPort === undefined ? [] : [`ws://127.0.0.1:${seedPort}`];
   const node = await startRegion(seedPort === undefined ? 'us' : 'eu', join, ['--max-memory', '4gb']);
-  return { port: node.port, pid: node.pid!, stop: () => node.kill() };
+  return { port: node.port, pid: node.pid!, url: node.url, stop: () => node.kill() };
 }
 
 export async function startRival(primaryPort?: number): Promise<Server> {
@@ -60,7 +62,7 @@ export async function waitForReplication(from: number, to: number): Promise<void
 /** Runs `measure` at a node, and then at a Redis. */
 export async function onBoth<T>(
   setup: 'alone' | 'replicated',
-  measure: (server: Server) => Promise<T>,
+  measure: (server: Server, replica: Server) => Promise<T>,
 ): Promise<[ours: T, redis: T]> {
   return [await withServer(startNode, setup, measure), await withServer(startRival, setup, measure)];
 }
@@ -75,7 +77,7 @@ export function withBoth<T>(measure: (ours: Server, redis: Server) => Promise<T>
 async function withServer<T>(
   start: typeof startNode,
   setup: 'alone' | 'replicated',
-  measure: (server: Server) => Promise<T>,
+  measure: (server: Server, replica: Server) => Promise<T>,
 ): Promise<T> {
   // Each process adds a listener for the exit of this one.
   process.setMaxListeners(0);
@@ -83,7 +85,7 @@ async function withServer<T>(
   const replica = setup === 'replicated' ? await start(server.port) : undefined;
   try {
     await waitForReplication(server.port, (replica ?? server).port);
-    return await measure(server);
+    return await measure(server, replica ?? server);
   } finally {
     await Promise.all([replica?.stop(), server.stop()]);
   }

@@ -32,21 +32,17 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: 'bytes per key, and the cost of growing',
     load: async () => (await import('./memory.js')).memory,
   },
-  expiry: {
-    summary: 'keys that expire: memory, speed, and the pause when a million end at once',
-    load: async () => (await import('./expiry.js')).expiry,
-  },
   link: {
     summary: 'bytes that changes take between regions',
     load: async () => (await import('./link.js')).link,
   },
-  latency: {
-    summary: "from a client's write to a subscriber 40 ms away",
-    load: async () => (await import('./latency.js')).latency,
-  },
   live: {
     summary: '2,000 wallboards over WebSocket, compared with NATS; the cost of one changed field',
     load: async () => (await import('./live.js')).live,
+  },
+  waits: {
+    summary: 'waits of requests, and the lag until another region shows a write, compared with Redis',
+    load: async () => (await import('./waits.js')).waits,
   },
   server: {
     summary: 'increments through one client connection, compared with Redis',
@@ -64,43 +60,17 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: 'BullMQ jobs, sessions and a rate limiter, compared with Redis',
     load: async () => (await import('./programs.js')).programs,
   },
-  growth: {
-    summary: 'time per command and bytes per key at ten times the keys, compared with Redis',
-    load: async () => (await import('./growth.js')).growth,
-  },
   regions: {
     summary: 'clients in three regions, compared with Redis and its replicas; draws the chart of the README',
     load: async () => (await import('./regions.js')).regions,
-  },
-  primary: {
-    summary: 'what the primary of a region costs Redis clients',
-    load: async () => (await import('./primary.js')).primary,
   },
   http: {
     summary: 'GET requests, compared with a bare server of node:http',
     load: async () => (await import('./http.js')).http,
   },
-  objects: {
-    summary: 'objects in memory, from an S3 server 50 ms away, and written to two nodes (needs minio)',
-    load: async () => (await import('./objects.js')).objects,
-  },
   uploads: {
     summary: 'whether a bucket 100 ms away keeps up with small objects, in both orders (needs minio)',
     load: async () => (await import('./uploads.js')).uploads,
-  },
-  'small-objects': {
-    summary: 'a million small objects on two nodes: memory, pauses, a restart (only if named)',
-    load: async () => (await import('./small-objects.js')).smallObjects,
-    isLong: true,
-  },
-  'large-object': {
-    summary: 'an object of 10 GB at nodes with 1 GB of memory (only if named; needs minio and 21 GB of disk)',
-    load: async () => (await import('./large-object.js')).largeObject,
-    isLong: true,
-  },
-  fairness: {
-    summary: 'how long a client waits while another reads and clears large data',
-    load: async () => (await import('./fairness.js')).fairness,
   },
   idle: {
     summary: 'an idle node: start, CPU, memory, disk',
@@ -113,14 +83,6 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
   spill: {
     summary: 'values beyond the memory limit: a file, compared with lmdb',
     load: async () => (await import('./spill.js')).spill,
-  },
-  checkpoint: {
-    summary: 'a checkpoint of a node with a million keys: pauses and memory',
-    load: async () => (await import('./checkpoint.js')).checkpoint,
-  },
-  apply: {
-    summary: 'applying received frames, by data type',
-    load: async () => (await import('./apply.js')).apply,
   },
   bootstrap: {
     summary: 'a node joins a region with a million keys, compared with Redis',
@@ -136,59 +98,14 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./sizing.js')).sizing,
     isLong: true,
   },
-  mesh: {
-    summary: 'eight nodes: crossings per change, and traffic of idle links',
-    load: async () => (await import('./mesh.js')).mesh,
-  },
-  cost: {
-    summary: 'bytes, CPU and memory by regions and keys, in virtual time',
-    load: async () => (await import('./cost.js')).cost,
-  },
-  heal: {
-    summary: 'a million keys after a partition, and a joining node, compared with Redis',
-    load: async () => (await import('./heal.js')).heal,
-  },
   outage: {
     summary: 'sessions, a rate limiter and BullMQ while the other region is down (only if named)',
     load: async () => (await import('./outage.js')).outage,
     isLong: true,
   },
-  log: {
-    summary: 'appends to a capped log, and reads of new entries',
-    load: async () => (await import('./log.js')).log,
-  },
-  snapshot: {
-    summary: 'snapshots of a million counters: opening them, and writes while one is held',
-    load: async () => (await import('./snapshot.js')).snapshot,
-  },
-  sorted: {
-    summary: 'a sorted set with a million members: changes, ranks, the top ten',
-    load: async () => (await import('./sorted.js')).sorted,
-  },
-  bounded: {
-    summary: 'bounded counters: operations, and transfer of rights in virtual time',
-    load: async () => (await import('./bounded.js')).bounded,
-  },
-  presence: {
-    summary: 'a presence with 100,000 members: joins, counts, pages',
-    load: async () => (await import('./presence.js')).presence,
-  },
-  compress: {
-    summary: 'real messages with every codec of Node.js',
-    load: async () => (await import('./compress.js')).compress,
-  },
-  types: {
-    summary: 'every data type, compared with Yjs, Loro, Automerge and delta-crdts',
-    load: async () => (await import('./types.js')).types,
-  },
-  sketches: {
-    summary: 'unique, quantiles and top, compared with exact counting',
-    load: async () => (await import('./sketches.js')).sketches,
-  },
 };
 const OPTIONS = {
   json: { type: 'boolean', default: false },
-  large: { type: 'boolean', default: false },
   keys: { type: 'string' },
   scale: { type: 'string' },
   row: { type: 'string' },
@@ -206,12 +123,11 @@ ${Object.entries(BENCHMARKS)
 
 options
   --json        print the results as JSON (with npm run --silent)
-  --large       cost: also with ten million keys; objects: all readers read the whole object; small-objects: on disk
-  --keys=N      heal, durability, checkpoint, small-objects, partitions: number of keys
+  --keys=N      durability, partitions: number of keys
   --row=NAME    partitions: only operations, memory, idle, balance, join or forwarding
                 sizing: only small, links, moves, copies or regions
-                commands, shapes, programs, growth: only the row of this name
-  --scale=X     commands, shapes, programs, growth, regions: multiplies counts and durations; 0.1 for a trial
+                commands, shapes, programs, waits: only the row of this name
+  --scale=X     commands, shapes, programs, waits, regions: multiplies counts and durations; 0.1 for a trial
   -h, --help    print this help`;
 const LOOK_MS = 500;
 /** If less of the machine is idle, other processes distort the times. */
@@ -297,7 +213,6 @@ async function main(words: readonly string[]): Promise<void> {
     process.exit(0);
   } else {
     const passedOn = [
-      ...(values.large ? ['--large'] : []),
       ...(values.row === undefined ? [] : [`--row=${values.row}`]),
       ...(values.scale === undefined ? [] : [`--scale=${values.scale}`]),
       ...(values.keys === undefined ? [] : [`--keys=${values.keys}`]),

@@ -19,7 +19,7 @@ describe('npm run bench', () => {
     const { status, stdout } = bench('embedded', '--help');
     const listed = stdout.split('\n').map((line) => /^ {2}(\S+) +\S/.exec(line)?.[1]);
     expect(status).toBe(0);
-    expect(listed).toEqual(expect.arrayContaining([...benchmarks(), '--json', '--large', '--keys=N', '-h,']));
+    expect(listed).toEqual(expect.arrayContaining([...benchmarks(), '--json', '--row=NAME', '--keys=N', '-h,']));
     expect(stdout).not.toContain('Node v');
   });
 
@@ -27,7 +27,7 @@ describe('npm run bench', () => {
     [['embedded', 'nothing'], 'unknown benchmark nothing; the benchmarks are embedded, collections, memory,'],
     [['toString'], 'unknown benchmark toString'],
     [['--larger'], "Unknown option '--larger'"],
-    [['--keys=many', 'heal'], '--keys must be a number of keys; got many'],
+    [['--keys=many', 'durability'], '--keys must be a number of keys; got many'],
     [['--scale=0', 'commands'], '--scale must be a positive number; got 0'],
   ])('refuses %j with a reason', (words, why) => {
     const { status, stdout, stderr } = bench(...words);

@@ -1,21 +1,10 @@
 /**
  * Compresses messages between regions: raw deflate at level 1, each message by itself, in the turn in which it is sent.
  *
- * Measurements of `npm run bench -- compress` (Node 20 on one core with other load; compression ratio, then MB/s of
- * plain bytes compressing / decompressing):
- *
- *   message                      deflate 1         deflate 3         deflate 6         brotli 1
- *   FRAME of 1,000 counters     3.9×  450 / 880   4.1×  390 / 960   4.2×  190 / 990   3.7×  410 / 590
- *   CHUNK of counters, 24 kB    5.9×  400 / 1070  5.9×  310 / 1070  6.0×  210 / 1090  5.8×  480 / 660
- *   FRAME of registers of JSON  4.2×  500 / 1000  4.6×  180 / 1000  4.7×  120 / 1110  4.4×  480 / 620
- *   CHUNK of set elements       7.3×  440 / 1120  7.3×  280 / 1070  7.3×  140 / 1110  7.3×  510 / 690
- *   FRAME of 20 counters        3.0×   63 / 76    3.0×   64 / 40    3.0×   60 / 66    2.8×   72 / 102
- *   FRAME of 5 counters         1.9×    5 / 9     1.9×   10 / 18    1.9×   10 / 21    1.6×   10 / 7
- *
- * Higher levels take twice the time and save a tenth more. Compression runs synchronously: a message of 32 kB takes 0.1
- * ms, which is no noticeable pause. The thread pool would slow small messages down up to twelvefold and large ones
- * twofold, and change their order. Below 512 bytes, a compression stream costs more than it saves: about 20 µs for 70
- * bytes.
+ * Level 1 shrinks large frames four to seven times. Higher levels take twice the time and save a tenth more, and brotli
+ * is no better. Compression runs synchronously: a message of 32 kB takes 0.1 ms, which is no noticeable pause. The
+ * thread pool would slow small messages down up to twelvefold and large ones twofold, and change their order. Below 512
+ * bytes, a compression stream costs more than it saves: about 20 µs for 70 bytes.
  *
  * At most `TURN_BYTES` are compressed per turn of the event loop (ten milliseconds). The rest of a burst, for example
  * a frame of large values, is sent uncompressed.
