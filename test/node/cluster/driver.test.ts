@@ -143,12 +143,13 @@ describe('a driver', () => {
   it('drops many ghosts without waiting for the steps of an idle node', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     onTestFinished(() => void vi.useRealTimers());
+    const loop = new TimedLoop();
     const db = store();
     const driver = driverOf(db);
     for (let i = 0; i < KEYS; i++) db.register(`k${i}`).set(i);
     for (let i = 0; i < KEYS; i++) db.delete(`k${i}`);
     vi.spyOn(driver, 'now').mockReturnValue(driver.now() + 60_000);
-    for (let turn = 0; turn < 200; turn++) await new Promise(setImmediate);
+    while (loop.turn < 200) await new Promise(setImmediate);
     expect(db.replica.ghosts.count).toBe(0);
   });
 
