@@ -40,6 +40,8 @@ export class Link implements Origin {
   protocol: number = OLDEST_PROTOCOL;
   /** False while the transport applies backpressure. The driver sets it through `Replicator.writable`. */
   writable = true;
+  /** The shortest round trip that heartbeats have measured, which tells how far away the peer is. */
+  leastRttMs: number = Number.POSITIVE_INFINITY;
 
   constructor(id: number, { dialled, isTrusted, certifiedNodes, memberAddress }: Origin, replica: Replica) {
     this.id = id;

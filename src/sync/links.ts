@@ -18,6 +18,13 @@ import { Fragmenter } from './wire/fragmenter.js';
 import { type Goodbye, RELAY, writeGoodbye } from './wire/message.js';
 
 /**
+ * Short messages to a peer within this round trip are not compressed. Such a link has bandwidth to spare and carries
+ * many small frames (node/cluster/step-pace.ts), and each compression leaves native garbage that lengthens collections.
+ */
+const NEAR_RTT_MS = 2;
+const SHORT_BYTES = 8 << 10;
+
+/**
  * The extra fields of a GOODBYE that refuses a process as outdated or evicted: the incarnation numbers that the process
  * must exceed to be admitted, and a signature that authenticates the refusal.
  */
@@ -170,6 +177,7 @@ export class Links {
     if (this.#compression === undefined || member === undefined || member.region === this.#region) return message;
     // Relayed connections mix access tokens with the data of other clients, so compression could reveal them (CRIME).
     if (message[0] === RELAY) return message;
+    if (message.length < SHORT_BYTES && link.leastRttMs <= NEAR_RTT_MS) return message;
     let packer = this.#packers.get(link);
     if (packer === undefined) {
       packer = this.#compression.packer();

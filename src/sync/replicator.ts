@@ -322,6 +322,13 @@ export class Replicator {
     return link?.member && { peer: link.member.node, isWritable: link.writable, rttMs: this.#heartbeats.rttMs(link) };
   }
 
+  /** The round trip to the nearest peer; Infinity if none is known. */
+  get nearestRttMs(): number {
+    let nearest = Number.POSITIVE_INFINITY;
+    for (const { leastRttMs } of this.#links.all()) nearest = Math.min(nearest, leastRttMs);
+    return nearest;
+  }
+
   /** Whether a message is an ACK that can only report the writes of third nodes. */
   isRoutineAck(id: number, message: Uint8Array): boolean {
     const link = message[0] === wire.ACK ? this.#links.get(id) : undefined;

@@ -180,7 +180,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     // Sending the removals of the cleanup must not earn it longer slices.
     runAsBackground(() => this.#sendChanges());
     const tookMs = performance.now() - began;
-    this.#stepPace.afterStep(tookMs, interval, isAwaited?.() === true);
+    this.#stepPace.afterStep(tookMs, interval, isAwaited?.() === true, replicator.nearestRttMs);
     this.#steppedDot = store.dot;
     this.#linkPauseMs = pauseAfter(tookMs, this.#pauseForLinksMs());
     this.#notify();
@@ -212,8 +212,19 @@ export class Driver implements TransportEvents, GroupedDriver {
     this.#cancelRequestedStep();
     this.#delayedUntil = dueAt;
     const wait = dueAt - performance.now();
-    if (wait <= 0) this.#immediateStep = setImmediate(() => this.step());
+    if (wait <= 0) this.#immediateStep = setImmediate(() => this.#stepAfterWatchers());
     else this.#delayedStep = setTimeout(() => this.step(), wait);
+  }
+
+  /** Subscribers get the changes of a peer before the peer gets its acknowledgement. */
+  #stepAfterWatchers(): void {
+    if (this.#nextNotification === undefined || !this.#options.store.isObservedByUsers) return this.step();
+    try {
+      this.#notify();
+    } finally {
+      this.#cancelRequestedStep();
+      this.#immediateStep = setImmediate(() => this.step());
+    }
   }
 
   /**

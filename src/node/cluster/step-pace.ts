@@ -15,6 +15,8 @@ const AVERAGED_MS = 100;
 /** The shortest pause is this multiple of the duration of a step, and at least MIN_PAUSE_MS. */
 const SPARE_FACTOR = 5;
 const MIN_PAUSE_MS = 0.5;
+/** A pause of this share of the round trip adds little to the lag, and lets distant peers get well-compressed frames. */
+const RTT_SHARE = 1 / 20;
 /** A node counts as a writer for this long after its last write. Other nodes only have acknowledgements to send. */
 const WRITER_MS = 1000;
 /** The limit of `relaxedMs`: this long, or this share of a long `flushMs`. */
@@ -45,14 +47,18 @@ export class StepPace {
     this.#flushMs = flushMs;
   }
 
-  /** @param isAwaited whether a client waits for the next steps */
-  afterStep(tookMs: number, { ms, idleMs, writes }: StepInterval, isAwaited: boolean): void {
+  /**
+   * @param isAwaited whether a client waits for the next steps
+   * @param rttMs the round trip to the nearest peer
+   */
+  afterStep(tookMs: number, { ms, idleMs, writes }: StepInterval, isAwaited: boolean, rttMs: number): void {
     const flushMs = this.#flushMs;
     if (ms > 0) this.#utilisation += Math.min(ms / AVERAGED_MS, 1 / 2) * (1 - idleMs / ms - this.#utilisation);
     this.#sinceWriteMs = writes > 0 ? 0 : this.#sinceWriteMs + ms;
     const relaxedMs = pauseAfter(tookMs, Math.min(flushMs, Math.max(RELAXED_MS, flushMs * RELAXED_SHARE)));
     const isWriter = this.#sinceWriteMs < WRITER_MS;
-    const shortest = isWriter ? Math.min(relaxedMs, Math.max(MIN_PAUSE_MS, SPARE_FACTOR * tookMs)) : relaxedMs;
+    const spareMs = Math.max(MIN_PAUSE_MS, SPARE_FACTOR * tookMs, isAwaited ? 0 : RTT_SHARE * rttMs);
+    const shortest = isWriter ? Math.min(relaxedMs, spareMs) : relaxedMs;
     const fillsMs = writes === 0 || isAwaited ? 0 : (FULL_STEP_WRITES * Math.max(ms, 1)) / writes;
     const longest = Math.min(flushMs, Math.max(relaxedMs, fillsMs));
     const load = Math.min(1, Math.max(0, (this.#utilisation - SPARE_BELOW) / (BUSY_FROM - SPARE_BELOW)));

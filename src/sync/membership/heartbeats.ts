@@ -94,6 +94,7 @@ export class Heartbeats {
     if (isAnswer) {
       // Subtract `heldMs`, the time that passed at the peer between receiving that heartbeat and sending this one.
       state.rttMs = Math.max(0, Math.floor(now) - beat.echo - beat.heldMs);
+      link.leastRttMs = Math.min(link.leastRttMs, state.rttMs);
       state.clockAheadMs = clockDifference(beat.report.wall - this.#wall(), state.rttMs);
     }
     // Date the report back by half a round trip, to estimate when the peer sent it.

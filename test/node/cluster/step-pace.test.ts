@@ -3,8 +3,8 @@ import { StepPace } from '../../../src/node/cluster/step-pace.js';
 import { aNode } from '../nodes.js';
 
 /** The pause after half a second in which the event loop was busy for the share `busy` of the time. */
-function underLoad(pace: StepPace, busy: number, writes = 500, isAwaited = false): number {
-  for (let i = 0; i < 50; i++) pace.afterStep(0.25, { ms: 10, idleMs: 10 * (1 - busy), writes }, isAwaited);
+function underLoad(pace: StepPace, busy: number, writes = 500, isAwaited = false, rttMs = 0): number {
+  for (let i = 0; i < 50; i++) pace.afterStep(0.25, { ms: 10, idleMs: 10 * (1 - busy), writes }, isAwaited, rttMs);
   return pace.pauseMs;
 }
 
@@ -17,8 +17,13 @@ describe('the pause between steps', () => {
 
   it('stays short after a single batch', () => {
     const pace = new StepPace(12);
-    pace.afterStep(0.25, { ms: 100, idleMs: 0, writes: 5000 }, false);
+    pace.afterStep(0.25, { ms: 100, idleMs: 0, writes: 5000 }, false, 0);
     expect(pace.pauseMs).toBe(1.25);
+  });
+
+  it('is longer if all peers are distant, unless a client waits', () => {
+    const pace = new StepPace(12);
+    expect([underLoad(pace, 0.3, 500, false, 60), underLoad(pace, 0.3, 500, true, 60)]).toEqual([3, 1.25]);
   });
 
   it('is longer on a node that only acknowledges', () => {

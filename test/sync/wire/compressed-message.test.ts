@@ -52,6 +52,18 @@ describe('messages to another region', () => {
     expect(b.store.digest()).toBe(a.store.digest());
   });
 
+  it('are sent plain to a near peer, unless they are long', () => {
+    const { lab, a } = written({ compression: new Deflation(true) });
+    lab.run(3000);
+    const counts = [200, 2000].map((repeats) => {
+      const before = compressed({ lab });
+      a.store.register('text').set('some text '.repeat(repeats));
+      lab.run(100);
+      return compressed({ lab }) - before;
+    });
+    expect(counts).toEqual([0, 1]);
+  });
+
   it('remain counted when the connection is lost', () => {
     const { lab, a, b } = written({ compression: new Deflation(true) });
     const before = a.replicator.peers(lab.now)[0]!;
