@@ -20,9 +20,13 @@ import { inChunks, md5 } from './an-object-store.js';
 export class Store implements BackingStore {
   readonly objects = new Map<string, { info: BackedInfo; bytes: Buffer }>();
   readonly requests: string[] = [];
-  /** The content after each change. */
-  readonly states: string[] = [];
+  readonly #history: { info: BackedInfo; bytes: Buffer }[][] = [];
   gate: Promise<void> | undefined;
+
+  /** The content after each change. */
+  get states(): string[] {
+    return this.#history.map((all) => stateOf(all.map(({ info, bytes }) => [info.key, String(bytes.subarray(0, 9))])));
+  }
 
   hold(): () => void {
     let open!: () => void;
@@ -74,7 +78,7 @@ export class Store implements BackingStore {
   }
 
   #note(): void {
-    this.states.push(stateOf([...this.objects].map(([key, { bytes }]) => [key, String(bytes.subarray(0, 9))])));
+    this.#history.push([...this.objects.values()]);
   }
 }
 
