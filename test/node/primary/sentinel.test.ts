@@ -112,6 +112,8 @@ describe('a Sentinel client', () => {
     await all.call('psubscribe', '*');
     for (const client of [named, signed]) await client.call('auth', limited);
     expect(String(await signed.call('psubscribe', '*'))).toContain('NOPERM');
+    // This pattern has a range, and matches the channels of applications.
+    expect(String(await signed.call('psubscribe', '[+-]sdown'))).toContain('NOPERM');
     await signed.call('psubscribe', '[-+]sdown');
     expect(await named.call('subscribe', '+replica-reconf-done', '+slave')).toEqual([
       'subscribe',
@@ -187,4 +189,11 @@ it('CLIENT PAUSE holds the clients of the whole region, until the primary change
   expect(await operator.call('get', 'n')).toBe(null);
   await first.close();
   expect(await written).toBe(1);
+});
+
+it('a dual-stack listener names plain IPv4 addresses', async () => {
+  const node = await aNode({ listen: '[::ffff:127.0.0.1]:0', redisPrimary: true, secret: SECRET, tls: false });
+  const client = await RawClient.open(`redis://127.0.0.1:${portOf(node)}`);
+  await client.call('auth', node.parts.access.tokens.create('app', ['read:*']));
+  expect(String(await client.call('client', 'info'))).toMatch(/ addr=127\.0\.0\.1:\d+ laddr=127\.0\.0\.1:/);
 });

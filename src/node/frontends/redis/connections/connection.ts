@@ -22,6 +22,7 @@
  *
  * A client that has not authenticated can send only short requests, and is disconnected after some seconds.
  */
+import { withoutIPv6Prefix } from '../../../access/recipient.js';
 import { type Identity, isRenewal } from '../../../access/access-control.js';
 import { accessTokenIn } from '../commands/connection.js';
 import { NO_PERMISSIONS } from '../../../access/permissions.js';
@@ -169,8 +170,8 @@ export class RedisConnection implements ClientConnection, Movable {
     this.#turnShare = new TurnShare(server.service.turns);
     this.#socket = socket;
     this.#output = new Output(host.outputs, (bytes) => this.#write(bytes));
-    this.address = `${socket.remoteAddress}:${socket.remotePort}`;
-    this.localAddress = `${socket.localAddress}:${socket.localPort}`;
+    this.address = `${withoutIPv6Prefix(String(socket.remoteAddress))}:${socket.remotePort}`;
+    this.localAddress = `${withoutIPv6Prefix(String(socket.localAddress))}:${socket.localPort}`;
     this.client = new Client(id, this);
     this.#context = {
       keyspace: server.keyspace,

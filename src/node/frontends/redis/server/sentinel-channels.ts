@@ -10,7 +10,7 @@ export type SentinelEvent = (typeof EVENTS)[number];
 
 /** Clients subscribe to events that never occur here too, and node-redis to `[-+]sdown` and to `switch-master`. */
 const NAMES =
-  /^(?:switch-master|(?:[-+]|\[-\+\]|\[\+-\])(?:switch-master|slave|sentinel|[so]down|reboot|reset-master|role-change|convert-to-slave|(?:slave|replica)-reconf-(?:sent|inprog|done)|try-failover|elected-leader|failover-end|new-epoch|tilt))$/;
+  /^(?:switch-master|(?:[-+]|\[-\+\])(?:switch-master|slave|sentinel|[so]down|reboot|reset-master|role-change|convert-to-slave|(?:slave|replica)-reconf-(?:sent|inprog|done)|try-failover|elected-leader|failover-end|new-epoch|tilt))$/;
 
 /** Whether this is a channel of Sentinel, or a pattern that matches only such channels. */
 export function isSentinelChannel(name: string): boolean {
