@@ -169,7 +169,8 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (this.#isStopped) return;
     this.#idleTimer?.refresh();
     const began = performance.now();
-    const { idleTime } = performance.nodeTiming;
+    // The fake timers of an application's tests have no idle time.
+    const idleTime = (performance.nodeTiming as { idleTime?: number } | undefined)?.idleTime ?? this.#steppedIdleMs;
     const interval = {
       ms: Math.min(began - this.#lastStepBeganAt, IDLE_MS),
       idleMs: Math.min(idleTime - this.#steppedIdleMs, IDLE_MS),

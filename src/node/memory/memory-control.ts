@@ -195,7 +195,7 @@ export class MemoryControl {
 
   close(): void {
     this.#spill?.close();
-    if (!this.#isCopy) return;
+    if (!this.#isCopy) return this.#workingSet.stop();
     const { beforeImages, snapshotCopies } = this.#engine.replica;
     this.#engines.delete(this.#engine);
     this.#controls.delete(this);

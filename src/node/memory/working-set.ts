@@ -30,6 +30,11 @@ export class WorkingSet {
     this.#source = source;
   }
 
+  stop(): void {
+    this.#dueAt = Number.POSITIVE_INFINITY;
+    background.delete(this.#packing);
+  }
+
   /** Must be called between commands. */
   step(now: number, isFull: boolean): void {
     if (now < this.#dueAt) return;

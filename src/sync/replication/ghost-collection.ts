@@ -48,6 +48,8 @@ const MAX_SHARE_OF_MEMORY = 0.65;
 /** While a member is absent, rounds inspect about this many old ghosts per millisecond, or per new ghost. */
 const OLD_PER_MS = 10;
 const OLD_PER_NEW = 8;
+/** The same limit after a round that dropped nothing, as while a snapshot holds the ghosts. */
+const HELD_PER_MS = 100;
 /**
  * After memory has been full of ghosts for this many heartbeats, the node stops waiting for its members (the last case
  * in the header). Only slow members need longer to acknowledge.
@@ -118,8 +120,10 @@ export class GhostCollection {
     if (count >= 2 * this.#oldCount + EARLY_ROUND_GHOSTS) return true;
     const elapsedMs = now - this.#roundStartedAt;
     if (count === 0 || elapsedMs < this.#options.heartbeatMs) return false;
-    const isAffordable = this.#oldCount <= OLD_PER_MS * elapsedMs + OLD_PER_NEW * (count - this.#oldCount);
-    return isAffordable || this.#options.memory.isFull || this.#exposures.absent().length === 0;
+    const affords = (oldPerMs: number): boolean =>
+      this.#oldCount <= oldPerMs * elapsedMs + OLD_PER_NEW * (count - this.#oldCount);
+    if (affords(OLD_PER_MS) || this.#options.memory.isFull) return true;
+    return this.#exposures.absent().length === 0 && (this.#droppedAt >= this.#roundStartedAt || affords(HELD_PER_MS));
   }
 
   /** Whether most cells are ghosts, and these also take more memory than the values that a full frame would have. */

@@ -153,6 +153,25 @@ describe('a driver', () => {
     expect(db.replica.ghosts.count).toBe(0);
   });
 
+  it('inspects ghosts that must stay less often the more there are', async () => {
+    const db = store();
+    const driver = driverOf(db);
+    db.replica.backups.add(() => true);
+    for (let i = 0; i < 10 * KEYS; i++) db.register(`k${i}`).set(i);
+    for (let i = 0; i < 10 * KEYS; i++) db.delete(`k${i}`);
+    const [now, collect] = [vi.spyOn(driver, 'now'), vi.spyOn(db.replica.ghosts, 'collect')];
+    const inspectsAt = async (ms: number): Promise<boolean> => {
+      now.mockReturnValue(1e9 + ms);
+      collect.mockClear();
+      driver.step();
+      const inspects = collect.mock.calls.length > 0;
+      for (let calls = 0; calls < collect.mock.calls.length; await new Promise(setImmediate))
+        calls = collect.mock.calls.length;
+      return inspects;
+    };
+    expect([await inspectsAt(0), await inspectsAt(1500), await inspectsAt(2000)]).toEqual([true, false, true]);
+  });
+
   it('drops ghosts as fast as a client creates them', () => {
     const db = store();
     const driver = driverOf(db);
