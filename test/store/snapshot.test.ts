@@ -173,13 +173,13 @@ describe('a snapshot', () => {
     const view = db.snapshotView();
     const images = beforeImages.open[0]!;
     db.increment('noted');
-    finish(view.keyChanges.noteChanges());
+    view.noteChanges();
     const before = images.bytes;
     for (let i = 0; i < 100; i++) db.increment(`key ${i}`);
     expect(images.bytes - before).toBeGreaterThanOrEqual(400);
     beforeImages.closeLargest();
-    expect([images.takeChanged().length, view.keyChanges.changeCount]).toEqual([0, 0]);
-    expect(() => view.keyChanges.hasChanged('noted')).toThrow(code('SNAPSHOT_CLOSED'));
+    expect([images.takeChanged().length, view.changes]).toEqual([0, 0]);
+    expect(() => view.hasChanged('noted')).toThrow(code('SNAPSHOT_CLOSED'));
   });
 
   it('cannot be taken within a transaction, which may still be undone', () => {

@@ -107,13 +107,13 @@ export class SnapshotCollection<T extends object = AnyDocument> {
         // collection in the background. If the list is complete, apply the pending index updates now, with pauses.
         const isListed = yield* catalog.listIfSmall(this.name);
         if (isListed) yield* catalog.catchUp(this.name);
-        // Update the snapshot's set of changed keys.
-        yield* this.#view.keyChanges.noteChanges();
+        // Update the snapshot's set of changed keys. `changes` is the size of that set.
+        yield* this.#view.noteChangesInSteps();
         // Changed documents are dropped from this search's result, so its limit is raised by their number.
-        const limit = checked.limit + this.#view.keyChanges.changeCount;
+        const limit = checked.limit + this.#view.changes;
         const search = catalog.search(this.name, { ...checked, limit });
         const matchingCells = yield* search.findInSteps();
-        finish(this.#view.keyChanges.noteChanges());
+        this.#view.noteChanges();
         const found = yield* this.#readUnchanged(matchingCells, dropped.cells, form);
         // If further documents have changed during the search, too few may be left. Retry with a higher limit.
         if (search.hasReachedLimit && found.size < checked.limit) continue;
@@ -143,16 +143,16 @@ export class SnapshotCollection<T extends object = AnyDocument> {
       if (isPauseDue) {
         yield;
         workAtLastPause = reader.workUnits;
-        finish(this.#view.keyChanges.noteChanges());
+        this.#view.noteChanges();
       }
       const document = cells[i] as number;
       if (dropped.has(document)) continue;
       const key = present.replica.cells.name(document);
-      if (this.#view.keyChanges.hasChanged(key)) continue;
+      if (this.#view.hasChanged(key)) continue;
       if (form === 'for a client' && isWide(present, document)) {
         // The document has too many fields or elements for one step, so read a copy that cannot change in the pauses.
         found.set(key, yield* readCopy(yield* this.#view.accessInSteps(key), key));
-        finish(this.#view.keyChanges.noteChanges());
+        this.#view.noteChanges();
       } else found.set(key, reader.read(document, form));
     }
     return found;
@@ -162,7 +162,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   *#addChanged(found: Map<string, Fields>, { filters, order, after }: CheckedQuery, form: Form): Steps<void> {
     // Wait until the `overlay`, a large batch of changes from peers, has been merged in the background.
     while (this.#view.present.replica.overlay !== undefined) yield LATER;
-    const changedKeys = yield* this.#view.keyChanges.changedKeys(this.#prefix);
+    const changedKeys = yield* this.#view.changedKeys(this.#prefix);
     for (const [i, key] of changedKeys.entries()) {
       if (i % COPIES_PER_STEP === COPIES_PER_STEP - 1) yield;
       // Skip a document that was read before it changed. The bare prefix has no id, so it is not a document.
@@ -219,7 +219,9 @@ export class SnapshotCollection<T extends object = AnyDocument> {
 
   /** Like `keys`, in steps. */
   keysInSteps(prefix = '', options: CollectionKeysOptions = NO_OPTIONS): Steps<string[]> {
-    return listIds((...page) => this.#view.keysInSteps(...page), this.#isDocument, this.#prefix, prefix, options);
+    const pages = (...page: [prefix: string, after: string, limit: number]): ReturnType<SnapshotView['keysInSteps']> =>
+      this.#view.keysInSteps(...page);
+    return listIds(pages, this.#isDocument, this.#prefix, prefix, options);
   }
 
   readonly #isDocument = (key: string): boolean => this.#view.accessTo(key).typeOf(key) === map.name;

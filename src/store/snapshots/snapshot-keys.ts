@@ -97,7 +97,7 @@ export class SnapshotKeys {
     return pageOf([...unchanged, ...existed], completeUpTo([present, existed], size), size);
   }
 
-  /** The keys with a prefix that existed, and have changed since. Large frames must be merged first. */
+  /** The keys with a prefix that existed, and have changed since. */
   *changedKeys(prefix: string): Steps<string[]> {
     yield* this.noteChanges();
     return yield* this.#changedThatExisted.page(prefix, '', Number.POSITIVE_INFINITY);
@@ -113,7 +113,7 @@ export class SnapshotKeys {
     return this.#changedKeyCells.size;
   }
 
-  /** Finds the keys that have changed since the last call, but not during its own pauses. Errors: SNAPSHOT_CLOSED. */
+  /** Finds the keys that have changed since the last call. Errors: SNAPSHOT_CLOSED. */
   *noteChanges(): Steps<void> {
     const { cells } = this.#present;
     for (const cell of this.#images.takeChanged()) this.#pendingCells.push(cell);

@@ -36,11 +36,13 @@ import { SnapshotCopy } from './snapshot-copy.js';
 import type { SnapshotImages } from './snapshot-images.js';
 import { SnapshotKeys } from './snapshot-keys.js';
 import type { UnadoptedTime } from '../expiry/expiry-index.js';
+import { timeLeft } from '../expiry/key-expiry.js';
 import { movedSharesName } from '../handles/moved-shares.js';
 import { Replica } from '../replica.js';
 import { sumsName } from '../counters/session-entries.js';
 import { scaleName } from '../counters/scale-conflicts.js';
 import { writeToken } from '../tokens/session-token.js';
+import { versionOf } from '../writes/key-version.js';
 import { ledgerName } from '../handles/gauge-ledger.js';
 
 /** Bounds the cache: above this many cells or keys, it drops its oldest copies. Open handles keep theirs. */
@@ -65,7 +67,7 @@ export class SnapshotView {
   #copies: SnapshotCopy<Access>[] = [];
   readonly #cachesValues: boolean;
   /** Lists the keys of the view, and tracks which keys have changed since its creation. */
-  readonly keyChanges: SnapshotKeys;
+  readonly #keys: SnapshotKeys;
 
   /**
    * @param cachesValues whether the copies cache the values that they decode. Must be false for the views of remote
@@ -81,7 +83,7 @@ export class SnapshotView {
     this.#copier = new CellCopier(replica, this.#images);
     const { unadoptedTime } = replica.expiryIndex;
     this.#unadoptedTime = unadoptedTime && { ...unadoptedTime };
-    this.keyChanges = new SnapshotKeys(replica, this.#images, (key) => this.#existsInSteps(key));
+    this.#keys = new SnapshotKeys(replica, this.#images, (key) => this.#existsInSteps(key));
   }
 
   /** When the view was created, in milliseconds since 1970. */
@@ -110,6 +112,19 @@ export class SnapshotView {
   /** A session token that covers everything in the view. */
   token(): string {
     return writeToken(this.#vv, this.#actors);
+  }
+
+  /** The version of a key at the time of the snapshot. Errors: those of `Store.version` and of `accessTo`. */
+  version(key: string): string {
+    return versionOf(this.accessTo(key).replica, key);
+  }
+
+  /**
+   * Milliseconds from the creation of the snapshot until a key expires; otherwise as `Store.ttl`. Errors: those
+   * of `accessTo`.
+   */
+  ttl(key: string): number | undefined {
+    return timeLeft(this.accessTo(key), key);
   }
 
   /**
@@ -155,9 +170,41 @@ export class SnapshotView {
     return finish(this.keysInSteps(prefix, after, limit));
   }
 
+  /**
+   * The keys with a prefix that existed when the view was created, and have changed since. Also brings `hasChanged` up
+   * to date, like `noteChanges`. Errors: SNAPSHOT_CLOSED.
+   */
+  changedKeys(prefix: string): Steps<string[]> {
+    this.#images.checkOpen();
+    this.present.replica.finishMerging();
+    return this.#keys.changedKeys(prefix);
+  }
+
   /** Like `keys`, in steps. */
   keysInSteps(prefix: string, after: string, limit: number): Steps<string[]> {
-    return this.keyChanges.page(prefix, after, limit);
+    return this.#keys.page(prefix, after, limit);
+  }
+
+  /** Finds the keys that have changed since the last call, for `hasChanged` and `changes`. Errors: SNAPSHOT_CLOSED. */
+  noteChanges(): void {
+    this.#images.checkOpen();
+    finish(this.#keys.noteChanges());
+  }
+
+  /** Like `noteChanges`, but misses the changes that are made during its pauses. */
+  noteChangesInSteps(): Steps<void> {
+    this.#images.checkOpen();
+    return this.#keys.noteChanges();
+  }
+
+  /** Whether the key has changed, as far as `noteChanges`, `changedKeys` or a listing has found. */
+  hasChanged(key: string): boolean {
+    return this.#keys.hasChanged(key);
+  }
+
+  /** Number of keys for which `hasChanged` is true. */
+  get changes(): number {
+    return this.#keys.changeCount;
   }
 
   *#existsInSteps(key: string): Steps<boolean> {

@@ -11,8 +11,6 @@ import type { AnyDocument } from '../collections/collection.js';
 import { SnapshotCollection } from '../collections/snapshot-collection.js';
 import { HandleSource } from '../handle-source.js';
 import type { SnapshotView } from './snapshot-view.js';
-import { timeLeft } from '../expiry/key-expiry.js';
-import { versionOf } from '../writes/key-version.js';
 
 export interface KeysOptions {
   /** Lists only keys after this one, usually the last key of the previous page. */
@@ -61,7 +59,7 @@ export class Snapshot extends HandleSource {
    */
   ttl(key: string, options?: NoOptions): number | undefined {
     refuseOptions(options);
-    return timeLeft(this.#view.accessTo(key), key);
+    return this.#view.ttl(key);
   }
 
   /**
@@ -70,7 +68,7 @@ export class Snapshot extends HandleSource {
    */
   version(key: string, options?: NoOptions): string {
     refuseOptions(options);
-    return versionOf(this.#view.accessTo(key).replica, key);
+    return this.#view.version(key);
   }
 
   /**
