@@ -96,7 +96,9 @@ describe('a listing', () => {
   it('has the time of HEAD, ends outdated objects, and has no deleted folder', async () => {
     const store = new Store();
     const node = await inFrontOf(store);
-    const { modified } = await put(node, 'a', '1');
+    // A time of whole seconds would count as rounded by the store.
+    let modified = 0;
+    while (modified % 1000 === 0) ({ modified } = await put(node, 'a', '1'));
     await uploaded(node);
     for (const key of ['changed', 'gone', 'empty/1', 'full/1', 'full/2']) store.set(key, 'old');
     for (const key of ['changed', 'gone']) await textAt(node, key);

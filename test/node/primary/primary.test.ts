@@ -120,6 +120,7 @@ describe('a region', () => {
   it('does not let WAIT confirm a write that only the previous primary has passed on', async () => {
     const [first, second] = await aPair();
     const remote = await aServer('eu-1', first);
+    await vi.waitFor(() => expect(second.parts.driver.otherRegions).toEqual(['eu']));
     await second.durable(1);
     const client = await clientAt(second);
     const release = holdMessages(remote.parts.driver);
