@@ -11,7 +11,7 @@ import type { NodeStatus } from '../../src/node/cluster/status.js';
 import { ALONE, Copies } from '../../src/objects/blobs/copies.js';
 import type { Blob } from '../../src/objects/slices/slice.js';
 import { aFolder } from '../node/nodes.js';
-import { aHolder, PARTITIONS, partitionsOf } from '../node/partitions/region.js';
+import { aHolder, PARTITIONS, partitionsOf, settled } from '../node/partitions/region.js';
 import { aServerWith, type Server } from './run.js';
 
 const KEYS = Array.from({ length: 40 }, (_, i) => `key${i}`);
@@ -82,7 +82,9 @@ describe('a server with threads', () => {
     expect(await exitStatus(before, 'SIGTERM')).toBe(0);
     const after = await aServer(['--data', data]);
     await vi.waitFor(() => expect(readdirSync(join(data, 'threads'))).toEqual([]));
-    expectAllKeysAt(await aHolder('far', undefined, { region: 'far', join: [after.url] }));
+    const far = await aHolder('far', undefined, { region: 'far', join: [after.url] });
+    await settled([far]);
+    expectAllKeysAt(far);
   });
 
   it('does not create empty partitions while it reaches only its own threads', async () => {
