@@ -98,11 +98,6 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./sizing.js')).sizing,
     isLong: true,
   },
-  outage: {
-    summary: 'sessions, a rate limiter and BullMQ while the other region is down (only if named)',
-    load: async () => (await import('./outage.js')).outage,
-    isLong: true,
-  },
 };
 const OPTIONS = {
   json: { type: 'boolean', default: false },
