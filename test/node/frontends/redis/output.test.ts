@@ -10,15 +10,16 @@ const NUMBERS = Array.from({ length: 20 }, (_, i) => `${i}`);
 
 afterEach(() => void vi.restoreAllMocks());
 
+/** Stops the clock first, so that no client uses up its time slice. */
 async function clientsOf(node: MerganserNode): Promise<[RawClient, RawClient]> {
+  vi.spyOn(performance, 'now').mockReturnValue(performance.now());
   const clients: [RawClient, RawClient] = [await RawClient.open(urlOf(node)), await RawClient.open(urlOf(node))];
   for (const client of clients) await client.call('HELLO', '3');
   return clients;
 }
 
-/** Returns a function that counts the writes to Redis clients from now on. No client uses up its time slice. */
+/** Returns a function that counts the writes to Redis clients from now on. */
 function countWrites(): () => number {
-  vi.spyOn(performance, 'now').mockReturnValue(performance.now());
   const { mock } = vi.spyOn(DirectSocket.prototype, 'write');
   return () => mock.calls.length;
 }
