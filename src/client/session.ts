@@ -36,6 +36,7 @@ import { Outbox, type Channel } from './outbox.js';
 import { type Call, PendingCalls } from './pending.js';
 import { PendingWrites } from './pending-writes.js';
 import { SessionReads } from './session-reads.js';
+import type { Repetition } from './shares.js';
 import { type Subscription, SubscriptionTable } from './subscriptions.js';
 import { STORE_TARGET, type Target } from './target.js';
 import { IN_PAGE } from '../base/in-page.js';
@@ -161,6 +162,11 @@ export class Session implements NodeMessageHandler {
 
   get subscriptionCount(): number {
     return this.#subscriptions.size;
+  }
+
+  /** The operations that would restore the session's parts of gauges and presences. */
+  get shares(): Repetition[] {
+    return this.#writes.shareRecord.all();
   }
 
   /** Sends HELLO on a new connection. Everything else waits for the welcome. */

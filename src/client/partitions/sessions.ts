@@ -4,6 +4,8 @@
  */
 import type { MerganserError } from '../../base/error.js';
 import type { Welcome } from '../../protocol/answer.js';
+import { Op } from '../../protocol/methods.js';
+import { operationOf } from '../../protocol/operation-codec.js';
 import { CLIENT_HELLO, FRAMES, FrameWriter, readFrames } from '../../protocol/partitions/frames.js';
 import { CLIENT_PROTOCOL, encodeBye, encodeHello, encodeRenewal } from '../../protocol/request.js';
 import { randomId, type Settings } from '../connect-options.js';
@@ -122,7 +124,14 @@ export class Sessions implements SessionOwner {
     return this.subscriptions.size;
   }
 
+  /** Only for `close`, because it also ends the shares. */
   async whenIdle(): Promise<void> {
+    await this.#whenAnswered();
+    await Promise.allSettled(this.#all().flatMap(endShares));
+    await this.#whenAnswered();
+  }
+
+  async #whenAnswered(): Promise<void> {
     do await Promise.allSettled([...this.longCalls, ...this.#all().map((session) => session.whenIdle())]);
     while (this.queuedCount > 0);
   }
@@ -228,6 +237,14 @@ export class Sessions implements SessionOwner {
   pong(): void {}
 
   ready(): void {}
+}
+
+/** A copy that stops or moves drops a BYE, but writes are answered, or else repeated at the next copy. */
+function endShares(session: Session): Promise<void>[] {
+  return session.shares.map(([target, { code, name }]) => {
+    const end = code === Op.presence.join ? operationOf(Op.presence.leave, [name]) : operationOf(Op.gauge.set, [0]);
+    return session.write(target, end, { durable: 0 });
+  });
 }
 
 /** The parts of a database that a node with partitions has refused. */
