@@ -5,11 +5,11 @@ import { checkCollectionName, documentPrefix } from '../base/collection-name.js'
 import { MerganserError } from '../base/error.js';
 import { ColumnSummary, parseType } from '../client/records/column-summary.js';
 import { csvLine } from '../client/records/csv.js';
+import { exportedDocuments } from '../client/records/exported-documents.js';
 import { readRecords } from '../client/records/read-records.js';
 import { DEFAULT_ID, type FileRecord, type RecordOptions } from '../client/records/record-format.js';
 import { linesIn } from '../node/storage/lines.js';
 import type { StoredPolicy } from '../store/collections/policy.js';
-import type { PlainKey } from '../store/export/key-format.js';
 import type { ImportSummary } from '../store/export/key-import.js';
 import { type ExportFlags, exportKeys, type ImportFlags, importPath, readExport, summaryOf } from './export.js';
 import { ProgressLine } from './progress-line.js';
@@ -133,23 +133,14 @@ function rowOf(fields: Fields, columns: ReadonlySet<string>): string {
   throw new MerganserError('BAD_ARGUMENT', `${cause}; repeat it, or use --format jsonl`);
 }
 
-/** Joins the lines of each map in an export, and drops the types of its fields. */
+/** The documents of an export, each with its id as the first field. */
 async function* documentsIn(content: Bytes, prefix: string, idField: string): AsyncGenerator<Fields> {
-  let fields: Fields = new Map();
-  for await (const line of linesIn(content)) {
-    const { key, type, value, more } = JSON.parse(line) as PlainKey;
-    if (type !== 'map') continue;
-    for (const [name, typed] of Object.entries(value as Record<string, object>)) {
-      const [earlier, [part]] = [fields.get(name), Object.values(typed) as unknown[]];
-      fields.set(name, Array.isArray(earlier) ? earlier.concat(part) : part);
-    }
-    if (more === true) continue;
+  for await (const [key, fields] of exportedDocuments(linesIn(content))) {
     const [id, own] = [key.slice(prefix.length), fields.get(idField)];
     if (own !== undefined && own !== id && JSON.stringify(own) !== id) {
       const cause = `the field "${idField}" of ${describeValue(key)} is not its id`;
       throw new MerganserError('BAD_ARGUMENT', `${cause}; name a further field for the ids, as in --id _id`);
     }
     yield new Map([[idField, id], ...fields]);
-    fields = new Map();
   }
 }

@@ -53,7 +53,7 @@ export function Documents({ name, params }: Props): ReactNode {
         {mayWrite && permissions.allows('delete', `${name}:`) && (
           <button onClick={() => open(indexForm(db.collection(name), [...suggested]))}>New index</button>
         )}
-        {rows.length > 0 && <ExportButton name={name} params={params} order={order ?? []} />}
+        {found && order && <ExportButton name={name} params={params} order={order} />}
       </div>
       <QueryBar
         params={params}
