@@ -27,7 +27,7 @@ export const ERRORS = {
   KEY_IN_IMPORT:
     'This node is writing the key in parts, for an import, so the command changed nothing. Repeat it when the key is complete.',
   MISSING_INDEX:
-    'The query would read too many documents that it does not return, because no index fits; or `findUnique` has no unique index. Declare the index that the message names. Queries other than `findUnique` can also be allowed with `scan: true`. A new index can be used once it is complete, after some seconds at most; embedded, `buildIndexes()` completes it at once.',
+    'The query would read too many documents that it does not return, because no index fits; or `findUnique` has no unique index. Declare the index that the message names. Queries other than `findUnique` can also be allowed to scan. A new index can be used once it is complete, after some seconds at most.',
   UNIQUE_VIOLATION:
     'Another document of the collection has this value in a unique index, so nothing was written. Choose another value, or first change or delete that document; `findUnique` returns it.',
   TOO_MANY_ACTORS:

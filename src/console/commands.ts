@@ -1,4 +1,5 @@
 /** Executes a line of the prompt. The commands are those of `merganser prompt`, and send the same requests. */
+import { rewordRemedy } from '../base/index-remedy.js';
 import {
   callRequest,
   checkType,
@@ -19,10 +20,11 @@ set KEY [ELEMENT] VALUE [--ttl 30m] [--type TYPE]
 incr KEY [ELEMENT] [N]
 delete KEY [ELEMENT]
 keys [PREFIX] [--limit 100]
-find COLLECTION [state:ne=up order=state,-at …] [--count]
+find COLLECTION [state:ne=up order=state,-at …] [--count] [--scan]
 call TYPE [KEY METHOD OPERAND …]`;
 
 const DEFAULT_LIMIT = 100;
+const INDEX_WORDS = { declare: 'with "New index" on the page Collections', scan: 'with --scan' };
 const MAX_WORDS: Readonly<Record<string, number>> = { get: 3, delete: 3, keys: 2 };
 
 /** Returns the text of the answer. */
@@ -43,7 +45,9 @@ export async function execute(line: string): Promise<string> {
   if (isCapped) query.set('limit', `${DEFAULT_LIMIT}`);
   const { method, path, body } = await requestFor(command, words.slice(1), type);
   const parameters = query.size === 0 ? '' : `${path.includes('?') ? '&' : '?'}${query.toString()}`;
-  const answer = await send(method, `.${path}${parameters}`, body);
+  const answer = await send(method, `.${path}${parameters}`, body).catch((error: unknown) => {
+    throw new Error(rewordRemedy((error as Error).message, INDEX_WORDS));
+  });
   if (method !== 'GET') return 'ok';
   const value: unknown = await answer.json();
   if (!Array.isArray(value)) return JSON.stringify(value, undefined, 2);
@@ -60,7 +64,7 @@ function parse(line: string): { words: string[]; query: URLSearchParams; type: B
     else if (!word.startsWith('--')) words.push(word);
     else if (word === '--type') type = checkType(rest.shift() ?? '');
     else if (word === '--with') query.append(...pairIn(rest.shift() ?? ''));
-    else if (['--count', '--unique'].includes(word)) query.append(word.slice(2), '');
+    else if (['--count', '--scan', '--unique'].includes(word)) query.append(word.slice(2), '');
     else if (['--ttl', '--limit', '--durable'].includes(word)) query.append(word.slice(2), rest.shift() ?? '');
     else throw new Error(`there is no option ${word}; enter help`);
   }

@@ -160,3 +160,18 @@ it('shows the load, and warns that the data is only in memory', async () => {
   await db.register('load').set(1);
   await expect.poll(() => page.locator('[data-figure="median latency"]').textContent()).toMatch(/\d [µm]s/);
 });
+
+it('words the remedy for a missing index for the prompt', async () => {
+  await Promise.all(
+    Array.from({ length: 101 }, (_, i) => i).map(async (part) => {
+      for (let n = 0; n < 100; n++) await db.collection('rows').set(`${part}-${n}`, { n, part });
+    }),
+  );
+  await page.goto(`${us.urls[0]}/#/prompt`);
+  await fill('Command', 'find rows n=1 part=1 --count');
+  await click('Run');
+  expect(await page.getByText('the query read').textContent()).toMatch(/with "New index" .* with --scan$/);
+  await fill('Command', 'find rows n=1 part=1 --count --scan');
+  await click('Run');
+  await expect.poll(() => page.locator('samp').last().textContent()).toBe('1');
+});

@@ -54,9 +54,9 @@ it('a compressed table without ids is imported, and found by its dotted columns'
   expect(out).toBe('10100 records imported\ncolumns: Trunk.Width (number), No. (number)\n');
   expect(err).toContain('the ids are generated');
   const find = ['find', 'trees', 'Trunk.Width:lt=10', 'No.=1', '--count'];
-  expect((await command(...find)).err).toMatch(
-    /with "New index" on the page Collections of the console, or allow the query with --scan/,
-  );
+  const { err: refusal } = await command(...find);
+  expect(refusal).not.toMatch(/scan: true|buildIndexes/);
+  expect(refusal).toMatch(/with "New index" on the page Collections of the console, or allow the query with --scan/);
   expect((await command(...find, '--scan')).out).toBe('5\n');
   const problem = await (await fetch(`${urlOf(node)}/v1/collections/trees?Trunk.Width=1`)).json();
   expect(problem).toMatchObject({
