@@ -136,9 +136,8 @@ export class ConnectionMemory {
 
   /** All memory by purpose, in bytes, as last measured. */
   get parts(): Readonly<Record<Purpose, number>> {
-    const parts = { clients: 0, documents: 0, peers: 0 };
-    for (const [{ purpose, exempt, connection }, bytes] of this.#consumers)
-      parts[purpose] += bytes + (exempt?.() ?? 0) + this.deliveries.exemptBytes(connection);
+    const parts = { clients: this.deliveries.totalBytes, documents: 0, peers: 0 };
+    for (const [{ purpose, exempt }, bytes] of this.#consumers) parts[purpose] += bytes + (exempt?.() ?? 0);
     return parts;
   }
 

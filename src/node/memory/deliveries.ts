@@ -30,6 +30,11 @@ export class Deliveries {
     return this.#byConnection.size === 0;
   }
 
+  /** The exempt bytes of all connections. */
+  get totalBytes(): number {
+    return [...this.#byConnection.keys()].reduce((sum, connection) => sum + this.exemptBytes(connection), 0);
+  }
+
   /** The longest further answer. Each present one counts for at most half the budget, so one client stops no other. */
   get roomBytes(): number {
     this.prune();

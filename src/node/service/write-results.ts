@@ -55,9 +55,12 @@ export class WriteResults {
    * Keeps a result, and returns it encoded. Errors: VALUE_TOO_LARGE; for a large result, any error of storing it.
    * @param number the sequence number of the write within the session
    * @param prefix the key prefix of the document's collection. `get` requires the permission to read these keys
+   * @param roomBytes the longest result that can be delivered now. A longer one fails with OUT_OF_MEMORY
    */
-  keep(number: number, result: unknown, prefix?: string): Uint8Array {
+  keep(number: number, result: unknown, prefix?: string, roomBytes: number = Number.POSITIVE_INFINITY): Uint8Array {
     const encoded = joinBytes(finish(new ValueEncoder().encode(result)));
+    if (encoded.length > roomBytes)
+      throw new MerganserError('OUT_OF_MEMORY', 'other clients are still receiving large documents; try again');
     // Two sizes are limited: the bytes in the window itself, and the total of all results including their parts.
     let inWindow = Buffer.byteLength(prefix ?? '');
     let total = encoded.length;

@@ -49,6 +49,7 @@ import { helloIn, isBye, readClientMessage, renewalIn, type UnreadItems } from '
 import { PROGRESS_PING, Outlet, type OutletEvents, type SharedOutput } from './outlet.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { ClientRequests, type RequestGateway } from './requests.js';
+import { LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
 import { TurnShare } from '../../runtime/turn-share.js';
 import { within } from '../../../objects/scheduling/within.js';
 
@@ -466,10 +467,19 @@ export class ClientConnection implements RequestConnection, OutletEvents {
     this.requestPush();
   }
 
-  /** Memory used for this connection beyond the socket's buffers. */
+  deliverResult(number: number, result: Uint8Array): void {
+    this.answers.writeResult(number, result);
+    if (result.length >= LONG_ANSWER_BYTES)
+      this.#gateway.service.connectionMemory.deliveries.add(this, () =>
+        this.#isClosed ? 0 : this.#outlet.waitingBytes,
+      );
+  }
+
+  /** Memory used for this connection beyond the socket's buffers and the results that are being delivered. */
   usedBytes(): number {
     const waiting = this.#waitingMessages.reduce((sum, { bytes }) => sum + bytes.length, this.router?.usedBytes() ?? 0);
-    return this.#outlet.usedBytes + waiting + this.#requests.bytes + (this.#longOperation?.usedBytes?.() ?? 0);
+    const answers = this.#outlet.usedBytes - this.#gateway.service.connectionMemory.deliveries.exemptBytes(this);
+    return answers + waiting + this.#requests.bytes + (this.#longOperation?.usedBytes?.() ?? 0);
   }
 
   /**

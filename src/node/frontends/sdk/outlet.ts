@@ -128,7 +128,12 @@ export class Outlet {
 
   /** The memory of answers, besides the bytes in the socket. */
   get usedBytes(): number {
-    return this.#unsentFragmentBytes + this.answers.size + this.#messages.overheadBytes;
+    return this.waitingBytes + this.#messages.overheadBytes;
+  }
+
+  /** The answers that have yet to enter the socket. */
+  get waitingBytes(): number {
+    return this.#unsentFragmentBytes + this.answers.size;
   }
 
   /** Whether no request may be executed now. `ready` is called when that ends, unless the node stops. */

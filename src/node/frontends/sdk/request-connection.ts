@@ -45,6 +45,8 @@ export interface RequestConnection extends DurabilityWaiter {
    * up its time slice (turn-share.ts). Returns whether the next item may be executed now.
    */
   finishItem(): boolean;
+  /** Adds the result of a write to `answers`. A long one is exempt from the budget for connections. */
+  deliverResult(number: number, result: Uint8Array): void;
   /** Executes an operation, with pauses in which other clients are served. The next request waits for its end. */
   runInSteps(operation: SteppedOperation): void;
   /** Call this if the current operation may take long. The connection then checks the client's time right after it. */

@@ -227,7 +227,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
     // A returning client needs the outcome of its unanswered writes. Results go first; errors are part of the welcome.
     for (const [number] of session.results.list()) {
       const result = session.results.get(number, this.permissions);
-      if (result !== undefined) this.#connection.answers.writeResult(number, result);
+      if (result !== undefined) this.#connection.deliverResult(number, result);
     }
     this.#sendPartsIfChanged();
     if (this.#hasExtensions) this.#connection.answers.features();

@@ -212,15 +212,16 @@ export class ClientWrites implements Caller<unknown> {
 
   /**
    * Claims a document of a collection, as from a job queue, and sends it to the client. The session keeps a copy, in
-   * case the answer is lost. Errors: those of the collection, VALUE_TOO_LARGE.
+   * case the answer is lost. Errors: those of the collection, VALUE_TOO_LARGE, OUT_OF_MEMORY.
    */
   #takeDocument(operation: Operation): Steps<void> {
     const number = this.#nextNumber;
     return takeDocument(this.#service.store, operation, (taken, prefix) => {
+      if (taken === undefined) return;
+      const { roomBytes } = this.#service.connectionMemory.deliveries;
       // `keep` returns the encoded document. It also stores the collection's key prefix, so that the permission to read
       // the document can be checked again at a retry.
-      if (taken !== undefined)
-        this.#connection.answers.writeResult(number, this.session.results.keep(number, taken, prefix));
+      this.#connection.deliverResult(number, this.session.results.keep(number, taken, prefix, roomBytes));
     });
   }
 
@@ -268,7 +269,7 @@ export class ClientWrites implements Caller<unknown> {
   #answerRepeated(number: number): void {
     this.#nextNumber = number + 1;
     const result = this.session.results.get(number, this.permissions);
-    if (result !== undefined) this.#connection.answers.writeResult(number, result);
+    if (result !== undefined) this.#connection.deliverResult(number, result);
     const code = this.session.failures.codeOf(number);
     if (code !== undefined) this.#connection.answers.writeFailed(number, code, describeCode(code));
   }
