@@ -15,7 +15,7 @@ export function totalLength(pieces: Pieces): number {
 /** The usual length of a piece. */
 export const PIECE_BYTES: number = 64 << 10;
 /** After a piece up to this length, the writer is used again: its buffer is small, and a new one is slow to allocate. */
-const REUSED_BYTES = 128;
+const REUSED_BYTES = 8 << 10;
 /** Shared, so that a connection has no writer between its answers, and the next answer finds one in the CPU cache. */
 let idleWriter: Writer | undefined;
 

@@ -22,6 +22,7 @@ import type { Timers } from '../../runtime/timers.js';
 import type { Target } from '../../service/target.js';
 import type { Subscriber } from '../../service/topic-subscribers.js';
 import type { Topic, Topics } from '../../service/topics.js';
+import { type Linked, LinkedQueue } from './linked-queue.js';
 import { PushWindow } from './push-window.js';
 
 /** Measured memory of a subscription, without its topic. */
@@ -35,13 +36,16 @@ export interface SubscriptionHost {
   readonly turns: { readonly pushes: Pick<PushScheduler, 'add' | 'delete'> };
 }
 
-export class Subscription implements Subscriber {
+export class Subscription implements Subscriber, Linked<Subscription> {
   readonly id: number;
   readonly topic: Topic;
   readonly account: { bytes: number };
   /** Undefined once the subscription has ended, so that its connection is freed before the cleanup is done. */
   owner: Subscriptions | undefined;
   armedAt: number | undefined = undefined;
+  queue: LinkedQueue<Subscription> | undefined = undefined;
+  previous: Subscription | undefined = undefined;
+  next: Subscription | undefined = undefined;
   /** The version of the topic that the client has; 0 before the first value. */
   sentVersion = 0;
   /** Whether it is throttled, changed or due. */
@@ -63,6 +67,7 @@ export class Subscription implements Subscriber {
 
   end(): void {
     this.owner = undefined;
+    this.queue?.delete(this);
     this.throttle?.cancel?.();
   }
 }
@@ -72,10 +77,8 @@ export class Subscriptions implements Receiver {
   readonly #answers: AnswerWriter;
   readonly #push: () => void;
   readonly #open = new Map<number, Subscription>();
-  readonly #changed = new Set<Subscription>();
-  /** The subscriptions from the index `#nextDue` on are due, unless they have ended. */
-  #due: Subscription[] = [];
-  #nextDue = 0;
+  readonly #changed = new LinkedQueue<Subscription>();
+  readonly #due = new LinkedQueue<Subscription>();
   /** The bytes of the changes in the present push; undefined if it has only first values. */
   #pushedBytes: number | undefined;
   /** Set if the client has the extensions of the protocol: it sends receipts, and accepts patches. */
@@ -127,7 +130,6 @@ export class Subscriptions implements Receiver {
     if (subscription === undefined) return;
     subscription.end();
     this.#open.delete(id);
-    this.#changed.delete(subscription);
     this.#host.topics.leave(subscription.topic, subscription);
   }
 
@@ -137,8 +139,7 @@ export class Subscriptions implements Receiver {
     const ended = [...this.#open.values()];
     for (const subscription of ended) subscription.end();
     this.#open.clear();
-    this.#changed.clear();
-    [this.#due, this.#nextDue, this.#pushedBytes] = [[], 0, undefined];
+    this.#pushedBytes = undefined;
     turns.pushes.delete(this);
     // Start a new account, because the topics keep adjusting the old one until the cleanup is done.
     this.#account = { bytes: 0 };
@@ -156,7 +157,9 @@ export class Subscriptions implements Receiver {
   }
 
   #addChanged(subscription: Subscription): void {
-    if (this.#changed.add(subscription).size === 1) this.#schedule();
+    const isFirst = this.#changed.isEmpty;
+    this.#changed.push(subscription);
+    if (isFirst) this.#schedule();
   }
 
   receipt(): void {
@@ -165,21 +168,20 @@ export class Subscriptions implements Receiver {
   }
 
   #schedule(): void {
-    if (this.#changed.size > 0 && this.#window?.isOpen !== false) this.#host.turns.pushes.add(this);
+    if (!this.#changed.isEmpty && this.#window?.isOpen !== false) this.#host.turns.pushes.add(this);
   }
 
   pushChanges(): void {
     // Otherwise `receipt` or `#endPush` schedules this again.
     if (this.#pushedBytes !== undefined || this.#window?.isOpen === false) return;
-    for (const subscription of this.#changed) this.#due.push(subscription);
-    this.#changed.clear();
+    while (!this.#changed.isEmpty) this.#due.push(this.#changed.shift() as Subscription);
     this.#pushedBytes = 0;
     this.#push();
   }
 
   /** Whether `sendDue` has work. */
   get hasDue(): boolean {
-    return this.#nextDue < this.#due.length || this.#pushedBytes !== undefined;
+    return !this.#due.isEmpty || this.#pushedBytes !== undefined;
   }
 
   /**
@@ -187,9 +189,8 @@ export class Subscriptions implements Receiver {
    * the caller must read (`attempt`) and `send`; undefined if none is due.
    */
   sendDue(): Subscription | undefined {
-    while (this.#nextDue < this.#due.length) {
-      const subscription = this.#due[this.#nextDue++] as Subscription;
-      if (subscription.owner === undefined) continue;
+    while (!this.#due.isEmpty) {
+      const subscription = this.#due.shift() as Subscription;
       const { topic } = subscription;
       subscription.isMarked = false;
       topic.rearm(subscription);
@@ -197,7 +198,6 @@ export class Subscriptions implements Receiver {
         return subscription;
       this.send(subscription);
     }
-    this.#due.length = this.#nextDue = 0;
     this.#endPush();
     return undefined;
   }
