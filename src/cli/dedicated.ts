@@ -4,13 +4,14 @@ import { loadRoutesOnFirstUse } from '../node/frontends/admin/admin-requests.js'
 import type { NodeLog } from '../node/runtime/log.js';
 import type { MerganserNode } from '../node/assembly/node.js';
 import { collectSmallHeapLessOften } from './collector.js';
-import { lowerPriorityOfV8Threads } from './v8-threads.js';
+import { lowerPriorityOfV8Threads, paceCompilation } from './v8-threads.js';
 import type { ServerNode } from './server-node.js';
 
 /** Errors: as `createNode`. */
 export async function startDedicated(server: ServerNode, log: NodeLog): Promise<MerganserNode> {
   permitMoreInlining();
   lowerPriorityOfV8Threads();
+  paceCompilation();
   loadRoutesOnFirstUse();
   const node = await server.start();
   // `uploads` has one entry for each bucket with a backing store.

@@ -5,12 +5,17 @@
  *
  * The program (main.ts) is loaded as a bundle, because its hundreds of modules would take a third of a second to load.
  */
+import { setFlagsFromString } from 'node:v8';
+
 const PROGRAM: string = '../bundle/cli.cjs';
 const MIN_VERSION = [20, 19] as const;
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
 
-if (major > MIN_VERSION[0] || (major === MIN_VERSION[0] && minor >= MIN_VERSION[1])) void import(PROGRAM);
-else {
+if (major > MIN_VERSION[0] || (major === MIN_VERSION[0] && minor >= MIN_VERSION[1])) {
+  // Loading alone would enlarge the young generation for good. young-generation.ts takes over from here.
+  if (process.argv[2] === 'start' && major >= 24) setFlagsFromString('--semi-space-growth-factor=1');
+  void import(PROGRAM);
+} else {
   process.stderr.write(`merganser needs Node.js ${MIN_VERSION.join('.')} or newer; this is ${process.version}\n`);
   process.exitCode = 1;
 }

@@ -25,6 +25,7 @@ import {
 import type { StartedNode, Unready } from './threads/messages.js';
 import { planThreads } from './threads/plan.js';
 import { Supervisor } from './threads/supervisor.js';
+import { limitYoungGeneration, releaseYoungGeneration } from './young-generation.js';
 import type { StorageStatus } from '../node/storage/storage-status.js';
 
 export async function start(flags: Flags): Promise<void> {
@@ -40,6 +41,8 @@ export async function start(flags: Flags): Promise<void> {
   for (const stream of [process.stdout, process.stderr]) detachFromReader(stream);
   for (const warning of warningsAbout(collected, process.env)) log.warn({}, warning);
   const plan = planThreads(settings);
+  // Flags apply to all threads, whose heaps differ.
+  if (plan !== undefined) releaseYoungGeneration();
   const server = plan === undefined ? inMainThread(settings, log) : new Supervisor(settings, plan, log);
   onShutdown(
     () => server.stop(),
@@ -47,6 +50,7 @@ export async function start(flags: Flags): Promise<void> {
     () => server.reload(),
   );
   const node = await server.start();
+  if (plan === undefined) limitYoungGeneration();
   // Log the non-default settings for auditing, except on a terminal, where the operator has just entered them.
   if (!process.stdout.isTTY)
     log.info({ audit: 'start', settings: changedSettings(collected) }, 'started with settings');

@@ -43,7 +43,7 @@ export function oldGenerationLimit(): number {
     oldGenerationMb({
       heapMb: getHeapStatistics().heap_size_limit / MB,
       machineMb: totalBytes() / MB,
-      flags: [process.env['NODE_OPTIONS'], ...process.execArgv].join(' '),
+      flags: processFlags(),
       workerMb: resourceLimits.maxOldGenerationSizeMb,
     });
   return limitBytes;
@@ -75,6 +75,15 @@ export function oldGenerationMb({ heapMb, machineMb, flags, workerMb }: HeapSett
   // the fallback if the heap is so small that the estimate is not positive.
   const isSplitByV8 = flagValue(flags, 'max-heap-size') !== undefined;
   return isSplitByV8 || estimate <= 0 ? Math.max(estimate, heapMb / 2) : estimate;
+}
+
+/** Whether the operator has sized the young generation. */
+export function hasSemiSpaceFlag(): boolean {
+  return flagValue(processFlags(), 'max-semi-space-size') !== undefined;
+}
+
+function processFlags(): string {
+  return [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
 }
 
 /** The last value of an option of V8; undefined if it is absent or 0, which selects the default. */
