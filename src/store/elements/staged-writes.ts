@@ -30,7 +30,8 @@ export function writeText(w: Writer, text: Span): void {
   const at = w.extend(2 + length);
   const { view } = w;
   const isAscii = copyShort(text, view, at + 2);
-  view.setUint16(at, (isAscii ? ANY_STRING : codeOf(text)) | (length << 8), true);
+  const code = isAscii ? ANY_STRING : codeOf(text);
+  view.setUint16(at, code | (length << 8), true);
 }
 
 function codeOf({ bytes, start, end }: Span): number {
@@ -45,6 +46,9 @@ function stageTime(time: number): void {
   }
   STAGING.restart();
   STAGING.extend(header.length);
-  STAGING.view.setUint32(0, header.view.getInt32(0, true), true);
-  STAGING.view.setUint32(4, header.view.getInt32(4, true), true);
+  // V8 does not inline a method of a view if its arguments branch, as these getters do.
+  const { view: from } = header;
+  const { view: to } = STAGING;
+  to.setUint32(0, from.getInt32(0, true), true);
+  to.setUint32(4, from.getInt32(4, true), true);
 }

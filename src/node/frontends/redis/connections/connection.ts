@@ -74,6 +74,9 @@ const ENDING_MS = 60_000;
  */
 const PROBE_AFTER_MS = 60_000;
 
+/** A pipeline pauses after this time, so that its client and others work on their replies meanwhile. */
+const PIPELINE_MS = 1;
+
 /** The token of a client at a node that requires none. */
 const NO_TOKEN = '';
 /** A publisher polls at this interval while the outbox, which holds the messages for other nodes, is full. */
@@ -517,7 +520,8 @@ export class RedisConnection implements ClientConnection, Movable {
         if (isBatchFull) this.#sendReplies();
         if (isBatchFull || this.#turnShare.countQuickOperation()) clock.read();
         // A pipeline is not atomic, so it can pause after any command.
-        if (clock.isCurrent && this.#turnShare.renewIfUsedUp(clock.last)) this.#yieldToOthers();
+        if (clock.isCurrent && (this.#turnShare.renewIfUsedUp(clock.last) || clock.last - began >= PIPELINE_MS))
+          this.#yieldToOthers();
       }
     } catch (error) {
       // Errors of commands have become replies. This is a protocol error or a bug, so the connection ends.

@@ -246,11 +246,11 @@ export class Request {
     return copy;
   }
 
-  /** Undefined unless the argument is an integer of up to SAFE_DIGITS digits. */
+  /** Undefined unless the argument is a safe integer. Times in microseconds have SAFE_DIGITS + 1 digits. */
   #shortInteger(i: number, allowsLeadingZero: boolean): number | undefined {
     const { bytes, start, end } = this.span(i);
     const first = start < end && bytes[start] === MINUS ? start + 1 : start;
-    if (first === end || end - first > SAFE_DIGITS) return undefined;
+    if (first === end || end - first > SAFE_DIGITS + 1) return undefined;
     if (bytes[first] === ZERO && end - start > 1 && !allowsLeadingZero) return undefined;
     let n = 0;
     for (let at = first; at < end; at++) {
@@ -258,6 +258,7 @@ export class Request {
       if (digit < 0 || digit > 9) return undefined;
       n = n * 10 + digit;
     }
+    if (n > Number.MAX_SAFE_INTEGER) return undefined;
     return first === start ? n : -n;
   }
 
