@@ -349,6 +349,7 @@ export class NodeParts {
         handleEvent({ membership: replicator.membership, endpoints, internalErrors, log, ended }, event);
       },
       onError: (error) => this.internalErrors.reportTask(error),
+      maintain: () => this.#maintain(),
       finishStep: () => this.#finishStep(),
       isAwaited: () => this.engine.isObservedByUsers || this.waits.hasPending || this.waits.durability.hasWaiters,
       ...this.role.driverOptions(),
@@ -407,12 +408,17 @@ export class NodeParts {
     return vv.dots.every((writes, actor) => writes === 0 || memberStart < actors.get(actor).incarnation);
   }
 
-  /** The last part of each step of the driver. */
-  #finishStep(): void {
+  #maintain(): void {
     const now = this.driver.now();
     this.memory.check(this.role.mayMeasureMemory(now));
     this.connectionMemory.check(now);
     this.transferMemory.check(now);
+    this.primaries.updateIfDue(now);
+  }
+
+  /** The last part of each step of the driver. */
+  #finishStep(): void {
+    const now = this.driver.now();
     this.endpoints.sendChanges();
     this.partitions?.step();
     this.waits.check();

@@ -62,8 +62,10 @@ export interface DriverOptions {
   readonly fetchEvictions: (link: number) => void;
   /** Receives errors of the store's background work. Other nodes can cause them, so they must not end the process. */
   readonly onError: (error: unknown) => void;
-  /** The last part of each step, after the store has notified its watchers. */
+  /** Called whenever the store has notified its watchers. */
   readonly finishStep: () => void;
+  /** Periodic checks for which no client waits. Only steps run them, so that they do not delay the changes of a peer. */
+  readonly maintain?: () => void;
   /** Receives the messages for the node's partitions. */
   readonly onChannels?: (link: number, items: readonly ChannelItem[]) => void;
   /** Receives the messages for the node's Redis clients. */
@@ -97,6 +99,8 @@ export class Driver implements TransportEvents, GroupedDriver {
   #nextLargeWork: NodeJS.Immediate | undefined;
   #cellsPerSlice = FIRST_SLICE_CELLS;
   #lastStepBeganAt = Number.NEGATIVE_INFINITY;
+  /** A pause counts from when the last step was due, or else one late timer would delay all further steps. */
+  #pausedAt = Number.NEGATIVE_INFINITY;
   /** The time that the event loop had spent waiting when the last step began. */
   #steppedIdleMs = 0;
   /** The least pause that the number of links demands. */
@@ -165,6 +169,7 @@ export class Driver implements TransportEvents, GroupedDriver {
    */
   step(): void {
     const { store, replicator, isAwaited } = this.#options;
+    const dueAt = this.#delayedStep === undefined ? Number.POSITIVE_INFINITY : this.#delayedUntil;
     this.#cancelRequestedStep();
     if (this.#isStopped) return;
     this.#idleTimer?.refresh();
@@ -177,6 +182,7 @@ export class Driver implements TransportEvents, GroupedDriver {
       writes: store.dot - this.#steppedDot,
     };
     this.#lastStepBeganAt = began;
+    this.#pausedAt = Math.min(began, dueAt);
     this.#steppedIdleMs = idleTime;
     // Sending the removals of the cleanup must not earn it longer slices.
     runAsBackground(() => this.#sendChanges());
@@ -184,6 +190,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     this.#stepPace.afterStep(tookMs, interval, isAwaited?.() === true, replicator.nearestRttMs);
     this.#steppedDot = store.dot;
     this.#linkPauseMs = pauseAfter(tookMs, this.#pauseForLinksMs());
+    this.#options.maintain?.();
     this.#notify();
     // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it, or if it is late.
     if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
@@ -207,7 +214,7 @@ export class Driver implements TransportEvents, GroupedDriver {
   /** Schedules a step for the end of the pause, unless an earlier one is scheduled. */
   wake(pauseMs: number = this.#stepPace.pauseMs): void {
     if (this.#immediateStep !== undefined || this.#isStopped) return;
-    const dueAt = this.#lastStepBeganAt + Math.max(pauseMs, this.#linkPauseMs);
+    const dueAt = this.#pausedAt + Math.max(pauseMs, this.#linkPauseMs);
     if (this.#delayedStep !== undefined && this.#delayedUntil <= dueAt) return;
     if (this.#options.group !== undefined) return this.#options.group.requestStep(this);
     this.#cancelRequestedStep();

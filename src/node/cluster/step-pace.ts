@@ -13,7 +13,7 @@ const BUSY_FROM = 0.8;
 /** The time constant of the moving average of the utilisation, so that a single batch is no load. */
 const AVERAGED_MS = 100;
 /** The shortest pause is this multiple of the duration of a step, and at least MIN_PAUSE_MS. */
-const SPARE_FACTOR = 5;
+const SPARE_FACTOR = 3;
 const MIN_PAUSE_MS = 0.5;
 /** A pause of this share of the round trip adds little to the lag, and lets distant peers get well-compressed frames. */
 const RTT_SHARE = 1 / 20;

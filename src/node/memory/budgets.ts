@@ -20,7 +20,7 @@
 import { MAX_EXACTLY_ONCE_SESSIONS } from '../../base/limits.js';
 import { clientLimit } from '../runtime/open-files.js';
 import { heapLimit, oldGenerationLimit } from './heap-limit.js';
-import { systemLimit, systemMemory } from './system-memory.js';
+import { residentBytes, systemLimit } from './system-memory.js';
 
 /** Memory of a process without data, and of the buffers of its first connections. */
 const EMPTY_PROCESS_BYTES = 64 << 20;
@@ -44,9 +44,8 @@ export function defaultMaxMemory(): number {
  * @param releasableBytes memory that the node can release when it is needed
  */
 export function connectionBudget(maxMemory: number, releasableBytes: number): number {
-  const { processBytes, limitBytes } = systemMemory();
-  const limit = Math.min(maxMemory, limitBytes);
-  const free = limit - processBytes + releasableBytes;
+  const limit = processLimit(maxMemory);
+  const free = limit - residentBytes() + releasableBytes;
   return Math.min(Math.max(free / 4, limit / 32), heapLimit() / 8);
 }
 

@@ -95,11 +95,14 @@ export class MemoryGauge {
     else this.measureIfGrown();
   }
 
-  /** Measures if a sizeable part of the free memory has been consumed since the last measurement. */
-  measureIfGrown(): void {
+  /** Measures if a sizeable part of the free memory has been consumed since the last measurement. Returns `grownBytes`. */
+  measureIfGrown(): number {
     const { limitBytes, usedBytes } = this.use;
-    const growthBytes = this.#source.inUse() - this.#lastMeasurement.inUseBytes;
-    if (growthBytes > (limitBytes - usedBytes) * REMEASURE_AFTER_SHARE) this.measure();
+    const inUseBytes = this.#source.inUse();
+    if (inUseBytes - this.#lastMeasurement.inUseBytes <= (limitBytes - usedBytes) * REMEASURE_AFTER_SHARE)
+      return Math.max(0, inUseBytes - this.#trusted.inUseBytes);
+    this.measure();
+    return this.grownBytes;
   }
 
   /** Updates `use` and `isFull`, unless the measurement shows a rise that may be garbage and no collection is due. */

@@ -111,11 +111,11 @@ export class MemoryLimit {
   admit(): number {
     // Before the first refusal, collect garbage: a large read may have filled the node, and have ended since.
     this.#gauge.confirmFullOnce();
-    this.#gauge.measureIfGrown();
+    const grownBytes = this.#gauge.measureIfGrown();
     const refusal = this.#refusal();
     if (refusal !== undefined) throw refusal;
     const { limitBytes, usedBytes } = this.use;
-    return Math.floor((limitBytes - usedBytes - this.#gauge.grownBytes) / MAX_WRITE_BYTES);
+    return Math.floor((limitBytes - usedBytes - grownBytes) / MAX_WRITE_BYTES);
   }
 
   /**
@@ -182,8 +182,7 @@ export class MemoryLimit {
    * three measurements, the cheapest first: the last one, a new one, and one after a garbage collection.
    */
   hasRoomFor(bytes: number): boolean {
-    this.#gauge.measureIfGrown();
-    if (this.#frameFits(bytes)) return true;
+    if (this.#frameFits(bytes, this.#gauge.measureIfGrown())) return true;
     this.#gauge.measure();
     if (this.#frameFits(bytes)) return true;
     this.#gauge.collectUnlessRecent();
@@ -194,10 +193,10 @@ export class MemoryLimit {
    * Whether the frame, the growth since the last measurement, and the reserve all fit into `roomBytes`: the memory that
    * could be allocated at once at that measurement.
    */
-  #frameFits(bytes: number): boolean {
+  #frameFits(bytes: number, grownBytes: number = this.#gauge.grownBytes): boolean {
     const { limitBytes, roomBytes } = this.use;
     const reserveBytes = RESERVE_BYTES + RESERVE_SHARE * limitBytes;
-    return (bytes + this.#gauge.grownBytes) * HEAP_FACTOR + reserveBytes <= roomBytes;
+    return (bytes + grownBytes) * HEAP_FACTOR + reserveBytes <= roomBytes;
   }
 
   /** Whether the node would use less than `share` of its limits with `bytes` of further data. */

@@ -22,7 +22,7 @@
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { oldGenerationLimit } from './heap-limit.js';
-import { systemMemory } from './system-memory.js';
+import { residentBytes, systemMemory } from './system-memory.js';
 import { publishNeed, thisThread } from '../runtime/this-thread.js';
 import { ReadAllowance } from './read-allowance.js';
 
@@ -111,7 +111,7 @@ export class ProcessMemory implements MemorySource {
     const dataBytes = this.#store.data?.();
     if (dataBytes === undefined) return use;
     const heapBytes = getHeapStatistics().used_heap_size;
-    const processBytes = systemMemory().processBytes - (this.#store.mapped?.() ?? 0);
+    const processBytes = residentBytes() - (this.#store.mapped?.() ?? 0);
     const allowance = this.#readAllowance.update({ ...use, dataBytes, heapBytes, processBytes });
     return { ...use, usedBytes: use.usedBytes - allowance };
   }
@@ -135,7 +135,7 @@ export class ProcessMemory implements MemorySource {
     this.#gc({ type: 'minor' });
     // Shrink the footprint if new data has filled its holes, or the system has reclaimed them. The size of the holes is
     // accurate only right after a collection.
-    const holesAndCopies = systemMemory().processBytes - this.#neededBytes;
+    const holesAndCopies = residentBytes() - this.#neededBytes;
     this.#snapshotFootprint = Math.max(0, Math.min(this.#snapshotFootprint, holesAndCopies));
   }
 

@@ -53,7 +53,16 @@ export function systemMemory(): SystemMemory {
   return last;
 }
 
-/** The `limitBytes` of the last reading, which a running node repeats several times a second. */
+/** A new reading of `processBytes` alone, which opens one file instead of several. */
+export function residentBytes(): number {
+  try {
+    return ownPartOf(process.memoryUsage.rss());
+  } catch {
+    return systemMemory().processBytes;
+  }
+}
+
+/** The `limitBytes` of the last reading, which a running node repeats every second. */
 export function systemLimit(): number {
   return (last ?? systemMemory()).limitBytes;
 }

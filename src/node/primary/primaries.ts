@@ -163,8 +163,12 @@ export class Primaries {
   /** Called at the end of each step of the driver. */
   step(): void {
     if (this.clients === undefined) return this.#stepWithoutListener();
-    const isDue = performance.now() - this.#updatedAt >= UPDATE_MS;
-    if (isDue || this.election.state === 'taking' || this.clients.isServing !== this.#wasServing) this.#update(isDue);
+    if (this.election.state === 'taking' || this.clients.isServing !== this.#wasServing) this.#update();
+  }
+
+  /** Must be called regularly. */
+  updateIfDue(now: number): void {
+    if (now - this.#updatedAt >= UPDATE_MS) this.#update(true);
   }
 
   /** A node that serves no Redis clients still counts for the majority of regions. */

@@ -12,7 +12,7 @@ export interface Receiver {
   pushChanges(): void;
 }
 
-const MIN_SHARE = 0.1;
+const MIN_SHARE = 0.2;
 const MAX_SHARE = 0.5;
 /** The share is the first receiver's wait, divided by this time. */
 const WAIT_FOR_ALL_MS = 1000;

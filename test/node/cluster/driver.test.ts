@@ -21,7 +21,7 @@ afterEach(() => {
 });
 
 /** A driver without peers. */
-function driverOf(db: Engine, onError: (error: unknown) => void = () => {}): Driver {
+function driverOf(db: Engine, onError: (error: unknown) => void = () => {}, flushMs = 0): Driver {
   const driver = new Driver({
     store: db,
     replicator: new Replicator(db, {
@@ -32,7 +32,7 @@ function driverOf(db: Engine, onError: (error: unknown) => void = () => {}): Dri
     }),
     journal: undefined,
     memberFile: undefined,
-    flushMs: 0,
+    flushMs,
     transport: { send: () => {}, close: () => {} },
     onEvent: () => {},
     relayEviction: () => {},
@@ -217,6 +217,19 @@ describe('a driver', () => {
     db.increment('k');
     driver.step();
     expect([errors, told]).toEqual([[error], ['k']]);
+  });
+
+  it('counts its pause from when a step was due, although the timer was late', async () => {
+    const loop = new TimedLoop();
+    const driver = driverOf(store(), undefined, 12);
+    driver.step();
+    driver.wake(10_000);
+    loop.now += 20_000;
+    driver.step();
+    const step = vi.spyOn(driver, 'step');
+    driver.wake(10_000);
+    await new Promise(setImmediate);
+    expect(step).toHaveBeenCalled();
   });
 
   it('stops merging when it is stopped', async () => {

@@ -11,19 +11,19 @@ function underLoad(pace: StepPace, busy: number, writes = 500, isAwaited = false
 describe('the pause between steps', () => {
   it('follows how busy the node is, not its rate of writes', () => {
     const pace = new StepPace(12);
-    expect([underLoad(pace, 0.3, 1), underLoad(pace, 0.3, 500), underLoad(pace, 0.9, 1)]).toEqual([1.25, 1.25, 12]);
-    expect(underLoad(pace, 0.65)).toBeCloseTo((1.25 + 12) / 2, 0);
+    expect([underLoad(pace, 0.3, 1), underLoad(pace, 0.3, 500), underLoad(pace, 0.9, 1)]).toEqual([0.75, 0.75, 12]);
+    expect(underLoad(pace, 0.65)).toBeCloseTo((0.75 + 12) / 2, 0);
   });
 
   it('stays short after a single batch', () => {
     const pace = new StepPace(12);
     pace.afterStep(0.25, { ms: 100, idleMs: 0, writes: 5000 }, false, 0);
-    expect(pace.pauseMs).toBe(1.25);
+    expect(pace.pauseMs).toBe(0.75);
   });
 
   it('is longer if all peers are distant, unless a client waits', () => {
     const pace = new StepPace(12);
-    expect([underLoad(pace, 0.3, 500, false, 60), underLoad(pace, 0.3, 500, true, 60)]).toEqual([3, 1.25]);
+    expect([underLoad(pace, 0.3, 500, false, 60), underLoad(pace, 0.3, 500, true, 60)]).toEqual([3, 0.75]);
   });
 
   it('is longer on a node that only acknowledges', () => {
