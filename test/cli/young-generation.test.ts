@@ -18,6 +18,7 @@ const PROGRAM = `
 const peakMb = (...flags) => Number(execFileSync(process.execPath, [...flags, '--input-type=module', '-e', PROGRAM]));
 
 it('the young generation of a server stays small, unless the operator has sized it', () => {
-  expect(peakMb()).toBeLessThanOrEqual(Number.parseInt(process.versions.node, 10) < 24 ? 32 : 8);
-  expect(peakMb('--max-semi-space-size=16')).toBeGreaterThan(8);
+  // The space can exceed its capacity by a few pages, so the bound is the next doubling.
+  expect(peakMb()).toBeLessThan(Number.parseInt(process.versions.node, 10) < 24 ? 64 : 16);
+  expect(peakMb('--max-semi-space-size=16')).toBeGreaterThanOrEqual(16);
 });
