@@ -46,7 +46,7 @@ export class Deflation implements Compression {
       if (!this.#compressesOutgoing || message.length < MIN_MESSAGE_BYTES) return undefined;
       if (savings.consumeSkip() || !this.#trySpend(message.length)) return undefined;
       // Only a full collection frees zlib's object with its last chunk, so large chunks make those frequent.
-      const chunkSize = Math.min(Math.ceil(message.length / 8), MAX_CHUNK);
+      const chunkSize = Math.max(MIN_CHUNK, Math.min(Math.ceil(message.length / 8), MAX_CHUNK));
       const deflated = deflateRawSync(message, { level: LEVEL, chunkSize });
       savings.add(message.length, deflated.length);
       return deflated.length < message.length * (1 - MIN_SAVING) ? deflated : undefined;

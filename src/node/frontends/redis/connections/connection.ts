@@ -74,8 +74,11 @@ const ENDING_MS = 60_000;
  */
 const PROBE_AFTER_MS = 60_000;
 
-/** A pipeline pauses after this time, so that its client and others work on their replies meanwhile. */
-const PIPELINE_MS = 1;
+/**
+ * A pipeline of scripts pauses after this time, so that the workers and producers of a queue overlap. Plain writes do
+ * not: their client may have closed without reading, and early replies would reset the connection before its last ones.
+ */
+const SCRIPTS_MS = 1;
 
 /** The token of a client at a node that requires none. */
 const NO_TOKEN = '';
@@ -520,8 +523,9 @@ export class RedisConnection implements ClientConnection, Movable {
         if (isBatchFull) this.#sendReplies();
         if (isBatchFull || this.#turnShare.countQuickOperation()) clock.read();
         // A pipeline is not atomic, so it can pause after any command.
-        if (clock.isCurrent && (this.#turnShare.renewIfUsedUp(clock.last) || clock.last - began >= PIPELINE_MS))
-          this.#yieldToOthers();
+        if (!clock.isCurrent) continue;
+        const hasRunScripts = clock.last - began >= SCRIPTS_MS && this.client.lastCommand.startsWith('eval');
+        if (this.#turnShare.renewIfUsedUp(clock.last) || hasRunScripts) this.#yieldToOthers();
       }
     } catch (error) {
       // Errors of commands have become replies. This is a protocol error or a bug, so the connection ends.
