@@ -94,6 +94,11 @@ export class RedisClients implements Frontend {
       outputs: this.#outputs,
       // The connection calls this when its memory grows, so that the budget is checked. `consumer` is defined below.
       noteGrowth: (): void => this.#memory.noteGrowth(consumer),
+      noteClosed: (): void => {
+        removeConsumer();
+        this.#connections.delete(connection);
+        server.clients.delete(client.id);
+      },
     };
     if (session === undefined) server.connectionCount++;
     server.lastClientId++;
@@ -104,17 +109,12 @@ export class RedisClients implements Frontend {
       purpose: 'clients',
       name: `Redis client ${connection.address}`,
       connection: socket,
-      usedBytes: () => (socket.destroyed ? 0 : connection.usedBytes()),
+      usedBytes: () => connection.usedBytes(),
       release: () => connection.destroy(),
     };
     const removeConsumer = this.#memory.add(consumer);
     this.#connections.add(connection);
     server.clients.set(client.id, client);
-    socket.once('close', () => {
-      removeConsumer();
-      this.#connections.delete(connection);
-      server.clients.delete(client.id);
-    });
     if (session !== undefined) connection.placement?.adopt(session);
   }
 

@@ -20,6 +20,9 @@
  *
  * `#workIfReady` continues when a wait is over.
  *
+ * A client may close without reading its replies, which then reset the socket. Redis would have executed all that it had
+ * read, so a connection that has only yielded to others outlives its socket until it has done the same.
+ *
  * A client that has not authenticated can send only short requests, and is disconnected after some seconds.
  */
 import { withoutIPv6Prefix } from '../../../access/recipient.js';
@@ -74,10 +77,7 @@ const ENDING_MS = 60_000;
  */
 const PROBE_AFTER_MS = 60_000;
 
-/**
- * A pipeline of scripts pauses after this time, so that the workers and producers of a queue overlap. Plain writes do
- * not: their client may have closed without reading, and early replies would reset the connection before its last ones.
- */
+/** A pipeline of scripts pauses after this time, so that the workers and producers of a queue overlap. */
 const SCRIPTS_MS = 1;
 
 /** The token of a client at a node that requires none. */
@@ -101,6 +101,8 @@ export interface ConnectionHost {
   readonly outputs: Outputs;
   /** Checks the memory for connections, because a request or a command grows. It may destroy the connection. */
   noteGrowth(): void;
+  /** Called once, when the socket is closed and no request is left to execute. */
+  noteClosed(): void;
 }
 
 /** Exists while a command such as BLPOP waits for other clients. */
@@ -155,6 +157,7 @@ export class RedisConnection implements ClientConnection, Movable {
   #isOutputFull = false;
   /** Whether the client has ended its half of the connection. The requests that it has sent are still executed. */
   #hasInputEnded = false;
+  #isClosed = false;
   /** Whether requests are being executed now. */
   #isWorking = false;
   /** How long the next replies are held back, because the client has sent wrong credentials. */
@@ -208,7 +211,7 @@ export class RedisConnection implements ClientConnection, Movable {
       this.#hasInputEnded = true;
       if (this.#isFinished()) this.end();
     });
-    socket.on('close', () => server.service.internalErrors.run(() => this.#cleanUp()));
+    socket.on('close', () => server.service.internalErrors.run(() => this.#cleanUpIfDone()));
   }
 
   get isReachable(): boolean {
@@ -269,6 +272,7 @@ export class RedisConnection implements ClientConnection, Movable {
 
   /** Memory for requests and replies, in bytes. */
   usedBytes(): number {
+    if (this.#isDone()) return 0;
     const blockedBytes = this.#blocked?.bytes ?? 0;
     return (
       this.#reader.heldBytes +
@@ -423,6 +427,7 @@ export class RedisConnection implements ClientConnection, Movable {
 
   /** Closes the connection and frees its memory. */
   destroy(): void {
+    this.isEnding = true;
     this.#host.outputs.flushGroup();
     this.#socket.destroy();
   }
@@ -469,13 +474,12 @@ export class RedisConnection implements ClientConnection, Movable {
 
   /** Whether no request can be executed now. */
   #mustWait(): boolean {
-    return (
-      this.#isPaused ||
-      this.#isOutputFull ||
-      this.isEnding ||
-      this.#blocked !== undefined ||
-      this.placement?.isHeld === true
-    );
+    return this.#isPaused || this.#isStalled();
+  }
+
+  /** Whether the end of a pause would not let the connection continue. */
+  #isStalled(): boolean {
+    return this.#isOutputFull || this.isEnding || this.#blocked !== undefined || this.placement?.isHeld === true;
   }
 
   /**
@@ -488,9 +492,17 @@ export class RedisConnection implements ClientConnection, Movable {
     return this.#hasInputEnded && (isBlocked || !mayHaveRequestsLeft);
   }
 
+  /** Whether the socket is closed, and the connection will execute no further requests. */
+  #isDone(): boolean {
+    if (!this.#socket.destroyed) return false;
+    const isActive = this.#isWorking || (this.#isPaused && !this.#isPostponed);
+    return !isActive || this.#isStalled() || !this.client.isAuthenticated;
+  }
+
   #unpause(): void {
     this.#isPaused = false;
     this.#workIfReady();
+    this.#cleanUpIfDone();
   }
 
   /** Executes requests again after one reason to wait has ended, unless another reason remains. */
@@ -544,7 +556,7 @@ export class RedisConnection implements ClientConnection, Movable {
     const isGrouped = !this.#mustWait() && this.#host.outputs.shouldGroup(this.client.id, replies.size, began, ended);
     if (isGrouped) this.#output.sendInGroup(replies.take());
     else this.#sendReplies();
-    if (this.#socket.destroyed) this.#cleanUp();
+    if (this.#socket.destroyed) this.#cleanUpIfDone();
     else if (this.isEnding) this.#endSocket();
     else if (this.#isFinished()) this.end();
   }
@@ -616,7 +628,7 @@ export class RedisConnection implements ClientConnection, Movable {
     this.#socket.pause();
     void event.then(() =>
       this.#host.server.service.internalErrors.run(() => {
-        if (this.#socket.destroyed) return;
+        if (this.#socket.destroyed) return this.#cleanUp();
         onEnd?.();
         this.#unpause();
       }),
@@ -804,6 +816,8 @@ export class RedisConnection implements ClientConnection, Movable {
     this.#host.server.statistics.outputBytes += bytes.length;
     const isSent = this.#direct.write(bytes);
     if (isSent) return true;
+    // A socket whose write has failed never drains.
+    if (!this.#socket.writable) return false;
     if (!this.#isOutputFull && this.#host.server.connectionMemory.readPace.isFull(this.#socket.writableLength)) {
       this.#isOutputFull = true;
       this.#socket.pause();
@@ -811,9 +825,15 @@ export class RedisConnection implements ClientConnection, Movable {
     return false;
   }
 
+  #cleanUpIfDone(): void {
+    if (this.#isDone()) this.#cleanUp();
+  }
+
   /** Frees everything that belongs to the connection. */
   #cleanUp(): void {
-    this.isEnding = true;
+    if (this.#isClosed) return;
+    this.#isClosed = this.isEnding = true;
+    this.#host.noteClosed();
     this.#host.server.tracking.stop(this.client);
     this.#cancelDestroyTimer?.();
     this.#unfollowToken?.();
