@@ -27,8 +27,8 @@ export interface Column {
   readonly plain?: (text: string) => string;
 }
 
-/** `2310009E13` is a code, so an exponent without a sign needs a short mantissa. */
-const EXPONENT = String.raw`(?:[eE][+-]\d{1,3}|(?<=[.,]\d*|^-?\d)[eE]\d{1,3})?`;
+/** `2310009E13` and `15E3` are codes, so an exponent without a sign needs a mantissa as in `1.5E3`, `1E5` or `15e3`. */
+const EXPONENT = String.raw`(?:[eE][+-]\d{1,3}|(?<=[.,]\d*|^-?\d)[eE]\d{1,3}|(?<=^-?\d{2,3})e\d{1,2})?`;
 const NUMBERS: Readonly<Record<Mark, RegExp>> = {
   point: new RegExp(
     String.raw`^-?(?:(?:0|[1-9]\d*|[1-9]\d{0,2}(?:[,'’ \u00A0\u202F]\d{3})+(?=\.\d)|[1-9]\d{0,2}(?:[,'’\u00A0\u202F]\d{3})+)(?:\.\d*)?|\.\d+)${EXPONENT}$`,
@@ -43,7 +43,7 @@ const MISSING =
 /** JSON has no infinity, so such a cell stays text among the numbers. */
 const INFINITE = /^[+-]?inf(?:inity)?$/i;
 const TELEPHONE =
-  /(?<![a-z])(?:(?:tele|cell)?phone|tel|telefon|mobile|fax|msisdn)(?:[ _.-]?(?:number|num|no|nr)|\d)?\.?$/i;
+  /(?<![a-z])(?:(?:tele|cell)?phone|tel|telefon|mobile|fax|msisdn)(?:[ _.-]?(?:number|num|no|nr))?(?:[ _.-]?\d)?\.?$/i;
 const BOOLEANS: ReadonlyMap<string, boolean> = new Map(Object.entries({ true: true, false: false }));
 /** A double keeps any integer with this many digits. */
 const EXACT_DIGITS = 15;
@@ -110,9 +110,7 @@ function prepare({
   cells,
 }: Sample): Omit<Sample, 'name'> & { values: Cells; plain: (text: string) => string } {
   const filled = cells.filter(({ text }) => !isMissing(text) && !INFINITE.test(text));
-  const isTelephone =
-    TELEPHONE.test(name.replaceAll(/(?<=[a-z])(?=[A-Z])/g, ' ')) && filled.every(({ text }) => /^\d{5,}$/.test(text));
-  const chosen = type ?? (isTelephone ? 'text' : undefined);
+  const chosen = type ?? (hasTelephoneNumbers(name, filled) ? 'text' : undefined);
   // A plus is a sign beside negative numbers or in short fractions, and otherwise begins a telephone number.
   const hasSigns =
     filled.some(({ text }) => /^[−-]/.test(text)) ||
@@ -127,6 +125,16 @@ function prepare({
   const isNumber = ({ text }: Cells[number]): boolean =>
     (valueAs('point', text) ?? valueAs('comma', text)) !== undefined;
   return { type: chosen, cells, plain, values: chosen === 'number' ? values.filter(isNumber) : values };
+}
+
+/**
+ * The name does not suffice, because `mobile` can count visits. Long numbers outweigh short ones such as 112. pandas
+ * appends `.0` in a column with gaps.
+ */
+function hasTelephoneNumbers(name: string, cells: Cells): boolean {
+  if (!TELEPHONE.test(name.replaceAll(/(?<=[a-z])(?=[A-Z])/g, ' '))) return false;
+  const long = cells.filter(({ text }) => /^\d{7,}(?:\.0)?$/.test(text));
+  return long.length >= cells.length / 2 || cells.every(({ text }) => /^\d{5,}$/.test(text));
 }
 
 /** Drops what keeps a number text unless the user asks for numbers: units, a plus, leading zeros and spaces. */
