@@ -105,6 +105,23 @@ it('previews a file with its types, keeps the order of its columns, and exports 
   expect(await readFile(await download.path(), 'utf8')).toBe('\uFEFFzone,Trunk.Width,code\r\na,2,8\r\nb,0.5,7\r\n');
 });
 
+it('shows that a table is loading, and names its own buttons if an index is missing', async () => {
+  await Promise.all(Array.from({ length: 10_100 }, (_, n) => db.collection('many').set(`${n}`, { n })));
+  const other = await chromium.context.newPage();
+  const loading = other.locator('section', { has: other.getByText('New index') }).getByText('Loading …');
+  const shown = loading.waitFor();
+  await other.route(/console\/columns/, (route) => shown.then(() => route.continue()), { times: 1 });
+  await other.goto(`${us.urls[0]}/#/collections`);
+  await other.getByRole('link', { name: 'many' }).click();
+  await shown;
+  await other.getByRole('link', { name: 'n', exact: true }).click();
+  await other.getByText('with "New index", or allow the query with "Read all documents"').waitFor();
+  await other.getByRole('button', { name: 'Read all documents' }).click();
+  await expect.poll(async () => (await ids(other)).slice(0, 3)).toEqual(['0', '1', '2']);
+  expect(await loading.count()).toBe(0);
+  await other.close();
+});
+
 it('imports nothing of a malformed file', async () => {
   await importFile('bad.csv', 'id,n\n1,2\n1,3\n');
   expect(await page.getByRole('alert').textContent()).toContain('line 3');
