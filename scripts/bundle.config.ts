@@ -76,6 +76,9 @@ function outputWith(extension: string): Rolldown.OutputOptions {
     codeSplitting: { groups: chunksOf('dist') },
     // Vite would turn all constants into variables, whose values V8 has to load again at each use.
     topLevelVar: false,
+    // If the exports of two CommonJS files began with the same name, V8 would make the second ones a dictionary, and
+    // inline no call into that file.
+    minifyInternalExports: false,
   };
 }
 
