@@ -9,11 +9,11 @@
  * cell must become invalid at once. With ten million cells, searching the table for these entries would block the node
  * for a second. The table is therefore divided into pages, which are cleaned lazily:
  *
- *   1. Each *drop* (one call of `forget`) gets a sequence number, which `#dropOf` records for each of its cells.
+ *   1. Each *drop* (one call of `forget`) gets a sequence number, which `#drops` records for each of its cells.
  *   2. Each page remembers the last drop that it has processed. `set` first *cleans* the page: it clears the entries
- *      of all cells that were dropped since. `get` cleans nothing, and only checks its one entry against `#dropOf`.
+ *      of all cells that were dropped since. `get` cleans nothing, and only checks its one entry against the drops.
  *   3. Each drop also cleans a few pages in turn. After a *pass* over all pages, the drops from before that pass are
- *      deleted from `#dropOf`.
+ *      discarded together.
  *
  * Example: drop 5 removes the local cell 4. The page with "7 means 4" has processed drop 3. A look-up of 7 sees that
  * cell 4 was dropped later, and so finds 7 undefined.
@@ -45,6 +45,27 @@ interface Page {
   cleanedAtDrop: number;
 }
 
+/** Dropped cells, each with the number of its latest drop. */
+class Drops {
+  readonly #dropOf = new Map<number, number>();
+  /** The keys of `#dropOf`. Cleaning tests every entry of a page, which would be slow with the map alone. */
+  readonly #cells = new CellBitSet();
+
+  add(cell: number, drop: number): void {
+    this.#cells.add(cell);
+    this.#dropOf.set(cell, drop);
+  }
+
+  isAfter(cell: number, drop: number): boolean {
+    return this.#cells.has(cell) && (this.#dropOf.get(cell) as number) > drop;
+  }
+
+  clear(): void {
+    this.#cells.clear();
+    this.#dropOf.clear();
+  }
+}
+
 /** Maps the sender's cell numbers to local cells, in pages. */
 export class CellNumbers {
   #pages = new Map<number, Page>();
@@ -53,10 +74,10 @@ export class CellNumbers {
   #lastPage: Page | undefined;
   /** The sequence number of the latest drop. */
   #lastDrop = 0;
-  /** Dropped cell → the number of its drop, earliest first. */
-  #dropOf = new Map<number, number>();
-  /** The keys of `#dropOf`. Cleaning tests every entry of a page, which would be slow with the map alone. */
-  readonly #recentlyDropped = new CellBitSet();
+  /** The drops of the current pass, and of the one before. Those up to `#discardedDrop` are gone. */
+  #drops = new Drops();
+  #earlierDrops = new Drops();
+  #discardedDrop = 0;
   /** An iterator over the pages that the current pass has not cleaned yet. */
   #passPages = this.#pages.values();
   #dropAtPassStart = 0;
@@ -85,12 +106,7 @@ export class CellNumbers {
   forget(dropped: ReadonlySet<number>): void {
     if (this.#pages.size === 0) return;
     this.#lastDrop++;
-    for (const cell of dropped) {
-      // Deleting first moves the cell to the end, so that the map stays in the order of the drops.
-      if (this.#recentlyDropped.has(cell)) this.#dropOf.delete(cell);
-      this.#recentlyDropped.add(cell);
-      this.#dropOf.set(cell, this.#lastDrop);
-    }
+    for (const cell of dropped) this.#drops.add(cell, this.#lastDrop);
     this.#continuePass(CLEANED_PAGES + dropped.size / DROPPED_PER_EXTRA_PAGE);
   }
 
@@ -132,8 +148,8 @@ export class CellNumbers {
   clear(): void {
     this.#pages.clear();
     this.#lastIndex = NO_PAGE;
-    this.#dropOf.clear();
-    this.#recentlyDropped.clear();
+    this.#drops.clear();
+    this.#earlierDrops.clear();
     this.#beginPass();
   }
 
@@ -152,6 +168,7 @@ export class CellNumbers {
 
   #clean(page: Page): void {
     const { cells, cleanedAtDrop } = page;
+    assert(cleanedAtDrop >= this.#discardedDrop, 'a drop is remembered until every page has processed it');
     for (let i = 0; i < cells.length; i++) {
       const cell = cells[i] as number;
       if (cell !== NO_CELL && this.#isDroppedAfter(cell, cleanedAtDrop)) cells[i] = NO_CELL;
@@ -160,18 +177,14 @@ export class CellNumbers {
   }
 
   #isDroppedAfter(cell: number, drop: number): boolean {
-    return this.#recentlyDropped.has(cell) && (this.#dropOf.get(cell) as number) > drop;
+    return this.#drops.isAfter(cell, drop) || this.#earlierDrops.isAfter(cell, drop);
   }
 
   /** Forgets the cells that were dropped before the pass began, because no page refers to them any more. */
   #endPass(): void {
-    for (const { cleanedAtDrop } of this.#pages.values())
-      assert(cleanedAtDrop >= this.#dropAtPassStart, 'a drop is remembered until every page has processed it');
-    for (const [cell, drop] of this.#dropOf) {
-      if (drop > this.#dropAtPassStart) break;
-      this.#dropOf.delete(cell);
-      this.#recentlyDropped.delete(cell);
-    }
+    this.#discardedDrop = this.#dropAtPassStart;
+    this.#earlierDrops.clear();
+    [this.#drops, this.#earlierDrops] = [this.#earlierDrops, this.#drops];
     this.#beginPass();
   }
 
