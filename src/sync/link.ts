@@ -38,6 +38,8 @@ export class Link implements Origin {
   member: Member | undefined;
   /** The newest protocol version that both ends support; known from the peer's HELLO on. */
   protocol: number = OLDEST_PROTOCOL;
+  /** Whether both ends have Zstandard; known from the peer's HELLO on. */
+  usesZstd = false;
   /** False while the transport applies backpressure. The driver sets it through `Replicator.writable`. */
   writable = true;
   /** The shortest round trip that heartbeats have measured, which tells how far away the peer is. */

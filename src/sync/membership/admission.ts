@@ -55,6 +55,7 @@ import type { Membership } from './membership.js';
 export interface AdmissionOptions {
   readonly cluster: string;
   readonly protocol?: number;
+  readonly compression?: { readonly hasZstd: boolean } | undefined;
   readonly identity: Identity;
   /** Wall clock, milliseconds since 1970. */
   readonly wall: () => number;
@@ -155,6 +156,7 @@ export class Admission {
     link.process = { node: hello.node, incarnation: hello.incarnation, key: hello.key };
     checkClusterAndClock(hello, this.#replica.node, this.#options);
     link.protocol = Math.min(hello.protocol, this.#options.protocol ?? PROTOCOL);
+    link.usesZstd = hello.hasZstd === true && this.#options.compression?.hasZstd === true;
     checkProtocol(link, this.#replica);
     checkCertificate(link, hello);
     this.#checkIncarnation(hello);
@@ -274,6 +276,7 @@ export function makeHello(replica: Replica, options: AdmissionOptions): Hello {
     // Whether this node's member table names every node that has ever written.
     complete: replica.cluster.knowsAllNodes(),
     vv,
+    hasZstd: options.compression?.hasZstd === true,
   };
 }
 

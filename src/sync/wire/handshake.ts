@@ -23,8 +23,9 @@ const MAGIC = 0x4d52474e;
 /** A `NamedDot` has four fields of at least one byte. */
 const MIN_NAMED_DOT_BYTES = 4;
 
-/** Precedes the optional field `tableHash`, to tell it from the fields that later versions add. */
+/** The tags of the optional fields, in their order. */
 const TABLE_HASH = 1;
+const HAS_ZSTD = 2;
 
 export interface Hello {
   /** The newest and the oldest protocol version that the sender supports. */
@@ -47,6 +48,8 @@ export interface Hello {
   readonly vv: readonly NamedDot[];
   /** The hash of the sender's member table. Only the nodes of a large cluster send it (cluster-size.ts). */
   readonly tableHash?: number;
+  /** Whether the sender can decompress Zstandard, which depends on its Node.js. */
+  readonly hasZstd?: boolean;
 }
 
 /** An entry of a version vector: the name of an actor (node and incarnation), and its last dot `n`. */
@@ -83,6 +86,7 @@ export function writeHello(hello: Hello): Uint8Array {
     w.byte(TABLE_HASH);
     w.uint(hello.tableHash);
   }
+  if (hello.hasZstd === true) w.byte(HAS_ZSTD);
   return w.finish();
 }
 
@@ -110,7 +114,18 @@ export function readHello(r: Reader): Hello {
   const vv: NamedDot[] = [];
   for (let left = r.count(MIN_NAMED_DOT_BYTES); left > 0; left--) vv.push(readNamedDot(r));
   const hello = { protocol, oldestProtocol, cluster, node, incarnation, key, challenge, wall, hlc, complete, vv };
-  return r.left > 0 && r.byte() === TABLE_HASH ? { ...hello, tableHash: r.uint() } : hello;
+  return {
+    ...hello,
+    ...(skipTag(r, TABLE_HASH) && { tableHash: r.uint() }),
+    ...(skipTag(r, HAS_ZSTD) && { hasZstd: true }),
+  };
+}
+
+/** Consumes the tag of an optional field, if it comes next. */
+function skipTag(r: Reader, tag: number): boolean {
+  const isNext = r.left > 0 && r.source[r.position] === tag;
+  if (isNext) r.position++;
+  return isNext;
 }
 
 function readNamedDot(r: Reader): NamedDot {

@@ -52,6 +52,8 @@ export const CHANNELS = 18;
 export const INQUIRY = 19;
 /** Primaries and relayed Redis clients (node/primary/relay-message.ts). Since version 2. The driver passes it on. */
 export const RELAY = 20;
+/** Like DEFLATED, for a peer that has offered Zstandard in its HELLO. */
+export const ZSTD = 21;
 
 /** The partition number in every frame. It is always 0, because each partition has a channel of its own. */
 export const PARTITION = 0;

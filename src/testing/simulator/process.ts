@@ -161,7 +161,8 @@ export class Process {
       joining,
       isFirst: () => this.isFirst(),
       ...plan.times,
-      compression: plan.isCompressed ? CODEC : undefined,
+      // One codec stands for both algorithms. A node that has not offered Zstandard refuses its kind of message.
+      compression: plan.isCompressed ? { ...CODEC, hasZstd: index !== 1 } : undefined,
       memory: { share: 0, isFull: false, hasRoomFor: () => !this.#lacksMemory(plan, now()) },
       // The backoff after a frame was refused for lack of memory.
       postponeMs: lateAfterMs,

@@ -4,9 +4,10 @@ import { describe, expect, it } from 'vitest';
 import { Writer } from '../../../src/base/bytes.js';
 import { MAX_PEER_MESSAGE_BYTES } from '../../../src/base/limits.js';
 import { Deflation } from '../../../src/node/cluster/peers/deflate.js';
-import { DEFLATED, HEARTBEAT } from '../../../src/sync/wire/message.js';
+import { DEFLATED, HEARTBEAT, ZSTD } from '../../../src/sync/wire/message.js';
 import { writeHeartbeat } from '../../../src/sync/wire/heartbeat-message.js';
 import type { ReplicatorOptions } from '../../../src/sync/options.js';
+import { CODEC } from '../../../src/testing/simulator/codec.js';
 import { EPOCH_MS, Lab, type LabNode } from '../lab.js';
 import { connect } from '../liar.js';
 
@@ -27,7 +28,8 @@ function written(
   return { lab, a, b };
 }
 
-const compressed = ({ lab }: { lab: Lab }): number => lab.sent.filter(([kind]) => kind === DEFLATED).length;
+const compressed = ({ lab }: { lab: Lab }): number =>
+  lab.sent.filter(([kind]) => kind === DEFLATED || kind === ZSTD).length;
 
 describe('messages to another region', () => {
   it('are compressed, and both ends count the bytes before and after compression', () => {
@@ -62,6 +64,16 @@ describe('messages to another region', () => {
       return compressed({ lab }) - before;
     });
     expect(counts).toEqual([0, 1]);
+  });
+
+  it.each([
+    [true, true, ZSTD],
+    [true, false, DEFLATED],
+    [false, true, DEFLATED],
+  ])('use Zstandard only if both nodes have it: %s and %s', (one, other, expected) => {
+    const { lab } = written({ compression: { ...CODEC, hasZstd: one } }, { compression: { ...CODEC, hasZstd: other } });
+    const kinds = lab.sent.map(([kind]) => kind).filter((kind) => kind === DEFLATED || kind === ZSTD);
+    expect(new Set(kinds)).toEqual(new Set([expected]));
   });
 
   it('remain counted when the connection is lost', () => {

@@ -1,5 +1,5 @@
 /**
- * Compresses messages between regions: raw deflate at level 1, each message by itself, in the turn in which it is sent.
+ * Compresses messages between regions (codecs.ts): each message by itself, in the turn in which it is sent.
  *
  * Level 1 shrinks large frames four to seven times. Higher levels take twice the time and save a tenth more, and brotli
  * is no better. Compression runs synchronously: a message of 32 kB takes 0.1 ms, which is no noticeable pause. The
@@ -12,11 +12,10 @@
  * Compressed or random values do not get smaller: if the last `SAMPLES` messages of a link saved less than a tenth, the
  * next `SKIP_COUNT` ones are sent uncompressed.
  */
-import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { MerganserError } from '../../../base/error.js';
 import type { Compression, Packer } from '../../../sync/wire/compressed-message.js';
+import { DEFLATE, HAS_ZSTD, ZSTANDARD } from './codecs.js';
 
-const LEVEL = 1;
 /** Shorter messages are sent uncompressed. */
 const MIN_MESSAGE_BYTES = 512;
 /** The budget of all links together for one turn of the event loop. */
@@ -30,6 +29,7 @@ const MIN_CHUNK = 64;
 const MAX_CHUNK = 64 << 10;
 
 export class Deflation implements Compression {
+  readonly hasZstd: boolean = HAS_ZSTD;
   readonly #compressesOutgoing: boolean;
   /** The number of bytes that were compressed in this turn. */
   #spentBytes = 0;
@@ -40,26 +40,27 @@ export class Deflation implements Compression {
   }
 
   /** Returns the compressor for one link. It returns undefined for a message that is to be sent uncompressed. */
-  packer(): Packer {
+  packer(isZstd = false): Packer {
+    const codec = isZstd ? ZSTANDARD : DEFLATE;
     const savings = new Savings();
     return (message) => {
       if (!this.#compressesOutgoing || message.length < MIN_MESSAGE_BYTES) return undefined;
       if (savings.consumeSkip() || !this.#trySpend(message.length)) return undefined;
       // Only a full collection frees zlib's object with its last chunk, so large chunks make those frequent.
       const chunkSize = Math.max(MIN_CHUNK, Math.min(Math.ceil(message.length / 8), MAX_CHUNK));
-      const deflated = deflateRawSync(message, { level: LEVEL, chunkSize });
+      const deflated = codec.compress(message, chunkSize);
       savings.add(message.length, deflated.length);
       return deflated.length < message.length * (1 - MIN_SAVING) ? deflated : undefined;
     };
   }
 
   /** Decompresses a message. Errors: MALFORMED_MESSAGE. @param length the announced length of the result */
-  unpack(packed: Uint8Array, length: number): Uint8Array {
+  unpack(packed: Uint8Array, length: number, isZstd = false): Uint8Array {
     let message: Uint8Array;
     try {
       // One more byte than the message has, so that zlib notices the end without a second buffer.
       const chunkSize = Math.max(MIN_CHUNK, Math.min(length + 1, MAX_CHUNK));
-      message = inflateRawSync(packed, { maxOutputLength: Math.max(1, length), chunkSize });
+      message = (isZstd ? ZSTANDARD : DEFLATE).decompress(packed, chunkSize, Math.max(1, length));
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       const reason = code === 'ERR_BUFFER_TOO_LARGE' ? `it is longer than the announced ${length} bytes` : code;

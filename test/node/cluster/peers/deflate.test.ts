@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { describe, expect, it, vi } from 'vitest';
 import { Deflation } from '../../../../src/node/cluster/peers/deflate.js';
 import { aNode, urlOf } from '../../nodes.js';
@@ -12,6 +12,22 @@ describe('compression', () => {
     const packed = deflation.packer()(text)!;
     expect(packed.length).toBeLessThan(text.length / 5);
     expect(deflation.unpack(packed, text.length)).toEqual(Buffer.from(text));
+  });
+
+  it('with the best algorithm of this Node.js is reversible at any length, and refuses bombs and damage', () => {
+    const { hasZstd } = new Deflation(true);
+    const unpack = (packed, length) => Buffer.from(new Deflation(true).unpack(packed, length, hasZstd));
+    const pack = (message) => new Deflation(true).packer(hasZstd)(message);
+    const noise = createHash('shake256', { outputLength: 2 << 20 }).digest('hex');
+    for (const length of [...Array.from({ length: 600 }, (_, i) => 512 + i), 64 << 10, 128 << 10, 4 << 20]) {
+      const message = Buffer.from(noise.slice(0, length));
+      expect(unpack(pack(message), length).equals(message)).toBe(true);
+    }
+    const packed = pack(text);
+    expect(Buffer.from(packed).readUInt32LE() === 0xfd2fb528).toBe(hasZstd);
+    expect(() => unpack(pack(new Uint8Array(4 << 20)), 1000)).toThrow('longer than the announced');
+    for (const damaged of [packed.subarray(0, -4), new Uint8Array(20).fill(0xff)])
+      expect(() => unpack(damaged, text.length)).toThrow('a compressed message');
   });
 
   it('skips short messages, and those that do not become smaller', () => {
