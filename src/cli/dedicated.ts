@@ -1,4 +1,5 @@
 /** Starts the node of a server, with the settings of Node.js that are right only where no application runs beside it. */
+import { background } from '../node/runtime/background.js';
 import { permitMoreInlining } from '../node/runtime/compiler.js';
 import { loadRoutesOnFirstUse } from '../node/frontends/admin/admin-requests.js';
 import type { NodeLog } from '../node/runtime/log.js';
@@ -12,6 +13,7 @@ export async function startDedicated(server: ServerNode, log: NodeLog): Promise<
   permitMoreInlining();
   lowerPriorityOfV8Threads();
   paceCompilation();
+  background.restBetweenSlices();
   loadRoutesOnFirstUse();
   const node = await server.start();
   // `uploads` has one entry for each bucket with a backing store.

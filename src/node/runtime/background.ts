@@ -23,6 +23,9 @@ const LAST_TURN_WEIGHT = 1 / 8;
 const MAX_TURN_MS = 100;
 /** Captured, because the fake timers of an application's tests would swallow the callback, and stop all tasks for good. */
 const atEndOfTurn = setImmediate;
+/** With `restBetweenSlices`, the rest lasts this long, until a task is MAX_RESTING_MS old. */
+const REST_MS = 1;
+const MAX_RESTING_MS = 250;
 
 export interface BackgroundTask {
   /** Makes some progress, and continues while there is time. Returns whether work is left that can be done now. */
@@ -35,6 +38,7 @@ export class Background {
   /** The tasks in the order of their next runs, with the times at which they were added. */
   readonly #tasks = new Map<BackgroundTask, number>();
   #isScheduled = false;
+  #mayRest = false;
   #averageOtherMs = 0;
   #sliceEndsAt = 0;
   readonly #hasTime: HasTime = () => performance.now() < this.#sliceEndsAt;
@@ -49,10 +53,21 @@ export class Background {
     this.#tasks.delete(task);
   }
 
+  /**
+   * Spreads short bursts of work over time. The nodes of a cluster have theirs at the same moments, so on a shared
+   * machine they would otherwise occupy all cores, and delay the clients there.
+   */
+  restBetweenSlices(): void {
+    this.#mayRest = true;
+  }
+
   #schedule(): void {
     if (this.#isScheduled || this.#tasks.size === 0) return;
     this.#isScheduled = true;
-    atEndOfTurn((at) => runAsBackground(() => this.#runSlice(foregroundNow() - at)), foregroundNow());
+    const run = (at: number): void => runAsBackground(() => this.#runSlice(foregroundNow() - at));
+    const rests = this.#mayRest && performance.now() - Math.min(...this.#tasks.values()) < MAX_RESTING_MS;
+    if (rests) setTimeout(run, REST_MS, foregroundNow());
+    else atEndOfTurn(run, foregroundNow());
   }
 
   #runSlice(otherMs: number): void {

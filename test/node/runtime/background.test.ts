@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Background } from '../../../src/node/runtime/background.js';
 import { TimedLoop } from '../timed-loop.js';
 
@@ -54,6 +54,25 @@ describe('background work', () => {
       [0.25, 0, 0.25, 0],
       [0, 0.25, 0, 0.25],
     ]);
+  });
+
+  it('of a server rests between its slices, until it has lasted for a while', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    let workedMs = 0;
+    const clock = performance.now.bind(performance);
+    const now = vi.spyOn(performance, 'now').mockImplementation(() => clock() + workedMs);
+    onTestFinished(() => now.mockRestore());
+    const background = new Background();
+    background.restBetweenSlices();
+    background.add({ run: () => ++workedMs < 200 });
+    vi.advanceTimersByTime(10);
+    expect(workedMs).toBe(10);
+    vi.advanceTimersByTime(1000);
+    expect(workedMs).toBe(125);
+    await new Promise(setImmediate);
+    expect(workedMs).toBeGreaterThan(125);
+    workedMs = 200;
   });
 
   it('takes little time after the process was suspended', async () => {
