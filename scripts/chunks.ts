@@ -33,6 +33,8 @@ export function chunksOf(folder: string): Chunk[] {
   return [
     chunk('base', new RegExp(`^(?:base/.*|${SHARED.join('|')})\\.[jt]s$`)),
     // The hot paths of a node.
-    chunk('engine', /^(?:crdt|store|sync)\//),
+    chunk('engine', /^(?:crdt|store)\//),
+    // Parsing a file takes five times its size, which stays resident.
+    chunk('sync', /^sync\//),
   ];
 }

@@ -9,11 +9,17 @@
  * itself chooses factors of up to four. A large heap keeps V8's default, because 10% of it is enough headroom.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { exposeGc } from '../node/runtime/garbage-collector.js';
 
 const SMALL_HEAP_BYTES = 64 << 20;
 /** The value of `--heap-growing-percent` that lets V8 choose. */
 const AUTOMATIC = 0;
 const CHECK_MS = 1_000;
+
+/** Releases the garbage of loading the program, which an idle server would keep. A heap with data would take too long. */
+export function compactHeapAfterStart(): void {
+  if (getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES / 2) exposeGc()({ type: 'major', flavor: 'last-resort' });
+}
 
 /** @param hasBackingStore streaming objects needs more headroom, which would cost other nodes memory */
 export function collectSmallHeapLessOften(hasBackingStore: boolean): void {

@@ -12,8 +12,11 @@ const MIN_VERSION = [20, 19] as const;
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
 
 if (major > MIN_VERSION[0] || (major === MIN_VERSION[0] && minor >= MIN_VERSION[1])) {
-  // Loading alone would enlarge the young generation for good. young-generation.ts takes over from here.
-  if (process.argv[2] === 'start' && major >= 24) setFlagsFromString('--semi-space-growth-factor=1');
+  // Loading alone would enlarge the young generation, and start TurboFan. young-generation.ts and turbofan.ts take over.
+  if (process.argv[2] === 'start' && major >= 24) {
+    setFlagsFromString('--semi-space-growth-factor=1');
+    if (Reflect.get(process.config.variables, 'v8_enable_maglev') === 1) setFlagsFromString('--turbo-filter=~');
+  }
   void import(PROGRAM);
 } else {
   process.stderr.write(`merganser needs Node.js ${MIN_VERSION.join('.')} or newer; this is ${process.version}\n`);

@@ -8,6 +8,7 @@ import { flagsToShare } from '../sync/partitions/overview-text.js';
 import { portOf } from './request.js';
 import { MEMORY_ONLY } from './status-text.js';
 import { onShutdown } from './shutdown.js';
+import { compactHeapAfterStart } from './collector.js';
 import { startDedicated } from './dedicated.js';
 import { detachFromReader } from './detach-output.js';
 import { processLog } from './process-log.js';
@@ -25,8 +26,12 @@ import {
 import type { StartedNode, Unready } from './threads/messages.js';
 import { planThreads } from './threads/plan.js';
 import { Supervisor } from './threads/supervisor.js';
+import { permitTurbofan, permitTurbofanWhileBusy } from './turbofan.js';
 import { limitYoungGeneration, releaseYoungGeneration } from './young-generation.js';
 import type { StorageStatus } from '../node/storage/storage-status.js';
+
+/** A start that takes longer is loading data. */
+const LONG_START_MS = 500;
 
 export async function start(flags: Flags): Promise<void> {
   const collected = collectSettings(flags, process.env);
@@ -42,7 +47,10 @@ export async function start(flags: Flags): Promise<void> {
   for (const warning of warningsAbout(collected, process.env)) log.warn({}, warning);
   const plan = planThreads(settings);
   // Flags apply to all threads, whose heaps differ.
-  if (plan !== undefined) releaseYoungGeneration();
+  if (plan !== undefined) {
+    releaseYoungGeneration();
+    permitTurbofan(true);
+  }
   const server = plan === undefined ? inMainThread(settings, log) : new Supervisor(settings, plan, log);
   onShutdown(
     () => server.stop(),
@@ -50,7 +58,6 @@ export async function start(flags: Flags): Promise<void> {
     () => server.reload(),
   );
   const node = await server.start();
-  if (plan === undefined) limitYoungGeneration();
   // Log the non-default settings for auditing, except on a terminal, where the operator has just entered them.
   if (!process.stdout.isTTY)
     log.info({ audit: 'start', settings: changedSettings(collected) }, 'started with settings');
@@ -64,7 +71,15 @@ export async function start(flags: Flags): Promise<void> {
 function inMainThread(settings: Settings, log: NodeLog): Pick<Supervisor, keyof Supervisor> {
   const server = new ServerNode(settings, log);
   return {
-    start: () => startDedicated(server, log),
+    async start() {
+      const longStart = setTimeout(() => permitTurbofan(true), LONG_START_MS).unref();
+      const node = await startDedicated(server, log);
+      clearTimeout(longStart);
+      compactHeapAfterStart();
+      limitYoungGeneration();
+      permitTurbofanWhileBusy();
+      return node;
+    },
     stop: () => server.stop(),
     reload: () => void server.node?.reloadCredentials(),
     get unready() {

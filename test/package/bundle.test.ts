@@ -26,3 +26,10 @@ it.each([
   const { stdout } = await promisify(execFile)(process.execPath, ['-e', program, '--', '--version']);
   expect([stdout.includes('base.cjs'), stdout.includes('engine.cjs')]).toEqual([true, loadsEngine]);
 });
+
+it('the exports of the hot files are no dictionaries, so that V8 inlines calls between them', async () => {
+  const files = ['base', 'engine', 'sync', 'session'].map((name) => join(BUNDLE, `chunks/${name}.cjs`));
+  const program = `${JSON.stringify(files)}.filter((file) => !%HasFastProperties(require(file))).join()`;
+  const { stdout } = await promisify(execFile)(process.execPath, ['--allow-natives-syntax', '-p', program]);
+  expect(stdout).toBe('\n');
+});

@@ -20,10 +20,10 @@
  * Cost: `inUse` 1 µs, `measure` 20 µs, `collectGarbage` a millisecond for each megabyte of small objects.
  */
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { exposeGc, type Gc } from '../runtime/garbage-collector.js';
 import { oldGenerationLimit } from './heap-limit.js';
 import { residentBytes, systemMemory } from './system-memory.js';
-import { publishNeed, thisThread } from '../runtime/this-thread.js';
+import { publishNeed } from '../runtime/this-thread.js';
 import { ReadAllowance } from './read-allowance.js';
 
 /** Memory use, measured against one limit. */
@@ -88,7 +88,7 @@ export class ProcessMemory implements MemorySource {
    */
   #snapshotFootprint = 0;
   readonly #readAllowance = new ReadAllowance();
-  #gc: ((options?: { readonly type: 'minor' }) => void) | undefined;
+  #gc: Gc | undefined;
 
   /** @param maxBytes the limit that the operator has set, or infinity */
   constructor(store: StoreMemory, maxBytes: number) {
@@ -122,11 +122,7 @@ export class ProcessMemory implements MemorySource {
 
   collectGarbage(): void {
     if (this.#gc === undefined) {
-      // V8 offers `gc` only to contexts that are created while this flag is set.
-      setFlagsFromString('--expose-gc');
-      this.#gc = runInNewContext('gc') as (options?: { readonly type: 'minor' }) => void;
-      // Flags apply to the whole process, and another thread may be between these two lines.
-      if (thisThread.needs === undefined) setFlagsFromString('--no-expose-gc');
+      this.#gc = exposeGc();
       // Otherwise V8 aborts the process after several collections that leave more than 80 % of the heap in use.
       setFlagsFromString('--no-detect-ineffective-gcs-near-heap-limit');
     }
