@@ -20,7 +20,7 @@ export function paceCompilation(): void {
   if (Number.parseInt(process.versions.v8, 10) < V8_WITH_MAGLEV || availableParallelism() > FEW_CORES) return;
   setFlagsFromString('--concurrent-turbofan-max-threads=1');
   setFlagsFromString('--concurrent-maglev-max-threads=1');
-  setFlagsFromString('--invocation-count-for-maglev=150');
+  setFlagsFromString('--invocation-count-for-turbofan=3000');
 }
 
 /** Only Linux has priorities per thread, and only newer versions of Node.js name these threads. */
