@@ -1,5 +1,6 @@
 /** Clients that write a pipeline, and close without reading its replies. */
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { GuestSocket } from '../../../../src/node/frontends/redis/relay/guest-socket.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { RawClient } from './raw-client.js';
 
@@ -51,4 +52,21 @@ it('CLIENT KILL ends the pipeline', async () => {
   expect(await observer.call('CLIENT', 'KILL', 'TYPE', 'normal')).toBe(1);
   await untilForgotten(observer);
   expect(Number(await observer.call('GET', 'n'))).toBeLessThan(900);
+});
+
+it('a broken tunnel ends the pipeline, which could otherwise overtake the next connection of its client', async () => {
+  const primary = await aNode({ node: 'us-1', region: 'us', redisPrimary: true });
+  const observer = await RawClient.open(urlOf(primary));
+  await observer.call('DEL', 'n');
+  const home = await aNode({ node: 'us-2', region: 'us', redisPrimary: true, join: [urlOf(primary)] });
+  const client = await RawClient.open(urlOf(home));
+  await client.call('CLIENT', 'SETNAME', 'departed');
+  await client.call('DEL', 'n');
+  const write = vi.spyOn(GuestSocket.prototype, 'write').mockImplementation(function () {
+    this.closed(false);
+  });
+  onTestFinished(() => write.mockRestore());
+  client.socket.write(SLOW_INCREMENT.repeat(100));
+  await untilForgotten(observer);
+  expect(Number(await observer.call('GET', 'n'))).toBeLessThan(100);
 });

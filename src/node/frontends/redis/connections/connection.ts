@@ -149,6 +149,8 @@ export class RedisConnection implements ClientConnection, Movable {
   #blocked: BlockedState | undefined;
   /** Whether the connection waits for a later turn, or for `#pauseForMs`. */
   #isPaused = false;
+  /** Whether the pause only lets other clients go first. */
+  #hasYielded = false;
   /** Whether `#reader.request` is parsed but had to wait. It must be executed before the next request is parsed. */
   #isPostponed = false;
   /** Whether the postponed request is a blocked command that waits for the next primary. */
@@ -211,6 +213,8 @@ export class RedisConnection implements ClientConnection, Movable {
       this.#hasInputEnded = true;
       if (this.#isFinished()) this.end();
     });
+    // The client of a broken tunnel reconnects, and its old requests must not overwrite its new ones.
+    socket.on('broken', () => (this.isEnding = true));
     socket.on('close', () => server.service.internalErrors.run(() => this.#cleanUpIfDone()));
   }
 
@@ -467,7 +471,7 @@ export class RedisConnection implements ClientConnection, Movable {
   #workUnlessTurnIsFull(): void {
     const { turns } = this.#host.server.service;
     if (!turns.isFull) return this.#work();
-    this.#isPaused = true;
+    this.#isPaused = this.#hasYielded = true;
     // `addArrived` queues the new request ahead of long work that has paused.
     turns.addArrived(() => this.#unpause());
   }
@@ -495,12 +499,12 @@ export class RedisConnection implements ClientConnection, Movable {
   /** Whether the socket is closed, and the connection will execute no further requests. */
   #isDone(): boolean {
     if (!this.#socket.destroyed) return false;
-    const isActive = this.#isWorking || (this.#isPaused && !this.#isPostponed);
+    const isActive = this.#isWorking || this.#hasYielded;
     return !isActive || this.#isStalled() || !this.client.isAuthenticated;
   }
 
   #unpause(): void {
-    this.#isPaused = false;
+    this.#isPaused = this.#hasYielded = false;
     this.#workIfReady();
     this.#cleanUpIfDone();
   }
@@ -758,7 +762,7 @@ export class RedisConnection implements ClientConnection, Movable {
   /** Pauses this connection until all other clients have been served. */
   #yieldToOthers(): void {
     if (this.#isPaused) return;
-    this.#isPaused = true;
+    this.#isPaused = this.#hasYielded = true;
     this.#host.server.service.turns.add(() => this.#unpause());
   }
 

@@ -78,7 +78,8 @@ export class GuestSocket extends EventEmitter implements TunnelUser {
     this.emit('drain');
   }
 
-  closed(): void {
+  closed(isComplete = true): void {
+    if (!isComplete) this.emit('broken');
     if (!this.destroyed) process.nextTick(() => this.emit('close'));
     this.destroyed = true;
   }
