@@ -35,6 +35,7 @@ const PAGE_MASK = (1 << PAGE_BITS) - 1;
 /** Each drop cleans CLEANED_PAGES pages, and one more per DROPPED_PER_EXTRA_PAGE dropped cells. */
 const CLEANED_PAGES = 8;
 const DROPPED_PER_EXTRA_PAGE = 4;
+const FEW_DROPPED = 4096;
 
 const NO_PAGE = -1;
 
@@ -61,7 +62,9 @@ class Drops {
   }
 
   clear(): void {
-    this.#cells.clear();
+    // The bit set follows the size of the store, and the passes over a quiet peer's few pages end with every drop.
+    if (this.#dropOf.size > FEW_DROPPED) this.#cells.clear();
+    else for (const cell of this.#dropOf.keys()) this.#cells.delete(cell);
     this.#dropOf.clear();
   }
 }
