@@ -89,7 +89,9 @@ export class Backups {
         slices: this.#options.slices()?.beginRestore(),
         beforeMerge,
       }).finally(() => filter?.close());
-      log.info({ ...summary }, 'merged a backup');
+      // `time` is the log's own field.
+      const { time: backupTime, ...counts } = summary;
+      log.info({ ...counts, backupTime }, 'merged a backup');
       onRestored();
       const { skipped = [], deleted = 0, unstored = [] } = documents ?? {};
       for (const key of skipped) log.warn({ key }, 'left out an unsaved change of the backup; a later version stays');
