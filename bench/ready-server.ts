@@ -33,11 +33,10 @@ export async function withServer<T>(
     for (;;) {
       if (child.exitCode !== null) throw new Error(`the server ended with status ${child.exitCode}`);
       if (performance.now() - begin > 20_000) throw new Error('the server was not ready within 20 s');
-      try {
-        if ((await fetch(`http://127.0.0.1:${port}/readyz`)).ok) break;
-      } catch {
-        await pause(2);
-      }
+      const response = await fetch(`http://127.0.0.1:${port}/readyz`).catch(() => undefined);
+      if (response?.ok === true) break;
+      // Without a pause, the probes would be a full load for a node that is not ready yet.
+      await pause(50);
     }
     return await measure({ pid: child.pid as number, port, seconds: (performance.now() - begin) / 1000 });
   } finally {
