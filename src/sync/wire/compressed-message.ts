@@ -23,7 +23,7 @@ export interface Compression {
   /** Creates the compressor for one link. */
   packer(isZstd: boolean): Packer;
   /**
-   * Decompresses to exactly `length` bytes and never allocates more. Errors: MALFORMED_MESSAGE if the length does not
+   * Decompresses to exactly `length` bytes and never produces more. Errors: MALFORMED_MESSAGE if the length does not
    * match.
    */
   unpack(packed: Uint8Array, length: number, isZstd: boolean): Uint8Array;

@@ -1,7 +1,7 @@
 /**
  * Compresses messages between regions (codecs.ts): each message by itself, in the turn in which it is sent.
  *
- * Level 1 shrinks large frames four to seven times. Higher levels take twice the time and save a tenth more, and brotli
+ * Deflate shrinks large frames four to seven times. Higher levels take twice the time and save a tenth more, and brotli
  * is no better. Compression runs synchronously: a message of 32 kB takes 0.1 ms, which is no noticeable pause. The
  * thread pool would slow small messages down up to twelvefold and large ones twofold, and change their order. Below 512
  * bytes, a compression stream costs more than it saves: about 20 µs for 70 bytes.
