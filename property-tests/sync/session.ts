@@ -73,7 +73,7 @@ export function recordSession(
     parkMs: 60,
     heartbeatMs: 20,
     scrubMs: 30,
-    compression: new Deflation(true),
+    compression: Object.assign(new Deflation(true), name === 'a' && { hasZstd: false }),
   };
   const lab = new Lab();
   const before = newReceiver(lab, options);
