@@ -111,8 +111,7 @@ it('shows that a table is loading, and names its own buttons if an index is miss
   const loading = other.locator('section', { has: other.getByText('New index') }).getByText('Loading …');
   const shown = loading.waitFor();
   await other.route(/console\/columns/, (route) => shown.then(() => route.continue()), { times: 1 });
-  await other.goto(`${us.urls[0]}/#/collections`);
-  await other.getByRole('link', { name: 'many' }).click();
+  await other.goto(`${us.urls[0]}/#/collections?name=many`);
   await shown;
   await other.getByRole('link', { name: 'n', exact: true }).click();
   await other.getByText('with "New index", or allow the query with "Read all documents"').waitFor();

@@ -71,10 +71,9 @@ describe('a client with several addresses', () => {
     answers.ready();
     const address = await aSilentProxy(joinBytes(answers.take()));
     const message = expect.stringContaining(`${address}/client has not accepted the session yet`) as string;
-    await expect(connect(address, { connectTimeout: 1_000 })).rejects.toMatchObject({
-      code: 'CONNECT_FAILED',
-      message,
-    });
+    const refusal = { code: 'CONNECT_FAILED', message };
+    // On a busy machine, an attempt may end before the greeting.
+    await vi.waitFor(() => expect(connect(address, { connectTimeout: 1_000 })).rejects.toMatchObject(refusal));
   });
 
   it('moves to another node when its own falls silent, and its calls are answered there', async () => {

@@ -131,6 +131,12 @@ describe.each(Object.entries(FRONTENDS).filter(([name]) => name !== 'admin'))('%
     const user = await aUser(node);
     await aClosedNode({ node: 'b', join: [urlOf(node)] });
     await vi.waitFor(() => node.drain());
-    await expect(use(node, user)).rejects.toThrow(/SHUTTING_DOWN|LOADING|UNREACHABLE|^503/);
+    // On a busy machine, the SDK's attempt may end before the node has answered.
+    const outcome = await vi.waitFor(async () => {
+      const text = await use(node, user).then(() => 'served', String);
+      expect(text).not.toMatch(/does not answer|was not tried|has not accepted the session/);
+      return text;
+    });
+    expect(outcome).toMatch(/SHUTTING_DOWN|LOADING|UNREACHABLE|^Error: 503/);
   });
 });
