@@ -407,7 +407,7 @@ export class MerganserNode {
   async leave(options: LeaveOptions = NO_OPTIONS): Promise<void> {
     const { force = false, timeoutMs = HAND_OVER_MS } = checkKnown(options, { force: true, timeoutMs: true });
     checkDuration('timeoutMs', timeoutMs);
-    return auditCall(this.#log, 'leave', () => this.#exit.leave(timeoutMs, force));
+    return auditCall(this.#log, 'leave', () => this.#exit.leave(timeoutMs, force), this.name);
   }
 
   /**
@@ -429,7 +429,7 @@ export class MerganserNode {
   async drain(options: { readonly timeoutMs?: number } = NO_OPTIONS): Promise<void> {
     const { timeoutMs = HAND_OVER_MS } = checkKnown(options, { timeoutMs: true });
     checkDuration('timeoutMs', timeoutMs);
-    return auditCall(this.#log, 'drain', () => this.#exit.drain(timeoutMs));
+    return auditCall(this.#log, 'drain', () => this.#exit.drain(timeoutMs), this.name);
   }
 
   status(options?: NoOptions): NodeStatus {

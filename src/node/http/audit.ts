@@ -52,13 +52,14 @@ export function administrativeAction(method = 'GET', pathAndQuery = ''): string 
 }
 
 /** Logs each administrative request when it has been answered. */
-export function auditRequests(access: AccessControl, log: NodeLog): MiddlewareHandler {
+export function auditRequests(access: AccessControl, log: NodeLog, ownName: () => string): MiddlewareHandler {
   return async (c, next) => {
     const action = administrativeAction(c.req.method, c.req.path);
     if (action === undefined) return next();
     const request = (c.env as HttpBindings).incoming;
     // Read before the request is executed: the address is unknown after the requester has disconnected.
     const requester = requesterOf(access, request);
+    const ownNode = ['drain', 'leave'].includes(action) && { subject: ownName() };
     await next();
     if (c.get('isOmitted') === true) return undefined;
     // `readJsonBody` has left the body in the context, if the endpoint has read one.
@@ -67,7 +68,7 @@ export function auditRequests(access: AccessControl, log: NodeLog): MiddlewareHa
       { prefix: c.req.query('prefix'), partition: c.req.query('partition'), ...body },
       c.res.ok,
     );
-    logAction(log, action, { ...requester, ...subject }, c.res.ok ? undefined : await codeOf(c.res));
+    logAction(log, action, { ...requester, ...subject, ...ownNode }, c.res.ok ? undefined : await codeOf(c.res));
     return undefined;
   };
 }

@@ -144,10 +144,18 @@ it('logs the actions of the application that embeds the node, and those over HTT
   expect(lines()).toEqual([
     { audit: 'evict', by, subject: 'eu-1', code: 'NOT_FOUND' },
     { audit: 'bootstrap', by },
-    { audit: 'drain', by, code: 'BAD_ARGUMENT' },
+    { audit: 'drain', by, subject: node.name, code: 'BAD_ARGUMENT' },
     { audit: 'verify', by },
     { audit: 'evict', by: 'anyone', from: '127.0.0.1', subject: 'eu-1', code: 'NOT_FOUND' },
   ]);
+});
+
+it.each(['drain', 'leave'])('names the node as the subject of a %s', async (audit) => {
+  const { log, lines } = auditLog();
+  const node = await aNode({ log, node: 'us-7' });
+  await node[audit]().catch(() => undefined);
+  await send(node, `/v1/admin/${audit}`, undefined, {});
+  expect(lines()).toMatchObject(['the application', 'anyone'].map((by) => ({ audit, by, subject: 'us-7' })));
 });
 
 it('logs the administration of a node without a secret, also attempts of web pages', async () => {

@@ -61,7 +61,10 @@ function webPages(source: Pick<HttpSource, 'openApi'>): Hono {
 /** The endpoints for administrators and monitoring. Requests for data and for slices of objects bypass this app. */
 export function httpApp(source: HttpSource): Hono {
   const app = new Hono();
-  app.use('/v1/*', auditRequests(source.access, source.log));
+  app.use(
+    '/v1/*',
+    auditRequests(source.access, source.log, () => source.status().node),
+  );
   app.get('/healthz', (c) => {
     const { ready, healthy, problems } = source.status();
     return c.json({ ready, healthy, problems }, ready ? 200 : 503);
