@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { Engine } from '../../src/store/engine.js';
 import { EPOCH_MS, Lab, type LabNode, pair } from './lab.js';
@@ -57,6 +57,17 @@ describe('a key with an expiry', () => {
     lab.run(10_000);
     expectEqual(a, b);
     expect([cellsOf(a), cellsOf(b)]).toEqual([0, 0]);
+  });
+
+  it('is examined only once by a node that leaves its removal to another', () => {
+    const { lab, a, b } = pair();
+    const retries = vi.spyOn(b.store.replica.expiryIndex, 'retryAfter');
+    for (let i = 0; i < 10; i++) a.store.register(`session:${i}`).set('x', { ttl: 3000 + 100 * i });
+    lab.run(15_000);
+    const cells = retries.mock.calls.map(([cell]) => cell);
+    expect(cells.length).toBeGreaterThan(0);
+    expect(cells).toEqual([...new Set(cells)]);
+    expect(cellsOf(b)).toBe(0);
   });
 
   it('stays if a region without a connection extended it, however long the cut lasts', () => {

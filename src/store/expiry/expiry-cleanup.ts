@@ -72,6 +72,8 @@ const CELLS_AT_ONCE = 500;
 const FIRST_RETRY_MS = 250;
 const RETRY_SHARE_OF_AGE = 1 / 8;
 const MAX_RETRY_MS = 5000;
+/** The least time for a key that another node must remove. That removal has usually arrived by then. */
+const FOREIGN_RETRY_MS = 2500;
 /** While a member is absent, the limit rises so that about this many waiting keys are examined per millisecond. */
 const RETRIES_PER_MS = 2;
 /** A key whose removal was refused is examined again after this time. */
@@ -244,8 +246,10 @@ export class ExpiryCleanup {
     }
     // When an unreachable member returns, the node that set the expiry gets TAKEOVER_MS again to remove the key.
     const isOverdue = ageMs >= TAKEOVER_MS && (!isPastForAll || now - this.#lastUnreachableAt >= TAKEOVER_MS);
-    const mayRemove = isPastEverywhere && !this.#access.isFenced && (isOverdue || this.#isResponsible(expiryCell));
-    const retryMs = Math.min(Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE), this.#maxRetryMs);
+    const isOwnTask = isOverdue || this.#isResponsible(expiryCell);
+    const mayRemove = isPastEverywhere && !this.#access.isFenced && isOwnTask;
+    const leastMs = isOwnTask ? FIRST_RETRY_MS : FOREIGN_RETRY_MS;
+    const retryMs = Math.min(Math.max(leastMs, ageMs * RETRY_SHARE_OF_AGE), this.#maxRetryMs);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);
     this.#lastProgressAt = now;
     if (cells.isChild(expiryCell)) return removeRemains(this.#access, expiryCell);
