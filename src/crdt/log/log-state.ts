@@ -65,7 +65,8 @@ export const RAISED: number = MAX_LOG_CAP;
 
 /** The declaration that applies: of the actors with uncleared writes, the largest raised one, or else the smallest. */
 export function declaredCap(slots: Slots, head: number, { caps }: LogState): number {
-  let [smallest, largest] = [MAX_LOG_CAP, 0];
+  let smallest = MAX_LOG_CAP;
+  let largest = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const cap = hasWrites(slots, slot) ? caps[slots.actor(slot)] : undefined;
     if (cap === undefined) continue;

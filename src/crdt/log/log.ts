@@ -168,7 +168,9 @@ export function raiseCap(slots: Slots, head: number, actor: number, dot: number,
 /** Whether the log has entries, and its cap was raised. */
 export function isRaised(slots: Slots, head: number): boolean {
   const state = cellObject<LogState>(slots, head);
-  return state !== undefined && state.entries.length > 0 && declaredCap(slots, head, state) > RAISED;
+  // Each append asks, and few logs were ever raised.
+  if (state?.caps.some((cap) => cap !== undefined && cap > RAISED) !== true) return false;
+  return state.entries.length > 0 && declaredCap(slots, head, state) > RAISED;
 }
 
 /** The cap; undefined if the log has no entries. */
