@@ -22,6 +22,8 @@ const NONE = 0;
 interface Table {
   /** Pairs of a cell, or NONE, and its hash. */
   words: Int32Array;
+  /** That of `words`. Maglev calls a builtin for the length of a typed array. */
+  length: number;
   count: number;
   /** The number of top bits in which all its hashes agree. */
   depth: number;
@@ -44,67 +46,68 @@ export class ElementIndex {
 
   /** A cell with this hash, or 0. */
   first(hash: number): number {
-    const { words } = this.#tableOf(hash);
-    return this.#probe(words, startOf(hash, words), hash);
+    const { words, length } = this.#tableOf(hash);
+    return this.#probe(words, length, startOf(hash, length), hash);
   }
 
   /** Continues the last search. */
   next(hash: number): number {
-    const { words } = this.#tableOf(hash);
-    return this.#probe(words, after(this.#foundAt, words), hash);
+    const { words, length } = this.#tableOf(hash);
+    return this.#probe(words, length, after(this.#foundAt, length), hash);
   }
 
   /** Loads the start of a probe into the CPU cache. The result is meaningless. */
   touch(hash: number): number {
-    const { words } = this.#tableOf(hash);
-    return words[startOf(hash, words)] as number;
+    const { words, length } = this.#tableOf(hash);
+    return words[startOf(hash, length)] as number;
   }
 
   insert(hash: number, cell: number): void {
     const table = this.#tableOf(hash);
     put(table, hash, cell);
-    if (2 * table.count <= MAX_LOAD * table.words.length) return;
-    if (table.words.length < SPLIT_WORDS || table.depth === MAX_DEPTH) this.#resize(table, 2);
+    if (2 * table.count <= MAX_LOAD * table.length) return;
+    if (table.length < SPLIT_WORDS || table.depth === MAX_DEPTH) this.#resize(table, 2);
     else this.#split(table, hash);
   }
 
   /** The cell must be in the index. Uses backward-shift deletion. */
   remove(hash: number, cell: number): void {
     const table = this.#tableOf(hash);
-    const { words } = table;
-    let hole = startOf(hash, words);
-    while (words[hole] !== cell) hole = after(hole, words);
-    for (let at = after(hole, words); words[at] !== NONE; at = after(at, words)) {
-      const start = startOf(words[at + 1] as number, words);
-      if (distance(start, at, words) < distance(hole, at, words)) continue;
+    const { words, length } = table;
+    let hole = startOf(hash, length);
+    while (words[hole] !== cell) hole = after(hole, length);
+    for (let at = after(hole, length); words[at] !== NONE; at = after(at, length)) {
+      const start = startOf(words[at + 1] as number, length);
+      if (distance(start, at, length) < distance(hole, at, length)) continue;
       words[hole] = words[at] as number;
       words[hole + 1] = words[at + 1] as number;
       hole = at;
     }
     words[hole] = NONE;
-    if (2 * --table.count < MIN_LOAD * words.length && words.length >= SHRINKING_WORDS) this.#resize(table, 1 / 2);
+    if (2 * --table.count < MIN_LOAD * length && length >= SHRINKING_WORDS) this.#resize(table, 1 / 2);
   }
 
   #tableOf(hash: number): Table {
     return this.#directory[hash >>> (32 - this.#depth)] as Table;
   }
 
-  #probe(words: Int32Array, from: number, hash: number): number {
+  #probe(words: Int32Array, length: number, from: number, hash: number): number {
     let at = from;
-    while (words[at] !== NONE && words[at + 1] !== hash) at = after(at, words);
+    while (words[at] !== NONE && words[at + 1] !== hash) at = after(at, length);
     this.#foundAt = at;
     return words[at] as number;
   }
 
   #newTable(length: number, depth: number): Table {
     this.bytes += 4 * length;
-    return { words: new Int32Array(length), count: 0, depth };
+    return { words: new Int32Array(length), length, count: 0, depth };
   }
 
   #resize(table: Table, factor: number): void {
     const old = table.words;
     this.bytes += (factor - 1) * old.byteLength;
     table.words = new Int32Array(factor * old.length);
+    table.length = table.words.length;
     this.#refill(table, old, old.length);
   }
 
@@ -113,13 +116,13 @@ export class ElementIndex {
       this.#directory = this.#directory.flatMap((each) => [each, each]);
       this.#depth++;
     }
-    const { words } = table;
+    const { words, length } = table;
     const half = 1 << (this.#depth - ++table.depth);
     const upper = ((hash >>> (32 - this.#depth)) & -half) | half;
-    this.#directory.fill(this.#newTable(words.length, table.depth), upper, upper + half);
+    this.#directory.fill(this.#newTable(length, table.depth), upper, upper + half);
     splitWords.set(words);
     words.fill(NONE);
-    this.#refill(table, splitWords, words.length);
+    this.#refill(table, splitWords, length);
   }
 
   #refill(emptied: Table, old: Int32Array, length: number): void {
@@ -132,22 +135,22 @@ export class ElementIndex {
 }
 
 function put(table: Table, hash: number, cell: number): void {
-  const { words } = table;
-  let at = startOf(hash, words);
-  while (words[at] !== NONE) at = after(at, words);
+  const { words, length } = table;
+  let at = startOf(hash, length);
+  while (words[at] !== NONE) at = after(at, length);
   words[at] = cell;
   words[at + 1] = hash;
   table.count++;
 }
 
-function startOf(hash: number, { length }: Int32Array): number {
+function startOf(hash: number, length: number): number {
   return ((hash & (POSITIONS - 1)) * (1 / POSITIONS) * length) & ~1;
 }
 
-function after(at: number, { length }: Int32Array): number {
+function after(at: number, length: number): number {
   return at + 2 === length ? 0 : at + 2;
 }
 
-function distance(from: number, to: number, { length }: Int32Array): number {
+function distance(from: number, to: number, length: number): number {
   return to - from + (to < from ? length : 0);
 }

@@ -3,7 +3,7 @@ import type { Crdt } from '../../crdt/crdt.js';
 import { typeOfTag } from '../../crdt/registry.js';
 import { HEAD, HOME_WORD, NEXT, RECORD_WORDS, recordAt, RECORDS_BITS, VACANT } from '../../crdt/memory/slot-layout.js';
 import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
-import { type Cells, CHILD, homeOf, KEY, LENGTH_SHIFT, META, TAIL } from '../cells/cells.js';
+import { type Cells, CHILD, homeOf, KEY, LENGTH_SHIFT, META, TAG_SHIFT, TAIL } from '../cells/cells.js';
 import type { CellTable } from '../indexes/cell-table.js';
 import { isPackable, packState, STATE_LANES, unpackState } from './packed-state.js';
 import type { DeltaReader, DeltaWriter } from './word-deltas.js';
@@ -34,7 +34,7 @@ export function packCell(cells: Cells, slots: Slots, cell: number, w: DeltaWrite
     w.put(lane + TAIL, words[at + TAIL] as number);
     return;
   }
-  const type = typeOfTag(cells.tag(cell)) as Crdt;
+  const type = typeOfTag((meta >>> TAG_SHIFT) & 0xff) as Crdt;
   const hasState =
     (meta & CHILD) !== 0 &&
     w.length < FULL_PAGE_BYTES &&
@@ -67,7 +67,8 @@ export function unpackCell(cells: Cells, slots: Slots, cell: number, r: DeltaRea
   }
   const hasState = r.get(lane + HAS_STATE) === 1;
   if (hasState) words[at + HEAD] = unpackState(slots, cell, r);
-  for (let i = hasState ? KEY : HEAD, end = endOfRecord(meta); i < end; i++) words[at + i] = r.get(lane + i);
+  const first = hasState ? KEY : HEAD;
+  r.getRun(lane + first, words, at + first, at + endOfRecord(meta));
   const tailWords = packedTailWords(meta);
   for (let i = 0; i < tailWords; i++) TAIL_WORDS[i] = r.get(lane + TAIL_LANES + i);
   if (tailWords > 0) cells.restoreTail(cell, TAIL_WORDS);

@@ -15,6 +15,7 @@ import { countBits } from '../../base/bits.js';
 import { HEADER_WORDS, MAX_BLOCK_BYTES, OFFSET_MASK } from '../../crdt/memory/arena-segments.js';
 import { ByteArena, referenceTo } from '../../crdt/memory/byte-arena.js';
 import type { Relocate } from '../../crdt/memory/relocation.js';
+import { recordAt, RECORDS_BITS } from '../../crdt/memory/slot-layout.js';
 import type { Slots } from '../../crdt/memory/slots.js';
 import { type Cells, CHILD, FEED_ENTRY, META } from '../cells/cells.js';
 import { CellTable } from '../indexes/cell-table.js';
@@ -78,14 +79,16 @@ export class PackedPages implements PackedFields {
     const at = startOf(block);
     const headerWords = METAS + ((words[at + SIZES] as number) & 0xff) + countBits(words[at + INDEXED] as number);
     reader.restart(bytes, 4 * (at + headerWords));
-    records.allocate(page);
-    for (let i = 0, cell = page << PAGE_BITS; i < PAGE_CELLS; i++, cell++) {
+    const address = records.allocate(page);
+    const target = records.words[address >>> RECORDS_BITS] as Int32Array;
+    // A loop of its own, so that the cache misses of all records overlap.
+    for (let i = 0; i < PAGE_CELLS; i++) {
       const meta = words[at + METAS + (bytes[4 * (at + META_INDEXES) + i] as number)] as number;
       if (meta === 0) this.freeCells--;
-      records.setWord(cell, META, meta);
-      records.setWord(cell, FEED_ENTRY, words[at + FEED_ENTRIES + i] as number);
-      unpackCell(this.#cells, this.#slots, cell, reader);
+      target[recordAt(address + i) + META] = meta;
+      target[recordAt(address + i) + FEED_ENTRY] = words[at + FEED_ENTRIES + i] as number;
     }
+    for (let i = 0; i < PAGE_CELLS; i++) unpackCell(this.#cells, this.#slots, (page << PAGE_BITS) + i, reader);
     this.count--;
     this.#arena.release(block >>> 0);
     if (this.#arena.needsCompaction) this.#arena.compact(this.#relocate);

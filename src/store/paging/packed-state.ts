@@ -69,7 +69,7 @@ export function unpackState(slots: Slots, owner: number, r: DeltaReader): number
     form = r.get(lane + FORM);
     const kind = r.get(lane + KIND);
     const dot = (r.get(lane + DOT) >>> 0) + (kind >>> 16) * TWO_32;
-    for (let i = 0, end = wordsOf(form); i < end; i++) WORDS[i] = r.get(lane + CONTENT + i);
+    r.getRun(lane + CONTENT, WORDS, 0, wordsOf(form));
     slots.home = (form & IS_HOME) === 0 ? NO_SLOT : HOME + owner;
     head = slots.push(head, kind & 0xffff, dot, storeContent(slots, owner, form));
   }

@@ -99,6 +99,18 @@ export class DeltaReader {
     return this.#last[lane] as number;
   }
 
+  /** Like `get`, for consecutive lanes and words. */
+  getRun(firstLane: number, words: Int32Array, from: number, to: number): void {
+    const last = this.#last;
+    let codes = this.#codes;
+    for (let at = from, lane = firstLane; at < to; at++, lane++, codes >>= 2) {
+      if (codes === 1) codes = (this.#bytes[this.#at++] as number) | 0x100;
+      if ((codes & 3) !== SAME) this.#change(lane, codes & 3);
+      words[at] = last[lane] as number;
+    }
+    this.#codes = codes;
+  }
+
   #change(lane: number, code: number): void {
     const bytes = this.#bytes;
     if (code === SUCCESSOR) (this.#last[lane] as number)++;
