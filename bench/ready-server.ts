@@ -36,7 +36,7 @@ export async function withServer<T>(
       const response = await fetch(`http://127.0.0.1:${port}/readyz`).catch(() => undefined);
       if (response?.ok === true) break;
       // Without a pause, the probes would be a full load for a node that is not ready yet.
-      await pause(50);
+      await pause(response === undefined ? 2 : 50);
     }
     return await measure({ pid: child.pid as number, port, seconds: (performance.now() - begin) / 1000 });
   } finally {
