@@ -68,5 +68,6 @@ it('a broken tunnel ends the pipeline, which could otherwise overtake the next c
   onTestFinished(() => write.mockRestore());
   client.socket.write(SLOW_INCREMENT.repeat(100));
   await untilForgotten(observer);
+  expect(write).toHaveBeenCalled();
   expect(Number(await observer.call('GET', 'n'))).toBeLessThan(100);
 });
