@@ -4,13 +4,13 @@ import { S3 } from '@aws-sdk/client-s3';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { testFolder } from '../objects/an-object-store.js';
-import { browser, running } from './running.js';
+import { browser, PATIENT, running } from './running.js';
 
 it('exports the documents of a backed table that do not stay in the cache', async () => {
   const store = `${pathToFileURL(await testFolder()).href}/box`;
   const node = await running(['start', '--listen', '127.0.0.1:0', '--objects', store], 1);
   onTestFinished(() => node.stop());
-  const db = await connect(node.urls[0]!.replace('http', 'ws'));
+  const db = await connect(node.urls[0]!.replace('http', 'ws'), PATIENT);
   onTestFinished(() => db.close());
   const calls = db.collection('calls', { backing: 'box' });
   await calls.set('z', { n: 0 });

@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type Database } from '../../src/client/index.js';
-import { browser, running, type Running } from './running.js';
+import { browser, PATIENT, running, type Running } from './running.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 const CSV = `\uFEFFid;name;phone;city;age\r\n001;Ann;+3612345;Rome;31\r\n002;${MARKUP};0049301;Oslo;45\r\n003;Cy;+4420;Rome;52\r\n004;Di;+331;Bern;28\r\n`;
@@ -19,7 +19,7 @@ beforeAll(async () => {
   us = await running(['start', '--listen', '127.0.0.1:0', '--region', 'us'], 1);
   const join = (us.urls[0] as string).replace('http', 'ws');
   eu = await running(['start', '--listen', '127.0.0.1:0', '--region', 'eu', '--join', join], 1);
-  db = await connect(join);
+  db = await connect(join, PATIENT);
   page = await chromium.context.newPage();
 }, 60_000);
 

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
 import { CONTROL_KEY } from '../../src/cli/demo/demo-state.js';
 import { connect, type Database } from '../../src/client/index.js';
-import { browser, running, type Running } from './running.js';
+import { browser, PATIENT, running, type Running } from './running.js';
 
 let node: Running;
 let chromium: Awaited<ReturnType<typeof browser>>;
@@ -14,7 +14,7 @@ let db: Database;
 beforeAll(async () => {
   chromium = await browser();
   node = await running(['start', '--listen', '127.0.0.1:0', '--region', 'north'], 1);
-  db = await connect(node.urls[0] as string);
+  db = await connect(node.urls[0] as string, PATIENT);
 }, 60_000);
 
 afterAll(async () => {

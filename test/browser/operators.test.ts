@@ -3,7 +3,7 @@ import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Database } from '../../src/client/index.js';
 import type { NodeStatus } from '../../src/node/cluster/status.js';
-import { browser, running, type Running } from './running.js';
+import { browser, PATIENT, running, type Running } from './running.js';
 
 let nodes: Running[];
 let chromium: Awaited<ReturnType<typeof browser>>;
@@ -23,7 +23,7 @@ beforeAll(async () => {
         1,
       ),
     );
-  db = await connect(address);
+  db = await connect(address, PATIENT);
   await Promise.all(Array.from({ length: 60 }, (_, i) => db.counter(`calls/${100 + i}`).increment(i)));
   await db.register('settings').set({ dark: true });
   await db.counter('revenue', { scale: 2 }).increment(12.34);

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import { browser, running } from './running.js';
+import { browser, PATIENT, running } from './running.js';
 
 async function start(name: string, ...more: string[]): Promise<string> {
   const flags = `--listen 127.0.0.1:0 --partitions 8 --copies 1 --weight 1 --node ${name}`.split(' ');
@@ -31,7 +31,7 @@ it('lists the keys of all partitions, and follows them when they move', async ()
   const chromium = await browser();
   onTestFinished(() => chromium.stop());
   const url = await start('a');
-  const db = await connect(url);
+  const db = await connect(url, PATIENT);
   onTestFinished(() => db.close());
   const keys = Array.from({ length: 8 }, (_, i) => `k${i}`);
   const incrementAll = () => Promise.all(keys.map((key) => db.counter(key).increment()));

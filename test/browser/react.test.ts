@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Database } from '../../src/client/index.js';
 import { createNode, type MerganserNode } from '../../src/node/index.js';
 import { blocksOf, root } from '../example-code.js';
-import { browser } from './running.js';
+import { browser, PATIENT } from './running.js';
 import { spawn } from 'node:child_process';
 import { freePort } from '../../src/testing/real/free-port.js';
 
@@ -18,7 +18,7 @@ let chromium: Awaited<ReturnType<typeof browser>>;
 beforeAll(async () => {
   chromium = await browser();
   node = await createNode({ listen: '127.0.0.1:0', region: 'north' });
-  db = await connect(String(node.url));
+  db = await connect(String(node.url), PATIENT);
 });
 
 afterAll(async () => {

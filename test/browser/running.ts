@@ -11,6 +11,9 @@ export const COMMAND: string = new URL('../../dist/cli/merganser.js', import.met
 /** The same as for `expect.poll` in vitest.config.ts. */
 const TIMEOUT_MS = 100_000;
 
+/** For the clients that prepare data, so that a busy machine fails no test. */
+export const PATIENT = { connectTimeout: TIMEOUT_MS, timeout: TIMEOUT_MS };
+
 export interface Running {
   readonly child: ChildProcess;
   /** The printed addresses. */

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import { browser, running, type Running } from './running.js';
+import { browser, PATIENT, running, type Running } from './running.js';
 
 const LONG = 'orders/pending/2026-12-17/warehouse-eu-central-1/'.repeat(8);
 
@@ -14,7 +14,7 @@ beforeAll(async () => {
   const join = (first.urls[0] as string).replace('http', 'ws');
   for (const region of ['us', 'ap-southeast-production'])
     nodes.push(await running(['start', '--listen', '127.0.0.1:0', '--region', region, '--join', join], 1));
-  const db = await connect(join);
+  const db = await connect(join, PATIENT);
   await Promise.all([
     db.collection('orders').set('1', { [LONG]: LONG, b: LONG }),
     db.quantiles('latency').add(12),
