@@ -94,10 +94,11 @@ export class ActorReuse {
   }
 
   #announceOrReuse(members: readonly Member[], now: number): void {
+    if (!this.#hasAllEarlierWrites(members)) return;
     const { actors, vv } = this.#replica;
     // This node's announcement so far, if any. In the header's example, `actorIncarnation` is 10 and `since` is 7.
     const { actorIncarnation, since: announcedLastDot } = this.#membership.own.reuses ?? {};
-    const candidates = this.#earlierActors().filter((actor) => this.#hasAllDots(actor, members));
+    const candidates = this.#earlierActors();
     const announced = candidates.find((actor) => actors.get(actor).incarnation === actorIncarnation);
     // Step 3. The announcement is in the member table, so all members had it when they answered.
     if (announced !== undefined && vv.get(announced) === announcedLastDot) {
@@ -175,11 +176,18 @@ export class ActorReuse {
     }
   }
 
-  /** Whether all members have answered with the current member table, and none has dots of the actor unknown here. */
-  #hasAllDots(actor: number, members: readonly Member[]): boolean {
-    const n = this.#replica.vv.get(actor);
-    return members.every(
-      (member) => this.#barriers.answeredWithCurrentTable(member) && member.acknowledged.get(actor) <= n,
-    );
+  /**
+   * Whether all members have answered with the current member table, and none has writes of this node unknown here.
+   * All its actors count, because another one may have taken over the escrow rights of the one to reuse.
+   */
+  #hasAllEarlierWrites(members: readonly Member[]): boolean {
+    const { actors, node, vv } = this.#replica;
+    for (let actor = INITIAL_ACTOR + 1; actor < actors.size; actor++)
+      if (
+        actors.get(actor).node === node &&
+        members.some(({ acknowledged }) => acknowledged.get(actor) > vv.get(actor))
+      )
+        return false;
+    return members.every((member) => this.#barriers.answeredWithCurrentTable(member));
   }
 }
