@@ -46,7 +46,7 @@ const injected = vi.hoisted(() => ({
 
 vi.mock('../../src/crdt/bounded/bounded-rights.js', async (original) => {
   const real = await original<typeof boundedRights>();
-  const { rowsOf } = await import('../../src/crdt/bounded/bounded.js');
+  const { rowsOf } = await import('../../src/crdt/bounded/bounded-state.js');
   return {
     ...real,
     rightsOf(...[slots, head, actor, side, ownRow]: Parameters<typeof real.rightsOf>): number {
@@ -90,11 +90,11 @@ vi.mock('../../src/crdt/bounded/escrow.js', async (original) => {
       return real.withTakeover(row, side, from, n + more);
     },
     withCrashLosses(
-      ...[row, bounds]: Parameters<typeof real.withCrashLosses>
+      ...[row, bounds, lostOn]: Parameters<typeof real.withCrashLosses>
     ): ReturnType<typeof real.withCrashLosses> {
       if (injected.bug === 'spends rights again that it may have spent before its crash') return row;
       if (injected.bug !== 'counts rights as spent that it may have spent before its crash')
-        return real.withCrashLosses(row, bounds);
+        return real.withCrashLosses(row, bounds, lostOn);
       const gone = (side: 'down' | 'up'): number =>
         real.isBounded(bounds, side) ? row[side].publishedLimit - real.position(row, side) : 0;
       return real.withChange(row, gone('up') - gone('down'));

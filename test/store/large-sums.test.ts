@@ -2,15 +2,8 @@
 import { expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { updateRow } from '../../src/crdt/bounded/bounded.js';
-import { rightsOf } from '../../src/crdt/bounded/bounded-rights.js';
-import {
-  type Account,
-  EMPTY_ACCOUNT,
-  EMPTY_ROW,
-  position,
-  type Row,
-  withCrashLosses,
-} from '../../src/crdt/bounded/escrow.js';
+import { inheritedRow, rightsOf } from '../../src/crdt/bounded/bounded-rights.js';
+import { type Account, EMPTY_ACCOUNT, EMPTY_ROW, position, type Row } from '../../src/crdt/bounded/escrow.js';
 import { NO_SLOT, type Slots } from '../../src/crdt/memory/slots.js';
 import type { Engine } from '../../src/store/engine.js';
 import { store } from './a-store.js';
@@ -88,7 +81,8 @@ it.each([2, 4])('passing rights back and forth neither creates nor loses one (%i
 
 it('a node has no unspent rights once crashes have lost more than its row can record', () => {
   // Of the MAX + 10 rights, MAX were lost before, and the other 10 may have been spent before the last crash.
-  const crashed = withCrashLosses(withDown({ lost: MAX, publishedLimit: 0 }, 10), BOUNDS);
-  const [slots, head] = withRows(crashed, withDown({ given: new Map([[0, MAX]]) }));
+  const giver = withDown({ given: new Map([[0, MAX]]) });
+  const crashed = inheritedRow(...withRows(withDown({ lost: MAX, publishedLimit: 0 }, 10), giver), 0, BOUNDS);
+  const [slots, head] = withRows(crashed, giver);
   expect(rightsOf(slots, head, 0, 'down') - position(crashed, 'down')).toBe(0);
 });

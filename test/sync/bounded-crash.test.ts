@@ -1,5 +1,8 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Bounded } from '../../src/store/handles/bounded.js';
+import { JournalReader } from '../../src/sync/journal/journal-reader.js';
+import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
+import { FRAME } from '../../src/sync/wire/message.js';
 import { code } from '../error-code.js';
 import type { Lab, LabNode } from './lab.js';
 import { mesh, most, trunkAt } from './trunk.js';
@@ -150,6 +153,61 @@ describe('a bounded counter after a crash', () => {
       lab.run(100);
     }
     expect(paid).toBe(1000);
+  });
+
+  /** The first actor of us has 1,000 rights, and crashes. A second one takes over all but the 250 reserved ones. */
+  function afterTakeover() {
+    const { lab, nodes } = mesh(['us', 'eu']);
+    const [us, eu] = nodes as [LabNode, LabNode];
+    us.store.bounded('account', { min: 0 }).increment(1000);
+    // A restart prefers the actor with most writes.
+    for (let i = 0; i < 2000; i++) us.store.increment('started');
+    lab.run(500);
+    const journal = new JournalWriter(us.store.replica).next(0) as Uint8Array;
+    lab.kill(us);
+    const second = lab.start('us', { incarnation: 2, isFirst: () => false });
+    second.store.increment('started');
+    lab.link(second, eu);
+    lab.run(3000);
+    expect(second.store.bounded('account').lost().down).toBe(250);
+    return { lab, eu, second, journal };
+  }
+
+  function payAll(lab: Lab, node: LabNode) {
+    let paid = 0;
+    for (let round = 0; round < 30; round++, lab.run(100))
+      paid += most(() => node.store.bounded('account').decrement());
+    return paid;
+  }
+
+  it.each([100, 250])('does not freeze %i rights again that a later actor has taken from the reused one', (taken) => {
+    const { lab, eu, second } = afterTakeover();
+    second.store.bounded('account').recover(taken);
+    expect(payAll(lab, second)).toBe(750 + taken);
+    lab.kill(second);
+    const third = startAgain(lab, 'us', [eu], 3);
+    const { actors, self } = third.store.replica;
+    expect(actors.get(self).incarnation).toBe(1);
+    third.store.bounded('account').increment(40);
+    expect([payAll(lab, third), third.store.bounded('account').lost().down]).toEqual([40, 250 - taken]);
+  });
+
+  it('does not spend the rights of a reused actor while their takeover is still in transit', () => {
+    const { lab, eu, second, journal } = afterTakeover();
+    expect(payAll(lab, second)).toBe(750);
+    lab.kill(second);
+    const third = lab.start('us', { incarnation: 3, joining: true });
+    new JournalReader(third.store.replica).read(journal);
+    // Control messages overtake a long transfer.
+    const receive = third.replicator.receive.bind(third.replicator);
+    vi.spyOn(third.replicator, 'receive').mockImplementation((link, bytes, now) => {
+      if (bytes[0] !== FRAME) receive(link, bytes, now);
+    });
+    lab.link(third, eu);
+    lab.run(500);
+    expect(third.store.bounded('account').value()).toBe(1000);
+    third.replicator.membership.announceServing(lab.now);
+    expect(payAll(lab, third)).toBe(0);
   });
 
   /** us and eu crash together and return. Returns the sum that all acknowledged, and the value that ap shows in the end. */

@@ -21,9 +21,16 @@
  * fields but `parts` exist once per side.
  */
 import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
-import { rowOf, rowsOf } from './bounded.js';
-import { type BoundedState, stateOf } from './bounded-state.js';
-import { type Bounds, hasInitialRights, initialRights, position, type Row, type Side } from './escrow.js';
+import { type BoundedState, rowOf, rowsOf, stateOf } from './bounded-state.js';
+import {
+  type Bounds,
+  hasInitialRights,
+  initialRights,
+  position,
+  type Row,
+  type Side,
+  withCrashLosses,
+} from './escrow.js';
 import { ALL_PARTS, NO_PARTS, type PartSet, rightsIn, withoutParts } from './escrow-parts.js';
 import type { Slots } from '../memory/slots.js';
 
@@ -91,6 +98,12 @@ export function rightsOfEnded(slots: Slots, head: number, actor: number, side: S
     lost: Math.max(0, clamp(addExactly(row[side].lost, possiblySpent))),
     unspent: Math.max(0, clamp(addExactly(rights, -maxSpent))),
   };
+}
+
+/** The row with which a restarted process continues an actor. Rights that were taken over since are not lost again. */
+export function inheritedRow(slots: Slots, head: number, actor: number, bounds: Bounds, isExact: boolean = false): Row {
+  const lostOn = (side: Side): number => rightsOfEnded(slots, head, actor, side, isExact).lost;
+  return withCrashLosses(rowOf(slots, head, actor), bounds, lostOn);
 }
 
 /** The parts of the initial rights that any actor has taken. */

@@ -11,9 +11,11 @@
  * instead of in the object, so that a deleted counter needs no object.
  */
 import { cellObject } from '../memory/cell-object.js';
-import type { Bounds, Row } from './escrow.js';
+import { type Bounds, EMPTY_ROW, type Row } from './escrow.js';
 import type { PublishedLimits } from './published-limits.js';
 import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
+
+const NO_ROWS: ReadonlyMap<number, Row> = new Map();
 
 export interface BoundedState {
   bounds: Bounds;
@@ -51,6 +53,15 @@ export function setGeneration(slots: Slots, head: number, generation: number): n
 /** The state that begins at the slot `head`; undefined if this generation has no operations yet. */
 export function stateOf(slots: Slots, head: number): BoundedState | undefined {
   return cellObject<BoundedState>(slots, head);
+}
+
+/** Rows by actor. */
+export function rowsOf(slots: Slots, head: number): ReadonlyMap<number, Row> {
+  return stateOf(slots, head)?.rows ?? NO_ROWS;
+}
+
+export function rowOf(slots: Slots, head: number, actor: number): Row {
+  return rowsOf(slots, head).get(actor) ?? EMPTY_ROW;
 }
 
 /** A copy that later changes of the state do not affect. Rows are immutable, so the copy shares them. */

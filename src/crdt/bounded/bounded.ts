@@ -34,16 +34,18 @@
 import { MerganserError } from '../../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
 import { canonical, read, write } from './bounded-codec.js';
-import { copyState, generationOf, setGeneration, stateOf, stateWithoutRows } from './bounded-state.js';
+import { inheritedRow } from './bounded-rights.js';
+import { copyState, generationOf, rowsOf, setGeneration, stateOf, stateWithoutRows } from './bounded-state.js';
 import { addObject, objectInCell, recordDot, removeObject } from '../memory/cell-object.js';
 import { mergeLatest } from '../merge/chain.js';
 import type { Crdt } from '../crdt.js';
-import { type Bounds, EMPTY_ROW, position, type Row, type Side, tightest, withCrashLosses } from './escrow.js';
+import { type Bounds, EMPTY_ROW, position, type Row, type Side, tightest } from './escrow.js';
 import { type Limits, PublishedLimits } from './published-limits.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
 
-const NO_ROWS: ReadonlyMap<number, Row> = new Map();
+export { rowOf, rowsOf } from './bounded-state.js';
+
 const ZERO_LIMITS: Limits = { down: 0, up: 0 };
 
 // Reads. bounded-rights.ts computes the rights of an actor.
@@ -61,15 +63,6 @@ export function value(slots: Slots, head: number, initial: number): number {
 /** The declared bounds; undefined if this generation has no operations yet. */
 export function boundsOf(slots: Slots, head: number): Bounds | undefined {
   return stateOf(slots, head)?.bounds;
-}
-
-/** Rows by actor. */
-export function rowsOf(slots: Slots, head: number): ReadonlyMap<number, Row> {
-  return stateOf(slots, head)?.rows ?? NO_ROWS;
-}
-
-export function rowOf(slots: Slots, head: number, actor: number): Row {
-  return rowsOf(slots, head).get(actor) ?? EMPTY_ROW;
 }
 
 /** Whether this generation has operations other than requests for rights. */
@@ -120,7 +113,7 @@ export function updateRow(
   const existing = stateOf(slots, head);
   const bounds = combineBounds(existing?.bounds, declared);
   const stored = existing?.rows.get(actor);
-  const before = isInherited(slots, head, actor) ? withCrashLosses(stored as Row, bounds) : (stored ?? EMPTY_ROW);
+  const before = isInherited(slots, head, actor) ? inheritedRow(slots, head, actor, bounds) : (stored ?? EMPTY_ROW);
   const after = change(before);
 
   // `change` has succeeded, so the state may be modified from here on.

@@ -165,20 +165,18 @@ export function withParts(row: Row, parts: PartSet): Row {
  * Adjusts the row that a restarted process inherits. Before its crash, the earlier process may have spent rights up to
  * its published limits, so these rights count as lost. Example: at the position 10 with the limit 15, 5 more rights are
  * lost, and the limit becomes 10.
- * @param isExact whether the row is known to contain all spending, so that nothing is lost
+ * @param lostOn the new total of lost rights, which depends on the other rows too
  */
-export function withCrashLosses(row: Row, bounds: Bounds, isExact = false): Row {
+export function withCrashLosses(row: Row, bounds: Bounds, lostOn: (side: Side) => number): Row {
   let next = row;
   for (const side of SIDES) {
     if (!isBounded(bounds, side)) continue;
     const account = row[side];
-    const knownPosition = position(row, side);
-    const possiblySpent = isExact ? 0 : Math.max(0, account.publishedLimit - knownPosition);
     next = withAccount(next, side, {
       ...account,
-      publishedLimit: Math.min(account.publishedLimit, knownPosition),
+      publishedLimit: Math.min(account.publishedLimit, position(row, side)),
       requested: 0,
-      lost: Math.min(account.lost + possiblySpent, Number.MAX_SAFE_INTEGER),
+      lost: lostOn(side),
     });
   }
   return next;

@@ -15,7 +15,7 @@
  */
 import { addExactly, clamp } from '../../base/exact-sum.js';
 import { isInherited, rowOf, updateRow } from '../../crdt/bounded/bounded.js';
-import { rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded/bounded-rights.js';
+import { inheritedRow, rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded/bounded-rights.js';
 import * as escrow from '../../crdt/bounded/escrow.js';
 import { type Bounds, type Row, type Side, SIDES } from '../../crdt/bounded/escrow.js';
 import { NO_PARTS, rightsIn } from '../../crdt/bounded/escrow-parts.js';
@@ -50,12 +50,11 @@ export class RowChange {
     this.#bounds = bounds;
     const { slots, self } = replica;
     const { head } = this;
-    const stored = rowOf(slots, head, self);
     // A row is inherited if an earlier process wrote it as the same actor. The rights that this earlier process may
     // have spent before its crash now count as lost.
     const row = isInherited(slots, head, self)
-      ? escrow.withCrashLosses(stored, bounds, isRowExact(replica, cell, self))
-      : stored;
+      ? inheritedRow(slots, head, self, bounds, isRowExact(replica, cell, self))
+      : rowOf(slots, head, self);
     const rightsOn = (side: Side): number => rightsOf(slots, head, self, side, row);
     this.#row = row;
     this.#rights = { down: rightsOn('down'), up: rightsOn('up') };
