@@ -192,7 +192,7 @@ describe('a bounded counter after a crash', () => {
     expect([payAll(lab, third), third.store.bounded('account').lost().down]).toEqual([40, 250 - taken]);
   });
 
-  it('does not spend the rights of a reused actor while their takeover is still in transit', () => {
+  it.each([false, true])('reuses an actor only after the takeover of its rights has arrived (%s)', (arrives) => {
     const { lab, eu, second, journal } = afterTakeover();
     expect(payAll(lab, second)).toBe(750);
     lab.kill(second);
@@ -200,14 +200,22 @@ describe('a bounded counter after a crash', () => {
     new JournalReader(third.store.replica).read(journal);
     // Control messages overtake a long transfer.
     const receive = third.replicator.receive.bind(third.replicator);
-    vi.spyOn(third.replicator, 'receive').mockImplementation((link, bytes, now) => {
+    const slowLink = vi.spyOn(third.replicator, 'receive').mockImplementation((link, bytes, now) => {
       if (bytes[0] !== FRAME) receive(link, bytes, now);
     });
     lab.link(third, eu);
     lab.run(500);
     expect(third.store.bounded('account').value()).toBe(1000);
+    if (arrives) {
+      slowLink.mockRestore();
+      lab.cut(third, eu);
+      lab.link(third, eu);
+      lab.run(500);
+    }
     third.replicator.membership.announceServing(lab.now);
     expect(payAll(lab, third)).toBe(0);
+    const { actors, self } = third.store.replica;
+    expect(actors.get(self).incarnation).toBe(arrives ? 1 : 3);
   });
 
   /** us and eu crash together and return. Returns the sum that all acknowledged, and the value that ap shows in the end. */
