@@ -46,7 +46,7 @@ describe('a client with several addresses', () => {
   it('connects to the one that answers although others hang, are silent or refuse', async () => {
     const node = await aNode();
     const hanging = [await aHangingAddress(), await aSilentProxy(), REFUSING, await aHangingAddress()];
-    const db = await aClient([...hanging, urlOf(node)], { connectTimeout: 25_000 });
+    const db = await aClient([...hanging, urlOf(node)], { connectTimeout: 5_000 });
     await db.counter('c').increment();
     expect(node.store.counter('c').value()).toBe(1);
   });

@@ -294,10 +294,8 @@ describe('a client of a node with a secret', () => {
     const token = (): string => {
       throw new Error('the login has expired');
     };
-    const url = urlOf(await aClosedNode());
-    const reason = 'the function for the access token failed: Error: the login has expired';
-    // On a busy machine, an attempt may end before the token is needed.
-    await vi.waitFor(() => expect(connect(url, { token, connectTimeout: 2000 })).rejects.toThrow(reason));
+    const attempt = connect(urlOf(await aClosedNode()), { token, connectTimeout: 2000 });
+    await expect(attempt).rejects.toThrow('the function for the access token failed: Error: the login has expired');
   });
 
   it('cannot continue the session of another token', async () => {
