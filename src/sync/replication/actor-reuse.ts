@@ -9,7 +9,8 @@
  *   1. The node starts and receives all data like any joining node. It writes nothing yet. It knows all members by
  *      then, because every link transfers the member table before any data.
  *   2. It requests the version vectors of all members. When all have the same member table, and none has further
- *      dots of any actor of this node, it announces in its row of the table: "I continue with that actor above n".
+ *      dots of any actor of this node, it picks an earlier actor, with n dots, and announces in its row of the table:
+ *      "I continue with that actor above n".
  *   3. A member that has this row accepts no dots above n from earlier incarnations (membership.ts). The node repeats
  *      the request. If all answer with that row in their table, and none has more than n, the node continues with
  *      n + 1. If a member received more before it got the row, the node fetches these writes by normal replication, and
