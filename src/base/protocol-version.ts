@@ -44,3 +44,5 @@ export const REDIS_RELAY_PROTOCOL: number = 2;
 export const OBSERVED_SUMS: number = 4;
 /** Widened bounds, rights for other regions in advance, and an heir of those of former members (store/escrow). */
 export const SHARED_RIGHTS: number = 4;
+/** Raised retentions of windows (crdt/window/window-settings.ts). */
+export const RAISED_KEEP: number = 5;

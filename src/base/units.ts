@@ -32,3 +32,10 @@ export function parseBytes(text: string): number | undefined {
   const [, amount, prefix = ' ', binary] = match;
   return Math.round(Number(amount) * (binary === undefined ? 1000 : 1024) ** ' kmgt'.indexOf(prefix));
 }
+
+/** In the largest unit that divides it: `90m`, `7d`. */
+export function formatDuration(ms: number): string {
+  const units = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000 });
+  const [name, unit] = units.find(([, size]) => ms >= size && ms % size === 0) ?? ['ms', 1];
+  return `${ms / unit}${name}`;
+}

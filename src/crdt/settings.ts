@@ -3,7 +3,7 @@
  * mistake before it sends anything. An omitted option leaves the key's setting, or the default of its type. Errors:
  * BAD_ARGUMENT.
  */
-import { checkWhole } from '../base/argument.js';
+import { checkBoolean, checkWhole } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { checkKnown } from '../base/known-options.js';
 import { MAX_BUCKETS, MAX_LOG_CAP, MAX_SCALE, MAX_TOP_ITEMS } from '../base/limits.js';
@@ -26,7 +26,12 @@ interface OptionNames {
   /** Number of items that each region tracks. */
   top: 'items';
 }
-type Options<Type extends keyof OptionNames> = { readonly [Name in OptionNames[Type]]?: number | undefined };
+type Options<Type extends keyof OptionNames> = { readonly [Name in OptionNames[Type]]?: number | undefined } & {
+  readonly raise?: boolean | undefined;
+};
+
+/** The setting that the option `raise` raises. */
+const RAISABLE: Readonly<Record<string, string>> = { log: 'cap', window: 'keep' };
 
 /** The smallest and the largest value of each option. */
 export const RANGES: { readonly [Type in keyof OptionNames]: Readonly<Record<OptionNames[Type], Range>> } = {
@@ -41,8 +46,14 @@ export const RANGES: { readonly [Type in keyof OptionNames]: Readonly<Record<Opt
 export function checkRanges<Type extends keyof OptionNames>(type: Type, options: Options<Type>): Options<Type> {
   // If `type` has no entry in RANGES, it has no options, and `checkKnown` refuses every name.
   const ranges: Readonly<Record<string, Range>> = Object.hasOwn(RANGES, type) ? RANGES[type] : {};
-  for (const [name, value] of Object.entries(checkKnown(options, ranges as never)))
-    if (value !== undefined) checkWhole(name, value, ...(ranges[name] as Range));
+  const raisable = RAISABLE[type];
+  const known = raisable === undefined ? ranges : { ...ranges, raise: true };
+  for (const [name, value] of Object.entries(checkKnown(options, known as never))) {
+    if (value === undefined) continue;
+    if (name !== 'raise') checkWhole(name, value, ...(ranges[name] as Range));
+    else if (checkBoolean(name, value) && (options as Record<string, unknown>)[raisable as string] === undefined)
+      throw new MerganserError('BAD_ARGUMENT', `raise needs the new ${raisable}`);
+  }
   return options;
 }
 
@@ -51,9 +62,9 @@ export function checkRanges<Type extends keyof OptionNames>(type: Type, options:
  * @param defaultBucket the bucket width to assume if the options have none
  */
 export function spansIn(options: Options<'window'>, defaultBucket: number): Options<'window'> {
-  const { bucket, keep, scale } = checkRanges('window', options);
+  const { bucket, keep, scale, raise } = checkRanges('window', options);
   if (keep !== undefined) checkBuckets(keep, bucket ?? defaultBucket);
-  return { bucket, keep, scale };
+  return { bucket, keep, scale, raise };
 }
 
 /** Limits the number of buckets, because a series is computed and sent as a whole. */

@@ -76,7 +76,7 @@ const GOLDEN: Readonly<Record<string, readonly Golden[]>> = {
   ],
   window: [
     {
-      wire: '02000001000500640102bfffffffffffff1f0114000501640001140041',
+      wire: '02000001000500640302bfffffffffffff1f0300034a011400050164020100014a01140041',
       canonical: '01610164011403050162016401140141',
       top: { a: 3, b: 1 },
       value: [[20, 4]],

@@ -22,7 +22,7 @@ export const RANGES: readonly Range[] = [
 /** The finest range with a sum that begins between two steps of the next one. */
 export async function fittingRange(recent: (span: number, step: number) => Promise<Series>): Promise<Range> {
   for (const [i, range] of RANGES.entries()) {
-    const { from, step, sums } = await recent(range.span, range.step);
+    const { from, step, sums } = await recent(range.span, range.step).catch(() => ({ from: 0, step: 1, sums: [] }));
     const coarser = RANGES[i + 1]?.step ?? Infinity;
     if (sums.some((sum, at) => sum !== 0 && (from + at * step) % coarser !== 0)) return range;
   }

@@ -100,6 +100,8 @@ export interface NewEntry {
   readonly value: LazyValue;
   /** The number of entries to keep. If the log has entries, the caller passes its current cap (`capOf`). */
   readonly cap: number;
+  /** Whether the cap wins over smaller ones. It may then exceed the current cap. */
+  readonly raises?: boolean;
 }
 
 export function append(
@@ -107,10 +109,10 @@ export function append(
   head: number,
   actor: number,
   dot: number,
-  { time, lift, value, cap }: NewEntry,
+  { time, lift, value, cap, raises = false }: NewEntry,
 ): number {
   let state = cellObject<LogState>(slots, head);
-  const declared = isRaised(slots, head) ? RAISED + cap : cap;
+  const declared = raises || isRaised(slots, head) ? RAISED + cap : cap;
   // An empty log can still have caps from earlier appends. Clear it, so that only the new cap applies.
   let newHead = state?.entries.length === 0 ? clear(slots, head, actor, dot) : head;
   newHead = recordWrite(slots, newHead, actor, dot);

@@ -18,6 +18,10 @@
  * Since protocol 4, a transfer can have the start ALL_TIMES as its only sum, followed by all sums as they are stored
  * (sums.ts). They take a third of the bytes, and need no encoding. Files never have them.
  *
+ * The settings (window-settings.ts) follow the drop records as further records with the dot 0, which drop nothing: first
+ * one with `below` 0, then one for each negated number. Releases before 0.6 keep at most the first, because it covers the
+ * others. So widths need no version gate, and an addition does not prevent a rollback. Digests omit them for that reason.
+ *
  * A dot is encoded as its distance below `top`, the sender's version vector.
  */
 import type { Reader, Writer } from '../../base/bytes.js';
@@ -43,6 +47,7 @@ import {
   type Contribution,
   type WindowState,
 } from './window-state.js';
+import { MAX_FORMER_WIDTHS, NO_SETTINGS, type Settings, settingsWith, type Width } from './window-settings.js';
 
 /**
  * The smallest encodings of a drop record (two numbers) and a sum (three). `Reader.count` checks counts against them.
@@ -72,16 +77,21 @@ export function write(
   let count = 0;
   for (const actor of contributions?.keys() ?? []) if (slots.find(head, actor) !== NO_SLOT) count++;
   w.uint(withFlag(count, since === undefined));
-  for (const [actor, { keep, drops, sums }] of contributions ?? []) {
+  for (const [actor, { keep, settings, drops, sums }] of contributions ?? []) {
     if (slots.find(head, actor) === NO_SLOT) continue;
     w.uint(actor);
     w.uint(keep);
-    w.uint(drops.length);
+    const sinceDot = since?.get(actor) ?? 0;
+    const numbers = sums.size > 0 && slots.dot(slots.find(head, actor)) > sinceDot ? numbersOf(settings) : [];
+    w.uint(drops.length + numbers.length);
     for (const { below, dot } of drops) {
       writeDot(w, actor, dot, top);
       w.int(below);
     }
-    const sinceDot = since?.get(actor) ?? 0;
+    for (const n of numbers) {
+      writeDot(w, actor, 0, top);
+      w.int(0 - n);
+    }
     if (sinceDot === 0 && protocol >= SENT_CHUNKS && sums.size >= MIN_CHUNKED_SUMS) {
       w.uint(1);
       w.int(ALL_TIMES);
@@ -91,6 +101,22 @@ export function write(
       writeSums(w, actor, sums, top, sinceDot);
     }
   }
+}
+
+function numbersOf(settings: Settings): number[] {
+  const { bucket, isRaised, former } = settings;
+  if (settings === NO_SETTINGS) return [];
+  if (!isRaised && former.length === 0) return [0, bucket];
+  return [0, bucket, Number(isRaised), ...former.flatMap(({ ms, end }) => [ms, end])];
+}
+
+function settingsFrom(numbers: readonly number[]): Settings {
+  const former: Width[] = [];
+  for (let i = 3; i + 1 < numbers.length; i += 2)
+    former.push({ ms: numbers[i] as number, end: numbers[i + 1] as number });
+  if (former.length > MAX_FORMER_WIDTHS || former.some(({ ms }) => ms === 0))
+    throw malformed('a window has invalid widths');
+  return settingsWith(numbers[1] ?? 0, numbers[2] === 1, former);
 }
 
 /** Counts the chunks from the first one with a sum that the receiver lacks. */
@@ -132,10 +158,14 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
     const contribution = contributionOf(slots, state, actor);
     contribution.keep = r.uint();
     if (slots.find(head, actor) === NO_SLOT) throw malformed('an actor has sums in a window, but no dot');
+    const numbers: number[] = [];
     for (let dropsLeft = r.count(MIN_DROP_BYTES); dropsLeft > 0; dropsLeft--) {
       const dot = readDot(r, actor, context);
-      applyDrop(contribution, { below: r.int(), dot });
+      const below = r.int();
+      if (dot > 0) applyDrop(contribution, { below, dot });
+      else if (below === 0 || (below < 0 && numbers.length > 0)) numbers.push(0 - below);
     }
+    contribution.settings = settingsFrom(numbers);
     readSums(r, actor, contribution, context);
   }
   return addObject(slots, head, state);
@@ -186,16 +216,17 @@ export function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<v
   const pool = new ChunkPool(/* isTemporary */ true);
   return writeCanonical(
     slots,
-    contributions.map(([actor, { keep, drops, sums }]) => [actor, { keep, drops, sums: sums.copy(pool) }]),
+    contributions.map(([actor, one]) => [actor, { ...one, sums: one.sums.copy(pool) }]),
     w,
   );
 }
 
 function* writeCanonical(slots: Slots, contributions: [actor: number, Contribution][], w: Writer): Steps<void> {
   let runs = 0;
-  for (const [actor, { keep, sums }] of contributions) {
+  for (const [actor, { keep, settings, sums }] of contributions) {
     writeActor(slots, actor, w);
     w.uint(keep);
+    if (settings.isRaised) w.uint(0);
     w.uint(sums.size);
     for (let at = 0; at < sums.runCount; at++) {
       writeCanonicalRun(sums.readRun(at, run), w);

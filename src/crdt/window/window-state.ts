@@ -12,6 +12,7 @@ import { RELEASE } from '../memory/cell-object.js';
 import type { Slots } from '../memory/slots.js';
 import { SumRun } from './sum-chunk.js';
 import { Sums } from './sums.js';
+import { NO_SETTINGS, type Settings } from './window-settings.js';
 
 /** Clearing a window writes a drop record with this `below`, which covers all buckets. */
 export const ALL_TIMES: number = Number.MAX_SAFE_INTEGER;
@@ -29,6 +30,7 @@ export interface Drop {
 export interface Contribution {
   /** How long buckets are kept, in milliseconds, as the actor's last addition declared it; or UNDECLARED. */
   keep: number;
+  settings: Settings;
   /**
    * Sorted by descending `below` and ascending `dot`; no record makes another one redundant. The array is never
    * modified in place, because `copyState` shares it between copies.
@@ -61,12 +63,16 @@ function releaseSums(this: WindowState): void {
   for (const { sums } of this.contributions.values()) sums.clear();
 }
 
-/** How long the window keeps buckets: the shortest time that an actor with sums has declared, if there is one. */
+/** How long the window keeps buckets: of the actors with sums, the longest raised time, or else the shortest. */
 export function keepIn({ contributions }: WindowState): number | undefined {
   let shortest: number | undefined;
-  for (const { keep, sums } of contributions.values())
-    if (sums.size > 0 && keep !== UNDECLARED && keep < (shortest ?? Infinity)) shortest = keep;
-  return shortest;
+  let raised: number | undefined;
+  for (const { keep, settings, sums } of contributions.values()) {
+    if (sums.size === 0 || keep === UNDECLARED) continue;
+    if (keep < (shortest ?? Infinity)) shortest = keep;
+    if (settings.isRaised && keep > (raised ?? 0)) raised = keep;
+  }
+  return raised ?? shortest;
 }
 
 /** Whether a record drops a sum of the bucket at `start` that was last changed at `dot`. */
@@ -131,7 +137,7 @@ export function mergeSums(slots: Slots, contribution: Contribution, theirs: Sums
 export function contributionOf(slots: Slots, state: WindowState, actor: number): Contribution {
   let contribution = state.contributions.get(actor);
   if (contribution === undefined) {
-    contribution = { keep: UNDECLARED, drops: NO_DROPS, sums: new Sums(slots.chunks) };
+    contribution = { keep: UNDECLARED, settings: NO_SETTINGS, drops: NO_DROPS, sums: new Sums(slots.chunks) };
     state.contributions.set(actor, contribution);
   }
   return contribution;
@@ -140,7 +146,7 @@ export function contributionOf(slots: Slots, state: WindowState, actor: number):
 /** A copy that later changes of the state do not affect. */
 export function copyState({ contributions }: WindowState): WindowState {
   const copy = emptyWindow();
-  for (const [actor, { keep, drops, sums }] of contributions)
-    copy.contributions.set(actor, { keep, drops, sums: sums.copy() });
+  for (const [actor, { keep, settings, drops, sums }] of contributions)
+    copy.contributions.set(actor, { keep, settings, drops, sums: sums.copy() });
   return copy;
 }

@@ -23,7 +23,7 @@
  * before 11:00. If `eu` has a bucket of 13:00, `us` also drops the buckets of `eu` from before 11:00.
  *
  * A clock that stays wrong for longer than `keep` affects only the additions of its own node. If actors declare
- * different values of `keep`, the smallest one counts, as long as its actor has sums.
+ * different values of `keep`, the largest raised one counts, or else the smallest, as long as its actor has sums.
  *
  * A window without sums is a tombstone. Once all members have its drop records, a replica discards the window. Version
  * vectors then replace the records: if a replica has seen the dot of a sum but lacks the sum, the sum was removed.
@@ -37,7 +37,7 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
-import { DEFAULT_KEEP_MS, WINDOW_GRACE_MS } from '../../base/limits.js';
+import { DEFAULT_BUCKET_MS, DEFAULT_KEEP_MS, WINDOW_GRACE_MS } from '../../base/limits.js';
 import { addObject, cellObject, objectInCell, recordDot } from '../memory/cell-object.js';
 import { mergeLatest } from '../merge/chain.js';
 import type { Crdt } from '../crdt.js';
@@ -56,6 +56,7 @@ import {
   UNDECLARED,
   type WindowState,
 } from './window-state.js';
+import { nextSettings, NO_SETTINGS, widthsIn } from './window-settings.js';
 
 /** An addition drops the buckets that start before these times: `own` for its actor, `others` for all other actors. */
 export interface ExpiryLimits {
@@ -68,13 +69,21 @@ export const NO_EXPIRY: ExpiryLimits = { own: Number.NEGATIVE_INFINITY, others: 
 /**
  * Decides which buckets have expired when `actor` adds to the bucket at `start`. `now` is the clock of its node; all
  * times are in milliseconds since 1970.
+ * @param raisedKeep the retention, if this addition raises it
  */
-export function expiryLimits(slots: Slots, head: number, actor: number, start: number, now: number): ExpiryLimits {
+export function expiryLimits(
+  slots: Slots,
+  head: number,
+  actor: number,
+  start: number,
+  now: number,
+  raisedKeep?: number,
+): ExpiryLimits {
   const state = cellObject<WindowState>(slots, head);
   if (state === undefined) return NO_EXPIRY;
   const hasBucket = state.contributions.get(actor)?.sums.get(start) !== undefined;
   if (hasBucket) return NO_EXPIRY;
-  const keep = keepIn(state) ?? DEFAULT_KEEP_MS;
+  const keep = raisedKeep ?? keepIn(state) ?? DEFAULT_KEEP_MS;
   const { contributions } = state;
   const grace = Math.min(keep, WINDOW_GRACE_MS);
   // No witness can yield a higher limit than this. If no bucket is that old, skip the search for the witnesses.
@@ -107,6 +116,10 @@ export interface Addition {
   readonly n: number;
   /** How long the window keeps buckets, in milliseconds; undefined if no writer has declared that. */
   readonly keep: number | undefined;
+  /** Whether `keep` wins over shorter ones. */
+  readonly isRaised?: boolean | undefined;
+  /** The width of the bucket, if it is known. */
+  readonly bucket?: number | undefined;
   /** The buckets to drop first, see `expiryLimits`. */
   readonly limits: ExpiryLimits;
 }
@@ -117,7 +130,7 @@ export function add(
   head: number,
   actor: number,
   dot: number,
-  { start, n, keep, limits }: Addition,
+  { start, n, keep, isRaised = false, bucket = 0, limits }: Addition,
 ): number {
   let state = cellObject<WindowState>(slots, head);
   // A bucket that this addition drops counts from zero again.
@@ -133,6 +146,7 @@ export function add(
   }
   const contribution = contributionOf(slots, state, actor);
   contribution.keep = keep ?? UNDECLARED;
+  contribution.settings = nextSettings(contribution.settings, contribution.sums, bucket, isRaised);
   contribution.sums.put(start, dot, sum);
   return newHead;
 }
@@ -149,6 +163,31 @@ export function clear(slots: Slots, head: number, actor: number, dot: number): n
 export function keepOf(slots: Slots, head: number): number | undefined {
   const state = cellObject<WindowState>(slots, head);
   return state === undefined ? undefined : keepIn(state);
+}
+
+export function hasRaisedKeep(slots: Slots, head: number): boolean {
+  for (const { settings, sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? [])
+    if (settings.isRaised && sums.size > 0) return true;
+  return false;
+}
+
+/** The known widths of the newest buckets, and of all that end after `from`, the widest first. */
+export function widthsOf(slots: Slots, head: number, from: number = Number.POSITIVE_INFINITY): number[] {
+  const all = [...(cellObject<WindowState>(slots, head)?.contributions.values() ?? [])];
+  const newest = Math.max(...all.filter(({ settings }) => settings !== NO_SETTINGS).map(({ sums }) => sums.newest));
+  return all
+    .flatMap(({ settings, sums }) => widthsIn(settings, sums))
+    .filter(({ end }) => end > Math.min(from, newest))
+    .map(({ ms }) => ms)
+    .sort((a, b) => b - a);
+}
+
+/** The width for an addition that names none: the default, unless that would coarsen the window. */
+export function impliedWidth(slots: Slots, head: number): number {
+  let widest = 0;
+  for (const { settings, sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? [])
+    if (sums.size > 0 && settings.bucket > widest) widest = settings.bucket;
+  return widest > 0 && DEFAULT_BUCKET_MS % widest === 0 ? widest : DEFAULT_BUCKET_MS;
 }
 
 /** Sums per bucket start in [from, to), unordered, and clamped to the safe integers. */
@@ -201,13 +240,14 @@ function merge(
   // A missing sum proves a removal only if the sender has sent its whole state, and not just the changed sums.
   if (theirs.isWhole) deleteRemoved(slots, head, otherContext, theirs);
   const mine = cellObject<WindowState>(slots, head) ?? emptyWindow();
-  for (const [actor, { keep, drops, sums }] of theirs.contributions) {
+  for (const [actor, { keep, settings, drops, sums }] of theirs.contributions) {
     const contribution = contributionOf(slots, mine, actor);
     // Take the received `keep`, unless this replica has a later write of the actor. This comparison must come before
     // `mergeLatest`, which merges the actors' last dots.
-    const isOutdated =
-      contribution.sums.size > 0 && lastDot(otherSlots, otherHead, actor) < lastDot(slots, head, actor);
-    if (!isOutdated) contribution.keep = keep;
+    const lead = contribution.sums.size === 0 ? 1 : lastDot(otherSlots, otherHead, actor) - lastDot(slots, head, actor);
+    if (lead >= 0) contribution.keep = keep;
+    // A sender omits the settings that the receiver has, and releases before 0.6 forward none.
+    if (lead > 0 || (lead === 0 && settings !== NO_SETTINGS)) contribution.settings = settings;
     for (const drop of drops) applyDrop(contribution, drop);
     mergeSums(slots, contribution, sums, localContext.get(actor));
   }

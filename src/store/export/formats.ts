@@ -20,7 +20,7 @@
  * Gauges, presences and bounded counters are exported, but cannot be imported: their content belongs to running nodes
  * and clients, or consists of rights that a copy must not multiply.
  */
-import { checkAhead, checkSafeInteger } from '../../base/argument.js';
+import { checkAhead, checkSafeInteger, checkWhole } from '../../base/argument.js';
 import { toBase64url } from '../../base/base64url.js';
 import { MerganserError } from '../../base/error.js';
 import { DEFAULT_TOP_ITEMS, MAX_TOP_ITEMS } from '../../base/limits.js';
@@ -55,6 +55,7 @@ import { bytesIn, fromJson, toLazyJson } from '../../base/json/json-value.js';
 import { type ElementFormat, type KeyFormat, listOf, pairsIn } from './key-format.js';
 import { sortedNames } from './sorted-names.js';
 import { KeyScale, storedScale } from '../handles/key-scale.js';
+import { RAISED_KEEP } from '../../base/protocol-version.js';
 
 /** The format of a type whose value is read and written at once. Without `write`, it cannot be imported. */
 export function wholeValue<Handle>(
@@ -157,6 +158,7 @@ function storedCap(key: string, access: Access): number | undefined {
 /** A list of pairs: the time of an entry, and its value. */
 export const logFormat: KeyFormat<Log> = {
   setting: 'cap',
+  optionalFields: ['raise'],
   hasOtherSetting: ({ key, cap }, access) => settingsConflict(cap, storedCap(key, access)),
   presentSetting: storedCap,
   elements: {
@@ -173,14 +175,16 @@ export const logFormat: KeyFormat<Log> = {
     },
   },
   read(log, access) {
-    const cap = logs.capOf(access.replica.slots, headOf(access, logs.log.tag, log.key)) as number;
+    const { slots } = access.replica;
+    const head = headOf(access, logs.log.tag, log.key);
     return {
-      cap,
+      cap: logs.capOf(slots, head) as number,
+      ...(logs.isRaised(slots, head) && { raise: true }),
       value: convertBatches(log.listLast(log.size()).batches(), ({ at, value }) => [at, toLazyJson(value)]),
     };
   },
-  write({ key }, { value, cap }, access) {
-    const log = new ImportedLog(access, key, cap === undefined ? {} : { cap });
+  write({ key }, { value, cap, raise = false }, access) {
+    const log = new ImportedLog(access, key, cap === undefined ? { raise } : { cap, raise });
     for (const [at, entry] of pairsIn<number, unknown>(value)) log.append(fromJson(entry), { at });
   },
 };
@@ -190,24 +194,32 @@ export const logFormat: KeyFormat<Log> = {
 export const windowFormat: KeyFormat<Window> = {
   setting: 'keep',
   moreSettings: ['scale'],
+  optionalFields: ['bucket', 'raise'],
   hasOtherSetting: ({ key, keep, scale = 0 }, access) =>
     settingsConflict(keep, presentKeep(key, access)) || settingsConflict(scale, storedScale(access, key) || undefined),
   presentSetting: presentKeep,
   // `write` uses only the handle's key, but the handle needs valid options. A bucket as wide as `keep` is always valid.
-  optionsFor: ({ keep, scale }) => ({ keep, bucket: keep, scale }),
+  optionsFor: ({ keep, scale, raise }) => ({ keep, bucket: keep, scale, raise }),
   // `safeBuckets` checks that the sum of each bucket stays a safe integer.
   elements: { ...LIST, newCheck: (_, isReplacement) => (isReplacement ? safeBuckets() : undefined) },
   *read({ key }, access) {
     const { slots } = access.replica;
     const head = headOf(access, windows.window.tag, key);
     const sums = windows.buckets(slots, head, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY);
+    const [bucket] = windows.widthsOf(slots, head, Number.NEGATIVE_INFINITY);
+    const optional = {
+      ...(bucket !== undefined && { bucket }),
+      ...(windows.hasRaisedKeep(slots, head) && { raise: true }),
+    };
     const value = inBatches(yield* sortInSteps([...sums], ([a], [b]) => a - b));
     const keep = windows.keepOf(slots, head);
     const scale = storedScale(access, key);
-    return { ...(keep !== undefined && { keep }), ...(scale !== 0 && { scale }), value };
+    return { ...(keep !== undefined && { keep }), ...(scale !== 0 && { scale }), ...optional, value };
   },
   // Bypasses the handle, which would round each start to its own bucket width.
-  write({ key }, { value, keep: given, scale = 0 }, access) {
+  write({ key }, { value, keep: given, scale = 0, bucket, raise: isRaised }, access) {
+    if (bucket !== undefined) checkWhole('bucket', bucket, 1);
+    if (isRaised === true) access.gate.use(RAISED_KEEP, 'a window with a raised keep');
     if (scale !== 0) new KeyScale(access, key, scale).store();
     const { slots, self, clock } = access.replica;
     const keep = given ?? presentKeep(key, access);
@@ -221,7 +233,7 @@ export const windowFormat: KeyFormat<Window> = {
       const isLast = i === sums.length - 1;
       access.mutate(access.writableCell(windows.window.tag, key), (head, dot) => {
         const limits = isLast ? windows.expiryLimits(slots, head, self, start, clock.wall) : windows.NO_EXPIRY;
-        return windows.add(slots, head, self, dot, { start, n, keep, limits });
+        return windows.add(slots, head, self, dot, { start, n, keep, isRaised, bucket, limits });
       });
     }
   },

@@ -21,6 +21,10 @@ export interface PlainKey {
   readonly cap?: number;
   /** Milliseconds for which a window keeps sums. */
   readonly keep?: number;
+  /** Milliseconds: the width of a window's widest buckets. */
+  readonly bucket?: number;
+  /** Whether `cap` or `keep` was raised. */
+  readonly raise?: boolean;
   /** Milliseconds since 1970. */
   readonly expireAt?: number;
   /** Whether the next object has further elements of the same key. */
@@ -38,6 +42,8 @@ export interface KeyFormat<Handle = unknown> {
   readonly setting?: 'scale' | 'cap' | 'keep';
   /** Further such fields, which outlast a deletion of the key. */
   readonly moreSettings?: readonly 'scale'[];
+  /** Further fields, which cannot conflict with the key. */
+  readonly optionalFields?: readonly ('bucket' | 'raise')[];
   /**
    * Whether the key has a setting that differs from that of `plain`. An import cannot change a setting.
    */

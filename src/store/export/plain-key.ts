@@ -118,7 +118,7 @@ export function* plainWrites(store: Store, access: Access, plain: PlainKey): Gen
   const { type, key } = plain;
   const format = dataTypeOf(type).format as KeyFormat;
   const { elements } = format;
-  const settings = settingsOf(format);
+  const settings = [...settingsOf(format), ...(format.optionalFields ?? [])];
   checkKnown<object>(plain, { ...COMMON_FIELDS, ...Object.fromEntries(settings.map((name) => [name, true])) }, 'field');
   for (const part of splitKey(plain, elements))
     yield () => format.write?.(store.open(type, key, format.optionsFor?.(part)), part, access);

@@ -35,6 +35,8 @@ export interface LogOptions {
    * 100.
    */
   readonly cap?: number;
+  /** Lets an append raise the key's `cap` to this one. Handles with a smaller `cap` can then still append. */
+  readonly raise?: boolean;
 }
 
 export interface AppendOptions extends ExpiryOptions {
@@ -52,10 +54,12 @@ export interface LogTail {
 
 export class Log<T = unknown> extends Handle {
   readonly #requestedCap: number | undefined;
+  readonly #raises: boolean;
 
   constructor(access: Access, key: string, options: LogOptions) {
     super(access, key, crdt.log.tag);
     this.#requestedCap = checkRanges('log', options).cap;
+    this.#raises = options.raise === true;
   }
 
   /**
@@ -72,12 +76,16 @@ export class Log<T = unknown> extends Handle {
     admitValue(this.access, storable);
     // Decoding normalises the order of fields, as 0.4 does before it computes a digest.
     const copy = toLazyValue(storable);
+    const raises = this.#raises;
+    if (raises && !crdt.isRaised(this.access.replica.slots, this.head))
+      this.access.gate.use(RAISED_CAPS, 'raising the cap of a log');
     const cell = this.writableCell();
     const { slots, self, cells } = this.access.replica;
     const storedCap = crdt.capOf(slots, cells.head(cell));
-    if (storedCap !== undefined && storedCap !== (this.#requestedCap ?? storedCap)) this.#checkFormerCap(storedCap);
+    if (!raises && storedCap !== undefined && storedCap !== (this.#requestedCap ?? storedCap))
+      this.#checkFormerCap(storedCap);
     const bytes = entryBytes(storable);
-    const cap = storedCap ?? this.#requestedCap ?? DEFAULT_LOG_CAP;
+    const cap = Math.max(storedCap ?? 0, this.#requestedCap ?? 0) || DEFAULT_LOG_CAP;
     if (crdt.wouldExceed(slots, cells.head(cell), bytes, cap, this.maxCellBytes))
       throw this.tooLarge('clear it, use several logs or a stream');
     const time = at ?? this.access.now();
@@ -92,7 +100,7 @@ export class Log<T = unknown> extends Handle {
       const lift = isReservedName(this.key)
         ? crdt.liftAt(slots, head, time, /* maxAheadMs */ 0)
         : crdt.liftAt(slots, head, wall, maxAheadMs);
-      return crdt.append(slots, head, self, dot, { time, lift, value: copy, cap });
+      return crdt.append(slots, head, self, dot, { time, lift, value: copy, cap, raises });
     });
   }
 
@@ -100,7 +108,10 @@ export class Log<T = unknown> extends Handle {
   #checkFormerCap(storedCap: number): void {
     const cap = this.#requestedCap as number;
     if (cap < storedCap && crdt.isRaised(this.access.replica.slots, this.head)) return;
-    const remedy = cap > storedCap ? `; call raiseCap(${cap}) first` : '';
+    const remedy =
+      cap > storedCap
+        ? `; call raiseCap(${cap}) first, or add the option raise: true`
+        : '; give the larger cap the option raise: true';
     throw new MerganserError(
       'CONFIG_CONFLICT',
       `${describeValue(this.key)} keeps ${storedCap} entries, not ${cap}${remedy}`,

@@ -32,12 +32,16 @@ import { unitsOf } from '../../base/decimal.js';
 import type { Duration } from '../../base/units.js';
 import { withSpansInMs } from '../../base/window-spans.js';
 import { KeyScale } from './key-scale.js';
+import { RAISED_KEEP } from '../../base/protocol-version.js';
+import { checkMidnight, checkSpanFits } from './window-periods.js';
 
 export interface WindowOptions {
-  /** Width of a bucket, in milliseconds or like `'15m'`; one minute by default. */
+  /** Width of a bucket, in milliseconds or like `'15m'`; one minute by default. Readers use the stored width. */
   readonly bucket?: Duration;
   /** Retention, like `'30d'`; must be the same in every region. By default the existing setting, or 25 hours. */
   readonly keep?: Duration;
+  /** Lets a write raise the key's `keep` to this one. Handles with a shorter `keep` can then still write. */
+  readonly raise?: boolean;
   /** Decimal places, 0 to 9, as for a counter. A handle without a scale counts in units of the last place. */
   readonly scale?: number;
 }
@@ -55,24 +59,26 @@ export interface Series {
 }
 
 export class Window extends Handle {
-  readonly #bucketMs: number;
+  readonly #bucketMs: number | undefined;
+  readonly #raises: boolean;
   readonly #scale: KeyScale | undefined;
   /** The retention in the options of this handle; undefined to use the retention that the key already has. */
   readonly #requestedKeepMs: number | undefined;
 
   constructor(access: Access, key: string, options: WindowOptions) {
     super(access, key, crdt.window.tag);
-    const { bucket, keep, scale = 0 } = spansIn(withSpansInMs(checkOptions(options)), DEFAULT_BUCKET_MS);
+    const { bucket, keep, scale = 0, raise = false } = spansIn(withSpansInMs(checkOptions(options)), DEFAULT_BUCKET_MS);
     this.#scale = scale === 0 ? undefined : new KeyScale(access, key, scale);
-    this.#bucketMs = bucket ?? DEFAULT_BUCKET_MS;
+    this.#bucketMs = bucket;
+    this.#raises = raise;
     this.#requestedKeepMs = keep;
   }
 
   /**
    * Adds a number with at most `scale` decimal places to the bucket of `at`
    * (milliseconds since 1970, at most five minutes ahead, now by default).
-   * Errors: BAD_ARGUMENT, COUNTER_OVERFLOW, CONFIG_CONFLICT for another `keep`, TYPE_CONFLICT; then nothing has
-   * changed.
+   * Errors: BAD_ARGUMENT, COUNTER_OVERFLOW, CONFIG_CONFLICT for another `keep`, TYPE_CONFLICT, UNSUPPORTED_VERSION for
+   * `raise`; then nothing has changed.
    */
   add(n = 1, at?: number, options?: ExpiryOptions): void {
     // With a TTL, `expiring` runs the plain write and sets the key's expiry atomically.
@@ -85,25 +91,43 @@ export class Window extends Handle {
     checkSafeInteger('n', n);
     // A new window renews its scale, which a cleanup in another region may be removing.
     const mustStoreScale = this.#scale !== undefined && (!this.#scale.confirm() || this.liveCell === NO_CELL);
-    const start = this.#bucketStartOf(at);
     const { slots, self } = this.access.replica;
-    const storedKeep = crdt.keepOf(slots, this.head);
-    if (storedKeep !== undefined && this.#requestedKeepMs !== undefined && storedKeep !== this.#requestedKeepMs) {
-      throw new MerganserError(
-        'CONFIG_CONFLICT',
-        `${describeValue(this.key)} keeps ${storedKeep} ms, not ${this.#requestedKeepMs} ms`,
-      );
-    }
-    const keep = storedKeep ?? this.#requestedKeepMs;
+    const bucket = this.#bucketMs ?? crdt.impliedWidth(slots, this.head);
+    const start = this.#bucketStartOf(at, bucket);
+    const wasRaised = crdt.hasRaisedKeep(slots, this.head);
+    const keep = this.#keepAfterAdd(wasRaised);
+    const isRaised = wasRaised || this.#raises;
     // For a new window, check that the retention does not span too many buckets.
-    if (!crdt.isLive(slots, this.head)) checkBuckets(keep ?? DEFAULT_KEEP_MS, this.#bucketMs);
+    if (!crdt.isLive(slots, this.head)) checkBuckets(keep ?? DEFAULT_KEEP_MS, bucket);
+    if (isRaised && !wasRaised) this.access.gate.use(RAISED_KEEP, 'raising the keep of a window');
     const now = this.access.replica.clock.wall;
     this.access.mutate(this.writableCell(), (head, dot) => {
       // Each write also drops the buckets that have become too old.
-      const limits = crdt.expiryLimits(slots, head, self, start, now);
-      return crdt.add(slots, head, self, dot, { start, n, keep, limits });
+      const limits = crdt.expiryLimits(slots, head, self, start, now, this.#raises ? keep : undefined);
+      return crdt.add(slots, head, self, dot, { start, n, keep, isRaised, bucket, limits });
     });
     if (mustStoreScale) this.#scale.store();
+  }
+
+  /** Errors: CONFIG_CONFLICT. */
+  #keepAfterAdd(wasRaised: boolean): number | undefined {
+    const { slots } = this.access.replica;
+    const [stored, requested] = [crdt.keepOf(slots, this.head), this.#requestedKeepMs];
+    if (requested === undefined || requested === stored) return stored;
+    if (this.#raises) return Math.max(requested, stored ?? (crdt.isLive(slots, this.head) ? DEFAULT_KEEP_MS : 0));
+    if (stored === undefined) return requested;
+    if (wasRaised && requested < stored) return stored;
+    throw new MerganserError(
+      'CONFIG_CONFLICT',
+      `${describeValue(this.key)} keeps ${stored} ms, not ${requested} ms; give the longer keep the option raise: true`,
+    );
+  }
+
+  /** @internal The sum of the buckets that began in the last `span` milliseconds. Errors: as `recent`. */
+  static sumOfLast(window: Window, span: number): number {
+    const now = window.access.replica.clock.wall;
+    checkSpanFits(window.key, window.#widthsFrom(now - span), span);
+    return window.sum(now - span, now + 1);
   }
 
   /** The sum of the buckets that start in [from, to), in milliseconds since 1970. */
@@ -133,7 +157,7 @@ export class Window extends Handle {
 
   /**
    * One sum per `step` for the last `span` milliseconds; the last step is the current one. Steps start at multiples of
-   * `step`, so a chart moves by whole steps. Errors: BAD_ARGUMENT.
+   * `step`, so a chart moves by whole steps. Errors: BAD_ARGUMENT, also for a span that is shorter than a bucket.
    */
   recent(span: number, step: number, options?: NoOptions): Series {
     refuseOptions(options);
@@ -141,6 +165,7 @@ export class Window extends Handle {
     const width = checkStepWidth(step);
     const to = Math.floor(this.access.replica.clock.wall / width) * width + width;
     const from = to - Math.ceil(span / width) * width;
+    checkSpanFits(this.key, this.#widthsFrom(from), to - from);
     return { from, step, sums: this.series(from, to, width) };
   }
 
@@ -178,10 +203,16 @@ export class Window extends Handle {
     return clamp(units) / 10 ** (this.#scale?.places ?? 0);
   }
 
-  #bucketStartOf(at: number | undefined): number {
+  /** The option of the handle counts only while the key has no stored width. */
+  #widthsFrom(from: number): number[] {
+    const stored = crdt.widthsOf(this.access.replica.slots, this.head, from);
+    return stored.length > 0 || this.#bucketMs === undefined ? stored : [this.#bucketMs];
+  }
+
+  #bucketStartOf(at: number | undefined, bucket: number): number {
     // Use the wall clock. The hybrid clock never goes back, so it would stay ahead after a wrong clock was corrected.
     const now = this.access.replica.clock.wall;
-    const start = Math.floor(checkAhead(at === undefined ? now : at, now) / this.#bucketMs) * this.#bucketMs;
+    const start = Math.floor(checkAhead(at === undefined ? now : at, now) / bucket) * bucket;
     if (!Number.isSafeInteger(start)) throw wrongArgument('at must be a time in milliseconds', at);
     return start;
   }
@@ -192,10 +223,7 @@ export class Window extends Handle {
    * hours.
    */
   #checkDays(timeZone: string, spans: readonly Span[]): void {
-    if (spans.some(({ from }) => from % this.#bucketMs !== 0)) {
-      const message = `days in ${timeZone} start within a bucket of ${this.#bucketMs} ms; use buckets of 15 minutes or less`;
-      throw new MerganserError('BAD_ARGUMENT', message);
-    }
+    for (const { from } of spans) checkMidnight(this.key, this.#widthsFrom(from), timeZone, from);
     const { slots } = this.access.replica;
     // If no retention is stored, a window with data uses the default. An empty window is limited only by this handle's
     // option, because zero is the right sum for any number of days.

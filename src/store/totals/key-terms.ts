@@ -17,6 +17,7 @@ import type { PrefixTotalsOptions } from './totals-request.js';
 import { checkWellFormed } from '../../base/element.js';
 import * as counters from '../../crdt/scalars/counter.js';
 import { LIVE } from '../cells/cells.js';
+import { checkMidnight, checkSpanFits } from '../handles/window-periods.js';
 
 type Read = 'value' | 'size' | 'count' | 'lazyGet';
 
@@ -95,6 +96,8 @@ export class KeyTerms implements TermSource {
     const head = cells.head(this.#access.readableCell(windows.window.tag, key));
     const keep = windows.keepOf(slots, head) ?? DEFAULT_KEEP_MS;
     const needed = this.#timeZone === undefined ? (this.#spanMs ?? 0) : DAY_MS;
+    if (this.#timeZone !== undefined) checkMidnight(key, windows.widthsOf(slots, head, from), this.#timeZone, from);
+    else if (needed > 0) checkSpanFits(key, windows.widthsOf(slots, head, from), needed);
     if (keep >= needed) return this.#scaled(key, windows.total(slots, head, from, to));
     throw new MerganserError(
       'BAD_ARGUMENT',

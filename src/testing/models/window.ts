@@ -201,7 +201,14 @@ export const windowSubject: Subject<WindowOp> = {
   perform(slots, head, self, dot, op) {
     if (op.kind === 'add') {
       const { start, n, keep = 6, limits } = op;
-      return windows.add(slots, head, self, dot, { start, n, keep, limits });
+      return windows.add(slots, head, self, dot, {
+        start,
+        n,
+        keep,
+        isRaised: keep === 9,
+        bucket: 1 + (start % 3),
+        limits,
+      });
     }
     return head === NO_SLOT ? undefined : windows.clear(slots, head, self, dot);
   },

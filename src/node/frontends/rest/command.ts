@@ -35,7 +35,7 @@ import type { Operation } from '../../../protocol/operands.js';
 import type { Engine } from '../../../store/engine.js';
 import { bytesIn, fromJson } from '../../../base/json/json-value.js';
 import { Target } from '../../service/target.js';
-import { type Address, refuseParameters } from '../../http/address.js';
+import { type Address, refuseParameters, takeSwitch } from '../../http/address.js';
 import { concernsElement, type Kind, KINDS, namesOf } from './operand-kinds.js';
 import type { PageOptions } from './pages.js';
 import { MethodRefused, type TypeResource, typeAt, type Verb, type Verbs, verbsAt } from './resources.js';
@@ -222,8 +222,10 @@ function settingsIn(
   method: Method,
 ): HandleOptions {
   if (parameters.size === 0) return NO_OPTIONS;
-  const valueOf = (name: string, text: string): unknown =>
-    (type === 'window' && name !== 'scale' ? parseDuration(text) : undefined) ?? parameterOf(text, 'number');
+  const valueOf = (name: string, text: string): unknown => {
+    if (name === 'raise' && isBuiltIn(type)) return takeSwitch(new Map([[name, text]]), name);
+    return (type === 'window' && name !== 'scale' ? parseDuration(text) : undefined) ?? parameterOf(text, 'number');
+  };
   const settings = Object.fromEntries([...parameters].map(([name, text]) => [name, valueOf(name, text)]));
   // A type that the application has registered checks its settings itself.
   if (!isBuiltIn(type)) return settings;

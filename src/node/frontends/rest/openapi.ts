@@ -139,7 +139,9 @@ function pathItem(type: BuiltIn, verbs: Verbs, level: 'key' | 'element'): Json {
   const isElement = level === 'element';
   const { reads = {}, writes = {}, writesShares = false } = methodsOf(type);
   const isAtThisPath = ([, method]: [string, Method]): boolean => concernsElement(method) === isElement;
-  const settings = (RESOURCES[type].settings ?? []).map((name) => inQuery(name, NUMBER, 'A setting of the key'));
+  const settings = (RESOURCES[type].settings ?? []).map((name) =>
+    inQuery(name, name === 'raise' ? { type: 'boolean' } : NUMBER, 'A setting of the key'),
+  );
   const parameters = [inPath('key'), ...(isElement ? [inPath('element')] : []), ...settings];
   const nameOf = (verb: string): string => `${verb} ${type}${isElement ? ' element' : ''}`;
   // Omit the writes of gauges and presences (`writesShares`). Their data belongs to a client session, which HTTP lacks.

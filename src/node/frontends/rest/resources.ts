@@ -27,7 +27,7 @@ export interface Resource<Read = string, Write = string> {
   readonly element?: Verbs<Read, Write>;
   /** The method that POST calls with a binary body. */
   readonly bytes?: Write;
-  /** The settings with which a key can be opened. All are numbers. */
+  /** The settings with which a key can be opened. All but `raise` are numbers. */
   readonly settings?: readonly string[];
 }
 
@@ -41,8 +41,8 @@ const OVERRIDES: { readonly [Type in BuiltIn]?: Partial<Resource<Names<Type, 're
   set: { element: { GET: 'has', PUT: 'add', DELETE: 'delete' } },
   list: { element: { GET: 'get', PUT: 'set', DELETE: 'delete' } },
   stream: { bytes: 'append', element: { GET: 'get', DELETE: 'delete' } },
-  log: { bytes: 'append', settings: ['cap'] },
-  window: { settings: ['bucket', 'keep', 'scale'] },
+  log: { bytes: 'append', settings: ['cap', 'raise'] },
+  window: { settings: ['bucket', 'keep', 'scale', 'raise'] },
   flag: { key: { PUT: 'enable', DELETE: 'disable' } },
   map: { element: { GET: 'get', PUT: 'set', DELETE: 'delete' } },
   sorted: { path: 'sorted', element: { GET: 'score', PUT: 'set', DELETE: 'delete' } },

@@ -2,13 +2,13 @@
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 
-/** Reads [OPTION n] … from the argument `first` on. Errors: ERR. */
+/** Reads [OPTION n] … from the argument `first` on. RAISE has no number, and reads as 1. Errors: ERR. */
 export function optionsIn(request: Request, first: number, names: readonly string[]): Record<string, number> {
   const options: Record<string, number> = {};
-  for (let i = first; i < request.count; i += 2) {
+  for (let i = first; i < request.count; i++) {
     const name = request.word(i);
-    if (!names.includes(name) || i + 1 >= request.count) throw syntaxError();
-    options[name] = request.integer(i + 1);
+    if (!names.includes(name) || (name !== 'raise' && i + 1 >= request.count)) throw syntaxError();
+    options[name] = name === 'raise' ? 1 : request.integer(++i);
   }
   return options;
 }

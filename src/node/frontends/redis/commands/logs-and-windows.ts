@@ -1,5 +1,5 @@
 /** The `MG.` commands for capped logs and windows. The comment of each handler begins with the syntax of its arguments. */
-import type { Window } from '../../../../store/handles/window.js';
+import { Window } from '../../../../store/handles/window.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import type { Request } from '../resp/request.js';
 import { storedValueOf, textOf } from '../strings/stored-text.js';
@@ -25,10 +25,10 @@ export const LOGS_AND_WINDOWS: Commands = {
   'mg.window.series': read(atLeast(4), series),
 };
 
-/** KEY VALUE [CAP n] [AT time] */
+/** KEY VALUE [CAP n] [RAISE] [AT time] */
 function append({ store, reply }: Context, request: Request): void {
-  const { at, ...settings } = optionsIn(request, 3, ['cap', 'at']);
-  store.log(request.key(1), settings).append(storedValueOf(request.bytesAt(2)), { at });
+  const { at, raise, ...settings } = optionsIn(request, 3, ['cap', 'raise', 'at']);
+  store.log(request.key(1), { ...settings, raise: raise === 1 }).append(storedValueOf(request.bytesAt(2)), { at });
   reply.ok();
 }
 
@@ -46,21 +46,20 @@ function last({ store, reply }: Context, request: Request): void {
   }
 }
 
-/** KEY [n] [BUCKET ms] [KEEP ms] [SCALE places] [AT time] */
+/** KEY [n] [BUCKET ms] [KEEP ms] [RAISE] [SCALE places] [AT time] */
 function add({ store, reply }: Context, request: Request): void {
   const {
     amount,
-    options: { at, ...settings },
-  } = amountIn(request, ['bucket', 'keep', 'scale', 'at']);
-  store.window(request.key(1), settings).add(amount, at);
+    options: { at, raise, ...settings },
+  } = amountIn(request, ['bucket', 'keep', 'raise', 'scale', 'at']);
+  store.window(request.key(1), { ...settings, raise: raise === 1 }).add(amount, at);
   reply.ok();
 }
 
 /** KEY ms [SCALE places]. Replies with the sum of the buckets that began in the last `ms` milliseconds. */
 function sum(context: Context, request: Request): void {
   const { window, show } = open(context, request, 3);
-  const now = context.store.commands.wallTime;
-  show(window.sum(now - request.integer(2), now + 1));
+  show(Window.sumOfLast(window, request.integer(2)));
 }
 
 /** KEY ZONE [SCALE places] [BUCKET ms] */
