@@ -41,7 +41,7 @@ export function exactOf(calls: Iterable<CallRecord>): Estimates {
   }
   waits.sort((one, other) => one - other);
   return {
-    waits: SHARES.map((share) => waits[Math.floor(share * (waits.length - 1))] ?? 0),
+    waits: SHARES.map((share) => waits[Math.ceil(share * waits.length) - 1] ?? 0),
     customers: customers.size,
     busiest: [...talked]
       .map(([item, count]) => ({ item, count, error: 0 }))

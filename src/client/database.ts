@@ -41,6 +41,7 @@ import { refuseSecondOptions } from './second-options.js';
 import type { ChangePage } from '../protocol/changes.js';
 import { type ChangesOptions, followChanges } from './changes.js';
 import { isSame } from './same.js';
+import type { KeySettings } from '../store/key-settings.js';
 
 export interface Connected {
   readonly url: string;
@@ -241,6 +242,11 @@ export class Database extends KeyWrites {
   /** Milliseconds until the key expires; Infinity if it does not, undefined if there is no such key. */
   ttl(key: string, options?: CallOptions): Promise<number | undefined> {
     return this.calls.readOfKey(Op.store.ttl, options, key);
+  }
+
+  /** The type of a key and its settings, such as `scale` and `keep`; undefined if there is no such key. */
+  settings(key: string, options?: CallOptions): Promise<KeySettings | undefined> {
+    return this.calls.readOfKey(Op.store.settings, options, key);
   }
 
   /**

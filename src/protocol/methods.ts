@@ -106,6 +106,7 @@ const STORE = {
     changes: { code: 63, takes: 'fields' },
     /** The totals of a prefix or a query (totals.ts). */
     totals: { code: 137, takes: 'fields' },
+    settings: { code: 138, takes: 'text' },
   },
 } as const;
 
@@ -221,6 +222,7 @@ export function methodsOf(type: TypeName): Methods {
 export function featureLevelOf(code: number): number {
   if (code === Op.bounded.raiseMax || code === Op.bounded.lowerMin || code === Op.store.totals) return 2;
   if (isLeaseWrite(code)) return 2;
+  if (code === Op.store.settings) return 3;
   return code === Op.store.changes || code === Op.log.raiseCap ? 1 : 0;
 }
 

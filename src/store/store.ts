@@ -35,6 +35,7 @@ import { checkConditions, versionOf } from './writes/key-version.js';
 import type { Duration } from '../base/units.js';
 import { TotalsHandle } from './totals/totals-handle.js';
 import type { PrefixTotalsOptions } from './totals/totals-request.js';
+import { type KeySettings, settingsOfKey } from './key-settings.js';
 
 export interface TransactionOptions {
   /** Keys with the versions that they must still have; see `version`. */
@@ -165,6 +166,12 @@ export class Store extends DeprecatedStore {
   ttl(key: string, options?: NoOptions): number | undefined {
     refuseOptions(options);
     return timeLeft(this.#access, checkKey(key));
+  }
+
+  /** The type of a key and its settings, such as `scale` and `keep`; undefined if there is no such key. */
+  settings(key: string, options?: NoOptions): KeySettings | undefined {
+    refuseOptions(options);
+    return settingsOfKey(this.#access, checkKey(key));
   }
 
   #setExpiry(key: string, time: number): boolean {

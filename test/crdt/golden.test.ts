@@ -162,7 +162,7 @@ const GOLDEN: Readonly<Record<string, readonly Golden[]>> = {
         sum: 2_999_999_999_999.5,
         min: -0.5,
         max: 1e12,
-        shown: [-0.5, -0.5, 999_849_948_094.0216, 999_849_948_094.0216, 1e12],
+        shown: [-0.5, -0.5, 999_849_948_094.0216, 1e12, 1e12],
       },
     },
   ],
@@ -213,21 +213,26 @@ describe('the encoding', () => {
     expect([hex(wire.finish()), hex(canonical.finish())]).toEqual([golden.wire, golden.canonical]);
   });
 
-  it.each(ALL)('of a %s can be decoded by a node with other actor numbers', (type, golden) => {
-    const crdt = typeOfName(golden.of ?? type) as Crdt;
-    const actors = new ActorTable();
-    const names = Object.keys(golden.top);
-    for (const name of names.toReversed()) actors.intern(name, 1);
-    const actor = (wire: number): number => actors.intern(names[wire] as string, 1);
-    const top = new VersionVector(Object.values(golden.top).toReversed());
-    const staged = new Slots(actors);
-    const reader = new Reader(Buffer.from(golden.wire, 'hex'));
-    const read = crdt.read(staged, reader, { actor, top });
-    const slots = new Slots(actors);
-    const head = crdt.merge(slots, 0, new VersionVector(), staged, read, top);
-    const canonical = new Writer();
-    crdt.canonical(slots, head, canonical);
-    expect([reader.done, hex(canonical.finish())]).toEqual([true, golden.canonical]);
-    expect(shown(crdt, slots, head)).toEqual(golden.value);
-  });
+  const withoutWidths = { ...GOLDEN['window'][0], wire: '02000001000500640102bfffffffffffff1f0114000501640001140041' };
+
+  it.each([...ALL, ['window', withoutWidths] as const])(
+    'of a %s can be decoded by a node with other actor numbers',
+    (type, golden) => {
+      const crdt = typeOfName(golden.of ?? type) as Crdt;
+      const actors = new ActorTable();
+      const names = Object.keys(golden.top);
+      for (const name of names.toReversed()) actors.intern(name, 1);
+      const actor = (wire: number): number => actors.intern(names[wire] as string, 1);
+      const top = new VersionVector(Object.values(golden.top).toReversed());
+      const staged = new Slots(actors);
+      const reader = new Reader(Buffer.from(golden.wire, 'hex'));
+      const read = crdt.read(staged, reader, { actor, top });
+      const slots = new Slots(actors);
+      const head = crdt.merge(slots, 0, new VersionVector(), staged, read, top);
+      const canonical = new Writer();
+      crdt.canonical(slots, head, canonical);
+      expect([reader.done, hex(canonical.finish())]).toEqual([true, golden.canonical]);
+      expect(shown(crdt, slots, head)).toEqual(golden.value);
+    },
+  );
 });

@@ -46,7 +46,7 @@ describe('quantiles', () => {
     const shares = [0, 0.01, 0.25, 0.5, 0.9, 0.99, 0.999, 1];
     const found = valuesAt(one.slots, one.head, shares) as number[];
     shares.forEach((share, i) => {
-      const exact = values[Math.floor(share * 4999)] as number;
+      const exact = values[Math.max(0, Math.ceil(share * 5000) - 1)] as number;
       expect(Math.abs((found[i] as number) - exact)).toBeLessThanOrEqual(Math.abs(exact) * 0.0100001);
     });
     expect([found[0], found.at(-1)]).toEqual([values[0], values.at(-1)]);

@@ -10,8 +10,10 @@ import { engineOf } from '../../src/store/engine.js';
 import { isImportable } from '../../src/store/export/plain-key.js';
 import { RawClient } from './frontends/redis/raw-client.js';
 import { aClient, aNode, urlOf } from './nodes.js';
+import { silentLog } from '../../src/node/runtime/log.js';
+import { run } from '../cli/run.js';
 
-type Options = Record<string, number>;
+type Options = Record<string, number | boolean>;
 interface Sample {
   /** For each setting, options with it, and others that the key must refuse if it stores the setting. */
   readonly settings: Record<string, readonly [Options, Options?]>;
@@ -30,12 +32,13 @@ const SAMPLES: Record<string, Sample> = {
       scale: [{ scale: 2 }, { scale: 3 }],
       keep: [{ keep: 7_200_000 }, { keep: 3_600_000 }],
       bucket: [{ bucket: 10_000 }],
+      raise: [{ keep: 7_200_000, raise: true }, { keep: 9_000_000 }],
     },
     add: (db, key, options, n) => db.window(key, options).add(n),
     read: (db, key, options) => db.window(key, options).sum(0, Number.MAX_SAFE_INTEGER),
   },
   log: {
-    settings: { cap: [{ cap: 3 }, { cap: 4 }] },
+    settings: { cap: [{ cap: 3 }, { cap: 4 }], raise: [{ cap: 3, raise: true }, { cap: 4 }] },
     add: (db, key, options, n) => db.log(key, options).append(n),
     read: async (db, key, options) => (await db.log(key, options).last(1))[0]?.value,
   },
@@ -56,7 +59,9 @@ const SAMPLES: Record<string, Sample> = {
 };
 
 const CASES = Object.entries(RANGES).flatMap(([type, ranges]) =>
-  Object.keys(ranges).map((name) => [type, name] as const),
+  [...Object.keys(ranges), ...(type === 'log' || type === 'window' ? ['raise'] : [])].map(
+    (name) => [type, name] as const,
+  ),
 );
 
 it.each(CASES)('a %s keeps its %s', async (type, setting) => {
@@ -70,6 +75,9 @@ it.each(CASES)('a %s keeps its %s', async (type, setting) => {
   await sample.add(db, 'key', options, n);
   const expectCopy = async (at: Database, key: string): Promise<void> => {
     expect(await sample.read(at, key, options)).toBe(n);
+    const { raise, items: _notStored, ...stored } = options;
+    expect(await at.settings(key)).toMatchObject({ type, ...stored });
+    if (raise) await sample.add(at, key, type === 'log' ? { cap: 1 } : { keep: 60_000 }, type === 'log' ? n : 0);
     if (!others) return;
     await expect(sample.add(at, key, others, 1)).rejects.toMatchObject({ code: 'CONFIG_CONFLICT' });
   };
@@ -93,8 +101,10 @@ it.each(CASES)('a %s keeps its %s', async (type, setting) => {
   const [shownType, line] = await new KeyValues(db).readLine('key');
   expect([shownType, numbersIn(line)[0]]).toEqual([type, `${n}`]);
   expect(numbersIn((await CONTENTS[type]?.(db, 'key', 0, 10)) ?? line)).toContain(`${n}`);
+  const before = await db.settings('key');
   await EDITS[type]?.[0]?.apply(db, 'key', ...(type === 'top' ? ['item', 5] : [5]));
   expect(await sample.read(db, 'key', options)).toBeCloseTo(type === 'log' ? 5 : n + 5);
+  expect(await db.settings('key')).toEqual(before);
 });
 
 it('INCRBYFLOAT and GETSET keep the decimal places of a counter', async () => {
@@ -134,4 +144,41 @@ it('the subscriber of a counter gets the number that GET returns, or the error o
     await vi.waitFor(() => expect([command, shown]).toEqual([command, expected]));
   }
   expect((await new KeyValues(db).readLine('k'))[0]).toBe('register');
+});
+
+it.each([1, 4])('every interface raises, shows and respects settings, with %i partitions', async (partitions) => {
+  const url = urlOf(await aNode({ partitions }));
+  const [db, redis] = [await aClient(url), await RawClient.open(url)];
+  await db.window('w', { bucket: '1d', keep: '7d' }).add(1);
+  await fetch(`${url}/v1/windows/w?bucket=1d&keep=8d&raise`, { method: 'POST', body: '{"add":1}' });
+  expect((await db.settings('w'))?.keep).toBe(8 * 864e5);
+  await redis.call('MG.WINDOW.ADD', 'w', 'KEEP', `${9 * 864e5}`, 'RAISE', 'BUCKET', `${864e5}`);
+  const settings = { type: 'window', scale: 0, bucket: 864e5, keep: 9 * 864e5 };
+  expect([await db.settings('w'), await db.settings('none')]).toEqual([settings, undefined]);
+  expect(JSON.parse((await run(['settings', 'w', '--json', '--at', url])).out)).toEqual(settings);
+  expect(String(await redis.call('MG.WINDOW.TODAY', 'w', 'America/New_York'))).toMatch('within a bucket');
+  expect(String(await redis.call('MG.WINDOW.SUM', 'w', '900000'))).toMatch('buckets of 1d');
+  expect((await fetch(`${url}/v1/windows/w?today=America/New_York`)).status).toBe(400);
+});
+
+it('the log and the status name the keys with a forgotten scale', async () => {
+  const warned: unknown[] = [];
+  const node = await aNode({ log: { ...silentLog, warn: ({ key }: { key?: string }) => key && warned.push(key) } });
+  const db = await aClient(urlOf(node));
+  await Promise.all([db.counter('late').increment(5), db.window('late window').add(5)]);
+  for (const key of ['late', 'mixed', 'in a transaction', 'meant']) await db.counter(key, { scale: 2 }).increment(0.5);
+  for (const key of ['late window', 'mixed window']) await db.window(key, { scale: 2 }).add(0.5);
+  await Promise.all([
+    db.counter('mixed').increment(),
+    db.counter('mixed').increment(),
+    db.window('mixed window').add(),
+  ]);
+  await db.transaction((tx) => void tx.counter('in a transaction').increment());
+  await Promise.all([db.counter('meant', { scale: 0 }).increment(), db.counter('plain').increment()]);
+  await (await RawClient.open(urlOf(node))).call('INCR', 'meant');
+  expect(warned).toEqual(['late', 'late window', 'mixed', 'mixed window', 'in a transaction']);
+  expect(await db.counter('mixed', { scale: 2 }).value()).toBe(0.52);
+  await db.delete('late');
+  expect([node.status().scaleWarnings?.length, node.status().healthy]).toEqual([4, true]);
+  expect((await run(['status', '--at', urlOf(node)])).out).toContain('"mixed" has the scale 2');
 });

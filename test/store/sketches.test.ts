@@ -140,3 +140,21 @@ describe('sketches', () => {
     expect(a.store.digest()).toBe(b.store.digest());
   });
 });
+
+it('at least the share of a quantile is at or below it', () => {
+  const db = store();
+  for (const seconds of [0, 0, 240]) db.quantiles('quiet').add(seconds);
+  expect(db.quantiles('quiet').quantiles([0, 0.5, 0.9])).toEqual([0, 0, 240]);
+  db.quantiles('edge').add(0, 7);
+  db.quantiles('edge').add(500, 93);
+  expect(db.quantiles('edge').quantiles([0.07, 0.071])?.map(Math.sign)).toEqual([0, 1]);
+});
+
+it('a peak accepts a report of 0', () => {
+  const peak = store().peak('wait');
+  const values = [0, 4, 0].map((n) => {
+    peak.report(n, { ttl: 60_000 });
+    return peak.value();
+  });
+  expect(values).toEqual([0, 4, 4]);
+});

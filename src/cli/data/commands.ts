@@ -36,6 +36,12 @@ function readingCommands(program: Command): Command[] {
         (await import('./data.js')).get(key, element, flags),
       ),
     program
+      .command('settings')
+      .description('print the type of a key, its settings and its expiry')
+      .argument('<key>')
+      .option(...JSON_OUTPUT)
+      .action(async (key: string, flags: DataFlags) => (await import('./data.js')).showSettings(key, flags)),
+    program
       .command('find')
       .description('list the documents of a collection that fulfil all conditions')
       .argument('<collection>')

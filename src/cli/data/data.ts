@@ -62,6 +62,11 @@ export async function get(key: string, element: string | undefined, flags: DataF
   await show(getRequest({ type: await existingType(key, flags), key, element }), flags);
 }
 
+/** Errors: NOT_FOUND. */
+export async function showSettings(key: string, flags: DataFlags): Promise<void> {
+  await show({ method: 'GET', path: `/v1/keys/${encodeName(key)}` }, flags);
+}
+
 /** Sets a value. Without `--type`, a new key is a register for `set KEY VALUE`, and a map for `set KEY FIELD VALUE`. */
 export async function set(key: string, words: readonly string[], flags: DataFlags): Promise<void> {
   const type = (await typeOf(key, flags)) ?? (words.length > 1 ? 'map' : 'register');

@@ -44,6 +44,7 @@ export function planRead(operation: Operation, count: number): ReadPlan | undefi
 const PLANS: Readonly<Record<number, (operation: Operation, count: number) => ReadPlan>> = {
   [Op.store.version]: planKeyOperand,
   [Op.store.ttl]: planKeyOperand,
+  [Op.store.settings]: planKeyOperand,
   [Op.store.keys]: ({ value, n }, count) => ({
     partitions: partitionsOfPrefix(value as string, count),
     merge: (pages) => mergeKeys(pages, n),

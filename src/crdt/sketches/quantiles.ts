@@ -20,7 +20,7 @@ import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { LARGE_SUM } from '../scalars/counter.js';
 import type { Crdt } from '../crdt.js';
-import { Buckets, keyOf, keysAt, LARGEST, MAX_KEY, valueOf } from './ddsketch.js';
+import { Buckets, keyOf, keysAt, LARGEST, MAX_KEY, nearestRank, valueOf } from './ddsketch.js';
 import { recordWrite } from '../merge/deletion-marks.js';
 import { singleWriter } from '../merge/single-writer.js';
 import { addPart, ownersInOrder, partsOf, sketchType } from './sketch.js';
@@ -109,7 +109,7 @@ export function add(slots: Slots, head: number, actor: number, dot: number, valu
 }
 
 /**
- * The values at the given quantiles (0 to 1, ascending): for each, the value at rank ⌊quantile · (count − 1)⌋.
+ * The values at the given quantiles (0 to 1, ascending): for each, the value at the nearest rank.
  * Undefined if there are no values.
  */
 export function valuesAt(slots: Slots, head: number, points: readonly number[]): number[] | undefined {
@@ -117,7 +117,7 @@ export function valuesAt(slots: Slots, head: number, points: readonly number[]):
   if (total === undefined) return undefined;
   const { count, min, max } = total;
   const sketches = [...partsOf<Buckets>(slots, head).values()];
-  const ranks = points.map((point) => Math.floor(point * (count - 1)));
+  const ranks = points.map((point) => nearestRank(point, count));
   // The first and the last rank return the exact minimum and maximum. Any other rank returns the representative value
   // of its bucket, clamped to that range.
   return keysAt(sketches, ranks).map((key, i) => {

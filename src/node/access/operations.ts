@@ -56,6 +56,7 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       return permissions.checkAll('read', readTotalsOperand(operation).prefix);
     case Op.store.version:
     case Op.store.ttl:
+    case Op.store.settings:
       // `value` is the key.
       permissions.check('read', value as string);
       return;

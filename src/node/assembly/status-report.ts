@@ -11,6 +11,7 @@ import { diskProblems, clusterProblems, scaleProblems, typeProblems } from './st
 import type { StatusSource } from './status-source.js';
 import type { Purpose } from '../memory/connection-status.js';
 import { FrozenCounters } from '../../store/escrow/frozen-counters.js';
+import { LIVE } from '../../store/cells/cells.js';
 
 /** The maximum number of keys listed in `typeConflicts` and in `scaleConflicts`. */
 const MAX_NAMES = 100;
@@ -78,6 +79,11 @@ export function nodeStatus(engine: Engine, source: StatusSource, stores: readonl
     },
     clients: clients ?? NO_CLIENTS,
     typeConflicts: conflicts.slice(0, MAX_NAMES),
+    scaleWarnings: stores.flatMap((store) =>
+      store.replica.scaleConflicts.warnings.list((key) =>
+        store.replica.cells.cellsOfKey(key).some((cell) => store.replica.cells.hasFlag(cell, LIVE)),
+      ),
+    ),
     scaleConflicts: [...disputed.keys()].slice(0, MAX_NAMES),
     dot,
   };

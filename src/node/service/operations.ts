@@ -84,6 +84,7 @@ function beginWrite(store: Engine, target: Target, operation: Operation, call: t
   if (expiry !== undefined) checkMayExpire(code);
   if (isLeaseWrite(code)) return writeLease(store, target.name, operation);
   const handle = target.handle(store);
+  if (code === Op.counter.increment || code === Op.window.add) target.noteAddition(store);
   // `addContent` is a separate function, because its closure would cost an allocation in every call of this one.
   return expiry !== undefined && addsContent(code)
     ? addContent(store, target, operation, call)
@@ -118,7 +119,7 @@ export function* performTransaction(store: Engine, { value }: Operation, ifMissi
   if (scope !== undefined)
     commonPartition([...conditions.map(([key]) => key), ...writes.map(({ target }) => target.key)], scope.count);
   for (const { target: key, operation } of writes) {
-    const target = new Target(key.type, key.key, key.options);
+    const target = new Target(key.type, key.key, key.options, /* isOfSdk */ ifMissing === 'ignore');
     checkType(target, operation.code);
     if (!isStoreMethod(operation)) target.checkOptions(store);
     const { name } = target;

@@ -32,6 +32,7 @@ export function loadFor(
       return load(key);
     case Op.store.version:
     case Op.store.ttl:
+    case Op.store.settings:
       return load(value);
     case Op.store.transaction: {
       const { conditions, writes } = finish(readTransaction((value as Uint8Array | undefined) ?? new Uint8Array()));

@@ -27,8 +27,11 @@ export class Target {
   /** The length of the key as the client sent it. A key that is too long is not kept, and each use of it fails. */
   readonly #keyLength: number;
   #handle: unknown;
+  /** `scaleConflicts.changes` at the last `noteAddition`; undefined if no scale can have been forgotten. */
+  #scalesSeen: number | undefined;
 
-  constructor(type: TypeName, key: string, options: HandleOptions) {
+  constructor(type: TypeName, key: string, options: HandleOptions, isOfSdk = false) {
+    this.#scalesSeen = isOfSdk && options['scale'] === undefined ? 0 : undefined;
     this.type = type;
     this.#keyLength = key.length;
     this.key = key.length > MAX_KEY_BYTES ? '' : key;
@@ -43,6 +46,15 @@ export class Target {
       return store.docCopies.open(this.name);
     }
     return (this.#handle ??= store.open(this.type, this.name, this.options));
+  }
+
+  /** Warns if an SDK client adds without a scale to a key that has one. */
+  noteAddition(store: Engine): void {
+    const { changes, warnings } = store.replica.scaleConflicts;
+    if (this.#scalesSeen === undefined || this.#scalesSeen === changes) return;
+    this.#scalesSeen = changes;
+    const { type, scale = 0 } = store.settings(this.name) ?? {};
+    if (scale > 0 && type === this.type) warnings.noteUnscaledWrite(this.key, scale);
   }
 
   /** Validates the key and its options by opening the handle. Errors: as `handle`. */
@@ -134,7 +146,7 @@ export class Targets {
     if (number >= MAX_TARGETS || number > this.#targets.length)
       throw new MerganserError('MALFORMED_MESSAGE', `target ${number} is out of order`);
     const previous = this.#targets[number];
-    const target = new Target(type, key, options);
+    const target = new Target(type, key, options, /* isOfSdk */ true);
     this.#targets[number] = target;
     this.bytes += targetBytes(target) - (previous === undefined ? 0 : targetBytes(previous));
   }

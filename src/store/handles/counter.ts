@@ -71,7 +71,7 @@ export class Counter extends Handle {
     if (mustAvoidMemory && this.access.incrementInPlace(this.readableCell(), n)) return;
     this.access.incrementCell(this.writableCell(), n);
     // Last, so that a refused write stores nothing.
-    if (lacksScale) scale.store();
+    if (lacksScale) scale.store(/* hadSum */ this.#units() !== n);
   }
 
   /**

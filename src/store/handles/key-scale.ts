@@ -49,7 +49,9 @@ export class KeyScale {
     return true;
   }
 
-  store(): void {
+  /** @param hadSum whether the key has counted without a scale so far */
+  store(hadSum = false): void {
+    if (hadSum) this.#access.replica.scaleConflicts.warnings.noteLateScale(this.#key, this.places);
     this.#register.set(this.places);
     this.#confirmedVersion = this.#access.replica.scaleConflicts.changes;
   }

@@ -11,10 +11,10 @@ export class Peak extends Handle {
     super(access, key, type.peak.tag);
   }
 
-  /** Raises the peak to `n`, a positive integer, if the peak is lower. Errors: BAD_ARGUMENT, TYPE_CONFLICT. */
+  /** Raises the peak to `n`, a whole number, if the peak is lower. Errors: BAD_ARGUMENT, TYPE_CONFLICT. */
   report(n: number, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.report(n));
-    checkWhole('n', n, 1);
+    checkWhole('n', n, 0);
     if (n > this.value()) this.#write(this.writableCell(), n);
   }
 

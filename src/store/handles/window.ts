@@ -106,7 +106,7 @@ export class Window extends Handle {
       const limits = crdt.expiryLimits(slots, head, self, start, now, this.#raises ? keep : undefined);
       return crdt.add(slots, head, self, dot, { start, n, keep, isRaised, bucket, limits });
     });
-    if (mustStoreScale) this.#scale.store();
+    if (mustStoreScale) this.#scale.store(/* hadSum */ crdt.total(slots, this.head, -Infinity, Infinity) !== n);
   }
 
   /** Errors: CONFIG_CONFLICT. */

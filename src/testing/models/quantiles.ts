@@ -37,7 +37,7 @@ function quantilesOf(
   // Adds in the order of the real type, actor by actor, because floating-point sums depend on the order.
   const sums = writesByActor.map((own) => own.reduce((sum, { op }) => sum + op.value * op.n, 0));
   const shown = QUANTILES.map((quantile) => {
-    const rank = Math.floor(quantile * (values.length - 1));
+    const rank = values.findIndex((_, i) => (i + 1) / values.length >= quantile);
     const exact = values[rank] as number;
     // Do not round the minimum and the maximum, because the sketch stores them exactly.
     if (rank === 0 || rank === values.length - 1) return exact;

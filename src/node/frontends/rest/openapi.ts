@@ -288,7 +288,7 @@ function otherPaths(): Json {
     },
     '/v1/keys/{key}': {
       parameters: [inPath('key')],
-      get: readOperation('key', 'GET key', 'Returns the type and the expiry of a key'),
+      get: readOperation('key', 'GET key', 'Returns the type, the settings and the expiry of a key'),
       post: writeOperation('key', 'POST key', 'Changes the expiry of a key', { oneOf: expiry }),
       delete: writeOperation('key', 'DELETE key', 'Deletes a key of any type'),
     },

@@ -50,10 +50,10 @@ function translateKeysRead({ key, element, parameters }: Address): Command {
     return { ...storeCommand(NO_KEY, Op.store.keys, [prefix, after, pageSize]), hasNoKey: true };
   }
   const describe = (store: Engine): unknown => {
-    const type = store.type(key);
-    if (type === undefined) return undefined;
+    const settings = store.settings(key);
+    if (settings === undefined) return undefined;
     const ttl = store.ttl(key);
-    return ttl === Number.POSITIVE_INFINITY ? { type } : { type, ttl };
+    return ttl === Number.POSITIVE_INFINITY ? settings : { ...settings, ttl };
   };
   // `describe` computes the result. The operation `ttl` serves only for the permission check and the metrics.
   return { ...storeCommand(key, Op.store.ttl, [key]), read: describe };
