@@ -31,8 +31,8 @@ export class Client {
     return this.run(() => this.#world.program.import('client/index.js').connect(urlOf(node), options));
   }
 
-  /** Repeats a step until the faults end, with pauses of about `ms`. The checks wait for the last step. */
-  repeat(ms: number, step: () => Promise<unknown>): void {
+  /** Repeats a step until the faults end, with pauses of about `ms`. The checks wait for `finish`. */
+  repeat(ms: number, step: () => Promise<unknown>, finish?: () => Promise<unknown>): void {
     const { loop, loops, onFault, random } = this.#world;
     let busyUntil = 0;
     let wake: (() => void) | undefined;
@@ -47,17 +47,16 @@ export class Client {
         const pauseMs = random.below(loop.now < busyUntil ? ms / 5 : 2 * ms);
         await new Promise<void>((resolve) => void loop.after(pauseMs, (wake = resolve)));
       }
+      await finish?.();
       loops.running--;
     });
   }
 }
 
+export type Outcome = 'done' | 'refused' | 'unknown';
+
 /** What the SDK says about a write. */
-export async function outcomeOf(
-  world: World,
-  what: string,
-  write: Promise<unknown>,
-): Promise<'done' | 'refused' | 'unknown'> {
+export async function outcomeOf(world: World, what: string, write: Promise<unknown>): Promise<Outcome> {
   try {
     await write;
     world.say(what);

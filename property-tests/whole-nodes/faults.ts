@@ -4,6 +4,8 @@ import type { Severity } from './plan.js';
 import { hasCode, type Process, regionOf, type World } from './world.js';
 
 const MAX_NODES = 6;
+/** A node tries a failed disk again within this time. */
+const DISK_RETRY_MS = 10_000;
 
 type Fault = (world: World, victim: Process, ms: number) => void;
 
@@ -31,8 +33,9 @@ const FAULTS: Readonly<Record<string, Fault>> = {
       await victim.node?.parts.primaries.failOver(to, false).catch((error: unknown) => noteRefusal(world, error));
     });
   },
-  disk({ files, loop, random }, { name, isReady }, ms) {
+  disk({ files, loop, random, stalls }, { name, isReady }, ms) {
     if (isReady !== true) return;
+    stalls.push({ node: name, from: loop.now, until: loop.now + ms + DISK_RETRY_MS });
     files.faults.set(name, { kind: random.pick<DiskFault['kind']>(['full', 'broken', 'hung']), since: loop.now });
     loop.after(ms, () => files.faults.delete(name));
   },
@@ -71,7 +74,8 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     world.kill(victim, /* losesPower */ true);
     world.processes.delete(victim.name);
   },
-  pause({ loop }, victim, ms) {
+  pause({ loop, stalls }, victim, ms) {
+    stalls.push({ node: victim.name, from: loop.now, until: loop.now + ms });
     victim.pausedUntil = loop.now + ms;
   },
   reset: ({ network }, victim) => network.reset(victim),
@@ -132,6 +136,7 @@ export function strike(world: World, kind: string, victim: Process, ms: number):
   if (fault === undefined) throw new Error(`unknown fault ${kind}; there are: ${Object.keys(FAULTS).join(', ')}`);
   world.say(`FAULT ${kind} at ${victim.name} for ${ms} ms`);
   world.faults.push(kind);
+  world.unsettled.push({ from: world.loop.now, until: Infinity });
   for (const listener of world.onFault) listener(kind);
   fault(world, victim, ms);
 }

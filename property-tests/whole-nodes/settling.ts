@@ -13,6 +13,7 @@ export async function settle(world: World): Promise<void> {
     }
     return undefined;
   });
+  for (const period of world.unsettled) period.until = Math.min(period.until, world.loop.now);
 }
 
 /** Waits until all replicas are equal. Clients must have stopped writing. */

@@ -22,7 +22,7 @@ describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
   it.each(extent([2], [1, 2]))(
     'repeats a seed exactly, also if processes share no module: %i partitions',
     async (partitions) => {
-      const workloads = ['embedded', 'totals', 'live', 'gauges', 'stock', 'queues'];
+      const workloads = ['calls', 'embedded', 'totals', 'live', 'gauges', 'stock', 'queues'];
       const plan = { severity: 'handovers', partitions, nodes: 2, regions: ['eu'], hasDisks: true, workloads } as const;
       const runs = [];
       for (const one of [program, program.isolatesAll()]) {

@@ -80,6 +80,10 @@ async function runWorkloads(world: World): Promise<void> {
   world.files.faults.clear();
   await settle(world);
   await world.eventually('answers', () => (loops.running === 0 ? undefined : `${loops.running} clients still wait`));
+  if (world.plan.faults === undefined && world.random.chance(20)) {
+    strike(world, 'join', world.running[0]!, 0);
+    await settle(world);
+  }
   await checkRecovery(world);
   await converge(world);
   await Promise.all(checks.map((check) => check()));

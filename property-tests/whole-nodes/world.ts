@@ -34,6 +34,12 @@ export interface Process extends Owner {
   isEnding?: boolean;
 }
 
+/** In the time of the event loop. */
+export interface Period {
+  readonly from: number;
+  until: number;
+}
+
 /** The data of a node without partitions, or its copy of one. */
 export interface Holding {
   readonly partition: number;
@@ -65,6 +71,15 @@ export class World implements Environment {
   readonly onFault = new Set<(kind: string) => void>();
   /** Called after an end that may lose the last writes of a process. */
   readonly onCrash = new Set<(process: Process, losesPower: boolean) => void>();
+  /** Called after an orderly end. */
+  readonly onEnd = new Set<(process: Process) => void>();
+  /** From each fault until the cluster has settled. */
+  readonly unsettled: Period[] = [];
+  /** The pauses of nodes, and the faults of their disks. */
+  readonly stalls: (Period & { readonly node: string })[] = [];
+  lastCrashAt = -1;
+  /** How often each promise was put to the test. */
+  readonly trials = new Map<string, number>();
   /** The faults so far. */
   readonly faults: string[] = [];
   /** The partitions whose last copy a crash has taken. */
@@ -121,6 +136,22 @@ export class World implements Environment {
 
   get running(): Process[] {
     return [...this.processes.values()].filter(({ isAlive }) => isAlive);
+  }
+
+  noteTrial(promise: string): void {
+    this.trials.set(promise, (this.trials.get(promise) ?? 0) + 1);
+  }
+
+  wasUnsettled({ from, until }: Period): boolean {
+    return this.unsettled.some((one) => one.from <= until && one.until >= from);
+  }
+
+  /** The latest time from which a process and its disk have worked for `ms`. */
+  lastSmoothRun({ name }: Process, ms: number): number {
+    let end = this.loop.now;
+    for (const { node, from, until } of this.stalls.toReversed())
+      if (node === name && until > end - ms) end = Math.min(end, from);
+    return end - ms;
   }
 
   say(text: string): void {
@@ -199,6 +230,7 @@ export class World implements Environment {
       const knowsNobody = node.parts.replicator.membership.members.isEmpty;
       if (node.exit.closeFailure !== undefined || (how === 'close' && (isLast || knowsNobody)))
         this.#noteCrash(process, /* losesPower */ false);
+      for (const listener of this.onEnd) listener(process);
       this.network.close(process);
       onEnd();
     });
@@ -222,6 +254,7 @@ export class World implements Environment {
   }
 
   #noteCrash(ended: Process, losesPower: boolean): void {
+    this.lastCrashAt = this.loop.now;
     for (const partition of this.plan.hasDisks ? [] : (ended.partitions?.held.keys() ?? [0]))
       if (this.survivorsOf(partition).length === 0) this.lostPartitions.add(partition);
     for (const listener of this.onCrash) listener(ended, losesPower);

@@ -1,6 +1,7 @@
 /** The workloads. Each has its own clients and keys, and checks one promise. */
 import { AMPLE_BYTES } from '../plan.js';
 import type { World } from '../world.js';
+import { calls } from './calls/index.js';
 import { embedded } from './embedded.js';
 import { filler } from './filler.js';
 import { gauges, visitors } from './gauges.js';
@@ -12,6 +13,7 @@ import { totals } from './totals.js';
 import type { Workload } from './workload.js';
 
 const WORKLOADS: Readonly<Record<string, Workload>> = {
+  calls,
   embedded,
   totals,
   live,
@@ -26,8 +28,10 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 /** Each seed omits some, which makes it cheaper and leaves nodes idle at other moments. */
 export function chooseWorkloads(world: World): Workload[] {
   const { plan, random } = world;
-  const isChosen = (name: string): boolean => (name === 'filler' ? plan.roomBytes < AMPLE_BYTES : random.chance(35));
-  const names = plan.workloads ?? Object.keys(WORKLOADS).filter(isChosen);
+  const isChosen = (name: string): boolean =>
+    name === 'filler' ? plan.roomBytes < AMPLE_BYTES : random.chance(name === 'calls' ? 80 : 25);
+  const chosen = Object.keys(WORKLOADS).filter(isChosen);
+  const names = plan.workloads ?? (chosen.length > 0 ? chosen : ['calls']);
   world.say(`WORKLOADS ${names.join(' ')}`);
   return names.map((name) => {
     if (name in WORKLOADS) return WORKLOADS[name] as Workload;

@@ -1,9 +1,8 @@
 /** A subscription and a followed prefix end equal to a read. */
-import { isDeepStrictEqual } from 'node:util';
 import type { Database } from '../../../src/client/index.js';
 import type { Random } from '../../../src/testing/random.js';
 import { Client, outcomeOf } from '../clients.js';
-import type { Workload } from './workload.js';
+import { describeDifference, type Workload } from './workload.js';
 
 const PREFIX = 'invoices:';
 const TOP = 5;
@@ -35,7 +34,7 @@ export const live: Workload = async (world) => {
       });
       await world.eventually('prefix', async () => {
         const rows = (await db.keys(PREFIX)).map(async (key) => [key, await db.register(key).get()]);
-        const read: unknown = Object.fromEntries(await Promise.all(rows));
+        const read = Object.fromEntries(await Promise.all(rows)) as object;
         return describeDifference(Object.fromEntries(table), read);
       });
     });
@@ -52,9 +51,4 @@ function write(db: Database, random: Random): Promise<unknown> {
     () => db.register(PREFIX + name).set(n, { ttl: 2_000 }),
     () => db.delete(random.pick([PREFIX + name, PREFIX + name, 'agents'])),
   ])();
-}
-
-function describeDifference(shown: unknown, read: unknown): string | undefined {
-  if (isDeepStrictEqual(shown, read)) return undefined;
-  return `the client shows ${JSON.stringify(shown)}, but reads ${JSON.stringify(read)}`;
 }

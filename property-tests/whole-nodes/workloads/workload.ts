@@ -1,4 +1,5 @@
 /** What all workloads share. */
+import { isDeepStrictEqual } from 'node:util';
 import { partitionOfKey } from '../../../src/base/hash-slot.js';
 import type { Store } from '../../../src/store/store.js';
 import { holdingsOf, type World } from '../world.js';
@@ -30,4 +31,14 @@ export function findOutside(
 ): string | undefined {
   const wrong = readEverywhere(world, key, read).find(({ value }) => value < min || value > max);
   return wrong && `${key} is ${wrong.value} at ${wrong.node}, instead of ${min === max ? min : `${min} to ${max}`}`;
+}
+
+/** Describes the first field in which two objects differ. */
+export function describeDifference(shown: object, expected: object): string | undefined {
+  for (const name of Object.keys({ ...shown, ...expected })) {
+    const [is, should] = [shown, expected].map((one): unknown => Reflect.get(one, name));
+    if (!isDeepStrictEqual(is, should))
+      return `shows ${name} as ${JSON.stringify(is)}, instead of ${JSON.stringify(should)}`;
+  }
+  return undefined;
 }

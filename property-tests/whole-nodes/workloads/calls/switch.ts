@@ -1,0 +1,200 @@
+/** A telephone switch: it begins and ends calls through the SDK, and remembers what it was told. */
+import type { WriteOptions } from '../../../../src/client/call-options.js';
+import type { Database } from '../../../../src/client/index.js';
+import { Client, type Outcome, outcomeOf } from '../../clients.js';
+import { KEEPS } from '../../promises.js';
+import type { Period, World } from '../../world.js';
+import type { Custody, Durable } from '../custody.js';
+import { type Account, type Call, LATE_SECONDS } from './account.js';
+import type { Attempts } from './attempts.js';
+
+export const LONG_LEASE_MS = 3_600_000;
+/** Lapses at the other side of many cuts. */
+const SHORT_LEASE_MS = 4_500;
+
+/** The period of a write that two switches have sent, which has no place in the order of either. */
+const ANY_TIME: Period = { from: -1, until: Infinity };
+
+export interface Customer {
+  readonly account: Account;
+  readonly attempts: Attempts;
+}
+
+/** A `join` or `leave`, and the write that has followed it in the same message. */
+interface Signal extends Period {
+  readonly outcome: Outcome;
+  readonly witness: number;
+}
+
+interface Line extends Customer {
+  readonly member: string;
+  readonly join: Signal;
+  leave?: Signal;
+}
+
+type Send = (db: Database, options: WriteOptions) => Promise<unknown>;
+
+export class Switch {
+  readonly client: Client;
+  readonly name: string;
+  readonly lines: Line[] = [];
+  db!: Database;
+  /** Gets some writes a second time, as from a queue. */
+  standby: Switch = this;
+  readonly #world: World;
+  readonly #levels: readonly Durable[];
+  readonly #leaseMs: number;
+  /** When it has connected to another process. */
+  readonly #moves: number[] = [];
+  /** While each call could be executed. */
+  readonly #billed = new Map<Call, Period>();
+  #renewedAt = 0;
+  #mayHaveLapsedAt = -1;
+
+  constructor(world: World, levels: readonly Durable[]) {
+    this.#world = world;
+    this.#levels = levels;
+    this.#leaseMs = world.plan.partitions === 1 && world.random.chance(35) ? SHORT_LEASE_MS : LONG_LEASE_MS;
+    this.client = new Client(world, 'pbx');
+    this.name = this.client.process.name;
+  }
+
+  async connect(): Promise<void> {
+    this.db = await this.client.connect({ durableTimeout: this.#world.random.pick([1_500, 30_000]) });
+    this.db.on('connected', ({ node, known }) => {
+      this.#world.say(`connected to ${node}`);
+      if (!known) this.#moves.push(this.#world.loop.now);
+    });
+    await this.client.run(() => this.db.lease(this.name, LONG_LEASE_MS));
+  }
+
+  run(customers: readonly Customer[]): void {
+    const { loop, random } = this.#world;
+    this.#renewedAt = loop.now;
+    this.client.repeat(
+      SHORT_LEASE_MS / 3,
+      () => this.#renew(this.#leaseMs),
+      () => this.#renew(LONG_LEASE_MS),
+    );
+    this.client.repeat(500, () => {
+      const up = this.lines.filter(({ leave }) => leave === undefined);
+      return random.below(6) < up.length ? this.#end(random.pick(up)) : this.#begin(random.pick(customers));
+    });
+  }
+
+  /** Returns the id of the call. */
+  async bill(account: Account, lateSeconds: number, paid: number, durable: Durable = 0): Promise<number> {
+    const { loop, random } = this.#world;
+    const id = account.custody.writes.size;
+    const at = (Math.floor(loop.wall / 1_000) - lateSeconds) * 1_000 + (id % 1_000);
+    const call = { id, at, price: random.between(1, 999), paid, by: this.name };
+    const send: Send = (db, options) => db.transaction((tx) => account.bill(tx, call), { ...options, timeoutMs: 300 });
+    this.#billed.set(call, await this.#write(`bill ${account.name}`, account.custody, id, durable, send));
+    return id;
+  }
+
+  /** Whether a line must be present at the end; undefined if the manual allows both. */
+  isUp({ join, leave }: Line, attempts: readonly number[], calls: readonly number[]): boolean | undefined {
+    const world = this.#world;
+    const hasSurvived = (signal: Signal, witnesses: readonly number[]): boolean =>
+      signal.outcome === 'done' &&
+      (world.lastCrashAt < signal.from || (witnesses.includes(signal.witness) && !this.#mayHaveMoved(signal)));
+    if (join.outcome === 'refused') return false;
+    if (leave !== undefined && leave.outcome !== 'refused') {
+      const hasSeenJoin = !this.#mayHaveMoved({ from: join.from, until: leave.until });
+      return hasSurvived(leave, calls) && (hasSeenJoin || KEEPS.leaveEndsUnseenJoin) ? false : undefined;
+    }
+    // With partitions, a lease is not in the store of its members, so the witness does not speak for it.
+    const mayLackLease = world.plan.partitions > 1 && world.lostPartitions.size > 0;
+    // Another node may lack the last renewals, or have another time.
+    const mayHaveLapsed =
+      this.#leaseMs === SHORT_LEASE_MS &&
+      (this.#mayHaveLapsedAt >= join.from || this.#mayHaveMoved({ from: join.from, until: Infinity }));
+    return hasSurvived(join, attempts) && !mayLackLease && !mayHaveLapsed ? true : undefined;
+  }
+
+  /** The values that its register may have: those of `ids` that no later call at the same node has overwritten. */
+  lastCalls(account: Account, ids: readonly number[]): (number | undefined)[] {
+    const own = ids.map((id) => account.calls.get(id)!).filter((call) => this.#billed.has(call));
+    const overwrites = (later: Call, call: Call): boolean => {
+      const [first, second] = [this.#billed.get(call)!, this.#billed.get(later)!];
+      return first.until <= second.from && !this.#mayHaveMoved({ from: first.from, until: second.until });
+    };
+    if (own.length === 0) return [undefined];
+    return own.filter((call) => own.findLast((later) => overwrites(later, call)) === undefined).map(({ id }) => id);
+  }
+
+  /** Whether it may have sent a call to two nodes. */
+  mayHaveRepeated(call: Call): boolean {
+    const period = this.#billed.get(call);
+    return period !== undefined && (period === ANY_TIME || this.#mayHaveMoved(period));
+  }
+
+  async #renew(ms: number): Promise<void> {
+    const { loop } = this.#world;
+    const sentAt = loop.now;
+    const outcome = await outcomeOf(this.#world, `lease for ${ms} ms`, this.db.lease(this.name, ms));
+    if (outcome !== 'done') this.#mayHaveLapsedAt = Infinity;
+    else if (loop.now - this.#renewedAt >= SHORT_LEASE_MS - 1 || this.#mayHaveLapsedAt === Infinity)
+      this.#mayHaveLapsedAt = loop.now;
+    this.#renewedAt = sentAt;
+  }
+
+  async #begin({ account, attempts }: Customer): Promise<void> {
+    const durable = this.#world.random.pick(this.#levels);
+    const id = attempts.custody.writes.size;
+    const member = `line ${id}`;
+    const joined = this.db.presence(account.key('sum/up')).join(member, { id }, { lease: this.name, durable });
+    const send: Send = (db, options) => attempts.kind.write(db, id, options);
+    const written = this.#write(`attempt ${account.name}`, attempts.custody, id, durable, send).then(() => id);
+    this.lines.push({
+      account,
+      attempts,
+      member,
+      join: await this.#signal(`join ${account.name} ${member}`, joined, written),
+    });
+  }
+
+  async #end(line: Line): Promise<void> {
+    const { random } = this.#world;
+    const { account, member } = line;
+    const durable = random.pick(this.#levels);
+    const left = this.db.presence(account.key('sum/up')).leave(member, { durable });
+    const lateSeconds = random.chance(40) ? random.below(LATE_SECONDS) : 0;
+    const billed = this.bill(account, lateSeconds, random.chance(40) ? -random.between(1, 99) : 0, durable);
+    line.leave = await this.#signal(`leave ${account.name} ${member}`, left, billed);
+  }
+
+  async #signal(what: string, write: Promise<unknown>, next: Promise<number>): Promise<Signal> {
+    const { loop } = this.#world;
+    const from = loop.now;
+    const [outcome, witness] = await Promise.all([outcomeOf(this.#world, what, write), next]);
+    return { from, until: loop.now, outcome, witness };
+  }
+
+  /** Returns the period in which the write could be executed. */
+  async #write(what: string, custody: Custody, id: number, durable: Durable, send: Send): Promise<Period> {
+    const world = this.#world;
+    const period = { from: world.loop.now, until: Infinity };
+    const hasId = KEEPS.idsCountOnce && world.faults.length > 0 && world.random.chance(30);
+    const options = { durable, ...(hasId && { id: `${what} ${id}` }) };
+    custody.expect(id, () => !hasId && !KEEPS.repetitionsCountOnce && this.#mayHaveMoved(period));
+    const deliver = async ({ db }: Switch): Promise<Outcome> => {
+      const outcome = await outcomeOf(world, `${what} ${id}, durable ${durable}`, send(db, options));
+      custody.noteAnswer(id, outcome, durable);
+      return outcome;
+    };
+    const { standby } = this;
+    const [outcome] = await Promise.all([deliver(this), hasId && standby.client.run(() => deliver(standby))]);
+    if (hasId) world.noteTrial('delivered again');
+    else if (outcome !== 'unknown') period.until = world.loop.now;
+    if (outcome === 'done' && this.#moves.some((at) => at >= period.from)) world.noteTrial('write in a move');
+    return hasId ? ANY_TIME : period;
+  }
+
+  /** With partitions, the SDK does not tell when it turns to another copy. */
+  #mayHaveMoved(period: Period): boolean {
+    if (this.#world.plan.partitions > 1) return this.#world.wasUnsettled(period);
+    return this.#moves.some((at) => at >= period.from && at <= period.until);
+  }
+}

@@ -1,0 +1,154 @@
+/**
+ * Follows which nodes hold each write to a key, and so knows which writes must be there at the end.
+ *
+ * Invariant: a crash excuses the loss of a write only if that process held it, no serving survivor does, and no disk
+ * must have it. The excuse ends when a serving node shows the write again.
+ */
+import { partitionOfKey } from '../../../src/base/hash-slot.js';
+import type { Store } from '../../../src/store/store.js';
+import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
+import type { Outcome } from '../clients.js';
+import { hasCode, type Process, regionOf, type World } from '../world.js';
+import { readEverywhere } from './workload.js';
+
+const LOOK_MS = 300;
+/** A node syncs once a second. The rest is for a slow disk. */
+const SAVED_MS = 2_500;
+
+export type Durable = 0 | 1 | 'replica' | 'disk';
+
+export interface Write {
+  outcome?: Outcome;
+  /** Whether it may have had its effect several times. */
+  mayRepeat: () => boolean;
+  /** The nodes that have ever held it. */
+  readonly holders: Set<string>;
+  isOnDisk: boolean;
+  mayBeLost: boolean;
+}
+
+export class Custody {
+  readonly writes = new Map<number, Write>();
+  readonly #world: World;
+  readonly #key: string;
+  readonly #partition: number;
+  readonly #read: (store: Store) => readonly number[];
+  /** Since when each store has held each write. */
+  readonly #held = new WeakMap<Store, { ids: readonly number[]; since: Map<number, number> }>();
+
+  /** @param read returns the id of each write in a store, as often as it counts there. The same array means no change */
+  constructor(world: World, key: string, read: (store: Store) => readonly number[]) {
+    this.#world = world;
+    this.#key = key;
+    this.#partition = partitionOfKey(key, world.plan.partitions);
+    this.#read = read;
+    world.onCrash.add((process) => this.#noteCrash(process));
+    world.onEnd.add((process) => this.#look(process));
+    world.onMap.add((process) => world.runIn(process, () => void this.#look(process)));
+    world.runIn(world.loop.operator, async () => {
+      for (; ; await world.loop.pass(world.random.below(2 * LOOK_MS))) this.#lookEverywhere();
+    });
+  }
+
+  /** Call it before the write is sent. */
+  expect(id: number, mayRepeat = (): boolean => false): void {
+    this.writes.set(id, { mayRepeat, holders: new Set(), isOnDisk: false, mayBeLost: false });
+  }
+
+  noteAnswer(id: number, outcome: Outcome, durable: Durable = 0): void {
+    const write = this.writes.get(id)!;
+    if (write.outcome === undefined || write.outcome === 'refused' || outcome === 'done') write.outcome = outcome;
+    if (outcome !== 'done' || durable === 0) return;
+    this.#world.noteTrial('durable');
+    if (durable === 'disk') return void Object.assign(write, { isOnDisk: true, mayBeLost: false });
+    this.#lookEverywhere();
+    const regions = new Set([...write.holders].map(regionOf)).size;
+    if (durable === 1 ? regions < 2 : regions === write.holders.size)
+      this.#fail('durable', `write ${id} was confirmed as ${durable} with only ${[...write.holders].join(', ')}`);
+  }
+
+  /** Describes a write that counts more often than it may. */
+  findDoubled(): string | undefined {
+    for (const { node, value: ids } of readEverywhere(this.#world, this.#key, this.#read)) {
+      const sorted = ids.toSorted((a, b) => a - b);
+      const id = sorted.find((one, i) => one === sorted[i + 1] && !this.writes.get(one)!.mayRepeat());
+      if (id !== undefined) return `${this.#key} at ${node} counts write ${id} more than once`;
+    }
+    return undefined;
+  }
+
+  /** Call it once the replicas have converged. Returns the writes that count. */
+  async checkFinal(): Promise<readonly number[]> {
+    await this.#world.eventually('doubled', () => this.findDoubled());
+    const copies = readEverywhere(this.#world, this.#key, this.#read);
+    for (const { node, value } of copies) {
+      const present = new Set(value);
+      for (const [id, { outcome, holders, mayBeLost }] of this.writes) {
+        if (present.has(id) && outcome === 'refused') this.#fail('refused', `${node} has the refused write ${id}`);
+        if (!present.has(id) && !mayBeLost && (outcome === 'done' || holders.size > 0))
+          this.#fail('lost', `${node} lacks write ${id}, which was at ${[...holders].join(', ') || 'no node'}`);
+      }
+    }
+    return copies[0]!.value;
+  }
+
+  #lookEverywhere(): void {
+    for (const process of this.#world.running) this.#look(process);
+  }
+
+  /** Returns since when the process has held each of its writes. */
+  #look(process: Process): ReadonlyMap<number, number> {
+    const { loop, plan } = this.#world;
+    const node = plan.partitions === 1 ? process.node : process.partitions?.held.get(this.#partition)?.copy?.node;
+    if (node === undefined) return new Map();
+    const held = this.#held.get(node.store) ?? { ids: [], since: new Map<number, number>() };
+    this.#held.set(node.store, held);
+    let ids: readonly number[];
+    try {
+      ids = loop.inspect(process, () => this.#read(node.store));
+    } catch (error) {
+      if (hasCode(error) && (!node.isReady || !this.#isSurvivor(node.store))) return held.since;
+      throw error;
+    }
+    if (ids === held.ids) return held.since;
+    const isServing = node.isReady && this.#isSurvivor(node.store);
+    for (const id of ids) {
+      const write = this.writes.get(id) ?? this.#fail('refused', `${process.name} has the unknown write ${id}`);
+      if (!held.since.has(id)) held.since.set(id, loop.now);
+      if (isServing) write.mayBeLost = false;
+      write.holders.add(process.name);
+    }
+    if (!isServing) return held.since;
+    held.ids = ids;
+    if (new Set(ids).size < held.since.size)
+      this.#fail(
+        'lost',
+        `${process.name} no longer has write ${[...held.since.keys()].find((id) => !ids.includes(id))}`,
+      );
+    return held.since;
+  }
+
+  #isSurvivor(store: Store): boolean {
+    return this.#world.survivorsOf(this.#partition).some((node) => node.store === store);
+  }
+
+  #noteCrash(ended: Process): void {
+    const world = this.#world;
+    this.#lookEverywhere();
+    const survivors = world.survivorsOf(this.#partition).map(({ store }) => this.#held.get(store)?.since);
+    const hasFolder =
+      world.plan.hasDisks && (ended.partitions?.held.get(this.#partition)?.state ?? 'serving') === 'serving';
+    const savedUntil = hasFolder ? world.lastSmoothRun(ended, SAVED_MS) : -1;
+    const held = this.#look(ended);
+    for (const [id, since] of held) {
+      const write = this.writes.get(id)!;
+      write.isOnDisk ||= since <= savedUntil;
+      write.mayBeLost = !write.isOnDisk && !survivors.some((ids) => ids?.has(id));
+    }
+    if ([...held.keys()].some((id) => !this.writes.get(id)!.mayBeLost)) world.noteTrial('kept in a crash');
+  }
+
+  #fail(check: string, finding: string): never {
+    throw new CheckFailed(`${check}: of ${this.#key}, ${finding}`);
+  }
+}
