@@ -55,6 +55,11 @@ export function checkEmbeddedOptions<O extends object>(
 ): O {
   if (!isPlainObject(options))
     throw new MerganserError('BAD_ARGUMENT', `one argument too many: ${describeValue(options)}`);
+  if (Object.hasOwn(options, 'id'))
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      'there is no option "id" for an embedded write; use transaction(work, { id })',
+    );
   // Writes of the client SDK accept `durable`, so this likely mistake gets a message of its own.
   if (Object.hasOwn(options, 'durable')) {
     const remedy = 'after a write, call node.durable(regions)';

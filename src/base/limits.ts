@@ -265,6 +265,7 @@ export const MAX_NODE_MS: Readonly<
     | 'flushMs'
     | 'graceMs'
     | 'retentionMs'
+    | 'idRetentionMs'
     | 'joinMs'
     | 'stopMs'
     | 'returnMs'
@@ -279,6 +280,7 @@ export const MAX_NODE_MS: Readonly<
   flushMs: 60_000,
   graceMs: 86_400_000,
   retentionMs: MAX_TIMER_MS,
+  idRetentionMs: Number.MAX_SAFE_INTEGER,
   joinMs: 600_000,
   stopMs: 3_600_000,
   returnMs: 60_000,
@@ -307,3 +309,7 @@ export const MAX_TOTALS_OF_PREFIX: number = 256;
 export const MAX_TOTAL_TERMS: number = 1_000_000;
 export const MAX_TOTAL_TOP: number = 10_000;
 export const MAX_MERGED_GROUPS: number = 10_000;
+
+/** The ids of writes: their length, and how long nodes remember them. */
+export const MAX_WRITE_ID_CHARACTERS: number = 1024;
+export const DEFAULT_ID_RETENTION_MS: number = 3_600_000;

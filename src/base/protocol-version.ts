@@ -15,6 +15,8 @@ export const ANNOUNCED_URGENCY: number = 4;
 export const CLUSTER_IDS: number = 4;
 /** Transfers carry the chunks of windows and logs. Each link encodes anew, so this needs no gate. */
 export const SENT_CHUNKS: number = 4;
+/** Receipts of writes (store/ids), and retractions in logs (crdt/log/log-retractions.ts). */
+export const WRITE_IDS: number = 5;
 /** Members of presences that belong to a lease (crdt/shares/leased-sessions.ts). */
 export const LEASES: number = 4;
 /** Nodes answer questions about third members (sync/replication/inquiries.ts). */

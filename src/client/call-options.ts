@@ -7,6 +7,7 @@ import { checkKnown } from '../base/known-options.js';
 import { MAX_TIMER_MS } from '../base/limits.js';
 import { type Durability, ON_REPLICA } from '../protocol/request.js';
 import { type Duration, parseDuration } from '../base/units.js';
+import { checkWriteId, type IdOption, type WriteId } from '../base/write-id.js';
 
 export interface CallOptions {
   /**
@@ -41,7 +42,14 @@ export interface WriteOptions extends CallOptions {
 }
 
 /** Options of a write to a key. The expiry begins when the node executes the write. */
-export interface KeyWriteOptions extends WriteOptions, ExpiryOptions {}
+export interface KeyWriteOptions extends WriteOptions, ExpiryOptions, IdOption {}
+
+export type WithId<Options> = Options & { readonly id: WriteId };
+
+/** `repeats` is set for the retry of a refused write that another node may have executed: its number. */
+export interface SendOptions extends KeyWriteOptions {
+  readonly repeats?: number | undefined;
+}
 
 export interface WriteAtOptions extends KeyWriteOptions {
   /** Time of the event in milliseconds since 1970, at most five minutes ahead of the node's clock; now by default. */
@@ -60,6 +68,7 @@ export const KEY_WRITE_OPTIONS: Readonly<Record<keyof KeyWriteOptions, true>> = 
   ...WRITE_OPTIONS,
   ttl: true,
   expireAt: true,
+  id: true,
 };
 export const WRITE_AT_OPTIONS: Readonly<Record<keyof WriteAtOptions, true>> = { ...KEY_WRITE_OPTIONS, at: true };
 
@@ -80,6 +89,7 @@ export function checkWriteOptions<O extends WriteOptions = WriteOptions>(
   const copy = { ...checkKnown(options, names) };
   checkTimeout('timeout', copy.timeout);
   checkSignal(copy.signal);
+  if ((copy as IdOption).id !== undefined) checkWriteId((copy as IdOption).id);
   if (copy.durable !== undefined) checkDurability(copy.durable);
   // Validate `ttl` and `expireAt`, but discard the result, because the node computes the expiry time.
   checkExpiry(copy as ExpiryOptions);

@@ -22,6 +22,7 @@ import {
   KEY_WRITE_OPTIONS,
   type KeyWriteOptions,
   WRITE_OPTIONS,
+  type SendOptions,
 } from './call-options.js';
 import type { Session } from './session.js';
 import { STORE_TARGET, type Target } from './target.js';
@@ -82,7 +83,7 @@ export class Calls {
   }
 
   /** Sends a write with checked options. Throws for an invalid operand, so call it inside `promised`. */
-  send<T = void>(code: number, options: KeyWriteOptions | undefined, ...operands: unknown[]): Promise<T> {
+  send<T = void>(code: number, options: SendOptions | undefined, ...operands: unknown[]): Promise<T> {
     return this.sink.write(this.target, operationOf(code, operands), options);
   }
 

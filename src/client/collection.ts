@@ -52,6 +52,7 @@ import { IN_PAGE } from '../base/in-page.js';
 import { refuseSecondOptions } from './second-options.js';
 import { type TotalsHandle, totalsOf } from './totals.js';
 import type { QueryTotalsOptions } from '../store/totals/totals-request.js';
+import { addWithId } from '../base/write-id.js';
 
 /** Options of `take`. */
 export interface TakeCallOptions<T> extends TakeOptions<T>, WriteOptions, Pick<RightsOptions, 'timeoutMs'> {}
@@ -204,6 +205,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     // Extend the id so that it hashes to a partition of the connected node. That node can then serve `take` for the
     // document without contacting other nodes.
     if (!IN_PAGE) id = idInParts(documentPrefix(this.name), id, this.calls.sink.partsForNewIds ?? NO_PARTS);
+    if (withCallerErrors(() => checkWriteOptions(options, KEY_WRITE_OPTIONS))?.id !== undefined) throw addWithId();
     await this.set(id, doc, options);
     return id;
   }

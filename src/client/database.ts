@@ -17,7 +17,7 @@ import type { Welcome } from '../protocol/answer.js';
 import type { HandleOptions } from '../protocol/key-target.js';
 import { Op } from '../protocol/methods.js';
 import { retryWhileRightsLack } from './bounded-handle.js';
-import { type CallOptions, checkCallOptions, isFulfilledWithin, limitCall } from './call-options.js';
+import { type CallOptions, checkCallOptions, isFulfilledWithin, limitCall, type WithId } from './call-options.js';
 import { Collection } from './collection.js';
 import { resolveConnectOptions, type ConnectOptions, type Settings } from './connect-options.js';
 import { Connection, type ConnectionEvents } from './connection.js';
@@ -42,6 +42,7 @@ import type { ChangePage } from '../protocol/changes.js';
 import { type ChangesOptions, followChanges } from './changes.js';
 import { isSame } from './same.js';
 import type { KeySettings } from '../store/key-settings.js';
+import type { WriteOutcome } from '../base/write-id.js';
 
 export interface Connected {
   readonly url: string;
@@ -282,17 +283,22 @@ export class Database extends KeyWrites {
     return this.calls.readOfKey(Op.store.version, options, key);
   }
 
+  /** With an id, it counts once. */
+  transaction(work: (tx: Transaction) => void, options: WithId<TransactionOptions>): Promise<WriteOutcome>;
   /**
    * Calls `work`, collects the writes that it makes on the handles of `tx`, and sends them together. The node executes
    * all of them or none, and other regions show all of them at once. Rejects with the error of a write; with
    * VERSION_CHANGED if a condition does not hold; with INSUFFICIENT_RIGHTS if no rights for a bounded counter arrive in
    * time; with TRANSACTION_ASYNC if `work` returns a promise. In all these cases, no write is applied.
    */
-  async transaction(work: (tx: Transaction) => void, options?: TransactionOptions): Promise<void> {
+  transaction(work: (tx: Transaction) => void, options?: TransactionOptions): Promise<void>;
+  async transaction(work: (tx: Transaction) => void, options?: TransactionOptions): Promise<unknown> {
     const { conditions, timeoutMs, write } = checkTransactionOptions(options);
     const writes = collectWrites(work, conditions);
     // A node may change a bounded counter only within its quota (its *rights*). Retry while it obtains more.
-    await retryWhileRightsLack(this.calls, timeoutMs, () => this.calls.send(Op.store.transaction, write, writes));
+    return await retryWhileRightsLack(this.calls, timeoutMs, (repeats) =>
+      this.calls.send(Op.store.transaction, { ...write, repeats }, writes),
+    );
   }
 
   /**

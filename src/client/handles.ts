@@ -38,6 +38,7 @@ import {
   type SubscribeOptions,
   type WriteAtOptions,
   type WriteOptions,
+  type WithId,
 } from './call-options.js';
 import { type Calls, type Unsubscribe, withCallerErrors } from './calls.js';
 import type { MerganserError } from '../base/error.js';
@@ -47,15 +48,25 @@ import type { NamedSubscription } from './deprecated.js';
 import { Handle, type HandleClass } from './handle.js';
 import type { Target } from './target.js';
 import { refuseSecondOptions } from './second-options.js';
+import type { IdOption, WriteOutcome } from '../base/write-id.js';
 
 export class CounterHandle extends Handle {
+  /** Resolves with the value, and removes exactly that, as GETDEL does. Concurrent increments stay. */
+  declare readonly take: (options?: WriteOptions) => Promise<number>;
+
+  /** With an id, it counts once. */
+  increment(n: number, options: WithId<KeyWriteOptions>): Promise<WriteOutcome>;
   /** Adds a safe integer, or with a `scale` a number with at most that many decimal places. */
-  increment(n?: number, options?: KeyWriteOptions): Promise<void> {
+  increment(n?: number, options?: KeyWriteOptions): Promise<void>;
+  increment(n?: number, options?: KeyWriteOptions): Promise<unknown> {
     return this.#add(1, n, options);
   }
 
+  /** With an id, it counts once. */
+  decrement(n: number, options: WithId<KeyWriteOptions>): Promise<WriteOutcome>;
   /** Subtracts a safe integer, or with a `scale` a number with at most that many decimal places. */
-  decrement(n?: number, options?: KeyWriteOptions): Promise<void> {
+  decrement(n?: number, options?: KeyWriteOptions): Promise<void>;
+  decrement(n?: number, options?: KeyWriteOptions): Promise<unknown> {
     return this.#add(-1, n, options);
   }
 
@@ -108,8 +119,11 @@ export function sortByName(entries: [string, FieldValue][]): [string, FieldValue
 }
 
 export class LogHandle<T> extends Handle {
+  /** With an id, it counts once. */
+  append(value: T, options: WithId<WriteAtOptions>): Promise<WriteOutcome>;
   /** Adds an entry. `at`: its time; now by default. */
-  append(value: T, options?: WriteAtOptions): Promise<void> {
+  append(value: T, options?: WriteAtOptions): Promise<void>;
+  append(value: T, options?: WriteAtOptions): Promise<unknown> {
     return this.calls.promised(() => {
       const checked = checkWriteOptions(options, WRITE_AT_OPTIONS);
       // The options are also the second operand, of which only `at` is sent.
@@ -160,8 +174,11 @@ function afterPause(ms: number, subscribe: () => void): Unsubscribe {
 }
 
 export class WindowHandle extends Handle {
+  /** With an id, it counts once. */
+  add(n: number, options: WithId<WriteAtOptions>): Promise<WriteOutcome>;
   /** Adds a safe integer, or a number with up to `scale` decimal places, to the bucket of `at`; now by default. */
-  add(n?: number, options?: WriteAtOptions): Promise<void> {
+  add(n?: number, options?: WriteAtOptions): Promise<void>;
+  add(n?: number, options?: WriteAtOptions): Promise<unknown> {
     return this.calls.promised(() => {
       const checked = checkWriteOptions(options, WRITE_AT_OPTIONS);
       const { scale = 0 } = this.calls.target.options as { readonly scale?: number };
@@ -340,7 +357,7 @@ type Result<M> = M extends (...given: never[]) => infer R ? R : never;
 type ClientOptions<Options, P> = [P] extends [NoOptions]
   ? Options | undefined
   : [ExpiryOptions, P] extends [P, ExpiryOptions]
-    ? (Options & ExpiryOptions) | undefined
+    ? (Options & ExpiryOptions & IdOption) | undefined
     : never;
 /** The arguments `A` of a store's method, with the client's options in place of the store's options. */
 type WithClientOptions<Options, A> = {
@@ -351,9 +368,10 @@ type WithClientOptions<Options, A> = {
 
 /** The writing methods `Names` of the store's handle `H`, called through a client. */
 type Writes<H, Names extends keyof H> = {
-  readonly [Name in keyof Pick<H, Names>]: (
-    ...given: WithClientOptions<WriteOptions, Arguments<H[Name]>>
-  ) => Promise<void>;
+  readonly [Name in keyof Pick<H, Names>]: (Name extends 'increment'
+    ? (...given: Required<WithClientOptions<WithId<WriteOptions>, Arguments<H[Name]>>>) => Promise<WriteOutcome>
+    : unknown) &
+    ((...given: WithClientOptions<WriteOptions, Arguments<H[Name]>>) => Promise<void>);
 };
 /** The reading methods `Names` of the store's handle `H`, called through a client. */
 type Reads<H, Names extends keyof H> = {

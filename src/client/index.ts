@@ -79,3 +79,4 @@ export type {
 } from '../store/handle-source.js';
 export type { Transaction, TransactionOptions } from './transaction.js';
 export type * from './deprecated-types.js';
+export type { WriteId, WriteOutcome } from '../base/write-id.js';

@@ -16,7 +16,7 @@ import type { Repetition } from './shares.js';
 import type { Subscription } from './subscriptions.js';
 import { TargetNumbers } from './target.js';
 import { MerganserError } from '../base/error.js';
-import { ItemCode, featureLevelOf } from '../protocol/methods.js';
+import { ItemCode, featureLevelOf, ONCE_LEVEL } from '../protocol/methods.js';
 import { FEATURE_LEVEL } from '../protocol/answer.js';
 
 /** The connection, as a session uses it. */
@@ -103,7 +103,9 @@ export class Outbox {
   }
 
   #refuseNewOperations(): void {
-    const isNew = (item: Item): boolean => !item.isCancelled && featureLevelOf(item.operation.code) > this.featureLevel;
+    const isNew = (item: Item): boolean =>
+      !item.isCancelled &&
+      (typeof (item as Call).once === 'string' ? ONCE_LEVEL : featureLevelOf(item.operation.code)) > this.featureLevel;
     for (const item of this.#items.filter(isNew)) {
       this.#refuse(
         item,
@@ -196,7 +198,7 @@ export class Outbox {
     if (item.isCancelled) return batch.unsubscribe(id);
     operation.targetNumber = this.#targets.numberOf(target, batch);
     item.sent = true;
-    if (kind === 'write') batch.write(operation);
+    if (item.kind === 'write') batch.write(operation, this.featureLevel < ONCE_LEVEL ? undefined : item.once);
     else if (kind === 'read') batch.read(id, operation);
     else batch.subscribe(id, operation);
     const throttleMs = item.kind === 'subscription' && this.featureLevel > 0 && item.settings?.throttleMs;

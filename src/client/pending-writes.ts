@@ -15,17 +15,17 @@
  * `done`. Another node has only the writes that replication has brought to it, so the position can fall:
  *
  *   `done` 5   write 5 is complete, although its answer was lost. Write 2 still needs a confirmation of its durability
- *   `done` 4   write 5 is sent again. If a previous node has executed it too, it can count twice (docs/build/client.md)
+ *   `done` 4   write 5 is sent again, as a repetition. If a previous node has executed it too, this one takes it back
  *   `done` 1   the node lacks 3 and 4, which are answered and so never sent again. Write 2 is rejected if a
  *              repetition could overwrite them (`#isUnsafeToResend`)
  */
 import { type MerganserError, type ErrorCode } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { errorOf, type Welcome, WRITES_AWAITING_DISK } from '../protocol/answer.js';
-import { isShare, Op } from '../protocol/methods.js';
+import { isShare, Op, DUPLICATE } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
 import { ON_DISK } from '../protocol/request.js';
-import { type Call, PendingCalls } from './pending.js';
+import { type Call, PendingCalls, REFUSED_REPETITIONS } from './pending.js';
 import { applyPolicy, applyShare, applySum, type Repetition, SUM_CODES, ReplayState } from './shares.js';
 import type { Target } from './target.js';
 import { EncodedValue } from '../base/encoded-value.js';
@@ -60,8 +60,10 @@ export class PendingWrites extends PendingCalls {
   readonly #refusedPolicies = new WeakMap<Promise<unknown>, MerganserError>();
 
   /** Numbers and stores a new write to the key `target`, and queues it in the record that it affects, if any. */
-  addWrite(target: Target, operation: Operation, durable: number): Call {
+  addWrite(target: Target, operation: Operation, durable: number, once?: string | number): Call {
     const write = this.add('write', target, operation, durable);
+    write.once = once;
+    write.mayBeDone = typeof once === 'number';
     if (isShare(operation.code)) this.#noteCalled(this.shareRecord, write);
     else if (operation.code === Op.store.declareCollection) this.#noteCalled(this.#policyRecord, write);
     else this.#noteForSums(write);
@@ -70,6 +72,7 @@ export class PendingWrites extends PendingCalls {
 
   /** With `exactlyOnce`, queues a write in `#sumRecord` if it changes the session's sum of a counter. */
   #noteForSums(write: Call): void {
+    if (typeof write.once === 'string' && write.operation.code === Op.counter.increment) return;
     if (this.#sumRecord !== undefined && SUM_CODES.includes(write.operation.code))
       this.#noteCalled(this.#sumRecord, write);
   }
@@ -107,12 +110,17 @@ export class PendingWrites extends PendingCalls {
     this.highestAnswered = Math.max(this.highestAnswered, last);
     for (let id = Math.max(from, this.answeredUpTo + 1); id <= last; id += 1) {
       const write = this.removeCall(id);
-      write?.settle(write.result);
+      write?.settle(typeof write.once === 'string' ? { duplicate: write.result === DUPLICATE } : write.result);
     }
   }
 
   /** Rejects a write with the node's error. */
   writeFailed(id: number, code: string, message: string): void {
+    if (code === DUPLICATE) {
+      const skipped = this.get(id);
+      if (skipped !== undefined) skipped.result = DUPLICATE;
+      return this.#sumRecord?.forget(id);
+    }
     // This special id means that the session has moved to a node without a disk. Executed writes that wait for
     // `durable: 'disk'` can never be confirmed there, so reject them all. The browser build (IN_PAGE) omits this
     // case, and lets them time out.
@@ -121,7 +129,11 @@ export class PendingWrites extends PendingCalls {
     // The node has dropped the member with the permission. It must not return with a later token.
     const hasLeft = code === 'NOT_ALLOWED' && this.get(id)?.operation.code === Op.presence.leave;
     const write = hasLeft ? this.removeCall(id) : this.forget(id);
-    write?.reject(() => errorOf(code, message, write.mayBeDone));
+    write?.reject(() => {
+      const error = errorOf(code, message, write.mayBeDone);
+      if (typeof write.once === 'number') REFUSED_REPETITIONS.set(error, write.once);
+      return error;
+    });
     if (write?.operation.code === Op.store.declareCollection)
       this.#refusedPolicies.set(write.promise, errorOf(code, message));
   }
@@ -130,25 +142,28 @@ export class PendingWrites extends PendingCalls {
    * Handles the node's first answer on a connection (see the header). Sets `executedUpTo` to the node's `done`, and
    * removes the writes that must not be resent.
    */
-  welcome({ failures, done }: Welcome): void {
+  welcome({ failures, done }: Welcome, isOtherProcess = false): void {
     this.#droppedAmounts.clear();
     // Handle the failures first. Otherwise `#noteExecuted` would add the refused writes to the records.
     for (const { from, to, code, message } of failures)
       for (let id = Math.max(from, this.answeredUpTo + 1); id <= to; id += 1) this.writeFailed(id, code, message);
     const message = 'the connection to the node is lost; the write may be done';
-    this.drop('DISCONNECTED', message, (write) => write.id > done && this.#isUnsafeToResend(write));
+    this.drop('DISCONNECTED', message, (write) => write.id > done && this.#isUnsafeToResend(write, isOtherProcess));
     this.#noteExecuted(done);
     // `#noteExecuted` only raises the position, but this node may be behind the previous node.
     this.executedUpTo = done;
     for (const write of this.all()) {
       // A write that was sent on an earlier connection may have been executed, even if its retry fails.
-      write.mayBeDone = write.sent;
+      write.mayBeDone ||= write.sent;
+      if (write.sent) write.once ??= write.id;
       if (write.isCancelled) this.forget(write.id);
     }
   }
 
   /** Whether a write that the new node lacks would do harm if it were repeated there. */
-  #isUnsafeToResend({ id, operation: { code } }: Call): boolean {
+  #isUnsafeToResend({ id, sent, operation: { code } }: Call, isOtherProcess: boolean): boolean {
+    // The first node may have removed more than this one would return.
+    if (code === Op.counter.take && sent && isOtherProcess) return true;
     // An executed write of a share is already restored through `shareRecord`, so resending it would count it twice.
     if (isShare(code)) return id <= this.executedUpTo;
     // If a later write was already answered, resending this write could overwrite it. Counter increments are safe,

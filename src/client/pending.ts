@@ -22,6 +22,9 @@ function captureResolve(resolve: (outcome: never) => void): void {
   resolveLast = resolve as Settle;
 }
 
+/** By its error, the number of a refused repetition. A retry must name it, because the original may still count. */
+export const REFUSED_REPETITIONS: WeakMap<Error, number> = new WeakMap();
+
 export class Call {
   readonly kind: 'write' | 'read';
   /** The number of a write, or the id of a read. */
@@ -48,6 +51,8 @@ export class Call {
   isKept?: boolean;
   /** Whether this write was sent on an earlier connection. If so, it may have been executed even if the retry fails. */
   mayBeDone = false;
+  /** What keeps a write from counting twice: its id, or else the number under which it was first sent. */
+  once: string | number | undefined;
   /** Whether the client has given up on the call, for example after a timeout. A cancelled call is not resent. */
   isCancelled = false;
   /** Whether this is a read that the session makes for its own use (session-reads.ts), not one of the application. */

@@ -30,7 +30,7 @@ import { CLIENT_PROTOCOL, encodeBye, encodeHello, encodeRenewal, levelOf } from 
 import { ItemCode, Op } from '../protocol/methods.js';
 import { operationOf } from '../protocol/operation-codec.js';
 import type { Operation } from '../protocol/operands.js';
-import type { CallOptions, KeyWriteOptions, SubscriptionSettings } from './call-options.js';
+import { type CallOptions, type KeyWriteOptions, type SubscriptionSettings, type SendOptions } from './call-options.js';
 import { CallTimeouts } from './call-timeouts.js';
 import { randomId, type Settings } from './connect-options.js';
 import { Outbox, type Channel } from './outbox.js';
@@ -265,12 +265,13 @@ export class Session implements NodeMessageHandler {
    * Queues a write to `target`, such as a key or a collection. The caller must have validated the options, and must not
    * change the operation afterwards.
    */
-  write<T = void>(target: Target, operation: Operation, options: KeyWriteOptions | undefined): Promise<T> {
+  write<T = void>(target: Target, operation: Operation, options: SendOptions | undefined): Promise<T> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
     const durable = options?.durable ?? this.#options.durable;
     operation.expiry = expiryIn(options);
-    return this.#startCall(this.#writes.addWrite(target, operation, levelOf(durable)), options);
+    const once = options?.id === undefined ? options?.repeats : `${options.id}`;
+    return this.#startCall(this.#writes.addWrite(target, operation, levelOf(durable), once), options);
   }
 
   /** Queues a read. The caller must have validated the options, and must not change the operation afterwards. */
@@ -467,7 +468,7 @@ export class Session implements NodeMessageHandler {
   welcome(welcome: Welcome): void {
     const channel = this.#channel;
     if (channel === undefined || this.#isAccepted()) return;
-    this.#writes.welcome(welcome);
+    this.#writes.welcome(welcome, `${welcome.node}@${welcome.incarnation}` !== this.#nodeProcess);
     this.#state = 'accepted';
     if (this.#outbox.featureLevel === 0) this.unreachable([]);
     this.#resume(channel, welcome);

@@ -106,6 +106,7 @@ function shareKeyOf({ type, key }: Target, member: unknown): string {
 export const SUM_CODES: readonly number[] = [
   Op.counter.increment,
   Op.counter.reset,
+  Op.counter.take,
   Op.counter.delete,
   Op.store.delete,
 ];

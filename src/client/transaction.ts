@@ -35,8 +35,9 @@ import { KeyWrites } from './key-writes.js';
 import { expiryIn } from './session.js';
 import { newTarget, type Target } from './target.js';
 import type { Duration } from '../base/units.js';
+import type { IdOption } from '../base/write-id.js';
 
-export interface TransactionOptions extends WriteOptions, Pick<RightsOptions, 'timeoutMs'> {
+export interface TransactionOptions extends WriteOptions, IdOption, Pick<RightsOptions, 'timeoutMs'> {
   /** Keys with the versions that they must still have; see `Database.version`. */
   readonly if?: Versions | undefined;
 }
@@ -45,6 +46,7 @@ const TRANSACTION_OPTIONS: Readonly<Record<keyof TransactionOptions, true>> = {
   ...WRITE_OPTIONS,
   timeoutMs: true,
   if: true,
+  id: true,
 };
 
 interface CheckedOptions {
@@ -52,7 +54,7 @@ interface CheckedOptions {
   /** How long to retry while the node lacks the rights (the escrow quota) to change a bounded counter. */
   readonly timeoutMs: number | undefined;
   /** The options for sending the transaction as one write. */
-  readonly write: WriteOptions;
+  readonly write: WriteOptions & IdOption;
 }
 
 /** Errors: BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG. */
@@ -80,7 +82,7 @@ class WriteCollector implements CallSink {
 
   write(target: Target, operation: Operation, options?: KeyWriteOptions): Promise<never> {
     if (this.#isOver) throw new MerganserError('BAD_ARGUMENT', 'the transaction has already ended');
-    if (options?.durable !== undefined || options?.timeout !== undefined || options?.signal !== undefined)
+    if ((options?.durable ?? options?.timeout ?? options?.signal ?? options?.id) !== undefined)
       throw new MerganserError('BAD_ARGUMENT', 'pass the options to the transaction, not to one of its writes');
     this.#writer.add(target, { ...operation, expiry: expiryIn(options) });
     // Only the code of the handle sees this promise; the application receives COLLECTED. Do not return COLLECTED here:

@@ -51,6 +51,7 @@ const TYPES = {
     writes: {
       increment: { code: 1, takes: 'integer', handleMethod: 'incrementUnits' },
       reset: { code: 2, effect: 'write', noExpiry: true },
+      take: { code: 28, effect: 'write', noExpiry: true },
       delete: { code: 14, effect: 'delete' },
     },
     reads: { value: { code: 32 } },

@@ -85,3 +85,4 @@ export type { KeySettings } from '../store/key-settings.js';
 export type { GroupKey, Totals } from '../store/totals/group-sums.js';
 export type { TotalsHandle } from '../store/totals/totals-handle.js';
 export type { PrefixTotalsOptions, QueryTotalsOptions } from '../store/totals/totals-request.js';
+export type { WriteId, WriteOutcome } from '../base/write-id.js';

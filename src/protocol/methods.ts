@@ -164,6 +164,9 @@ export const ItemCode = {
   shareAge: 31,
   /** Precedes the code of a write with an expiry. */
   expiringWrite: 79,
+  /** Extensions that precede a write: its id; or the number under which another connection may have executed it. */
+  writeId: 29,
+  repeatedWrite: 30,
 } as const;
 
 /** Kinds of operations. SHARE is a write that changes a share (`Methods.writesShares`). */
@@ -218,8 +221,14 @@ export function methodsOf(type: TypeName): Methods {
   return BY_TYPE.get(type) ?? {};
 }
 
+/** The level of the extensions from which nodes take ids and repetitions. */
+export const ONCE_LEVEL = 3;
+/** Reports a skipped write in place of an error code, which a session stores cheaply. Its confirmation follows. */
+export const DUPLICATE = 'DUPLICATE';
+
 /** The level of the extensions of the protocol (answer.ts) from which nodes know the operation. */
 export function featureLevelOf(code: number): number {
+  if (code === Op.counter.take) return ONCE_LEVEL;
   if (code === Op.bounded.raiseMax || code === Op.bounded.lowerMin || code === Op.store.totals) return 2;
   if (isLeaseWrite(code)) return 2;
   if (code === Op.store.settings) return 3;

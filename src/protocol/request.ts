@@ -26,7 +26,7 @@
 import { MerganserError } from '../base/error.js';
 import { Reader, Writer } from '../base/bytes.js';
 import { IN_PAGE } from '../base/in-page.js';
-import { MAX_NAME_BYTES, MAX_TOKEN_CHARACTERS } from '../base/limits.js';
+import { MAX_NAME_BYTES, MAX_TOKEN_CHARACTERS, MAX_WRITE_ID_CHARACTERS } from '../base/limits.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { beginsWrite, isRead, isShare, ItemCode, Op } from './methods.js';
 import { decodeOperands } from './operand-reader.js';
@@ -132,8 +132,9 @@ export interface ClientMessageHandler {
   /**
    * The operation object is reused for the next item, so the handler must copy what it keeps.
    * @param bytes the encoded size of the operation
+   * @param once the id of the write, or the number of the write that it repeats
    */
-  write(operation: Operation, bytes: number): void;
+  write(operation: Operation, bytes: number, once?: string | number): void;
   read(id: number, operation: Operation): void;
   subscribe(id: number, operation: Operation): void;
   /** Ends a subscription, or a read that the client no longer waits for. */
@@ -232,7 +233,12 @@ export class BatchWriter {
     writeTarget(writer, { type, key, options });
   }
 
-  write(operation: Operation): void {
+  write(operation: Operation, once?: string | number): void {
+    if (typeof once === 'number') this.item(ItemCode.repeatedWrite, once);
+    else if (once !== undefined) {
+      this.item(ItemCode.writeId);
+      this.#writer.string(once);
+    }
     encodeWrite(this.#writer, operation);
   }
 
@@ -427,6 +433,10 @@ function readRareItem(code: number, reader: Reader, operation: Operation, handle
       decodeOperands(reader, operation);
       handler.repeatShare(operation);
       return;
+    case ItemCode.writeId:
+      return readWriteOnce(reader, operation, handler, reader.string(3 * MAX_WRITE_ID_CHARACTERS));
+    case ItemCode.repeatedWrite:
+      return readWriteOnce(reader, operation, handler, reader.uint());
     case ItemCode.receipt:
       handler.receipt();
       return;
@@ -442,4 +452,17 @@ function readRareItem(code: number, reader: Reader, operation: Operation, handle
     default:
       throw new MerganserError('MALFORMED_MESSAGE', `unknown item ${code}`);
   }
+}
+
+function readWriteOnce(
+  reader: Reader,
+  operation: Operation,
+  handler: ClientMessageHandler,
+  once: string | number,
+): void {
+  const start = reader.position;
+  const code = reader.byte();
+  if (!beginsWrite(code)) throw new MerganserError('MALFORMED_MESSAGE', `item ${code} is no write`);
+  decodeWrite(reader, code, operation);
+  handler.write(operation, reader.position - start, once);
 }

@@ -77,6 +77,7 @@ import { removeRemains } from './elements/cell-writes.js';
 import { isInitial } from '../crdt/register/register-sums.js';
 import { decodeSpan, type Span } from '../base/span.js';
 import { UniqueNumbers } from './elements/unique-numbers.js';
+import { EffectKind, type Effects, type IdHooks } from './ids/effects.js';
 
 /** Seed of the hash that numbers Yjs clients. */
 const YJS_CLIENT_SEED = 0x79646f63;
@@ -118,6 +119,10 @@ export class Access {
   repetitions = 0;
   /** True while the changes feed reports one of them. */
   isRepeating = false;
+  /** Set by engine.ts. */
+  ids: IdHooks | undefined;
+  /** Set while a write with an id runs. */
+  effects: Effects | undefined;
   readonly #watch: Watch;
   #yjsClientCount = 0;
   #sessionCount = 0;
@@ -254,6 +259,7 @@ export class Access {
 
   /** The type of a key; undefined if the key does not exist. */
   typeOf(key: string): TypeName | undefined {
+    this.effects?.noteKey(key);
     const { cells } = this.replica;
     const shown = shownKey(this.replica, cells.encode(key, NO_PARENT));
     if (shown === NO_CELL) this.replica.scope?.check(key);
@@ -351,6 +357,7 @@ export class Access {
     // `hasDroppedSums`: this replica may have dropped a tombstone of the counter. A new sum must then override the old
     // reset that other replicas may still have, or they would subtract the reset amount from the new sum.
     this.mutate(cell, (head, dot) => counters.increment(slots, head, self, dot, n, slots.hasDroppedSums));
+    this.effects?.note(EffectKind.counter, cell, n);
     if (isFirst) this.onFirstIncrement(cell);
   }
 

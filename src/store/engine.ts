@@ -77,6 +77,9 @@ import { CommandApi } from './command-api.js';
 import type { ChangedElements } from './changes/watch.js';
 import { KeyFeeds } from './feeds/key-feeds.js';
 import { type OpenTotals, openTotalsOf } from './totals/open-totals.js';
+import { WriteIds } from './ids/write-ids.js';
+import { checkConditions } from './writes/key-version.js';
+import { checkVersions, type Versions } from '../base/transaction-conditions.js';
 
 /** The first character of reserved keys, which applications cannot use. */
 const RESERVED = '\u0000';
@@ -101,6 +104,8 @@ export class Engine extends Store {
   /** What front ends use in place of `replica`. */
   readonly commands: CommandApi;
   readonly numbers: Numbers;
+  /** @internal */
+  readonly ids: WriteIds;
   readonly eviction: KeyEviction;
   /** Detects writes to keys, for the Redis command WATCH. */
   readonly keyWatches: KeyWatches;
@@ -128,6 +133,7 @@ export class Engine extends Store {
     this.commands = new CommandApi(this.replica);
     this.eviction = new KeyEviction(access, this.byteKeys);
     this.numbers = new Numbers(this.#access, (key) => void this.delete(key));
+    access.ids = this.ids = new WriteIds(access, this.numbers);
     this.keyWatches = new KeyWatches(access);
     this.openTotals = openTotalsOf(access);
     this.openTotals.changedKeys = () => this.feeds;
@@ -324,6 +330,11 @@ export class Engine extends Store {
   /** Refuses the write with which the open transaction would change more than this many cells. */
   limitTransaction(cells: number): void {
     this.#access.guard.limitTransaction(cells);
+  }
+
+  /** Errors: VERSION_CHANGED. */
+  checkConditions(versions: Versions): void {
+    checkConditions(this.replica, checkVersions(versions));
   }
 
   /** Like `transaction`, but joins one that is open. If `work` throws after a write, that one is undone too. */
@@ -562,6 +573,7 @@ export class Engine extends Store {
   }
 
   readonly #backgroundTasks: readonly ((now: number, hasTime: HasTime) => void)[] = [
+    (now) => this.ids.run(now),
     (now) => this.rights.run(now),
     (now) => this.#presenceCleanup.run(now),
     (now) => this.#ownLeases.run(now),
@@ -703,7 +715,7 @@ export class Engine extends Store {
     const { problem } = this.rights;
     const { clock } = this.replica.expiryIndex;
     const problems = problem === undefined ? [] : [problem];
-    problems.push(...catalogOf(this.#access).problems());
+    problems.push(...this.ids.problems(), ...catalogOf(this.#access).problems());
     const seconds = Math.round(clock.offset / 1000);
     // The wall clock has jumped by `offset`, and another node still reports the time from before the jump.
     if (clock.isContradicted && seconds !== 0) {

@@ -36,6 +36,7 @@ import type { Duration } from '../base/units.js';
 import { TotalsHandle } from './totals/totals-handle.js';
 import type { PrefixTotalsOptions } from './totals/totals-request.js';
 import { type KeySettings, settingsOfKey } from './key-settings.js';
+import { checkWriteId, type IdOption, type WriteId, type WriteOutcome } from '../base/write-id.js';
 
 export interface TransactionOptions {
   /** Keys with the versions that they must still have; see `version`. */
@@ -78,16 +79,26 @@ export class Store extends DeprecatedStore {
   }
 
   /**
+   * With an id, the transaction counts once. A duplicate runs `work` to find its keys, and is undone, so `work` must
+   * use the same keys each time, and have no other effects. `value` is the result of `work`, unless it is a duplicate.
+   */
+  transaction<T>(
+    work: (tx: Store) => Synchronous<T>,
+    options: TransactionOptions & { readonly id: WriteId },
+  ): WriteOutcome & { readonly value?: T };
+  /**
    * Runs `work` synchronously. If it throws, all of its writes are undone. Errors: those of `work`; VERSION_CHANGED if
    * a condition does not hold; TRANSACTION_ASYNC, TRANSACTION_NESTED.
    */
-  transaction<T>(work: (tx: Store) => Synchronous<T>, options: TransactionOptions = NO_OPTIONS): T {
-    const conditions = checkVersions(checkKnown(options, { if: true }).if);
+  transaction<T>(work: (tx: Store) => Synchronous<T>, options?: TransactionOptions): T;
+  transaction<T>(work: (tx: Store) => Synchronous<T>, options: TransactionOptions & IdOption = NO_OPTIONS): unknown {
+    const { id, if: versions } = checkKnown(options, { if: true, id: true });
+    const conditions = checkVersions(versions);
     checkFunction('a transaction', work);
     if (this.#access.guard.isInTransaction)
       throw new MerganserError('TRANSACTION_NESTED', 'a transaction is already open');
-    checkConditions(this.#access.replica, conditions);
-    return this.#access.guard.atomically(() => {
+    const { guard, ids, replica } = this.#access;
+    const run = (): T => {
       const result = work(this) as T;
       if (isThenable(result))
         throw new MerganserError(
@@ -95,7 +106,19 @@ export class Store extends DeprecatedStore {
           'the transaction function returned a promise; its writes so far are undone, but those after an await will take effect outside any transaction',
         );
       return result;
-    });
+    };
+    if (id === undefined) {
+      checkConditions(replica, conditions);
+      return guard.atomically(run);
+    }
+    if (ids === undefined) throw new MerganserError('BAD_ARGUMENT', 'an id needs the store of a node; use createNode');
+    let value: T | undefined;
+    const isExecuted = ids.onceByKeys(
+      checkWriteId(id),
+      () => checkConditions(replica, conditions),
+      () => void (value = run()),
+    );
+    return isExecuted ? { duplicate: false, value } : { duplicate: true };
   }
 
   /**

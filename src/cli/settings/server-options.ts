@@ -407,6 +407,13 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     read: ([time]) => ({ graceMs: millisecondsIn(time, MAX_NODE_MS.graceMs) }),
   },
   {
+    name: 'id-retention',
+    value: '<time>',
+    help: 'how long to remember the ids of writes, so that their duplicates are skipped',
+    defaultText: '1h',
+    read: ([time]) => ({ idRetentionMs: millisecondsIn(time, MAX_NODE_MS.idRetentionMs) }),
+  },
+  {
     name: 'join-timeout',
     value: '<time>',
     help: 'how long a starting node waits for unreachable seeds before it serves without them',

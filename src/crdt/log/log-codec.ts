@@ -11,6 +11,8 @@
  *     lift    only if the log has one
  *     value
  *
+ * Since protocol 5, the trims can end with retractions (log-retractions.ts): an id, no dots, and then an actor and a dot.
+ *
  * Since protocol 4, a transfer can follow the last count with STORED, the log's template, and all entries as they are
  * stored (log-entry.ts). They share field names, and need no encoding. Files never have them.
  *
@@ -40,6 +42,7 @@ import { joinDotsInto } from '../merge/chain.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { VersionVector } from '../version-vector.js';
 import { RAISED, capIn, emptyLog, type LogState, type Trim } from './log-state.js';
+import { type Retraction, withRetractions } from './log-retractions.js';
 
 /** The least size of an encoded trim: its id, and the number of its dots. */
 const MIN_TRIM_BYTES = 11;
@@ -95,10 +98,17 @@ function writeUpToEntries(
     if (hasWrites(slots, slot)) w.uint(caps[slots.actor(slot)] ?? MAX_LOG_CAP);
   w.uint(lift);
   const lacking = trims.filter(({ dots }) => receiverHas === undefined || !receiverHas.covers(dots));
-  w.uint(lacking.length);
+  const retractions = state.retractions.filter(({ actor, dot }) => dot > (receiverHas?.get(actor) ?? 0));
+  w.uint(lacking.length + retractions.length);
   for (const { below, dots } of lacking) {
     writeId(below, w, top);
     writeDots(dots, w, top);
+  }
+  for (const { id, actor, dot } of retractions) {
+    writeId(id, w, top);
+    w.uint(0);
+    w.uint(actor);
+    writeDot(w, actor, dot, top);
   }
   if (lacking.length > 0) writeDots(droppedByCap, w, top);
   return state;
@@ -122,8 +132,21 @@ function writeDots(dots: VersionVector, w: Writer, top: VersionVector): void {
   });
 }
 
-function readTrim(r: Reader, context: WireContext): Trim {
-  return { below: readId(r, context), dots: readDots(r, context) };
+function readRemovals(slots: Slots, state: LogState, r: Reader, context: WireContext): void {
+  const trims: Trim[] = [];
+  const retractions: Retraction[] = [];
+  for (let left = r.count(MIN_TRIM_BYTES); left > 0; left--) {
+    const id = readId(r, context);
+    const dots = readDots(r, context);
+    if (dots.dots.length > 0) trims.push({ below: id, dots });
+    else {
+      const actor = context.actor(r.uint());
+      retractions.push({ id, actor, dot: readDot(r, actor, context) });
+    }
+  }
+  state.trims = trims;
+  if (retractions.length > 0) state.retractions = withRetractions(slots, [], retractions);
+  if (trims.length > 0) state.droppedByCap.join(readDots(r, context));
 }
 
 function readDots(r: Reader, context: WireContext): VersionVector {
@@ -192,10 +215,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
   if (isGhost(slots, head)) return head;
   const state = emptyLog(slots, readCaps(slots, head, r));
   state.lift = r.uint();
-  const trims: Trim[] = [];
-  for (let left = r.count(MIN_TRIM_BYTES); left > 0; left--) trims.push(readTrim(r, context));
-  state.trims = trims;
-  if (trims.length > 0) state.droppedByCap.join(readDots(r, context));
+  readRemovals(slots, state, r, context);
   const decoder = new EntryDecoder(slots, head, state.lift, r, context);
   state.lastArrival = decoder.count;
   state.entries.fillFrom(decoder);

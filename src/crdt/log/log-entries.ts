@@ -231,6 +231,11 @@ export class Entries {
     }
   }
 
+  remove(slots: Slots, id: Id): void {
+    if (this.#length > 0)
+      this.#removeFromChunk(this.chunkOf(slots, id), ({ actor, n }) => actor === id.actor && n === id.n);
+  }
+
   /** Removes all but the last `n` entries. Records the dots of the removed entries in `removed`. */
   keepNewest(n: number, removed: VersionVector): void {
     while (this.#length > n) {

@@ -17,6 +17,7 @@ import { compareIds, type Entry, type Id } from './log-entry.js';
 import { RELEASE } from '../memory/cell-object.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { VersionVector } from '../version-vector.js';
+import { isRetracted, NO_RETRACTIONS, type Retraction, withRetractions } from './log-retractions.js';
 
 /** Removes each entry that meets two conditions: it is below an id, and a version vector covers its dot. */
 export interface Trim {
@@ -35,6 +36,7 @@ export interface LogState {
    * there is about one trim for each actor that appended concurrently.
    */
   trims: readonly Trim[];
+  retractions: readonly Retraction[];
   /**
    * Milliseconds that are added to the time of each new entry, so that it sorts after an entry from a clock that was
    * far ahead (log.ts). No entry has a larger lift. After a clear, the number can differ between replicas.
@@ -57,6 +59,7 @@ export function emptyLog(slots: Slots, caps: number[] = []): LogState {
     caps,
     entries: new Entries(slots.chunks),
     trims: NO_TRIMS,
+    retractions: NO_RETRACTIONS,
     lift: 0,
     droppedByCap: new VersionVector(),
     lastArrival: 0,
@@ -111,6 +114,7 @@ export function trimTo(slots: Slots, head: number, state: LogState, n: number): 
   trim.below = below;
   joinDotsInto(slots, head, trim.dots);
   if (!isReused) addTrim(slots, state, trim);
+  forgetTrimmedRetractions(slots, state);
 }
 
 /** Applies a trim from another replica, and stores it so that it is forwarded to peers. */
@@ -118,6 +122,34 @@ export function applyTrim(slots: Slots, state: LogState, trim: Trim): void {
   if (state.trims.some((known) => subsumes(slots, known, trim))) return;
   addTrim(slots, state, copyTrim(trim));
   removeTrimmed(slots, state, trim);
+  forgetTrimmedRetractions(slots, state);
+}
+
+/** Removes the entries, and keeps the retractions that nothing else covers. */
+export function applyRetractions(
+  slots: Slots,
+  head: number,
+  state: LogState,
+  retractions: readonly Retraction[],
+): void {
+  const added = retractions.filter(({ id }) => !isRemoved(slots, head, state, id));
+  if (added.length === 0) return;
+  state.retractions = withRetractions(slots, state.retractions, added);
+  for (const { id } of added) state.entries.remove(slots, id);
+}
+
+/** Whether a known clear, trim or retraction covers the entry. */
+export function isRemoved(slots: Slots, head: number, state: LogState, id: Id): boolean {
+  return (
+    id.n <= markOf(slots, head, id.actor) || isTrimmed(slots, state, id) || isRetracted(slots, state.retractions, id)
+  );
+}
+
+function forgetTrimmedRetractions(slots: Slots, state: LogState): void {
+  const { retractions } = state;
+  let count = 0;
+  while (count < retractions.length && isTrimmed(slots, state, (retractions[count] as Retraction).id)) count++;
+  if (count > 0) state.retractions = retractions.slice(count);
 }
 
 export function removeTrimmed(slots: Slots, { entries }: LogState, { below, dots }: Trim): void {
@@ -140,7 +172,7 @@ function subsumes(slots: Slots, trim: Trim, other: Trim): boolean {
 }
 
 /** Whether a known trim removes this entry, for example an entry that arrives late. */
-export function isTrimmed(slots: Slots, { trims }: LogState, entry: Entry): boolean {
+function isTrimmed(slots: Slots, { trims }: LogState, entry: Id): boolean {
   return trims.some(({ below, dots }) => entry.n <= dots.get(entry.actor) && compareIds(slots, entry, below) < 0);
 }
 
@@ -153,6 +185,7 @@ export function isObsolete(slots: Slots, head: number, { dots }: Trim): boolean 
 export function removeCleared(slots: Slots, head: number, state: LogState): void {
   state.entries.removeUpTo(slots, /* below */ undefined, (actor) => markOf(slots, head, actor));
   state.trims = state.trims.filter((trim) => !isObsolete(slots, head, trim));
+  state.retractions = state.retractions.filter(({ id }) => id.n > markOf(slots, head, id.actor));
 }
 
 /** A copy that later changes of the state do not affect. */

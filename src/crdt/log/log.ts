@@ -52,10 +52,11 @@ import {
   objectWithMarks,
   recordWrite,
   type MergeSide,
+  recordChange,
 } from '../merge/deletion-marks.js';
 import { canonical, canonicalInSteps, canonicalVersion, divide, read, weigh, write } from './log-codec.js';
 import type { Entries } from './log-entries.js';
-import { type Entry, newEntry } from './log-entry.js';
+import { type Entry, newEntry, type Id } from './log-entry.js';
 import {
   declaredCap,
   RAISED,
@@ -64,7 +65,8 @@ import {
   copyState,
   emptyLog,
   isObsolete,
-  isTrimmed,
+  isRemoved,
+  applyRetractions,
   type LogState,
   removeCleared,
   removeTrimmed,
@@ -76,6 +78,8 @@ import type { VersionVector } from '../version-vector.js';
 export type { Entry };
 export { clear };
 
+/** A log has room for this many copies of each entry until their retraction. */
+const MAX_COPIES = 3;
 /** Limits the lift, so that time + lift stays a safe integer. */
 const MAX_LIFT_MS: number = 2 ** 52 - 1;
 
@@ -102,6 +106,8 @@ export interface NewEntry {
   readonly cap: number;
   /** Whether the cap wins over smaller ones. It may then exceed the current cap. */
   readonly raises?: boolean;
+  /** Whether retractions are expected. Their entries must not displace the ones that stay. */
+  readonly keepsHidden?: boolean;
 }
 
 export function append(
@@ -109,7 +115,7 @@ export function append(
   head: number,
   actor: number,
   dot: number,
-  { time, lift, value, cap, raises = false }: NewEntry,
+  { time, lift, value, cap, raises = false, keepsHidden = false }: NewEntry,
 ): number {
   let state = cellObject<LogState>(slots, head);
   const declared = raises || isRaised(slots, head) ? RAISED + cap : cap;
@@ -125,7 +131,7 @@ export function append(
   // `arrival` numbers the entries in the order in which this replica got them.
   const entry = newEntry({ time: time + lift, actor, n: dot }, lift, state.lastArrival + 1, value);
   state.lastArrival = state.entries.addAll(slots, [entry], state.lastArrival);
-  trimTo(slots, newHead, state, cap);
+  trimTo(slots, newHead, state, keepsHidden ? MAX_COPIES * cap : cap);
   return newHead;
 }
 
@@ -136,6 +142,12 @@ export function keepNewest(slots: Slots, head: number, actor: number, dot: numbe
   const newHead = recordWrite(slots, head, actor, dot);
   trimTo(slots, newHead, state, n);
   return newHead;
+}
+
+/** Removes an entry that this replica has seen (log-retractions.ts). Requires a log with entries. */
+export function retract(slots: Slots, head: number, actor: number, dot: number, id: Id): number {
+  applyRetractions(slots, head, cellObject<LogState>(slots, head) as LogState, [{ id, actor, dot }]);
+  return recordChange(slots, head, actor, dot);
 }
 
 /** All entries, also hidden ones: a reader sees the last `size` of them. */
@@ -219,6 +231,7 @@ function merge(local: MergeSide, other: MergeSide): number {
   // A trim is obsolete once a clear has removed all entries that it covers.
   for (const trim of theirs.trims) if (!isObsolete(slots, head, trim)) applyTrim(slots, mine, trim);
   mine.droppedByCap.join(theirs.droppedByCap);
+  if (theirs.retractions.length > 0) applyRetractions(slots, head, mine, theirs.retractions);
   // If the sender has a lower mark for any actor, it has missed a clear, and may have sent cleared entries. `caps` is
   // indexed by actor, and serves here only to list the actors.
   const senderMissedClear = theirs.caps.some(
@@ -246,8 +259,7 @@ function lastDot({ slots, head }: MergeSide, actor: number): number {
  */
 function addEntries(slots: Slots, head: number, mine: LogState, theirs: LogState, senderMissedClear: boolean): void {
   if (mine.entries.length > 0) {
-    const isKept = (entry: Entry): boolean =>
-      entry.n > markOf(slots, head, entry.actor) && !isTrimmed(slots, mine, entry);
+    const isKept = (entry: Entry): boolean => !isRemoved(slots, head, mine, entry);
     for (let at = 0; at < theirs.entries.chunkCount; at++)
       mine.lastArrival = mine.entries.addAll(slots, theirs.entries.inChunk(at).filter(isKept), mine.lastArrival);
     return;
@@ -257,6 +269,7 @@ function addEntries(slots: Slots, head: number, mine: LogState, theirs: LogState
   mine.entries = theirs.entries.copy(slots.chunks);
   mine.lastArrival = theirs.lastArrival;
   for (const trim of mine.trims) removeTrimmed(slots, mine, trim);
+  for (const { id } of mine.retractions) mine.entries.remove(slots, id);
   if (senderMissedClear) removeCleared(slots, head, mine);
 }
 

@@ -250,3 +250,14 @@ export function isInitial(slots: Slots, head: number): boolean {
   const shown = shownSlot(slots, head);
   return shown !== NO_SLOT && addsUp(slots, head, headerOf(slots, shown));
 }
+
+/** Whether the shown number includes the actor's increment with this dot. */
+export function showsIncrement(slots: Slots, head: number, actor: number, dot: number): boolean {
+  const [shown, slot] = [shownSlot(slots, head), slots.find(head, actor)];
+  if (shown === NO_SLOT || slot === NO_SLOT || !hasValue(slots, slot)) return false;
+  const header = headerOf(slots, slot);
+  if (!countsFor(slots, head, header, headerOf(slots, shown))) return false;
+  const run = header.extension?.run;
+  if (run === undefined) return header.added !== 0 || header.extension?.decimal !== undefined;
+  return run.firstDot <= dot && (run.taken?.dot ?? 0) < dot;
+}

@@ -55,6 +55,8 @@ import {
   mergeSums,
   UNDECLARED,
   type WindowState,
+  isDropped,
+  type Contribution,
 } from './window-state.js';
 import { nextSettings, NO_SETTINGS, widthsIn } from './window-settings.js';
 
@@ -148,6 +150,29 @@ export function add(
   contribution.keep = keep ?? UNDECLARED;
   contribution.settings = nextSettings(contribution.settings, contribution.sums, bucket, isRaised);
   contribution.sums.put(start, dot, sum);
+  return newHead;
+}
+
+/** Whether the actor's addition with this dot still counts in the bucket at `start`. */
+export function hasAddition(slots: Slots, head: number, actor: number, dot: number, start: number): boolean {
+  const contribution = cellObject<WindowState>(slots, head)?.contributions.get(actor);
+  return contribution?.sums.get(start) !== undefined && !isDropped(contribution.drops, start, dot);
+}
+
+/** Adds to a bucket that `writer` has, and leaves the settings of the window as they are. Errors: as `add`. */
+export function correct(
+  slots: Slots,
+  head: number,
+  actor: number,
+  dot: number,
+  writer: number,
+  { start, n }: Pick<Addition, 'start' | 'n'>,
+): number {
+  const { contributions } = cellObject<WindowState>(slots, head) as WindowState;
+  const hasSums = (contributions.get(actor)?.sums.size ?? 0) > 0;
+  const { keep, settings } = contributions.get(hasSums ? actor : writer) as Contribution;
+  const newHead = add(slots, head, actor, dot, { start, n, keep, limits: NO_EXPIRY });
+  (contributions.get(actor) as Contribution).settings = settings;
   return newHead;
 }
 

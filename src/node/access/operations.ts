@@ -105,6 +105,7 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       if (code === Op.presence.join) permissions.checkMember(key, operation.name);
       else if (code === Op.presence.leave) permissions.checkMember(key, value);
       else permissions.check(effectOf(code), key);
+      if (code === Op.counter.take) permissions.check('read', key);
       // An expiry needs the permission to delete, because a key can be set to expire at once.
       if (expiry !== undefined) permissions.check('delete', key);
   }

@@ -2,7 +2,7 @@
 import { checkDuration, checkOptions, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
-import { MAX_NODE_MS } from '../../base/limits.js';
+import { MAX_NODE_MS, DEFAULT_ID_RETENTION_MS } from '../../base/limits.js';
 import type { BackingStores } from '../../objects/backing/backing-store.js';
 import type { DefaultTtls } from '../../store/expiry/default-expiry.js';
 import {
@@ -207,6 +207,8 @@ export interface NodeOptions extends JwtOptions {
   readonly graceMs?: number;
   /** How long after `graceMs` the results of a client's session are kept in case it returns, in milliseconds. */
   readonly retentionMs?: number;
+  /** How long the ids of writes are remembered, in milliseconds; an hour by default. */
+  readonly idRetentionMs?: number;
   /**
    * How long `close()` waits until the data is safe, in milliseconds. The default is 8,000 if `listen` has a fixed
    * port, and otherwise 0. If no linked member takes the data, a node without a data folder waits for an absent member
@@ -319,6 +321,7 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   maxMemory: NUMBER,
   graceMs: MILLISECONDS,
   retentionMs: MILLISECONDS,
+  idRetentionMs: MILLISECONDS,
   joinMs: MILLISECONDS,
   stopMs: MILLISECONDS,
   returnMs: MILLISECONDS,
@@ -354,6 +357,7 @@ type Defaulted =
   | 'dropAfterMs'
   | 'graceMs'
   | 'retentionMs'
+  | 'idRetentionMs'
   | 'joinMs'
   | 'returnMs'
   | 'settleMs'
@@ -377,6 +381,7 @@ const DEFAULTS: Required<Pick<NodeOptions, Defaulted>> = {
   dropAfterMs: DEFAULT_DROP_AFTER_MS,
   graceMs: DEFAULT_GRACE_MS,
   retentionMs: 3_600_000,
+  idRetentionMs: DEFAULT_ID_RETENTION_MS,
   joinMs: DEFAULT_JOIN_MS,
   returnMs: 0,
   settleMs: 2000,

@@ -440,7 +440,7 @@ export class NodeParts {
 
 /** Creates the empty store of a new run of the node. */
 function makeEngine(
-  { ttl, cache, maxMemory, partitions }: ResolvedOptions,
+  { ttl, cache, maxMemory, partitions, idRetentionMs }: ResolvedOptions,
   { name, previousIncarnation, host, timing }: NodeResources,
 ): Engine {
   const node = checkName(name);
@@ -448,6 +448,7 @@ function makeEngine(
   const clock = timing?.clock ?? SYSTEM_CLOCK;
   const engine = new Engine({ node, incarnation, clock: clock.now, cellGroup: host?.cellGroup }, host?.leases);
   engine.replica.expiryIndex.clock.followsJumps = clock.isSetByTest;
+  engine.ids.limits.retentionMs = idRetentionMs;
   if (ttl !== undefined) engine.defaultTtls = ttl;
   if (cache !== undefined && cache.length > 0) engine.cachePrefixes = cache;
   // Divide the rights to change future bounded counters now, so that new counters work even while members are down.

@@ -97,6 +97,11 @@ export function documentCacheBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 64;
 }
 
+/** The memory for the ids and receipts of writes (store/ids). */
+export function idBudget(maxMemory: number): number {
+  return Math.min(heapLimit() / 2, processLimit(maxMemory) / 5, 4 * 2 ** 30);
+}
+
 /** The memory for keyspace notifications that wait for their delivery (redis/pubsub/channels.ts). */
 export function notificationBudget(maxMemory: number): number {
   return Math.min(heapLimit() / 16, processLimit(maxMemory) / 16, 64 << 20);

@@ -17,7 +17,7 @@ import { MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
 import type { NodeLog } from '../runtime/log.js';
 import { type SpillKind, spillStoreIn } from './spill-store.js';
-import { documentCacheBudget, leastSnapshotBudget, snapshotBudget, sumOver } from './budgets.js';
+import { documentCacheBudget, leastSnapshotBudget, snapshotBudget, sumOver, idBudget } from './budgets.js';
 import { CacheEviction } from './cache-eviction.js';
 import { describeHeldMemory } from './held-memory.js';
 import { type FullMember, MemoryLimit } from './memory-limit.js';
@@ -119,6 +119,7 @@ export class MemoryControl {
     this.#installMemoryChecks();
     this.#documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
     this.#divideCaches();
+    this.#limitIds(idBudget(maxBytes));
     this.#limitSnapshots(maxBytes);
     if (host === undefined) return;
     const { beforeImages, snapshotCopies } = host.#engine.replica;
@@ -212,6 +213,13 @@ export class MemoryControl {
     this.#divideCaches();
     beforeImages.group.delete(beforeImages);
     snapshotCopies.releaseOf((owner) => beforeImages.open.some((images) => images === owner));
+  }
+
+  /** A store may exceed its equal share by what the others leave unused. */
+  #limitIds(budget: number): void {
+    const { ids } = this.#engine;
+    ids.limits.budgetBytes = () =>
+      Math.max(budget / this.#engines.size, budget + ids.bytes - sumOver(this.#engines, (one) => one.ids.bytes));
   }
 
   #divideCaches(): void {

@@ -12,7 +12,7 @@ import { NO_OPTIONS } from '../../base/known-options.js';
 import { MAX_TRANSACTION_CHANGES, MAX_UNIQUE_LOOKUPS } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
 import type { Register } from '../../store/handles/register.js';
-import { addsContent, checkMayExpire, isLeaseWrite, isShare, Op, typeOf } from '../../protocol/methods.js';
+import { addsContent, checkMayExpire, isLeaseWrite, isShare, Op, typeOf, entryOf } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { commonPartition } from '../../protocol/partitions/scope.js';
@@ -35,6 +35,7 @@ import { ValueEncoder } from '../../protocol/value-encoder.js';
 import { Listing } from '../../store/handles/listing.js';
 import { readChangesOperand } from '../../protocol/changes.js';
 import { readTotalsOperand } from '../../protocol/totals.js';
+import { type Once, SKIPPED } from './once.js';
 
 interface Write {
   readonly target: Target;
@@ -105,7 +106,12 @@ function addContent(store: Engine, target: Target, operation: Operation, call: t
  * applied in a single step. Errors: VERSION_CHANGED, NOT_FOUND, BAD_ARGUMENT if they change too much, and those of the
  * writes.
  */
-export function* performTransaction(store: Engine, { value }: Operation, ifMissing: IfMissing): Steps<void> {
+export function* performTransaction(
+  store: Engine,
+  { value }: Operation,
+  ifMissing: IfMissing,
+  once?: Once,
+): Steps<unknown> {
   const { conditions, writes } = yield* readTransaction((value as Uint8Array | undefined) ?? new Uint8Array());
   const prepared: Write[] = [];
   const createdKeys = new Set<string>();
@@ -134,13 +140,39 @@ export function* performTransaction(store: Engine, { value }: Operation, ifMissi
   const options = { if: Object.fromEntries(conditions) };
   const removal = store.removeBeforeCreation([...createdKeys]);
   if (removal !== undefined) {
-    // The removal cannot be rolled back. So first run an empty transaction, which throws if a condition fails.
-    store.transaction(() => undefined, options);
+    // The removal cannot be rolled back.
+    store.checkConditions(options.if);
     yield* removal;
   }
   // A large transaction cannot be interrupted, so start it in a fresh turn of the event loop.
   if (prepared.length >= ITEMS_PER_STEP) yield LATER;
-  store.transaction(() => performWithinLimits(store, prepared, ifMissing), options);
+  if (once === undefined) return store.transaction(() => performWithinLimits(store, prepared, ifMissing), options);
+  const isExecuted = once(
+    prepared.map(({ target }) => target.key),
+    () => {
+      store.checkConditions(options.if);
+      performWithinLimits(store, prepared, ifMissing);
+    },
+  );
+  return isExecuted ? undefined : SKIPPED;
+}
+
+/** Like `performWrite`, but the result is SKIPPED for a duplicate. Further errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */
+export function performOnce(store: Engine, target: Target, operation: Operation, once: Once): unknown {
+  const { code } = operation;
+  if (code === Op.store.transaction) return performTransaction(store, operation, 'ignore', once);
+  // The decoder reuses the operation.
+  if (isDocumentWrite(code)) return writeDocumentOnce(store, target, { ...operation }, once);
+  if (isShare(code) || isStoreMethod(operation) || target.type === 'doc' || code === Op.counter.take)
+    throw new MerganserError('BAD_ARGUMENT', `${entryOf(code).name} of a ${target.type} takes no id`);
+  const isOfElement = entryOf(code).method.takes?.startsWith('named') === true;
+  const keys = isOfElement ? [target.name, `\u0000${operation.name}`] : [target.name];
+  return once(keys, () => performWithinLimits(store, [{ target, operation }], 'refuse')) ? undefined : SKIPPED;
+}
+
+function* writeDocumentOnce(store: Engine, target: Target, operation: Operation, once: Once): Steps<unknown> {
+  yield* prepareDocumentWrites(store, [target.name]);
+  return once([target.name], () => performWithinLimits(store, [{ target, operation }], 'refuse')) ? undefined : SKIPPED;
 }
 
 /** Whether a write of a transaction creates its key if that does not exist. */

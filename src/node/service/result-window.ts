@@ -16,6 +16,7 @@ import type { Engine } from '../../store/engine.js';
 import type { PreviousCopy } from '../../store/handles/moved-shares.js';
 import { SUMS_PREFIX } from '../../store/counters/session-entries.js';
 import type { FailureRun } from './failure-runs.js';
+import { SESSION_PREFIX } from '../../store/ids/originals.js';
 
 export interface ResultWindow {
   /** Region and process (`node@incarnation`) that wrote the window. */
@@ -23,6 +24,8 @@ export interface ResultWindow {
   readonly process: string;
   /** The client numbers its writes. Those up to `done` were executed or refused. */
   readonly done: number;
+  /** From this write up to `done`, this process has received each at its first sending (store/ids/originals.ts). */
+  readonly firstOriginal?: number;
   /** The client has received the answers up to this write. */
   readonly acked: number;
   /** The refused writes, as ranges: first number, last number, error code. */
@@ -63,8 +66,7 @@ export interface LocalSessions {
   close(session: string): void;
 }
 
-/** A window is stored under a reserved (hidden) key: this prefix plus the session id. */
-export const SESSION_PREFIX = 'session/';
+export { SESSION_PREFIX };
 /** Prefix of the reserved names of the parts of results. */
 const PART_PREFIX = 'result/';
 
@@ -123,7 +125,10 @@ export function forgetExpired(store: Engine, now: number, from: number, sessions
     if (!isAbandoned) continue;
     const isExactlyOnce = versions.some(({ sums }) => sums !== undefined);
     if (isExactlyOnce) sessions.close(session);
-    else register.delete();
+    else {
+      for (const version of versions) store.ids.keepOriginals(session, version);
+      register.delete();
+    }
   }
   // 3. Delete the result parts of sessions that no longer have a window.
   for (const name of names) {

@@ -105,6 +105,10 @@ export class ClientSession {
   #plainSavedAt = 0;
   /** The option `exactlyOnce`: each increment of a counter counts once, even if several nodes execute it. */
   isExactlyOnce = false;
+  /** As in the window. It ends with `refresh`, which adopts the progress of other nodes. */
+  #firstOriginal: number | undefined;
+  /** Whether the last saved window has another `firstOriginal`. */
+  #hasNewRange = false;
   #moving: ResultWindow['moving'];
 
   constructor(context: SessionContext, id: string) {
@@ -125,6 +129,7 @@ export class ClientSession {
    */
   refresh(): boolean {
     let hasOtherWriter = false;
+    this.#setFirstOriginal(undefined);
     for (const window of this.#window.values()) {
       const { region, process, done, acked, failures, results = [], owner = '', sums, moving } = window;
       this.isStored = true;
@@ -142,6 +147,25 @@ export class ClientSession {
     }
     this.#forgetAcknowledged();
     return hasOtherWriter;
+  }
+
+  /** Call it before executing a write that the client sends for the first time. */
+  noteOriginal(number: number): void {
+    if (this.#firstOriginal === undefined) this.#setFirstOriginal(number);
+  }
+
+  #setFirstOriginal(number: number | undefined): void {
+    this.#firstOriginal = number;
+    this.#hasNewRange = true;
+    this.#plainSavedAt = 0;
+  }
+
+  /** Keeps the ranges of originals that the stored windows name, except the open range of this process. */
+  #keepOriginals(): void {
+    const { store, process } = this.#context;
+    for (const window of this.#window.values())
+      if (window.process !== process || window.firstOriginal !== this.#firstOriginal)
+        store.ids.keepOriginals(this.id, window);
   }
 
   /** Remembers why a connection was closed, because the client could not receive the reason. */
@@ -267,6 +291,7 @@ export class ClientSession {
     const failures = this.failures.toRuns();
     const results = this.results.list();
     const until = newExpiry();
+    if (this.#hasNewRange || !this.#window.isUnchanged) this.#keepOriginals();
     this.#window.write(
       { done: this.done, acked: this.#acked },
       {
@@ -274,6 +299,7 @@ export class ClientSession {
         process,
         failures,
         until,
+        ...(this.#firstOriginal !== undefined && { firstOriginal: this.#firstOriginal }),
         ...(results.length > 0 && { results }),
         ...(this.#owner !== '' && { owner: this.#owner }),
         ...(this.isExactlyOnce && { sums: state }),
@@ -281,6 +307,7 @@ export class ClientSession {
       },
     );
     this.expiresAt = until;
+    this.#hasNewRange = false;
     this.isStored = true;
     this.results.deleteReceivedParts();
     this.#plainSavedAt = state === 'open' && this.#hasNoOutcomes() ? Date.now() : 0;
@@ -306,6 +333,7 @@ export class ClientSession {
 
   /** Deletes the window after the retention time. If another process has written it since, that process deletes it. */
   deleteOwnWindow(): void {
+    this.#setFirstOriginal(undefined);
     this.#deleteWindowIf((window) => window.process === this.#context.process);
   }
 
@@ -313,6 +341,7 @@ export class ClientSession {
   #deleteWindowIf(condition: (window: ResultWindow) => boolean): void {
     const windows = this.#window.values();
     if (windows.length === 0 || !windows.every(condition)) return;
+    this.#keepOriginals();
     this.#window.delete();
     this.results.forget(this.done);
     this.results.deleteReceivedParts();

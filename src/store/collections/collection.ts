@@ -76,6 +76,7 @@ import type { Waiter } from './waiters.js';
 import { checkWriteSize, isWide, readWide } from './wide-documents.js';
 import { TotalsHandle } from '../totals/totals-handle.js';
 import type { QueryTotalsOptions } from '../totals/totals-request.js';
+import { addWithId } from '../../base/write-id.js';
 
 /** A document with its id. */
 export interface Entry<T> {
@@ -187,7 +188,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    */
   getInSteps(id: string): object | undefined {
     const { documents } = this.#catalog;
-    const key = documentKey(this.#prefix, id);
+    const key = this.#keyOf(id);
     const document = documents.find(key);
     if (document === NO_CELL) return undefined;
     return isWide(this.#access, document) ? readWide(this.#access, key) : documents.read(document, 'for a client');
@@ -210,7 +211,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    * UNIQUE_VIOLATION, OUT_OF_MEMORY; then nothing has changed.
    */
   set(id: string, doc: T | Input, options: ExpiryOptions = NO_OPTIONS): void {
-    const key = documentKey(this.#prefix, id);
+    const key = this.#keyOf(id);
     const fields = checkDocument(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
     const { names, values } = listFields(fields);
     const access = this.#access;
@@ -275,9 +276,16 @@ export class Collection<T extends object = AnyDocument, Input = never> {
 
   /** Like `set`, under a new id, which it returns. Ids ascend with the time of their writers' clocks. */
   add(doc: T | Input, options: ExpiryOptions = NO_OPTIONS): string {
+    if (this.#access.effects?.keys !== undefined) throw addWithId();
     const id = this.newId();
     this.set(id, doc, options);
     return id;
+  }
+
+  #keyOf(id: string): string {
+    const key = documentKey(this.#prefix, id);
+    this.#access.effects?.noteKey(key);
+    return key;
   }
 
   /**
@@ -306,7 +314,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    *   because such a document would otherwise block its queue
    */
   #update(id: string, changes: Partial<T>, options: ExpiryOptions, mayStayInvalid?: true): boolean {
-    const key = documentKey(this.#prefix, id);
+    const key = this.#keyOf(id);
     const { documents } = this.#catalog;
     const document = documents.find(key);
     let fields = changedFieldsOf(changes);
@@ -356,7 +364,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   /** Deletes a document. Concurrent changes of its fields in other regions survive. Returns whether it existed. */
   delete(id: string, options?: NoOptions): boolean {
     refuseOptions(options);
-    const key = documentKey(this.#prefix, id);
+    const key = this.#keyOf(id);
     if (this.#catalog.documents.find(key) === NO_CELL) return false;
     this.#access.guard.atomically(() => {
       new MapHandle(this.#access, key).clear();

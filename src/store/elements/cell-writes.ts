@@ -16,12 +16,14 @@ import type { Replica } from '../replica.js';
 import type { VersionGate } from '../writes/version-gate.js';
 import type { WriteGuard } from '../writes/write-guard.js';
 import { NEVER } from '../../base/expiry-time.js';
+import { EffectKind, type Effects } from '../ids/effects.js';
 
 /** The part of store/access.ts that writes need. */
 export interface Access extends CellWriter {
   readonly replica: Replica;
   readonly guard: WriteGuard;
   readonly gate: VersionGate;
+  readonly effects: Effects | undefined;
   beginChange(cell: number): number;
   endChange(cell: number, head: number, dot: number): void;
   endOverwrite(cell: number, head: number, dot: number): void;
@@ -68,6 +70,7 @@ export function incrementValue(access: Access, cell: number, n: number): void {
   const { self, slots } = access.replica;
   const mayRun = access.gate.tryUse(OBSERVED_SUMS);
   access.mutate(cell, (head, dot) => registers.increment(slots, head, self, dot, n, NEVER, false, mayRun));
+  access.effects?.note(EffectKind.register, cell, n);
 }
 
 export function enableFlag(access: Access, cell: number): void {
@@ -133,6 +136,7 @@ export function addToScore(access: Access, cell: number, n: number): void {
   // With `hasDroppedSums`, other replicas may still have a tombstone that this one has dropped. The write then records
   // that this actor's sum begins again at zero.
   access.endChange(cell, sorted.add(slots, cells.head(cell), self, dot, n, slots.hasDroppedSums), dot);
+  access.effects?.note(EffectKind.score, cell, n);
 }
 
 /** Removes a visible element or field, as far as this replica has seen its writes. */

@@ -40,6 +40,8 @@ import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 import { SHARED_RIGHTS } from '../../base/protocol-version.js';
 import { RIGHTS_ARE_DOWN } from '../../base/rights-refusal.js';
+import { EffectKind } from '../ids/effects.js';
+import { generationOf } from '../../crdt/bounded/bounded-state.js';
 
 /** Must be the same wherever the key is used. */
 export interface BoundedOptions {
@@ -197,6 +199,8 @@ export class Bounded extends Handle {
   /** Changes the value by `n`, in the direction of a side. */
   #change(side: Side, n: number): void {
     checkAmount(n);
+    const { effects } = this.access;
+    if (effects?.isTrial === true) return effects.noteKey(this.key);
     const cell = this.writableCell();
     const bounds = this.#boundsForWrite(cell);
     const { replica, rights } = this.access;
@@ -208,6 +212,7 @@ export class Bounded extends Handle {
     this.#checkOverflow(cell, bounds, change);
     if (isBounded(bounds, side)) rights.own.recordSpending(this.key, this.#headOf(cell), side, n);
     this.#updateRow(cell, bounds, (row) => withChange(row, change));
+    effects?.note(EffectKind.bounded, cell, change, generationOf(replica.slots, this.#headOf(cell)));
     rights.noteSpent(cell, side, n);
   }
 

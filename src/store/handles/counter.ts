@@ -102,6 +102,18 @@ export class Counter extends Handle {
     if (this.access.replica.sessionSums.size > 0) this.#sums.reset();
   }
 
+  /** Returns the value, and removes exactly that, as GETDEL does. Concurrent increments stay. Errors: as `value`. */
+  take(options?: NoOptions): number {
+    const { access, key } = this;
+    return access.guard.atomically(() => {
+      const value = this.value(options);
+      access.ids?.noteRemoval('take', key);
+      if (access.typeOf(key) === 'register') new Register(access, key).delete();
+      else this.reset();
+      return value;
+    });
+  }
+
   /** Same as `reset`: a counter without increments does not exist. */
   delete(options?: NoOptions): void {
     refuseOptions(options);

@@ -45,6 +45,7 @@ export class Handle {
 
   /** Finds or creates the key's cell, for a write that needs memory. Errors: OUT_OF_MEMORY, TYPE_CONFLICT. */
   protected writableCell(): number {
+    this.access.effects?.noteKey(this.key);
     const { cells } = this.access.replica;
     // Reserved keys (Merganser's own data) are written even if memory is short. For example, the record of a client's
     // session is needed to acknowledge the removals that free memory.
@@ -80,6 +81,7 @@ export class Handle {
 
   /** Finds the key's cell for a read, with the same cache as `writableCell`. Returns NO_CELL if there is none. */
   protected readableCell(): number {
+    this.access.effects?.noteKey(this.key);
     const { cells } = this.access.replica;
     if (this.#lookupVersion === cells.lookupVersion && this.access.isUsable(this.#cell)) return this.#cell;
     this.#cell = this.access.readableCell(this.tag, this.key);

@@ -23,6 +23,7 @@ import { type LogEntry, type LogPage, type Page, pageSince } from './log-pages.j
 import { admitValue } from '../writes/large-items.js';
 import { Listing, listingOf } from './listing.js';
 import { RAISED_CAPS } from '../../base/protocol-version.js';
+import { EffectKind } from '../ids/effects.js';
 
 export type { LogEntry, LogPage };
 
@@ -79,6 +80,7 @@ export class Log<T = unknown> extends Handle {
     const raises = this.#raises;
     if (raises && !crdt.isRaised(this.access.replica.slots, this.head))
       this.access.gate.use(RAISED_CAPS, 'raising the cap of a log');
+    const keepsHidden = !isReservedName(this.key) && this.access.ids?.hasDuplicates === true;
     const cell = this.writableCell();
     const { slots, self, cells } = this.access.replica;
     const storedCap = crdt.capOf(slots, cells.head(cell));
@@ -89,6 +91,7 @@ export class Log<T = unknown> extends Handle {
     if (crdt.wouldExceed(slots, cells.head(cell), bytes, cap, this.maxCellBytes))
       throw this.tooLarge('clear it, use several logs or a stream');
     const time = at ?? this.access.now();
+    let lift = 0;
     this.access.mutate(cell, (head, dot) => {
       // An entry from a clock that was far ahead would remain the newest for years. So if the log's latest time is more
       // than `maxAheadMs` ahead, new entries are stored with an offset, the *lift*, that places them after it.
@@ -97,11 +100,12 @@ export class Log<T = unknown> extends Handle {
       // - an explicit `at` may be up to MAX_AHEAD_MS ahead, and lifting within that range would reorder entries;
       // - a `ReservedLog` tolerates no lead, because each append must become its newest entry.
       const maxAheadMs = at === undefined ? MAX_LEAD_MS : MAX_AHEAD_MS;
-      const lift = isReservedName(this.key)
+      lift = isReservedName(this.key)
         ? crdt.liftAt(slots, head, time, /* maxAheadMs */ 0)
         : crdt.liftAt(slots, head, wall, maxAheadMs);
-      return crdt.append(slots, head, self, dot, { time, lift, value: copy, cap, raises });
+      return crdt.append(slots, head, self, dot, { time, lift, value: copy, cap, raises, keepsHidden });
     });
+    this.access.effects?.note(EffectKind.log, cell, 1, time + lift);
   }
 
   /** Programs with the former cap keep running while those with a raised one are deployed. Errors: CONFIG_CONFLICT. */

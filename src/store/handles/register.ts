@@ -22,6 +22,7 @@ import { admitValue } from '../writes/large-items.js';
 import { resetHiddenCounter, withHiddenCounter } from '../strings/numbers.js';
 import { type Listing, listingOf } from './listing.js';
 import { OBSERVED_SUMS } from '../../base/protocol-version.js';
+import { EffectKind } from '../ids/effects.js';
 
 export class Register<T = unknown> extends Handle {
   constructor(access: Access, key: string) {
@@ -69,6 +70,7 @@ export class Register<T = unknown> extends Handle {
     this.access.mutate(cell, (head, dot) =>
       registers.increment(slots, head, self, dot, n, expiresAt, isCached, mayRun),
     );
+    this.access.effects?.note(EffectKind.register, cell, n);
   }
 
   /** The value, deeply frozen, or undefined. */

@@ -34,6 +34,7 @@ import { withSpansInMs } from '../../base/window-spans.js';
 import { KeyScale } from './key-scale.js';
 import { RAISED_KEEP } from '../../base/protocol-version.js';
 import { checkMidnight, checkSpanFits } from './window-periods.js';
+import { EffectKind } from '../ids/effects.js';
 
 export interface WindowOptions {
   /** Width of a bucket, in milliseconds or like `'15m'`; one minute by default. Readers use the stored width. */
@@ -101,11 +102,13 @@ export class Window extends Handle {
     if (!crdt.isLive(slots, this.head)) checkBuckets(keep ?? DEFAULT_KEEP_MS, bucket);
     if (isRaised && !wasRaised) this.access.gate.use(RAISED_KEEP, 'raising the keep of a window');
     const now = this.access.replica.clock.wall;
-    this.access.mutate(this.writableCell(), (head, dot) => {
+    const cell = this.writableCell();
+    this.access.mutate(cell, (head, dot) => {
       // Each write also drops the buckets that have become too old.
       const limits = crdt.expiryLimits(slots, head, self, start, now, this.#raises ? keep : undefined);
       return crdt.add(slots, head, self, dot, { start, n, keep, isRaised, bucket, limits });
     });
+    this.access.effects?.note(EffectKind.window, cell, n, start);
     if (mustStoreScale) this.#scale.store(/* hadSum */ crdt.total(slots, this.head, -Infinity, Infinity) !== n);
   }
 

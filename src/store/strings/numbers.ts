@@ -4,7 +4,7 @@
  * Concurrent increments of the counter survive that. The register hides them, and adds them to its value.
  */
 import { type ExpiryOptions, NEVER } from '../../base/expiry-time.js';
-import { FIXED_ONE, formatFixed } from '../../base/fixed-point.js';
+import { FIXED_ONE, formatFixed, parseFixed } from '../../base/fixed-point.js';
 import { EXTENDED_WRITES, OBSERVED_SUMS } from '../../base/protocol-version.js';
 import { actorsInOrder } from '../../crdt/merge/chain.js';
 import * as counters from '../../crdt/scalars/counter.js';
@@ -19,6 +19,7 @@ import { expiryTime, requestedExpiry } from '../expiry/key-expiry.js';
 import type { Replica } from '../replica.js';
 import { examineName } from '../cells/same-name.js';
 import { scaleName } from '../counters/scale-conflicts.js';
+import { EffectKind } from '../ids/effects.js';
 
 const REGISTER = register.tag;
 const COUNTER = counters.counter.tag;
@@ -52,12 +53,43 @@ export class Numbers {
     access.guard.checkMemory();
     if (!access.gate.tryUse(EXTENDED_WRITES)) return false;
     const mayRun = access.gate.tryUse(OBSERVED_SUMS);
-    const add = (cell: number): void =>
+    const add = (cell: number): void => {
       access.mutate(cell, (head, dot) => addDecimal(slots, head, self, dot, n, mayRun));
+      access.effects?.note(EffectKind.register, cell, formatFixed(n));
+    };
     const shown = this.#shownCell(key, field);
     if (cells.tag(shown) === REGISTER) add(shown);
     else access.guard.atomically(() => add(this.#createRegister(key, field, shown, before)));
     return true;
+  }
+
+  /** Like `add`, but keeps a counter for an integer, and leaves a key or field with other content alone. */
+  addIfNumber(key: string, field: string | undefined, n: bigint): void {
+    const access = this.#access;
+    const { cells, slots } = access.replica;
+    const type = access.typeOf(key);
+    if (type !== undefined && !(field === undefined ? ['counter', 'register'] : ['map']).includes(type)) return;
+    const shown = this.#shownCell(key, field);
+    if (cells.tag(shown) === REGISTER) {
+      const value = valueOf(slots, cells.head(shown));
+      const before = typeof value === 'number' || typeof value === 'string' ? parseFixed(`${value}`) : undefined;
+      if (before !== undefined) this.add(key, field, before, n);
+      return;
+    }
+    if (shown !== NO_CELL && cells.tag(shown) !== COUNTER) return;
+    const whole = Number(n / FIXED_ONE);
+    if (n % FIXED_ONE !== 0n || !Number.isSafeInteger(whole))
+      this.add(key, field, (this.exactCount(key, field) ?? 0n) * FIXED_ONE, n);
+    else if (field === undefined) access.increment(key, whole);
+    else access.incrementCell(access.writableFieldCell(COUNTER, access.writableCell(map.tag, key), field), whole);
+  }
+
+  /** The counter that is the whole number or a hidden part of it. */
+  counterCell(key: string, field: string | undefined): number | undefined {
+    const { replica } = this.#access;
+    const shown = this.#shownCell(key, field);
+    if (replica.cells.tag(shown) === REGISTER) return hiddenCounter(replica, shown);
+    return replica.cells.tag(shown) === COUNTER ? shown : undefined;
   }
 
   /** Whether deleting a number spares concurrent increments. In a cache, a register's deletion keeps no sums. */
@@ -98,6 +130,7 @@ export class Numbers {
   #createRegister(key: string, field: string | undefined, counter: number, before: bigint): number {
     const access = this.#access;
     const { replica } = access;
+    if (counter !== NO_CELL) access.ids?.noteRemoval('conversion', key, field);
     const counted = partsOf(replica, counter);
     // The increments of sessions with `exactlyOnce` are not among the parts.
     const rest = formatFixed(counted.reduce((sum, [, , n]) => sum - BigInt(n) * FIXED_ONE, before));

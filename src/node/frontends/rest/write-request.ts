@@ -9,7 +9,8 @@
  * Parsing and writing may take long. They then return a generator (`Steps`), which the caller runs with pauses. The
  * caller also waits for the requested durability (`copies`) before it sends the reply.
  *
- * A client that received no answer can repeat a request with the same `Idempotency-Key`. The node treats such a request
+ * A client that received no answer can repeat a request with the same `Idempotency-Key`. It is the id of a write that
+ * can be taken back (store/ids). Any other write, such as one whose reply has content, is treated
  * like the session of an SDK client with a single write (service/sessions.ts). A session records which of its writes
  * are done, and their results. That record replicates together with the change, so other nodes know it as well, and it
  * is deleted after the time for which results are kept.
@@ -30,7 +31,7 @@ import type { Operation } from '../../../protocol/operands.js';
 import { type Durability, levelOf } from '../../../protocol/request.js';
 import type { Permissions } from '../../access/permissions.js';
 import { takeDocument } from '../../service/collections.js';
-import { performTransaction, performWrite } from '../../service/operations.js';
+import { performTransaction, performWrite, performOnce } from '../../service/operations.js';
 import type { ClientSession } from '../../service/session.js';
 import { type Address, addressIn } from '../../http/address.js';
 import { refuseTtl, ttlIn } from './cache-control.js';
@@ -45,6 +46,8 @@ import { RIGHTS_MS } from '../../cluster/rights-retry.js';
 import { keysLoadedFor } from './document-loads.js';
 import { totalLength } from '../../../protocol/pieces.js';
 import { encodeJson } from './json-answer.js';
+import { canBeTakenBack, type Once, SKIPPED } from '../../service/once.js';
+import { hashOf } from '../../../store/ids/id-hash.js';
 
 /** The answer to a write. */
 export interface Reply {
@@ -111,6 +114,11 @@ export class WriteRequest {
   #executeIdempotently(idempotencyKey: string, body: unknown): Steps<Reply> | Reply {
     const { sessions } = this.#service;
     const { session, isCurrent: wasServedHere } = sessions.find(this.#sessionIdOf(idempotencyKey));
+    const { ids } = this.#service.store;
+    if (ids.knows(hashOf(session.id))) {
+      if (this.copies !== 0) ids.adopt();
+      return DONE;
+    }
     // `done` is the number of the session's last executed write.
     if (session.done >= ONLY_WRITE) {
       // This is a retry of a completed write. Only replies with content are saved, so no result means DONE.
@@ -181,8 +189,8 @@ export class WriteRequest {
    *   - SHUTTING_DOWN if the node stops
    *   - NOT_READY if another node has executed the same request meanwhile (`hasMoved`)
    */
-  #writeAbortably(command: Command, session?: ClientSession): Steps<Reply> | Reply {
-    const reply = this.#applyToStore(command, session);
+  #writeAbortably(command: Command, session?: ClientSession, once?: Once): Steps<Reply> | Reply {
+    const reply = this.#applyToStore(command, session, once);
     if (!isSteps(reply)) return reply;
     return wrapEachStep(reply, (step) => {
       this.#checkServing();
@@ -193,15 +201,26 @@ export class WriteRequest {
   }
 
   /** Starts the write in the store. Returns the reply, or the remaining steps of a long write. */
-  #applyToStore({ target, operation, created }: Command, session: ClientSession | undefined): Steps<Reply> | Reply {
+  #applyToStore(
+    { target, operation, created }: Command,
+    session: ClientSession | undefined,
+    once?: Once,
+  ): Steps<Reply> | Reply {
     const { store } = this.#service;
     if (operation.code === Op.store.take) return this.#take(operation, session);
-    const isTransaction = operation.code === Op.store.transaction;
+    if (operation.code === Op.counter.take) {
+      const reply: Reply = { status: 200, json: performWrite(store, target, operation) };
+      session?.results.keep(ONLY_WRITE, reply);
+      return reply;
+    }
+    let result: unknown;
     // With 'refuse', an update of a missing document fails the whole transaction.
-    const result = isTransaction
-      ? performTransaction(store, operation, 'refuse')
-      : performWrite(store, target, operation);
+    if (operation.code === Op.store.transaction) result = performTransaction(store, operation, 'refuse', once);
+    else
+      result =
+        once === undefined ? performWrite(store, target, operation) : performOnce(store, target, operation, once);
     const toReply = (value: unknown): Reply => {
+      if (value === SKIPPED) store.ids.adopt();
       if (value === false && operation.code === Op.store.updateDocument)
         throw new MerganserError('NOT_FOUND', `nothing exists at ${this.#request.url}`);
       // `created` is set if the request adds a document under a generated id. A retry must receive the same id.
@@ -264,7 +283,11 @@ export class WriteRequest {
     const perform = (): Steps<Reply> | Reply => {
       // A share of a gauge or presence ends with its client's session, so a single request cannot write one.
       if (isShare(operation.code)) throw noSession(target.type);
-      return session === undefined ? this.#writeAbortably(command) : this.#writeInSession(command, session);
+      if (session === undefined) return this.#writeAbortably(command);
+      const { ids } = this.#service.store;
+      if (!canBeTakenBack(operation.code) || command.created !== undefined || !ids.isAvailable)
+        return this.#writeInSession(command, session);
+      return this.#writeAbortably(command, undefined, (_, write) => ids.once(hashOf(session.id), write));
     };
     const address = this.#request.socket.remoteAddress ?? '';
     const loaded = keysLoadedFor(this.#service, this.#request);

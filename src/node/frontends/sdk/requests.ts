@@ -304,9 +304,9 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
     this.#targets.define(number, type, key, options);
   }
 
-  write(operation: Operation, bytes: number): void {
+  write(operation: Operation, bytes: number, once?: string | number): void {
     // `batch` always comes first, and has checked that `#writes` is set.
-    (this.#writes as ClientWrites).write(this.#targets.of(operation), operation, bytes);
+    (this.#writes as ClientWrites).write(this.#targets.of(operation), operation, bytes, once);
   }
 
   /** After a reconnect: confirms the already executed writes `from` to `to` once they are durable. */

@@ -6,7 +6,7 @@
  * A write that fails counts as done, and the session keeps its error until the client has received it.
  *
  * One node therefore never executes a write twice. After a failover, the new node may have an outdated `done`, and
- * execute a write again. The option `exactlyOnce` keeps increments from counting twice in that case.
+ * execute a write again. The client marks such a repetition, which is taken back if the original arrives (store/ids).
  *
  * Example: the session has `done` 4, and the client sends the writes 3 to 6. The node answers 3 and 4 from the
  * session's record, executes 5 and 6, saves `done` 6, and confirms all four.
@@ -28,11 +28,11 @@ import { MerganserError } from '../../../base/error.js';
 import { isSteps, type Steps, LATER } from '../../../base/steps.js';
 import type { Counter } from '../../../store/handles/counter.js';
 import { WRITES_AWAITING_DISK } from '../../../protocol/answer.js';
-import { isShare, Op } from '../../../protocol/methods.js';
+import { isShare, Op, DUPLICATE } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
 import type { Permissions } from '../../access/permissions.js';
 import { declaresExistingPolicy, takeDocument } from '../../service/collections.js';
-import { performWrite } from '../../service/operations.js';
+import { performWrite, performOnce } from '../../service/operations.js';
 import { RefusedPolicies } from './refused-policies.js';
 import type { RequestConnection } from './request-connection.js';
 import { type ClientSession, describeCode } from '../../service/session.js';
@@ -40,6 +40,7 @@ import type { Subscriptions } from './subscriptions.js';
 import type { Target } from '../../service/target.js';
 import type { Service } from '../../service/service.js';
 import { type Caller, NotLoaded } from '../../service/caller.js';
+import { canBeTakenBack, onceById, SKIPPED } from '../../service/once.js';
 
 /** Operations whose answer shows whether the key or document existed. */
 const REPORTS_EXISTENCE: readonly number[] = [Op.store.delete, Op.store.updateDocument];
@@ -61,6 +62,8 @@ export class ClientWrites implements Caller<unknown> {
   #loading: Promise<unknown> | undefined;
   /** Undefined until the first refused write. */
   #refusedPolicies: RefusedPolicies | undefined;
+  /** The id of the present write, or the number of the write that it repeats. */
+  #once: string | number | undefined;
   /** The number of the next write. */
   #nextNumber = 0;
   /** The first write of the range that the next `finishTurn` confirms. */
@@ -112,7 +115,7 @@ export class ClientWrites implements Caller<unknown> {
    * @param target the key of the write, with its type and options
    * @param bytes the encoded size of the write
    */
-  write(target: Target, operation: Operation, bytes: number): void {
+  write(target: Target, operation: Operation, bytes: number, once?: string | number): void {
     const { session } = this;
     const number = this.#nextNumber;
     if (number <= session.done) return this.#answerRepeated(number);
@@ -125,6 +128,8 @@ export class ClientWrites implements Caller<unknown> {
     }
     // The session must have room for the error of this write, if there is one.
     if (session.failures.isFull) throw new MerganserError('QUEUE_FULL', 'too many unacknowledged refused writes');
+    this.#once = once;
+    if (once === undefined && canBeTakenBack(operation.code)) session.noteOriginal(number);
     try {
       // Create the session's record before the write. If the creation failed after the write, a retry would execute the
       // write twice.
@@ -210,8 +215,13 @@ export class ClientWrites implements Caller<unknown> {
     // Clients pipeline writes behind the declaration of a collection's policy, such as its TTL. If the node has refused
     // that declaration (`noteRefusal` above), it must refuse these writes too.
     this.#refusedPolicies?.check(target.key, operation);
+    const once = this.#once;
+    if (typeof once === 'string') return performOnce(store, target, operation, onceById(store, this.permissions, once));
     if (this.session.isExactlyOnce && operation.code === Op.counter.increment)
       return this.#incrementOnce(target, operation);
+    if (once !== undefined && canBeTakenBack(operation.code) && store.ids.isAvailable)
+      return performOnce(store, target, operation, (_, write) => store.ids.repeat(this.session.id, once, write));
+    if (operation.code === Op.counter.take) return this.#takeTotal(target, operation);
     if (operation.code === Op.store.take) return this.#takeDocument(operation);
     if (!isShare(operation.code)) return performWrite(store, target, operation);
     // A write to a gauge or presence changes the session's *share*, the part of the value that is removed when the
@@ -244,6 +254,14 @@ export class ClientWrites implements Caller<unknown> {
     });
   }
 
+  /** The take is undone if the session cannot keep its result. */
+  #takeTotal(target: Target, operation: Operation): void {
+    const { store } = this.#service;
+    const number = this.#nextNumber;
+    const result = store.atomically(() => this.session.results.keep(number, performWrite(store, target, operation)));
+    this.#connection.deliverResult(number, result);
+  }
+
   /** Executes a long write. Later writes wait until it is done. */
   #continueInSteps(number: number, steps: Steps<unknown>, code: number, key: string): void {
     const { session } = this;
@@ -266,6 +284,8 @@ export class ClientWrites implements Caller<unknown> {
   /** Marks a write as done after it has run without an error. */
   #completeWrite(number: number, result: unknown, code: number, key: string): void {
     if (this.#subscriptions.size > 0) this.#noteWritten(code, key);
+    if (result === SKIPPED && typeof this.#once === 'string')
+      return this.#refuse(number, { code: DUPLICATE, message: '' });
     const wasMissing = result === false && REPORTS_EXISTENCE.includes(code);
     if (!wasMissing) return this.#markDone(number);
     // The key or document did not exist. That is answered as NOT_FOUND, which the SDK turns back into false, because
@@ -285,7 +305,7 @@ export class ClientWrites implements Caller<unknown> {
   }
 
   /** Marks a write as done, keeps its error code for a retry, and sends the error. */
-  #refuse(number: number, { code, message }: MerganserError): void {
+  #refuse(number: number, { code, message }: { readonly code: string; readonly message: string }): void {
     this.#markDone(number);
     this.session.failures.add(number, code);
     this.#connection.answers.writeFailed(number, code, message);

@@ -88,8 +88,10 @@ export const STRINGS: Commands = {
     keys: ONE_KEY,
     effects: ['read', 'delete'],
     mergeNote: 'both may return the value; concurrent increments stay',
-    run({ strings, reply }, request) {
-      if (strings.reply(reply, request, 1)) strings.delete(request.key(1));
+    run({ store, strings, reply }, request) {
+      if (!strings.reply(reply, request, 1)) return;
+      store.ids.noteRemoval('take', request.key(1));
+      strings.delete(request.key(1));
     },
   },
   delex: {

@@ -11,6 +11,7 @@ import { RedisError } from '../resp/redis-error.js';
 import { checkKeyCount } from '../execution/request-limits.js';
 import type { Request } from '../resp/request.js';
 import { needsUndoLog, undoIfOutOfRoom, withDeliverableReply } from '../execution/rollback.js';
+import { isOnce, runQueueOnce } from '../execution/once.js';
 const NOT_EXECUTED = 'OOM not executed, because an earlier command of the transaction needed too much memory';
 const UNDONE =
   'EXECABORT Transaction discarded because of: OOM a command needed too much memory, or had too long a reply; request less at once';
@@ -39,6 +40,15 @@ export const TRANSACTIONS: Commands = {
     mergeNote: 'both are executed, and their effects merge',
     isReady: isQueueReady,
     run: exec,
+  },
+  'mg.once': {
+    arity: 2,
+    mergeNote: 'the transaction counts once',
+    run({ client, reply }) {
+      if (!client.isInExec || client.isInScript) throw new RedisError('ERR MG.ONCE belongs between MULTI and EXEC');
+      client.permissions.checkAny(['write', 'delete']);
+      reply.integer(1);
+    },
   },
   discard: {
     arity: 1,
@@ -94,7 +104,8 @@ function exec(context: Context): void {
   try {
     const canUndo = needsUndoLog(context, queue);
     const run = (): void => runQueue(context, queue, canUndo);
-    if (!writes) run();
+    if (queue.some(isOnce)) withDeliverableReply(context, () => runQueueOnce(context, queue));
+    else if (!writes) run();
     else withDeliverableReply(context, canUndo ? () => undoIfOutOfRoom(context, run) : run);
   } finally {
     client.isInExec = false;

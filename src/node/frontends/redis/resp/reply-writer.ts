@@ -48,6 +48,8 @@ export class ReplyWriter {
   respVersion: 2 | 3 = 2;
   /** Counts the errors that are written; undefined while they do not reach a client. */
   errorCounts: ErrorCounts | undefined;
+  /** The last error that was written for a client. */
+  lastError: string | undefined;
   /** Called before a long reply allocates this many bytes. Throws if they do not fit. */
   checkMemory: ((bytes: number) => void) | undefined;
   #hasLimit = true;
@@ -135,6 +137,7 @@ export class ReplyWriter {
 
   error(text: string): void {
     this.errorCounts?.add(text);
+    if (this.errorCounts !== undefined) this.lastError = text;
     this.#textLine(ERROR, text.replaceAll(/[\r\n]+/g, ' '));
   }
 

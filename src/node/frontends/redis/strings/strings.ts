@@ -180,6 +180,7 @@ export class Strings {
       store.type(key) === 'counter' && (text === '0' || (scale > 0 && isInteger(units) && isInteger(Number(units))));
     return store.withCheckedMemory(() =>
       store.atomically(() => {
+        store.ids.noteRemoval('take', key);
         this.delete(key);
         if (staysCounter) store.counter(key).increment(Number(units), expiry);
         else store.numbers.initialize(key, text, expiry);

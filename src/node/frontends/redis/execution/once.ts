@@ -1,0 +1,51 @@
+/** A transaction with MG.ONCE counts once. Unlike others, it is undone if a command fails, so that its id stays unused. */
+import { onceById } from '../../../service/once.js';
+import { RedisError } from '../resp/redis-error.js';
+import type { Request } from '../resp/request.js';
+import type { Context } from './command.js';
+import { keyPositionsIn, mayWrite } from './request-keys.js';
+
+export function isOnce(request: Request): boolean {
+  return request.length(0) === 'mg.once'.length && request.word(0) === 'mg.once';
+}
+
+/** For a duplicate, MG.ONCE replies 0, and the other commands null. Errors: EXECABORT; UNSUPPORTED_VERSION. */
+export function runQueueOnce(context: Context, queue: readonly Request[]): void {
+  const { client, reply, store } = context;
+  const [naming, second] = queue.filter(isOnce) as [Request, Request?];
+  if (second !== undefined) throw discarded('it has two MG.ONCE');
+  // A rollback does not reach the state of the connection.
+  const unfit = queue.find((request) => /^(select$|mg\.(gauge|presence|lease))/.test(request.word(0)));
+  if (unfit !== undefined)
+    throw discarded(`${unfit.word(0).toUpperCase()} cannot be undone; send it outside the transaction`);
+  const keys = queue.filter((request) => mayWrite(context, request)).flatMap((request) => keysOf(context, request));
+  reply.array(queue.length);
+  const isExecuted = onceById(
+    store,
+    client.permissions,
+    naming.name(1),
+  )(keys, () => {
+    for (const request of queue) {
+      reply.lastError = undefined as string | undefined;
+      context.call(request);
+      if (reply.lastError !== undefined) throw discarded(reply.lastError);
+    }
+  });
+  if (isExecuted) return;
+  store.ids.adopt();
+  for (const request of queue) {
+    if (request === naming) reply.integer(0);
+    else reply.null();
+  }
+}
+
+function keysOf({ client, commands }: Context, request: Request): string[] {
+  const keys = commands.get(request.word(0))?.keys;
+  request.keyPrefix = client.keyPrefix;
+  if (keys === undefined || (keys.countAt !== undefined && request.text(keys.countAt) === '0')) return [];
+  return keyPositionsIn(request, keys).map((i) => request.key(i));
+}
+
+function discarded(cause: string): RedisError {
+  return new RedisError(`EXECABORT Transaction discarded because of: ${cause}`);
+}

@@ -1,0 +1,34 @@
+/** The ways in which a client's write counts once (store/ids/write-ids.ts). */
+import { checkWriteId } from '../../base/write-id.js';
+import { Op } from '../../protocol/methods.js';
+import type { Engine } from '../../store/engine.js';
+import { hashOfWrite } from '../../store/ids/id-hash.js';
+import type { Permissions } from '../access/permissions.js';
+
+/** Runs `write` as a transaction, or returns false if it is a duplicate. */
+export type Once = (keys: readonly string[], write: () => void) => boolean;
+
+/** The result of a write that was skipped. */
+export const SKIPPED: unique symbol = Symbol('skipped');
+
+const REVERSIBLE: ReadonlySet<number> = new Set([
+  Op.store.transaction,
+  Op.counter.increment,
+  Op.register.increment,
+  Op.map.increment,
+  Op.sorted.increment,
+  Op.window.add,
+  Op.log.append,
+  Op.bounded.increment,
+  Op.bounded.decrement,
+]);
+
+export function canBeTakenBack(code: number): boolean {
+  return REVERSIBLE.has(code);
+}
+
+/** Errors: BAD_ARGUMENT. */
+export function onceById(store: Engine, { isAdmin, owner }: Permissions, id: string): Once {
+  checkWriteId(id);
+  return (keys, write) => store.ids.once(hashOfWrite(isAdmin ? '' : owner, id, keys), write);
+}

@@ -1,0 +1,48 @@
+/** Records what a write with an id has added, so that it can be taken back (take-back.ts). Receipts store the effects. */
+import { isReservedName } from '../cells/cells.js';
+import type { Replica } from '../replica.js';
+
+/** These numbers are stored. */
+export const EffectKind = { counter: 1, register: 2, score: 3, window: 4, log: 5, bounded: 6 } as const;
+type Kind = (typeof EffectKind)[keyof typeof EffectKind];
+
+/** A field or member, the start of a bucket, the time of an entry, or the generation of a bounded counter. */
+type Place = string | number | null;
+
+/** A decimal amount is a text. */
+export type Effect = readonly [kind: Kind, key: string, place: Place, dot: number, amount: number | string];
+
+export class Effects {
+  readonly list: Effect[] = [];
+  /** The keys that were read or written, if the caller cannot name them in advance. */
+  readonly keys: Set<string> | undefined;
+  /** A trial is rolled back, and only finds the keys. Bounded counters then refuse nothing. */
+  readonly isTrial: boolean;
+  readonly #replica: Replica;
+
+  constructor(replica: Replica, keys?: Set<string>, isTrial = false) {
+    this.#replica = replica;
+    this.keys = keys;
+    this.isTrial = isTrial;
+  }
+
+  noteKey(key: string): void {
+    if (!isReservedName(key)) this.keys?.add(key);
+  }
+
+  /** Call it right after the change of the cell, whose dot it takes. */
+  note(kind: Kind, cell: number, amount: number | string, place?: number): void {
+    const { cells, self, vv } = this.#replica;
+    const key = cells.name(this.#replica.keyCellOf(cell));
+    if (isReservedName(key)) return;
+    this.keys?.add(key);
+    this.list.push([kind, key, place ?? (cells.isChild(cell) ? cells.name(cell) : null), vv.get(self), amount]);
+  }
+}
+
+/** What handles and the embedded store need of write-ids.ts, which imports them. */
+export interface IdHooks {
+  readonly hasDuplicates: boolean;
+  onceByKeys(id: string, check: () => void, work: () => void): boolean;
+  noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void;
+}

@@ -1,0 +1,192 @@
+/**
+ * The replicated records by which writes count once, and their index. Each is a reserved register that one process
+ * writes once, so it travels with its transaction to peers, journals and backups.
+ *
+ *   kind         subject       content
+ *   receipt      id's hash     the effects of a write with an id
+ *   repetition   id's hash     the same, for a write that a client has sent before; then its session and number
+ *   debt                       the effects of a duplicate on bounded counters, which wait for rights
+ *   page                       the hashes of receipts that no duplicate can meet any more
+ *   originals    session       writes that a node has executed at their first sending (originals.ts)
+ *   take         key           a number was collected (takes.ts)
+ *   conversion   key           a counter became a register (takes.ts)
+ *
+ * Format: [kind, node, incarnation, time, subject, …content].
+ */
+import { toBase64url } from '../../base/base64url.js';
+import { utf8 } from '../../base/text.js';
+import * as registers from '../../crdt/register/register.js';
+import type { Access } from '../access.js';
+import { LIVE } from '../cells/cells.js';
+import { Register } from '../handles/register.js';
+import { HASH_LENGTH, hashOf } from './id-hash.js';
+import { IdTable } from './id-table.js';
+
+/** Their positions are stored. */
+const KINDS = ['receipt', 'repetition', 'debt', 'page', 'originals', 'take', 'conversion'] as const;
+export type RecordKind = (typeof KINDS)[number];
+type Stored = readonly [kind: number, node: string, incarnation: number, time: number, subject: string, ...unknown[]];
+const HEADER_FIELDS = 5;
+
+export const RECORD_PREFIX = 'ids';
+/** The memory of a record besides its value, and of an id in the table. */
+const RECORD_BYTES = 550;
+const TABLE_BYTES = 32;
+const NONE: readonly IdRecord[] = [];
+
+export interface IdRecord {
+  readonly name: string;
+  readonly queue: RecordQueue;
+  readonly subject: string;
+  /** Milliseconds since 1970. */
+  readonly time: number;
+  readonly actor: number;
+  readonly dot: number;
+  readonly bytes: number;
+  /** The number of a page in the table. */
+  readonly page: number;
+}
+
+/** The records of one kind from one process. */
+export class RecordQueue {
+  readonly kind: RecordKind;
+  readonly node: string;
+  readonly incarnation: number;
+  /** The records for which something must be taken back. */
+  readonly due: Set<IdRecord> = new Set();
+  #records = new Set<IdRecord>();
+  #lastDot = 0;
+  #isSorted = true;
+
+  constructor(kind: RecordKind, node: string, incarnation: number) {
+    this.kind = kind;
+    this.node = node;
+    this.incarnation = incarnation;
+  }
+
+  get size(): number {
+    return this.#records.size;
+  }
+
+  add(record: IdRecord): void {
+    this.#isSorted &&= record.dot > this.#lastDot;
+    this.#lastDot = Math.max(this.#lastDot, record.dot);
+    this.#records.add(record);
+  }
+
+  delete(record: IdRecord): void {
+    this.#records.delete(record);
+    this.due.delete(record);
+  }
+
+  oldestFirst(): ReadonlySet<IdRecord> {
+    if (!this.#isSorted) this.#records = new Set([...this.#records].sort((a, b) => a.dot - b.dot));
+    this.#isSorted = true;
+    return this.#records;
+  }
+}
+
+export class Records {
+  readonly table: IdTable = new IdTable();
+  readonly queues: Map<string, RecordQueue> = new Map();
+  /** Estimated memory: of all records, and of the pages among them. */
+  bytes = 0;
+  pageBytes = 0;
+  readonly #access: Access;
+  readonly #byName = new Map<string, IdRecord>();
+  readonly #bySubject = new Map(KINDS.map((kind) => [kind, new Map<string, readonly IdRecord[]>()]));
+  readonly #changed = new Set<string>();
+  #namePrefix: string | undefined;
+
+  constructor(access: Access) {
+    this.#access = access;
+  }
+
+  about(kind: RecordKind, subject: string): readonly IdRecord[] {
+    return this.#bySubject.get(kind)?.get(subject) ?? NONE;
+  }
+
+  hasAny(kind: RecordKind): boolean {
+    return this.#bySubject.get(kind)?.size !== 0;
+  }
+
+  contentOf<Content extends readonly unknown[]>({ name }: IdRecord): Content {
+    return (new Register<Stored>(this.#access, name).get() as Stored).slice(HEADER_FIELDS) as never;
+  }
+
+  write(kind: RecordKind, subject: string, ...content: readonly unknown[]): void {
+    const { node, incarnation, self, vv, clock, expiryIndex } = this.#access.replica;
+    // Either clock may be the right one, and forgetting an id too early is worse than too late.
+    const time = Math.floor(Math.max(clock.wall, expiryIndex.clock.now()));
+    this.#namePrefix ??= `\u0000${RECORD_PREFIX}${toBase64url(utf8(hashOf(node, incarnation, time))).slice(0, 10)}`;
+    const stored: Stored = [KINDS.indexOf(kind), node, incarnation, time, subject, ...content];
+    new Register(this.#access, this.#namePrefix + vv.get(self).toString(36)).set(stored);
+  }
+
+  delete({ name }: IdRecord): void {
+    new Register(this.#access, name).delete();
+  }
+
+  /** The store must not be used while it reports a change, so the index follows in `update`. */
+  noteChange(name: string): void {
+    this.#changed.add(name);
+  }
+
+  get isStale(): boolean {
+    return this.#changed.size > 0;
+  }
+
+  /** @param changed gets each added record with its content, and each removed one without */
+  update(changed: (record: IdRecord, content?: readonly unknown[]) => void): void {
+    const { replica } = this.#access;
+    const { cells, slots } = replica;
+    for (const name of this.#changed) {
+      const cell = cells.findKey(registers.register.tag, name);
+      replica.resolveTree(cell);
+      const known = this.#byName.get(name);
+      if (known !== undefined) changed(this.#remove(known));
+      const stored: unknown = cells.hasFlag(cell, LIVE) ? registers.value(slots, cells.head(cell)) : undefined;
+      if (isRecord(stored)) changed(this.#add(name, cells.head(cell), stored), stored.slice(HEADER_FIELDS));
+    }
+    this.#changed.clear();
+  }
+
+  #add(name: string, head: number, [code, node, incarnation, time, subject, first]: Stored): IdRecord {
+    const { slots } = this.#access.replica;
+    const kind = KINDS[code] as RecordKind;
+    const queueName = `${kind} ${node}@${incarnation}`;
+    let queue = this.queues.get(queueName);
+    if (queue === undefined) this.queues.set(queueName, (queue = new RecordQueue(kind, node, incarnation)));
+    const hashes = kind === 'page' ? (first as string) : '';
+    const bytes = RECORD_BYTES + slots.valueBytes(head) + (TABLE_BYTES * hashes.length) / HASH_LENGTH;
+    const page = kind === 'page' ? this.table.addPage(hashes) : 0;
+    const record = { name, queue, subject, time, actor: slots.actor(head), dot: slots.dot(head), bytes, page };
+    queue.add(record);
+    this.#byName.set(name, record);
+    if (subject !== '') this.#bySubject.get(kind)?.set(subject, this.about(kind, subject).concat(record));
+    this.bytes += bytes;
+    if (kind === 'page') this.pageBytes += bytes;
+    return record;
+  }
+
+  #remove(record: IdRecord): IdRecord {
+    const { name, queue, subject, bytes, page } = record;
+    const { kind, node, incarnation } = queue;
+    queue.delete(record);
+    if (queue.size === 0) this.queues.delete(`${kind} ${node}@${incarnation}`);
+    this.#byName.delete(name);
+    const others = this.about(kind, subject).filter((other) => other !== record);
+    if (others.length === 0) this.#bySubject.get(kind)?.delete(subject);
+    else this.#bySubject.get(kind)?.set(subject, others);
+    this.bytes -= bytes;
+    if (kind !== 'page') return record;
+    this.pageBytes -= bytes;
+    this.table.removePage(page);
+    return record;
+  }
+}
+
+/** A later release may add kinds. */
+function isRecord(value: unknown): value is Stored {
+  return Array.isArray(value) && value.length > HEADER_FIELDS && KINDS[value[0] as number] !== undefined;
+}

@@ -1,0 +1,218 @@
+/**
+ * Makes a write count once, however often and wherever it is executed. A write with an id leaves a *receipt* with its
+ * effects in the same transaction. A node that knows the id skips the write. Concurrent receipts prove a duplicate
+ * (duplicates.ts), which its node takes back (corrections.ts).
+ *
+ * Source: the idempotent receiver (Hohpe, Woolf 2003), with compensation (Garcia-Molina, Salem 1987) in place of consensus.
+ * Cost: none for a write without an id; otherwise a register for some seconds, and then a hash (id-table.ts).
+ */
+import { MerganserError } from '../../base/error.js';
+import { NEVER } from '../../base/expiry-time.js';
+import { DEFAULT_ID_RETENTION_MS } from '../../base/limits.js';
+import { WRITE_IDS } from '../../base/protocol-version.js';
+import type { Access } from '../access.js';
+import { expiryTime } from '../expiry/key-expiry.js';
+import { Register } from '../handles/register.js';
+import type { Numbers } from '../strings/numbers.js';
+import { Corrections } from './corrections.js';
+import { Duplicates } from './duplicates.js';
+import { type Effect, Effects } from './effects.js';
+import { hashOf, hashOfWrite } from './id-hash.js';
+import type { Originals } from './originals.js';
+import { type IdLimits, RecordCleanup } from './record-cleanup.js';
+import { RECORD_PREFIX, Records } from './records.js';
+import { TakeBack } from './take-back.js';
+import { unresetParts } from './takes.js';
+
+const SWEEP_MS = 200;
+const FEATURE = 'a write with an id';
+/** Thrown to roll a transaction back. */
+const UNDO = new Error('the transaction is undone');
+
+export class WriteIds {
+  readonly limits: IdLimits = { retentionMs: DEFAULT_ID_RETENTION_MS, budgetBytes: () => Number.POSITIVE_INFINITY };
+  readonly #access: Access;
+  readonly #numbers: Numbers;
+  readonly #records: Records;
+  readonly #duplicates: Duplicates;
+  readonly #corrections: Corrections;
+  readonly #cleanup: RecordCleanup;
+  #nextSweepAt = Number.NEGATIVE_INFINITY;
+
+  constructor(access: Access, numbers: Numbers) {
+    this.#access = access;
+    this.#numbers = numbers;
+    const records = (this.#records = new Records(access));
+    const duplicates = (this.#duplicates = new Duplicates(access, records));
+    const takeBack = new TakeBack(access, records, numbers);
+    const once = (hash: string, work: () => void): boolean => this.#once(hash, work);
+    this.#corrections = new Corrections({ access, records, duplicates, takeBack, once });
+    this.#cleanup = new RecordCleanup(access.replica, records, duplicates, this.limits);
+  }
+
+  /** False while a member runs an older release. */
+  get isAvailable(): boolean {
+    return this.#access.gate.allows(WRITE_IDS);
+  }
+
+  /** The estimated memory of all records. */
+  get bytes(): number {
+    return this.#records.bytes;
+  }
+
+  /** Whether this replica shows a write that some node will take back. */
+  get hasDuplicates(): boolean {
+    this.#duplicates.update();
+    return this.#records.queues.size > 0 && this.#duplicates.areAnyDue;
+  }
+
+  knows(hash: string): boolean {
+    this.#catchUp();
+    return this.#records.table.has(hash) || this.#records.about('receipt', hash).length > 0;
+  }
+
+  /** Runs `work` as a transaction, or returns false if the id is known. Errors: those of `work`; UNSUPPORTED_VERSION. */
+  once(hash: string, work: () => void): boolean {
+    this.#access.gate.use(WRITE_IDS, FEATURE);
+    return this.#once(hash, work);
+  }
+
+  #once(hash: string, work: () => void): boolean {
+    if (this.knows(hash)) return false;
+    this.#record(work, (effects) => this.#records.write('receipt', hash, effects));
+    return true;
+  }
+
+  /**
+   * Like `once`, for work whose keys show only when it runs. A duplicate is therefore executed, and rolled back.
+   * @param check throws if a condition does not hold
+   */
+  onceByKeys(id: string, check: () => void, work: () => void): boolean {
+    this.#access.gate.use(WRITE_IDS, FEATURE);
+    this.#catchUp();
+    const keys = new Set<string>();
+    const commit = (effects: readonly Effect[]): void => {
+      const hash = hashOfWrite('', id, keys);
+      if (this.knows(hash)) throw UNDO;
+      this.#records.write('receipt', hash, effects);
+    };
+    try {
+      check();
+      this.#record(work, commit, new Effects(this.#access.replica, keys));
+      return true;
+    } catch (error) {
+      // The first execution may be the very cause of these refusals.
+      const isRefused =
+        error instanceof MerganserError && ['INSUFFICIENT_RIGHTS', 'VERSION_CHANGED'].includes(error.code);
+      if (error !== UNDO && !(isRefused && this.#knowsAfterTrial(id, work))) throw error;
+      this.adopt();
+      return false;
+    }
+  }
+
+  #knowsAfterTrial(id: string, work: () => void): boolean {
+    const keys = new Set<string>();
+    const undo = (): never => {
+      throw UNDO;
+    };
+    try {
+      this.#record(work, undo, new Effects(this.#access.replica, keys, /* isTrial */ true));
+    } catch (error) {
+      if (error !== UNDO) return false;
+    }
+    return this.knows(hashOfWrite('', id, keys));
+  }
+
+  /** Like `once`, for the write of a session that its client has already sent on another connection. */
+  repeat(session: string, write: number, work: () => void): boolean {
+    this.#catchUp();
+    const hash = hashOf('repetition', session, write);
+    if (this.#records.about('repetition', hash).length > 0 || this.#duplicates.hasOriginal(session, write))
+      return false;
+    this.#record(work, (effects) => this.#records.write('repetition', hash, effects, session, write));
+    return true;
+  }
+
+  /** Call it before replacing the record of a session, which may be the only proof that a repetition is a duplicate. */
+  keepOriginals(session: string, { firstOriginal = Infinity, done, failures }: Originals): void {
+    if (firstOriginal <= done) this.#records.write('originals', session, { firstOriginal, done, failures });
+  }
+
+  /** Waits for durability cover this node's writes and their causal past. After this, that includes a skipped write. */
+  adopt(): void {
+    new Register(this.#access, `\u0000${RECORD_PREFIX}`).set(true);
+  }
+
+  /** Call it before a number is removed, if its amount lives on elsewhere. Without a field, it covers a whole map. */
+  noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void {
+    const access = this.#access;
+    const { cluster } = access.replica;
+    const type = access.typeOf(key);
+    if (type !== 'map' && (field !== undefined || (type !== 'counter' && type !== 'register'))) return;
+    this.#duplicates.update();
+    const cell = type === 'map' && field === undefined ? undefined : this.#numbers.counterCell(key, field);
+    const isCounter = cell !== undefined;
+    const hasReceipts = this.#records.hasAny('receipt') || this.#records.hasAny('repetition');
+    if (!hasReceipts && !(isCounter && cluster.otherRuns().length > 0)) return;
+    const until = expiryTime(access, type, key);
+    const parts = isCounter ? unresetParts(access.replica, cell) : [];
+    this.#records.write(kind, key, field ?? null, until === NEVER ? null : until, parts);
+  }
+
+  /** The background work. @param now of a monotonic clock */
+  run(now: number): void {
+    const { changes, cluster, overlay } = this.#access.replica;
+    if (this.#access.isFenced) return;
+    this.#duplicates.update();
+    if (this.#records.queues.size === 0 || (now < this.#nextSweepAt && !this.#duplicates.hasNews)) return;
+    // Half a frame could show a page without the removal of its receipts.
+    if (overlay !== undefined || !(cluster.isServing() || cluster.isEnding())) return;
+    this.#duplicates.hasNews = false;
+    const hasMore = this.#corrections.run(now) || this.#cleanup.run();
+    this.#nextSweepAt = hasMore ? now : now + SWEEP_MS;
+    if (hasMore) changes.requestStep();
+  }
+
+  problems(): string[] {
+    const { forced } = this.#cleanup;
+    const problems: string[] = [];
+    if (forced !== undefined && this.#access.replica.clock.wall - forced.at < this.limits.retentionMs)
+      problems.push(
+        `memory is short for the ids of writes: some were forgotten after ${Math.round(forced.ageMs / 1000)} s, so a later duplicate can count twice; raise --max-memory, or lower --id-retention`,
+      );
+    if (this.#access.isFenced) return problems;
+    this.#duplicates.update();
+    for (const queue of this.#records.queues.values()) {
+      const [debt] = queue.kind === 'debt' ? queue.due : [];
+      if (debt === undefined) continue;
+      const key = JSON.stringify(this.#records.contentOf<[Effect[]]>(debt)[0][0]?.[1]);
+      problems.push(
+        `${queue.size} duplicates at ${queue.node} still count in bounded counters, such as ${key}: they are taken back once the counters have room for that`,
+      );
+    }
+    return problems;
+  }
+
+  #catchUp(): void {
+    if (this.#access.replica.overlay !== undefined) this.#access.replica.finishMerging();
+    this.#duplicates.update();
+  }
+
+  #record(
+    work: () => void,
+    commit: (effects: readonly Effect[]) => void,
+    effects: Effects = new Effects(this.#access.replica),
+  ): void {
+    const access = this.#access;
+    access.guard.atomically(() => {
+      access.effects = effects;
+      try {
+        work();
+      } finally {
+        access.effects = undefined;
+      }
+      access.guard.limitTransaction(Number.POSITIVE_INFINITY);
+      commit(effects.list);
+    });
+  }
+}
