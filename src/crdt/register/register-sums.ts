@@ -162,11 +162,25 @@ export function mayHaveSums(written: Value): written is number | string {
   return typeof written === 'number' || typeof written === 'string';
 }
 
-/** Adds all increments of a write to its value. */
-export function withSums(slots: Slots, head: number, write: WriteHeader, written: number | string): number | string {
+/** By actor, the parts of a former counter that the shown number includes. */
+export function countedParts(slots: Slots, head: number): Map<string, Counted> {
+  const [parts, shown] = [new Map<string, Counted>(), shownSlot(slots, head)];
+  if (shown !== NO_SLOT) withSums(slots, head, headerOf(slots, shown), 0, parts);
+  return parts;
+}
+
+/** Adds all increments of a write to its value. @param parts receives the result of `countedParts` */
+export function withSums(
+  slots: Slots,
+  head: number,
+  write: WriteHeader,
+  written: number | string,
+  parts?: Map<string, Counted>,
+): number | string {
+  let counted = parts;
   let sum: ExactSum = 0;
   let decimal: bigint | undefined;
-  let counted: Map<string, Counted> | undefined;
+
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     if (!hasValue(slots, slot)) continue;
     const header = headerOf(slots, slot);

@@ -13,7 +13,7 @@ import { type Effect, EffectKind } from './effects.js';
 import { hashOf } from './id-hash.js';
 import type { IdRecord, RecordQueue, Records } from './records.js';
 import type { TakeBack } from './take-back.js';
-import type { Removal } from './takes.js';
+import type { Takes } from './takes.js';
 
 const RECORDS_PER_STEP = 200;
 /** A duplicate waits this long for rights, to be taken back as a whole. Then only its bounded counters go on waiting. */
@@ -23,6 +23,7 @@ interface Parts {
   readonly access: Access;
   readonly records: Records;
   readonly duplicates: Duplicates;
+  readonly takes: Takes;
   readonly takeBack: TakeBack;
   readonly once: (hash: string, work: () => void) => unknown;
 }
@@ -65,7 +66,7 @@ export class Corrections {
     const refusedAt = this.#refusedAt.get(record) ?? now;
     const leavesDebt = now - refusedAt >= PATIENCE_MS && record.queue.kind !== 'debt';
     const correct = (): void =>
-      record.queue.kind === 'take' ? this.#subtractOverlap(record) : this.#reverse(record, leavesDebt);
+      record.queue.kind === 'take' ? this.#subtractSurplus(record) : this.#reverse(record, leavesDebt);
     try {
       access.guard.withoutMemoryCheck(() =>
         access.guard.atomically(() => {
@@ -90,11 +91,10 @@ export class Corrections {
     for (const effect of effects) if (effect[0] !== EffectKind.bounded) takeBack.reverse(effect, record.actor);
   }
 
-  #subtractOverlap(take: IdRecord): void {
-    const { records, duplicates, takeBack } = this.#parts;
-    const [field, until] = records.contentOf<Removal>(take);
-    const { sum, rest } = duplicates.overlapOf(take);
-    takeBack.subtractTaken(take.subject, field, until, sum * FIXED_ONE);
-    records.write('take', take.subject, field, until, rest);
+  #subtractSurplus(take: IdRecord): void {
+    const { records, takes, takeBack } = this.#parts;
+    const { surplus, settled } = takes.surplusOf(take);
+    takeBack.subtractTaken(settled.key, settled.field, settled.until, BigInt(surplus) * FIXED_ONE);
+    records.write('take', take.subject, settled);
   }
 }

@@ -9,7 +9,7 @@ import type { Effect } from './effects.js';
 import { HASH_LENGTH } from './id-hash.js';
 import { includesWrite, originalsOf, SESSION_PREFIX } from './originals.js';
 import { type IdRecord, RECORD_PREFIX, type Records } from './records.js';
-import { overlapOf, type Removal } from './takes.js';
+import type { Takes } from './takes.js';
 
 type Repetition = readonly [effects: readonly Effect[], session: string, write: number];
 
@@ -26,12 +26,14 @@ export class Duplicates {
   hasNews = false;
   readonly #access: Access;
   readonly #records: Records;
+  readonly #takes: Takes;
   readonly #sessions = new Map<string, RepeatingSession>();
   readonly #sessionOf = new Map<IdRecord, RepeatingSession>();
   readonly #changedSessions = new Set<string>();
   readonly #suspects = new Set<IdRecord>();
 
-  constructor(access: Access, records: Records) {
+  constructor(access: Access, records: Records, takes: Takes) {
+    this.#takes = takes;
     this.#access = access;
     this.#records = records;
     const { cells, onReservedChange } = access.replica;
@@ -67,7 +69,7 @@ export class Duplicates {
   isDue(record: IdRecord): boolean {
     const { subject, queue } = record;
     if (queue.kind === 'debt') return true;
-    if (queue.kind === 'take') return this.overlapOf(record).sum !== 0n;
+    if (queue.kind === 'take') return this.#takes.surplusOf(record).surplus !== 0;
     if (this.#records.about(queue.kind, subject).some((other) => isEarlier(other, record))) return true;
     const session = this.#sessionOf.get(record);
     if (session === undefined) return this.#records.table.has(subject);
@@ -76,12 +78,6 @@ export class Duplicates {
 
   hasOriginal(session: string, write: number): boolean {
     return originalsOf(this.#access, this.#records, session).some((originals) => includesWrite(originals, write));
-  }
-
-  overlapOf(take: IdRecord): ReturnType<typeof overlapOf> {
-    const records = this.#records;
-    const conversions = records.about('conversion', take.subject).map((one) => records.contentOf<Removal>(one));
-    return overlapOf(records.contentOf(take), conversions);
   }
 
   /** Whether the record is evidence that a correction needs. */

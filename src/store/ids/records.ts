@@ -8,8 +8,8 @@
  *   debt                       the effects of a duplicate on bounded counters, which wait for rights
  *   page                       the hashes of receipts that no duplicate can meet any more
  *   originals    session       writes that a node has executed at their first sending (originals.ts)
- *   take         key           a number was collected (takes.ts)
- *   conversion   key           a counter became a register (takes.ts)
+ *   take         key, field    a number was collected (takes.ts)
+ *   conversion   key, field    a counter became a register (takes.ts)
  *
  * Format: [kind, node, incarnation, time, subject, …content].
  */

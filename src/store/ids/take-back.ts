@@ -22,17 +22,16 @@ import { setExpiry } from '../expiry/key-expiry.js';
 import { Bounded } from '../handles/bounded.js';
 import type { Numbers } from '../strings/numbers.js';
 import { type Effect, EffectKind } from './effects.js';
-import type { Records } from './records.js';
-import type { Removal } from './takes.js';
+import type { Takes } from './takes.js';
 
 export class TakeBack {
   readonly #access: Access;
-  readonly #records: Records;
+  readonly #takes: Takes;
   readonly #numbers: Numbers;
 
-  constructor(access: Access, records: Records, numbers: Numbers) {
+  constructor(access: Access, takes: Takes, numbers: Numbers) {
     this.#access = access;
-    this.#records = records;
+    this.#takes = takes;
     this.#numbers = numbers;
   }
 
@@ -66,10 +65,8 @@ export class TakeBack {
       return this.#access.incrementCell(cell, -Number(amount));
     if (tag === register.tag && showsIncrement(slots, cells.head(cell), actor, dot))
       return this.#numbers.addIfNumber(key, field ?? undefined, -n);
-    const removal = [...this.#records.about('take', key), ...this.#records.about('conversion', key)]
-      .map((record) => this.#records.contentOf<Removal>(record))
-      .find(([taken]) => taken === null || taken === field);
-    if (removal !== undefined) this.subtractTaken(key, field, removal[1], n);
+    const removal = this.#takes.removalOf(key, field);
+    if (removal !== undefined) this.subtractTaken(key, field, removal.until, n);
   }
 
   #reverseScore([, key, member, dot, amount]: Effect, actor: number): void {

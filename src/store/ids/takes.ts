@@ -2,48 +2,124 @@
  * A *take* reads and removes a number. Its record stays until all concurrent writes have arrived, for two corrections:
  *
  * - A duplicate that was taken is subtracted from the rest, unlike one that was merely deleted (take-back.ts).
- * - The first decimal increment moves a counter into a register (strings/numbers.ts). What a concurrent take has also
- *   got would count twice, so the taker subtracts it.
+ * - The first decimal increment copies a counter into a register (strings/numbers.ts). What a concurrent take has also
+ *   got is a *surplus*, which the taker subtracts.
+ *
+ * A take gets all that its node has seen, so the latest take of a number stands for the earlier ones.
  */
-import { actorsInOrder } from '../../crdt/merge/chain.js';
+import { NEVER } from '../../base/expiry-time.js';
 import { baseKindOf, NO_SLOT } from '../../crdt/memory/slots.js';
-import type { Replica } from '../replica.js';
+import { actorsInOrder } from '../../crdt/merge/chain.js';
+import { map } from '../../crdt/containers/map.js';
+import { register } from '../../crdt/register/register.js';
+import { countedParts } from '../../crdt/register/register-sums.js';
+import { counter } from '../../crdt/scalars/counter.js';
+import type { Access } from '../access.js';
+import { NO_CELL } from '../cells/cells.js';
+import { expiryTime } from '../expiry/key-expiry.js';
+import type { IdRecord, Records } from './records.js';
 
 /** An actor's cumulative sum at a dot. */
 type Position = readonly [dot: number, sum: number];
-export type Part = readonly [actor: string, from: Position, to: Position];
 
-/** The content of a take or a conversion. `until` is the expiry of the key. */
-export type Removal = readonly [field: string | null, until: number | null, parts: readonly Part[]];
+/** The increments of one actor that were removed from the counter, and how much of its surplus is subtracted. */
+type Part = readonly [actor: string, from: Position, to: Position, subtracted: number];
 
-/** The increments of a counter that no reset has removed. */
-export function unresetParts({ actors, cells, slots }: Replica, counter: number): Part[] {
-  const head = cells.head(counter);
-  const positionOf = (slot: number): Position => (slot === NO_SLOT ? [0, 0] : [slots.dot(slot), slots.value(slot)]);
-  return actorsInOrder(slots, head).map((actor) => {
-    const { node, incarnation } = actors.get(actor);
-    const [base, sum] = [slots.find(head, baseKindOf(actor)), slots.find(head, actor)];
-    return [`${node}@${incarnation}`, positionOf(base), positionOf(sum)];
-  });
+/** The content of a take or a conversion. */
+export interface Removal {
+  readonly key: string;
+  /** Null also for a whole map. */
+  readonly field: string | null;
+  /** The expiry of the key. */
+  readonly until: number | null;
+  readonly parts: readonly Part[];
+  /** A surplus that was taken before it could be subtracted. */
+  readonly owed: number;
 }
 
-/** The amount that both a take and any of the conversions have removed, and the other parts of the take. */
-export function overlapOf(
-  [field, , parts]: Removal,
-  conversions: readonly Removal[],
-): { sum: bigint; rest: readonly Part[] } {
-  let sum = 0n;
-  let rest = parts;
-  for (const [converter, start, end] of conversions.flatMap(([other, , moved]) => (other === field ? moved : [])))
-    rest = rest.flatMap((part): Part[] => {
-      const [actor, from, to] = part;
-      const [low, high] = [start[0] > from[0] ? start : from, end[0] < to[0] ? end : to];
-      if (actor !== converter || low[0] >= high[0]) return [part];
-      sum += BigInt(high[1]) - BigInt(low[1]);
-      return [
-        [actor, from, low],
-        [actor, high, to],
-      ];
+export class Takes {
+  readonly #access: Access;
+  readonly #records: Records;
+
+  constructor(access: Access, records: Records) {
+    this.#access = access;
+    this.#records = records;
+  }
+
+  /** Call it before the removal, with the index of the records up to date. */
+  note(kind: 'take' | 'conversion', key: string, field: string | null): void {
+    const [access, records] = [this.#access, this.#records];
+    const hasReceipts = records.hasAny('receipt') || records.hasAny('repetition');
+    if (!hasReceipts && access.replica.cluster.otherRuns().length === 0) return;
+    const type = access.typeOf(key);
+    if (type !== 'map' && (field !== null || (type !== 'counter' && type !== 'register'))) return;
+    const parts = this.#partsOf(this.#headOf(counter.tag, key, field));
+    let owed = 0;
+    for (const earlier of kind === 'take' ? records.about(kind, subjectOf(key, field)) : []) {
+      const { surplus, settled } = this.surplusOf(earlier);
+      owed += surplus;
+      for (const [actor, from, to] of settled.parts)
+        if (!parts.some(([other]) => other === actor)) parts.push([actor, from, to, 0]);
+      records.delete(earlier);
+    }
+    if (!hasReceipts && parts.length === 0) return;
+    const until = expiryTime(access, type, key);
+    records.write(kind, subjectOf(key, field), { key, field, until: until === NEVER ? null : until, parts, owed });
+  }
+
+  /** A take or conversion that has recently removed the number. */
+  removalOf(key: string, field: string | null): Removal | undefined {
+    const subject = subjectOf(key, field);
+    return (
+      this.#read('take', subject)[0] ??
+      this.#read('take', subjectOf(key, null))[0] ??
+      this.#read('conversion', subject)[0]
+    );
+  }
+
+  /** The amount to subtract now, and the content of the take after that. */
+  surplusOf(record: IdRecord): { readonly surplus: number; readonly settled: Removal } {
+    const [take] = this.#records.contentOf<[Removal]>(record);
+    const copied = this.#read('conversion', record.subject).flatMap(({ parts }) => parts);
+    const head = copied.length === 0 ? NO_SLOT : this.#headOf(register.tag, take.key, take.field);
+    const shown = countedParts(this.#access.replica.slots, head);
+    let surplus = take.owed;
+    const parts = take.parts.map((part): Part => {
+      const [actor, from, taken, subtracted] = part;
+      const [, dot, sum] = shown.get(actor) ?? [];
+      const [, start, end] = copied.find(([one, a, b]) => one === actor && b[0] === dot && b[1] - a[1] === sum) ?? [];
+      if (start === undefined || end === undefined) return part;
+      const twice = taken[0] > start[0] ? (taken[0] < end[0] ? taken : end)[1] - start[1] : 0;
+      surplus += twice - subtracted;
+      return [actor, from, taken, twice];
     });
-  return { sum, rest };
+    return { surplus, settled: { ...take, parts, owed: 0 } };
+  }
+
+  #read(kind: 'take' | 'conversion', subject: string): Removal[] {
+    return this.#records.about(kind, subject).map((record) => this.#records.contentOf<[Removal]>(record)[0]);
+  }
+
+  /** Also finds a tombstone, and a cell that one of another type hides. */
+  #headOf(tag: number, key: string, field: string | null): number {
+    const { cells, overlay } = this.#access.replica;
+    const cell = cells.findKey(field === null ? tag : map.tag, key);
+    if (cell === NO_CELL) return NO_SLOT;
+    overlay?.resolve(cell);
+    return cells.head(field === null ? cell : this.#access.elementCell(tag, cell, field));
+  }
+
+  #partsOf(head: number): Part[] {
+    const { actors, slots } = this.#access.replica;
+    const positionOf = (slot: number): Position => (slot === NO_SLOT ? [0, 0] : [slots.dot(slot), slots.value(slot)]);
+    return actorsInOrder(slots, head).map((actor) => {
+      const { node, incarnation } = actors.get(actor);
+      const [base, sum] = [slots.find(head, baseKindOf(actor)), slots.find(head, actor)];
+      return [`${node}@${incarnation}`, positionOf(base), positionOf(sum), 0];
+    });
+  }
+}
+
+function subjectOf(key: string, field: string | null): string {
+  return JSON.stringify([key, field]);
 }

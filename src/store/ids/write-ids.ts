@@ -7,11 +7,9 @@
  * Cost: none for a write without an id; otherwise a register for some seconds, and then a hash (id-table.ts).
  */
 import { MerganserError } from '../../base/error.js';
-import { NEVER } from '../../base/expiry-time.js';
 import { DEFAULT_ID_RETENTION_MS } from '../../base/limits.js';
 import { WRITE_IDS } from '../../base/protocol-version.js';
 import type { Access } from '../access.js';
-import { expiryTime } from '../expiry/key-expiry.js';
 import { Register } from '../handles/register.js';
 import type { Numbers } from '../strings/numbers.js';
 import { Corrections } from './corrections.js';
@@ -22,7 +20,7 @@ import type { Originals } from './originals.js';
 import { type IdLimits, RecordCleanup } from './record-cleanup.js';
 import { RECORD_PREFIX, Records } from './records.js';
 import { TakeBack } from './take-back.js';
-import { unresetParts } from './takes.js';
+import { Takes } from './takes.js';
 
 const SWEEP_MS = 200;
 const FEATURE = 'a write with an id';
@@ -32,7 +30,7 @@ const UNDO = new Error('the transaction is undone');
 export class WriteIds {
   readonly limits: IdLimits = { retentionMs: DEFAULT_ID_RETENTION_MS, budgetBytes: () => Number.POSITIVE_INFINITY };
   readonly #access: Access;
-  readonly #numbers: Numbers;
+  readonly #takes: Takes;
   readonly #records: Records;
   readonly #duplicates: Duplicates;
   readonly #corrections: Corrections;
@@ -41,12 +39,12 @@ export class WriteIds {
 
   constructor(access: Access, numbers: Numbers) {
     this.#access = access;
-    this.#numbers = numbers;
     const records = (this.#records = new Records(access));
-    const duplicates = (this.#duplicates = new Duplicates(access, records));
-    const takeBack = new TakeBack(access, records, numbers);
+    const takes = (this.#takes = new Takes(access, records));
+    const duplicates = (this.#duplicates = new Duplicates(access, records, takes));
+    const takeBack = new TakeBack(access, takes, numbers);
     const once = (hash: string, work: () => void): boolean => this.#once(hash, work);
-    this.#corrections = new Corrections({ access, records, duplicates, takeBack, once });
+    this.#corrections = new Corrections({ access, records, duplicates, takes, takeBack, once });
     this.#cleanup = new RecordCleanup(access.replica, records, duplicates, this.limits);
   }
 
@@ -145,18 +143,8 @@ export class WriteIds {
 
   /** Call it before a number is removed, if its amount lives on elsewhere. Without a field, it covers a whole map. */
   noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void {
-    const access = this.#access;
-    const { cluster } = access.replica;
-    const type = access.typeOf(key);
-    if (type !== 'map' && (field !== undefined || (type !== 'counter' && type !== 'register'))) return;
     this.#duplicates.update();
-    const cell = type === 'map' && field === undefined ? undefined : this.#numbers.counterCell(key, field);
-    const isCounter = cell !== undefined;
-    const hasReceipts = this.#records.hasAny('receipt') || this.#records.hasAny('repetition');
-    if (!hasReceipts && !(isCounter && cluster.otherRuns().length > 0)) return;
-    const until = expiryTime(access, type, key);
-    const parts = isCounter ? unresetParts(access.replica, cell) : [];
-    this.#records.write(kind, key, field ?? null, until === NEVER ? null : until, parts);
+    this.#takes.note(kind, key, field ?? null);
   }
 
   /** The background work. @param now of a monotonic clock */

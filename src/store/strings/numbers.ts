@@ -84,14 +84,6 @@ export class Numbers {
     else access.incrementCell(access.writableFieldCell(COUNTER, access.writableCell(map.tag, key), field), whole);
   }
 
-  /** The counter that is the whole number or a hidden part of it. */
-  counterCell(key: string, field: string | undefined): number | undefined {
-    const { replica } = this.#access;
-    const shown = this.#shownCell(key, field);
-    if (replica.cells.tag(shown) === REGISTER) return hiddenCounter(replica, shown);
-    return replica.cells.tag(shown) === COUNTER ? shown : undefined;
-  }
-
   /** Whether deleting a number spares concurrent increments. In a cache, a register's deletion keeps no sums. */
   takesObserved(key: string): boolean {
     const access = this.#access;

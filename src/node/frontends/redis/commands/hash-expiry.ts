@@ -138,7 +138,10 @@ function take({ store, reply }: Context, map: MapHandle, fields: readonly string
     reply.bulk(taken.has(field) ? undefined : textOfField(store, map, field));
     taken.add(field);
   }
-  for (const field of taken) map.delete(field);
+  for (const field of taken) {
+    store.ids.noteRemoval('take', map.key, field);
+    map.delete(field);
+  }
 }
 
 function replyForEach(

@@ -6,7 +6,7 @@ import type { ExpiryOptions } from '../../../../base/expiry-time.js';
 import { map as mapType } from '../../../../crdt/containers/map.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { MapHandle } from '../../../../store/handles/map.js';
-import { atLeast, type Command, type Commands, ONE_KEY } from '../execution/command.js';
+import { atLeast, type Command, type Commands, ONE_KEY, type Context } from '../execution/command.js';
 import { checkNames } from '../execution/request-keys.js';
 import { RedisError } from '../resp/redis-error.js';
 import { randomItems } from '../containers/random-items.js';
@@ -59,7 +59,7 @@ export const HASHES: Commands = {
       reply.shortBulk(addFloat(numberIn(store, request), request, 3, 'ERR hash value is not a float'));
     },
   },
-  hdel: write(atLeast(3), 'removes the value that has arrived in this region; concurrent writes survive', removeNamed),
+  hdel: write(atLeast(3), 'removes the value that has arrived in this region; concurrent writes survive', removeFields),
   hget: read(3, (fields, request, { reply }) => replyField(reply, fields, request.nameSpan(2))),
   hmget: read(atLeast(3), (fields, request, { reply }) => {
     reply.array(request.count - 2);
@@ -195,4 +195,13 @@ export function setField(store: Engine, map: MapHandle, field: string, value: Ui
 function expiryToRestore(store: Engine, map: MapHandle): ExpiryOptions | undefined {
   const expireAt = map.size() === 1 ? store.expiryTime(map.key) : undefined;
   return expireAt === undefined ? undefined : { expireAt };
+}
+
+function removeFields(fields: Elements, request: Request, context: Context): void {
+  const { client, store } = context;
+  if (client.isInExec || client.isInScript) {
+    checkNames(request, 2);
+    for (let i = 2; i < request.count; i++) store.ids.noteRemoval('take', request.key(1), request.name(i));
+  }
+  removeNamed(fields, request, context);
 }

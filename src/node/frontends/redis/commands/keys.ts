@@ -230,7 +230,7 @@ function copy(context: Context, request: Request): void {
 }
 
 /** DEL and UNLINK. */
-function remove({ store, strings, reply }: Context, request: Request): void {
+function remove({ client, store, strings, reply }: Context, request: Request): void {
   // With several keys, check their lengths first, so that the command cannot fail on a key after deleting others.
   if (request.count > 2) checkKeys(request);
   let count = 0;
@@ -241,6 +241,8 @@ function remove({ store, strings, reply }: Context, request: Request): void {
       continue;
     }
     count++;
+    // Only a transaction or script can have read exactly what it deletes.
+    if (client.isInExec || client.isInScript) store.ids.noteRemoval('take', request.key(i));
     if (!store.byteKeys.deleteRegister(request.keySpan(i))) strings.delete(request.key(i));
   }
   reply.integer(count);

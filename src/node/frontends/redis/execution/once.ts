@@ -14,10 +14,8 @@ export function runQueueOnce(context: Context, queue: readonly Request[]): void 
   const { client, reply, store } = context;
   const [naming, second] = queue.filter(isOnce) as [Request, Request?];
   if (second !== undefined) throw discarded('it has two MG.ONCE');
-  // A rollback does not reach the state of the connection.
-  const unfit = queue.find((request) => /^(select$|mg\.(gauge|presence|lease))/.test(request.word(0)));
-  if (unfit !== undefined)
-    throw discarded(`${unfit.word(0).toUpperCase()} cannot be undone; send it outside the transaction`);
+  if (queue.some((request) => request.word(0) === 'select'))
+    throw discarded('SELECT must come before MULTI with MG.ONCE');
   const keys = queue.filter((request) => mayWrite(context, request)).flatMap((request) => keysOf(context, request));
   reply.array(queue.length);
   const isExecuted = onceById(

@@ -18,6 +18,7 @@ export function copyKey({ store }: Context, from: string, to: string): void {
 
 export function moveKey(context: Context, from: string, to: string): void {
   copyKey(context, from, to);
+  context.store.ids.noteRemoval('take', from);
   context.strings.delete(from);
 }
 
