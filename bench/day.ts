@@ -16,6 +16,7 @@ import { type Benchmark, type Figure, quantile } from './figure.js';
 import { openLoop } from './open-loop.js';
 import { chosenRows, optionOf, scaled } from './options.js';
 import { startRegion } from './peer.js';
+import { workWithIds } from './day-ids.js';
 
 const CAP = 100;
 const MINUTES = 1440;
@@ -116,7 +117,8 @@ async function workDay(calls: Switch, first: Server, second: Server): Promise<Re
   ];
 }
 
-async function measure(side: Side, hasDisk: boolean): Promise<Result[]> {
+async function measure(side: Side, row: 'memory' | 'data' | 'ids'): Promise<Result[]> {
+  const hasDisk = row === 'data';
   const root = mkdtempSync(join(tmpdir(), 'merganser-day-'));
   const aFolder = (): string | undefined => (hasDisk ? mkdtempSync(join(root, 'data-')) : undefined);
   const servers: Server[] = [];
@@ -136,6 +138,7 @@ async function measure(side: Side, hasDisk: boolean): Promise<Result[]> {
     const folder = aFolder();
     await start('us', aFolder());
     await start('eu', folder);
+    if (row === 'ids') return await workWithIds(servers[0]!, servers[1]!);
     const results = await workDay(await side.open(servers[0]!), servers[0]!, servers[1]!);
     if (hasDisk) {
       await kill(servers.pop()!);
@@ -152,8 +155,8 @@ async function run(): Promise<Figure[]> {
   // Each process adds a listener for the exit of this one.
   process.setMaxListeners(0);
   const figures: Figure[] = [];
-  for (const [row, hasDisk] of chosenRows({ memory: false, data: true })) {
-    const [ours, redis] = [await measure(OURS, hasDisk), await measure(REDIS, hasDisk)];
+  for (const [, row] of chosenRows({ memory: 'memory', data: 'data', ids: 'ids' } as const)) {
+    const [ours, redis] = [await measure(OURS, row), await measure(REDIS, row)];
     for (const [i, [name, unit, value]] of ours.entries())
       figures.push({ name: `${row}: ${name}`, value, unit, rivals: { Redis: redis[i]![2] } });
   }

@@ -4,7 +4,7 @@
  *
  * usage: replay-truth FILE TRUTH.json [RUNS] [--nodes N [--partitions N]]     exit status 1 at the first difference
  *
- * With `--nodes`, each region has N nodes with partitions, of which one is killed; one more joins, and one leaves.
+ * A tenth of the calls also reaches a second region. With `--nodes`, each region has N nodes with partitions, of which one is killed; one more joins, and one leaves.
  *
  * All figures must be equal. Of the last 100 calls, those in the oldest second may differ if that second has more calls than the
  * list has room for.
@@ -22,7 +22,8 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { nodes: { type: 'string' }, partitions: { type: 'string', default: '64' } },
 });
-const FAULTS = values.nodes === undefined ? ['--kill'] : ['--nodes', values.nodes, '--partitions', values.partitions];
+const FAULTS =
+  values.nodes === undefined ? ['--kill', '--redeliver'] : ['--nodes', values.nodes, '--partitions', values.partitions];
 /** For one replay, which takes about a minute with one node per region. */
 const LIMIT_SECONDS = 300 * Number(values.nodes ?? 1);
 

@@ -7,7 +7,7 @@
  * No write waits for another region: counters, sets and logs merge, a gauge is the sum of the regions' shares,
  * and each region holds rights to some of the circuits that all regions share.
  */
-import type { Database } from 'merganser/client';
+import type { Database, Transaction } from 'merganser/client';
 import type { CallEvent } from './events.js';
 import { centsFor } from './rate.js';
 import type { CallRecord } from './record.js';
@@ -79,18 +79,19 @@ export class Centre {
     this.#region = region;
   }
 
-  write({ kind, call, at }: CallEvent): void {
+  write(event: CallEvent, id?: number): void {
+    const { kind, call } = event;
+    if (id !== undefined) this.countOnce(event, id);
+    else for (const written of this.#count(this.#db, event)) this.#track(written as Promise<void>);
     switch (kind) {
       case 'entered':
-        this.#writeEntry(call, at);
+        this.#writeEntry(call);
         return;
       case 'queued':
         this.#addToGauge(KEYS.inQueue, 1);
-        this.#addToCounter(KEYS.queued, 1);
         return;
       case 'unqueued':
         this.#addToGauge(KEYS.inQueue, -1);
-        this.#addToCounter(KEYS.waitSeconds, call.queueSeconds);
         this.#track(this.#db.quantiles(KEYS.waits).add(call.queueSeconds));
         return;
       case 'answered':
@@ -102,16 +103,9 @@ export class Centre {
     }
   }
 
-  #writeEntry(call: CallRecord, at: number): void {
+  #writeEntry(call: CallRecord): void {
     const stamp = stampOf(call);
     this.#track(this.#db.bounded(KEYS.trunk, TRUNK).increment(1, RINGING));
-    this.#addToCounter(KEYS.calls, 1);
-    this.#addToCounter(KEYS.region + (this.#region ?? call.region), 1);
-    this.#addToCounter(KEYS.type + call.type, 1);
-    this.#addToCounter(KEYS.day + call.date, 1);
-    this.#addToCounter(KEYS.hour + hourOf(call), 1);
-    this.#track(this.#db.window(KEYS.callsOverTime, HOURLY).add(1, { at }));
-    this.#track(this.#db.log(KEYS.lastCalls, CAPPED).append(stamp, { at }));
     if (call.customer === undefined) return;
     this.#track(this.#db.set(KEYS.customers).add(call.customer));
     this.#track(this.#db.unique(KEYS.callers).add(call.customer));
@@ -132,19 +126,40 @@ export class Centre {
 
   #writeEnd(call: CallRecord): void {
     this.#track(this.#db.bounded(KEYS.trunk, TRUNK).decrement(1, RINGING));
-    this.#addToCounter(KEYS.outcome + call.outcome, 1);
     if (call.agent === undefined) return;
     this.#addToGauge(KEYS.agentsBusy, -1);
     this.#setAgentState(call.agent, 'free', call);
-    this.#addToCounter(KEYS.agentCalls + call.agent, 1);
-    this.#addToCounter(KEYS.agentTalkSeconds + call.agent, call.talkSeconds);
     if (call.talkSeconds > 0) this.#track(this.#db.top(KEYS.talkers).add(call.agent, call.talkSeconds));
-    this.#addToCounter(KEYS.talkSeconds, call.talkSeconds);
-    this.#addToCounter(KEYS.cents + call.date, centsFor(call.talkSeconds));
   }
 
-  #addToCounter(key: string, n: number): void {
-    this.#track(this.#db.counter(key).increment(n));
+  /** Counts an event that a queue may deliver again, also to another region. */
+  countOnce(event: CallEvent, id: number): void {
+    this.#track(this.#db.transaction((tx) => void this.#count(tx, event), { id }).then(() => undefined));
+  }
+
+  #count(db: Database | Transaction, { kind, call, at }: CallEvent): (Promise<void> | void)[] {
+    const add = (key: string, n = 1): Promise<void> | void => db.counter(key).increment(n);
+    if (kind === 'entered')
+      return [
+        add(KEYS.calls),
+        add(KEYS.region + (this.#region ?? call.region)),
+        add(KEYS.type + call.type),
+        add(KEYS.day + call.date),
+        add(KEYS.hour + hourOf(call)),
+        db.window(KEYS.callsOverTime, HOURLY).add(1, { at }),
+        db.log(KEYS.lastCalls, CAPPED).append(stampOf(call), { at }),
+      ];
+    if (kind === 'queued') return [add(KEYS.queued)];
+    if (kind === 'unqueued') return [add(KEYS.waitSeconds, call.queueSeconds)];
+    if (kind === 'answered') return [];
+    if (call.agent === undefined) return [add(KEYS.outcome + call.outcome)];
+    return [
+      add(KEYS.outcome + call.outcome),
+      add(KEYS.agentCalls + call.agent),
+      add(KEYS.agentTalkSeconds + call.agent, call.talkSeconds),
+      add(KEYS.talkSeconds, call.talkSeconds),
+      add(KEYS.cents + call.date, centsFor(call.talkSeconds)),
+    ];
   }
 
   #addToGauge(key: string, n: number): void {

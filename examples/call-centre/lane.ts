@@ -49,8 +49,12 @@ export class Lane {
     );
   }
 
-  write(event: CallEvent): void {
-    this.#centre.write(event);
+  write(event: CallEvent, id?: number): void {
+    this.#centre.write(event, id);
+  }
+
+  deliverAgain(event: CallEvent, id: number): void {
+    this.#centre.countOnce(event, id);
   }
 
   get full(): boolean {

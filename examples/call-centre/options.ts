@@ -13,6 +13,7 @@ is a process; the links between them have realistic delays. At the end, the cont
   --kill          kill one region (SIGKILL) during the replay, and restart it without data
   --kill-all      kill all regions at the same moment, and restart them with the data on their disks
   --outage        keep one region down for the second half, while another one takes its calls; it returns with its disk
+  --redeliver     deliver a tenth of the calls to a second region too, under the same ids
   --victim REGION the region to kill: us, eu or ap (default eu)
   --nodes N       run N nodes per region, with partitions; in each region one joins, one leaves and one is killed
   --partitions N  the number of partitions for --nodes (default 64)
@@ -34,6 +35,7 @@ export interface Options {
   readonly kill: boolean;
   readonly killAll: boolean;
   readonly outage: boolean;
+  readonly redeliver: boolean;
   readonly victim: Region;
   readonly nodes: number;
   readonly partitions: number;
@@ -79,6 +81,7 @@ export function readOptions(argv: readonly string[]): Options {
     kill: values.kill === true,
     killAll: values['kill-all'] === true,
     outage: values.outage === true,
+    redeliver: values.redeliver === true,
     victim: regionOf(values.victim ?? 'eu'),
     json: values.json === true,
     rate: values.rate === undefined ? undefined : positive('--rate', values.rate),
@@ -98,6 +101,7 @@ function parse(argv: readonly string[]) {
         kill: { type: 'boolean' },
         'kill-all': { type: 'boolean' },
         outage: { type: 'boolean' },
+        redeliver: { type: 'boolean' },
         victim: { type: 'string' },
         nodes: { type: 'string' },
         partitions: { type: 'string' },

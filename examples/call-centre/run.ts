@@ -27,6 +27,8 @@ import type { Reading } from './view.js';
 import { readRegion } from './view.js';
 
 export interface ReplayOptions extends FaultOptions {
+  /** Whether a tenth of the calls is also delivered to another region. */
+  readonly redeliver?: boolean;
   /** Maximum number of calls that start per second; undefined if unlimited. */
   readonly rate: number | undefined;
   /** The nodes of each region. Several nodes divide `partitions` among them. */
@@ -104,7 +106,7 @@ async function drive(
     cluster,
   }));
   const start = performance.now();
-  await pump.run(eventsInOrder(calls));
+  await pump.run(eventsInOrder(calls), new Set(options.redeliver ? calls.filter((_, i) => i % 10 === 0) : []));
   await faults.finish();
   await changes?.finish();
   await Promise.all(REGIONS.map((region) => lanes[region].waitUntilDone()));
@@ -145,7 +147,7 @@ class EventSender {
     this.#rate = rate;
   }
 
-  async run(events: Iterable<CallEvent>): Promise<void> {
+  async run(events: Iterable<CallEvent>, deliveredTwice: ReadonlySet<CallRecord>): Promise<void> {
     const start = performance.now();
     let begun = 0;
     for (const event of events) {
@@ -159,7 +161,9 @@ class EventSender {
       const lane = this.#lanes[event.call.region];
       // Waiting lets the event loop read the answers.
       if (lane.full) await lane.waitForRoom();
-      lane.write(event);
+      const id = deliveredTwice.has(event.call) ? this.events : undefined;
+      lane.write(event, id);
+      if (id !== undefined) this.#lanes[lane.region === 'us' ? 'eu' : 'us'].deliverAgain(event, id);
       this.events += 1;
       this.at = event.at;
       if (this.events % TURN_EVENTS === 0) await new Promise(setImmediate);

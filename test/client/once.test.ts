@@ -62,17 +62,17 @@ describe('a write that the client repeats at another node', () => {
 
   it('is charged once if it must wait there for rights', async () => {
     const { eu, link, synchronised, written } = await moved(
-      (db) => [balance(db).decrement(400, { timeoutMs: 60_000 })],
+      (db) => [balance(db).decrement(200, { timeoutMs: 60_000 })],
       async ({ us }) => {
         const db = await aClient(urlOf(us));
         await balance(db).increment(1000);
-        await expect.poll(() => balance(db).available()).toBeGreaterThan(400);
+        await expect.poll(() => balance(db).available()).toBeGreaterThan(200);
       },
     );
     link.heal();
     expect((await written)[0].status).toBe('fulfilled');
     await synchronised();
-    await expect.poll(() => balance(eu.store).value()).toBe(600);
+    await expect.poll(() => balance(eu.store).value()).toBe(800);
   });
 
   it('is rejected if it is a take, whose first result is lost', async () => {
