@@ -35,6 +35,7 @@ describe('a setting', () => {
         flushMs: 12,
         compress: true,
         graceMs: 10_000,
+        idRetentionMs: 3_600_000,
         joinMs: 5_000,
         stopMs: 8_000,
         slowMs: 10,

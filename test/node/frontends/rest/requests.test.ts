@@ -144,7 +144,7 @@ describe('data over HTTP', () => {
       ['GET /v1/counters/a?scael=2', undefined, 400, 'did you mean scale?'],
       ['GET /v1/logs/a?last=many', undefined, 400, 'n must be a whole number from 0 up, not "many"'],
       ['GET /v1/logs/a?last=1&last=2', undefined, 400, 'occurs twice'],
-      ['POST /v1/counters/a', undefined, 400, 'with one of increment, reset, delete, not undefined'],
+      ['POST /v1/counters/a', undefined, 400, 'with one of increment, reset, take, delete, not undefined'],
       ['POST /v1/counters/a', '{"increment": 1, "by": 2}', 400, 'there is no operand "by"'],
       ['POST /v1/counters/a', '{"__proto__": 1}', 400, 'with one of increment'],
       ['POST /v1/counters/a', '{"increment": "1"}', 400, 'must be a safe integer'],

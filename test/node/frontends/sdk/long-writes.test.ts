@@ -122,7 +122,7 @@ describe('a paused request over HTTP', () => {
     expect((await httpTo(urlOf(eu))('POST /v1/transaction', transaction, key)).status).toBe(204);
     await us.waitFor(eu.store.token());
     resume();
-    expect([(await first).status, us.store.counter('c').value()]).toEqual([503, 100]);
+    expect([(await first).status, us.store.counter('c').value()]).toEqual([204, 100]);
   });
 
   it.each([
