@@ -102,12 +102,13 @@ const forbidden: IForbiddenRuleType[] = [
   },
   {
     name: 'pure-packages',
-    comment: 'the pure layers import no packages but lib0 (codec) and Yjs (documents)',
+    comment: 'the pure layers import no packages but lib0 (codec, SHA-256) and Yjs (documents)',
     severity: 'error',
     from: { path: PURE },
     to: {
       dependencyTypes: ['npm', 'npm-dev', 'npm-no-pkg', 'npm-unknown', 'core'],
-      pathNot: 'node_modules/(lib0/(src/)?(encoding|decoding|binary|string|math|number)\\.(js|d\\.ts)$|yjs/)',
+      pathNot:
+        'node_modules/(lib0/(src/)?(encoding|decoding|binary|string|math|number|hash/sha256)\\.(js|d\\.ts)$|yjs/)',
     },
   },
   {
