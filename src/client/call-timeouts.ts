@@ -59,8 +59,11 @@ export class CallTimeouts {
     const whyUnsent = this.#session.whyUnsent();
     rejectAll(overdue, 'TIMEOUT', (call) => timeoutMessage(call, isConnected, whyUnsent));
     for (const call of overdue)
-      if (call.isKept) call.timeout = Number.POSITIVE_INFINITY;
-      else this.#session.cancel(call);
+      if (call.isKept) {
+        call.timeout = Number.POSITIVE_INFINITY;
+        // Its promise is settled, so a second rejection would stay unhandled, and end the process.
+        call.settle = (outcome) => void Promise.allSettled([outcome]);
+      } else this.#session.cancel(call);
     this.#checkAt = Number.POSITIVE_INFINITY;
     for (const call of calls) if (!call.isCancelled) this.watch(call);
   }

@@ -106,6 +106,20 @@ it('a leave and a decrement that time out while offline still take effect', asyn
   await expect.poll(board.look).toBe('19 calls, 0 agents');
 });
 
+it('a leave that has timed out causes no unhandled rejection when it fails for good', async () => {
+  const wire = await Wire.to(urlOf(await aNode()));
+  const db = await aClient(wire.url);
+  const unhandled = vi.fn();
+  wire.refusing = true;
+  wire.cut();
+  await expect(db.presence('agents').leave('ann', { timeout: 1 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+  process.on('unhandledRejection', unhandled);
+  await db.close({ timeout: 1 });
+  await new Promise(setImmediate);
+  process.off('unhandledRejection', unhandled);
+  expect(unhandled).not.toHaveBeenCalled();
+});
+
 it('a hidden tab, whose timers run once a minute, notices a dead connection', () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   let now = 0;
