@@ -1,4 +1,5 @@
 /** A worker process of seeds.ts: runs the seeds that it receives, one after another. */
+import type { Trials } from '../property-tests/whole-nodes/promises.js';
 import { breakNamed } from '../src/testing/simulator/breaks.js';
 import { type Failure, runSeed } from '../src/testing/simulator/run.js';
 import { newStatistics, type Statistics } from '../src/testing/simulator/statistics.js';
@@ -7,7 +8,9 @@ import type { Result, Worlds } from './seeds.js';
 
 const { breakage, previous, plan, lines } = JSON.parse(process.argv[2] as string) as Worlds;
 
-async function loadSimulator(): Promise<(seed: number, statistics: Statistics) => Promise<Failure | undefined>> {
+async function loadSimulator(): Promise<
+  (seed: number, statistics: Statistics, trials: Trials) => Promise<Failure | undefined>
+> {
   if (plan === undefined) {
     const options = {
       breakage: breakage === undefined ? undefined : breakNamed(breakage),
@@ -21,14 +24,18 @@ async function loadSimulator(): Promise<(seed: number, statistics: Statistics) =
   const { runNodeSeed } = await import('../property-tests/whole-nodes/simulation.js');
   const bug = breakage === undefined ? undefined : NODE_BREAKS[breakage];
   const program = await Program.load(bug?.edits);
-  return (seed, statistics) => runNodeSeed(seed, statistics, { program, plan: { ...bug?.plan, ...plan }, lines });
+  return (seed, statistics, trials) =>
+    runNodeSeed(seed, statistics, { program, plan: { ...bug?.plan, ...plan }, lines, trials });
 }
 
 const run = await loadSimulator();
 
 process.on('message', (seed: number) => {
   const statistics = newStatistics();
-  void run(seed, statistics).then((failure) => process.send?.({ seed, statistics, failure } satisfies Result));
+  const trials: Trials = new Map();
+  void run(seed, statistics, trials).then((failure) =>
+    process.send?.({ seed, statistics, trials, failure } satisfies Result),
+  );
 });
 
 process.on('disconnect', () => process.exit());

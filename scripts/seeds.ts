@@ -6,6 +6,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import type { Plan } from '../property-tests/whole-nodes/plan.js';
+import { addTrials, type Trials } from '../property-tests/whole-nodes/promises.js';
 import type { Failure } from '../src/testing/index.js';
 import { addStatistics, newStatistics, type Statistics } from '../src/testing/simulator/statistics.js';
 import { buildOf } from './previous.js';
@@ -27,6 +28,7 @@ export interface Worlds {
 export interface Result {
   readonly seed: number;
   readonly statistics: Statistics;
+  readonly trials: Trials;
   readonly failure: Failure | undefined;
 }
 
@@ -40,6 +42,8 @@ export interface Seeds extends Worlds {
 
 export interface Outcome {
   readonly statistics: Statistics;
+  /** Empty unless whole nodes were simulated. */
+  readonly trials: Trials;
   /** Ascending by seed. */
   readonly failures: readonly Failure[];
 }
@@ -89,5 +93,7 @@ export async function runSeeds(
   const counted = results.filter(({ seed }) => seed < end).sort((a, b) => a.seed - b.seed);
   const statistics = newStatistics();
   for (const result of counted) addStatistics(statistics, result.statistics);
-  return { statistics, failures: counted.flatMap(({ failure }) => failure ?? []) };
+  const trials: Trials = new Map();
+  for (const result of counted) addTrials(trials, result.trials);
+  return { statistics, trials, failures: counted.flatMap(({ failure }) => failure ?? []) };
 }

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { NODE_BREAKS } from '../property-tests/whole-nodes/breaks.js';
 import type { Plan } from '../property-tests/whole-nodes/plan.js';
+import { CAMPAIGN_SEEDS, describeTrials, untried } from '../property-tests/whole-nodes/promises.js';
 // Not testing/index.js, which loads the whole node. That takes seconds, and only the workers need the engine.
 import { BREAKS, breakNamed } from '../src/testing/simulator/breaks.js';
 import type { Statistics } from '../src/testing/simulator/statistics.js';
@@ -24,7 +25,8 @@ const USAGE = `usage: npm run --silent sim -- [--seeds N] [--first K] [--verbose
   --partitions P      whole nodes that share P partitions; 4 is a good number
   --plan JSON         whole nodes with some fixed settings, such as {"hasDisks":true,"workloads":["stock"]}
 
-exit status: 0 no seed failed; 1 a seed failed; 2 wrong command line`;
+exit status: 0 no seed failed; 1 a seed failed, or ${CAMPAIGN_SEEDS} or more worlds of --nodes left a promise untested;
+  2 wrong command line`;
 
 const values = optionsOf(USAGE, {
   seeds: { type: 'string', default: '2000' },
@@ -64,7 +66,10 @@ const worlds: Worlds = {
   breakage: values.break,
   lines: values.verbose || values.transcript !== undefined ? Number.MAX_SAFE_INTEGER : 60,
 };
-const { statistics, failures } = await runSeeds({ ...worlds, first, seeds, workers, all: values.all }, progress);
+const { statistics, trials, failures } = await runSeeds(
+  { ...worlds, first, seeds, workers, all: values.all },
+  progress,
+);
 if (process.stderr.isTTY) process.stderr.write('\r\u001b[K');
 if (values.all) for (const { seed, message } of failures) console.error(`seed ${seed}: ${message.split('\n')[0]}`);
 const [failed] = failures;
@@ -74,6 +79,13 @@ if (failed !== undefined) {
   else writeFileSync(values.transcript, `${events}\n${failed.message}\n`);
   console.error(`\nseed ${failed.seed} failed: ${failed.message}`);
   console.error(`to run it again: ${replayCommand(failed.seed, worlds)}`);
+  process.exitCode = 1;
+}
+if (plan !== undefined) console.log(`put to the test: ${describeTrials(trials)}`);
+const isCampaign =
+  plan !== undefined && Object.keys(plan).length === 0 && values.break === undefined && seeds >= CAMPAIGN_SEEDS;
+if (isCampaign && failed === undefined && untried(trials).length > 0) {
+  console.error(`never put to the test: ${untried(trials).join(', ')}`);
   process.exitCode = 1;
 }
 console.log(summary(statistics, failures.length));

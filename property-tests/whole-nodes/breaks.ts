@@ -16,6 +16,7 @@ const HELD = 'node/partitions/held-partition.ts';
 const FOLDERS = 'node/partitions/copy-folders.ts';
 const PARTITIONS = 'node/partitions/partitions.ts';
 const MOVES: Partial<Plan> = { severity: 'any', partitions: 4, workloads: ['embedded'] };
+const CALM: Partial<Plan> = { severity: 'handovers', partitions: 1, faults: [], workloads: [] };
 
 export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
   'unconfirmed-drop': {
@@ -91,6 +92,32 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     check: 'goodbye',
     plan: { severity: 'handovers', partitions: 2, regions: ['eu'], networkMs: 80, workloads: ['visitors'] },
     edits: [['client/partitions/sessions.ts', 'this.parts().flatMap(endShares)', '[]']],
+  },
+  'last-dot-of-chunk': {
+    bug: 'a transferred chunk of a window keeps its last dot instead of its highest',
+    check: 'relayed',
+    plan: { ...CALM, finale: 'relay' },
+    edits: [['crdt/window/sum-chunk.ts', 'if (dot > maxDot) maxDot = dot;', 'maxDot = dot;']],
+  },
+  'latest-renewal': {
+    bug: 'of concurrent renewals of a lease, the latest wins instead of the longest',
+    check: 'presence',
+    plan: { severity: 'handovers', partitions: 1, workloads: ['calls'] },
+    edits: [
+      ['store/shares/leases.ts', 'this.#registerOf(name).values()', '[this.#registerOf(name).get()].filter(Boolean)'],
+    ],
+  },
+  'one-read-quorum': {
+    bug: 'a second term as primary skips the read quorum',
+    check: 'granted',
+    plan: { ...CALM, regions: ['eu', 'us', 'ap'], failoverAfterMs: 4_000, finale: 'succession' },
+    edits: [['node/primary/quorum.ts', 'this.#isCaughtUp = false;', '']],
+  },
+  'presumed-heir': {
+    bug: 'an heir spends the rights of a node that is only presumed dead',
+    check: 'oversold',
+    plan: { ...CALM, finale: 'presumed dead' },
+    edits: [['store/escrow/former-members.ts', "return departure === 'declared';", 'return true;']],
   },
   'kept-share': {
     bug: 'an undone transaction does not restore the share of its client',

@@ -1,11 +1,12 @@
 /** The faults of a world. Each strikes a running process, and ends by itself after `ms`. */
 import type { DiskFault } from './environment/file-system.js';
 import type { Severity } from './plan.js';
+import { KEEPS } from './promises.js';
 import { hasCode, type Process, regionOf, type World } from './world.js';
 
 const MAX_NODES = 6;
-/** A node tries a failed disk again within this time. */
-const DISK_RETRY_MS = 10_000;
+/** A silent node counts as down by then. */
+const DOWN_MS = 9_000;
 
 type Fault = (world: World, victim: Process, ms: number) => void;
 
@@ -20,22 +21,25 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   drain(world, victim, ms) {
     if (victim.isReady !== true || victim.isEnding === true) return;
     victim.isEnding = true;
+    const handover = world.incidents.note('handover', [victim.name], Infinity);
     world.runIn(victim, async () => {
       await victim.node?.drain().catch((error: unknown) => noteRefusal(world, error));
       victim.isEnding = false;
+      handover.until = world.loop.now;
       FAULTS.stop?.(world, victim, ms);
     });
   },
   failover(world, victim) {
     const to = regionOf(world.random.pick(world.running).name);
+    world.incidents.note('handover', [], 0);
     world.runIn(victim, async () => {
       if (victim.isReady !== true || victim.isEnding === true) return;
       await victim.node?.parts.primaries.failOver(to, false).catch((error: unknown) => noteRefusal(world, error));
     });
   },
-  disk({ files, loop, random, stalls }, { name, isReady }, ms) {
+  disk({ files, loop, random, incidents }, { name, isReady }, ms) {
     if (isReady !== true) return;
-    stalls.push({ node: name, from: loop.now, until: loop.now + ms + DISK_RETRY_MS });
+    incidents.note('disk', [name], ms);
     files.faults.set(name, { kind: random.pick<DiskFault['kind']>(['full', 'broken', 'hung']), since: loop.now });
     loop.after(ms, () => files.faults.delete(name));
   },
@@ -48,6 +52,26 @@ const FAULTS: Readonly<Record<string, Fault>> = {
       names.filter((name) => !inside.includes(name)),
       ms,
     );
+  },
+  /** An operator takes a region that is only cut off for dead. */
+  eviction(world, victim, ms) {
+    const region = regionOf(victim.name);
+    FAULTS['region cut']?.(world, victim, DOWN_MS + 3_000 + ms);
+    world.loop.after(DOWN_MS, () => {
+      const at = world.running.find((one) => regionOf(one.name) !== region && one.isReady === true);
+      if (at === undefined || world.isHealed) return;
+      world.runIn(at, () => {
+        for (const { node, state } of at.isEnding === true ? [] : at.node!.members()) {
+          if (regionOf(node) !== region || state !== 'down') continue;
+          world.say(`EVICT ${node}`);
+          world.hasLostRegion = true;
+          world.evicted.add(node);
+          world.incidents.note('handover', [node], 3_000 + ms);
+          at.node!.evict(node, { force: true });
+          if (world.processes.get(node)?.isAlive === true) world.noteTrial('living node evicted');
+        }
+      });
+    });
   },
   'clients cut': (world, victim, ms) =>
     cut(
@@ -67,18 +91,28 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     world.loop.after(ms / 4, () => world.isHealed || FAULTS['clients cut']?.(world, victim, ms));
   },
   kill: (world, victim, ms) => kill(world, [victim], ms),
+  'primary killed': (world, victim, ms) => kill(world, [world.primary ?? victim], ms),
   /** The node never returns. An operator evicts it at the end. */
   destroy(world, victim) {
     const hasSurvivor = world.running.some((one) => one !== victim && one.isEnding !== true);
     if (world.plan.hasDisks || !hasSurvivor) return;
     world.kill(victim, /* losesPower */ true);
+    world.noteDeparture(victim.name);
     world.processes.delete(victim.name);
   },
-  pause({ loop, stalls }, victim, ms) {
-    stalls.push({ node: victim.name, from: loop.now, until: loop.now + ms });
+  pause({ loop, incidents }, victim, ms) {
+    incidents.note('pause', [victim.name], ms);
     victim.pausedUntil = loop.now + ms;
   },
-  reset: ({ network }, victim) => network.reset(victim),
+  reset({ incidents, network, processes }, victim) {
+    incidents.note(
+      'cut',
+      [victim.name],
+      0,
+      [...processes.keys()].filter((name) => name !== victim.name),
+    );
+    network.reset(victim);
+  },
   cut: (world, victim, ms) => {
     const others = world.running.filter((one) => one !== victim);
     if (others.length > 0) cut(world, [victim.name], [world.random.pick(others).name], ms);
@@ -125,10 +159,19 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 
 export const FAULTS_BY_SEVERITY: Readonly<Record<Severity, readonly string[]>> = {
   handovers: ['join', 'leave and return', 'stop', 'drain', 'failover'],
-  crashes: ['kill'],
-  cuts: ['region cut'],
-  any: Object.keys(FAULTS),
+  crashes: ['kill', 'primary killed'],
+  cuts: ['region cut', 'region cut', 'eviction'].filter(isOn),
+  any: Object.keys(FAULTS).filter(isOn),
 };
+
+function isOn(kind: string): boolean {
+  return kind !== 'eviction' || KEEPS.evictionKeepsData;
+}
+
+/** For how long the cluster must not be healed after a fault, or it would not take place. */
+export function leadOf(kind: string): number {
+  return kind === 'eviction' ? DOWN_MS + 3_000 : 0;
+}
 
 /** Call it as the operator. */
 export function strike(world: World, kind: string, victim: Process, ms: number): void {
@@ -161,6 +204,7 @@ function restart(world: World, { name }: Process, ms: number): void {
 function cut(world: World, one: readonly string[], other: readonly string[], ms: number): void {
   const groups = [one, other] as const;
   world.say(`CUT ${one.join(' ')} | ${other.join(' ')} for ${ms} ms`);
+  if (other.some((name) => world.processes.has(name))) world.incidents.note('cut', one, ms, other);
   world.network.cuts.add(groups);
   world.loop.after(ms, () => world.network.cuts.delete(groups));
 }

@@ -1,6 +1,7 @@
 /** The settings of a world, which its seed draws. */
 import type { FsyncPolicy } from '../../src/node/runtime/fsync-policy.js';
 import type { Random } from '../../src/testing/random.js';
+import type { Finale } from './finales/index.js';
 
 /**
  * The faults of a world, and so the promises that hold in it. Except with `any`, the cluster settles after each fault.
@@ -34,6 +35,8 @@ export interface Plan {
   readonly hasLargePartition: boolean;
   /** If set, these workloads run, instead of a random choice. */
   readonly workloads?: readonly string[];
+  /** If set, it follows the checks. */
+  readonly finale?: Finale;
   /** If set, only these faults occur. */
   readonly faults?: readonly string[];
   /** If set, the only fault. It strikes a move, and lasts until the other nodes have reacted. */
@@ -41,15 +44,18 @@ export interface Plan {
 }
 
 export const AMPLE_BYTES = 7e8;
-/** With less, a full node would stay above the share at which it accepts writes again, even without data. */
-export const SCARCE_BYTES = 9e6;
+/** With less, every transfer would fit into the last quarter of the smallest node. */
+export const SCARCE_BYTES = 40e6;
 
 /** @param fixed settings that the seed does not draw */
 export function drawPlan(random: Random, fixed: Partial<Plan>): Plan {
   const severity =
     fixed.severity ?? random.pick<Severity>(['handovers', 'handovers', 'crashes', 'cuts', 'any', 'any', 'any', 'any']);
   const partitions = fixed.partitions ?? random.pick([1, 1, 1, 1, 1, 1, 1, 2, 2, 4]);
-  const regionCount = severity === 'cuts' ? random.pick([2, 3, 3]) : random.between(1, partitions > 1 ? 2 : 3);
+  const regionCount =
+    severity === 'cuts' || (severity === 'crashes' && partitions === 1)
+      ? random.pick([2, 3, 3])
+      : random.between(1, partitions > 1 ? 2 : 3);
   const regions = fixed.regions ?? ['eu', 'us', 'ap'].slice(0, regionCount);
   return {
     severity,
@@ -64,7 +70,7 @@ export function drawPlan(random: Random, fixed: Partial<Plan>): Plan {
     networkMs: random.pick([1, 10, 80]),
     diskMs: random.pick([1, 4, 30]),
     skewMs: random.pick([0, 0, 10_000]),
-    roomBytes: severity === 'any' && partitions === 1 && random.chance(20) ? SCARCE_BYTES : AMPLE_BYTES,
+    roomBytes: severity === 'any' && partitions === 1 && random.chance(18) ? SCARCE_BYTES : AMPLE_BYTES,
     hasLargePartition: random.chance(3),
     ...fixed,
   };

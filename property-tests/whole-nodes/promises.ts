@@ -8,4 +8,60 @@ export const KEEPS = {
   idsCountOnce: true,
   /** A `leave` also ends a leased `join` that has not reached its node. */
   leaveEndsUnseenJoin: false,
+  /** A region that is evicted while it is only cut off rejoins with its writes, and nothing is oversold. */
+  evictionKeepsData: false,
+  /** A node never shows, or keeps, only half of a transfer that does not fit beside its data. */
+  transfersAreWhole: false,
 };
+
+/** The situations that put a promise to the test. One counts only if no excuse has applied. */
+const TRIALS = [
+  'durable',
+  'kept in a crash',
+  'whole transaction',
+  'write in a move',
+  'delivered again',
+  'several chunks',
+  'relayed chunks',
+  'call stays up',
+  'call ends',
+  'concurrent renewals',
+  'wallboard',
+  'followed prefix',
+  'exact total after a move',
+  'gauge in a handover',
+  'goodbye',
+  'sold out',
+  'sold out after a crash',
+  'frozen rights',
+  'presumed dead',
+  'living node evicted',
+  'grant after a fault',
+  'grant after overlapping faults',
+  'crash with automatic failover',
+  'second term',
+  'orderly end',
+  'recovery of the global port',
+  'recovery of a full node',
+] as const;
+
+export type Trial = (typeof TRIALS)[number];
+export type Trials = Map<Trial, number>;
+
+/** A campaign of so many seeds has each trial several times. */
+export const CAMPAIGN_SEEDS = 100;
+
+export function addTrials(into: Trials, from: Trials): void {
+  for (const [trial, count] of from) into.set(trial, (into.get(trial) ?? 0) + count);
+}
+
+export function describeTrials(trials: Trials): string {
+  return TRIALS.map((trial) => `${trial} ${trials.get(trial) ?? 0}`).join(', ');
+}
+
+export function untried(trials: Trials): Trial[] {
+  const isOff = (trial: Trial): boolean =>
+    (trial === 'delivered again' && !KEEPS.idsCountOnce) ||
+    (trial === 'living node evicted' && !KEEPS.evictionKeepsData);
+  return TRIALS.filter((trial) => !trials.has(trial) && !isOff(trial));
+}

@@ -1,6 +1,6 @@
-/** Once the faults have ended and the live data fits, each node accepts writes again, without an operator. */
+/** Once the faults have ended and the live data fits, each node accepts writes again, on all ports. */
 import { Client, outcomeOf, RedisConnection } from './clients.js';
-import type { World } from './world.js';
+import { hasCode, regionOf, type World } from './world.js';
 import { GLOBAL_PORT } from './environment/network.js';
 
 export async function checkRecovery(world: World): Promise<void> {
@@ -15,16 +15,29 @@ export async function checkRecovery(world: World): Promise<void> {
       return reply === 'OK' ? undefined : `${node} answers SET with ${String(reply)}`;
     });
     redis.close();
-    // Overlapping faults can take the primary region or its majority for good, and then an operator decides.
-    if (world.plan.severity !== 'any') {
-      const global = new RedisConnection(world, () => node, GLOBAL_PORT);
-      await world.eventually('recovers', async () => {
-        const [reply] = await global.send(`SET probe/${node} global`);
-        global.close();
-        return reply === 'OK' ? undefined : `${node} answers SET on the global port with ${String(reply)}`;
-      });
-    }
+    const global = new RedisConnection(world, () => node, GLOBAL_PORT);
+    await world.eventually('recovers', async () => {
+      const [reply] = await global.send(`SET probe/${node} global`);
+      global.close();
+      if (reply === 'OK') return undefined;
+      replaceLostPrimary(world);
+      return `${node} answers SET on the global port with ${String(reply)}`;
+    });
+    if (world.plan.severity === 'any') world.noteTrial('recovery of the global port');
     await db.close();
   };
   await client.run(() => Promise.all(world.running.map(({ name }) => probe(name))));
+}
+
+/** Orders a failover, as an operator would, but only if the primary region has no node any more. */
+function replaceLostPrimary(world: World): void {
+  const process = world.running[0]!;
+  world.runIn(process, async () => {
+    const { primaries } = process.node!.parts;
+    if (world.namesIn(primaries.region.name!).length > 0) return;
+    world.say('FAILOVER');
+    await primaries.failOver(regionOf(process.name), /* force */ true).catch((error: unknown) => {
+      if (!hasCode(error)) throw error;
+    });
+  });
 }

@@ -7,13 +7,25 @@ export async function settle(world: World): Promise<void> {
     for (const name of world.processes.keys()) world.start(name);
     evictAbsent(world);
     resetLost(world);
-    for (const one of world.processes.values()) {
-      const reason = world.loop.inspect(one, () => describeUnsettled(world, one));
-      if (reason !== undefined) return `${one.name} ${reason}`;
-    }
-    return undefined;
+    return findUnsettled(world);
   });
   for (const period of world.unsettled) period.until = Math.min(period.until, world.loop.now);
+}
+
+/** Whether no fault lasts, and the cluster has recovered from the earlier ones. */
+export function isCalm(world: World): boolean {
+  const { files, loop, network, running } = world;
+  const hasFault =
+    network.cuts.size + files.faults.size > 0 || running.some(({ pausedUntil }) => pausedUntil > loop.now);
+  return !hasFault && findUnsettled(world) === undefined;
+}
+
+function findUnsettled(world: World): string | undefined {
+  for (const one of world.processes.values()) {
+    const reason = world.loop.inspect(one, () => describeUnsettled(world, one));
+    if (reason !== undefined) return `${one.name} ${reason}`;
+  }
+  return undefined;
 }
 
 /** Waits until all replicas are equal. Clients must have stopped writing. */

@@ -6,17 +6,34 @@ import { NODE_BREAKS } from './breaks.js';
 import { Client } from './clients.js';
 import { Program } from './environment/program.js';
 import { SCARCE_BYTES } from './plan.js';
+import { CAMPAIGN_SEEDS, describeTrials, type Trials, untried } from './promises.js';
 import { runNodeSeed } from './simulation.js';
 import type { World } from './world.js';
 
 const WORLDS = { lines: 60 };
 /** Any change of a node's timing changes all worlds, so a bug has no fixed seed. */
 const MAX_SEEDS = 500;
+const QUICKLY_FOUND = [
+  'serve-unsupplied',
+  'every-copy-serves',
+  'dropped-goodbye',
+  'kept-share',
+  'last-dot-of-chunk',
+  'latest-renewal',
+  'one-read-quorum',
+  'presumed-heir',
+];
 const program = await Program.load();
 
 describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
-  it.each(seeds(extent(100, 1_000)))('finds no fault with seed %i', async (seed) => {
-    expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program })).toBeUndefined();
+  const trials: Trials = new Map();
+
+  it.each(seeds(extent(CAMPAIGN_SEEDS, 1_000)))('finds no fault with seed %i', async (seed) => {
+    expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, trials })).toBeUndefined();
+  });
+
+  it('has put each promise to the test in these seeds', () => {
+    expect(untried(trials), describeTrials(trials)).toEqual([]);
   });
 
   it.each(extent([2], [1, 2]))(
@@ -92,15 +109,12 @@ describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
     },
   );
 
-  it.each(extent(['serve-unsupplied', 'every-copy-serves', 'dropped-goodbye', 'kept-share'], Object.keys(NODE_BREAKS)))(
-    'finds the bug %s',
-    async (name) => {
-      const { check: expected, edits, plan } = NODE_BREAKS[name]!;
-      const worlds = { ...WORLDS, plan, program: await Program.load(edits) };
-      let check: string | undefined;
-      for (let seed = 1; seed <= MAX_SEEDS && check !== expected; seed++)
-        check = (await runNodeSeed(seed, newStatistics(), worlds))?.check;
-      expect(check).toBe(expected);
-    },
-  );
+  it.each(extent(QUICKLY_FOUND, Object.keys(NODE_BREAKS)))('finds the bug %s', async (name) => {
+    const { check: expected, edits, plan } = NODE_BREAKS[name]!;
+    const worlds = { ...WORLDS, plan, program: await Program.load(edits) };
+    let check: string | undefined;
+    for (let seed = 1; seed <= MAX_SEEDS && check !== expected; seed++)
+      check = (await runNodeSeed(seed, newStatistics(), worlds))?.check;
+    expect(check).toBe(expected);
+  });
 });

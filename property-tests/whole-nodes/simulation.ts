@@ -6,8 +6,10 @@ import { CheckFailed } from '../../src/testing/simulator/check-failed.js';
 import type { Failure } from '../../src/testing/simulator/run.js';
 import { countFault, type Statistics } from '../../src/testing/simulator/statistics.js';
 import type { Program } from './environment/program.js';
-import { FAULTS_BY_SEVERITY, strike } from './faults.js';
+import { FAULTS_BY_SEVERITY, leadOf, strike } from './faults.js';
+import { runFinale } from './finales/index.js';
 import type { Plan } from './plan.js';
+import { addTrials, type Trials } from './promises.js';
 import { checkRecovery } from './recovery.js';
 import { converge, settle } from './settling.js';
 import { chooseWorkloads } from './workloads/index.js';
@@ -22,6 +24,8 @@ export interface NodeWorlds {
   readonly lines: number;
   /** Settings that the seed does not draw. */
   readonly plan?: Partial<Plan>;
+  /** Receives the trials of the world. */
+  readonly trials?: Trials;
   /** Runs as the operator of the started cluster, instead of random workloads and faults. */
   readonly scenario?: (world: World) => Promise<void>;
 }
@@ -29,7 +33,7 @@ export interface NodeWorlds {
 export async function runNodeSeed(
   seed: number,
   statistics: Statistics,
-  { program, lines, plan, scenario = runWorkloads }: NodeWorlds,
+  { program, lines, plan, trials = new Map(), scenario = runWorkloads }: NodeWorlds,
 ): Promise<Failure | undefined> {
   const world = new World(program, seed, plan);
   const { loop } = world;
@@ -46,6 +50,7 @@ export async function runNodeSeed(
   await new Promise(setImmediate);
   process.off('unhandledRejection', fail);
   for (const kind of world.faults) countFault(statistics, kind);
+  addTrials(trials, world.trials);
   statistics.steps += loop.steps;
   statistics.messages += world.network.messages;
   statistics.transactions += world.loops.rounds;
@@ -87,6 +92,7 @@ async function runWorkloads(world: World): Promise<void> {
   await checkRecovery(world);
   await converge(world);
   await Promise.all(checks.map((check) => check()));
+  await runFinale(world);
 }
 
 async function attackInTurns(world: World): Promise<void> {
@@ -95,8 +101,9 @@ async function attackInTurns(world: World): Promise<void> {
   for (let left = kinds.length === 0 ? 0 : random.between(2, 3); left > 0; left--) {
     await loop.pass(random.between(500, 1_500));
     const ms = random.below(plan.severity === 'handovers' ? 2_000 : 12_000);
-    strike(world, random.pick(kinds), random.pick(world.running), ms);
-    await loop.pass(ms);
+    const kind = random.pick(kinds);
+    strike(world, kind, random.pick(world.running), ms);
+    await loop.pass(leadOf(kind) + ms);
     await settle(world);
   }
   await loop.pass(1_000);
@@ -118,6 +125,7 @@ async function attack(world: World): Promise<void> {
     const moving = world.running.filter(isMoving);
     const victims = moving.length > 0 && random.chance(50) ? moving : world.running;
     if (victims.length > 0) strike(world, kind, random.pick(victims), ms);
+    if (left === 1) await loop.pass(leadOf(kind));
     // The next fault comes sooner while a partition moves.
     const until = loop.now + (isAimed ? 1.5 * ms : random.below(2 * ms + 1_000));
     do await loop.pass(random.below(240));

@@ -16,7 +16,9 @@ import { FileSystem, folderOf } from './environment/file-system.js';
 import { GLOBAL_PORT, Network, PORT } from './environment/network.js';
 import type { Program } from './environment/program.js';
 import { EMPTY_BYTES, type Environment } from './environment/substitutes.js';
+import { Incidents, type Period } from './incidents.js';
 import { drawPlan, type Plan } from './plan.js';
+import type { Trial, Trials } from './promises.js';
 
 /** Longer than all timeouts of a node, such as the minute for which it distrusts a new member. */
 export const PATIENCE_MS = 150_000;
@@ -32,12 +34,6 @@ export interface Process extends Owner {
   isReady?: boolean;
   /** Whether a `close` or `leave` is running. */
   isEnding?: boolean;
-}
-
-/** In the time of the event loop. */
-export interface Period {
-  readonly from: number;
-  until: number;
 }
 
 /** The data of a node without partitions, or its copy of one. */
@@ -75,17 +71,19 @@ export class World implements Environment {
   readonly onEnd = new Set<(process: Process) => void>();
   /** From each fault until the cluster has settled. */
   readonly unsettled: Period[] = [];
-  /** The pauses of nodes, and the faults of their disks. */
-  readonly stalls: (Period & { readonly node: string })[] = [];
-  lastCrashAt = -1;
+  readonly incidents = new Incidents(() => this.loop.now);
   /** How often each promise was put to the test. */
-  readonly trials = new Map<string, number>();
+  readonly trials: Trials = new Map();
   /** The faults so far. */
   readonly faults: string[] = [];
   /** The partitions whose last copy a crash has taken. */
   readonly lostPartitions = new Set<number>();
   /** The partitions that have rightly begun again without data. */
   readonly emptiedPartitions = new Set<number>();
+  /** The nodes that an operator has evicted although they return. */
+  readonly evicted = new Set<string>();
+  /** Whether a region may have been without members. */
+  hasLostRegion = false;
   /** Whether the faults have ended. */
   isHealed = false;
   /** The number of loops of clients that have not ended, and of their rounds so far. */
@@ -138,20 +136,26 @@ export class World implements Environment {
     return [...this.processes.values()].filter(({ isAlive }) => isAlive);
   }
 
-  noteTrial(promise: string): void {
+  /** A process that serves the global port. */
+  get primary(): Process | undefined {
+    return this.running.find(({ node }) => node?.parts.primaries.global === 'here');
+  }
+
+  /** Whether the global port waits for a majority, for which three regions must have had members all the time. */
+  get hasQuorum(): boolean {
+    return this.plan.failoverAfterMs > 0 && this.plan.regions.length > 2 && !this.hasLostRegion;
+  }
+
+  namesIn(region: string): string[] {
+    return [...this.processes.keys()].filter((name) => regionOf(name) === region);
+  }
+
+  noteTrial(promise: Trial): void {
     this.trials.set(promise, (this.trials.get(promise) ?? 0) + 1);
   }
 
   wasUnsettled({ from, until }: Period): boolean {
     return this.unsettled.some((one) => one.from <= until && one.until >= from);
-  }
-
-  /** The latest time from which a process and its disk have worked for `ms`. */
-  lastSmoothRun({ name }: Process, ms: number): number {
-    let end = this.loop.now;
-    for (const { node, from, until } of this.stalls.toReversed())
-      if (node === name && until > end - ms) end = Math.min(end, from);
-    return end - ms;
   }
 
   say(text: string): void {
@@ -163,40 +167,59 @@ export class World implements Environment {
     this.loop.after(0, () => void work()?.catch((error: unknown) => (this.failure ??= error)), owner);
   }
 
-  newName(): string {
-    const { regions } = this.plan;
-    return `${regions[this.#lastNode % regions.length]}-${++this.#lastNode}`;
+  newName(region = this.plan.regions[this.#lastNode % this.plan.regions.length]): string {
+    return `${region}-${++this.#lastNode}`;
   }
 
-  /** Starts a node, unless it runs. */
-  start(name: string): void {
+  /** Starts a node, unless it runs. One that `isUnnamed` has no folder, and `name` is only its host. */
+  start(name: string, isUnnamed = false): void {
     if (this.processes.get(name)?.isAlive === true) return;
     const process: Process = newOwner(name, this.random.between(0, this.plan.skewMs));
     this.processes.set(name, process);
+    if (this.faults.length > 0) this.incidents.note('handover', [name], 0);
     this.runIn(process, async () => {
       this.say(`START with a clock error of ${process.skewMs} ms`);
       this.program.import('base/assert.js').verifying.isOn = true;
-      const node = await this.#createNode(name);
-      const partitions = (node.parts.partitions as PartitionedNode | undefined)?.partitions;
-      Object.assign(process, { node, partitions });
-      partitions?.onChange.add(() => {
-        this.#noteMap(partitions);
-        for (const listener of this.onMap) listener(process);
-      });
-      // A refusal rejects `ready`, and the node keeps trying.
-      while (process.isReady !== true)
-        await node.ready().then(
-          () => (process.isReady = true),
-          () => this.loop.pass(500),
-        );
+      await this.#serve(process, await this.#createNode(name, isUnnamed));
     });
   }
 
+  async #serve(process: Process, node: InternalNode): Promise<void> {
+    const partitions = (node.parts.partitions as PartitionedNode | undefined)?.partitions;
+    Object.assign(process, { node, partitions });
+    partitions?.onChange.add(() => {
+      this.#noteMap(partitions);
+      for (const listener of this.onMap) listener(process);
+    });
+    // A refusal rejects `ready`, and the node keeps trying.
+    while (process.isReady !== true)
+      await node.ready().then(
+        () => (process.isReady = true),
+        () => this.loop.pass(500),
+      );
+  }
+
   /** A node cannot start while its disk fails. */
-  async #createNode(name: string): Promise<InternalNode> {
+  async #createNode(name: string, isUnnamed: boolean): Promise<InternalNode> {
     while (this.files.faults.has(name)) await this.loop.pass(POLL_MS);
-    const node: object = await this.program.import('node/create-node.js').createNode(this.#optionsOf(name));
+    const node: object = await this.program.import('node/create-node.js').createNode(this.#optionsOf(name, isUnnamed));
     return node as InternalNode;
+  }
+
+  /** Does what a server does after its eviction. */
+  #rejoin(process: Process): void {
+    const { name, node: evicted } = process;
+    if (process.isEnding === true || evicted === undefined) return;
+    process.isEnding = true;
+    this.runIn(process, async () => {
+      this.say('REJOIN');
+      await evicted.close();
+      const node: object = await this.program
+        .import('node/create-node.js')
+        .replaceEvicted(evicted, this.#optionsOf(name, false));
+      process.isEnding = process.isReady = false;
+      await this.#serve(process, node as InternalNode);
+    });
   }
 
   kill(process: Process, losesPower: boolean): void {
@@ -212,6 +235,8 @@ export class World implements Environment {
     const { node, name } = process;
     if (node === undefined || process.isEnding === true) return;
     process.isEnding = true;
+    const handover = this.incidents.note('handover', [name], Infinity);
+    if (how === 'leave') this.noteDeparture(name);
     this.runIn(process, async () => {
       this.say(how.toUpperCase());
       try {
@@ -220,20 +245,40 @@ export class World implements Environment {
       } catch (error) {
         if (how === 'close' || !hasCode(error)) throw error;
         this.say(`cannot leave: ${String(error)}`);
+        handover.until = this.loop.now;
         process.isEnding = node.exit.hasBegun;
         if (!process.isEnding) return;
         await node.close();
       }
       this.say(`ENDED ${node.exit.closeFailure?.message ?? ''}`);
       process.isAlive = false;
+      handover.until = this.loop.now;
       const isLast = this.running.every(({ isEnding, isReady }) => isEnding === true || isReady !== true);
       const knowsNobody = node.parts.replicator.membership.members.isEmpty;
-      if (node.exit.closeFailure !== undefined || (how === 'close' && (isLast || knowsNobody)))
+      const { closeFailure } = node.exit;
+      if (!this.#mayFailToClose(name, handover.from, isLast)) {
+        if (closeFailure !== undefined) throw new CheckFailed(`closes: ${name} reports: ${closeFailure.message}`);
+        this.noteTrial('orderly end');
+      }
+      if (closeFailure !== undefined || (how === 'close' && !this.plan.hasDisks && (isLast || knowsNobody)))
         this.#noteCrash(process, /* losesPower */ false);
       for (const listener of this.onEnd) listener(process);
       this.network.close(process);
       onEnd();
     });
+  }
+
+  /** Call it when a node may go for good. */
+  noteDeparture(name: string): void {
+    const stays = (other: Process): boolean => other.name !== name && other.isReady === true && other.isEnding !== true;
+    this.hasLostRegion ||= !this.namesIn(regionOf(name)).some((other) => stays(this.processes.get(other)!));
+  }
+
+  /** A node with a working disk needs nobody. One without needs a member that it reaches, and that has room. */
+  #mayFailToClose(name: string, since: number, isLast: boolean): boolean {
+    const { incidents, plan } = this;
+    if (plan.hasDisks) return incidents.since(since, 'disk').some(({ nodes }) => nodes.includes(name));
+    return isLast || this.faults.includes('full memory') || incidents.since(since, 'crash', 'cut', 'pause').length > 0;
   }
 
   #noteMap({ map }: Partitions): void {
@@ -254,13 +299,13 @@ export class World implements Environment {
   }
 
   #noteCrash(ended: Process, losesPower: boolean): void {
-    this.lastCrashAt = this.loop.now;
+    this.incidents.note('crash', [ended.name], 0);
     for (const partition of this.plan.hasDisks ? [] : (ended.partitions?.held.keys() ?? [0]))
       if (this.survivorsOf(partition).length === 0) this.lostPartitions.add(partition);
     for (const listener of this.onCrash) listener(ended, losesPower);
   }
 
-  #optionsOf(name: string): NodeOptions {
+  #optionsOf(name: string, isUnnamed: boolean): NodeOptions {
     const { copies, failoverAfterMs, fsync, hasDisks, partitions, regions, repairAfterMs } = this.plan;
     const write: NodeLog['info'] = (context, message) => {
       if (message !== 'dialling again') this.say(`${message} ${JSON.stringify(context)}`);
@@ -268,9 +313,9 @@ export class World implements Environment {
         this.failure ??= new CheckFailed(`error: ${JSON.stringify(context)}`);
     };
     return {
-      node: name,
+      ...(!isUnnamed && { node: name }),
       region: regionOf(name),
-      listen: `127.0.0.1:${PORT}`,
+      listen: `127.0.0.1:${isUnnamed ? 0 : PORT}`,
       globalRedisPort: GLOBAL_PORT,
       primaryRegion: regions[0] as string,
       advertise: [urlOf(name)],
@@ -280,8 +325,9 @@ export class World implements Environment {
       maxMemory: this.#maxMemory,
       compress: false,
       eager: true,
+      ended: ({ reason }) => reason === 'evicted' && this.#rejoin(this.loop.current),
       log: { debug: write, info: write, warn: write, error: write },
-      ...(hasDisks && { data: folderOf(name), fsync }),
+      ...(hasDisks && !isUnnamed && { data: folderOf(name), fsync }),
     };
   }
 }

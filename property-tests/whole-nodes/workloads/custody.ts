@@ -13,7 +13,7 @@ import { readEverywhere } from './workload.js';
 
 const LOOK_MS = 300;
 /** A node syncs once a second. The rest is for a slow disk. */
-const SAVED_MS = 2_500;
+export const SAVED_MS = 2_500;
 
 export type Durable = 0 | 1 | 'replica' | 'disk';
 
@@ -33,6 +33,7 @@ export class Custody {
   readonly #key: string;
   readonly #partition: number;
   readonly #read: (store: Store) => readonly number[];
+  #isOver = false;
   /** Since when each store has held each write. */
   readonly #held = new WeakMap<Store, { ids: readonly number[]; since: Map<number, number> }>();
 
@@ -46,7 +47,7 @@ export class Custody {
     world.onEnd.add((process) => this.#look(process));
     world.onMap.add((process) => world.runIn(process, () => void this.#look(process)));
     world.runIn(world.loop.operator, async () => {
-      for (; ; await world.loop.pass(world.random.below(2 * LOOK_MS))) this.#lookEverywhere();
+      for (; !this.#isOver; await world.loop.pass(world.random.below(2 * LOOK_MS))) this.#lookEverywhere();
     });
   }
 
@@ -89,6 +90,7 @@ export class Custody {
           this.#fail('lost', `${node} lacks write ${id}, which was at ${[...holders].join(', ') || 'no node'}`);
       }
     }
+    this.#isOver = true;
     return copies[0]!.value;
   }
 
@@ -138,7 +140,7 @@ export class Custody {
     const survivors = world.survivorsOf(this.#partition).map(({ store }) => this.#held.get(store)?.since);
     const hasFolder =
       world.plan.hasDisks && (ended.partitions?.held.get(this.#partition)?.state ?? 'serving') === 'serving';
-    const savedUntil = hasFolder ? world.lastSmoothRun(ended, SAVED_MS) : -1;
+    const savedUntil = hasFolder ? world.incidents.lastSmoothRun(ended.name, SAVED_MS) : -1;
     const held = this.#look(ended);
     for (const [id, since] of held) {
       const write = this.writes.get(id)!;

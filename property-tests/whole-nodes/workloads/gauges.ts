@@ -15,8 +15,8 @@ const UNDONE = [
   'EXEC',
 ];
 
-function findWrong(world: World, key: string, min: number, max = min): string | undefined {
-  return findOutside(world, key, (store) => store.gauge(key).value(), min, max);
+function findWrong(world: World, key: string, expected: number): string | undefined {
+  return findOutside(world, key, (store) => store.gauge(key).value(), expected);
 }
 
 export const gauges: Workload = async (world) => {
@@ -42,7 +42,8 @@ export const gauges: Workload = async (world) => {
   await world.eventually('gauge', () => findWrong(world, 'present', 101));
   if (plan.severity === 'handovers')
     new Client(world, 'wallboard').repeat(100, async () => {
-      const wrong = findWrong(world, 'present', 0, 101);
+      const wrong = findWrong(world, 'present', 101);
+      if (world.wasUnsettled({ from: world.loop.now, until: Infinity })) world.noteTrial('gauge in a handover');
       if (wrong !== undefined) throw new CheckFailed(`gauge: ${wrong}`);
     });
   const redis = new RedisConnection(world, () => ANY_NODE);
@@ -84,6 +85,7 @@ export const visitors: Workload = async (world) => {
       () => findWrong(world, key, 0),
       isPrompt ? DEFAULT_GRACE_MS / 2 : undefined,
     );
+    world.noteTrial('goodbye');
     checks.push(check.catch((error: unknown) => void (world.failure ??= error)));
   };
   client.repeat(500, visit);

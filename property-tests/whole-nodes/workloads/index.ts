@@ -28,8 +28,9 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 /** Each seed omits some, which makes it cheaper and leaves nodes idle at other moments. */
 export function chooseWorkloads(world: World): Workload[] {
   const { plan, random } = world;
+  const percents: Record<string, number> = { calls: 80, queues: world.hasQuorum ? 75 : 25 };
   const isChosen = (name: string): boolean =>
-    name === 'filler' ? plan.roomBytes < AMPLE_BYTES : random.chance(name === 'calls' ? 80 : 25);
+    name === 'filler' ? plan.roomBytes < AMPLE_BYTES : random.chance(percents[name] ?? 25);
   const chosen = Object.keys(WORKLOADS).filter(isChosen);
   const names = plan.workloads ?? (chosen.length > 0 ? chosen : ['calls']);
   world.say(`WORKLOADS ${names.join(' ')}`);

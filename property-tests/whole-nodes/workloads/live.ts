@@ -37,6 +37,7 @@ export const live: Workload = async (world) => {
         const read = Object.fromEntries(await Promise.all(rows)) as object;
         return describeDifference(Object.fromEntries(table), read);
       });
+      world.noteTrial('followed prefix');
     });
 };
 

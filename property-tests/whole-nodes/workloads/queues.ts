@@ -5,89 +5,120 @@
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { Client, RedisConnection } from '../clients.js';
 import { GLOBAL_PORT, PORT } from '../environment/network.js';
+import type { Incident } from '../incidents.js';
 import { regionOf, type World } from '../world.js';
+import { Custody } from './custody.js';
 import { findOutside, type Workload } from './workload.js';
 
+const JOBS = '{q}jobs';
 const LOCK_MS = 1_000;
 
 export const queues: Workload = async (world) => {
   const { plan, random } = world;
-  const queue = new Queue(world, plan.regions.length > 1 && random.chance(60));
+  const queue = new Queue(world, plan.regions.length > 1 && random.chance(world.hasQuorum ? 85 : 60));
   for (let i = 0; i < 3; i++) {
     const redis = new RedisConnection(world, () => queue.chooseNode(), queue.isGlobal ? GLOBAL_PORT : PORT);
     new Client(world, 'worker').repeat(500, () => queue.work(redis));
   }
   if (plan.severity === 'cuts' && plan.partitions === 1)
     new Client(world, 'monitor').repeat(50, async () => checkOneRegionServes(world));
-  return async () => queue.checkFinal();
+  return () => queue.checkFinal();
 };
+
+interface Grant {
+  readonly sentAt: number;
+  /** Whether `WAIT` has confirmed it at all copies. */
+  readonly isEverywhere: boolean;
+}
 
 class Queue {
   readonly isGlobal: boolean;
   readonly #world: World;
-  readonly #granted = new Set<string>();
-  /** The grants that no fault of this world may repeat. */
-  readonly #protected = new Set<string>();
-  readonly #jobs: string[] = [];
-  #ids = 0;
-  #hasCrashed = false;
+  readonly #grants = new Map<string, Grant>();
+  readonly #jobs: Custody;
+  /** When each answered `INCR` was sent. */
+  readonly #ids: number[] = [];
 
   constructor(world: World, isGlobal: boolean) {
     this.#world = world;
     this.isGlobal = isGlobal;
-    world.onCrash.add(() => (this.#hasCrashed = true));
+    this.#jobs = new Custody(world, JOBS, (store) => store.set(JOBS).values().map(Number));
   }
 
   chooseNode(): string {
-    const { plan, processes, random } = this.#world;
-    return random.pick([...processes.keys()].filter((name) => this.isGlobal || regionOf(name) === plan.regions[0]));
+    const { processes, random } = this.#world;
+    return random.pick([...processes.keys()].filter((name) => this.#takesPart(name)));
   }
 
-  /** Whether each ID and lock is given out once. */
-  get #isExclusive(): boolean {
-    const { severity, failoverAfterMs } = this.#world.plan;
-    if (severity === 'crashes') return this.isGlobal && failoverAfterMs > 0;
-    return !this.#hasCrashed && severity !== 'any';
+  #takesPart(node: string): boolean {
+    return this.isGlobal || regionOf(node) === this.#world.plan.regions[0];
+  }
+
+  get #hasQuorum(): boolean {
+    return this.isGlobal && this.#world.hasQuorum;
+  }
+
+  /** Whether the table of guarantees lets the present primary lack an earlier grant. */
+  #mayRepeat({ sentAt, isEverywhere }: Grant): boolean {
+    const { incidents, plan } = this.#world;
+    if (plan.severity === 'crashes' && (isEverywhere || this.#hasQuorum)) return false;
+    const concerns = ({ nodes }: Incident): boolean => this.isGlobal || nodes.some((node) => this.#takesPart(node));
+    const crashes = incidents.since(sentAt, 'crash');
+    const obstacles = incidents.since(sentAt, 'cut', 'pause');
+    // A paused node is cut off from all.
+    const splitsRegion = ({ kind, nodes, others }: Incident): boolean =>
+      nodes.some((node) => {
+        const rest = kind === 'pause' ? [...this.#world.processes.keys()] : others;
+        return this.#takesPart(node) && rest.some((other) => other !== node && regionOf(other) === regionOf(node));
+      });
+    if (obstacles.some(splitsRegion)) return true;
+    if (this.#hasQuorum) return crashes.length > 0 && crashes.length + obstacles.length > 1;
+    // In a handover, the successor must be able to catch up.
+    const isHindered = crashes.length + obstacles.length > 0;
+    return crashes.some(concerns) || (isHindered && incidents.since(sentAt, 'handover').some(concerns));
   }
 
   async work(redis: RedisConnection): Promise<void> {
-    const { loop, plan, random } = this.#world;
-    const [lock, job] = [`{q}lock${Math.floor(loop.now / LOCK_MS)}`, `${loop.current.name}@${loop.now}`];
+    const { evicted, loop, plan, random } = this.#world;
+    const [lock, job, sentAt] = [`{q}lock${Math.floor(loop.now / LOCK_MS)}`, this.#jobs.writes.size, loop.now];
     const copies = (plan.regions.length > 1 ? plan.regions.length : plan.nodes) - 1;
-    const waits = !this.#isExclusive && plan.severity !== 'any' && plan.partitions === 1;
-    const command = random.pick(['INCR {q}ids', 'INCR {q}ids', `SET ${lock} ${job} NX`, `SADD {q}jobs ${job}`]);
+    const waits = plan.severity === 'crashes' && !this.#hasQuorum && plan.partitions === 1;
+    const command = random.pick(['INCR {q}ids', 'INCR {q}ids', `SET ${lock} ${job} NX`, `SADD ${JOBS} ${job}`]);
+    if (command.startsWith('SADD')) this.#jobs.expect(job);
     const [reply, confirmed] = await redis.send(command, ...(waits ? [`WAIT ${copies} 500`] : []));
+    const grant = { sentAt, isEverywhere: confirmed === copies };
     if (reply instanceof Error || random.chance(10)) redis.close();
     if (reply === undefined || reply instanceof Error) {
-      if (plan.severity === 'cuts' && !this.isGlobal) throw new CheckFailed(`serves: the usual port answers ${reply}`);
-    } else if (command.startsWith('SADD')) this.#jobs.push(job);
-    else if (reply === 'OK') this.#noteGrant(lock, confirmed === copies);
+      if (plan.severity === 'cuts' && !this.isGlobal && ![...evicted].some((node) => this.#takesPart(node)))
+        throw new CheckFailed(`serves: the usual port answers ${reply}`);
+    } else if (command.startsWith('SADD')) this.#jobs.noteAnswer(job, 'done', this.#hasQuorum ? 1 : 0);
+    else if (reply === 'OK') this.#noteGrant(lock, grant);
     else if (typeof reply === 'number') {
-      this.#ids++;
-      this.#noteGrant(`the ID ${reply}`, confirmed === copies);
+      this.#ids.push(sentAt);
+      this.#noteGrant(`the ID ${reply}`, grant);
     }
   }
 
-  #noteGrant(grant: string, isConfirmed: boolean): void {
-    if ((this.#isExclusive ? this.#granted : this.#protected).has(grant))
-      throw new CheckFailed(`granted: ${grant} was given out twice`);
-    this.#granted.add(grant);
-    if (isConfirmed) this.#protected.add(grant);
+  #noteGrant(name: string, grant: Grant): void {
+    const world = this.#world;
+    const earlier = this.#grants.get(name);
+    if (earlier !== undefined && !this.#mayRepeat({ ...earlier, sentAt: Math.min(earlier.sentAt, grant.sentAt) }))
+      throw new CheckFailed(`granted: ${name} was given out twice`);
+    if (earlier?.isEverywhere !== true) this.#grants.set(name, grant);
+    if (world.faults.length === 0 || this.#mayRepeat(grant)) return;
+    world.noteTrial(world.plan.severity === 'any' ? 'grant after overlapping faults' : 'grant after a fault');
+    if (this.#hasQuorum && world.incidents.since(grant.sentAt, 'crash').length > 0)
+      world.noteTrial('crash with automatic failover');
   }
 
   /** Only a crash loses writes: those of two primaries merge. In a handover, an unanswered command was not executed. */
-  checkFinal(): void {
-    if (this.#hasCrashed) return;
+  async checkFinal(): Promise<void> {
     const world = this.#world;
-    const most = world.plan.severity === 'handovers' ? this.#ids : Infinity;
-    const wrong =
-      findOutside(world, '{q}ids', (store) => store.counter('{q}ids').value(), this.#ids, most) ??
-      findOutside(
-        world,
-        '{q}jobs',
-        (store) => this.#jobs.filter((job) => store.set('{q}jobs').has(job)).length,
-        this.#jobs.length,
-      );
+    await this.#jobs.checkFinal();
+    const losesNone = this.#hasQuorum && world.plan.severity === 'crashes';
+    const least = this.#ids.filter((from) => losesNone || !world.incidents.hasCrashSince(from)).length;
+    const most = world.plan.severity === 'handovers' ? this.#ids.length : Infinity;
+    const wrong = findOutside(world, '{q}ids', (store) => store.counter('{q}ids').value(), least, most);
     if (wrong !== undefined) throw new CheckFailed(`jobs: ${wrong}`);
   }
 }

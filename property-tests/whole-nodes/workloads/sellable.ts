@@ -1,18 +1,56 @@
-/** A balance that is paid in, spent and given credit is never overdrawn, and all but the reported doubt can be spent. */
+/** A balance that is paid in, spent and given credit is never overdrawn, and only what crashes explain is frozen. */
 import type { Store } from '../../../src/store/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { Client, outcomeOf } from '../clients.js';
-import { watchForgetfulCrashes } from './stock.js';
+import { noteSoldOut, watchForgetfulCrashes } from './stock.js';
 import { readEverywhere, type Workload } from './workload.js';
 import { settle } from '../settling.js';
+import type { World } from '../world.js';
+import { SAVED_MS } from './custody.js';
 
 const KEY = 'balance';
 const CREDIT = 50;
 
+/** The most that may be frozen, by "After a crash" in docs/reference/types/bounded.md. */
+class FrozenRights {
+  readonly #world: World;
+  readonly #uses: { readonly n: number; answeredAt: number }[] = [];
+  /** The share of all rights that no crash can have frozen as a reserved amount. */
+  #freeShare = 1;
+  #lostUses = 0;
+
+  constructor(world: World) {
+    const { incidents, plan } = world;
+    this.#world = world;
+    world.onCrash.add(({ name }, losesPower) => {
+      const hasDiskFailed = incidents.since(0, 'disk').some(({ nodes }) => nodes.includes(name));
+      if (!plan.hasDisks || losesPower || hasDiskFailed) this.#freeShare *= world.processes.size > 1 ? 1 / 2 : 0;
+      const savedUntil = incidents.lastSmoothRun(name, SAVED_MS);
+      for (const { n, answeredAt } of this.#uses) if (answeredAt >= savedUntil) this.#lostUses += n;
+    });
+  }
+
+  during<T>(n: number, spending: Promise<T>): Promise<T> {
+    const use = { n, answeredAt: Infinity };
+    this.#uses.push(use);
+    return spending.finally(() => (use.answeredAt = this.#world.loop.now));
+  }
+
+  check(frozen: number, allRights: number): void {
+    const world = this.#world;
+    const most = Math.ceil((1 - this.#freeShare) * allRights) + 2 * this.#lostUses;
+    if (frozen > most)
+      throw new CheckFailed(`frozen: ${frozen} of ${allRights} rights, but crashes explain only ${most}`);
+    if (world.incidents.hasCrashSince(0) && most < allRights) world.noteTrial('frozen rights');
+    noteSoldOut(world);
+  }
+}
+
 export const sellable: Workload = async (world) => {
   const { loop, plan, random } = world;
   const limits = { min: 0, initial: random.pick([0, 0, 300]) };
-  const mayRepeatRights = watchForgetfulCrashes(world);
+  const mayRepeatRights = watchForgetfulCrashes(world, KEY);
+  const frozen = new FrozenRights(world);
   let [paidIn, credit, sold] = [limits.initial, 0, 0];
   const noteSale = (n: number): void => {
     sold += n;
@@ -35,7 +73,9 @@ export const sellable: Workload = async (world) => {
       } else if (random.chance(2)) {
         credit = CREDIT;
         await outcomeOf(world, 'give credit', balance.lowerMin(-CREDIT));
-      } else if ((await outcomeOf(world, `spend ${n}`, balance.decrement(n, { timeoutMs: 300 }))) === 'done')
+      } else if (
+        (await frozen.during(n, outcomeOf(world, `spend ${n}`, balance.decrement(n, { timeoutMs: 300 })))) === 'done'
+      )
         noteSale(n);
     });
   }
@@ -64,6 +104,11 @@ export const sellable: Workload = async (world) => {
       );
       if (outcome === 'done') noteSale(n);
       const isOver = left <= 0 && (outcome !== 'done' || mayRepeatRights());
+      if (isOver && !mayRepeatRights())
+        frozen.check(
+          doubts.reduce((sum, one) => sum + one),
+          paidIn + credit,
+        );
       return isOver ? undefined : `${left} cannot be spent beside the doubt of ${doubts.join(' + ')}`;
     });
   };

@@ -1,27 +1,50 @@
 /** A bounded counter is never oversold, and no node shows a value below its limit. */
+import { partitionOfKey } from '../../../src/base/hash-slot.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { Client, outcomeOf } from '../clients.js';
+import { isCalm } from '../settling.js';
 import type { World } from '../world.js';
+import { SAVED_MS } from './custody.js';
 import { findOutside, type Workload } from './workload.js';
 
 const KEY = 'stock';
 
-/** Returns a test for whether rights may have been used twice. */
-export function watchForgetfulCrashes(world: World): () => boolean {
-  const { plan } = world;
-  let forgetfulCrashes = 0;
+/** Whether a crash erases the log of the rights that its node has used. */
+function isForgetful({ plan }: World, losesPower: boolean): boolean {
+  return !plan.hasDisks || (losesPower && plan.fsync !== 'always');
+}
+
+/**
+ * Returns a test for whether rights may have been used twice: a node has crashed together with all that knew its
+ * reserved amount. A crash is over once all nodes have been ready and linked for a while.
+ */
+export function watchForgetfulCrashes(world: World, key: string): () => boolean {
+  const { loop, plan } = world;
+  let [isRecovering, haveOverlapped, disturbedAt] = [false, false, 0];
   world.onCrash.add((_, losesPower) => {
-    if (!plan.hasDisks || (losesPower && plan.fsync !== 'always')) forgetfulCrashes++;
+    if (!isForgetful(world, losesPower) || plan.severity !== 'any') return;
+    haveOverlapped ||= isRecovering;
+    [isRecovering, disturbedAt] = [true, loop.now];
   });
-  // The documented exception: a node crashes together with all that knew its reserved amount.
-  return () => world.lostPartitions.size > 0 || (plan.severity === 'any' && forgetfulCrashes > 1);
+  world.runIn(loop.operator, async () => {
+    for (; !world.isHealed; await loop.pass(250)) {
+      if (!isRecovering) continue;
+      if (!isCalm(world)) disturbedAt = loop.now;
+      isRecovering = loop.now - disturbedAt < SAVED_MS;
+    }
+  });
+  return () => haveOverlapped || world.lostPartitions.has(partitionOfKey(key, plan.partitions));
+}
+
+export function noteSoldOut(world: World): void {
+  world.noteTrial(world.incidents.hasCrashSince(0) ? 'sold out after a crash' : 'sold out');
 }
 
 export const stock: Workload = async (world) => {
   const { loop, plan, random } = world;
   const limits = { min: 0, initial: random.pick([20, 100, 400]) };
   let sold = 0;
-  const mayRepeatRights = watchForgetfulCrashes(world);
+  const mayRepeatRights = watchForgetfulCrashes(world, KEY);
   const check = (): void => {
     const wrong = findOutside(world, KEY, (store) => store.bounded(KEY, limits).value(), 0, limits.initial);
     if (wrong !== undefined) throw new CheckFailed(`oversold: ${wrong}`);
@@ -48,5 +71,8 @@ export const stock: Workload = async (world) => {
     );
   }
   await loop.pass(plan.hasDisks ? 1_500 : 500);
-  return async () => void (await Promise.all(finishers.map((finish) => finish())));
+  return async () => {
+    await Promise.all(finishers.map((finish) => finish()));
+    if (sold > 0 && !mayRepeatRights()) noteSoldOut(world);
+  };
 };

@@ -8,7 +8,10 @@ export const totals: Workload = async (world) => {
   const closers: (() => Promise<void>)[] = [];
   for (const client of [new Client(world, 'biller'), new Client(world, 'biller')]) {
     const db = await client.connect({ exactlyOnce: true, timeout: Infinity });
-    db.on('connected', ({ node, missing }) => world.say(`connected to ${node}, which lacks ${missing}`));
+    db.on('connected', ({ node, known, missing }) => {
+      world.say(`connected to ${node}, which lacks ${missing}`);
+      if (!known) world.noteTrial('exact total after a move');
+    });
     const bill = async (): Promise<void> => {
       const [sum, amount] = [world.random.pick(sums), world.random.between(1, 999)];
       const outcome = await outcomeOf(world, `${sum.key} + ${amount}`, db.counter(sum.key).increment(amount));

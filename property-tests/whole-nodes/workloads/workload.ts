@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { partitionOfKey } from '../../../src/base/hash-slot.js';
 import type { Store } from '../../../src/store/store.js';
+import { DEFAULTS } from '../../../src/sync/options.js';
 import { holdingsOf, type World } from '../world.js';
 
 /**
@@ -41,4 +42,12 @@ export function describeDifference(shown: object, expected: object): string | un
       return `shows ${name} as ${JSON.stringify(is)}, instead of ${JSON.stringify(should)}`;
   }
   return undefined;
+}
+
+/** Makes a new copy of a hash tag's partition need a bulk transfer. Only that carries chunks as they are stored. */
+export function writeManyKeys(world: World, tag: string): Promise<void> {
+  const [first] = readEverywhere(world, tag, (store) => store);
+  return world.loop.call(world.processes.get(first!.node)!, () => {
+    for (let i = 0; i <= DEFAULTS.sliceCells; i++) first!.value.increment(`{${tag}}${i}`);
+  });
 }

@@ -3,7 +3,7 @@ import { CheckFailed } from '../../../../src/testing/simulator/check-failed.js';
 import { converge } from '../../settling.js';
 import type { World } from '../../world.js';
 import type { Durable } from '../custody.js';
-import { readEverywhere, type Workload } from '../workload.js';
+import { readEverywhere, type Workload, writeManyKeys } from '../workload.js';
 import { Account, type Call, LATE_SECONDS } from './account.js';
 import { Attempts } from './attempts.js';
 import { type Customer, LONG_LEASE_MS, Switch } from './switch.js';
@@ -22,14 +22,17 @@ export const calls: Workload = async (world) => {
   [first.standby, second.standby] = [second, first];
   const wallboard = new Wallboard(world);
   await Promise.all([first.connect(), second.connect(), wallboard.subscribe(accounts, first.name)]);
-  const history = random.chance(35) ? LATE_SECONDS : 10;
+  const history = random.chance(25) ? LATE_SECONDS : 10;
   await first.client.run(() =>
     Promise.all([
       ...accounts.map((account) => first.bill(account, 0, random.pick([1_000, 100_000]))),
       ...Array.from({ length: history }, (_, i) => first.bill(accounts[0]!, history - i, 0)),
     ]),
   );
-  if (history === LATE_SECONDS) world.noteTrial('several chunks');
+  if (history === LATE_SECONDS) {
+    await writeManyKeys(world, accounts[0]!.name);
+    world.noteTrial('several chunks');
+  }
   await loop.pass(plan.hasDisks ? 1_500 : 500);
   for (const one of switches) one.run(customers);
   return async () => {

@@ -3,7 +3,8 @@ import type { WriteOptions } from '../../../../src/client/call-options.js';
 import type { Database } from '../../../../src/client/index.js';
 import { Client, type Outcome, outcomeOf } from '../../clients.js';
 import { KEEPS } from '../../promises.js';
-import type { Period, World } from '../../world.js';
+import type { Period } from '../../incidents.js';
+import type { World } from '../../world.js';
 import type { Custody, Durable } from '../custody.js';
 import { type Account, type Call, LATE_SECONDS } from './account.js';
 import type { Attempts } from './attempts.js';
@@ -98,7 +99,8 @@ export class Switch {
     const world = this.#world;
     const hasSurvived = (signal: Signal, witnesses: readonly number[]): boolean =>
       signal.outcome === 'done' &&
-      (world.lastCrashAt < signal.from || (witnesses.includes(signal.witness) && !this.#mayHaveMoved(signal)));
+      (!world.incidents.hasCrashSince(signal.from) ||
+        (witnesses.includes(signal.witness) && !this.#mayHaveMoved(signal)));
     if (join.outcome === 'refused') return false;
     if (leave !== undefined && leave.outcome !== 'refused') {
       const hasSeenJoin = !this.#mayHaveMoved({ from: join.from, until: leave.until });

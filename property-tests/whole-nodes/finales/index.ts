@@ -1,0 +1,31 @@
+/**
+ * Sequences of faults that chance would take thousands of seeds to find. One may follow the checks of a world, in the
+ * cluster that the random faults have left.
+ */
+import { AMPLE_BYTES } from '../plan.js';
+import type { World } from '../world.js';
+import { presumedDead } from './presumed-dead.js';
+import { relay } from './relay.js';
+import { succession } from './succession.js';
+
+const FINALES = { succession, relay, 'presumed dead': presumedDead };
+
+export type Finale = keyof typeof FINALES;
+
+export async function runFinale(world: World): Promise<void> {
+  const name = world.plan.finale ?? chooseFinale(world);
+  if (name === undefined) return;
+  world.say(`FINALE ${name}`);
+  for (const client of world.clients) {
+    client.isAlive = false;
+    world.network.reset(client);
+  }
+  await FINALES[name](world);
+}
+
+function chooseFinale({ hasQuorum, lostPartitions, plan, random, running }: World): Finale | undefined {
+  if (plan.workloads !== undefined || plan.partitions > 1 || plan.roomBytes < AMPLE_BYTES) return undefined;
+  if (hasQuorum && random.chance(60)) return 'succession';
+  if (running.length > 1 && random.chance(15)) return 'relay';
+  return lostPartitions.size === 0 && random.chance(15) ? 'presumed dead' : undefined;
+}

@@ -1,0 +1,58 @@
+/** What has happened to which nodes, and when. A check excuses a finding only with an incident that explains it. */
+
+/** In the time of the event loop. */
+export interface Period {
+  readonly from: number;
+  until: number;
+}
+
+/**
+ *   crash      an end that may lose writes
+ *   handover   an orderly start or end, or a failover by an operator
+ *   cut        `nodes` do not reach `others`
+ *   pause      a process does not run
+ *   disk       a disk is full, broken or hung
+ */
+type Kind = 'crash' | 'handover' | 'cut' | 'pause' | 'disk';
+
+export interface Incident extends Period {
+  readonly kind: Kind;
+  readonly nodes: readonly string[];
+  readonly others: readonly string[];
+}
+
+/** After an incident, nodes notice a silent peer, dial again or retry their disk within this time. */
+const AFTERMATH_MS = 10_000;
+
+export class Incidents {
+  /** Ascending by `from`. */
+  readonly #all: Incident[] = [];
+  readonly #now: () => number;
+
+  constructor(now: () => number) {
+    this.#now = now;
+  }
+
+  note(kind: Kind, nodes: readonly string[], ms: number, others: readonly string[] = []): Incident {
+    const incident = { kind, nodes, others, from: this.#now(), until: this.#now() + ms };
+    this.#all.push(incident);
+    return incident;
+  }
+
+  /** Those of some kinds that, with their aftermath, reach into the time from `from` until now. */
+  since(from: number, ...kinds: readonly Kind[]): Incident[] {
+    return this.#all.filter(({ kind, until }) => kinds.includes(kind) && until + AFTERMATH_MS >= from);
+  }
+
+  hasCrashSince(time: number): boolean {
+    return this.#all.some(({ kind, from }) => kind === 'crash' && from >= time);
+  }
+
+  /** The latest time from which a node and its disk have worked for `ms`. */
+  lastSmoothRun(node: string, ms: number): number {
+    let end = this.#now();
+    for (const { kind, nodes, from, until } of this.since(0, 'pause', 'disk').toReversed())
+      if (nodes.includes(node) && until + (kind === 'disk' ? AFTERMATH_MS : 0) > end - ms) end = Math.min(end, from);
+    return end - ms;
+  }
+}
