@@ -25,7 +25,7 @@ export async function runFinale(world: World): Promise<void> {
 
 function chooseFinale({ hasQuorum, lostPartitions, plan, random, running }: World): Finale | undefined {
   if (plan.workloads !== undefined || plan.partitions > 1 || plan.roomBytes < AMPLE_BYTES) return undefined;
-  if (hasQuorum && random.chance(60)) return 'succession';
+  if (hasQuorum) return 'succession';
   if (running.length > 1 && random.chance(15)) return 'relay';
   return lostPartitions.size === 0 && random.chance(15) ? 'presumed dead' : undefined;
 }

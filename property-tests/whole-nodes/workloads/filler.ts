@@ -61,7 +61,7 @@ async function rename(db: Database, id: number): Promise<void> {
 
 async function fill(world: World, db: Database): Promise<void> {
   const count = ((1 - LIVE_SHARE) * world.plan.roomBytes + UNNOTICED_BYTES) / VALUE.length;
-  for (let i = 0; i < count && !world.isHealed; i++) {
+  for (let i = 0; i < count; i++) {
     const outcome = await outcomeOf(world, `filler/${i}`, db.register(`filler/${i}`).set(VALUE));
     if (outcome === 'refused' && !world.faults.includes('full memory')) world.faults.push('full memory');
     await world.loop.pass(30);
