@@ -67,6 +67,13 @@ export function commandOf(build: string): string {
 export async function releaseOf(build: string): Promise<Release> {
   const { href } = pathToFileURL(join(build, 'dist', 'testing', 'simulator', 'release.js'));
   const { CURRENT } = (await import(/* @vite-ignore */ href)) as { readonly CURRENT: Release };
+  // Before release 0.6, `CURRENT` does not name its protocol, and release 0.2 lacks this file.
+  const file = join(build, 'dist', 'base', 'protocol-version.js');
+  const { PROTOCOL: protocol } = (
+    existsSync(file) ? await import(/* @vite-ignore */ pathToFileURL(file).href) : { PROTOCOL: 1 }
+  ) as { PROTOCOL: number };
+  // Earlier releases estimate other quantiles from the same state, and the model knows only the present ones.
+  const types = CURRENT.types.filter((type) => protocol > 4 || type !== 'quantiles');
   // A copy, because the simulator tells releases apart by their identity, and may itself run from this build.
-  return { ...CURRENT };
+  return { ...CURRENT, protocol, types };
 }

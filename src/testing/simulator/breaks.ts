@@ -104,7 +104,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     hole: 'H8',
     bug: 'cells that a full frame omits are kept, so removed data returns',
     bias: { types: ['set', 'register'], faults: ['crash', 'cut', 'break'], shape: 'mesh' },
-    from: 604,
+    from: 650,
     introduce: changingFrames((frame) => ({ ...frame, removesOmitted: false })),
   },
   'forward-visible-changes': {
@@ -175,7 +175,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'collect-at-once': {
     hole: 'H9',
     bug: 'removals are dropped before the other members have them',
-    from: 62,
+    from: 91,
     introduce: ({ store: { replica } }) => {
       const { ghosts, vv } = replica;
       const collect = ghosts.collect.bind(ghosts);
@@ -230,6 +230,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'ignore-third-nodes': {
     bug: 'a key counts as unknown to an absent member, although a third node has passed it on',
     bias: { ...OUTAGE, types: ['counter', 'expiry'], faults: ['long absence', 'cut'], writePercent: 4 },
+    from: 40,
     introduce: ({ store: { replica } }) => {
       const { keyBirths } = replica;
       const begin = keyBirths.beginPeriod.bind(keyBirths);
@@ -239,6 +240,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'drop-sums-of-absent': {
     bug: 'the reset of a sum is dropped although an absent member has contributed to the sum',
     bias: { ...OUTAGE, types: ['counter', 'sorted'] },
+    from: 41,
     introduce: ({ store: { replica } }) => {
       const { ghosts, vv } = replica;
       const collect = ghosts.collect.bind(ghosts);

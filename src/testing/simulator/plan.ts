@@ -101,6 +101,7 @@ export interface Plan {
 
 /** The timeouts and size limits of replication. Passed unchanged to each node as part of its `ReplicatorOptions`. */
 export interface Times {
+  readonly protocol?: number;
   readonly heartbeatMs: number;
   /** A link without messages is closed after this time. */
   readonly silenceMs: number;

@@ -4,6 +4,7 @@
  * exports its own `CURRENT`, so a simulation can mix both releases, as a rolling upgrade does (scripts/previous.ts).
  */
 import type { Issuers } from '../../base/issuers.js';
+import { PROTOCOL } from '../../base/protocol-version.js';
 import * as logs from '../../crdt/log/log.js';
 import { typeOfName } from '../../crdt/registry.js';
 import { TYPE_NAMES } from '../../crdt/schema.js';
@@ -24,6 +25,8 @@ import { subjectOfElement, subjectOf } from '../subjects.js';
 export interface Release extends Inspector {
   /** The data types of this release. */
   readonly types: readonly TypeName[];
+  /** Its newest protocol between nodes; 3 by default. */
+  readonly protocol?: number;
   store(options: ReplicaOptions): Engine;
   replicator(store: Engine, options: ReplicatorOptions): Replicator;
   journalWriter(store: Engine, options: JournalWriterOptions): JournalWriter;
@@ -61,6 +64,7 @@ export function releaseFor(random: Random, older: Release | undefined, lastRun: 
 }
 
 export const CURRENT: Release = {
+  protocol: PROTOCOL,
   store(options) {
     const store = new Engine({ ...options, verifies: true });
     // A world has too few cells to exceed the usual budget.

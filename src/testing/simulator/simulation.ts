@@ -52,7 +52,7 @@ import { countFault, newStatistics, type Statistics } from './statistics.js';
 import { checkAgreement } from './agreement.js';
 import { describeMessage, Transcript } from './transcript.js';
 import { Turn } from './workload.js';
-import { OBSERVED_SUMS } from '../../base/protocol-version.js';
+import { OBSERVED_SUMS, PROTOCOL } from '../../base/protocol-version.js';
 
 export interface SimulationOptions {
   /** A known bug to reintroduce. */
@@ -132,10 +132,9 @@ export class Simulation implements World {
     const isOutage = breakage === undefined && types === undefined && seed % OUTAGE_EVERY === 0;
     const bias = isOutage ? drawOutage(this.random) : breakage?.bias;
     const plan = drawPlan(this.random, types ?? previous?.types ?? TYPE_NAMES, lightCells, bias);
-    // Plain increments would open the gate, which these worlds keep closed (`#write`).
-    const staysBehindGate = previous !== undefined || options.breakage !== undefined;
-    const times = { protocol: OBSERVED_SUMS - 1, ...plan.times };
-    this.plan = staysBehindGate ? { ...plan, times } : plan;
+    // A gate beyond the previous release would lock its nodes out, and plain writes open every gate that they can.
+    const protocol = previous === undefined ? PROTOCOL : (previous.protocol ?? OBSERVED_SUMS - 1);
+    this.plan = { ...plan, times: { protocol, ...plan.times } };
     this.#absences = new Absences(this.network, this.plan);
     this.nodes = this.plan.nodes;
     this.transcript = new Transcript(options.lines ?? 0);
@@ -411,8 +410,7 @@ export class Simulation implements World {
   /** Performs the random client writes of one turn of the event loop. */
   #write(process: Process): void {
     const turn = new Turn(process, this.plan, this.random, this.now);
-    // The seeds of known bugs were found without the writes behind the version gate.
-    turn.run(this.history, this.#options.previous === undefined && this.#options.breakage === undefined);
+    turn.run(this.history);
     if (turn.wasRolledBack) countFault(this.statistics, 'rollback');
     this.#finishTurn(process, turn);
   }

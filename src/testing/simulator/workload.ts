@@ -21,7 +21,7 @@ import { onStoreOf, subjectOf } from '../subjects.js';
 import type { History, Operation } from './history.js';
 import type { Key, Plan } from './plan.js';
 import { EPOCH_MS, type Process } from './process.js';
-import { PROTOCOL } from '../../base/protocol-version.js';
+import { OBSERVED_SUMS, PROTOCOL } from '../../base/protocol-version.js';
 import { MARKS } from '../../store/writes/version-gate.js';
 
 /**
@@ -64,9 +64,9 @@ export class Turn {
     this.#seen = process.seen() ?? [];
   }
 
-  /** Performs a transaction or a few single operations, and records them. @param mayUpgrade whether no node runs an older release */
-  run(history: History, mayUpgrade = false): void {
-    if (mayUpgrade) this.#passGate();
+  /** Performs a transaction or a few single operations, and records them. */
+  run(history: History): void {
+    this.#passGate();
     const random = this.#random;
     if (random.chance(25) && this.#allows('transaction')) {
       const rollsBack = this.#plan.faults.has('rollback') && random.chance(40);
@@ -79,7 +79,8 @@ export class Turn {
   #passGate(): void {
     const { store } = this.#process;
     const before = store.dot;
-    this.#isUpgraded = store.gate.tryUse(PROTOCOL);
+    const { protocol = PROTOCOL } = this.#plan.times;
+    this.#isUpgraded = protocol >= OBSERVED_SUMS && store.gate.tryUse(protocol);
     if (store.dot > before) this.#recordOperation(RIGHTS_PLACEHOLDER, { op: { kind: 'delete' } }, store.dot);
   }
 
@@ -100,7 +101,7 @@ export class Turn {
         return operation === undefined ? [] : [{ key, operation }];
       });
       if (match !== undefined) this.#recordOperation(match.key, match.operation, dot);
-      else if (dot === lastRightsDot(store) || dot === lastOwnDot(store, register.tag, MARKS[PROTOCOL] as string))
+      else if (dot === lastRightsDot(store) || MARKS.some((mark) => dot === lastOwnDot(store, register.tag, mark)))
         this.#recordOperation(RIGHTS_PLACEHOLDER, { op: { kind: 'delete' } }, dot);
       else
         this.problem ??= `dots: the background work used ${store.dot - before} dots, of which ${dot} belongs to no key`;
