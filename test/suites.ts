@@ -35,6 +35,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/objects/backed.test', // minio
     'test/objects/backing.test', // minio
     'test/objects/write-order.test', // minio
+    'test/package/peers.test', // the registry of npm, Node.js 24
     'test/readme.test', // redis-cli
   ],
   /** Campaigns in virtual time. They can run at any speed, and so in the pauses of other suites. */

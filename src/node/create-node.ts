@@ -90,6 +90,11 @@ export function hasLinkTo(node: MerganserNode, member: string): boolean {
   return node.parts.replicator.membership.members.get(member)?.linkId !== undefined;
 }
 
+/** Whether a node has sent all changes to its subscribers. */
+export function hasServedSubscribers(node: MerganserNode): boolean {
+  return node.parts.endpoints.service?.topics.areSent() !== false;
+}
+
 async function startAndAwaitReady(options: NodeOptions): Promise<MerganserNode> {
   const node = await startNode(resolveOptions(options));
   if (options.eager === true) return node;

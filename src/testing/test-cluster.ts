@@ -5,16 +5,21 @@
 import { checkDuration, wrongArgument } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { checkKnown } from '../base/known-options.js';
-import { type ConnectOptions, createClient, type Database } from '../client/index.js';
+import type { ConnectOptions, Database } from '../client/index.js';
 import type { MerganserNode } from '../node/assembly/node.js';
 import type { NodeOptions } from '../node/assembly/node-options.js';
-import { hasLinkTo } from '../node/create-node.js';
-import { performance, setTimeout } from '../node/runtime/real-time.js';
+import { hasLinkTo, hasServedSubscribers } from '../node/create-node.js';
+import { performance } from '../node/runtime/real-time.js';
 import { Mesh } from './real/mesh.js';
+import { type ClientWrite, pause, TestClient } from './real/test-client.js';
 import { TestRegion } from './real/test-region.js';
 
 const CONVERGE_MS = 30_000;
 const POLL_MS = 2;
+/** A subscriber with a long throttle, or one that does not read, is not awaited for longer. */
+const SUBSCRIBERS_MS = 2_500;
+/** Listeners may write and subscribe in turn. A program that writes all the time never becomes quiet. */
+const MAX_ROUNDS = 10;
 /** The cluster sets these itself, or cannot honour them in `kill` and `cut`. */
 const RESERVED = ['region', 'node', 'listen', 'join', 'advertise', 'eager', 'data', 'partitions'] as const;
 
@@ -33,6 +38,14 @@ export interface TestClock {
   /** Milliseconds since 1970. */
   now(): number;
   advance(ms: number): void;
+}
+
+/** @internal */
+export interface Interceptor {
+  /** Sends a write of one of the cluster's clients. */
+  write(write: ClientWrite): Promise<unknown>;
+  /** Whether the application's own connections to a region break, before they carry the answer to a write. */
+  breaksAfterWrite(region: string): boolean;
 }
 
 /** Starts a new cluster, and resolves once its regions are linked. Errors: BAD_ARGUMENT, and those of `createNode`. */
@@ -57,7 +70,8 @@ export class TestCluster<Region extends string = string> {
   /** The names of the links that the test has cut. */
   readonly #cuts = new Set<string>();
   readonly #usualClients = new Map<Region, Database>();
-  readonly #clients: Database[] = [];
+  readonly #clients: TestClient[] = [];
+  #interceptor: Interceptor | undefined;
 
   /** @internal */
   constructor(options: TestClusterOptions<Region>) {
@@ -73,10 +87,15 @@ export class TestCluster<Region extends string = string> {
       },
     };
     this.#mesh = new Mesh(regions, () => oneWayMs);
+    // Only one node can listen on a given port.
+    const { globalRedisPort: _, ...ofOthers } = node;
     for (const region of regions)
       this.#regions.set(
         region,
-        new TestRegion({ ...node, region, node: region }, { now: time, isSetByTest: () => true }),
+        new TestRegion(
+          { ...(region === regions[0] ? node : ofOthers), region, node: region },
+          { now: time, isSetByTest: () => true },
+        ),
       );
   }
 
@@ -102,21 +121,44 @@ export class TestCluster<Region extends string = string> {
 
   /** The address of a region for the SDK and HTTP. It survives a restart. */
   url(region: Region): string {
-    return `http://127.0.0.1:${this.#region(region).clientPort}`;
+    return `http://127.0.0.1:${this.#region(region).ports.application}`;
   }
 
   redisUrl(region: Region): string {
     return this.url(region).replace('http', 'redis');
   }
 
+  /** The address of a region's global Redis port. Errors: BAD_CONFIG without the node option `primaryRegion`. */
+  globalRedisUrl(region: Region): string {
+    const port = this.#region(region).ports.global;
+    if (port !== 0) return `redis://127.0.0.1:${port}`;
+    throw new MerganserError(
+      'BAD_CONFIG',
+      `the cluster has no global port: give it node: { primaryRegion: '${region}' }`,
+    );
+  }
+
+  /** @internal */
+  intercept(interceptor: Interceptor | undefined): void {
+    this.#interceptor = interceptor;
+    for (const [name, region] of this.#regions)
+      region.breakAfterWrite(interceptor && (() => interceptor.breaksAfterWrite(name)));
+  }
+
   /** The client of a region, or with options a further one. It closes with the cluster. */
   client(region: Region, options?: ConnectOptions): Database {
     const usual = options === undefined ? this.#usualClients.get(region) : undefined;
     if (usual !== undefined) return usual;
-    const db = createClient(this.url(region), options);
-    this.#clients.push(db);
-    if (options === undefined) this.#usualClients.set(region, db);
-    return db;
+    const url = `http://127.0.0.1:${this.#region(region).ports.cluster}`;
+    const client = new TestClient(
+      region,
+      url,
+      options ?? {},
+      (write) => this.#interceptor?.write(write) ?? write.send(),
+    );
+    this.#clients.push(client);
+    if (options === undefined) this.#usualClients.set(region, client.db);
+    return client.db;
   }
 
   /** The running node of a region. Errors: BAD_ARGUMENT. */
@@ -153,9 +195,31 @@ export class TestCluster<Region extends string = string> {
     await started;
   }
 
-  /** Waits until these regions, or all that run, have each other's writes. Errors: BAD_ARGUMENT during a cut, TIMEOUT. */
+  /**
+   * Waits until these regions, or all that run, have each other's writes, and their clients from `client` are connected
+   * and have delivered these to their subscriptions. Errors: BAD_ARGUMENT during a cut, TIMEOUT.
+   */
   async converged(...regions: readonly Region[]): Promise<void> {
-    const nodes = (regions.length === 0 ? this.running : regions).map((region) => this.node(region));
+    const names = regions.length === 0 ? this.running : regions;
+    const nodes = names.map((region) => this.node(region));
+    const clients = this.#clients.filter(({ region }) => names.includes(region as Region));
+    const countEvents = (): number => clients.reduce((sum, { events }) => sum + events, 0);
+    const isServed = (): boolean =>
+      nodes.every(hasServedSubscribers) && clients.every(({ throttledUntil }) => throttledUntil < performance.now());
+    let deadline: number | undefined;
+    for (let [round, events] = [0, -1]; round < MAX_ROUNDS && events !== countEvents(); round++) {
+      events = countEvents();
+      await Promise.all(clients.map((client) => client.roundTrip()));
+      await this.replicated(names);
+      deadline ??= performance.now() + SUBSCRIBERS_MS;
+      while (!isServed() && performance.now() < deadline) await pause(POLL_MS);
+      await Promise.all(clients.filter(({ db }) => db.status().subscriptions > 0).map((client) => client.roundTrip()));
+    }
+  }
+
+  /** @internal Like `converged`, for the nodes alone. */
+  async replicated(regions: readonly Region[]): Promise<void> {
+    const nodes = regions.map((region) => this.node(region));
     const pairs = nodes.flatMap((one) => nodes.flatMap((other) => (one === other ? [] : [[one, other] as const])));
     for (const [{ region }, other] of pairs)
       if (this.#cuts.has(this.#mesh.nameOf(region, other.region)))
@@ -168,7 +232,7 @@ export class TestCluster<Region extends string = string> {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#clients.splice(0).map((db) => db.close({ signal: AbortSignal.abort() })));
+    await Promise.all(this.#clients.splice(0).map(({ db }) => db.close({ signal: AbortSignal.abort() })));
     await this.#mesh.close();
     await Promise.all([...this.#regions.values()].map((region) => region.close()));
   }
@@ -200,7 +264,7 @@ export class TestCluster<Region extends string = string> {
     const deadline = performance.now() + CONVERGE_MS;
     for (let text = obstacle(); text !== undefined; text = obstacle()) {
       if (performance.now() > deadline) throw new MerganserError('TIMEOUT', `${text} after ${CONVERGE_MS} ms`);
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await pause(POLL_MS);
     }
   }
 }

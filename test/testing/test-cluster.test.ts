@@ -90,8 +90,53 @@ it.each([
   expect(await db.register('offer').get()).toBe('10 %');
   cluster.clock.advance(DAY);
   expect(await db.register('offer').get()).toBeUndefined();
-  await vi.waitFor(() => expect(shown).toHaveBeenLastCalledWith(undefined));
+  await cluster.converged();
+  expect(shown).toHaveBeenLastCalledWith(undefined);
   expect(Math.floor((cluster.clock.now() - Date.parse(date)) / DAY)).toBe(2);
+});
+
+it('converged waits for subscriptions, and for what their listeners write', async () => {
+  const cluster = await aTestCluster();
+  const [us, eu, ap] = [cluster.client('us'), cluster.client('eu'), cluster.client('ap')];
+  const shown = { copy: 0, total: 0, throttled: 0, followed: 0 };
+  eu.counter('calls').subscribe((n) => void eu.register('copy').set(n));
+  ap.register<number>('copy').subscribe((n = 0) => (shown.copy = n));
+  ap.totals('calls').subscribe(({ sum }) => (shown.total = sum));
+  ap.counter('calls').subscribe((n) => (shown.throttled = n), { throttle: 100 });
+  ap.log('records').subscribeSince(({ entries }) => (shown.followed += entries.length));
+  for (let n = 1; n <= 5; n++) {
+    await Promise.all([us.counter('calls').increment(), us.log('records').append(n)]);
+    await cluster.converged();
+    expect(shown).toEqual({ copy: n, total: n, throttled: n, followed: n });
+  }
+});
+
+it.each(['local', 'session'] as const)(
+  'converged waits until a client has restored its shares (%s reads)',
+  async (read) => {
+    const cluster = await aTestCluster({ regions: ['us', 'eu'] });
+    cluster.cut('eu');
+    await cluster.client('eu', { read }).gauge('up').add(1);
+    await cluster.kill('eu');
+    cluster.heal();
+    await cluster.restart('eu');
+    await cluster.converged();
+    expect(cluster.node('us').store.gauge('up').value()).toBe(1);
+  },
+);
+
+it('the global port grants a lock once for all regions, also after a restart of its region', async () => {
+  const cluster = await aTestCluster({ regions: ['us', 'eu'], node: { primaryRegion: 'us' } });
+  const clients = cluster.regions.map((region) =>
+    new Redis(cluster.globalRedisUrl(region)).on('error', () => undefined),
+  );
+  atTheEnd(() => clients.forEach((redis) => redis.disconnect()));
+  const lock = async (name: string) => new Set(await Promise.all(clients.map((redis) => redis.setnx(name, 1))));
+  expect(await lock('first')).toEqual(new Set([0, 1]));
+  await cluster.kill('us');
+  await cluster.restart('us');
+  await vi.waitFor(() => Promise.all(clients.map((redis) => redis.get('first'))));
+  expect(await lock('second')).toEqual(new Set([0, 1]));
 });
 
 it.each<[object, string]>([

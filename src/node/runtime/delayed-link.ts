@@ -69,6 +69,7 @@ export class DelayedLink {
   #carriedBytes = 0;
   /** The value of `carriedBytes` at which the next break occurs. */
   #breakAt = Number.POSITIVE_INFINITY;
+  #isBreakDue: (() => boolean) | undefined;
 
   constructor(options: DelayedLinkOptions) {
     this.#properties = {
@@ -157,6 +158,11 @@ export class DelayedLink {
     this.#breakAt = this.#carriedBytes + bytes;
   }
 
+  /** Asks before each delivery whether to reset every connection instead. */
+  breakWhen(isDue: (() => boolean) | undefined): void {
+    this.#isBreakDue = isDue;
+  }
+
   status(): DelayedLinkStatus {
     let bufferedBytes = 0;
     for (const connection of this.#connections) bufferedBytes += connection.bufferedBytes;
@@ -214,6 +220,7 @@ export class DelayedLink {
 
   /** Returns how many of `bytes` may pass before the break set by `breakAfter`, and adds them to `#carriedBytes`. */
   #carryUntilBreak(bytes: number): number {
+    if (this.#isBreakDue?.() === true) return 0;
     const carried = Math.min(bytes, this.#breakAt - this.#carriedBytes);
     this.#carriedBytes += carried;
     return carried;

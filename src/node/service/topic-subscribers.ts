@@ -25,6 +25,11 @@ export class TopicSubscribers {
     return this.#subscribers.size;
   }
 
+  /** Whether each has begun to read the last change. */
+  get areArmed(): boolean {
+    return this.#armed.length >= this.size;
+  }
+
   add(subscriber: Subscriber): void {
     this.#subscribers.add(subscriber);
     charge(subscriber, this.chargedBytes);

@@ -210,6 +210,11 @@ export class Topic {
     return !this.#isStale && !this.#isReading;
   }
 
+  /** Whether all subscribers were sent the present answer. */
+  get isSent(): boolean {
+    return this.isCurrent && this.#subscribers.areArmed;
+  }
+
   /** The encoded value, or the error of reading it. The same object until the value has changed. */
   get answer(): Pieces | MerganserError {
     const last = this.#lastAnswer;
@@ -478,6 +483,13 @@ export class Topics {
       const time = topic.checkClock();
       if (time !== undefined) this.#checkClockAt(topic, time);
     }
+  }
+
+  /** Whether no subscriber waits for a change. A test cluster polls this. */
+  areSent(): boolean {
+    this.#host.store.notifyWatchers();
+    for (const topic of this.#timed) topic.checkClock();
+    return [...this.#topics.values()].every(({ isSent }) => isSent);
   }
 
   /** Repeats the reads that have failed. Called every few seconds. */

@@ -1,4 +1,7 @@
-/** One region of a `TestCluster`: its successive nodes, behind a port for clients that outlives them. */
+/** One region of a `TestCluster`: its successive nodes, behind ports for clients that outlive them. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { MerganserError } from '../../base/error.js';
 import { PARTS, reserveOf } from '../../crdt/bounded/escrow-parts.js';
 import type { MerganserNode } from '../../node/assembly/node.js';
 import type { NodeOptions } from '../../node/assembly/node-options.js';
@@ -20,8 +23,11 @@ export class TestRegion {
   isOn = false;
   /** The port of the running node's listener. */
   port = 0;
-  clientPort = 0;
+  /** For the clients of the cluster, for those of the application, and for its clients of the global port. */
+  readonly ports = { cluster: 0, application: 0, global: 0 };
+  #globalRedisPort = 0;
   readonly #clientLink = new DelayedLink({ oneWayMs: 0 });
+  readonly #applicationLink = new DelayedLink({ oneWayMs: 0 });
   readonly #options: NodeOptions;
   readonly #clock: WallClock;
 
@@ -40,16 +46,37 @@ export class TestRegion {
   /** @param others the regions to join */
   async start(others: readonly string[]): Promise<void> {
     this.isOn = true;
-    this.clientPort ||= await this.#clientLink.portTo(() => this.port);
+    this.ports.cluster ||= await this.#clientLink.portTo(() => this.port);
+    this.ports.application ||= await this.#applicationLink.portTo(() => this.port);
+    const hasGlobalPort = this.#options.primaryRegion !== undefined;
+    if (hasGlobalPort) {
+      this.ports.global ||= await this.#applicationLink.portTo(() => this.#globalRedisPort);
+      this.#globalRedisPort = this.#options.globalRedisPort ?? (await unusedPort());
+    }
     const join = others.map((region) => `ws://127.0.0.1:${this.routes.get(region)}`);
     this.node = await startForTest(
-      { ...TIMES, ...this.#options, listen: '127.0.0.1:0', advertise: [], join },
+      {
+        ...TIMES,
+        ...this.#options,
+        listen: '127.0.0.1:0',
+        advertise: [],
+        join,
+        ...(hasGlobalPort && { globalRedisPort: this.#globalRedisPort }),
+      },
       { clock: this.#clock, downAfterMs: DOWN_AFTER_MS },
     );
     this.port = Number(new URL(this.node.url as string).port);
     engineOf(this.node.store).rights.assignInitialRights(/* checkMs */ 0);
     await this.node.ready();
     this.#clientLink.heal();
+    this.#applicationLink.heal();
+  }
+
+  /** Asks whether to break the application's own connections, when they are to carry bytes after a write of the node. */
+  breakAfterWrite(isDue: (() => boolean) | undefined): void {
+    const lastWrite = (): number | undefined => this.node && engineOf(this.node.store).dot;
+    let seen = lastWrite();
+    this.#applicationLink.breakWhen(isDue && (() => seen !== (seen = lastWrite()) && isDue()));
   }
 
   /** The node closes in order, but nobody hears it any more. */
@@ -57,12 +84,24 @@ export class TestRegion {
     const { node } = this;
     [this.node, this.isOn, this.port] = [undefined, false, 0];
     this.#clientLink.cut();
+    this.#applicationLink.cut();
     cutPeers?.();
+    // Otherwise the primary of the global port would wait for a successor.
+    if (node !== undefined && this.ports.global !== 0)
+      engineOf(node.store).fence(new MerganserError('SHUTTING_DOWN', `${node.name} was killed`));
     await node?.close();
   }
 
   async close(): Promise<void> {
     await this.kill();
-    await this.#clientLink.close();
+    await Promise.all([this.#clientLink.close(), this.#applicationLink.close()]);
   }
+}
+
+async function unusedPort(): Promise<number> {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), 'close');
+  return port;
 }
