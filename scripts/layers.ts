@@ -17,11 +17,12 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   store: ['base', 'crdt'],
   protocol: ['base', 'crdt', 'store'],
   sync: ['base', 'crdt', 'store'],
-  objects: ['base', 'crdt', 'store'],
-  node: ['base', 'crdt', 'store', 'protocol', 'sync', 'objects'],
+  system: ['base'],
+  objects: ['base', 'crdt', 'store', 'system'],
+  node: ['base', 'crdt', 'store', 'protocol', 'sync', 'system', 'objects'],
   client: ['base', 'crdt', 'store', 'protocol'],
   react: ['client'],
-  cli: ['base', 'crdt', 'store', 'protocol', 'sync', 'objects', 'node', 'client'],
+  cli: ['base', 'crdt', 'store', 'protocol', 'sync', 'system', 'objects', 'node', 'client'],
   // The page shows the status of the node and of the demo, and has the commands of the prompt.
   console: [
     'react',
@@ -39,7 +40,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
     'node/cluster/history-report.ts',
     'node/service/slow-commands.ts',
   ],
-  testing: ['base', 'crdt', 'store', 'protocol', 'sync', 'objects', 'node', 'client'],
+  testing: ['base', 'crdt', 'store', 'protocol', 'sync', 'system', 'objects', 'node', 'client'],
 };
 /** The folders of src/node, from the lowest. Each imports only itself and those before it. */
 const NODE_FOLDERS: readonly string[] = [
@@ -76,6 +77,13 @@ const forbidden: IForbiddenRuleType[] = [
     from: { path: `^src/node/${folder}/` },
     to: { path: '^src/node/', pathNot: `^src/node/(${NODE_FOLDERS.slice(0, i + 1).join('|')})/` },
   })),
+  {
+    name: 'core-without-objects',
+    comment: 'the core runs no code of object storage; the assembly passes in what it needs',
+    severity: 'error',
+    from: { path: '^src/node/(runtime|access|memory|storage|cluster|primary|service|frontends/sdk)/' },
+    to: { path: '^src/objects/', dependencyTypesNot: ['type-only'] },
+  },
   {
     name: 'separate-frontends',
     comment: 'no front end imports another',

@@ -16,6 +16,7 @@ describe('the pages of the types, of transactions, snapshots, caches and collect
   it.each([
     ...pages,
     'docs/build/transactions.md',
+    'docs/build/once.md',
     'docs/build/snapshots.md',
     'docs/build/caches.md',
     'docs/build/collections.md',

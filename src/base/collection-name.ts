@@ -44,3 +44,8 @@ export function readDocumentKey(key: string): readonly [collection: string, id: 
   const end = key.indexOf(SEPARATOR);
   return end <= 0 ? undefined : [key.slice(0, end), key.slice(end + 1)];
 }
+
+/** The common prefix of a collection's object keys, such as `jobs/`. */
+export function folderOf(collection: string): string {
+  return `${encodeURIComponent(collection)}/`;
+}

@@ -3,6 +3,7 @@
  * they keep alive.
  */
 import { IN_PAGE } from './in-page.js';
+import { decodeSlowly, encodeSlowly } from './utf8-fallback.js';
 // Node.js and browsers both have these classes, but this layer is compiled without the types of either.
 declare const TextEncoder: new () => { encode(text: string): Uint8Array };
 declare const TextDecoder: new (
@@ -13,9 +14,12 @@ declare const TextDecoder: new (
 /** `text.length` counts UTF-16 units. Each takes one to three bytes in UTF-8. */
 const MAX_BYTES_PER_UNIT = 3;
 
-const ENCODER = new TextEncoder();
+const ENCODER = IN_PAGE || typeof TextEncoder === 'function' ? new TextEncoder() : { encode: encodeSlowly };
 /** `ignoreBOM` keeps a leading byte order mark in the text, because it can be a part of a value. */
-const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const DECODER =
+  IN_PAGE || typeof TextDecoder === 'function'
+    ? new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+    : { decode: decodeSlowly };
 
 /** Encodes a text as UTF-8. */
 export function utf8(text: string): Uint8Array {

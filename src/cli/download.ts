@@ -6,7 +6,7 @@ import { rmSync } from 'node:fs';
 import { lstat, open, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { MerganserError } from '../base/error.js';
-import { syncFolder } from '../objects/slices/sync-folder.js';
+import { syncFolder } from '../system/sync-folder.js';
 import { isStream, statOf, STDIO } from './files.js';
 import { requestStream, readStatus } from './request.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';
@@ -14,7 +14,7 @@ import { isOtherUser, pathToWrite } from './settings/other-user.js';
 import { onStopSignals } from './shutdown.js';
 import { writeError } from './write-error.js';
 import { PRIVATE_FILE } from '../node/runtime/file-modes.js';
-import { rename } from '../objects/slices/rename.js';
+import { rename } from '../system/rename.js';
 
 interface Source {
   /** The address of the node. */

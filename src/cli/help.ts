@@ -8,7 +8,8 @@ const GROUPS: Readonly<Record<string, string>> = {
     'global-redis-port primary-region failover-after failover-async no-redis-primary redis-replica-role sentinel-port sentinel-name',
   'Memory and disk:': 'data fsync accept-damage max-memory spill ttl cache maxmemory-policy redis-maxmemory',
   'Security:': 'secret-file tls-cert tls-key tls-ca no-tls plain-redis insecure allow-origin allow-host trust-proxy',
-  'Users of an application:': 'jwt-issuer jwt-audience jwt-allow jwks-url jwt-key-file jwt-secret-file jwt-issuer-file',
+  'Users of an application:':
+    'jwt-issuer jwt-audience jwt-allow jwks-url jwt-key-file jwt-secret-file jwt-issuer-file jwt-same-users-as',
   'Partitions:': 'partitions copies threads weight machine repair-after move-rate',
   'Objects:': 'objects objects-memory objects-disk',
   'Replication:': 'flush no-compress max-bandwidth',

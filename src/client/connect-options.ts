@@ -1,5 +1,5 @@
 /** The options of `connect`, their defaults and validation. */
-import { checkBoolean, withoutUndefined, wrongArgument } from '../base/argument.js';
+import { checkArray, checkBoolean, withoutUndefined, wrongArgument } from '../base/argument.js';
 import { isBytes } from '../base/byte-array.js';
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
@@ -44,6 +44,8 @@ export interface ConnectOptions {
    * last writes. False by default, because it costs memory at the nodes.
    */
   readonly exactlyOnce?: boolean;
+  /** Issuers of JWTs that have the same users. A change between them is a renewal, and keeps the session. */
+  readonly sameIssuers?: readonly string[];
   /**
    * A client with several addresses checks after this many milliseconds whether another node has a much lower latency
    * than the current node, and then again at growing intervals. 15,000 by default, Infinity for never.
@@ -80,6 +82,7 @@ const DEFAULTS = {
   signal: undefined,
   read: 'local',
   exactlyOnce: false,
+  sameIssuers: [],
   recheck: 15_000,
   token: undefined,
   ca: undefined,
@@ -108,6 +111,7 @@ export function resolveConnectOptions(options: ConnectOptions): Settings {
   checkSignal(signal);
   if (read !== 'local' && read !== 'session') throw wrongArgument("read must be 'local' or 'session'", read);
   checkBoolean('exactlyOnce', exactlyOnce);
+  checkArray('sameIssuers must be a list', settings.sameIssuers);
   // Avoid `wrongArgument` in the next two checks: it quotes the value, and tokens and session names are secrets.
   if (token !== undefined && typeof token !== 'string' && typeof token !== 'function')
     throw new MerganserError('BAD_ARGUMENT', `token is a string or a function, not ${typeof token}`);

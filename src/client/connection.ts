@@ -319,6 +319,7 @@ export class Connection {
       // Decodes the message, and passes its content to the session.
       readNodeMessage(bytes, this.#session, this.#parts);
       this.#session.noteReceived();
+      if (this.#session.queuedCount + this.#session.subscriptionCount === 0) this.#heartbeat.noteIdle();
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
       this.#abandon(`${error.code}: ${error.message}`);

@@ -6,7 +6,7 @@
  *
  * A large answer arrives as one message, and the connection is silent until it is complete. A healthy connection can
  * thus look dead. So each abandoned connection doubles the ping timeout of the next one, until a connection has
- * worked for a whole interval.
+ * worked for a whole interval, or has answered everything. A suspension of the process explains a silence too.
  */
 /** The silence after which a client with waiting calls sends a ping. Also the tolerance for a late timer. */
 const BUSY_MS = 1_000;
@@ -70,6 +70,11 @@ export class Heartbeat {
     this.#receivedAt = performance.now();
   }
 
+  /** Call it when no answer is outstanding. */
+  noteIdle(): void {
+    this.#timeoutFactor = 1;
+  }
+
   /** Runs every `#pauseMs`. Sends a ping after a long silence, or reports the timeout of the ping in flight. */
   #check(startedAt: number): void {
     const now = performance.now();
@@ -86,7 +91,7 @@ export class Heartbeat {
     // Any message after the ping counts as its answer.
     if (this.#receivedAt > (this.#pingedAt ?? 0)) this.#pingedAt = undefined;
     // Early messages, such as the answer to the handshake, keep the factor, because the large answer may follow them.
-    if (this.#receivedAt - startedAt > this.#intervalMs) this.#timeoutFactor = 1;
+    if (isLate || this.#receivedAt - startedAt > this.#intervalMs) this.#timeoutFactor = 1;
     const silentMs = now - this.#receivedAt;
     if (this.#pingedAt === undefined) {
       const pingAfterMs = this.#events.isBusy() ? Math.min(BUSY_MS, this.#intervalMs) : this.#intervalMs;

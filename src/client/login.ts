@@ -16,6 +16,7 @@ import type { Connection } from './connection.js';
 import type { Session } from './session.js';
 import { type Token, type TokenUser, userOf } from './token-user.js';
 import type { UserState } from './user-state.js';
+import { utf8 } from '../base/text.js';
 
 /** The public members of the database that a login uses. */
 interface Database {
@@ -62,6 +63,10 @@ export class Login {
   /** By `performance.now()`. Defined if the node of the open connection takes a renewal. */
   #expiresAt: number | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
+  /** The expiry of the accepted token, by a clock that keeps running while the machine sleeps. */
+  #validUntil = 0;
+  /** Whether the function has last returned null, and the client has kept its token. */
+  #isInDoubt = false;
   #polls = 0;
   /** Since a node last accepted a token. */
   #failures = 0;
@@ -74,8 +79,14 @@ export class Login {
     this.#settings = settings;
     this.#state = settings.user;
     this.#host = host;
-    db.on('connected', () => this.#accepted());
-    db.on('disconnected', () => this.#stopRenewal());
+    db.on('connected', () => {
+      if (this.#expiresAt === undefined) this.#validUntil = Number.POSITIVE_INFINITY;
+      this.#accepted();
+    });
+    db.on('disconnected', () => {
+      this.#stopRenewal();
+      if (this.#isInDoubt) this.#schedule();
+    });
     db.on('closed', () => {
       this.#stopRenewal();
       this.#settle(this.#state.problem);
@@ -120,7 +131,8 @@ export class Login {
   /** Called when the node has accepted a token that expires. */
   expires(leftMs: number): void {
     this.#expiresAt = performance.now() + leftMs;
-    this.#user = userOf(this.#token);
+    this.#validUntil = Date.now() + leftMs;
+    this.#user = this.#userOf(this.#token);
     this.#accepted();
     this.#schedule();
   }
@@ -128,6 +140,7 @@ export class Login {
   /** Called when a node has refused or ended the token. */
   refused(error: MerganserError): void {
     this.#wasRefused = true;
+    this.#validUntil = 0;
     this.#noteFailure(error);
     // Otherwise the verdict concerns the previous token.
     if (!this.#state.isHeld) this.#settle(error);
@@ -137,12 +150,17 @@ export class Login {
     const isLatest = (): boolean => this.#latest === asking;
     const call = this.#state.isHeld ? this.#limited(this.#callFunction()) : this.#callFunction();
     const firstCall = (this.#firstCall ??= call
-      .then((token) => (this.#firstId = userOf(token)?.id))
+      .then((token) => (this.#firstId = this.#userOf(token)?.id))
       .catch(() => undefined));
     const asking: Promise<Token> = call.then(
       async (token) => {
+        if (isLatest() && this.#db.status().state !== 'closed' && this.#mayBeOffline(token)) {
+          this.#isInDoubt = true;
+          this.#schedule();
+          return this.#token;
+        }
         if (this.#user === undefined && this.#state.isHeld) await isFulfilledWithin({ timeout: DRAIN_MS }, firstCall);
-        if (isLatest() && this.#isOtherUser(userOf(token))) await this.#drain();
+        if (isLatest() && this.#isOtherUser(this.#userOf(token))) await this.#drain();
         if (!isLatest()) return this.#latest;
         if (this.#db.status().state !== 'closed') this.#adopt(token);
         return token;
@@ -167,12 +185,21 @@ export class Login {
     if (token === null || (token === undefined && !needsToken)) return token;
     if (typeof token !== 'string') throw new TypeError('it returned no string');
     // The node would answer MALFORMED_MESSAGE, which ends the client.
-    if (new TextEncoder().encode(token).length > MAX_ACCESS_TOKEN_BYTES)
+    if (utf8(token).length > MAX_ACCESS_TOKEN_BYTES)
       throw new TypeError(`it returned more than ${MAX_ACCESS_TOKEN_BYTES} bytes`);
     const text = token.trim();
-    if (needsToken && !(TOKEN.test(text) && (this.#user === null || userOf(text)?.id)))
+    if (needsToken && !(TOKEN.test(text) && (this.#user === null || this.#userOf(text)?.id)))
       throw new TypeError('it returned no token');
     return text;
+  }
+
+  #userOf(token: Token): TokenUser | null {
+    return userOf(token, this.#settings.sameIssuers);
+  }
+
+  /** Login libraries return null while they are offline, so only `reauthenticate` ends a token before its time. */
+  #mayBeOffline(token: Token): boolean {
+    return token === null && !this.#state.isHeld && Boolean(this.#user?.id) && Date.now() < this.#validUntil;
   }
 
   #isOtherUser(next: TokenUser | null): boolean {
@@ -186,10 +213,11 @@ export class Login {
   }
 
   #adopt(token: Token): void {
-    const [state, user] = [this.#state, userOf(token)];
+    const [state, user] = [this.#state, this.#userOf(token)];
     const [isOtherUser, isSameToken, wasHeld] = [this.#isOtherUser(user), token === this.#token, state.isHeld];
     const isConnected = this.#db.status().state === 'connected';
     this.#token = token;
+    this.#isInDoubt = false;
     state.isHeld = false;
     if (isOtherUser || user === null) return this.#changeUser(user);
     const isFirst = !isConnected && !this.#user?.id && user.name !== state.name;
@@ -211,6 +239,7 @@ export class Login {
     session.sendBye();
     this.#host.connection().suspend(message);
     this.#stopRenewal();
+    this.#validUntil = 0;
     // The only calls of a signed-out client are those since `reauthenticate`, which are meant for the next user.
     if (former !== null || user === null) session.reset((state.lastChange = error));
     this.#user = user;
@@ -273,10 +302,11 @@ export class Login {
 
   /** Plans the next poll, or the renewal: when a third of the time is left, and at most a minute. */
   #schedule(): void {
-    if (this.#user !== null && this.#expiresAt === undefined) return;
+    const isPolling = this.#user === null || this.#isInDoubt;
+    if (!isPolling && this.#expiresAt === undefined) return;
     const leftMs = (this.#expiresAt ?? 0) - performance.now();
-    const delayMs =
-      this.#user === null ? backoff(this.#polls++, MIN_DELAY_MS, MAX_POLL_MS) : leftMs - Math.min(leftMs / 3, 60_000);
+    const maxPollMs = this.#isInDoubt ? Math.min(MAX_POLL_MS, (this.#validUntil - Date.now()) / 2) : MAX_POLL_MS;
+    const delayMs = isPolling ? backoff(this.#polls++, MIN_DELAY_MS, maxPollMs) : leftMs - Math.min(leftMs / 3, 60_000);
     const ask = (): void => void this.#ask().catch(() => undefined);
     clearTimeout(this.#timer);
     this.#timer = setTimeout(ask, Math.min(MAX_TIMER_MS, Math.max(MIN_DELAY_MS, delayMs)));

@@ -94,7 +94,7 @@ export class Session implements NodeMessageHandler {
   declare partsForNewIds?: number | undefined;
   readonly user: UserState | undefined;
   /** The session id. It is random, because nodes deduplicate writes by id and write number, so it must be unique. */
-  #id: string = randomId();
+  #chosenId: string | undefined;
   readonly #options: SessionOptions;
   readonly #events: SessionEvents;
   readonly #timeouts: CallTimeouts;
@@ -147,6 +147,11 @@ export class Session implements NodeMessageHandler {
       cancel: (call) => this.#cancel(call),
     });
     this.#subscriptions = new SubscriptionTable((error) => events.problem(error));
+  }
+
+  /** Chosen at its first use, because workerd forbids random numbers while a module loads. */
+  get #id(): string {
+    return (this.#chosenId ??= randomId());
   }
 
   /** The option `session`, or a random id. */
@@ -231,7 +236,7 @@ export class Session implements NodeMessageHandler {
   /** Continues as a new session, for another user. Only subscriptions stay, which the node checks anew. */
   reset(error: MerganserError): void {
     if (!IN_PAGE) assert(this.#channel === undefined, 'a session is reset between two connections');
-    this.#id = randomId();
+    this.#chosenId = undefined;
     this.#nodeProcess = undefined;
     this.#writes.reset(error);
     this.#reads.drop(error.code, error.message, ({ isInternal }) => !isInternal);
@@ -431,7 +436,7 @@ export class Session implements NodeMessageHandler {
   /** With `exactlyOnce`, continues under a new session id, because the nodes may have ended the old session. */
   #renewIfExactlyOnce(): void {
     if (!this.#options.exactlyOnce) return;
-    this.#id = randomId();
+    this.#chosenId = undefined;
     this.#nodeProcess = undefined;
     this.#writes.beginSession();
   }

@@ -59,7 +59,7 @@ import { type HandoverOptions, type OwnSlice, SliceHandover } from './blobs/slic
 import { endSlowUploads } from './blobs/slow-uploads.js';
 import { type FailedUpload, joinQueues, type ObjectsStatus } from './status.js';
 import type { QueueState } from './buckets/upload-queue.js';
-import { within } from './scheduling/within.js';
+import { within } from '../system/within.js';
 import { ObjectEdits } from './buckets/object-edits.js';
 import { BackupSlices } from './blobs/backup-slices.js';
 

@@ -38,7 +38,7 @@ import { type HandleOptions, readTarget, writeTarget } from './key-target.js';
 export const CLIENT_PROTOCOL = 1;
 
 /** Maximum lengths of an access token and of a session id. */
-export const MAX_ACCESS_TOKEN_BYTES = 8192;
+export const MAX_ACCESS_TOKEN_BYTES = 32_768;
 const MAX_SESSION_BYTES = 64;
 /** Room for `node@incarnation`. */
 const MAX_PROCESS_BYTES: number = 2 * MAX_NAME_BYTES;

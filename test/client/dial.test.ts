@@ -269,6 +269,15 @@ describe('the heartbeat', () => {
     expect(busy.events).toEqual(['asked at 1', 'silent at 6']);
   });
 
+  it('is as quick as at first after a connection that has answered everything', () => {
+    const { heartbeat, events } = beating();
+    vi.advanceTimersByTime(16_000);
+    heartbeat.start();
+    heartbeat.noteIdle();
+    vi.advanceTimersByTime(6000);
+    expect(events.slice(1)).toEqual(['silent at 15', 'silent at 21']);
+  });
+
   it('waits while the node reads what is sent, and longer after each connection that it gave up', () => {
     const { heartbeat, events, state } = beating();
     state.busy = true;

@@ -5,7 +5,7 @@ import { sharedValue } from '../../src/react/live-value.js';
 import { keepJoined } from '../../src/react/present-members.js';
 import { errorsOf } from '../../src/react/source-errors.js';
 import { aToken } from '../node/access/credentials.js';
-import { aNodeForUsers, sign } from '../node/access/users.js';
+import { aNodeForUsers, sign, aKeyFile } from '../node/access/users.js';
 import { aClient, atTheEnd, urlOf } from '../node/nodes.js';
 import { Wire } from './wire.js';
 
@@ -101,6 +101,44 @@ it('ignores the late token of a former user', async () => {
   answer(await sign());
   await slow;
   expect([await codeOf(db.counter('users/bob/n').value()), db.status().user]).toEqual(['done', 'bob']);
+});
+
+it('keeps its token, its writes and its members while the function returns null', async () => {
+  const { db, login, wire } = await aPage({});
+  await db.gauge('users/ann/lines').add(1);
+  login.token = () => null;
+  wire.cut();
+  await db.counter('users/ann/n').increment();
+  expect([db.status().user, await db.gauge('users/ann/lines').value()]).toEqual(['ann', 1]);
+  await db.reauthenticate();
+  expect(db.status().state).toBe('signed-out');
+});
+
+it.each([1, 4])('logs in with 200 groups, with %i partitions', async (partitions) => {
+  const claims = { groups: Array.from({ length: 200 }, () => crypto.randomUUID()), more: 'x'.repeat(9000) };
+  const { db, node, become } = await aPage(claims, { partitions });
+  await become(claims);
+  await db.counter('users/ann/n').increment();
+  const headers = { authorization: `Bearer ${await sign(claims)}` };
+  expect(await (await fetch(`${urlOf(node)}/v1/counters/users%2Fann%2Fn`, { headers })).json()).toBe(1);
+});
+
+it('keeps its session between two issuers with the same users', async () => {
+  const key = 'r'.repeat(40);
+  const replica = {
+    jwtIssuer: 'replica',
+    jwtAudience: 'db',
+    jwtAllow: ['read,write:users/{sub}/*'],
+    jwtSecretFile: await aKeyFile(key),
+  };
+  await expect(aNodeForUsers({ jwtIssuers: [replica] })).rejects.toThrow('jwt-same-users-as');
+  const node = await aNodeForUsers({ jwtIssuers: [{ ...replica, jwtSameUsersAs: 'app' }] });
+  let token = sign();
+  const db = await aClient(urlOf(node), { token: () => token, sameIssuers: ['app', 'replica'] });
+  await db.gauge('users/ann/lines').add(1);
+  token = sign({ iss: 'replica' }, key);
+  await db.reauthenticate();
+  expect(await db.gauge('users/ann/lines').value()).toBe(1);
 });
 
 it('notices a logout at the renewal, and a later login', async () => {

@@ -92,13 +92,17 @@ describe('a write with an id', () => {
         db.counter('b').increment(1, id),
         db.map('m').increment('x', 1, id),
         db.map('m').increment('y', 1, id),
+        db.set('s').add('x', id),
+        db.set('s').add('y', id),
         db.collection('cdr').set('c1', { n: 1 }, id),
       ]);
     expect([await write(ann), await write(ann), await write(bob)]).toEqual(
-      [NEW, KNOWN, NEW].map((one) => Array(5).fill(one)),
+      [NEW, KNOWN, NEW].map((one) => Array(7).fill(one)),
     );
     await expect(ann.counter('a').increment(1, { id: '' })).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
     await expect(ann.collection('cdr').add({ n: 1 }, id)).rejects.toThrow('use set');
+    const reader = await aClient(urlOf(node), { token: await aToken(node, 'reader', ['read:*']) });
+    await expect(reader.transaction(() => undefined, id)).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
     const blind = await aClient(urlOf(node), { token: await aToken(node, 'blind', ['write:*']) });
     await expect(blind.counter('a').take()).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
     expect([await ann.counter('a').take(), await ann.counter('a').take()]).toEqual([2, 0]);

@@ -17,7 +17,7 @@ import { type ObjectRecord, Records } from '../../src/objects/records/records.js
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
 import { newBlobId, seal, SLICE_BYTES, sliceName } from '../../src/objects/slices/slice.js';
 import { Slices } from '../../src/objects/slices/slices.js';
-import { Turn } from '../../src/objects/scheduling/turn.js';
+import { Turn } from '../../src/system/turn.js';
 import { Engine } from '../../src/store/engine.js';
 import { aNode, holdMessages, urlOf, withoutFailureDetection } from '../node/nodes.js';
 import {

@@ -1,6 +1,6 @@
 import { rename as renameOnce } from 'node:fs/promises';
 import { afterEach, expect, it, vi } from 'vitest';
-import { rename } from '../../src/objects/slices/rename.js';
+import { rename } from '../../src/system/rename.js';
 
 vi.mock('node:fs/promises', () => ({ rename: vi.fn() }));
 afterEach(() => void vi.restoreAllMocks().useRealTimers());

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { WorkQueue } from '../../src/objects/scheduling/work-queue.js';
+import { WorkQueue } from '../../src/system/work-queue.js';
 
 it('begins work in order, forgets aborted work, and continues after a failure', async () => {
   const queue = new WorkQueue(10);

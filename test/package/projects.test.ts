@@ -231,6 +231,29 @@ describe('the package runs', () => {
     expect(await tool('jest/bin/jest.js', '--rootDir', 'jest', '--testTimeout', '600000')).toContain('1 passed');
   });
 
+  it('as a client in Jest with jsdom', async () => {
+    const { url } = await aNode();
+    write(
+      'jsdom/page.test.js',
+      `const { connect } = require('merganser/client');
+      test('writes', async () => {
+        const db = await connect(${JSON.stringify(url)}, { token: () => undefined });
+        const value = { name: 'Zoë 🦆 100 %'.repeat(50), bytes: Uint8Array.of(1, 2) };
+        await db.register('é').set(value);
+        expect(await db.register('é').get()).toEqual(value);
+        await db.close();
+      });`,
+    );
+    const flags = ['--env', join(root, 'node_modules/jest-environment-jsdom'), '--testTimeout', '100000'];
+    expect(await tool('jest/bin/jest.js', '--rootDir', 'jsdom', ...flags)).toContain('1 passed');
+  });
+
+  it('with a client that is created where random numbers and timers are forbidden, as in workerd', async () => {
+    const code = `crypto.getRandomValues = setTimeout = setInterval = () => { throw new Error('forbidden'); };
+      console.log(require('merganser/client').createClient('ws://127.0.0.1:1').counter('calls').key);`;
+    expect(await node(write('worker.cjs', code))).toBe('calls\n');
+  });
+
   it('in Vitest', async () => {
     write('vitest/count.test.js', IMPORTS, BODY, TEST);
     expect(await tool('vitest/vitest.mjs', 'run', '--root', 'vitest', '--globals', '--testTimeout', '0')).toContain(

@@ -526,6 +526,13 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     read: ([jwksUrl]) => ({ jwksUrl }),
   },
   {
+    name: 'jwt-same-users-as',
+    value: '<issuer>',
+    help: 'another issuer of this node that has the same users',
+    defaultText: 'none',
+    read: ([jwtSameUsersAs]) => ({ jwtSameUsersAs }),
+  },
+  {
     name: 'jwt-key-file',
     value: '<file>',
     isPath: true,

@@ -58,7 +58,15 @@ const FILE_OPTION = 'config';
 /** Valid environment variables that are not options of a node. Commands that send requests to a node read them. */
 const COMMAND_VARIABLES = ['token', 'ca', 'timeout', 'source-token'];
 const NAMES = [FILE_OPTION, ...COMMAND_VARIABLES, ...SERVER_OPTIONS.map(({ name }) => name)];
-const ISSUER_SETTINGS = ['jwt-issuer', 'jwt-audience', 'jwt-allow', 'jwks-url', 'jwt-key-file', 'jwt-secret-file'];
+const ISSUER_SETTINGS = [
+  'jwt-issuer',
+  'jwt-audience',
+  'jwt-allow',
+  'jwks-url',
+  'jwt-key-file',
+  'jwt-secret-file',
+  'jwt-same-users-as',
+];
 const SECOND_MS = 1000;
 
 /** Collects and checks all settings. Errors: BAD_CONFIG. */

@@ -9,7 +9,7 @@ import { writeError } from '../write-error.js';
 import { isOtherUser, pathToWrite } from './other-user.js';
 import { SERVER_OPTIONS, type ServerOption } from './server-options.js';
 import { PRIVATE_FILE } from '../../node/runtime/file-modes.js';
-import { rename } from '../../objects/slices/rename.js';
+import { rename } from '../../system/rename.js';
 
 const HEAD = `# Settings of a Merganser node. Environment variables and flags take precedence over this file.
 # "merganser config" shows the values in use; docs/reference/server.md explains them.

@@ -29,7 +29,7 @@ import {
   type Unready,
 } from './messages.js';
 import { serverOf } from './plan.js';
-import { rename } from '../../objects/slices/rename.js';
+import { rename } from '../../system/rename.js';
 
 /** How often the thread checks whether its readiness has changed. */
 const REPORT_MS = 100;

@@ -19,6 +19,7 @@ import type { Channel } from '../outbox.js';
 import type { Session, SessionEvents } from '../session.js';
 import { ChannelTargets, type DefinitionCount } from './channel-targets.js';
 import { backoff } from '../../base/backoff.js';
+import { strictText } from '../../base/text.js';
 
 /** The connection that all channels share, after its welcome. */
 export interface Link {
@@ -153,7 +154,7 @@ export class PartitionSession implements SessionEvents {
       this.#channel.buffered -= CREDIT_BYTES;
       this.session.flush();
     } else if (kind === CLOSE) {
-      if (bytes.length > 0) this.#problem = new TextDecoder().decode(bytes);
+      if (bytes.length > 0) this.#problem = strictText(bytes);
       this.detach();
       this.#timer = setTimeout(() => this.open(), backoff(this.#attempt++, 1, MAX_PAUSE_MS));
     }

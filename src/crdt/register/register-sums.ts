@@ -275,3 +275,21 @@ export function showsIncrement(slots: Slots, head: number, actor: number, dot: n
   if (run === undefined) return header.added !== 0 || header.extension?.decimal !== undefined;
   return run.firstDot <= dot && (run.taken?.dot ?? 0) < dot;
 }
+
+/** The dot of the actor's own overwrite to which its increments belong; 0 if they belong to another kind of write. */
+export function overwriteDotOf(slots: Slots, head: number, actor: number): number {
+  const { extension } = headerOf(slots, slots.find(head, actor));
+  return extension?.initial === undefined ? (extension?.run?.writeDot ?? 0) : 0;
+}
+
+/** Whether other actors have increments, and the shown write has overridden them all. */
+export function hidesOtherIncrements(slots: Slots, head: number, actor: number): boolean {
+  const shown = headerOf(slots, shownSlot(slots, head));
+  let hidesAny = false;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    if (slots.actor(slot) === actor || !hasValue(slots, slot) || runOf(slots, slot) === undefined) continue;
+    if (countsFor(slots, head, headerOf(slots, slot), shown)) return false;
+    hidesAny = true;
+  }
+  return hidesAny;
+}

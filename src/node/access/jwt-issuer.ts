@@ -25,11 +25,20 @@ const MAX_QUOTED = 200;
 export class JwtIssuer {
   /** The claim `iss`. */
   readonly name: string;
+  /** The issuer after which its users are named: itself, or one with the same users. */
+  readonly directory: string;
   readonly keys: IssuerKeys;
   readonly rules: ClaimRules;
   readonly #audiences: readonly Audience[];
 
-  private constructor(name: string, keys: IssuerKeys, rules: ClaimRules, audiences: readonly string[]) {
+  private constructor(
+    name: string,
+    keys: IssuerKeys,
+    rules: ClaimRules,
+    audiences: readonly string[],
+    directory: string = name,
+  ) {
+    this.directory = directory;
     this.name = name;
     this.keys = keys;
     this.rules = rules;
@@ -50,7 +59,7 @@ export class JwtIssuer {
       const whose = jwtIssuer === '' ? 'JWTs' : `the JWTs of ${jwtIssuer}`;
       throw new MerganserError('BAD_CONFIG', `${whose} need --jwt-issuer, --jwt-audience and at least one --jwt-allow`);
     }
-    return new JwtIssuer(jwtIssuer, await IssuerKeys.open(options, log), rules, audiences);
+    return new JwtIssuer(jwtIssuer, await IssuerKeys.open(options, log), rules, audiences, options.jwtSameUsersAs);
   }
 
   /** Errors: NOT_AUTHENTICATED, NOT_READY, and those of jose. */

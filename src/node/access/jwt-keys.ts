@@ -6,13 +6,13 @@ import { createPublicKey, createSecretKey, type JsonWebKey, type KeyObject, X509
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createRemoteJWKSet, customFetch, type JWK } from 'jose';
-import { getProxyForUrl } from 'proxy-from-env';
 import { MerganserError } from '../../base/error.js';
 import { FileDecoder } from '../../base/file-decoder.js';
 import type { NodeLog } from '../runtime/log.js';
 import { isLoopback } from '../runtime/reachability.js';
 import type { JwtIssuerOptions } from './jwt-options.js';
 import { fetchThrough } from './proxied-fetch.js';
+import { proxyFor } from '../../system/proxy.js';
 
 export interface IssuerKey {
   readonly key: KeyObject;
@@ -130,10 +130,10 @@ function readerOfAddress(address: string): () => Promise<IssuerKey[]> {
   const isLocal = url?.protocol === 'http:' && isLoopback(url.hostname.replaceAll(/[[\]]/g, ''));
   if (url === undefined || (url.protocol !== 'https:' && !isLocal))
     throw new MerganserError('BAD_CONFIG', '--jwks-url must begin with https://, or with http:// for this machine');
-  const proxy = isLocal ? '' : getProxyForUrl(url.href);
+  const proxy = proxyFor(url.href);
   const remote = createRemoteJWKSet(url, {
     timeoutDuration: FETCH_TIMEOUT_MS,
-    ...(proxy !== '' && { [customFetch]: fetchThrough(proxy) }),
+    ...(proxy !== undefined && { [customFetch]: fetchThrough(proxy) }),
   });
   return async () => {
     await remote.reload();

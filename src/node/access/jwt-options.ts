@@ -17,4 +17,6 @@ export interface JwtIssuerOptions {
   readonly jwtKeyFile?: string;
   /** A file with the secrets that the issuer signs with, one per line, each of at least 32 bytes. */
   readonly jwtSecretFile?: string;
+  /** Another issuer of this node, whose users are the same, as in a replicated pool of Cognito. */
+  readonly jwtSameUsersAs?: string;
 }

@@ -55,6 +55,12 @@ export class Jwts {
   /** Errors: BAD_CONFIG. */
   static async open(all: readonly JwtIssuerOptions[], mainIssuer: string | undefined, log: NodeLog): Promise<Jwts> {
     const issuers = await Promise.all(all.map((options) => JwtIssuer.open(options, log)));
+    for (const { directory } of issuers)
+      if (!issuers.some((one) => one.name === directory && one.directory === directory))
+        throw new MerganserError(
+          'BAD_CONFIG',
+          `jwt-same-users-as names ${directory}; name an issuer of this node that does not have this setting`,
+        );
     for (const [i, issuer] of issuers.entries()) for (const other of issuers.slice(i + 1)) checkApart(issuer, other);
     return new Jwts(issuers, mainIssuer);
   }
@@ -92,9 +98,9 @@ export class Jwts {
     try {
       const issuer = this.#issuerOf(text);
       const { claims, subject, isTrusted } = await issuer.verify(text, now);
-      const isMain = issuer.name === this.#mainIssuer;
-      const name = isMain ? `user ${subject}` : `issuer ${hashOf(issuer.name).slice(0, 16)} user ${subject}`;
-      const owner = isMain ? undefined : `the user ${subject} of ${issuer.name}`;
+      const isMain = issuer.directory === this.#mainIssuer;
+      const name = isMain ? `user ${subject}` : `issuer ${hashOf(issuer.directory).slice(0, 16)} user ${subject}`;
+      const owner = isMain ? undefined : `the user ${subject} of ${issuer.directory}`;
       const permissions = issuer.rules.permissionsOf(subject, claims, owner);
       remember(this.#valid, hash, { name, hash, until: (claims.exp ?? 0) * 1000, permissions, isTrusted });
       this.#refusals.delete(hash);
@@ -120,11 +126,11 @@ function checkApart(a: JwtIssuer, b: JwtIssuer): void {
       'BAD_CONFIG',
       `the issuer ${a.name} is set twice; list its audiences and rules in one place`,
     );
-  const rules = a.rules.overlapWith(b.rules);
+  const rules = a.directory === b.directory ? undefined : a.rules.overlapWith(b.rules);
   if (rules !== undefined)
     throw new MerganserError(
       'BAD_CONFIG',
-      `with the rules ${rules.join(' and ')}, ${a.name} and ${b.name} could speak for each other's users; begin each issuer's rule with its own prefix`,
+      `with the rules ${rules.join(' and ')}, ${a.name} and ${b.name} could speak for each other's users; begin each issuer's rule with its own prefix, or set jwt-same-users-as if their users are the same`,
     );
 }
 

@@ -8,9 +8,14 @@
  * Invariant: the keys that are checked are the ones that the operation uses.
  */
 import { checkBucket } from '../../base/bucket-name.js';
-import { type BackingRequest, checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
+import {
+  type BackingRequest,
+  checkCollectionName,
+  documentKey,
+  documentPrefix,
+  folderOf,
+} from '../../base/collection-name.js';
 import { finish } from '../../base/steps.js';
-import { folderOf } from '../../objects/documents/document-objects.js';
 import { readBackingRequest, readCollectionOperand } from '../../protocol/collections.js';
 import { leasedJoinOf } from '../../protocol/leases.js';
 import { effectOf, Op } from '../../protocol/methods.js';

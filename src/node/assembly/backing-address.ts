@@ -26,7 +26,7 @@ import { maskedAddress } from '../../base/masked-address.js';
 import type { BackedBucketOptions } from '../../objects/buckets/backed-bucket.js';
 import type { BackingStores } from '../../objects/backing/backing-store.js';
 import type { S3Options } from '../../objects/backing/s3.js';
-import { within } from '../../objects/scheduling/within.js';
+import { within } from '../../system/within.js';
 import { parseBytes, parseDuration } from '../../base/units.js';
 import type { NodeOptions } from './node-options.js';
 

@@ -2,7 +2,7 @@
 import { setImmediate } from '../runtime/real-time.js';
 import { onAbort } from '../../base/abort.js';
 import { type FollowOptions, checkChangesOptions, isNews } from '../../protocol/change-pages.js';
-import { Turn } from '../../objects/scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import type { ChangePage } from '../../protocol/changes.js';
 import type { Engine } from '../../store/engine.js';
 import { keepAlive, realTimers } from '../runtime/timers.js';

@@ -31,7 +31,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../base/error.js';
 import type { HandoverOptions } from '../../objects/blobs/slice-handover.js';
-import { within } from '../../objects/scheduling/within.js';
+import { within } from '../../system/within.js';
 import {
   endsWithApplication,
   hasLeftOrWasEvicted,

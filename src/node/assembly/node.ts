@@ -54,7 +54,7 @@ import { nodeStatus } from './status-report.js';
 import type { BackupSummary, RestoreOptions } from '../storage/backup-summary.js';
 import { DownloadLimit } from '../storage/download-limit.js';
 import { ImportMemory, type ImportOptions, importKeys } from '../storage/export.js';
-import { exportWithStored } from '../storage/export-stored.js';
+import { exportWithStored } from './export-stored.js';
 import { membersOf } from '../storage/member-file.js';
 import { keepAlive } from '../runtime/timers.js';
 import {
@@ -69,7 +69,7 @@ import { thisProcess } from '../cluster/process-requests.js';
 import type { StorageStatus } from '../storage/storage-status.js';
 import type { Durability } from '../../protocol/request.js';
 import { frozenRights } from '../cluster/frozen-rights.js';
-import { Turn } from '../../objects/scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import { exportChanges } from '../storage/export-changes.js';
 import type { ChangePage } from '../../protocol/changes.js';
 import { type ChangesOptions, followStore } from './embedded-changes.js';

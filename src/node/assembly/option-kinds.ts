@@ -31,6 +31,7 @@ export const JWT_ISSUER: Readonly<Record<keyof JwtIssuerOptions, Kind>> = {
   jwtAllow: TEXTS,
   jwksUrl: TEXT,
   jwtKeyFile: TEXT,
+  jwtSameUsersAs: TEXT,
   jwtSecretFile: TEXT,
 };
 export const JWT_ISSUERS: Kind = {

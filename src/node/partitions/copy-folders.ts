@@ -8,11 +8,11 @@
 import { existsSync } from 'node:fs';
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { syncFolder } from '../../objects/slices/sync-folder.js';
+import { syncFolder } from '../../system/sync-folder.js';
 import { PARTITIONS_FOLDER } from '../storage/disk.js';
 import { numberOf } from '../storage/journal-file.js';
 import { PRIVATE_FILE } from '../runtime/file-modes.js';
-import { rename } from '../../objects/slices/rename.js';
+import { rename } from '../../system/rename.js';
 
 const COMPLETE = 'complete';
 /** A folder gets this ending before its files are deleted. */

@@ -4,7 +4,7 @@
  */
 import { performance, setImmediate } from '../runtime/real-time.js';
 import { onAbort } from '../../base/abort.js';
-import { within } from '../../objects/scheduling/within.js';
+import { within } from '../../system/within.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import { type Channel, type ChannelEnd, Channels } from '../../sync/partitions/channels.js';
 import { type PartitionMap, partitionsAt } from '../../sync/partitions/partition-map.js';

@@ -27,8 +27,10 @@ export function canBeTakenBack(code: number): boolean {
   return REVERSIBLE.has(code);
 }
 
-/** Errors: BAD_ARGUMENT. */
-export function onceById(store: Engine, { isAdmin, owner }: Permissions, id: string): Once {
+/** Errors: BAD_ARGUMENT; NOT_ALLOWED, because even an empty transaction writes a receipt. */
+export function onceById(store: Engine, permissions: Permissions, id: string): Once {
   checkWriteId(id);
+  permissions.checkAny(['write', 'delete']);
+  const { isAdmin, owner } = permissions;
   return (keys, write) => store.ids.once(hashOfWrite(isAdmin ? '' : owner, id, keys), write);
 }

@@ -165,8 +165,10 @@ export function performOnce(store: Engine, target: Target, operation: Operation,
   if (isDocumentWrite(code)) return writeDocumentOnce(store, target, { ...operation }, once);
   if (isShare(code) || isStoreMethod(operation) || target.type === 'doc' || code === Op.counter.take)
     throw new MerganserError('BAD_ARGUMENT', `${entryOf(code).name} of a ${target.type} takes no id`);
-  const isOfElement = entryOf(code).method.takes?.startsWith('named') === true;
-  const keys = isOfElement ? [target.name, `\u0000${operation.name}`] : [target.name];
+  const { takes = '' } = entryOf(code).method;
+  const keys = [target.name];
+  if (takes.startsWith('named')) keys.push(`\u0000field ${operation.name}`);
+  if (takes.endsWith('element')) keys.push(`\u0000element ${operation.value as string}`);
   return once(keys, () => performWithinLimits(store, [{ target, operation }], 'refuse')) ? undefined : SKIPPED;
 }
 

@@ -16,7 +16,7 @@ import { SignedRecords } from './backup-signature.js';
 import { FORMAT, PARTITIONED_FORMAT, SLICES_FORMAT } from './backup.js';
 import { type Readable, RecordReader } from './records.js';
 import { StreamedFile } from './streamed-file.js';
-import { Turn } from '../../objects/scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import type { SliceSink } from '../../objects/blobs/backup-slices.js';
 
 /** The first byte of JSON records. No message begins with it. */

@@ -25,7 +25,7 @@ import { runAsBackground } from '../runtime/work-clock.js';
 import type { BackupEnd, BackupHeader } from './backup-summary.js';
 import { SignedRecords } from './backup-signature.js';
 import { RecordEncoder } from './records.js';
-import { Turn, TURN_MS } from '../../objects/scheduling/turn.js';
+import { Turn, TURN_MS } from '../../system/turn.js';
 import { foregroundNow, shareOfLargeFrames } from '../runtime/work-clock.js';
 import type { SliceSource } from '../../objects/blobs/backup-slices.js';
 

@@ -6,10 +6,10 @@ import { existsSync } from 'node:fs';
 import { mkdir, open, readdir, rm, stat, statfs, truncate, type FileHandle } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { MerganserError } from '../../base/error.js';
-import { syncFolder } from '../../objects/slices/sync-folder.js';
+import { syncFolder } from '../../system/sync-folder.js';
 import { FolderLock, LOCK_NAME } from './folder-lock.js';
 import { PRIVATE_FILE, PRIVATE_FOLDER } from '../runtime/file-modes.js';
-import { rename } from '../../objects/slices/rename.js';
+import { rename } from '../../system/rename.js';
 
 /** The folder within a data folder that has the node's copies of partitions. */
 export const PARTITIONS_FOLDER = 'partitions';

@@ -4,7 +4,7 @@
  * ordinary observed removals, on which all replicas converge.
  */
 import { randomUUID } from 'node:crypto';
-import { Turn } from '../../objects/scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import { Engine } from '../../store/engine.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';

@@ -7,7 +7,7 @@ import type { Batches } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
 import { bounded, boundsOf } from '../../crdt/bounded/bounded.js';
 import type { Bounds } from '../../crdt/bounded/escrow.js';
-import { Turn } from '../../objects/scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import type { Access } from '../../store/access.js';
 import { ChangedKeys } from '../../store/changes/changed-keys.js';
 import { POLICY_PREFIX, type StoredPolicy } from '../../store/collections/policy.js';

@@ -17,7 +17,7 @@ import { readPlainKey } from '../../store/export/plain-key.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import { linesIn } from './lines.js';
-import { Turn } from '../../objects/scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
 
 /** An export lists the keys in pages of this size. */

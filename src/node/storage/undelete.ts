@@ -16,9 +16,9 @@ import { readPlainKey } from '../../store/export/plain-key.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { NodeLog } from '../runtime/log.js';
-import { inParallel } from '../../objects/scheduling/in-parallel.js';
+import { inParallel } from '../../system/in-parallel.js';
 import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
-import { Turn } from '../../objects/scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import { dataTypeOf } from '../../store/data-type.js';
 
 const KEYS_AT_ONCE = 1000;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { PRIVATE_FILE, PRIVATE_FOLDER } from '../slices/disk-tier.js';
 import type { BackedUploads, BackingStore } from './backing-store.js';
 import { joinParts } from './kit.js';
-import { rename } from '../slices/rename.js';
+import { rename } from '../../system/rename.js';
 
 /** @param prefix the beginning of the paths of temporary folders */
 export function folderUploads(store: Pick<BackingStore, 'write'>, prefix: string): BackedUploads {

@@ -20,10 +20,10 @@ import { link, mkdir, open, opendir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import { checkCondition } from '../buckets/condition.js';
-import { InOrder } from '../scheduling/in-order.js';
+import { InOrder } from '../../system/in-order.js';
 import type { Condition, ListOptions, ObjectPage } from '../object-store.js';
 import { ignoreMissing, PRIVATE_FILE, PRIVATE_FOLDER } from '../slices/disk-tier.js';
-import { syncFolder } from '../slices/sync-folder.js';
+import { syncFolder } from '../../system/sync-folder.js';
 import type {
   BackedContent,
   BackedInfo,
@@ -36,7 +36,7 @@ import { UnreadableObjectError } from './failure.js';
 import { describeParts, joinParts, listKeys } from './kit.js';
 import { encodeDescription, readDescription } from './folder-description.js';
 import { folderUploads } from './folder-uploads.js';
-import { rename } from '../slices/rename.js';
+import { rename } from '../../system/rename.js';
 
 /** The beginning of the names of files that are being written. It occurs in no encoded key. */
 const UNFINISHED = '~new-';

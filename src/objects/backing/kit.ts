@@ -8,7 +8,7 @@ import { etagOfParts } from '../blobs/etag.js';
 import { compareUtf8 } from '../../base/text-order.js';
 import { isCommonPrefix, listedName, listNames } from '../buckets/listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
-import { Turn } from '../scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import type { BackedInfo, BackedPart } from './backing-store.js';
 
 /** The bytes of all parts. Errors: BAD_CHECKSUM at the end of a part that does not match its MD5. */

@@ -6,7 +6,6 @@
  * the headers or XML elements that S3 sends with it. In error messages, "it" is the server.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { getProxyForUrl } from 'proxy-from-env';
 import { HttpsProxyAgent } from 'https-proxy-agent';
 import {
   AbortMultipartUploadCommand,
@@ -33,8 +32,8 @@ import { Agent as HttpsAgent } from 'node:https';
 import { Readable } from 'node:stream';
 import { MerganserError } from '../../base/error.js';
 import { checkCondition } from '../buckets/condition.js';
-import { InOrder } from '../scheduling/in-order.js';
-import { inParallel } from '../scheduling/in-parallel.js';
+import { InOrder } from '../../system/in-order.js';
+import { inParallel } from '../../system/in-parallel.js';
 import { etagOfParts } from '../blobs/etag.js';
 import { MIN_PART_BYTES } from '../blobs/expected-checksum.js';
 import { compareUtf8 } from '../../base/text-order.js';
@@ -70,6 +69,7 @@ import { ignoringErrors, versionChanged, withKnownErrors, isTransient } from './
 import { backoff } from '../../base/backoff.js';
 import { CLASS_HEADER, decodeTags, encodeTags, isStorageHeader, TAGS_HEADER } from '../buckets/storage-headers.js';
 import { DIAL_OPTIONS } from '../../base/name-lookup.js';
+import { proxyFor } from '../../system/proxy.js';
 
 export interface S3Options {
   readonly bucket: string;
@@ -196,14 +196,14 @@ export class S3Backing implements BackingStore {
     const url =
       this.#endpoint ?? `https://${bucket}.s3.${region ?? process.env['AWS_REGION'] ?? 'us-east-1'}.amazonaws.com`;
     // The SDK ignores HTTPS_PROXY and NO_PROXY.
-    const proxy = url.startsWith('https:') ? getProxyForUrl(url) : '';
+    const proxy = proxyFor(url);
     // Silence the SDK's warning that it will drop this version of Node.js. The SDK is pinned, so users are unaffected.
     process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
     // Use agents without a connection limit. With the SDK's limit of 50, fifty slow readers would block all requests.
     const agentOptions = { ...DIAL_OPTIONS, keepAlive: true };
     const connections = {
       httpAgent: new Agent(agentOptions),
-      httpsAgent: proxy === '' ? new HttpsAgent(agentOptions) : new HttpsProxyAgent(proxy, agentOptions),
+      httpsAgent: proxy === undefined ? new HttpsAgent(agentOptions) : new HttpsProxyAgent(proxy, agentOptions),
       socketTimeout: silenceMs,
     };
     this.#client = new S3Client({

@@ -18,7 +18,7 @@
 import { type Blob, blobIdOf, sliceNamesOf } from '../slices/slice.js';
 import type { Slices } from '../slices/slices.js';
 import { SplitMap } from '../slices/split-map.js';
-import { Turn } from '../scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 
 const RELEASE_AFTER_MS = 600_000;
 const DELETE_AFTER_MS = 3_600_000;

@@ -8,8 +8,8 @@
 import type { Cluster, Copies, OtherNode } from './copies.js';
 import { type Blob, seal } from '../slices/slice.js';
 import type { Slices } from '../slices/slices.js';
-import { Turn } from '../scheduling/turn.js';
-import { within } from '../scheduling/within.js';
+import { Turn } from '../../system/turn.js';
+import { within } from '../../system/within.js';
 
 /** The number of slices that are sent at the same time. */
 const SENT_AT_ONCE = 8;

@@ -48,11 +48,11 @@ import {
 } from '../records/records.js';
 import type { Blob } from '../slices/slice.js';
 import { Tombstones, type TombstoneStorage } from './tombstones.js';
-import { Turn } from '../scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
-import { within } from '../scheduling/within.js';
+import { within } from '../../system/within.js';
 import { withoutTimestamp, withTimestamp, WriteOrder, type OrderedChange, type Stored } from './write-order.js';
-import { WorkQueue } from '../scheduling/work-queue.js';
+import { WorkQueue } from '../../system/work-queue.js';
 import { Backpressure } from './backpressure.js';
 import { ChangeOrder } from './change-order.js';
 import { ReplacedChanges } from './replaced-changes.js';

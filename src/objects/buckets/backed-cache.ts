@@ -31,7 +31,7 @@ import { withChecksumOfKey } from '../blobs/named-blobs.js';
 import type { ListOptions, ObjectPage, Purpose, ObjectInfo } from '../object-store.js';
 import type { BackedRecord, Records } from '../records/records.js';
 import { type Blob, checkBlobSize } from '../slices/slice.js';
-import { within } from '../scheduling/within.js';
+import { within } from '../../system/within.js';
 import { withoutTimestamp } from './write-order.js';
 import { toBackedRecord, isSameVersion } from './backed-record.js';
 import { listNames } from './listing.js';

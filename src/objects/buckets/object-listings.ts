@@ -7,7 +7,7 @@ import { listNames, mergePages, listedName } from './listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage } from '../object-store.js';
 import type { ObjectsOptions } from '../objects-options.js';
 import { infoOf, isDeletion, type Records } from '../records/records.js';
-import { WorkQueue } from '../scheduling/work-queue.js';
+import { WorkQueue } from '../../system/work-queue.js';
 
 /** The most listings that read records at a time. A page and the answer that follows can take several megabytes. */
 const MAX_LISTINGS = 4;

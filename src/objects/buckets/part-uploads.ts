@@ -37,12 +37,12 @@ import {
 import { type Blob, MAX_RECORDED_CRCS, type SentBlob, newBlobId } from '../slices/slice.js';
 import { etagOfParts } from '../blobs/etag.js';
 import { checkKeyForParts } from '../blobs/named-blobs.js';
-import { Turn } from '../scheduling/turn.js';
-import { WorkQueue } from '../scheduling/work-queue.js';
+import { Turn } from '../../system/turn.js';
+import { WorkQueue } from '../../system/work-queue.js';
 import type { BackedBucket } from './backed-bucket.js';
 import type { BackedPart, BackedSource } from '../backing/backing-store.js';
 import { toBackingError } from '../backing/failure.js';
-import { InOrder } from '../scheduling/in-order.js';
+import { InOrder } from '../../system/in-order.js';
 import { withTimestamp } from './write-order.js';
 
 /** An upload that is not complete after this time is aborted, because its parts take room on the nodes. */

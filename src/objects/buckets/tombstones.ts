@@ -21,7 +21,7 @@
 import { type Cluster, chooseNode, otherUploaders } from '../blobs/copies.js';
 import { Deliveries, type Replication } from './deliveries.js';
 import type { Records } from '../records/records.js';
-import { Turn } from '../scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import { UploadQueue } from './upload-queue.js';
 import type { WriteOrder } from './write-order.js';
 

@@ -56,8 +56,8 @@ import {
   completeFrom,
   mayBePartial,
 } from './document-objects.js';
-import { InOrder } from '../scheduling/in-order.js';
-import { inParallel } from '../scheduling/in-parallel.js';
+import { InOrder } from '../../system/in-order.js';
+import { inParallel } from '../../system/in-parallel.js';
 import { Lookups } from './lookups.js';
 import type { Documents } from './comparison.js';
 import { documentKeys, POLICIES, storedPages } from './document-keys.js';
@@ -67,7 +67,7 @@ import { readStored } from './stored-documents.js';
 import type { SavedOrigin, SavedRecord } from '../records/records.js';
 import { isDeletionMarker, NO_MD5, SavedRecords } from './saved-records.js';
 import { StorePlaces, versionOf } from './store-places.js';
-import { Turn } from '../scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 import { type QueueState, UploadQueue } from '../buckets/upload-queue.js';
 import { UnloadedDocuments } from './unloaded-documents.js';
 import { toTimestamp } from '../../base/hlc.js';

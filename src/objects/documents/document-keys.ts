@@ -1,13 +1,13 @@
 /** Lists collections, their documents and their objects in pages. */
-import { documentPrefix } from '../../base/collection-name.js';
+import { documentPrefix, folderOf } from '../../base/collection-name.js';
 import { finish } from '../../base/steps.js';
 import { POLICY_PREFIX } from '../../store/collections/policy.js';
 import type { Engine } from '../../store/engine.js';
 import type { BackedBucket } from '../buckets/backed-bucket.js';
-import { documentKeyOf, folderOf } from './document-objects.js';
+import { documentKeyOf } from './document-objects.js';
 import type { ObjectInfo } from '../object-store.js';
 import type { Records } from '../records/records.js';
-import { Turn } from '../scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 
 /** The beginning of the reserved names of policies. */
 export const POLICIES: string = POLICY_PREFIX.slice(1);

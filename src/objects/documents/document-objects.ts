@@ -7,7 +7,7 @@
 import { createHash, type Hash } from 'node:crypto';
 import { unescape } from 'node:querystring';
 import { isPlainObject } from '../../base/argument.js';
-import { documentPrefix, readDocumentKey } from '../../base/collection-name.js';
+import { documentPrefix, readDocumentKey, folderOf } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
 import { isSteps, joinInSteps, sortInSteps, type Steps } from '../../base/steps.js';
 import { namesOf } from '../../base/wide-objects.js';
@@ -43,11 +43,6 @@ export interface DocumentObject extends StoredObject {
   readonly isRegister: boolean;
   /** Whether nodes may evict the value. */
   readonly isCached: boolean;
-}
-
-/** The common prefix of a collection's object keys, such as `jobs/`. */
-export function folderOf(collection: string): string {
-  return `${encodeURIComponent(collection)}/`;
 }
 
 /** Converts a document key to its object key: `jobs:web/1` becomes `jobs/web%2F1.json`. */

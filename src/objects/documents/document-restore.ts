@@ -19,7 +19,7 @@ import { POLICY_PREFIX } from '../../store/collections/policy.js';
 import type { Engine } from '../../store/engine.js';
 import type { StoredObject } from '../backing/whole-object.js';
 import { completeFrom, isLarge, MAX_DOCUMENT_BYTES, mayBePartial, objectAt, objectKeyOf } from './document-objects.js';
-import { inParallel } from '../scheduling/in-parallel.js';
+import { inParallel } from '../../system/in-parallel.js';
 import { Records } from '../records/records.js';
 import { isDeletionMarker, SavedRecords } from './saved-records.js';
 import { timestampIn, withTimestamp } from '../buckets/write-order.js';

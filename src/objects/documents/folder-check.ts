@@ -14,9 +14,9 @@ import { toMilliseconds } from '../../base/hlc.js';
 import { toBackingError } from '../backing/failure.js';
 import type { StoredObject } from '../backing/whole-object.js';
 import { MAX_DOCUMENT_BYTES, objectAt, objectKeyOf } from './document-objects.js';
-import { inParallel } from '../scheduling/in-parallel.js';
-import { Turn } from '../scheduling/turn.js';
-import { within } from '../scheduling/within.js';
+import { inParallel } from '../../system/in-parallel.js';
+import { Turn } from '../../system/turn.js';
+import { within } from '../../system/within.js';
 import {
   type BackedCollection,
   backedCollectionsOf,

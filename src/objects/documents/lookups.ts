@@ -1,6 +1,6 @@
 /** Bounds the time for which the saves of a bucket wait to read objects, so that a silent store blocks no queue. */
 import { toBackingError } from '../backing/failure.js';
-import { within } from '../scheduling/within.js';
+import { within } from '../../system/within.js';
 
 const TIMEOUT_MS = 1_000;
 /** While so many lookups are overdue, further ones fail at once (a circuit breaker). */

@@ -1,9 +1,9 @@
 /** Reads the objects of collections without loading them into the cache. */
-import { documentPrefix } from '../../base/collection-name.js';
+import { documentPrefix, folderOf } from '../../base/collection-name.js';
 import type { BackedBucket } from '../buckets/backed-bucket.js';
 import type { StoredObject } from '../backing/whole-object.js';
-import { documentKeyOf, folderOf, MAX_DOCUMENT_BYTES, objectKeyOf } from './document-objects.js';
-import { inParallel } from '../scheduling/in-parallel.js';
+import { documentKeyOf, MAX_DOCUMENT_BYTES, objectKeyOf } from './document-objects.js';
+import { inParallel } from '../../system/in-parallel.js';
 import { backedCollectionsOf, type Documents } from './comparison.js';
 import { storedPages } from './document-keys.js';
 

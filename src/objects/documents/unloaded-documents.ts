@@ -10,7 +10,7 @@ import type { Documents } from './comparison.js';
 import { hasWriteBeyond } from './document-dots.js';
 import type { FolderCheck } from './folder-check.js';
 import { isDeletionMarker } from './saved-records.js';
-import { within } from '../scheduling/within.js';
+import { within } from '../../system/within.js';
 import { mayBePartial } from './document-objects.js';
 
 /** Bounds the time for which a silent backing store holds up a connection. */

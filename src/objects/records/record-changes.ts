@@ -9,7 +9,7 @@
 import { hashText } from '../../base/hash.js';
 import type { Engine } from '../../store/engine.js';
 import { SplitMap } from '../slices/split-map.js';
-import { Turn } from '../scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 
 /** The most names in one batch of `#unreported`. Rehashing a single huge `Set` would block the event loop. */
 const BATCH_NAMES = 4096;

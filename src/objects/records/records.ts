@@ -33,7 +33,7 @@ import type { Register } from '../../store/handles/register.js';
 import type { ObjectInfo, Part, StoredHeaders, Upload } from '../object-store.js';
 import { RecordChanges } from './record-changes.js';
 import type { Blob } from '../slices/slice.js';
-import { Turn } from '../scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 
 /** The beginning of the names of all records. */
 const ROOT = 'obj';

@@ -20,12 +20,12 @@ import { existsSync, statSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile, rm, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
-import { InOrder } from '../scheduling/in-order.js';
+import { InOrder } from '../../system/in-order.js';
 import { CHECKSUM_BYTES, checksumOf, isSliceName, type Retention, unseal } from './slice.js';
 import { SliceTable } from './slice-table.js';
 import { SliceSyncs, type SyncOptions } from './slice-syncs.js';
-import { Turn } from '../scheduling/turn.js';
-import { rename } from './rename.js';
+import { Turn } from '../../system/turn.js';
+import { rename } from '../../system/rename.js';
 
 /** The end of the names of files that are being written. */
 const UNFINISHED = '.new';

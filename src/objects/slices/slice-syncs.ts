@@ -13,9 +13,9 @@
  */
 import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { inParallel } from '../scheduling/in-parallel.js';
-import { syncFolder } from './sync-folder.js';
-import { WorkQueue } from '../scheduling/work-queue.js';
+import { inParallel } from '../../system/in-parallel.js';
+import { syncFolder } from '../../system/sync-folder.js';
+import { WorkQueue } from '../../system/work-queue.js';
 
 const ROUND_MS = 1000;
 /** Backpressure: if more files than this are waiting, each further write must wait for its own sync. */

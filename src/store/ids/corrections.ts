@@ -50,8 +50,9 @@ export class Corrections {
     for (const queue of records.queues.values()) {
       if (queue.due.size === 0 || !answersFor(access.replica, queue)) continue;
       const before = queue.due.size;
-      for (let left = Math.min(before, RECORDS_PER_STEP); left > 0 && queue.due.size > 0; left--) {
-        const [record] = queue.due as Iterable<IdRecord> as [IdRecord];
+      let left = Math.min(before, RECORDS_PER_STEP);
+      for (const record of queue.due) {
+        if (left-- === 0) break;
         queue.due.delete(record);
         if (duplicates.isDue(record) && !this.#tryToCorrect(record, now)) queue.due.add(record);
         duplicates.update();

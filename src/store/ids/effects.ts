@@ -1,6 +1,7 @@
 /** Records what a write with an id has added, so that it can be taken back (take-back.ts). Receipts store the effects. */
 import { isReservedName } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
+import { overwriteDotOf } from '../../crdt/register/register-sums.js';
 
 /** These numbers are stored. */
 export const EffectKind = { counter: 1, register: 2, score: 3, window: 4, log: 5, bounded: 6 } as const;
@@ -18,10 +19,13 @@ export class Effects {
   readonly keys: Set<string> | undefined;
   /** A trial is rolled back, and only finds the keys. Bounded counters then refuse nothing. */
   readonly isTrial: boolean;
+  /** Overwrites after this dot are unknown to the other execution, so only one side's increments will show. */
+  sinceDot: number;
   readonly #replica: Replica;
 
   constructor(replica: Replica, keys?: Set<string>, isTrial = false) {
     this.#replica = replica;
+    this.sinceDot = replica.vv.get(replica.self);
     this.keys = keys;
     this.isTrial = isTrial;
   }
@@ -32,11 +36,14 @@ export class Effects {
 
   /** Call it right after the change of the cell, whose dot it takes. */
   note(kind: Kind, cell: number, amount: number | string, place?: number): void {
-    const { cells, self, vv } = this.#replica;
+    const { cells, self, slots } = this.#replica;
     const key = cells.name(this.#replica.keyCellOf(cell));
     if (isReservedName(key)) return;
     this.keys?.add(key);
-    this.list.push([kind, key, place ?? (cells.isChild(cell) ? cells.name(cell) : null), vv.get(self), amount]);
+    const head = cells.head(cell);
+    if (kind === EffectKind.register && overwriteDotOf(slots, head, self) > this.sinceDot) return;
+    const dot = slots.dot(slots.find(head, self));
+    this.list.push([kind, key, place ?? (cells.isChild(cell) ? cells.name(cell) : null), dot, amount]);
   }
 }
 

@@ -90,16 +90,17 @@ export class RecordCleanup {
     return records.length;
   }
 
-  /** Removes the oldest of whichever take more memory: pages or other records. Returns whether it has removed any. */
+  /** Removes the oldest records of the kind that takes most memory. Returns whether it has removed any. */
   #enforceBudget(): boolean {
     const { bytes, pageBytes, queues } = this.#records;
     const budget = this.#limits.budgetBytes();
     if (bytes <= budget) return false;
     const dropsPages = pageBytes > bytes / 2;
+    const [longest] = [...queues.values()].filter(({ kind }) => kind !== 'page').sort((a, b) => b.size - a.size);
     const isOwn = ({ node, incarnation }: RecordQueue): boolean =>
       node === this.#replica.node && incarnation === this.#replica.incarnation;
     const [oldest] = [...queues.values()]
-      .filter((queue) => (queue.kind === 'page') === dropsPages)
+      .filter((queue) => queue.kind === (dropsPages ? 'page' : longest?.kind))
       .filter((queue) => dropsPages || isOwn(queue) || bytes > OVERDRAFT * budget)
       .map((queue) => this.#oldest(queue, () => true))
       .filter((records) => records.length > 0)

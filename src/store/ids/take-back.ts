@@ -11,7 +11,7 @@ import { canAdd, sorted } from '../../crdt/containers/sorted.js';
 import * as logs from '../../crdt/log/log.js';
 import { baseKindOf, NO_SLOT } from '../../crdt/memory/slots.js';
 import { register } from '../../crdt/register/register.js';
-import { showsIncrement } from '../../crdt/register/register-sums.js';
+import { showsIncrement, hidesOtherIncrements } from '../../crdt/register/register-sums.js';
 import { counter } from '../../crdt/scalars/counter.js';
 import * as windows from '../../crdt/window/window.js';
 import type { Access } from '../access.js';
@@ -63,9 +63,11 @@ export class TakeBack {
     const n = typeof amount === 'number' ? BigInt(amount) * FIXED_ONE : (parseFixed(amount) as bigint);
     if (tag === counter.tag && this.#isUnreset(cell, actor, dot))
       return this.#access.incrementCell(cell, -Number(amount));
-    if (tag === register.tag && showsIncrement(slots, cells.head(cell), actor, dot))
-      return this.#numbers.addIfNumber(key, field ?? undefined, -n);
-    const removal = this.#takes.removalOf(key, field);
+    if (tag === register.tag && showsIncrement(slots, cells.head(cell), actor, dot)) {
+      if (!hidesOtherIncrements(slots, cells.head(cell), actor)) this.#numbers.addIfNumber(key, field ?? undefined, -n);
+      return;
+    }
+    const removal = this.#takes.removalOf(key, field, actor, dot);
     if (removal !== undefined) this.subtractTaken(key, field, removal.until, n);
   }
 

@@ -35,6 +35,8 @@ export interface Removal {
   readonly parts: readonly Part[];
   /** A surplus that was taken before it could be subtracted. */
   readonly owed: number;
+  /** The version vector of the removal, for the actors that have receipts. */
+  readonly seen: Readonly<Record<string, number>>;
 }
 
 export class Takes {
@@ -64,17 +66,39 @@ export class Takes {
     }
     if (!hasReceipts && parts.length === 0) return;
     const until = expiryTime(access, type, key);
-    records.write(kind, subjectOf(key, field), { key, field, until: until === NEVER ? null : until, parts, owed });
+    records.write(kind, subjectOf(key, field), {
+      key,
+      field,
+      until: until === NEVER ? null : until,
+      parts,
+      owed,
+      seen: this.#seen(),
+    });
   }
 
-  /** A take or conversion that has recently removed the number. */
-  removalOf(key: string, field: string | null): Removal | undefined {
+  /** A take or conversion of the number that has seen the actor's write. */
+  removalOf(key: string, field: string | null, actor: number, dot: number): Removal | undefined {
     const subject = subjectOf(key, field);
-    return (
-      this.#read('take', subject)[0] ??
-      this.#read('take', subjectOf(key, null))[0] ??
-      this.#read('conversion', subject)[0]
-    );
+    const all = [
+      this.#read('take', subject),
+      this.#read('take', subjectOf(key, null)),
+      this.#read('conversion', subject),
+    ];
+    return all.flat().find(({ seen }) => (seen[this.#nameOf(actor)] ?? 0) >= dot);
+  }
+
+  #seen(): Record<string, number> {
+    const seen: Record<string, number> = {};
+    for (const queue of this.#records.queues.values()) {
+      const [receipt] = queue.kind === 'receipt' || queue.kind === 'repetition' ? queue.oldestFirst() : [];
+      if (receipt !== undefined) seen[this.#nameOf(receipt.actor)] = this.#access.replica.vv.get(receipt.actor);
+    }
+    return seen;
+  }
+
+  #nameOf(actor: number): string {
+    const { node, incarnation } = this.#access.replica.actors.get(actor);
+    return `${node}@${incarnation}`;
   }
 
   /** The amount to subtract now, and the content of the take after that. */
@@ -110,12 +134,11 @@ export class Takes {
   }
 
   #partsOf(head: number): Part[] {
-    const { actors, slots } = this.#access.replica;
+    const { slots } = this.#access.replica;
     const positionOf = (slot: number): Position => (slot === NO_SLOT ? [0, 0] : [slots.dot(slot), slots.value(slot)]);
     return actorsInOrder(slots, head).map((actor) => {
-      const { node, incarnation } = actors.get(actor);
       const [base, sum] = [slots.find(head, baseKindOf(actor)), slots.find(head, actor)];
-      return [`${node}@${incarnation}`, positionOf(base), positionOf(sum), 0];
+      return [this.#nameOf(actor), positionOf(base), positionOf(sum), 0];
     });
   }
 }

@@ -21,6 +21,7 @@ import { type IdLimits, RecordCleanup } from './record-cleanup.js';
 import { RECORD_PREFIX, Records } from './records.js';
 import { TakeBack } from './take-back.js';
 import { Takes } from './takes.js';
+import { startOrEvict } from '../cluster-view.js';
 
 const SWEEP_MS = 200;
 const FEATURE = 'a write with an id';
@@ -121,13 +122,18 @@ export class WriteIds {
     return this.knows(hashOfWrite('', id, keys));
   }
 
-  /** Like `once`, for the write of a session that its client has already sent on another connection. */
-  repeat(session: string, write: number, work: () => void): boolean {
+  /**
+   * Like `once`, for the write of a session that its client has already sent on another connection.
+   * @param sinceDot this node's dot when the present connection began
+   */
+  repeat(session: string, write: number, sinceDot: number, work: () => void): boolean {
     this.#catchUp();
     const hash = hashOf('repetition', session, write);
     if (this.#records.about('repetition', hash).length > 0 || this.#duplicates.hasOriginal(session, write))
       return false;
-    this.#record(work, (effects) => this.#records.write('repetition', hash, effects, session, write));
+    const effects = new Effects(this.#access.replica);
+    effects.sinceDot = sinceDot;
+    this.#record(work, (list) => this.#records.write('repetition', hash, list, session, write), effects);
     return true;
   }
 
@@ -170,6 +176,8 @@ export class WriteIds {
       );
     if (this.#access.isFenced) return problems;
     this.#duplicates.update();
+    const absent = this.#duplicates.areAnyDue ? this.#access.replica.cluster.absent() : [];
+    if (absent.length > 0) problems.push(`some writes count twice, and wait to be taken back: ${startOrEvict(absent)}`);
     for (const queue of this.#records.queues.values()) {
       const [debt] = queue.kind === 'debt' ? queue.due : [];
       if (debt === undefined) continue;

@@ -16,7 +16,7 @@ import { store as aStore } from '../../store/a-store.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { nextTurn } from '../../next-turn.js';
-import { Turn } from '../../../src/objects/scheduling/turn.js';
+import { Turn } from '../../../src/system/turn.js';
 
 async function backupOf(node: MerganserNode): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];

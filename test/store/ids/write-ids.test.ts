@@ -185,3 +185,32 @@ describe('takes and the rest add up', () => {
     expect(a.store.type('usage')).toBeUndefined();
   });
 });
+
+describe('taking back leaves the right value', () => {
+  const set = (tx) => tx.register('r').set(10);
+  const add = (tx) => tx.register('r').increment(5);
+
+  it.each([
+    ['one transaction', [(tx) => void [set(tx), add(tx)]]],
+    ['two', [set, add]],
+  ])('after an overwrite and an increment in %s', (_, works) => {
+    const { twice, healed } = regions();
+    for (const [id, work] of works.entries()) twice(id, work);
+    expect(healed((store) => store.register('r').get())).toBe(15);
+  });
+
+  it('in a key with a default expiry', () => {
+    const { b, twice, healed } = regions();
+    b.store.defaultTtls = { '': 3_600_000 };
+    twice('c', (tx) => tx.log('l').append(1));
+    expect(healed((store) => store.log('l').size())).toBe(1);
+  });
+
+  it('after a reset that follows an earlier take', () => {
+    const { b, twice, healed } = regions(count);
+    b.store.counter('calls').take();
+    twice('c', count);
+    b.store.counter('calls').reset();
+    expect(healed((store) => store.counter('calls').value())).toBe(1);
+  });
+});

@@ -60,11 +60,17 @@ spec:
             - name: MERGANSER_OBJECTS_SECRET_KEY
               valueFrom: { secretKeyRef: { name: {{ . | quote }}, key: objects-secret-key } }
             {{- end }}
+            {{- /* $(NAME) sees only earlier variables. Those that override or use a setting follow the settings. */}}
+            {{- range .Values.extraEnv }}
+            {{- if not (or (hasPrefix "MERGANSER_" .name) (contains "$(MERGANSER_" (toString .value))) }}{{ toYaml (list .) | nindent 12 }}{{ end }}
+            {{- end }}
             {{- range $setting, $value := $settings }}
             - name: MERGANSER_{{ $setting | upper | replace "-" "_" }}
               value: {{ quote $value }}
             {{- end }}
-            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- range .Values.extraEnv }}
+            {{- if or (hasPrefix "MERGANSER_" .name) (contains "$(MERGANSER_" (toString .value)) }}{{ toYaml (list .) | nindent 12 }}{{ end }}
+            {{- end }}
           {{- with .Values.extraEnvFrom }}
           envFrom: {{- toYaml . | nindent 12 }}
           {{- end }}

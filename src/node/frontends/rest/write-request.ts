@@ -285,7 +285,8 @@ export class WriteRequest {
       if (isShare(operation.code)) throw noSession(target.type);
       if (session === undefined) return this.#writeAbortably(command);
       const { ids } = this.#service.store;
-      if (!canBeTakenBack(operation.code) || command.created !== undefined || !ids.isAvailable)
+      const mayHaveId = ids.isAvailable && this.#permissions.allowsAny(['write', 'delete']);
+      if (!mayHaveId || !canBeTakenBack(operation.code) || command.created !== undefined)
         return this.#writeInSession(command, session);
       return this.#writeAbortably(command, undefined, (_, write) => ids.once(hashOf(session.id), write));
     };

@@ -9,7 +9,7 @@ import { TextDecoder } from 'node:util';
 import { countMemory } from '../../../objects/blobs/held-memory.js';
 import type { Objects } from '../../../objects/objects.js';
 import type { StoredHeaders } from '../../../objects/object-store.js';
-import type { WorkQueue } from '../../../objects/scheduling/work-queue.js';
+import type { WorkQueue } from '../../../system/work-queue.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Query } from './signature.js';
 import { S3Error } from './s3-error.js';

@@ -10,7 +10,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Part, StoredHeaders } from '../../../objects/object-store.js';
-import { Turn } from '../../../objects/scheduling/turn.js';
+import { Turn } from '../../../system/turn.js';
 import { ALGORITHM_HEADER, CHECKSUM_PREFIX, checksumsIn, newChecksum, TYPE_HEADER } from './checksums.js';
 import { S3Error } from './s3-error.js';
 

@@ -10,7 +10,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
 import type { Objects } from '../../../objects/objects.js';
-import { WorkQueue } from '../../../objects/scheduling/work-queue.js';
+import { WorkQueue } from '../../../system/work-queue.js';
 import type { Signer } from '../../access/access-control.js';
 import { connectionSignal } from '../../http/objects/connection-signal.js';
 import { allowPage } from '../../http/origins.js';

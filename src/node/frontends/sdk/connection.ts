@@ -51,7 +51,7 @@ import type { RequestConnection, SteppedOperation } from './request-connection.j
 import { ClientRequests, type RequestGateway } from './requests.js';
 import { LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
 import { TurnShare } from '../../runtime/turn-share.js';
-import { within } from '../../../objects/scheduling/within.js';
+import { within } from '../../../system/within.js';
 
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that a connection needs. */
 export interface ConnectionGateway extends RequestGateway {

@@ -40,7 +40,7 @@ import type { Service } from '../../service/service.js';
 import { RefusedLogin } from '../../service/login.js';
 import type { UnloadedDocuments } from '../../../objects/documents/unloaded-documents.js';
 import { loadFor } from '../../service/read-through.js';
-import { Turn } from '../../../objects/scheduling/turn.js';
+import { Turn } from '../../../system/turn.js';
 import { type Caller, NotLoaded } from '../../service/caller.js';
 
 /** The part of the gateway (gateway.ts, the state that all SDK connections share) that requests need. */

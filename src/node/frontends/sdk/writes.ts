@@ -52,6 +52,7 @@ export class ClientWrites implements Caller<unknown> {
   readonly permissions: Permissions;
   readonly address: string;
   readonly #service: Service;
+  readonly #dotAtStart: number;
   readonly #connection: RequestConnection;
   readonly #subscriptions: Subscriptions;
   /** The keys that were written in this turn. Only collected for a client with subscriptions. */
@@ -86,6 +87,7 @@ export class ClientWrites implements Caller<unknown> {
     this.session = session;
     this.permissions = permissions;
     this.#service = service;
+    this.#dotAtStart = service.store.dot;
     this.address = connection.address;
     this.#connection = connection;
   }
@@ -220,7 +222,9 @@ export class ClientWrites implements Caller<unknown> {
     if (this.session.isExactlyOnce && operation.code === Op.counter.increment)
       return this.#incrementOnce(target, operation);
     if (once !== undefined && canBeTakenBack(operation.code) && store.ids.isAvailable)
-      return performOnce(store, target, operation, (_, write) => store.ids.repeat(this.session.id, once, write));
+      return performOnce(store, target, operation, (_, write) =>
+        store.ids.repeat(this.session.id, once, this.#dotAtStart, write),
+      );
     if (operation.code === Op.counter.take) return this.#takeTotal(target, operation);
     if (operation.code === Op.store.take) return this.#takeDocument(operation);
     if (!isShare(operation.code)) return performWrite(store, target, operation);

@@ -14,7 +14,7 @@ import { errorAtLine, ImportMemory, type ImportOptions, parseLine } from '../../
 import { linesIn } from '../../storage/lines.js';
 import type { Partitions } from '../partitions.js';
 import { type Bytes, type Download, type Parts, streamOf } from './parts.js';
-import { Turn } from '../../../objects/scheduling/turn.js';
+import { Turn } from '../../../system/turn.js';
 
 const BATCHES_BYTES = 2 << 20;
 /** The number of batches that are sent at the same time. */

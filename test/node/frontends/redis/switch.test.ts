@@ -117,19 +117,19 @@ it.each(['lpush', 'rpush'])('%s merges in the order of time', async (push) => {
   expect(String(await eu('lrange list 0 -1'))).toBe(push === 'lpush' ? '5,4,3,2,1' : '1,2,3,4,5');
 });
 
-it('a subscriber stays through a quiet cut, and is disconnected if it has missed a message', async () => {
+it('a subscriber gets the messages of a cut, and is disconnected only if they are too many', async () => {
   const { cluster, us, eu } = await twoRegions();
   await eu('subscribe calls');
-  const duringCut = async (line: string) => {
+  const duringCut = async (...lines: string[]) => {
     await cluster.converged();
     cluster.cut('eu');
     await expect.poll(() => cluster.node('us').parts.engine.commands.unreachableRegions()).toEqual(['eu']);
-    await us(line);
+    for (const line of lines) await us(line);
     cluster.heal();
     await cluster.converged();
   };
-  await duringCut('ping');
-  await us('publish calls first');
+  const large = `publish other ${'x'.repeat(1e6)}`;
+  await duringCut('publish calls first', large, large, large);
   expect(await eu.client.reply()).toEqual(['message', 'calls', 'first']);
-  await Promise.all([once(eu.client.socket, 'close'), duringCut('publish calls second')]);
+  await Promise.all([once(eu.client.socket, 'close'), duringCut('publish calls second', ...Array(5).fill(large))]);
 });

@@ -34,7 +34,7 @@ import { withJoinedChecksum } from '../../../../src/node/frontends/s3/joined-che
 import { XmlReader } from '../../../../src/node/frontends/s3/xml.js';
 import { FolderBacking } from '../../../../src/objects/backing/folder.js';
 import { Objects as StoredObjects } from '../../../../src/objects/objects.js';
-import { WorkQueue } from '../../../../src/objects/scheduling/work-queue.js';
+import { WorkQueue } from '../../../../src/system/work-queue.js';
 import { testFolder } from '../../../objects/an-object-store.js';
 import { aNode } from '../../nodes.js';
 import { anS3Client } from './clients.js';

@@ -46,7 +46,6 @@ export const TRANSACTIONS: Commands = {
     mergeNote: 'the transaction counts once',
     run({ client, reply }) {
       if (!client.isInExec || client.isInScript) throw new RedisError('ERR MG.ONCE belongs between MULTI and EXEC');
-      client.permissions.checkAny(['write', 'delete']);
       reply.integer(1);
     },
   },

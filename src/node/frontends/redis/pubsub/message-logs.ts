@@ -13,7 +13,7 @@
  * A *presence* is a set whose members can carry metadata, and disappear when their node ends.
  *
  * Only one node appends to a log, so the messages of a busy node cannot displace those of another. A log is cleared
- * after a minute without a new entry. The reading nodes clear it too, because the publishing node may have ended.
+ * after a minute without a new entry or a cut. The reading nodes clear it too, because the publishing node may have ended.
  */
 import type { Actor } from '../../../../base/actor.js';
 import type { Engine } from '../../../../store/engine.js';
@@ -49,6 +49,11 @@ export class MessageLogs {
     this.store = store;
     this.subscribers = store.reservedPresence(SUBSCRIBERS);
     this.#timers = timers;
+  }
+
+  /** The members that may have subscribers, and cannot say so. */
+  cutOff(): readonly Actor[] {
+    return this.store.commands.otherRuns('cut off');
   }
 
   logOf(node: string): ReservedLog {
@@ -121,8 +126,9 @@ export class MessageLogs {
       const [newest] = this.store.isFenced ? [] : this.logOf(node).last(1);
       // Compare with the previous check instead of computing the message's age, because either node's clock may be
       // wrong.
-      const isActive = newest !== undefined && newest.at !== previousAt;
-      previousAt = newest?.at;
+      const isAwaited = this.cutOff().length > 0;
+      const isActive = newest !== undefined && (isAwaited || newest.at !== previousAt);
+      previousAt = isAwaited ? undefined : newest?.at;
       if (isActive) return void this.#timers.after(IDLE_MS, check);
       this.#scheduled.delete(node);
       if (newest !== undefined) this.clear(node);

@@ -11,11 +11,12 @@
  * A receiver that keeps the outbox full is *stalled*. After `MAX_STALL_MS` it is ignored, until it sends a new receipt
  * or the log is cleared. Any node may clear the log after a minute without a new message.
  *
- * Each node that may lose a message in one of these ways, or because it is cut off, is told of that gap.
+ * For a node that is cut off, the log keeps as much as makes no publisher wait. A node that loses a message in any of
+ * these ways is told of that gap.
  *
  * Cost: an append to a log.
  */
-import type { MerganserError } from '../../../../base/error.js';
+import { MerganserError } from '../../../../base/error.js';
 import type { ReservedLog } from '../../../../store/handles/log.js';
 import { bytesOfMessage, type Message, type MessageLogs, RECEIPT_BYTES } from './message-logs.js';
 
@@ -72,7 +73,18 @@ export class MessageOutbox {
 
   /** Appends a message to the log, unless there are no receivers. Errors: those of a write to the store. */
   send(message: Message): void {
-    if (!this.#hasReceivers()) return this.#logs.reportGap(this.#logs.store.commands.otherRuns('cut off'));
+    if (this.#hasReceivers()) return this.#append(message);
+    const absent = this.#logs.cutOff();
+    try {
+      if (absent.length > 0) this.#append(message);
+    } catch (error) {
+      // Nodes that may have no subscribers at all must not fail a publisher.
+      if (!(error instanceof MerganserError)) throw error;
+      this.#logs.reportGap(absent);
+    }
+  }
+
+  #append(message: Message): void {
     const log = this.#log;
     try {
       log.append(message);
@@ -111,8 +123,10 @@ export class MessageOutbox {
     if (this.#log.size() === 0) return this.#resetAfterClear();
     const deliveredUpTo = this.#pollReceipts();
     const { maxCellBytes } = this.#logs.store.commands;
+    const keptBytes =
+      this.#logs.cutOff().length > 0 ? Math.min(WINDOW_BYTES, Math.max(KEPT_BYTES, maxCellBytes)) : KEPT_BYTES;
     let trimmedUpTo: number | undefined;
-    for (let oldest = this.#batches[0]; oldest !== undefined && this.#bytes > KEPT_BYTES; oldest = this.#batches[0]) {
+    for (let oldest = this.#batches[0]; oldest !== undefined && this.#bytes > keptBytes; oldest = this.#batches[0]) {
       const isUnacknowledged = oldest.endsAt > deliveredUpTo;
       const fitsInKey = this.#bytes <= maxCellBytes;
       if (isUnacknowledged && fitsInKey) break;

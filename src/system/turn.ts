@@ -1,5 +1,5 @@
 /** Divides long work into turns of a few milliseconds, so that the node can serve clients in between. */
-import { LATER, type Steps } from '../../base/steps.js';
+import { LATER, type Steps } from '../base/steps.js';
 
 export const TURN_MS = 5;
 

@@ -3,12 +3,12 @@ import { randomUUID } from 'node:crypto';
 import { finish } from '../../base/steps.js';
 import type { BackedCollections } from '../../objects/documents/backed-collections.js';
 import { writeFrom } from '../../objects/documents/document-objects.js';
-import { inParallel } from '../../objects/scheduling/in-parallel.js';
+import { inParallel } from '../../system/in-parallel.js';
 import type { SavedRecord } from '../../objects/records/records.js';
 import { Engine } from '../../store/engine.js';
 import { Register } from '../../store/handles/register.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
-import { exportKeys } from './export.js';
+import { exportKeys } from '../storage/export.js';
 
 /** Errors: those of `exportKeys` and of `fresh`. */
 export async function* exportWithStored(

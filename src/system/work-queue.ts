@@ -8,7 +8,7 @@
  * If work can stall, on a client or on a backing store, set `leaseMs` so that it cannot block the queue for ever.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { onAbort } from '../../base/abort.js';
+import { onAbort } from '../base/abort.js';
 
 interface Waiting {
   readonly weight: number;
