@@ -131,6 +131,24 @@ it('with partitions and seeds in other regions, the notes say how to begin witho
   expect(stdout).toContain('merganser bootstrap --yes');
 });
 
+it('a setting can use a variable of extraEnv, and extraEnv can override a setting', async () => {
+  const extra = ['POD_IP', 'MERGANSER_GRACE'].map((name) => ({ name, value: '1' }));
+  const { stdout } = await helm(
+    'template',
+    CHART,
+    '--set',
+    'settings.grace=2',
+    '--set-json',
+    `extraEnv=${JSON.stringify(extra)}`,
+  );
+  expect(
+    stdout
+      .match(/name: (?:POD_IP|MERGANSER_GRACE)\s+value: .*/g)
+      .join()
+      .replaceAll(/\s+|"/g, ''),
+  ).toBe('name:POD_IPvalue:1,name:MERGANSER_GRACEvalue:2,name:MERGANSER_GRACEvalue:1');
+});
+
 it('an upgrade keeps the secret of the cluster', async () => {
   const secret = (): Promise<string> =>
     kubectl('--namespace', 'shop', 'get', 'secret', 'merganser', '--output', 'jsonpath={.data.secret}');

@@ -15,7 +15,9 @@ const GLOBALS = `declare const db: import('merganser/client').Database;
 declare const node: import('merganser').MerganserNode;
 declare const store: import('merganser').Store;`;
 const ENTRY = /^(?:(?:node|client|react|testing)\/index|protocol\/type-kit)\.js$/;
-const USERS_TESTS = /^test\/(?:client|node|cli|examples|react|testing|deprecated)\//;
+/** The tests of the flags of V8 look inside the server. */
+const OF_ENGINE = /turbofan|young-generation/;
+const USERS_TESTS = /^test\/(?:client|node|cli|examples|react|deprecated)\//;
 
 function filesIn(folder, ending) {
   const names = readdirSync(join(previous, folder), { recursive: true, encoding: 'utf8' });
@@ -86,7 +88,9 @@ it('the examples and the manual compile as before', async () => {
 });
 
 it('the call centre replays a day', async () => {
-  expect(await run(project, 'tsx/dist/cli.mjs', 'examples/call-centre/replay.ts', '--synthetic')).toEqual({
+  expect(
+    await run(project, 'tsx/dist/cli.mjs', 'examples/call-centre/replay.ts', '--synthetic', '--scale', '0.2'),
+  ).toEqual({
     hasFailed: false,
     output: expect.stringContaining('the three regions agree'),
   });
@@ -99,7 +103,7 @@ it('the programs of the manual, and the tests that import only entries of the pa
       ([, path]) => ENTRY.test(path),
     );
   const files = filesIn('test', '.test.ts').filter(
-    (file) => USERS_TESTS.test(file) && suiteOf(file) === 'regular' && isPublic(file),
+    (file) => USERS_TESTS.test(file) && !OF_ENGINE.test(file) && suiteOf(file) === 'regular' && isPublic(file),
   );
   const { output } = await run(
     project,

@@ -31,6 +31,7 @@ import {
   documentKey,
   documentPrefix,
   readDocumentKey,
+  folderOf,
 } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKey } from '../../base/key.js';
@@ -44,7 +45,6 @@ import { Deliveries, type Replication } from '../buckets/deliveries.js';
 import {
   documentKeyOf,
   type DocumentObject,
-  folderOf,
   isLarge,
   MAX_DOCUMENT_BYTES,
   objectAt,
