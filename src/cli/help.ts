@@ -13,7 +13,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   'Partitions:': 'partitions copies threads weight machine repair-after move-rate',
   'Objects:': 'objects objects-memory objects-disk',
   'Replication:': 'flush no-compress max-bandwidth',
-  'Time limits:': 'join-timeout stop-timeout grace drop-after read-script-time',
+  'Time limits:': 'join-timeout stop-timeout grace id-retention drop-after read-script-time',
   'Logs:': 'log-level json-logs slow-ms',
 };
 

@@ -5,7 +5,7 @@ import { join, relative } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { buildOf, PREVIOUS } from '../../scripts/previous.js';
 import { root } from '../example-code.js';
-import { INTENDED } from './intended-differences.js';
+import { INTENDED, INTENDED_EDITS } from './intended-differences.js';
 
 const previous = buildOf(PREVIOUS);
 const scratch = mkdtempSync(join(root, '.cache', 'programs-'));
@@ -78,6 +78,8 @@ async function typeErrorsIn(project) {
 }
 
 const project = aProject('present', root);
+for (const { file, from, to } of INTENDED_EDITS)
+  writeFileSync(join(project, file), readFileSync(join(project, file), 'utf8').replace(from, to));
 
 it('the examples and the manual compile as before', async () => {
   writeFileSync(join(project, 'manual/wrong.ts'), "await db.counter('calls').value(1);");

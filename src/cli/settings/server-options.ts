@@ -529,7 +529,6 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     name: 'jwt-same-users-as',
     value: '<issuer>',
     help: 'another issuer of this node that has the same users',
-    defaultText: 'none',
     read: ([jwtSameUsersAs]) => ({ jwtSameUsersAs }),
   },
   {
