@@ -29,6 +29,36 @@ export const CHUNK_SUMS = 128;
 /** The encoding of −0, which is no difference of two dots. */
 const GAP = 64;
 
+/** Iterates over the encoded sums of a chunk. */
+class SumCursor {
+  start = 0;
+  dot = 0;
+  unit = 0;
+  hasWrongGap = false;
+
+  begin(first: number): void {
+    this.start = first;
+    this.dot = this.unit = 0;
+    this.hasWrongGap = false;
+  }
+
+  /** Moves to the next bucket, and returns its sum. */
+  next(r: Reader): number {
+    if (r.source[r.position] === GAP) {
+      r.position++;
+      const gap = r.int();
+      if (gap < 0) this.unit = -gap;
+      else this.start += (gap - 1) * this.unit;
+      if (gap === 0 || gap * this.unit > Number.MAX_SAFE_INTEGER) this.hasWrongGap = true;
+    }
+    this.start += this.unit;
+    this.dot += r.int();
+    return r.int();
+  }
+}
+
+const cursor = new SumCursor();
+
 /** Decoded sums, ascending by start. It has room for two chunks. */
 export class SumRun {
   readonly starts: Float64Array = new Float64Array(2 * CHUNK_SUMS);
@@ -63,19 +93,11 @@ export class SumRun {
     const r = pool.reader(chunk);
     const count = pool.field(chunk, COUNT) | 0;
     const { starts, dots, sums } = this;
-    let start = pool.field(chunk, FIRST);
-    let dot = 0;
-    let unit = 0;
+    cursor.begin(pool.field(chunk, FIRST));
     for (let i = 0; i < count; i++) {
-      if (r.source[r.position] === GAP) {
-        r.position++;
-        const gap = r.int();
-        if (gap < 0) unit = -gap;
-        else start += (gap - 1) * unit;
-      }
-      starts[i] = start += unit;
-      dots[i] = dot += r.int();
-      sums[i] = r.int();
+      sums[i] = cursor.next(r);
+      starts[i] = cursor.start;
+      dots[i] = cursor.dot;
     }
     this.length = count;
     return this;
@@ -98,36 +120,26 @@ export function readChunk(r: Reader, pool: ChunkPool): number {
   const first = r.int() + 0;
   const { source, position } = r;
   let isValid = count > 0 && count <= CHUNK_SUMS && source[position] !== GAP;
-  let last = first;
-  let dot = 0;
   let maxDot = 0;
   let total = 0;
-  let unit = 0;
+  cursor.begin(first);
   for (let i = 0; i < count && isValid; i++) {
-    if (source[r.position] === GAP) {
-      r.position++;
-      const gap = r.int();
-      if (gap < 0) unit = -gap;
-      else last += (gap - 1) * unit;
-      if (gap === 0 || gap * unit > Number.MAX_SAFE_INTEGER) isValid = false;
-    }
-    last += unit;
-    dot += r.int();
+    total += cursor.next(r);
+    const { dot, unit, hasWrongGap } = cursor;
     if (dot > maxDot) maxDot = dot;
-    total += r.int();
     if (Math.abs(total) > Number.MAX_SAFE_INTEGER) total = Number.NaN;
-    if (dot <= 0 || (unit === 0 && i > 0)) isValid = false;
+    if (hasWrongGap || dot <= 0 || (unit === 0 && i > 0)) isValid = false;
   }
   if (!isValid) throw new MerganserError('MALFORMED_MESSAGE', 'a chunk of a window is invalid');
   const chunk = pool.add(r.position - position);
   pool.write(chunk, 0, source, position, r.position);
   pool.setField(chunk, FIRST, first);
   pool.setField(chunk, COUNT, count);
-  pool.setField(chunk, LAST, last);
-  pool.setField(chunk, LAST_DOT, dot);
+  pool.setField(chunk, LAST, cursor.start);
+  pool.setField(chunk, LAST_DOT, cursor.dot);
   pool.setField(chunk, MAX_DOT, maxDot);
   pool.setField(chunk, TOTAL, total);
-  pool.setField(chunk, UNIT, unit);
+  pool.setField(chunk, UNIT, cursor.unit);
   return chunk;
 }
 

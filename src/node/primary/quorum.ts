@@ -12,6 +12,7 @@ import type { Waits } from '../cluster/waits.js';
 import type { AutomaticFailover } from './automatic-failover.js';
 import type { ElectionHost } from './election.js';
 import { endsWithApplication, type MemberRow } from '../../sync/membership/member-table.js';
+import { isReadQuorum, type Voter } from './read-quorum.js';
 
 /** A member without a link has passed on the writes of third nodes after this time. */
 const FORWARDED_MS = 2000;
@@ -103,13 +104,16 @@ export class Quorum {
     const { barrier, since } = this.#catchUp;
     const isHeard = ({ node, relayedThrough }: Member): boolean =>
       barrier.hasWritesOf(node, vv) || (relayedThrough?.at ?? since) > since + FORWARDED_MS;
-    const heard = new Set([own.region, ...others.filter(isHeard).map(({ region }) => region)]);
-    // A single node confirms for its region. One that has stopped in order has passed its writes on.
-    const silent = [...others.filter((one) => !isHeard(one) && one.stoppedAt === undefined), ...savedMembers.expected];
-    const whole = [...heard].filter((region) => !silent.some((one) => one.region === region));
-    const hasAllRegions =
-      barrier.isOver(vv) && heard.size >= this.#failover.majority && silent.every(({ region }) => heard.has(region));
-    if (whole.length < this.#failover.majority && !hasAllRegions) return false;
+    const stateOf = (member: Member): Voter['state'] => {
+      if (isHeard(member)) return 'heard';
+      return member.stoppedAt === undefined ? 'silent' : 'stopped';
+    };
+    const voters: Voter[] = [
+      { region: own.region, state: 'heard' },
+      ...others.map((member) => ({ region: member.region, state: stateOf(member) })),
+      ...savedMembers.expected.map(({ region }): Voter => ({ region, state: 'silent' })),
+    ];
+    if (!isReadQuorum(voters, this.#failover.majority, barrier.isOver(vv))) return false;
     this.reset();
     this.#isCaughtUp = true;
     return true;
