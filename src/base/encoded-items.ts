@@ -27,7 +27,8 @@ import { MerganserError } from './error.js';
 import { readLimited } from './limited-decoding.js';
 import { MAX_VALUE_DEPTH } from './limits.js';
 import { PROTO } from './storable.js';
-import { fromUtf8, isUtf8, utf8 } from './text.js';
+import { fromUtf8, utf8 } from './text.js';
+import { isUtf8 } from './is-utf8.js';
 
 /**
  * A longer varint could exceed the safe integers. `Writer.any` writes at most five bytes; other encoders may use more.

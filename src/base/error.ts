@@ -23,7 +23,7 @@ export const ERRORS = {
   TYPE_TAKEN:
     'A data type cannot be registered, because its name, its tag or the code of a method is in use or reserved. Choose others.',
   CONFIG_CONFLICT:
-    'The key has other settings (cap, keep, scale or bounds), or the collection has another ttl or too many indexes. Use the same settings in every region. After a deletion, a key can get new settings; a counter only some seconds after all members have the deletion.',
+    'The key has other settings (cap, keep, scale or bounds), or the collection has another ttl or too many indexes. Use the same settings in every region, or widen them with the option `raise`, `raiseMax` or `lowerMin`. After a deletion, a key can get new settings; a counter only some seconds after all members have the deletion.',
   KEY_IN_IMPORT:
     'This node is writing the key in parts, for an import, so the command changed nothing. Repeat it when the key is complete.',
   MISSING_INDEX:
@@ -32,7 +32,7 @@ export const ERRORS = {
     'Another document of the collection has this value in a unique index, so nothing was written. Choose another value, or first change or delete that document; `findUnique` returns it.',
   TOO_MANY_ACTORS:
     'More than 32,766 incarnations of nodes have written here since this node started. Restart the node empty: it then learns only of incarnations whose writes still exist.',
-  TOO_MANY_KEYS: 'The store is full: it can hold 67 million keys and elements. Delete some, or use several clusters.',
+  TOO_MANY_KEYS: 'The store is full: it can hold 67 million keys and elements. Delete some, or use partitions.',
   OUT_OF_MEMORY:
     'A node of the cluster has no memory left for more data, so all regions refuse writes that need memory. Reads and removals continue. Delete data, give the node that the message names more memory, or declare caches; writes are then accepted again without a restart.',
   OVER_BUDGET:
@@ -51,7 +51,7 @@ export const ERRORS = {
   UNKNOWN_TYPE:
     'A node does not know a data type that the cluster uses, or that is about to be used; the message names both. Register the type in every process before its node is created, or upgrade that node, and restart it. A client that uses a type which its own node lacks ends with this error.',
   UNSUPPORTED_VERSION:
-    'The two sides speak different versions of the protocol. Upgrade the side with the lower version. Adjacent releases interoperate.',
+    'The two sides speak different versions of the protocol. Upgrade the side with the lower version. A release works with the two before it.',
   WRONG_CLUSTER: 'The other side belongs to another cluster. Check --cluster, --partitions and --join on both sides.',
   NOT_A_MEMBER:
     'Another node answers at the address of a member: an unknown one, probably of another cluster that was given the address, or a member that does not advertise this address. The two do not link there. Give each cluster its own --cluster name, and each node its own address (--advertise); to add the node to this cluster, start it with --join.',
@@ -71,7 +71,7 @@ export const ERRORS = {
   DUPLICATE_NODE:
     'Another running process has the same node name, so this node takes no writes. Start it with its own --node name.',
   DUPLICATE_LINK: 'Both nodes dialled each other at once, and this connection was the surplus one. Nothing to do.',
-  SELF_LINK: 'A node was configured to join itself. Remove its own address from --join.',
+  SELF_LINK: 'An address in --join leads to this node itself. That is harmless, unless another node was meant.',
   PEER_SILENT: 'The peer has not sent anything for longer than the limit. The node dials it again by itself.',
   PEER_LEFT: 'The peer closed the link because it is stopping. The node dials it again until it returns.',
   CROSS_PARTITION:

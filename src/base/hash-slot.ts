@@ -6,7 +6,8 @@
  * Source: the Redis Cluster specification, "Key distribution model". The checksum is CRC-16/XMODEM.
  */
 import { unescaped } from './escaped-bytes.js';
-import { charCodeAt, temporaryUtf8 } from './text.js';
+import { charCodeAt } from './text.js';
+import { temporaryUtf8 } from './temporary-utf8.js';
 
 export const HASH_SLOTS = 16_384;
 

@@ -1,6 +1,7 @@
 /** A range of a byte array. Creating one costs a fraction of a `subarray`. */
-import { fromUtf8, temporaryUtf8 } from './text.js';
+import { fromUtf8 } from './text.js';
 import type { Writer } from './bytes.js';
+import { temporaryUtf8 } from './temporary-utf8.js';
 
 /** Up to this length, a loop is faster than a call of `set`. */
 const SHORT_BYTES = 64;

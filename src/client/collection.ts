@@ -205,7 +205,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     // Extend the id so that it hashes to a partition of the connected node. That node can then serve `take` for the
     // document without contacting other nodes.
     if (!IN_PAGE) id = idInParts(documentPrefix(this.name), id, this.calls.sink.partsForNewIds ?? NO_PARTS);
-    if (withCallerErrors(() => checkWriteOptions(options, KEY_WRITE_OPTIONS))?.id !== undefined) throw addWithId();
+    if (withCallerErrors(() => options?.id) !== undefined) throw addWithId();
     await this.set(id, doc, options);
     return id;
   }

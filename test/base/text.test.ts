@@ -1,6 +1,6 @@
 import { isUtf8 as isUtf8InNode } from 'node:buffer';
 import { expect, it } from 'vitest';
-import { isUtf8 } from '../../src/base/text.js';
+import { isUtf8 } from '../../src/base/is-utf8.js';
 
 it('isUtf8 agrees with Node.js at the bounds of each kind of byte, and ignores bytes outside its range', () => {
   const seconds = [0x7f, 0x80, 0x8f, 0x90, 0x9f, 0xa0, 0xbf, 0xc0];

@@ -429,7 +429,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   },
   {
     name: 'ttl',
-    value: '<beginning=time>',
+    value: '<prefix=time>',
     isRepeatable: true,
     help: 'expiry of new keys that begin like this: session:=30m, in ms, s, m, h or d',
     details: 'See [expiry.md](../build/expiry.md#defaults)',
@@ -438,7 +438,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   },
   {
     name: 'cache',
-    value: '<beginning>',
+    value: '<prefix>',
     isRepeatable: true,
     help: 'keys that begin like this are a cache: the node may evict their values when its memory is short',
     details: 'See [caches.md](../build/caches.md)',

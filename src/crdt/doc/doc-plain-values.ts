@@ -13,9 +13,10 @@ import { ANY_ARRAY, ANY_BYTES, ANY_NULL, ANY_OBJECT, ANY_STRING, ANY_UNDEFINED }
 import { BYTE_ARRAY_BYTES, CONTAINER_BYTES, FIELD_BYTES, ITEM_BYTES } from '../../base/limited-decoding.js';
 import { MAX_DOC_DEPTH } from '../../base/limits.js';
 import { PROTO } from '../../base/storable.js';
-import { fromUtf8, isUtf8, utf8 } from '../../base/text.js';
+import { fromUtf8, utf8 } from '../../base/text.js';
 import type { UpdateReader } from './doc-flaws.js';
 import { checkJsonSyntax } from './doc-json-syntax.js';
+import { isUtf8 } from '../../base/is-utf8.js';
 
 /** Estimates the memory of parsed JSON: each of these characters begins an array, object, field or item. */
 const JSON_BYTES: Readonly<Record<number, number>> = {

@@ -10,7 +10,6 @@
  */
 import { ANY_BYTES, ANY_STRING, Writer } from '../../base/bytes.js';
 import { EncodedValue } from '../../base/encoded-value.js';
-import { isUtf8 } from '../../base/text.js';
 import { BYTES, overwrite, replaceOwn } from '../merge/observed-remove.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
@@ -30,6 +29,7 @@ import {
 import { readHeader, type WriteHeader } from './register-codec.js';
 import { continuation, countsFor } from './register-lineage.js';
 import { entriesOf, hasValue, headerOf, readerOf, shownSlot, storeWrite } from './register-writes.js';
+import { isUtf8 } from '../../base/is-utf8.js';
 
 /** A longer string is written whole, because a frame has the versions of all actors. */
 const MAX_EDITED_BYTES = 17 << 20;

@@ -1,8 +1,8 @@
 /** Encodes the write of an element into the buffer from which the arena copies whole words. */
 import { ANY_BYTES, ANY_STRING, Writer } from '../../base/bytes.js';
 import { appendSpan, copyShort, type Span, writeSpan } from '../../base/span.js';
-import { isUtf8 } from '../../base/text.js';
 import { STAGING } from '../../crdt/memory/byte-arena.js';
+import { isUtf8 } from '../../base/is-utf8.js';
 
 /** The longest text whose length takes one byte. */
 const MAX_SHORT_BYTES = 127;

@@ -15,7 +15,6 @@
 import { wrongArgument } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { ITEMS_PER_STEP } from '../../base/steps.js';
-import { temporaryUtf8 } from '../../base/text.js';
 import type { LazyValue, Value } from '../../base/value.js';
 import { REMOVED } from '../../crdt/merge/observed-remove.js';
 import * as registers from '../../crdt/register/register.js';
@@ -30,6 +29,7 @@ import { OrderedValues } from './ordered-values.js';
 import { entryCountOf, largestIdOf, type Trace, traceOf, writeTrace, rankOfId } from '../elements/stream-entries.js';
 import { compareSpans, decodeSpan, spanOf } from '../../base/span.js';
 import { removeRange } from '../elements/element-writes.js';
+import { temporaryUtf8 } from '../../base/temporary-utf8.js';
 
 export interface StreamEntry<T = unknown> {
   /** A time in milliseconds since 1970 and a number: `1700000000000-5`. The same in every region. */

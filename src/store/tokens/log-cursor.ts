@@ -19,7 +19,6 @@
  * Cost: about 20 characters per node that ever wrote to the log.
  */
 import type { ActorTable } from '../../base/actor.js';
-import { temporaryUtf8 } from '../../base/text.js';
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { lastDotOf } from '../../base/issuers.js';
@@ -27,6 +26,7 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import { hashBytes } from '../indexes/key-index.js';
 import { type TokenDot, readDots, writeDots } from './dot-codec.js';
 import { hashText } from '../../base/hash.js';
+import { temporaryUtf8 } from '../../base/temporary-utf8.js';
 
 /** An arbitrary hash seed: "curs" in ASCII. */
 const SEED = 0x63757273;

@@ -10,7 +10,6 @@
  * of its parent. Repairs run inside `replica.repair`, which marks the replica as inconsistent if its callback throws.
  */
 import { Reader, Writer } from '../../base/bytes.js';
-import { isUtf8 } from '../../base/text.js';
 import { hasDotsBeyond } from '../../crdt/merge/chain.js';
 import type { Crdt } from '../../crdt/crdt.js';
 import { isContainerCell, mayBeChildOf } from '../../crdt/nesting.js';
@@ -23,6 +22,7 @@ import { NO_CELL } from '../../store/cells/cells.js';
 import { dropImpossible, repair as repairCell } from '../../store/digests/repair.js';
 import type { Replica } from '../../store/replica.js';
 import type { Link } from '../link.js';
+import { isUtf8 } from '../../base/is-utf8.js';
 
 /** Larger states are not repaired. */
 const MAX_STATE_BYTES = 1 << 20;

@@ -17,7 +17,6 @@
  * Names that begin with `remote` are the sender's numbers, those that begin with `local` this replica's.
  */
 import type { Reader } from '../../base/bytes.js';
-import { isUtf8 } from '../../base/text.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_CELLS, MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_RESERVED_KEY_BYTES } from '../../base/limits.js';
 import type { Crdt } from '../../crdt/crdt.js';
@@ -34,6 +33,7 @@ import { CellBitSet } from './cell-bit-set.js';
 import { CellDefinitions } from './cell-definitions.js';
 import { BARE, DEFINED } from './cell-encoder.js';
 import type { CellNumbers } from './cell-numbers.js';
+import { isUtf8 } from '../../base/is-utf8.js';
 
 /** Translates the sender's numbers. */
 export interface PeerNumbers {

@@ -2,13 +2,14 @@
  * Model of the bits of a string (register.ts): all edits that a version includes are applied to the written string, in
  * the order of their times.
  */
-import { fromUtf8, isUtf8, utf8 } from '../../base/text.js';
+import { fromUtf8, utf8 } from '../../base/text.js';
 import { Writer } from '../../base/bytes.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import type { Value } from '../../base/value.js';
 import type { WrittenRange } from '../../crdt/register/register-bits.js';
 import type { Random } from '../random.js';
 import type { ActorOrder } from './event.js';
+import { isUtf8 } from '../../base/is-utf8.js';
 
 /** Writes the number `n` to a range within one byte. */
 export interface BitsOp {

@@ -19,8 +19,9 @@
 import { withoutMark } from '../../../../base/databases.js';
 import { compareUnescaped, EMPTY_NAME, FIRST_ESCAPE, unescaped } from '../../../../base/escaped-bytes.js';
 import { compareUtf16 } from '../../../../base/text-order.js';
-import { fromUtf8, isUtf8, utf8 } from '../../../../base/text.js';
+import { fromUtf8, utf8 } from '../../../../base/text.js';
 import { isAsciiSpan, type Span } from '../../../../base/span.js';
+import { isUtf8 } from '../../../../base/is-utf8.js';
 
 /** The first UTF-16 unit of all these private characters. A text without this unit contains none of them. */
 const PRIVATE_SURROGATE = '\udbff';

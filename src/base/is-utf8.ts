@@ -1,0 +1,36 @@
+/** Validates UTF-8. It is apart from text.ts, which every web page loads. */
+import { strictText } from './text.js';
+
+/** From this length on, the native decoder validates faster than a loop. */
+const MIN_NATIVE_BYTES = 200;
+/** The decoder creates a string, which must not strain the heap. */
+const MAX_NATIVE_BYTES = 100_000;
+const SAMPLED_BYTES = 32;
+
+/** Whether the bytes from `start` to `end` are valid UTF-8. */
+export function isUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length): boolean {
+  if (end - start < MIN_NATIVE_BYTES || end - start > MAX_NATIVE_BYTES) return beginsAsUtf8(bytes, start, end, end);
+  // The decoder reports binary data by an exception, which takes microseconds. Most of it fails within a few bytes.
+  if (!beginsAsUtf8(bytes, start, start + SAMPLED_BYTES, end)) return false;
+  try {
+    strictText(bytes.subarray(start, end));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Whether the characters that begin in [start, limit) are valid, and end by `end`. */
+function beginsAsUtf8(bytes: Uint8Array, start: number, limit: number, end: number): boolean {
+  for (let at = start; at < limit;) {
+    const lead = bytes[at++] as number;
+    if (lead < 0x80) continue;
+    const next = at + (lead < 0xe0 ? 1 : lead < 0xf0 ? 2 : 3);
+    if (lead < 0xc2 || lead > 0xf4 || next > end) return false;
+    // The second byte rules out overlong forms, surrogates, and code points beyond U+10FFFF.
+    const second = bytes[at] as number;
+    if (lead === (second < 0xa0 ? 0xe0 : 0xed) || lead === (second < 0x90 ? 0xf0 : 0xf4)) return false;
+    for (; at < next; at++) if (((bytes[at] as number) & 0xc0) !== 0x80) return false;
+  }
+  return true;
+}
