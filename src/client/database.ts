@@ -31,7 +31,7 @@ import type { Login } from './login.js';
 import { Session } from './session.js';
 import { toKeyOptions } from './settings.js';
 import { clientUrls, encryptedClientUrls } from './client-urls.js';
-import { Snapshot } from './snapshot.js';
+import type { Snapshot } from './snapshot.js';
 import { Target } from './target.js';
 import { type TotalsHandle, totalsOf } from './totals.js';
 import type { PrefixTotalsOptions } from '../store/totals/totals-request.js';
@@ -339,7 +339,9 @@ export class Database extends KeyWrites {
    * that has ended reject with SNAPSHOT_CLOSED, as they do after the connection has moved to another node.
    */
   async snapshot(options?: CallOptions): Promise<Snapshot> {
-    return new Snapshot(this.calls, await this.calls.read(Op.store.snapshot, options));
+    const taken = await this.calls.read<{ id: string; time: number }>(Op.store.snapshot, options);
+    // Few pages use snapshots, so their code is loaded on demand.
+    return new (await import('./snapshot.js')).Snapshot(this.calls, taken);
   }
 
   /** The count and the sum of the numbers under a prefix, and the largest of them. Errors: BAD_ARGUMENT. */
