@@ -7,7 +7,8 @@ import { resolve } from 'node:path';
 import { defineConfig } from 'vite';
 
 /** Only the code for partitions calls these and `key-index`, but unused imports would put them into the first file. */
-const ONLY_FOR_PARTITIONS = /[/\\](?:operand-reader|encoded-items|limited-decoding|is-utf8|temporary-utf8)\.js$/;
+const ONLY_FOR_PARTITIONS =
+  /[/\\](?:operand-reader|query-reader|encoded-items|limited-decoding|is-utf8|temporary-utf8)\.js$/;
 const ENTRIES = /dist[/\\](?:react[/\\]|client[/\\]index\.js$)/;
 
 export default defineConfig({

@@ -23,7 +23,7 @@ import type { AnyDocument } from '../store/collections/collection.js';
 import type { CollectionKeysOptions } from '../store/collections/ids.js';
 import type { Query } from '../store/collections/query.js';
 import type { Operation } from './operands.js';
-import { restoreQuery } from './query-codec.js';
+import { restoreQuery } from './query-reader.js';
 
 /** The operand of an operation that names its collection. Each operation uses only the fields that are listed above. */
 export interface CollectionOperand {

@@ -18,19 +18,6 @@ export function toSentQuery(query: object | undefined): unknown {
   return toSentSelection({ ...given, after: { id: after['id'] ?? null, doc: doc ?? null } });
 }
 
-/** Restores the infinite numbers of a received query, in place. */
-export function restoreQuery(query: unknown): void {
-  if (typeof query !== 'object' || query === null || query instanceof Uint8Array) return;
-  const parts = query as Record<string, unknown>;
-  for (const name of Object.keys(parts)) {
-    const part = parts[name];
-    const decoded =
-      part instanceof Uint8Array && part.length === 8 ? new Float64Array(Uint8Array.from(part).buffer)[0] : undefined;
-    if (isInfinite(decoded)) parts[name] = decoded;
-    else restoreQuery(part);
-  }
-}
-
 /** Copies the fields of a document that an order such as `state,-caller.name` uses. */
 function onlySortFields(doc: unknown, order: unknown): unknown {
   const names = String(order).split(',');
@@ -65,6 +52,6 @@ export function toSentSelection(query: object): unknown {
   });
 }
 
-function isInfinite(value: unknown): value is number {
+export function isInfinite(value: unknown): value is number {
   return value === Infinity || value === -Infinity;
 }

@@ -5,7 +5,7 @@ import { decoded } from '../base/limited-decoding.js';
 import type { TotalsRequest } from '../store/totals/totals-request.js';
 import { readFields } from './collections.js';
 import type { Operation } from './operands.js';
-import { restoreQuery } from './query-codec.js';
+import { restoreQuery } from './query-reader.js';
 
 /** The result's `prefix` is that of all keys that the total covers. Errors: BAD_ARGUMENT, BAD_KEY, MALFORMED_MESSAGE. */
 export function readTotalsOperand(operation: Operation): TotalsRequest & { readonly prefix: string } {

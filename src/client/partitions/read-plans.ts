@@ -12,7 +12,7 @@ import { blankOperation, type Operation } from '../../protocol/operands.js';
 import { joinTokens, splitToken } from '../../protocol/partitions/compound-token.js';
 import { mergeCounts, mergeEntries, mergeExplanations, mergeKeys } from '../../protocol/partitions/merge.js';
 import { partitionsOfCollection, partitionsOfPrefix } from '../../protocol/partitions/scope.js';
-import { restoreQuery } from '../../protocol/query-codec.js';
+import { restoreQuery } from '../../protocol/query-reader.js';
 import { COLLECTION_READS, STORE_READS } from '../../protocol/snapshot-read.js';
 import type { ChangesOperand } from '../../protocol/changes.js';
 import { mergeChangePages, splitCursor } from '../../protocol/partitions/compound-cursor.js';
