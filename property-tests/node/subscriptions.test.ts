@@ -97,6 +97,22 @@ const READS = {
       [{ prefix: 'many/', options: { top: 7 } }],
       [{ name: 'docs', query: { state: 'a' }, options: { by: 'rank', sum: 'note', top: 5 } }],
       [{ name: 'docs', options: { by: 'at:day', top: 20 } }],
+      [
+        {
+          name: 'docs',
+          query: { state: 'a' },
+          options: {
+            by: ['rank'],
+            values: { slow: { p90: 'note' }, last: { max: 'at' }, notes: { distinct: 'note' } },
+          },
+        },
+      ],
+      [
+        {
+          prefix: '',
+          options: { span: 5000, step: 1000, by: 'type', values: { slow: { p90: '*' }, all: { distinct: 'unique' } } },
+        },
+      ],
     ],
   },
 };
@@ -154,10 +170,12 @@ function write(store, random, state) {
 function readAnew(store, target, operation) {
   if (operation.code !== Op.store.totals) return performRead(store, target, operation);
   const { prefix, name, query: conditions, options } = operation.value.decode();
-  const all = { ...options, top: 10_000 };
+  const all = options.values ? options : { ...options, top: 10_000 };
   const handle = name === undefined ? store.totals(prefix, all) : store.collection(name).totals(conditions, all);
-  const { count, sum, top } = store.transaction(() => handle.value());
-  return { count, sum, top: top.sort((a, b) => b.value - a.value).slice(0, options.top) };
+  const result = store.transaction(() => handle.value());
+  return options.values
+    ? result
+    : { ...result, top: result.top.sort((a, b) => b.value - a.value).slice(0, options.top) };
 }
 
 /** Reads promise no order of these. */

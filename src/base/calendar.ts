@@ -65,11 +65,8 @@ class Zone {
     return daysSince1970(year, month, day) * DAY_MS + hour * HOUR_MS + minute * 60_000 + second * 1000;
   }
 
-  hourName(at: number): string {
-    const parts = Object.fromEntries(
-      this.#format.formatToParts(at).map(({ type, value }) => [type, value.padStart(2, '0')]),
-    );
-    return `${parts['year']}-${parts['month']}-${parts['day']}T${parts['hour']}`;
+  offsetAt(at: number): number {
+    return this.#localTime(at) - Math.floor(at / 1000) * 1000;
   }
 
   /** The first moment of a date, given in days since 1970. */
@@ -139,7 +136,20 @@ export function days(timeZone: string, at: number, count: number): Span[] {
   return newestFirst.reverse();
 }
 
-/** The local date and hour of a moment, as in `2026-03-29T14`. Errors: BAD_ARGUMENT. */
-export function hourName(timeZone: string, at: number): string {
-  return zoneNamed(timeZone).hourName(at);
+/** By how many milliseconds the clocks of a zone are ahead of UTC at a moment. Errors: BAD_ARGUMENT. */
+export function offsetAt(timeZone: string, at: number): number {
+  return zoneNamed(timeZone).offsetAt(at);
+}
+
+/** A moment in UTC, as in `2026-03-29T14:30`. */
+export function minuteName(at: number): string {
+  const date = dateOf(at);
+  let year = 1971 + Math.floor(date / 365.2425);
+  while (daysSince1970(year, 1, 1) > date) year--;
+  let month = 12;
+  while (daysSince1970(year, month, 1) > date) month--;
+  const minutes = Math.floor((at - date * DAY_MS) / 60_000);
+  const parts = [month, date - daysSince1970(year, month, 1) + 1, Math.floor(minutes / 60), minutes % 60];
+  const [mm, dd, hh, min] = parts.map((n) => `${n}`.padStart(2, '0'));
+  return `${`${year}`.padStart(4, '0')}-${mm}-${dd}T${hh}:${min}`;
 }

@@ -302,7 +302,7 @@ export const MAX_LEASES: number = 10_000;
 export const MAX_LEASE_NAME: number = 256;
 export const MAX_LEASE_MS: number = 31_622_400_000;
 
-/** The different totals that a store keeps at once, and those of one prefix or collection. */
+/** The different totals that a store follows at once, and those of one prefix or collection without conditions. */
 export const MAX_TOTALS: number = 10_000;
 export const MAX_TOTALS_OF_PREFIX: number = 256;
 /** In one total: the keys or documents that count, the largest `top`, and the groups that a partition sends. */
@@ -313,3 +313,8 @@ export const MAX_MERGED_GROUPS: number = 10_000;
 /** The ids of writes: their length, and how long nodes remember them. */
 export const MAX_WRITE_ID_CHARACTERS: number = 1024;
 export const DEFAULT_ID_RETENTION_MS: number = 3_600_000;
+/** In a table: its rows, its values and the entries of `by`. In a series: its steps. */
+export const MAX_TOTAL_ROWS: number = 20_000;
+export const MAX_TOTAL_FIGURES: number = 32;
+export const MAX_TOTAL_GROUPINGS: number = 3;
+export const MAX_TOTAL_STEPS: number = 2016;

@@ -51,8 +51,8 @@ import { anyTypeTarget, newTarget, STORE_TARGET, type Target } from './target.js
 import { IN_PAGE } from '../base/in-page.js';
 import { refuseSecondOptions } from './second-options.js';
 import { type TotalsHandle, totalsOf } from './totals.js';
-import type { QueryTotalsOptions } from '../store/totals/totals-request.js';
 import { addWithId } from '../base/write-id.js';
+import type { GroupKey, QueryTableOptions, QueryTotalsOptions, TotalsTable } from '../store/totals/totals-request.js';
 
 /** Options of `take`. */
 export interface TakeCallOptions<T> extends TakeOptions<T>, WriteOptions, Pick<RightsOptions, 'timeoutMs'> {}
@@ -285,7 +285,12 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   }
 
   /** The count and the sum of the documents that fulfil all conditions, and their largest groups. Errors: BAD_ARGUMENT. */
-  totals(query?: Query<T>, options?: QueryTotalsOptions): TotalsHandle {
+  totals<Name extends string = never>(
+    query: Query<T> | undefined,
+    options: QueryTableOptions<Name>,
+  ): TotalsHandle<GroupKey, TotalsTable<Name>>;
+  totals(query?: Query<T>, options?: QueryTotalsOptions): TotalsHandle;
+  totals(query?: Query<T>, options?: object): unknown {
     return totalsOf(this.calls, { name: this.name, query: toSentQuery(query) }, options);
   }
 

@@ -34,7 +34,7 @@ import { clientUrls, encryptedClientUrls } from './client-urls.js';
 import type { Snapshot } from './snapshot.js';
 import { Target } from './target.js';
 import { type TotalsHandle, totalsOf } from './totals.js';
-import type { PrefixTotalsOptions } from '../store/totals/totals-request.js';
+import type { GroupKey, PrefixTableOptions, PrefixTotalsOptions, TotalsTable } from '../store/totals/totals-request.js';
 import { checkTransactionOptions, collectWrites, type Transaction, type TransactionOptions } from './transaction.js';
 import { afterThisTurn } from './turn.js';
 import { refuseSecondOptions } from './second-options.js';
@@ -345,7 +345,12 @@ export class Database extends KeyWrites {
   }
 
   /** The count and the sum of the numbers under a prefix, and the largest of them. Errors: BAD_ARGUMENT. */
-  totals(prefix: string, options?: PrefixTotalsOptions): TotalsHandle<string> {
+  totals<Name extends string = never>(
+    prefix: string,
+    options: PrefixTableOptions<Name>,
+  ): TotalsHandle<GroupKey, TotalsTable<Name>>;
+  totals(prefix: string, options?: PrefixTotalsOptions): TotalsHandle<string>;
+  totals(prefix: string, options?: object): unknown {
     return totalsOf(this.calls, { prefix }, options);
   }
 

@@ -38,8 +38,17 @@ export type { Connected, DatabaseEvents, DatabaseStatus } from './database.js';
 export type { ChangePage, KeyChange } from '../protocol/changes.js';
 export type { ChangesOptions } from './changes.js';
 export type { KeySettings } from '../store/key-settings.js';
-export type { GroupKey, Totals } from '../store/totals/group-sums.js';
-export type { PrefixTotalsOptions, QueryTotalsOptions } from '../store/totals/totals-request.js';
+export type {
+  Figure,
+  GroupKey,
+  PrefixTableOptions,
+  PrefixTotalsOptions,
+  QueryTableOptions,
+  QueryTotalsOptions,
+  Totals,
+  TotalsRow,
+  TotalsTable,
+} from '../store/totals/totals-request.js';
 export type { TotalsHandle } from './totals.js';
 export type { KeysOptions } from './keys.js';
 export type { Snapshot, SnapshotCollection } from './snapshot.js';

@@ -6,14 +6,15 @@ import { checkKnown } from '../base/known-options.js';
 import { toOperand } from '../base/value.js';
 import { Op } from '../protocol/methods.js';
 import { checkWellFormed } from '../base/element.js';
-import type { GroupKey, Totals } from '../store/totals/group-sums.js';
+import { toSentSelection } from '../protocol/query-codec.js';
+import { type GroupKey, PREFIX_OPTIONS, QUERY_OPTIONS, type Totals } from '../store/totals/totals-request.js';
 import type { CallOptions, SubscribeOptions } from './call-options.js';
 import { type Calls, type Unsubscribe, withCallerErrors } from './calls.js';
 
-export interface TotalsHandle<Key = GroupKey> {
-  value(options?: CallOptions): Promise<Totals<Key>>;
+export interface TotalsHandle<Key = GroupKey, Result = Totals<Key>> {
+  value(options?: CallOptions): Promise<Result>;
   /** Delivers the totals now and after every change. */
-  subscribe(listener: (totals: Totals<Key>) => void, options?: SubscribeOptions): Unsubscribe;
+  subscribe(listener: (totals: Result) => void, options?: SubscribeOptions): Unsubscribe;
 }
 
 const MAX_HANDLES = 65_536;
@@ -25,7 +26,7 @@ const MAX_HANDLES = 65_536;
 export function totalsOf<Key>(calls: Calls, scope: object, options: object = {}): TotalsHandle<Key> {
   // The browser build leaves these checks to the node.
   if (!IN_PAGE) withCallerErrors(() => checkArguments(scope, options));
-  const operand = toOperand({ ...scope, options: withoutUndefined(options) });
+  const operand = toOperand({ ...scope, options: toSentSelection(withoutUndefined(options)) });
   const name = (operand as EncodedValue).encoded.join();
   const handles = (calls.totals ??= new Map());
   if (handles.size >= MAX_HANDLES) handles.clear();
@@ -40,7 +41,7 @@ export function totalsOf<Key>(calls: Calls, scope: object, options: object = {})
 }
 
 function checkArguments(scope: object, options: object): void {
-  if (!('prefix' in scope)) return void checkKnown(options, { top: true, by: true, sum: true, timeZone: true });
-  checkKnown(options, { top: true, span: true, today: true });
+  if (!('prefix' in scope)) return void checkKnown(options, QUERY_OPTIONS);
+  checkKnown(options, PREFIX_OPTIONS);
   checkWellFormed('a prefix', scope.prefix);
 }

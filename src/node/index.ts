@@ -82,7 +82,16 @@ export type { Coverage } from '../store/tokens/token-coverage.js';
 export type { ChangesOptions } from './assembly/embedded-changes.js';
 export type { ChangePage, KeyChange } from '../protocol/changes.js';
 export type { KeySettings } from '../store/key-settings.js';
-export type { GroupKey, Totals } from '../store/totals/group-sums.js';
 export type { TotalsHandle } from '../store/totals/totals-handle.js';
-export type { PrefixTotalsOptions, QueryTotalsOptions } from '../store/totals/totals-request.js';
 export type { WriteId, WriteOutcome } from '../base/write-id.js';
+export type {
+  Figure,
+  GroupKey,
+  PrefixTableOptions,
+  PrefixTotalsOptions,
+  QueryTableOptions,
+  QueryTotalsOptions,
+  Totals,
+  TotalsRow,
+  TotalsTable,
+} from '../store/totals/totals-request.js';

@@ -15,5 +15,6 @@ export function readTotalsOperand(operation: Operation): TotalsRequest & { reado
   const name = checkCollectionName(decoded(fields['name']) as string);
   const query = decoded(fields['query']) as object | undefined;
   restoreQuery(query);
+  restoreQuery(common.options);
   return { ...common, name, query, prefix: documentPrefix(name) };
 }

@@ -136,7 +136,7 @@ export class Engine extends Store {
     access.ids = this.ids = new WriteIds(access, this.numbers);
     this.keyWatches = new KeyWatches(access);
     this.openTotals = openTotalsOf(access);
-    this.openTotals.changedKeys = () => this.feeds;
+    this.openTotals.router.changedKeys = () => this.feeds;
     this.publicStore = new Store(access);
     this.docCopies = new DocCopies(this.publicStore);
     ENGINES.set(this.publicStore, this);

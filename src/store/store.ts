@@ -34,7 +34,7 @@ import { checkPage, type KeysOptions, Snapshot } from './snapshots/snapshot.js';
 import { checkConditions, versionOf } from './writes/key-version.js';
 import type { Duration } from '../base/units.js';
 import { TotalsHandle } from './totals/totals-handle.js';
-import type { PrefixTotalsOptions } from './totals/totals-request.js';
+import type { GroupKey, PrefixTableOptions, PrefixTotalsOptions, TotalsTable } from './totals/totals-request.js';
 import { type KeySettings, settingsOfKey } from './key-settings.js';
 import { checkWriteId, type IdOption, type WriteId, type WriteOutcome } from '../base/write-id.js';
 
@@ -243,7 +243,12 @@ export class Store extends DeprecatedStore {
   }
 
   /** The count and the sum of the numbers under a prefix, and the largest of them. Errors: BAD_ARGUMENT. */
-  totals(prefix = '', options: PrefixTotalsOptions = NO_OPTIONS): TotalsHandle<string> {
+  totals<Name extends string = never>(
+    prefix: string,
+    options: PrefixTableOptions<Name>,
+  ): TotalsHandle<GroupKey, TotalsTable<Name>>;
+  totals(prefix?: string, options?: PrefixTotalsOptions): TotalsHandle<string>;
+  totals(prefix = '', options: object = NO_OPTIONS): unknown {
     return new TotalsHandle(this.#access, { prefix, options });
   }
 

@@ -88,3 +88,57 @@ it('needs the permission to read all that it covers, and no other', async () => 
     200, 403, 403, 403,
   ]);
 });
+
+it.each([1, 4])(
+  'a table, a series and two currencies are the same everywhere, with %i partitions',
+  async (partitions) => {
+    const url = urlOf(await aNode({ partitions }));
+    const db = await aClient(url);
+    const calls = db.collection('calls');
+    const values = {
+      level: { share: { span: 3, wait: { lte: 20, gt: -Infinity } } },
+      slow: { p90: 'wait' },
+      paid: { sum: 'price' },
+    };
+    const table = calls.totals({}, { time: 'at', span: '1h', by: ['queue'], values });
+    let shown;
+    table.subscribe((result) => (shown = result), { onError: ({ code }) => (shown = code) });
+    for (let i = 0; i < 10; i++) {
+      await calls.set(`${i}`, {
+        at: Date.now(),
+        queue: 'a"\\\n',
+        span: 3,
+        wait: 10 * i,
+        price: ['$0.10', 'free'][i] ?? 1,
+      });
+      await db.window(`w/${i}`).add(1);
+    }
+    const all = { count: 10, values: { level: 0.3, slow: 80, paid: 8.1 } };
+    const truth = {
+      ...all,
+      rows: [{ key: ['a"\\\n'], ...all }],
+      skipped: 1,
+      reasons: [expect.stringContaining('"price"')],
+    };
+    const path = `${url}/v1/totals/calls?time=at&span=1h&by=queue&value.level=share:span=3,wait:lte=20&value.slow=p90:wait&value.paid=sum:price`;
+    await expect.poll(() => shown).toEqual(truth);
+    expect([await table.value(), (await ask(path)).body]).toEqual([truth, truth]);
+    expect(await (await fetch(`${path}&format=prometheus`)).text()).toContain(
+      String.raw`merganser_totals_group_value{total="calls",figure="slow",queue="a\"\\\n"} 80`,
+    );
+    expect((await ask(`${url}/v1/totals/calls?span=3`)).body.count).toBe(10);
+    expect((await ask(`${url}/v1/totals/calls?today=UTC`)).status).toBe(400);
+    const { sums } = (await db.totals('w/', { span: '2h', step: '1h' }).value()).series;
+    expect(sums[0] + sums[1]).toBe(10);
+
+    await calls.update('2', { price: '1 €' });
+    await expect.poll(() => shown).toBe('BAD_ARGUMENT');
+    expect([(await ask(path)).status, (await ask(`${path}&format=prometheus`)).status]).toEqual([400, 400]);
+    const stream = (await fetch(`${path}&watch`)).body.pipeThrough(new TextDecoderStream());
+    let events = '';
+    for await (const text of stream) if ((events += text).includes('onlyCurrency')) break;
+    expect(events).toContain('onlyCurrency');
+    await calls.update('2', { price: 1 });
+    await expect.poll(() => shown).toEqual(truth);
+  },
+);

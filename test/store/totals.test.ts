@@ -1,7 +1,8 @@
-import { expect, it } from 'vitest';
-import { MerganserError } from '../../src/base/error.js';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { finish } from '../../src/base/steps.js';
 import { MAX_TOTALS_OF_PREFIX } from '../../src/base/limits.js';
 import { Engine } from '../../src/store/engine.js';
+import { DocumentTerms } from '../../src/store/totals/document-terms.js';
 
 function aStore() {
   const clock = { now: Date.parse('2030-01-01T22:59:00Z') };
@@ -129,17 +130,18 @@ it.each([0, 2000])('is built in steps, and shows one moment under many writes, b
 
 it('releases a total for which memory lacks, and builds it again later', () => {
   const { store, pass } = aStore();
-  for (let i = 0; i < 6000; i++) store.increment(`p/${i}`);
-  let changes = 0;
-  const reader = store.openTotals.follow({ prefix: 'p/', options: {} }, () => changes++);
-  store.replica.checkRoomForCommand = () => {
-    throw new MerganserError('OUT_OF_MEMORY', 'full');
-  };
-  expect(() => store.totals('p/').value()).toThrow('full');
-  expect(reader.usedBytes()).toBe(0);
-  store.replica.checkRoomForCommand = () => undefined;
+  for (let i = 0; i < 8000; i++) store.increment(`p/${i}`);
+  const { memory } = store.openTotals;
+  const reader = store.openTotals.follow({ prefix: 'p/', options: {} }, () => undefined);
+  memory.hasRoom = () => false;
+  expect(() => finish(reader.read())).toThrow('keeps for writes');
+  expect([store.totals('p/').value().sum, memory.usedBytes]).toEqual([8000, 0]);
   pass(30_000);
-  expect([changes, store.totals('p/').value().sum]).toEqual([1, 6000]);
+  expect(() => reader.read().next()).toThrow('keeps for writes');
+  memory.hasRoom = () => true;
+  pass(30_000);
+  expect(finish(reader.read()).sum).toBe(8000);
+  expect([store.openTotals.shrink(), memory.usedBytes, store.openTotals.shrink()]).toEqual([true, 0, false]);
 });
 
 it('refuses wrong arguments, and too many totals of one collection', () => {
@@ -156,9 +158,10 @@ it('refuses wrong arguments, and too many totals of one collection', () => {
     expect(() => store.totals('p/', options)).toThrow(expect.objectContaining({ code: 'BAD_ARGUMENT' }));
   expect(() => calls.totals({ limit: 3 })).toThrow('the option top');
   expect(() => calls.totals({}, { by: 'skills[]' })).toThrow('single value');
-  for (let n = 0; n < MAX_TOTALS_OF_PREFIX; n++) follow(calls.totals({ n }));
-  expect(calls.totals({ n: 0 }, { top: 1 }).value().count).toBe(0);
-  expect(() => calls.totals().value()).toThrow('different totals');
+  for (let n = 0; n < MAX_TOTALS_OF_PREFIX; n++) follow(calls.totals({}, { sum: `f${n}` }));
+  expect(follow(calls.totals({}, { sum: 'f0', top: 1 }))).toHaveLength(1);
+  expect(() => follow(calls.totals())).toThrow('different totals');
+  expect([calls.totals().value().count, follow(calls.totals({ n: 1 })).length]).toEqual([0, 1]);
 });
 
 it('is delivered although the watcher of a key throws', () => {
@@ -170,4 +173,92 @@ it('is delivered although the watcher of a key throws', () => {
   store.increment('p/a');
   expect(pass).toThrow('mine');
   expect(seen.at(-1).sum).toBe(1);
+});
+
+function spyOnReads() {
+  const reads = vi.spyOn(DocumentTerms.prototype, 'termOf');
+  onTestFinished(() => reads.mockRestore());
+  return reads;
+}
+
+it('5,000 agents follow their own totals, and a write reaches only those that it concerns', () => {
+  const { store, pass } = aStore();
+  const calls = store.collection('calls', { indexes: ['agent'] });
+  calls.set('1', { state: 'up', agent: 7 });
+  const seen = Array.from({ length: 5000 }, (_, agent) => follow(calls.totals({ agent, state: 'up' })));
+  pass();
+  const reads = spyOnReads();
+  calls.update('1', { agent: 8 });
+  pass();
+  expect([reads.mock.calls.length, seen[7].at(-1).count, seen[8].at(-1).count]).toEqual([2, 0, 1]);
+});
+
+it.each([
+  ['milliseconds', (at) => at],
+  ['seconds', (at) => at / 1000],
+  ['texts', (at) => new Date(at).toISOString()],
+])('reads only the recent documents of an index of %s', (_, written) => {
+  const { store } = aStore();
+  const now = store.replica.clock.wall;
+  const calls = store.collection('calls', { indexes: ['at'] });
+  for (let i = 0; i < 1000; i++) calls.set(`${i}`, { at: written(now - i * 86_400_000) });
+  calls.set('odd', { at: 'soon' });
+  const reads = spyOnReads();
+  expect(calls.totals({}, { time: 'at', span: '15m', ago: '7d' }).value()).toMatchObject({ count: 1, skipped: 1 });
+  expect(calls.totals({ at: { gte: written(now), lte: written(now) } }).value().count).toBe(1);
+  expect(reads.mock.calls.length).toBeLessThan(8);
+});
+
+it('gives the trend, the groups and the merged sketches of a prefix', () => {
+  const { store, pass } = aStore();
+  const now = store.replica.clock.wall;
+  for (const [i, queue] of ['sales', 'support'].entries()) {
+    const offered = store.window(`q/${queue}/offered`, { bucket: '15m', keep: '8d', scale: 1 });
+    for (const hours of [0, 1, 7 * 24]) offered.add(i + 0.1, now - hours * 3_600_000);
+    store.peak(`q/${queue}/longest`).report(100 * (i + 1));
+    for (const caller of ['both', queue]) store.unique(`q/${queue}/callers`).add(caller);
+    store.quantiles(`q/${queue}/waits`).add(240 * i, 8 - 6 * i);
+  }
+  const values = {
+    offered: { sum: 'offered' },
+    longest: { max: 'longest' },
+    callers: { distinct: 'callers' },
+    slow: { p90: 'waits' },
+    average: { avg: 'waits' },
+  };
+  const table = store.totals('q/', { span: '3h', step: '1h', by: 1, values });
+  const plain = table.value();
+  const seen = follow(table);
+  expect(seen).toEqual([plain]);
+  expect(plain).toMatchObject({
+    values: { offered: 2.4, longest: 200, callers: 3, slow: 240, average: 48 },
+    rows: [{ key: ['sales'], count: 4, values: { offered: 0.2, slow: 0 } }, { key: ['support'] }],
+    series: { from: Date.parse('2030-01-01T20:00Z'), step: 3_600_000, sums: [0, 1.2, 1.2] },
+  });
+  const lastWeek = store.totals('q/', { today: 'UTC', ago: '7d', step: '12h', by: 2 }).value();
+  expect([lastWeek.series.sums, ...pairs(lastWeek)]).toEqual([
+    [0, 1.2],
+    ['longest', 300],
+    ['callers', 4],
+    ['offered', 1.2],
+  ]);
+  for (const name of ['longest', 'callers', 'waits']) store.delete(`q/support/${name}`);
+  pass(60_000);
+  expect(seen.at(-1)).toMatchObject({ values: { longest: 100, callers: 2, slow: 0 }, series: { sums: [1.2, 1.2, 0] } });
+  expect(() => store.totals('q/', { span: '1h', step: '5m' }).value()).toThrow('step must be a multiple');
+  expect(() => store.totals('q/', { span: '1h', ago: '8d' }).value()).toThrow('keeps');
+});
+
+it.each([
+  [{ by: 'at:week' }, 'unknown unit'],
+  [{ by: ['a', 'b', 'c', 'd'] }, 'at most 3'],
+  [{ values: { m: { median: 'wait' } } }, 'a percentile like p90'],
+  [{ values: { m: { share: 'wait' } } }, 'takes conditions'],
+  [{ values: {}, top: 3 }, 'omit top'],
+  [{ today: 'UTC' }, 'needs both time'],
+  [{ time: 'at', today: 'UTC', ago: '1h' }, 'whole days'],
+  [{ ago: '7d' }, 'needs a period'],
+  [{ dates: 'us' }, 'dmy or mdy'],
+])('refuses %j', (options, message) => {
+  expect(() => aStore().store.collection('calls').totals({}, options)).toThrow(message);
 });

@@ -83,16 +83,29 @@ function totalsCommand(program: Command): Command {
     .description('print the count, the sum and the largest parts of a prefix or a collection')
     .argument('<source>', 'a collection, or a prefix that ends with /, : or *')
     .argument('[conditions...]', 'for a collection, like state=answered')
-    .option('--by <field>', 'group documents by a field, or by FIELD:day or FIELD:hour')
+    .option(
+      '--by <field>',
+      'group by a field, by its time as in start:day, or by a segment of keys; repeatable',
+      collect,
+    )
     .option('--sum <field>', 'add this field instead of counting')
-    .option('--time-zone <zone>', 'the zone of days and hours; UTC by default')
+    .option('--value <figure>', 'a column of a table, like longest=max:wait; repeatable', collect)
     .option('--top <n>', 'the number of the largest keys or groups; 10 by default')
-    .option('--span <time>', 'add windows over this recent time, like 15m')
-    .option('--today <zone>', 'add windows over today in this time zone')
+    .option('--span <time>', 'count this recent time, like 15m')
+    .option('--today <zone>', 'count today in this time zone')
+    .option('--ago <time>', 'shift the span or the day into the past, like 7d')
+    .option('--time <field>', 'the field to which --span or --today applies')
+    .option('--step <time>', 'print the series of all windows in steps of this time')
+    .option('--time-zone <zone>', 'the zone of days and hours; that of --today, or UTC')
+    .option('--decimal <mark>', 'how to read 1,250: point or comma')
+    .option('--dates <order>', 'how to read 03/04/26: dmy, mdy or ymd; serial for day numbers')
+    .option('--durations <units>', 'how to read 2:23: m:ss or h:mm')
+    .option('--only-currency <code>', 'skip the amounts in other currencies')
+    .addOption(new Option('--csv', 'print the rows as CSV').conflicts('json'))
     .option('--watch', 'print them again after every change')
     .option(...JSON_OUTPUT)
     .action(async (source: string, conditions: string[], flags: DataFlags) =>
-      (await import('./data.js')).totals(source, conditions, flags),
+      (await import('./totals.js')).totals(source, conditions, flags),
     );
 }
 

@@ -27,7 +27,6 @@ import { readEvents } from './event-reader.js';
 import { valueText } from './value-text.js';
 import { decodeFile } from '../../base/file-decoder.js';
 import type { ChangePage } from '../../protocol/changes.js';
-import type { Totals } from '../../store/totals/group-sums.js';
 
 export interface DataFlags {
   readonly at?: string;
@@ -146,7 +145,7 @@ export async function find(collection: string, conditions: readonly string[], fl
   });
 }
 
-function addConditions(query: URLSearchParams, conditions: readonly string[]): void {
+export function addConditions(query: URLSearchParams, conditions: readonly string[]): void {
   for (const condition of conditions) {
     const [name, value] = parameterIn(condition, 'a condition', 'state=queued');
     if (value.startsWith('='))
@@ -156,44 +155,6 @@ function addConditions(query: URLSearchParams, conditions: readonly string[]): v
       );
     query.append(name, value);
   }
-}
-
-const QUERY_TOTALS_FLAGS = ['by', 'sum', 'timeZone'] as const;
-const PREFIX_TOTALS_FLAGS = ['span', 'today'] as const;
-type TotalsFlags = DataFlags & Partial<Record<'top' | 'by' | 'sum' | 'timeZone' | 'span' | 'today', string>>;
-
-/** Prints the totals of a prefix, or of the documents that fulfil all conditions. Errors: BAD_ARGUMENT. */
-export async function totals(source: string, conditions: readonly string[], flags: TotalsFlags): Promise<void> {
-  const isOfKeys = /(^|[/*])$|:/.test(source);
-  const misplaced = isOfKeys ? QUERY_TOTALS_FLAGS : PREFIX_TOTALS_FLAGS;
-  if (misplaced.some((name) => flags[name] !== undefined) || (isOfKeys && conditions.length > 0))
-    throw new MerganserError(
-      'BAD_ARGUMENT',
-      isOfKeys
-        ? `"${source}" is a prefix; conditions, --by, --sum and --time-zone need the name of a collection`
-        : `"${source}" names a collection; --span and --today need a prefix, which ends with /, : or *`,
-    );
-  const query = new URLSearchParams(isOfKeys ? { prefix: source.replace(/\*$/, '') } : {});
-  for (const name of ['top', ...QUERY_TOTALS_FLAGS, ...PREFIX_TOTALS_FLAGS] as const)
-    if (flags[name] !== undefined) query.append(name, flags[name]);
-  addConditions(query, conditions);
-  const read = {
-    method: 'GET',
-    path: `/v1/totals${isOfKeys ? '' : `/${encodeName(source)}`}?${query.toString()}`,
-  } as const;
-  const printTotals = (result: unknown): void => {
-    if (flags.json === true) return print(result, flags);
-    const { top, ...all } = result as Totals;
-    print(all, flags);
-    print(top, flags);
-  };
-  if (flags.watch === true) return follow(read, flags, printTotals);
-  const result = (await (await send(read, flags)).json()) as Totals;
-  printTotals(result);
-  if (!isOfKeys && conditions.length === 0 && result.count === 0)
-    process.stderr.write(`the collection "${source}" is empty; a prefix of keys ends with /, : or *\n`);
-  if (result.top.length === 1 && result.top[0]?.key === null)
-    process.stderr.write(`no document has a value for --by ${flags.by}; check the name and the form of the field\n`);
 }
 
 /** Writes one document, or all documents, to the collection's backing store (such as S3) now. */
@@ -280,7 +241,7 @@ async function show(read: DataRequest, flags: DataFlags): Promise<void> {
 }
 
 /** Prints a value now and after every change, until `flags.signal` aborts or stdout closes, as with `| head`. */
-async function follow(
+export async function follow(
   read: DataRequest,
   flags: DataFlags,
   show = (value: unknown): void => print(value, flags),
@@ -303,7 +264,7 @@ async function write(change: DataRequest, flags: DataFlags): Promise<void> {
 }
 
 /** Sends a request to the node at `--at`. Throws if the node is unreachable or answers with an error. */
-function send(
+export function send(
   { method, path, body }: DataRequest,
   { at = DEFAULT_ADDRESS, json = false }: DataFlags,
 ): Promise<Response> {
@@ -323,13 +284,13 @@ function withParameters(path: string, { with: settings = [], ttl, durable }: Dat
 }
 
 /** Splits `name=value`. Errors: BAD_ARGUMENT. */
-function parameterIn(text: string, noun: string, example: string): [name: string, value: string] {
+export function parameterIn(text: string, noun: string, example: string): [name: string, value: string] {
   const equals = text.indexOf('=');
   if (equals > 0) return [text.slice(0, equals), text.slice(equals + 1)];
   throw new MerganserError('BAD_ARGUMENT', `"${text}" is not ${noun}; it looks like ${example}`);
 }
 
-function print(value: unknown, { json = false }: DataFlags): void {
+export function print(value: unknown, { json = false }: DataFlags): void {
   process.stdout.write(json ? `${stringify(value)}\n` : valueText(value, process.stdout.isTTY));
 }
 

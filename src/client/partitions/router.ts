@@ -71,7 +71,8 @@ export class Router {
     };
     end.hasEnded = (): boolean => parts.some(hasEnded);
     const merged =
-      merge && this.#merging(partitions.length, merge, (value) => end.hasEnded() || listener(value as never));
+      merge &&
+      this.#merging(partitions.length, merge, (value) => end.hasEnded() || listener(value as never), handleError);
     try {
       for (const [i, partition] of partitions.entries()) {
         const received = merged === undefined ? listener : (value: never): void => merged(i, value);
@@ -100,6 +101,7 @@ export class Router {
     size: number,
     merge: (values: never[]) => unknown,
     listener: (value: unknown) => unknown,
+    handleError: (error: MerganserError) => boolean,
   ): (part: number, value: never) => void {
     const values: never[] = [];
     let missing = size;
@@ -107,11 +109,14 @@ export class Router {
     let last: unknown;
     const deliver = (): void => {
       isScheduled = false;
+      let value: unknown;
       try {
-        const value = merge(values);
+        value = merge(values);
         if (last === undefined || !isSame(last, value)) listener((last = value));
       } catch (error) {
-        this.#sessions.problem(asError(error));
+        // Parts can contradict each other, as amounts in two currencies do.
+        if (value === undefined) last = undefined;
+        if (value !== undefined || !handleError(error as MerganserError)) this.#sessions.problem(asError(error));
       }
     };
     return (part, value) => {

@@ -49,12 +49,6 @@ export function valueOf(key: number): number {
   return key < 0 ? -magnitude : magnitude;
 }
 
-/** The position, from 0, of the smallest of `count` values that has at least this share of them at or below it. */
-export function nearestRank(share: number, count: number): number {
-  // In floating point, 0.07 × 100 exceeds 7.
-  return Math.max(0, Math.ceil(share * count * (1 - 2 * Number.EPSILON)) - 1);
-}
-
 /** The sketch of one actor. Only non-empty buckets are stored, sorted by key; `i` is a position in that order. */
 export class Buckets {
   /** The dot of the last change. */

@@ -20,11 +20,12 @@ import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { LARGE_SUM } from '../scalars/counter.js';
 import type { Crdt } from '../crdt.js';
-import { Buckets, keyOf, keysAt, LARGEST, MAX_KEY, nearestRank, valueOf } from './ddsketch.js';
+import { Buckets, keyOf, keysAt, LARGEST, MAX_KEY, valueOf } from './ddsketch.js';
 import { recordWrite } from '../merge/deletion-marks.js';
 import { singleWriter } from '../merge/single-writer.js';
 import { addPart, ownersInOrder, partsOf, sketchType } from './sketch.js';
 import type { Slots } from '../memory/slots.js';
+import { nearestRank } from '../../base/nearest-rank.js';
 
 export { clear } from '../merge/deletion-marks.js';
 

@@ -190,6 +190,11 @@ export function registersOf(slots: Slots, head: number): Uint8Array {
   return encodeRegisters(jointRegisters(partsOf(slots, head)));
 }
 
+/** A copy of the combined registers of all parts. */
+export function copyRegisters(slots: Slots, head: number): Registers {
+  return jointRegisters(partsOf(slots, head)).copy();
+}
+
 export function encodeRegisters(registers: Registers): Uint8Array {
   const w = new Writer();
   writeWhole(registers, w);

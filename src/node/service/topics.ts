@@ -156,9 +156,7 @@ export class Topic {
     const errorBytes = this.#lastAnswer instanceof MerganserError ? ERROR_BYTES : 0;
     const list = this.#lastAnswer instanceof RowList ? this.#lastAnswer : undefined;
     const listBytes = list === undefined ? 0 : list.usedBytes - list.encodedBytes + (this.#view?.usedBytes ?? 0);
-    return (
-      TOPIC_BYTES + this.#ownBytes + errorBytes + listBytes + ((this.#liveQuery ?? this.#totals)?.usedBytes() ?? 0)
-    );
+    return TOPIC_BYTES + this.#ownBytes + errorBytes + listBytes + (this.#liveQuery?.usedBytes() ?? 0);
   }
 
   /** Starts the live query if necessary. A read that is still in flight after `end` must not start it again. */

@@ -284,6 +284,13 @@ export class Catalog {
     }
   }
 
+  /** A collection with its complete indexes, up to date until the next pause; undefined while it is being listed. */
+  *currentIfListed(name: string): Steps<ListedCollection | undefined> {
+    if (!this.#tryToList(name)) return undefined;
+    yield* this.catchUp(name);
+    return this.#listAndUpdate(name, /* mayScan */ true);
+  }
+
   /** Begins to list the documents of a collection, unless that was done. Returns whether all of them are listed. */
   #tryToList(name: string): boolean {
     const collection = this.#openForQuery(name);

@@ -75,8 +75,8 @@ import { checkUnique, checkUniqueQuery, type UniqueValues } from './unique.js';
 import type { Waiter } from './waiters.js';
 import { checkWriteSize, isWide, readWide } from './wide-documents.js';
 import { TotalsHandle } from '../totals/totals-handle.js';
-import type { QueryTotalsOptions } from '../totals/totals-request.js';
 import { addWithId } from '../../base/write-id.js';
+import type { GroupKey, QueryTableOptions, QueryTotalsOptions, TotalsTable } from '../totals/totals-request.js';
 
 /** A document with its id. */
 export interface Entry<T> {
@@ -593,7 +593,12 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   }
 
   /** The count and the sum of the documents that fulfil all conditions, and their largest groups. Errors: BAD_ARGUMENT. */
-  totals(query?: Query<T>, options: QueryTotalsOptions = NO_OPTIONS): TotalsHandle {
+  totals<Name extends string = never>(
+    query: Query<T> | undefined,
+    options: QueryTableOptions<Name>,
+  ): TotalsHandle<GroupKey, TotalsTable<Name>>;
+  totals(query?: Query<T>, options?: QueryTotalsOptions): TotalsHandle;
+  totals(query?: Query<T>, options: object = NO_OPTIONS): unknown {
     return new TotalsHandle(this.#access, { name: this.name, query, options });
   }
 

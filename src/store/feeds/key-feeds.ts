@@ -73,7 +73,7 @@ export class KeyFeeds {
   readonly #unsealed = new Set<Feed>();
   /** The number of followed prefixes by their length. */
   readonly #prefixLengths = new Map<number, number>();
-  #tap: ((key: string) => void) | undefined;
+  #tap: ((key: string, cell: number) => void) | undefined;
   #journalBytes = 0;
   #journals = 0;
   #scannedUpTo = 0;
@@ -107,7 +107,7 @@ export class KeyFeeds {
   }
 
   /** Sets the listener that gets the name of each changed key, without a journal. It must not use the store. */
-  tap(listener: ((key: string) => void) | undefined): void {
+  tap(listener: ((key: string, cell: number) => void) | undefined): void {
     this.#scan();
     this.#tap = listener;
     this.#followHiddenChanges();
@@ -321,7 +321,7 @@ export class KeyFeeds {
     const { cells } = this.#access.replica;
     if (cells.hasFlag(cell, INTERNAL)) return;
     const key = cells.name(cell);
-    this.#tap?.(key);
+    this.#tap?.(key, cell);
     for (const length of this.#prefixLengths.keys()) {
       const feed = length <= key.length ? this.#feeds.get(key.slice(0, length)) : undefined;
       if (feed !== undefined) this.#noteKey(feed, key, cells.hasFlag(cell, EXPIRED));

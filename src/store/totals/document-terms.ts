@@ -1,67 +1,189 @@
-/** The group and the amount that a document adds to the total of a query. */
-import { checkString, wrongArgument } from '../../base/argument.js';
+/** The groups and the inputs that a document adds to the total of a query. */
+import { checkString, describeValue } from '../../base/argument.js';
 import { checkCollectionName, documentPrefix } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
-import { FIXED_ONE } from '../../base/fixed-point.js';
 import { checkKnown } from '../../base/known-options.js';
+import type { Steps } from '../../base/steps.js';
+import { utf8 } from '../../base/text.js';
+import type { Value } from '../../base/value.js';
+import { map } from '../../crdt/containers/map.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells/cells.js';
 import { catalogOf } from '../collections/catalog.js';
-import type { Documents } from '../collections/documents.js';
+import { Documents } from '../collections/documents.js';
 import { type Field, parseField } from '../collections/field.js';
-import { checkQuery, type Filter } from '../collections/query.js';
-import type { GroupKey } from './group-sums.js';
-import { amountOf, type Term, type TermSource } from './terms.js';
-import { TimeGroups } from './time-groups.js';
-import type { QueryTotalsOptions } from './totals-request.js';
+import { checkQuery, type Filter, isMatch } from '../collections/query.js';
+import { NUMBER } from '../collections/value-order.js';
+import { documentListing } from './document-listing.js';
+import { Ambiguity, checkForms, FieldReader } from './fields/field-reader.js';
+import { readTime } from './fields/text-times.js';
+import { TIME_UNITS, TimeGroups } from './fields/time-groups.js';
+import { type Input, NO_INPUT } from './figures/aggregate.js';
+import { rounded } from './figures/amounts.js';
+import { hashOfValue } from './figures/distinct.js';
+import { isLiveKey, keyListing } from './key-listing.js';
+import { Period } from './period.js';
+import { checkShape, type Column, type Shape } from './shape.js';
+import { emptyTerm, type Listing, type Reach, type Term, type TermSource } from './terms.js';
+import { type GroupKey, QUERY_OPTIONS, type TotalsOptions } from './totals-request.js';
+
+type Read<T> = (documents: Documents, document: number, term: Term) => T;
+
+/** Other endings can be part of a name, as in `dc:title`. */
+const LIKE_A_UNIT = /^(?:\d+ ?[a-z]+|(?:second|minute|hour|day|week|month|quarter|year)(?:s|ly)?|daily|weekday)$/i;
 
 export class DocumentTerms implements TermSource {
   readonly prefix: string;
-  readonly id: string;
-  readonly sharesGroups: boolean = true;
+  readonly shape: Shape;
+  readonly period: Period | undefined;
+  readonly filters: readonly Filter[];
+  readonly #access: Access;
+  readonly #name: string;
+  readonly #start: Uint8Array;
   readonly #documents: Documents;
-  readonly #filters: readonly Filter[];
-  readonly #by: Field | undefined;
-  readonly #sum: Field | undefined;
-  readonly #times: TimeGroups | undefined;
+  readonly #forms: ReturnType<typeof checkForms>;
+  readonly #timeZone: string;
+  readonly #time: FieldReader | undefined;
+  readonly #groupings: readonly Read<GroupKey>[];
+  readonly #columns: readonly Read<Input>[];
+  #times: TimeGroups | undefined;
+  #snapshot: { readonly access: Access; readonly documents: Documents } | undefined;
 
   /** Errors: BAD_KEY, BAD_ARGUMENT. */
-  constructor(access: Access, name: string, query: object, options: QueryTotalsOptions) {
-    const { by, sum, timeZone } = checkKnown(options, { top: true, by: true, sum: true, timeZone: true });
+  constructor(access: Access, name: string, query: object, options: TotalsOptions) {
+    checkKnown<object>(options, QUERY_OPTIONS);
+    const { time, timeZone, today } = options;
     const { filters, limit, order } = checkQuery(query);
     if (limit !== Number.POSITIVE_INFINITY || order !== undefined)
       throw new MerganserError('BAD_ARGUMENT', 'totals have no order and no limit; the option top limits their groups');
-    const [, field = by, unit] = (by === undefined ? null : /^(.+):(day|hour)$/s.exec(checkString('by', by))) ?? [];
-    if (unit === undefined && timeZone !== undefined)
-      throw new MerganserError('BAD_ARGUMENT', 'a time zone needs groups of times, as by start:day or start:hour');
     this.prefix = documentPrefix(checkCollectionName(name));
-    // JSON would write both infinities as null.
-    this.id = JSON.stringify([query, by, sum, timeZone], (_, value: unknown) =>
-      typeof value === 'number' && !Number.isFinite(value) ? { infinite: value > 0 } : value,
-    );
+    this.shape = checkShape(options);
+    this.period = Period.of(options, access.replica.clock.wall);
+    this.filters = filters;
+    if ((time === undefined) !== (this.period === undefined))
+      throw new MerganserError('BAD_ARGUMENT', 'a period needs both time, which names a field, and span or today');
+    this.#access = access;
+    this.#name = name;
+    this.#start = utf8(this.prefix);
     this.#documents = catalogOf(access).documents;
-    this.#filters = filters;
-    this.#by = checkField('by', field);
-    this.#sum = checkField('sum', sum);
-    this.#times = unit === undefined ? undefined : new TimeGroups(unit as 'day' | 'hour', timeZone ?? 'UTC');
+    this.#forms = checkForms(options);
+    this.#timeZone = timeZone ?? today ?? 'UTC';
+    this.#time = time === undefined ? undefined : new FieldReader('time', time, this.#forms);
+    this.#times = this.#time && new TimeGroups(this.#timeZone);
+    this.#groupings = this.shape.by.map((by) => this.#grouping(checkString('by', by)));
+    this.#columns = this.shape.columns.map((column) => this.#column(column));
+    if (timeZone !== undefined && this.#times === undefined)
+      throw new MerganserError('BAD_ARGUMENT', 'a time zone needs groups of times, as by start:day or start:hour');
   }
 
-  termOf(key: string): Term | undefined {
+  *list(reach: Reach | undefined, filters: readonly Filter[] = this.filters): Steps<Listing> {
+    const collection = yield* catalogOf(this.#access).currentIfListed(this.#name);
+    if (collection === undefined) return keyListing(this.#access.replica, this.prefix);
+    return documentListing(collection, filters, reach && this.#time && { field: this.#time.field, reach });
+  }
+
+  /** Errors: `Ambiguity`; BAD_ARGUMENT for an unknown unit. */
+  termOf(access: Access, cell: number, reach: Reach | undefined): Term | undefined {
+    const documents = access === this.#access ? this.#documents : this.#documentsIn(access);
+    if (!this.#isDocument(access, cell) || !documents.matches(cell, this.filters)) return undefined;
+    const term = emptyTerm();
+    if (this.#time !== undefined && reach !== undefined) {
+      const time = this.#time.time(documents.valueOf(cell, this.#time.field), term, 'untimed');
+      if (time === undefined) return term;
+      term.time = (this.#times as TimeGroups).momentOf(time);
+      if (term.time < reach.from || term.time >= reach.horizon) return undefined;
+      if (term.time >= reach.to) return { ...term, notes: '' };
+    }
+    term.key = this.#groupings.map((read) => read(documents, cell, term));
+    for (const read of this.#columns) term.inputs.push(read(documents, cell, term));
+    return term;
+  }
+
+  /** Searches the whole collection for a value that shows the form of an ambiguous field. */
+  *settle(error: unknown): Steps<void> {
+    if (!(error instanceof Ambiguity)) throw error;
     const documents = this.#documents;
-    const document = documents.cellOf(key);
-    if (document === NO_CELL || !documents.matches(document, this.#filters)) return undefined;
-    const amount = this.#sum === undefined ? FIXED_ONE : (amountOf(documents.valueOf(document, this.#sum)) ?? 0n);
-    return { amount, group: this.#by && this.#groupOf(documents.valueOf(document, this.#by)) };
+    const settles = (cell: number): boolean =>
+      this.#isDocument(this.#access, cell) &&
+      documents.isShown(cell) &&
+      error.learnFrom(documents.valueOf(cell, error.field));
+    const listing = yield* this.list(undefined, []);
+    for (let page = listing.nextPage(); page !== undefined; page = listing.nextPage()) {
+      if (Array.from(page).some(settles)) return;
+      yield;
+    }
+    throw new MerganserError(error.code, error.message);
   }
 
-  #groupOf(value: unknown): GroupKey {
-    if (this.#times !== undefined) return this.#times.nameOf(value);
-    return value === undefined || typeof value === 'object' ? null : (value as GroupKey);
+  #isDocument({ replica: { cells } }: Access, cell: number): boolean {
+    return isLiveKey(cells, cell, this.#start) && cells.tag(cell) === map.tag;
+  }
+
+  #documentsIn(access: Access): Documents {
+    if (this.#snapshot?.access !== access) this.#snapshot = { access, documents: new Documents(access) };
+    return this.#snapshot.documents;
+  }
+
+  #grouping(by: string): Read<GroupKey> {
+    const [, stem, unit = ''] = /^(.+):([^:]+)$/s.exec(by) ?? [];
+    const reader = new FieldReader('by', TIME_UNITS.has(unit) ? stem : by, this.#forms);
+    if (TIME_UNITS.has(unit)) {
+      const times = (this.#times ??= new TimeGroups(this.#timeZone));
+      return (documents, document, term) => {
+        const time = reader.time(documents.valueOf(document, reader.field), term, 'missing');
+        return time === undefined ? null : times.nameOf(time, unit);
+      };
+    }
+    if (LIKE_A_UNIT.test(unit)) throw unknownUnit(by);
+    const timeField: Field | undefined = stem === undefined ? undefined : parseField(stem);
+    return (documents, document) => {
+      const value = documents.valueOf(document, reader.field);
+      if (value !== undefined) return typeof value === 'object' ? null : value;
+      const other = timeField && documents.valueOf(document, timeField);
+      if ((typeof other === 'string' || typeof other === 'number') && readTime(other, this.#forms))
+        throw unknownUnit(by);
+      return null;
+    };
+  }
+
+  #column({ kind, operand }: Column): Read<Input> {
+    if (kind === 'share') {
+      const tests = checkQuery({ where: operand }).filters.map((filter) => this.#test(filter));
+      // All tests run, so that each notes its field.
+      return (documents, document, term) => {
+        let share = 1;
+        for (const test of tests) if (!test(documents, document, term)) share = 0;
+        return share;
+      };
+    }
+    const reader = new FieldReader(this.shape.figures === undefined ? 'sum' : 'a value', operand, this.#forms);
+    if (kind === 'amount')
+      return (documents, document, term) => reader.amount(documents.valueOf(document, reader.field), term) ?? NO_INPUT;
+    return (documents, document, term) => {
+      const value = reader.scalar(documents.valueOf(document, reader.field), term);
+      return value === undefined ? NO_INPUT : hashOfValue(value);
+    };
+  }
+
+  /** Unlike a query, a share compares amounts and durations in texts with its numbers. */
+  #test(filter: Filter): Read<boolean> {
+    const { field, range, not = filter } = filter;
+    const asksForAbsence = not.values?.includes(undefined) === true;
+    if (field.isList || asksForAbsence) return (documents, document) => documents.fulfils(document, filter);
+    const reader = new FieldReader('share', field.name, this.#forms);
+    return (documents, document, term) => {
+      let value: Value | undefined = documents.valueOf(document, field);
+      if (range?.kind === NUMBER) {
+        const amount = reader.amount(value, term);
+        value = amount === undefined ? undefined : rounded(amount);
+      } else if (value === undefined) reader.note(term, 'missing');
+      return isMatch(filter, value);
+    };
   }
 }
 
-function checkField(option: string, name: string | undefined): Field | undefined {
-  const field = name === undefined ? undefined : parseField(checkString(option, name));
-  if (field?.isList === true) throw wrongArgument(`${option} must be a field with a single value`, name);
-  return field;
+function unknownUnit(by: string): MerganserError {
+  return new MerganserError(
+    'BAD_ARGUMENT',
+    `${describeValue(by)} has an unknown unit; the units are ${[...TIME_UNITS.keys()].join(', ')}`,
+  );
 }

@@ -5,23 +5,8 @@
  * Cost: O(log groups) for a change, and O(1) for most; the largest k groups take O(k log k) comparisons.
  */
 import { assert } from '../../base/assert.js';
-import { formatFixed } from '../../base/fixed-point.js';
 import { compareUtf8 } from '../../base/text-order.js';
-
-/** A key, or the value of a field. Null stands for documents without such a value. */
-export type GroupKey = string | number | boolean | null;
-
-export interface Totals<Key = GroupKey> {
-  /** The number of keys that have a number, or of documents that match. */
-  readonly count: number;
-  readonly sum: number;
-  /** The largest keys or groups, in descending order. Equal ones are in the order of their keys. */
-  readonly top: { readonly key: Key; readonly value: number }[];
-}
-
-/** The totals of one partition, with exact decimals. It is a list, so that subscribers get only its changed rows. */
-export type PartialTotals = readonly [all: readonly [count: number, sum: string], ...groups: PartialGroup[]];
-export type PartialGroup = readonly [key: GroupKey, sum: string];
+import type { GroupKey } from './totals-request.js';
 
 export interface Group {
   readonly key: GroupKey;
@@ -115,17 +100,13 @@ export class GroupSums {
   }
 }
 
-function precedes({ sum, key }: Group, other: Group): boolean {
-  if (sum !== other.sum) return sum > other.sum;
-  if (typeof key === 'string' && typeof other.key === 'string') return compareUtf8(key, other.key) < 0;
-  return typeof key === typeof other.key ? Number(key) < Number(other.key) : typeof key < typeof other.key;
+export function precedes({ sum, key }: Pick<Group, 'sum' | 'key'>, other: Group): boolean {
+  return sum === other.sum ? compareKeys(key, other.key) < 0 : sum > other.sum;
 }
 
-export function roundedTotals(count: number, sum: bigint, top: readonly Group[]): Totals {
-  return { count, sum: rounded(sum), top: top.map((group) => ({ key: group.key, value: rounded(group.sum) })) };
-}
-
-/** The nearest finite number. */
-function rounded(amount: bigint): number {
-  return Math.max(-Number.MAX_VALUE, Math.min(Number.MAX_VALUE, Number(formatFixed(amount))));
+/** Booleans come first, then numbers, null and texts. */
+export function compareKeys(a: GroupKey, b: GroupKey): number {
+  if (typeof a === 'string' && typeof b === 'string') return compareUtf8(a, b);
+  if (typeof a === typeof b) return Number(a) - Number(b);
+  return typeof a < typeof b ? -1 : 1;
 }

@@ -1,41 +1,57 @@
 /**
  * Lists the keys with a prefix, in no particular order. If they are a large part of the store, a sequential scan beats
- * the index of keys, which may first have to sort them all. Keys that change meanwhile may be missed.
+ * the index of keys, which may first have to sort them all.
  */
+import type { Steps } from '../../base/steps.js';
+import { compareUtf8 } from '../../base/text-order.js';
 import { utf8 } from '../../base/text.js';
-import { CHILD, INTERNAL, LIVE } from '../cells/cells.js';
+import { type Cells, CHILD, INTERNAL, LIVE } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
+import type { Listing } from './terms.js';
 
-const PAGE = 256;
+export const PAGE = 128;
 const MIN_SCANNED_CELLS = 4096;
 const SAMPLES = 32;
 const MIN_SHARE = 1 / 4;
 
-/** Each page takes a short time, and may be empty. */
-export function* keyPages(replica: Replica, prefix: string): Generator<readonly string[], void> {
-  const { cells, keyOrder } = replica;
+export function isLiveKey(cells: Cells, cell: number, prefix: Uint8Array): boolean {
+  return (
+    cells.exists(cell) && (cells.flags(cell) & (LIVE | CHILD | INTERNAL)) === LIVE && cells.keyStartsWith(cell, prefix)
+  );
+}
+
+export function keyListing(replica: Replica, prefix: string): Listing {
   const start = utf8(prefix);
-  if (isDense(replica, start)) {
-    const { end } = cells;
-    for (let from = 1; from < end; from += PAGE) {
-      const keys: string[] = [];
-      const visit = (cell: number): void => {
-        if ((cells.flags(cell) & (LIVE | CHILD | INTERNAL)) === LIVE && cells.keyStartsWith(cell, start))
-          keys.push(cells.name(cell));
-      };
-      cells.forEach(visit, from, from + PAGE);
-      yield keys;
-    }
-    return;
-  }
-  for (let after: string | undefined = ''; after !== undefined;) {
-    const steps = keyOrder.page(prefix, after, PAGE);
-    let step = steps.next();
-    for (; step.done !== true; step = steps.next()) yield [];
-    const keys: string[] = step.value;
-    after = keys[PAGE - 1];
-    yield keys;
-  }
+  return isDense(replica, start) ? byScan(replica.cells, start) : byIndex(replica, prefix);
+}
+
+function byScan(cells: Cells, start: Uint8Array): Listing {
+  const { end } = cells;
+  let from = 1;
+  return {
+    nextPage() {
+      if (from >= end) return undefined;
+      const page: number[] = [];
+      cells.forEach((cell) => void (isLiveKey(cells, cell, start) && page.push(cell)), from, (from += PAGE));
+      return page;
+    },
+    isAhead: (cell) => cell >= from,
+  };
+}
+
+function byIndex({ cells, keyOrder }: Replica, prefix: string): Listing {
+  let after: string | undefined = '';
+  let steps: Steps<string[]> | undefined;
+  return {
+    nextPage() {
+      if (after === undefined) return undefined;
+      const step = (steps ??= keyOrder.page(prefix, after, PAGE)).next();
+      if (step.done !== true) return [];
+      [steps, after] = [undefined, step.value[PAGE - 1]];
+      return step.value.flatMap((key) => cells.cellsOfKey(key));
+    },
+    isAhead: (cell) => after !== undefined && compareUtf8(cells.name(cell), after) > 0,
+  };
 }
 
 function isDense(replica: Replica, start: Uint8Array): boolean {

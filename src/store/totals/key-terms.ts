@@ -1,23 +1,28 @@
-/** The number that a key of each type adds to the total of its prefix. */
-import { describeValue, wrongArgument } from '../../base/argument.js';
-import { DAY_MS, days, type Span } from '../../base/calendar.js';
+/** The groups and the inputs that a key of each type adds to the total of its prefix. */
+import { wrongArgument } from '../../base/argument.js';
+import { checkWellFormed } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
-import type { ExactSum } from '../../base/exact-sum.js';
-import { FIXED_ONE } from '../../base/fixed-point.js';
 import { checkKnown } from '../../base/known-options.js';
-import { DEFAULT_KEEP_MS } from '../../base/limits.js';
-import { type Duration, parseDuration } from '../../base/units.js';
+import type { Steps } from '../../base/steps.js';
+import { utf8 } from '../../base/text.js';
+import { expiry } from '../../crdt/scalars/expiry.js';
+import * as counters from '../../crdt/scalars/counter.js';
+import { histogram, summary } from '../../crdt/sketches/quantiles.js';
+import { copyRegisters } from '../../crdt/sketches/unique.js';
 import * as windows from '../../crdt/window/window.js';
 import type { Access } from '../access.js';
 import { dataTypeOf } from '../data-type.js';
 import { Counter } from '../handles/counter.js';
 import { KeyScale, storedScale } from '../handles/key-scale.js';
-import { amountOf, type Term, type TermSource } from './terms.js';
-import type { PrefixTotalsOptions } from './totals-request.js';
-import { checkWellFormed } from '../../base/element.js';
-import * as counters from '../../crdt/scalars/counter.js';
-import { LIVE } from '../cells/cells.js';
-import { checkMidnight, checkSpanFits } from '../handles/window-periods.js';
+import { type Input, NO_INPUT, type StepSums } from './figures/aggregate.js';
+import { type Amount, amountOf, scaledAmount } from './figures/amounts.js';
+import { isLiveKey, keyListing } from './key-listing.js';
+import { noteText } from './notes.js';
+import { Period } from './period.js';
+import { checkShape, type Column, type Shape } from './shape.js';
+import { emptyTerm, type Listing, type Reach, type Term, type TermSource } from './terms.js';
+import { type GroupKey, PREFIX_OPTIONS, type TotalsOptions } from './totals-request.js';
+import { checkWindow, sumsByStep } from './window-terms.js';
 
 type Read = 'value' | 'size' | 'count' | 'lazyGet';
 
@@ -32,90 +37,131 @@ const READS: ReadonlyMap<string, Read> = new Map([
   ['presence', 'count'],
   ['unique', 'count'],
 ]);
-const ALL_TIME: Span = { from: Number.NEGATIVE_INFINITY, to: Number.POSITIVE_INFINITY };
 const MAX_PREFIX_LENGTH = 1024;
+
+/** A key that is being read. */
+interface Visit {
+  readonly access: Access;
+  readonly cell: number;
+  readonly key: string;
+  readonly type: string;
+  readonly reach: Reach | undefined;
+  readonly term: Term;
+}
 
 export class KeyTerms implements TermSource {
   readonly prefix: string;
-  readonly id: string;
-  readonly sharesGroups: boolean = false;
+  readonly shape: Shape;
+  readonly period: Period | undefined;
+  readonly filters: undefined;
   readonly #access: Access;
-  readonly #spanMs: number | undefined;
-  readonly #timeZone: string | undefined;
+  readonly #start: Uint8Array;
 
   /** Errors: BAD_ARGUMENT. */
-  constructor(access: Access, prefix: string, options: PrefixTotalsOptions) {
-    const { span, today } = checkKnown(options, { top: true, span: true, today: true });
+  constructor(access: Access, prefix: string, options: TotalsOptions) {
+    checkKnown<object>(options, PREFIX_OPTIONS);
     if (checkWellFormed('a prefix', prefix).length > MAX_PREFIX_LENGTH)
       throw wrongArgument(`the prefix of a total has at most ${MAX_PREFIX_LENGTH} characters`, prefix);
-    if (span !== undefined && today !== undefined)
-      throw new MerganserError('BAD_ARGUMENT', 'span and today exclude each other; omit one');
-    if (today !== undefined && typeof today !== 'string')
-      throw wrongArgument('today must be a time zone such as "Europe/Berlin"', today);
-    this.#access = access;
-    this.#spanMs = span === undefined ? undefined : checkSpan(span);
-    this.#timeZone = today;
     this.prefix = prefix;
-    this.id = JSON.stringify(['keys', this.#spanMs, today]);
-    // Refuses an unknown time zone.
-    this.periodAt(access.replica.clock.wall);
+    this.shape = checkShape(options);
+    this.period = Period.of(options, access.replica.clock.wall);
+    this.#access = access;
+    this.#start = utf8(prefix);
+    for (const by of this.shape.by)
+      if (by !== 'type' && !(Number.isSafeInteger(by) && (by as number) > 0))
+        throw wrongArgument('by must be "type", or a segment of the keys, from 1 for the first after the prefix', by);
+    if (this.shape.columns.some(({ kind }) => kind === 'share'))
+      throw new MerganserError('BAD_ARGUMENT', 'a share needs the documents of a collection');
   }
 
-  periodAt(now: number): Span | undefined {
-    if (this.#timeZone !== undefined) return days(this.#timeZone, now, 1)[0];
-    if (this.#spanMs === undefined) return undefined;
-    // Each step reads all windows again, so a longer span moves less often.
-    const step = this.#spanMs >= 3_600_000 ? 60_000 : this.#spanMs >= 600_000 ? 10_000 : 1000;
-    const to = Math.floor(now / step) * step + step;
-    return { from: to - this.#spanMs, to };
+  // oxlint-disable-next-line require-yield
+  *list(): Steps<Listing> {
+    return keyListing(this.#access.replica, this.prefix);
   }
 
-  /** Errors: BAD_ARGUMENT for a window that keeps too little; CONFIG_CONFLICT for a key with several scales. */
-  termOf(key: string, period: Span | undefined): Term | undefined {
-    const access = this.#access;
+  /** Errors: those of `checkWindow`; CONFIG_CONFLICT for a key with several scales. */
+  termOf(access: Access, cell: number, reach: Reach | undefined): Term | undefined {
+    const { cells } = access.replica;
+    if (!isLiveKey(cells, cell, this.#start) || cells.tag(cell) === expiry.tag) return undefined;
+    const key = cells.name(cell);
+    const { name: type, dependsOnLiveness = false } = access.replica.type(cell);
+    if ((dependsOnLiveness || !access.isUsable(cell)) && access.typeOf(key) !== type) return undefined;
+    const term = emptyTerm();
+    const visit = { access, cell, key, type, reach, term };
+    const { by, figures, columns } = this.shape;
+    if (figures === undefined) {
+      const amount = this.#amountOf(visit);
+      if (amount === undefined) return undefined;
+      term.inputs.push(amount);
+    } else for (const column of columns) term.inputs.push(this.#inputOf(visit, column));
+    if (this.period?.step !== undefined)
+      term.inputs.push(type === 'window' ? this.#seriesOf(visit, this.period.step) : NO_INPUT);
+    term.key = figures === undefined && by.length === 0 ? [key] : by.map((part) => this.#groupOf(visit, part));
+    if (dependsOnLiveness) term.dependsOn = 'liveness';
+    return term;
+  }
+
+  #groupOf({ key, type }: Visit, part: unknown): GroupKey {
+    return part === 'type' ? type : (this.#segmentsOf(key)[(part as number) - 1] ?? '');
+  }
+
+  /** In a key with slashes, a colon is no separator, as in `waits/10:30`. */
+  #segmentsOf(key: string): string[] {
+    const segments = key.slice(this.prefix.length).split(key.includes('/') ? '/' : ':');
+    return segments[0] === '' ? segments.slice(1) : segments;
+  }
+
+  #inputOf(visit: Visit, { kind, operand }: Column): Input {
+    const { access, cell, key, type, term } = visit;
+    if (operand !== '*' && operand !== this.#segmentsOf(key).at(-1)) return NO_INPUT;
+    const { cells, slots } = access.replica;
+    let input: Input | undefined;
+    if (kind === 'distinct') input = type === 'unique' ? copyRegisters(slots, cells.head(cell)) : undefined;
+    else if (type === 'quantiles') {
+      const [all, pairs] = [summary(slots, cells.head(cell)), histogram(slots, cells.head(cell))];
+      input = all && { count: all.count, sum: all.sum, values: pairs.map(([n]) => n), counts: pairs.map(([, n]) => n) };
+    } else input = this.#amountOf(visit);
+    if (input === undefined)
+      term.notes += noteText(operand as string, 'unread', kind === 'distinct' ? 'not of the type unique' : 'no number');
+    return input ?? NO_INPUT;
+  }
+
+  #amountOf(visit: Visit): Amount | undefined {
+    const { access, cell, key, type, reach } = visit;
     const { cells, slots, sessionSums } = access.replica;
-    // The usual counter takes one look-up instead of three.
-    const cell = cells.findKey(counters.counter.tag, key);
-    if (sessionSums.size === 0 && cells.hasFlag(cell, LIVE) && access.isUsable(cell))
-      return { amount: this.#scaled(key, counters.value(slots, cells.head(cell))), group: key };
-    const type = access.typeOf(key);
-    if (type === undefined) return undefined;
-    if (type === 'counter') return { amount: this.#scaled(key, new Counter(access, key).value()), group: key };
-    if (type === 'window')
-      return { amount: this.#sumOfWindow(key, period ?? ALL_TIME), group: key, dependsOn: period && 'clock' };
+    if (type === 'counter') {
+      const units = sessionSums.size === 0 ? counters.value(slots, cells.head(cell)) : new Counter(access, key).value();
+      return scaledAmount(units, scaleOf(visit));
+    }
+    if (type === 'window') {
+      const units = windows.total(slots, this.#headOfWindow(visit), reach?.from ?? -Infinity, reach?.to ?? Infinity);
+      return scaledAmount(units, scaleOf(visit));
+    }
     const read = READS.get(type);
-    if (read === undefined) return undefined;
-    const dataType = dataTypeOf(type);
-    const amount = amountOf((dataType.open(access, key, {}) as Record<Read, () => unknown>)[read]());
-    const dependsOn = dataType.crdt.dependsOnLiveness === true ? 'liveness' : undefined;
-    return amount === undefined ? undefined : { amount, group: key, dependsOn };
+    return read && amountOf((dataTypeOf(type).open(access, key, {}) as Record<Read, () => unknown>)[read]());
   }
 
-  #sumOfWindow(key: string, { from, to }: Span): bigint {
-    const { cells, slots } = this.#access.replica;
-    const head = cells.head(this.#access.readableCell(windows.window.tag, key));
-    const keep = windows.keepOf(slots, head) ?? DEFAULT_KEEP_MS;
-    const needed = this.#timeZone === undefined ? (this.#spanMs ?? 0) : DAY_MS;
-    if (this.#timeZone !== undefined) checkMidnight(key, windows.widthsOf(slots, head, from), this.#timeZone, from);
-    else if (needed > 0) checkSpanFits(key, windows.widthsOf(slots, head, from), needed);
-    if (keep >= needed) return this.#scaled(key, windows.total(slots, head, from, to));
-    throw new MerganserError(
-      'BAD_ARGUMENT',
-      `${describeValue(key)} keeps ${keep} ms, but this total needs ${needed} ms; choose a shorter span, or another prefix`,
-    );
+  #seriesOf(visit: Visit, step: number): StepSums {
+    const sums = sumsByStep(visit.access.replica.slots, this.#headOfWindow(visit), visit.reach as Reach, step);
+    const places = scaleOf(visit);
+    const pairs: Amount[] = [];
+    for (const [i, units] of sums) pairs.push(i, scaledAmount(units, places));
+    return pairs;
   }
 
-  #scaled(key: string, units: ExactSum): bigint {
-    const hasScales = this.#access.replica.scaleConflicts.changes > 0;
-    const places = hasScales ? storedScale(this.#access, key) : 0;
-    if (places === 0) return BigInt(units) * FIXED_ONE;
-    if (this.#access.replica.scaleConflicts.disputed.has(key)) new KeyScale(this.#access, key, places).confirm();
-    return BigInt(units) * (FIXED_ONE / BigInt(10 ** places));
+  #headOfWindow({ access, cell, key, reach, term }: Visit): number {
+    const { cells, slots } = access.replica;
+    if (this.period !== undefined && reach !== undefined) {
+      checkWindow(slots, cells.head(cell), key, this.period, reach);
+      term.dependsOn = 'clock';
+    }
+    return cells.head(cell);
   }
 }
 
-function checkSpan(span: Duration): number {
-  const ms = typeof span === 'string' ? parseDuration(span) : span;
-  if (ms !== undefined && Number.isSafeInteger(ms) && ms >= 1000) return ms;
-  throw wrongArgument('span must be a second or more, in milliseconds or as a time like 15m', span);
+function scaleOf({ access, key }: Visit): number {
+  const { changes, disputed } = access.replica.scaleConflicts;
+  const places = changes > 0 ? storedScale(access, key) : 0;
+  if (places > 0 && disputed.has(key)) new KeyScale(access, key, places).confirm();
+  return places;
 }

@@ -1,31 +1,56 @@
 /** What one key adds to a total. key-terms.ts reads it from keys, and document-terms.ts from documents. */
 import type { Span } from '../../base/calendar.js';
-import { FIXED_ONE, parseFixed } from '../../base/fixed-point.js';
-import type { GroupKey } from './group-sums.js';
+import type { Steps } from '../../base/steps.js';
+import type { Access } from '../access.js';
+import type { Filter } from '../collections/query.js';
+import type { Input } from './figures/aggregate.js';
+import type { Period } from './period.js';
+import type { Shape } from './shape.js';
+import type { GroupKey } from './totals-request.js';
 
 export interface Term {
-  readonly amount: bigint;
-  /** Undefined in a total without groups. */
-  readonly group: GroupKey | undefined;
+  /** One value for each grouping. Undefined for a term that does not count, but has notes or may count later. */
+  key: GroupKey[] | undefined;
+  /** One for each column, followed by the sums of a series. */
+  readonly inputs: Input[];
+  /** See notes.ts. */
+  notes: string;
+  /** The time of a document in a total with a period; otherwise NaN. */
+  time: number;
   /** What can change it without a write. */
-  readonly dependsOn?: 'clock' | 'liveness' | undefined;
+  dependsOn: 'clock' | 'liveness' | undefined;
+}
+
+export function emptyTerm(): Term {
+  return { key: undefined, inputs: [], notes: '', time: Number.NaN, dependsOn: undefined };
+}
+
+/** The present state of a `Period`. Documents from `to` until `horizon` will count once it has moved. */
+export interface Reach extends Span {
+  readonly horizon: number;
+}
+
+/** The cells that may have a term, each once. Those that change after its start may be missed. */
+export interface Listing {
+  /** Takes a short time, and may be empty. Undefined at the end. */
+  nextPage(): ArrayLike<number> | undefined;
+  /** Whether the place of an existing cell comes after the pages so far. */
+  isAhead(cell: number): boolean;
 }
 
 export interface TermSource {
   readonly prefix: string;
-  /** Equal for sources with equal terms. */
-  readonly id: string;
-  /** False if each key is a group of its own. */
-  readonly sharesGroups: boolean;
-  /** The period for which windows count at a time; undefined if all their buckets count. */
-  periodAt?(now: number): Span | undefined;
-  /** Undefined if the key does not count. */
-  termOf(key: string, period: Span | undefined): Term | undefined;
-}
-
-/** A number counts as the decimal that it prints as. Redis clients write numbers as text. */
-export function amountOf(value: unknown): bigint | undefined {
-  if (typeof value === 'string') return Number.isFinite(Number(value)) ? parseFixed(value) : undefined;
-  if (typeof value !== 'number') return undefined;
-  return Number.isSafeInteger(value) ? BigInt(value) * FIXED_ONE : parseFixed(String(value));
+  readonly shape: Shape;
+  readonly period: Period | undefined;
+  /** The conditions that all terms fulfil; undefined for keys. */
+  readonly filters: readonly Filter[] | undefined;
+  list(reach: Reach | undefined): Steps<Listing>;
+  /**
+   * Undefined if the key has nothing to add.
+   * @param access the store, or a snapshot of it
+   * @param cell any number, because a cell can be dropped and reused after it was listed
+   */
+  termOf(access: Access, cell: number, reach: Reach | undefined): Term | undefined;
+  /** Removes the cause of an error of `termOf`, or throws it. */
+  settle?(error: unknown): Steps<void>;
 }

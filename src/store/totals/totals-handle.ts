@@ -1,52 +1,44 @@
 /** A total of an embedded store. */
-import { checkFunction } from '../../base/argument.js';
+import { checkFunction, mapLeaves } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { finish } from '../../base/steps.js';
+import { finish, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
-import type { GroupKey, Totals } from './group-sums.js';
-import { type CheckedTotals, checkTotals, OpenTotals, openTotalsOf } from './open-totals.js';
-import type { TotalsRequest } from './totals-request.js';
+import { type Answer, checkTotals } from './checked-totals.js';
+import { openTotalsOf } from './open-totals.js';
+import type { GroupKey, Totals, TotalsRequest } from './totals-request.js';
 
 /** Use `store.totals(prefix)` or `collection.totals(query)`. */
-export class TotalsHandle<Key = GroupKey> {
+export class TotalsHandle<Key = GroupKey, Result = Totals<Key>> {
   readonly #access: Access;
-  readonly #checked: CheckedTotals;
+  readonly #request: TotalsRequest;
 
   constructor(access: Access, request: TotalsRequest) {
     this.#access = access;
-    this.#checked = checkTotals(access, request);
+    checkTotals(access, request);
+    // A copy, because the caller may change its objects.
+    this.#request = mapLeaves(request, (leaf) => leaf) as TotalsRequest;
   }
 
   /** Reads all keys, or only the changed ones while the total has a subscriber. */
-  value(options?: NoOptions): Totals<Key> {
+  value(options?: NoOptions): Result {
     refuseOptions(options);
-    const access = this.#access;
-    access.guard.checkReadable();
-    access.replica.finishMerging();
-    // A shared view must not see writes that may be undone.
-    const totals = access.guard.isInTransaction ? new OpenTotals(access) : openTotalsOf(access);
-    const reader = totals.open(this.#checked);
-    try {
-      return finish(reader.read()) as Totals<Key>;
-    } finally {
-      reader.end();
-    }
+    return this.#finish(openTotalsOf(this.#access).read(this.#request, /* mayPause */ false));
   }
 
   /** Calls the listener now, and after each turn that has changed the value. Returns a function that ends this. */
-  subscribe(listener: (totals: Totals<Key>) => void, options?: NoOptions): () => void {
+  subscribe(listener: (totals: Result) => void, options?: NoOptions): () => void {
     refuseOptions(options);
     checkFunction('the listener', listener);
     if (this.#access.guard.isInTransaction)
       throw new MerganserError('TRANSACTION_NESTED', 'a subscription cannot begin within a transaction');
     let last: string | undefined;
     const deliver = (): void => {
-      const [before, totals] = [last, this.value()];
+      const [before, totals] = [last, this.#finish(reader.read())];
       last = JSON.stringify(totals);
       if (last !== before) listener(totals);
     };
-    const reader = openTotalsOf(this.#access).open(this.#checked, deliver);
+    const reader = openTotalsOf(this.#access).follow(this.#request, deliver);
     try {
       deliver();
     } catch (error) {
@@ -54,5 +46,11 @@ export class TotalsHandle<Key = GroupKey> {
       throw error;
     }
     return () => reader.end();
+  }
+
+  #finish(steps: Steps<Answer>): Result {
+    this.#access.guard.checkReadable();
+    this.#access.replica.finishMerging();
+    return finish(steps) as Result;
   }
 }

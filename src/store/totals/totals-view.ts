@@ -1,211 +1,249 @@
 /**
  * One total, maintained incrementally. It remembers the term of each key. A change only marks its key as dirty, and the
- * next read replaces the terms of the dirty keys. The first read marks all keys, page by page.
+ * next read replaces the terms of the dirty keys. The first read lists all keys, page by page.
  *
- * Invariant: when `update` returns, no key is dirty, so the result is that of one moment, however often it has paused.
+ * Invariant: an answer is taken when no key is dirty, so it is that of one moment, however often the read has paused.
  */
 import { describeValue } from '../../base/argument.js';
-import { assert } from '../../base/assert.js';
 import type { Span } from '../../base/calendar.js';
 import { MerganserError } from '../../base/error.js';
-import { formatFixed } from '../../base/fixed-point.js';
-import { MAX_MERGED_GROUPS, MAX_TOTAL_TERMS } from '../../base/limits.js';
-import { ITEMS_PER_STEP, LATER, type Steps } from '../../base/steps.js';
-import type { Access } from '../access.js';
-import {
-  type Group,
-  GroupSums,
-  type PartialGroup,
-  type PartialTotals,
-  roundedTotals,
-  type Totals,
-} from './group-sums.js';
-import type { Term, TermSource } from './terms.js';
-import { keyPages } from './key-listing.js';
+import { MAX_TOTAL_TERMS } from '../../base/limits.js';
+import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import type { Route } from './change-router.js';
+import type { Answer, CheckedTotals } from './checked-totals.js';
+import { IntMap } from './figures/int-map.js';
+import { KeptTerms } from './kept-terms.js';
+import type { Listing, Reach, Term, TermSource } from './terms.js';
+import { noRoomFor } from './totals-memory.js';
+import { type TotalsHost, untilReadable } from './totals-scan.js';
 
-/** Approximate memory of a term, a group or a dirty key, without its text. */
-const ENTRY_BYTES = 120;
-const MEMORY_CHECK_BYTES = 1 << 20;
+/** Approximate memory of an entry in a set or map. */
+const ENTRY_BYTES = 40;
 const MAX_KEYS_PER_STEP = 4096;
 /** With this many more dirty keys than terms, as when no subscriber reads, the view starts again. */
 const MAX_BACKLOG = 100_000;
-/** A total that is too large is not built again for this long. */
+/** A view that has failed is not built again for this long. The time doubles with each failure in a row. */
 const RETRY_MS = 30_000;
+/** A span keeps the documents that will enter it within its length, or this time. Then the view starts again. */
+const MIN_LOOKAHEAD_MS = 3_600_000;
 
 /** All that a restart discards. */
-class State {
-  readonly terms = new Map<string, { amount: bigint; readonly group: Group | undefined }>();
-  readonly groups = new GroupSums();
-  readonly dependants = { clock: new Set<string>(), liveness: new Set<string>() };
-  /** The same keys twice, because taking the first key of a set is not O(1). */
-  readonly dirty = new Set<string>();
-  readonly stack: string[] = [];
-  listing: Iterator<readonly string[], void> | undefined;
-  isListed = false;
-  sum = 0n;
-  characters = 0;
-  checkedBytes = 0;
+interface State {
+  readonly terms: KeptTerms;
+  readonly dependants: Readonly<Record<'clock' | 'liveness', Set<number>>>;
+  /** The same cells twice, as a set and in an order. */
+  readonly dirty: IntMap;
+  readonly stack: number[];
+  reach: Reach | undefined;
+  /** Undefined until it has begun, and null after its end. */
+  listing: Listing | null | undefined;
 }
 
 export class TotalsView {
-  readonly #access: Access;
+  readonly #host: TotalsHost;
+  readonly #checked: CheckedTotals;
   readonly #source: TermSource;
-  #state = new State();
-  #period: Span | undefined;
+  readonly #route: Route;
+  readonly #onChange: () => void;
+  #state: State;
+  #usedBytes = 0;
   #visibilityVersion = 0;
-  #refusal: { readonly error: unknown; readonly at: number } | undefined;
+  #retryMs = RETRY_MS;
+  #refusal: { readonly error: unknown; readonly bytes: number; at: number } | undefined;
 
-  constructor(access: Access, source: TermSource) {
-    this.#access = access;
+  /** @param onChange is called whenever the answer may have changed */
+  constructor(host: TotalsHost, checked: CheckedTotals, onChange: () => void) {
+    const { source } = checked;
+    this.#host = host;
+    this.#checked = checked;
     this.#source = source;
+    this.#onChange = onChange;
+    this.#state = this.#newState();
+    this.#route = host.router.add(source.prefix, (cell) => this.#noteChange(cell), source.filters);
   }
 
   get usedBytes(): number {
-    const { terms, groups, dirty, characters } = this.#state;
-    return ENTRY_BYTES * (terms.size + groups.size + dirty.size) + characters;
+    return this.#usedBytes;
   }
 
-  noteChange(key: string): void {
-    if (this.#state.dirty.size > this.#state.terms.size + MAX_BACKLOG) this.#state = new State();
-    this.#markDirty(key);
+  get isBuilt(): boolean {
+    return this.#state.listing === null;
   }
 
-  /** Notes the changes that no write causes. Returns whether there may be any. */
-  poll(): boolean {
-    const { clock, actors } = this.#access.replica;
-    const [now, { dependants }] = [clock.wall, this.#state];
-    const period = this.#source.periodAt?.(now);
-    const stale: Set<string>[] = [];
-    if (period?.to !== this.#period?.to) stale.push(dependants.clock);
-    if (actors.visibilityVersion !== this.#visibilityVersion) stale.push(dependants.liveness);
-    [this.#period, this.#visibilityVersion] = [period, actors.visibilityVersion];
-    for (const keys of stale) for (const key of keys) this.#markDirty(key);
-    const isRetryDue = this.#refusal !== undefined && Math.abs(now - this.#refusal.at) >= RETRY_MS;
-    if (isRetryDue) this.#refusal = undefined;
-    return isRetryDue || stale.some(({ size }) => size > 0);
+  /** Notes the changes that no write causes. */
+  poll(): void {
+    const { clock, actors } = this.#host.access.replica;
+    const now = clock.wall;
+    if (this.#refusal !== undefined) return this.#retryIfDue(now);
+    const { dependants, reach } = this.#state;
+    if (actors.visibilityVersion !== this.#visibilityVersion)
+      for (const cell of dependants.liveness) this.#noteChange(cell);
+    this.#visibilityVersion = actors.visibilityVersion;
+    const span = this.#source.period?.at(now);
+    if (span !== undefined && reach !== undefined && span.to !== reach.to) this.#move(reach, span);
   }
 
-  /**
-   * Several readers can run it side by side. Errors: VALUE_TOO_LARGE, OUT_OF_MEMORY, and those of the source.
-   * @param catchUp calls `noteChange` for all writes so far
-   */
-  *update(catchUp: () => void): Steps<void> {
-    const { replica, guard } = this.#access;
+  /** Several readers can run it side by side. Errors: VALUE_TOO_LARGE, OUT_OF_MEMORY, and those of the source. */
+  *read(checked: CheckedTotals): Steps<Answer> {
+    const { access, router } = this.#host;
     for (let left = Number.POSITIVE_INFINITY; ; yield) {
-      // The feed and the index of keys lack the cells of a large frame until it is merged.
-      while (replica.overlay !== undefined) yield LATER;
-      guard.checkReadable();
+      yield* untilReadable(access);
+      router.catchUp();
       if (this.#refusal !== undefined) throw this.#refusal.error;
-      catchUp();
       const state = this.#state;
-      // Outrun the writes of the pause, so that the read ends.
-      this.#refresh(Math.min(MAX_KEYS_PER_STEP, ITEMS_PER_STEP + 2 * Math.max(0, state.dirty.size - left)));
-      this.#checkSize();
-      if (this.#isCurrent) return;
-      if (state.dirty.size === 0) this.#listPage(state);
-      left = state.dirty.size;
+      if (state.listing === undefined) {
+        const listing = yield* this.#source.list(state.reach);
+        if (state.listing === undefined) state.listing = listing;
+        continue;
+      }
+      try {
+        // Outrun the writes of the pause, so that the read ends.
+        this.#refresh(Math.min(MAX_KEYS_PER_STEP, ITEMS_PER_STEP + 2 * Math.max(0, state.stack.length - left)));
+      } catch (error) {
+        yield* this.#recover(error);
+        continue;
+      }
+      if (state.stack.length === 0) this.#listPage(state);
+      left = state.stack.length;
+      if (left > 0 || state.listing !== null) continue;
+      this.#retryMs = RETRY_MS;
+      return checked.answerOf(state.terms.tally, state.reach);
     }
   }
 
-  totals(top: number): Totals {
-    assert(this.#isCurrent, 'a view is read right after its update');
-    const { terms, sum, groups } = this.#state;
-    return roundedTotals(terms.size, sum, groups.largest(top));
+  /** Frees the memory. Reads fail until the view is built again. */
+  release(error: unknown = noRoomFor(this.#source.prefix)): void {
+    this.#refusal = { error, bytes: this.#usedBytes, at: this.#host.access.replica.clock.wall };
+    this.#restart();
   }
 
-  /** Errors: VALUE_TOO_LARGE. @param top undefined for all groups */
-  partialTotals(top: number | undefined): PartialTotals {
-    assert(this.#isCurrent, 'a view is read right after its update');
-    const { terms, sum, groups } = this.#state;
-    if (top === undefined && groups.size > MAX_MERGED_GROUPS)
-      throw new MerganserError(
-        'VALUE_TOO_LARGE',
-        `a total has at most ${MAX_MERGED_GROUPS} groups in each partition; narrow the query, or give the collection a hash tag`,
-      );
-    const rowOf = (group: Group): PartialGroup => [group.key, formatFixed(group.sum)];
-    return [
-      [terms.size, formatFixed(sum)],
-      ...Array.from(top === undefined ? groups.all() : groups.largest(top), rowOf),
-    ];
+  end(): void {
+    this.release(new MerganserError('DISCONNECTED', 'the subscription has ended'));
+    this.#route.end();
   }
 
-  get #isCurrent(): boolean {
-    return this.#state.dirty.size === 0 && this.#state.isListed;
+  #newState(): State {
+    const { period, filters } = this.#source;
+    const span = period?.at(this.#host.access.replica.clock.wall);
+    const slides = filters !== undefined && period !== undefined && period.timeZone === undefined;
+    return {
+      terms: new KeptTerms(this.#checked.newTally(/* isLive */ true), slides),
+      dependants: { clock: new Set(), liveness: new Set() },
+      dirty: new IntMap(),
+      stack: [],
+      reach: span && { ...span, horizon: span.to + (slides ? Math.max(period.length, MIN_LOOKAHEAD_MS) : 0) },
+      listing: undefined,
+    };
   }
 
-  #markDirty(key: string): void {
+  #restart(): void {
+    const { hold } = this.#route;
+    if (hold !== undefined) this.#state.terms.forEach((cell) => hold(cell, false));
+    this.#host.memory.resize(this.#usedBytes, (this.#usedBytes = 0));
+    this.#state = this.#newState();
+    this.#onChange();
+  }
+
+  #retryIfDue(now: number): void {
+    const refusal = this.#refusal;
+    if (refusal === undefined || Math.abs(now - refusal.at) < this.#retryMs) return;
+    refusal.at = now;
+    if (refusal.bytes > 0 && !this.#host.memory.hasRoom(2 * refusal.bytes)) return;
+    this.#retryMs *= 2;
+    this.#refusal = undefined;
+    this.#restart();
+  }
+
+  *#recover(error: unknown): Steps<void> {
+    if (this.#refusal !== undefined || this.#source.settle === undefined) throw error;
+    try {
+      yield* this.#source.settle(error);
+    } catch (final) {
+      // Each change would repeat a search that has failed.
+      if (final !== error) this.release(final);
+      throw final;
+    }
+  }
+
+  #move(before: Reach, span: Span): void {
+    const state = this.#state;
+    const hasDocuments = this.#source.filters !== undefined;
+    if (hasDocuments && (span.to < before.to || span.to > before.horizon)) return this.#restart();
+    state.reach = { ...span, horizon: before.horizon };
+    for (const cell of state.dependants.clock) this.#markDirty(cell);
+    if (hasDocuments)
+      state.terms.forEach((cell, time) => {
+        if (time < span.from || (time >= before.to && time < span.to)) this.#markDirty(cell);
+      });
+    if (state.stack.length > 0 || this.#source.period?.step !== undefined) this.#onChange();
+  }
+
+  #noteChange(cell: number): void {
+    if (this.#refusal !== undefined) return;
+    if (this.#state.stack.length > this.#state.terms.size + MAX_BACKLOG) this.#restart();
+    this.#markDirty(cell);
+    this.#onChange();
+  }
+
+  #markDirty(cell: number): void {
     const { dirty, stack } = this.#state;
-    if (dirty.add(key).size > stack.length) stack.push(key);
+    if (dirty.get(cell) !== 0) return;
+    dirty.add(cell, 1);
+    stack.push(cell);
   }
 
   #listPage(state: State): void {
-    const page = (state.listing ??= keyPages(this.#access.replica, this.#source.prefix)).next();
-    if (page.done === true) state.isListed = true;
-    else for (const key of page.value) this.#markDirty(key);
+    const page = state.listing?.nextPage();
+    if (page === undefined) state.listing = null;
+    else for (let i = page.length - 1; i >= 0; i--) this.#markDirty(page[i] as number);
   }
 
   #refresh(count: number): void {
-    const { dirty, stack } = this.#state;
-    const { cells, moment } = this.#access.replica;
-    moment.run(() => {
+    const { access } = this.#host;
+    const { dirty, stack, reach } = this.#state;
+    access.replica.moment.run(() => {
       for (let left = count; left > 0 && stack.length > 0; left--) {
-        const key = stack.pop() as string;
-        dirty.delete(key);
-        cells.records.packIfDue();
-        try {
-          this.#replace(key, this.#source.termOf(key, this.#period));
-        } catch (error) {
-          this.#markDirty(key);
-          throw error;
-        }
+        const cell = stack.at(-1) as number;
+        access.replica.cells.records.packIfDue();
+        // If this fails, the key stays dirty, and the view recovers with the key.
+        this.#replace(cell, this.#source.termOf(access, cell, reach));
+        dirty.add(stack.pop() as number, -1);
       }
     });
+    this.#checkSize();
   }
 
-  #replace(key: string, term: Term | undefined): void {
-    const { terms, groups, dependants } = this.#state;
-    const old = terms.get(key);
-    if (old !== undefined && term?.dependsOn !== 'clock') dependants.clock.delete(key);
-    if (old !== undefined && term?.dependsOn !== 'liveness') dependants.liveness.delete(key);
-    if (term?.dependsOn !== undefined) dependants[term.dependsOn].add(key);
-    if (old !== undefined && term !== undefined && old.group?.key === term.group) {
-      this.#add(key, old.group, term.amount - old.amount, 0);
-      old.amount = term.amount;
-      return;
+  #replace(cell: number, term: Term | undefined): void {
+    const { terms, dependants } = this.#state;
+    const wasHeld = terms.has(cell);
+    if (wasHeld && term?.dependsOn !== 'clock') dependants.clock.delete(cell);
+    if (wasHeld && term?.dependsOn !== 'liveness') dependants.liveness.delete(cell);
+    if (term?.dependsOn !== undefined) dependants[term.dependsOn].add(cell);
+    if (wasHeld === (term === undefined)) this.#route.hold?.(cell, !wasHeld);
+    try {
+      if (term !== undefined) terms.set(cell, term);
+      else if (wasHeld) terms.delete(cell);
+    } catch (error) {
+      this.#fail(error);
     }
-    if (old !== undefined) this.#add(key, old.group, -old.amount, -1);
-    if (term === undefined) return void terms.delete(key);
-    let group: Group | undefined;
-    if (term.group !== undefined)
-      group = this.#source.sharesGroups ? groups.open(term.group) : groups.create(term.group);
-    terms.set(key, { amount: term.amount, group });
-    this.#add(key, group, term.amount, 1);
-  }
-
-  #add(key: string, group: Group | undefined, amount: bigint, terms: number): void {
-    const state = this.#state;
-    state.sum += amount;
-    state.characters += terms * key.length;
-    if (group === undefined) return;
-    const beginsOrEnds = group.terms === 0 || group.terms + terms === 0;
-    if (beginsOrEnds && typeof group.key === 'string') state.characters += terms * group.key.length;
-    state.groups.change(group, amount, terms);
   }
 
   #checkSize(): void {
-    const [state, { replica }] = [this.#state, this.#access];
-    try {
-      if (state.terms.size > MAX_TOTAL_TERMS)
-        throw new MerganserError(
-          'VALUE_TOO_LARGE',
-          `the total of ${describeValue(this.#source.prefix)} has more than ${MAX_TOTAL_TERMS} keys or documents; narrow its prefix or query`,
-        );
-      if (this.usedBytes > state.checkedBytes + MEMORY_CHECK_BYTES)
-        replica.checkRoomForCommand((state.checkedBytes = this.usedBytes), MEMORY_CHECK_BYTES);
-    } catch (error) {
-      this.#state = new State();
-      this.#refusal = { error, at: replica.clock.wall };
-      throw error;
-    }
+    const { terms, dependants, dirty } = this.#state;
+    const { prefix } = this.#source;
+    const entries = dependants.clock.size + dependants.liveness.size + (this.#route.hold ? terms.size : 0);
+    const before = this.#usedBytes;
+    this.#usedBytes = terms.bytes + dirty.bytes + ENTRY_BYTES * entries;
+    if (!this.#host.memory.resize(before, this.#usedBytes)) this.#fail(noRoomFor(prefix));
+    if (terms.size <= MAX_TOTAL_TERMS) return;
+    const cause = `the total of ${describeValue(prefix)} has more than ${MAX_TOTAL_TERMS} keys or documents`;
+    this.#fail(
+      new MerganserError('VALUE_TOO_LARGE', `${cause}; narrow its prefix or query, or read it without a subscription`),
+    );
+  }
+
+  #fail(error: unknown): never {
+    this.release(error);
+    throw error;
   }
 }

@@ -28,3 +28,23 @@ it('a report that has grown is found by a column with a space, and exported with
   node.store.increment('up/a', 3);
   expect(JSON.parse(await merganser('totals', 'up/', '--top', '0', '--json'))).toEqual({ count: 1, sum: 3, top: [] });
 });
+
+it('prints the table of a spreadsheet, also as CSV, and says what it has skipped', async () => {
+  const [node, folder] = [await aNode(), await aFolder()];
+  const merganser = (...words) => run([...words, '--at', urlOf(node)], {}, folder);
+  await writeFile(
+    `${folder}/calls.csv`,
+    'Date,Queue,Talk,Price\n03/04/2026,=sales,00:02:23,"$1,250.00"\n03/04/2026,=sales,00:00:07,free\n',
+  );
+  await merganser('import', 'calls.csv', '--collection', 'calls');
+  expect(await merganser('totals', 'calls', '--sum', 'Price')).toMatchObject({
+    out: 'count: 2\nsum: 1250\nskipped: 1\n',
+    err: expect.stringContaining('"Price" has 1 value'),
+  });
+  const table = ['totals', 'calls', '--by', 'Date:day,Queue', '--value', 'talk=avg:Talk'];
+  expect((await merganser(...table)).err).toContain('--dates');
+  expect((await merganser(...table, '--dates', 'dmy')).out).toMatch(/talk: 75\n.*\n {2}2026-04-03 +=sales +2 +75\n$/);
+  expect((await merganser(...table, '--dates', 'mdy', '--csv')).out).toBe(
+    "Date:day,Queue,count,talk\r\n2026-03-04,'=sales,2,75\r\n",
+  );
+});

@@ -229,7 +229,7 @@ export function queryIn(parameters: Parameters): object {
   return query;
 }
 
-function conditionsIn(parameters: Parameters): Record<string, Condition<Scalar>> {
+export function conditionsIn(parameters: Parameters): Record<string, Condition<Scalar>> {
   // Collect in a Map. A plain object would silently drop a condition on `__proto__`, which must be refused instead.
   const where = new Map<string, Condition<Scalar>>();
   for (const [name, text] of parameters) {

@@ -41,6 +41,12 @@ import type { PageOptions } from './pages.js';
 import { MethodRefused, type TypeResource, typeAt, type Verb, type Verbs, verbsAt } from './resources.js';
 import { parseDuration } from '../../../base/units.js';
 
+/** Another format than JSON, for a read that returns steps. */
+export interface TextForm {
+  readonly type: string;
+  textOf(result: unknown): string;
+}
+
 /** A translated request: an operation, as an SDK client would send it, and the key that it applies to. */
 export interface Command {
   readonly target: Target;
@@ -51,6 +57,7 @@ export interface Command {
   readonly read?: (store: Engine) => unknown;
   /** Returns a number that changes whenever the result does, so that an answer can be reused (recent-reads.ts). */
   readonly stamp?: (store: Engine) => number | undefined;
+  readonly textForm?: TextForm;
   /** For a query whose result is a page of documents. */
   readonly page?: PageOptions;
   /** The document that a write creates under a new id. */

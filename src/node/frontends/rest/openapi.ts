@@ -239,6 +239,16 @@ function collectionPaths(): Json {
   };
 }
 
+function totalsParameters(): Json[] {
+  return [
+    inQuery('span', TEXT, 'Count this recent time, such as 15m'),
+    inQuery('today', TEXT, 'Count today in this time zone'),
+    inQuery('ago', TEXT, 'Shift the period into the past, as by 7d'),
+    inQuery('values', TEXT, 'The figures of a table, as JSON'),
+    inQuery('format', TEXT, 'prometheus, for metrics instead of JSON'),
+  ];
+}
+
 function otherPaths(): Json {
   const page = [inQuery('prefix', TEXT), inQuery('after', TEXT), inQuery('limit', NUMBER)];
   // The operands need no names, because `bodyOfCall` lists the first operand under the name of the method.
@@ -267,8 +277,9 @@ function otherPaths(): Json {
         [
           inQuery('prefix', TEXT, 'Add the keys that begin with this text'),
           inQuery('top', NUMBER, 'The number of the largest keys'),
-          inQuery('span', TEXT, 'Add windows over this recent time, such as 15m'),
-          inQuery('today', TEXT, 'Add windows over today in this time zone'),
+          inQuery('by', TEXT, 'Group by segments of the keys, from 1, or by type'),
+          inQuery('step', TEXT, 'Return the series of all windows in steps of this time'),
+          ...totalsParameters(),
         ],
       ),
     },
@@ -279,10 +290,12 @@ function otherPaths(): Json {
         'GET collection totals',
         'Returns the totals of documents; other parameters are conditions',
         [
-          inQuery('by', TEXT, 'Group by this field, or by FIELD:day or FIELD:hour'),
+          inQuery('by', TEXT, 'Group by this field, or by its time, as in FIELD:day'),
           inQuery('sum', TEXT, 'Add this field'),
           inQuery('top', NUMBER, 'The number of the largest groups'),
           inQuery('timeZone', TEXT, 'The time zone of days and hours'),
+          inQuery('time', TEXT, 'The field to which span or today applies'),
+          ...totalsParameters(),
         ],
       ),
     },

@@ -1,26 +1,103 @@
 /** Translates `GET /v1/totals?prefix=calls/` and `GET /v1/totals/COLLECTION?state=answered&by=account&sum=price`. */
+import { wrongArgument } from '../../../base/argument.js';
 import { MerganserError } from '../../../base/error.js';
+import { parseDuration } from '../../../base/units.js';
 import { Op } from '../../../protocol/methods.js';
-import { toSentQuery } from '../../../protocol/query-codec.js';
+import { toSentQuery, toSentSelection } from '../../../protocol/query-codec.js';
+import {
+  PREFIX_OPTIONS,
+  QUERY_OPTIONS,
+  TEXT_FORMS,
+  type TextForms,
+  type TotalsOptions,
+} from '../../../store/totals/totals-request.js';
 import { type Address, refuseParameters, takeSwitch } from '../../http/address.js';
-import { collectionCommand, consumeParameter, queryIn } from './collections.js';
+import { collectionCommand, conditionsIn, consumeParameter, queryIn } from './collections.js';
 import { type Command, parameterOf } from './command.js';
+import { prometheusForm } from './totals-metrics.js';
+
+type Parameters = Address['parameters'];
+
+const NUMERIC_OPTIONS: readonly string[] = ['top', 'span', 'ago', 'step'];
+/** As in `value.longest=max:wait`. */
+const FIGURE_PREFIX = 'value.';
+const FIGURE = /^([a-z][a-z\d.]*):(?!\/)(.+)$/s;
 
 /** Errors: BAD_ARGUMENT. */
-export function readTotals({ key: name, element, parameters }: Address): Command {
+export function readTotals({ key: name, element, parameters }: Address): Command & { readonly options: TotalsOptions } {
   if (element !== undefined)
     throw new MerganserError('BAD_ARGUMENT', 'the address is /v1/totals/COLLECTION, or /v1/totals?prefix=calls/');
   const partial = takeSwitch(parameters, '$partial');
-  const names = name === undefined ? ['top', 'span', 'today'] : ['top', 'by', 'sum', 'timeZone'];
+  const isForPrometheus = parameters.get('format') === 'prometheus' && parameters.delete('format');
+  const options = optionsIn(parameters, name === undefined);
+  const scope =
+    name === undefined
+      ? { prefix: consumeParameter(parameters, 'prefix') ?? '' }
+      : { name, query: toSentQuery(queryIn(parameters)) };
+  if (name === undefined)
+    refuseParameters(parameters, ['prefix', ...Object.keys(PREFIX_OPTIONS), 'format=prometheus', 'watch']);
+  return {
+    ...collectionCommand(Op.store.totals, { ...scope, options: toSentSelection(options), partial }),
+    ...(isForPrometheus && !partial && { textForm: prometheusForm(name ?? (scope.prefix as string), options) }),
+    options,
+  };
+}
+
+function optionsIn(parameters: Parameters, isOfKeys: boolean): TotalsOptions {
   const options: Record<string, unknown> = {};
-  for (const option of names) {
-    const text = consumeParameter(parameters, option);
-    if (text !== undefined)
-      options[option] = parameterOf(text, option === 'top' || option === 'span' ? 'number' : 'text');
+  const names = isOfKeys
+    ? Object.keys(PREFIX_OPTIONS)
+    : Object.keys(QUERY_OPTIONS).filter((name) => isOption(parameters, name));
+  for (const name of names) {
+    const text = consumeParameter(parameters, name);
+    if (text === undefined) continue;
+    options[name] =
+      name === 'values' ? parseJson(name, text) : parameterOf(text, NUMERIC_OPTIONS.includes(name) ? 'number' : 'text');
   }
-  if (name !== undefined)
-    return collectionCommand(Op.store.totals, { name, query: toSentQuery(queryIn(parameters)), options, partial });
-  const prefix = consumeParameter(parameters, 'prefix') ?? '';
-  refuseParameters(parameters, ['prefix', ...names, 'watch']);
-  return collectionCommand(Op.store.totals, { prefix, options, partial });
+  for (const [name, text] of parameters) {
+    const [, kind, operand = ''] = (name.startsWith(FIGURE_PREFIX) && FIGURE.exec(text)) || [];
+    if (kind === undefined) continue;
+    parameters.delete(name);
+    const figure = { [kind]: kind === 'share' ? conditionsOfShare(operand) : operand };
+    options['values'] = { ...(options['values'] as object), [name.slice(FIGURE_PREFIX.length)]: figure };
+  }
+  const { by, values } = options;
+  if (typeof by !== 'string') return options;
+  if (by.startsWith('["')) return { ...options, by: parseJson('by', by) };
+  // Outside a table, a comma is part of the name of a field.
+  const parts = (isOfKeys || values !== undefined ? by.split(',') : [by]).map((part) =>
+    parameterOf(part, isOfKeys ? 'number' : 'text'),
+  );
+  return { ...options, by: parts.length === 1 ? parts[0] : parts };
+}
+
+/** A field can have the name of an option, as in `span=3`. The parameter is a condition unless its value fits the option. */
+function isOption(parameters: Parameters, name: string): boolean {
+  const text = parameters.get(name) ?? '';
+  if (name === 'values') return text.startsWith('{');
+  if (Object.hasOwn(TEXT_FORMS, name)) return TEXT_FORMS[name as keyof TextForms].includes(text);
+  if (!['time', 'today', 'span', 'ago'].includes(name)) return true;
+  if (parameters.has('time') && (parameters.has('today') || parameters.has('span'))) return true;
+  // Half of a period must be refused, and not match no document.
+  return name === 'today'
+    ? /^(?:UTC|[a-z]+\/[a-z].*)$/i.test(text)
+    : name !== 'time' && parseDuration(text) !== undefined;
+}
+
+/** Reads `outcome=answered,wait:lte=20`. */
+function conditionsOfShare(text: string): object {
+  const pairs = text.split(/,(?=[^,]+=)/).map((condition): [string, string] => {
+    const [, name, value = ''] = /^([^=]+)=(.*)$/s.exec(condition) ?? [];
+    if (name === undefined) throw wrongArgument('a share has conditions like outcome=answered,wait:lte=20', text);
+    return [name, value];
+  });
+  return conditionsIn(new Map(pairs));
+}
+
+function parseJson(name: string, text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw wrongArgument(`${name} must be JSON`, text);
+  }
 }

@@ -26,6 +26,7 @@ import { isShortScalar, jsonAttempt, shortJson } from './json-answer.js';
 import { withNextPage } from './pages.js';
 import { entityTag, matches } from './preconditions.js';
 import { remember, type UrlRead } from './recent-reads.js';
+import type { TextForm } from './command.js';
 
 export const JSON_TYPE = 'application/json';
 const BYTES_TYPE = 'application/octet-stream';
@@ -94,6 +95,7 @@ export class ValueAnswers {
 
     // 3. Read the value. Some commands bring a function that runs instead of their operation.
     const result = customRead === undefined ? performRead(this.#store, target, operation) : customRead(this.#store);
+    if (command.textForm !== undefined) return prepareText(response, result as Steps<unknown>, command.textForm);
     const value = decodeBytesOrScalar(result);
 
     // 4. Send it: as a page of query results, as raw bytes, as long JSON, or as short JSON.
@@ -163,6 +165,17 @@ function sendOrPrepareBytes(
 ): Attempt<void> | undefined {
   if (bytes.length < LONG_ANSWER_BYTES) return send(response, bytes, BYTES_TYPE, headers);
   return singleStepAttempt(bytes.length, () => send(response, bytes, BYTES_TYPE, headers));
+}
+
+function prepareText(response: ServerResponse, reading: Steps<unknown>, form: TextForm): Attempt<void> {
+  let text = '';
+  function* steps(): Steps<void> {
+    text = form.textOf(yield* reading);
+    // Lets `ReadPace` count a long answer before it is sent.
+    yield;
+    send(response, text, form.type, HEADERS.slice());
+  }
+  return { steps: steps(), bytes: () => text.length };
 }
 
 /** Wraps `work` as an attempt with an answer of a known size. The attempt pauses once, and then does all its work. */

@@ -23,7 +23,8 @@ import type { Forwarder } from './forwarder.js';
 import type { ChangePage } from '../../../protocol/changes.js';
 import { mergeChangePages, splitCursor } from '../../../protocol/partitions/compound-cursor.js';
 import { totalsMerger } from '../../../protocol/partitions/merge-totals.js';
-import type { PartialTotals } from '../../../store/totals/group-sums.js';
+import type { PartialTotals } from '../../../store/totals/tally.js';
+import { readTotals } from '../../frontends/rest/totals.js';
 
 /** The number of partitions that a request asks at a time, unless each of them waits for other regions. */
 const CONCURRENCY = 8;
@@ -53,6 +54,8 @@ export class FanOut {
         ? await this.changes(call, address)
         : mergeResults(address, await this.#ask(call, { ...requestForPart(call.message, address), method: 'GET' }));
     const headers = [...HEADERS];
+    const form = address.resource === 'totals' ? totalsAt(address).textForm : undefined;
+    if (form !== undefined) return send(call.response, form.textOf(result), form.type, headers);
     const { parameters } = address;
     const [order, limit] = [parameters.get('order'), limitIn(address)];
     if (Array.isArray(result) && parameters.has('after') && order !== undefined && limit !== undefined)
@@ -195,13 +198,28 @@ export function requestForPart(message: RequestToNode, { resource }: Address): R
 export function mergeResults(address: Address, results: readonly unknown[]): unknown {
   const { resource, parameters } = address;
   const limit = limitIn(address);
-  if (resource === 'totals')
-    return totalsMerger(parameters.has('top') ? Number(parameters.get('top')) : undefined)(results as PartialTotals[]);
+  if (resource === 'totals') return mergeTotals(address, results as PartialTotals[]);
   if (resource === 'keys') return mergeKeys(results as string[][], limit ?? PAGE_KEYS);
   if (parameters.has('keys')) return mergeKeys(results as string[][], limit);
   if (parameters.has('count')) return mergeCounts(results as number[]);
   if (parameters.has('explain')) return mergeExplanations(results as Explanation[], limit);
   return mergeEntries(results as Entries[], { order: parameters.get('order'), limit });
+}
+
+function totalsAt(address: Address): ReturnType<typeof readTotals> {
+  return readTotals({ ...address, parameters: new Map([...address.parameters].filter(([name]) => name !== 'watch')) });
+}
+
+function mergeTotals(address: Address, parts: readonly PartialTotals[]): unknown {
+  const { top, by, sum: _, timeZone: __, ...newer } = totalsAt(address).options;
+  // Release 0.5 takes newer options for conditions.
+  const isNew = address.key !== undefined && (Array.isArray(by) || Object.keys(newer).length > 0);
+  if (isNew && parts.some(([head]) => head[2] === undefined))
+    throw new MerganserError(
+      'UNSUPPORTED_VERSION',
+      'this total needs release 0.6 at all nodes of the region; upgrade them',
+    );
+  return totalsMerger(top)(parts);
 }
 
 function limitIn({ parameters }: Address): number | undefined {

@@ -113,8 +113,15 @@ export class RoutedStream {
     this.#mergedAt = performance.now();
     this.#isMergeDue = false;
     const events = [...this.#events].sort(([a], [b]) => a - b).map(([, event]) => event);
-    const problem = events.find((event) => idIn(event) === '');
-    const json = problem ?? stringify(mergeResults(address, events.map(dataIn)));
+    let problem = events.find((event) => idIn(event) === '');
+    let json: string;
+    try {
+      json = problem ?? stringify(mergeResults(address, events.map(dataIn)));
+    } catch (error) {
+      // Parts can contradict each other, as amounts in two currencies do.
+      const { code, message } = this.#forwarder.partitions.host.internalErrors.report(error);
+      json = problem = problemEvent(code, message);
+    }
     const id = createHash('sha256').update(json).digest('base64url').slice(0, 16);
     if (id !== this.#lastId) this.#write(problem ?? `id: ${id}${DATA_LINE}${json}\n\n`);
     this.#lastId = id;

@@ -1,0 +1,132 @@
+/**
+ * Passes each changed key to the totals that it concerns: those of its prefixes. Of the totals with conditions, a document
+ * reaches only those that it may match now (collections/anchors.ts), and those that hold a term of it.
+ */
+import { finish } from '../../base/steps.js';
+import { map } from '../../crdt/containers/map.js';
+import type { Access } from '../access.js';
+import { Anchors } from '../collections/anchors.js';
+import { catalogOf } from '../collections/catalog.js';
+import type { Filter } from '../collections/query.js';
+
+/** The part of feeds/key-feeds.ts that reports changed keys. */
+export interface ChangedKeys {
+  tap(listener: ((key: string, cell: number) => void) | undefined): void;
+  catchUp(): void;
+}
+
+/** Gets a cell that may have changed, or been dropped. */
+type Listener = (cell: number) => void;
+
+export interface Route {
+  /** Records that the listener has begun or ceased to hold a term. Absent if it gets all changes of its prefix. */
+  readonly hold?: (cell: number, isHeld: boolean) => void;
+  end(): void;
+}
+
+interface Routes {
+  size: number;
+  readonly unconditional: Set<Listener>;
+  readonly anchors: Anchors<Listener>;
+  readonly holders: Map<number, Listener | Listener[]>;
+  /** By cell, its key. Changes are reported in the middle of writes, when the store cannot be read. */
+  changed: Map<number, string>;
+}
+
+/** A negation alone selects nothing. */
+export function isSelective(filters: readonly Filter[] = []): boolean {
+  return filters.some(({ not }) => not === undefined);
+}
+
+export class ChangeRouter {
+  /** Set by the engine. */
+  changedKeys: (() => ChangedKeys) | undefined;
+  readonly #access: Access;
+  readonly #byPrefix = new Map<string, Routes>();
+  /** The number of prefixes of each length. */
+  readonly #lengths = new Map<number, number>();
+  readonly #pending = new Set<Routes>();
+
+  constructor(access: Access) {
+    this.#access = access;
+  }
+
+  /** The number of listeners that get every change of the prefix. */
+  countUnconditional(prefix: string): number {
+    return this.#byPrefix.get(prefix)?.unconditional.size ?? 0;
+  }
+
+  add(prefix: string, listener: Listener, filters: readonly Filter[] = []): Route {
+    this.changedKeys?.().tap(this.#note);
+    const routes = this.#byPrefix.get(prefix) ?? this.#open(prefix);
+    const { unconditional, anchors, holders } = routes;
+    routes.size++;
+    const removeAnchor = isSelective(filters) ? anchors.add(listener, filters) : void unconditional.add(listener);
+    const end = (): void => {
+      removeAnchor?.();
+      unconditional.delete(listener);
+      if (--routes.size === 0) this.#close(prefix);
+    };
+    const hold = (cell: number, isHeld: boolean): void => {
+      const before = holders.get(cell) ?? [];
+      const all = typeof before === 'function' ? [before] : before;
+      const after = isHeld ? all.concat(listener) : all.filter((other) => other !== listener);
+      if (after.length === 0) holders.delete(cell);
+      else holders.set(cell, after.length === 1 ? (after[0] as Listener) : after);
+    };
+    return removeAnchor === undefined ? { end } : { end, hold };
+  }
+
+  /** Passes on all changes so far. No large frame may be unmerged. */
+  catchUp(): void {
+    this.changedKeys?.().catchUp();
+    const { cells } = this.#access.replica;
+    for (const routes of this.#pending) {
+      const { changed } = routes;
+      routes.changed = new Map();
+      this.#pending.delete(routes);
+      for (const [cell, key] of changed) {
+        cells.records.packIfDue();
+        // A key can hide or uncover one of another type.
+        const named = cells.cellsOfKey(key);
+        for (const each of named) this.#route(routes, each, cells.tag(each) === map.tag);
+        if (!named.includes(cell)) this.#route(routes, cell, false);
+      }
+    }
+  }
+
+  #route({ unconditional, anchors, holders }: Routes, cell: number, isMap: boolean): void {
+    for (const listener of unconditional) listener(cell);
+    if (anchors.isEmpty) return;
+    const holding = holders.get(cell);
+    const concerned = new Set(typeof holding === 'function' ? [holding] : holding);
+    if (isMap && catalogOf(this.#access).documents.isShown(cell)) finish(anchors.collect(cell, concerned));
+    for (const listener of concerned) listener(cell);
+  }
+
+  #open(prefix: string): Routes {
+    const anchors = new Anchors<Listener>(catalogOf(this.#access).documents);
+    const routes: Routes = { size: 0, unconditional: new Set(), anchors, holders: new Map(), changed: new Map() };
+    this.#byPrefix.set(prefix, routes);
+    this.#lengths.set(prefix.length, (this.#lengths.get(prefix.length) ?? 0) + 1);
+    return routes;
+  }
+
+  #close(prefix: string): void {
+    this.#pending.delete(this.#byPrefix.get(prefix) as Routes);
+    this.#byPrefix.delete(prefix);
+    const others = (this.#lengths.get(prefix.length) as number) - 1;
+    if (others === 0) this.#lengths.delete(prefix.length);
+    else this.#lengths.set(prefix.length, others);
+    if (this.#byPrefix.size === 0) this.changedKeys?.().tap(undefined);
+  }
+
+  readonly #note = (key: string, cell: number): void => {
+    for (const length of this.#lengths.keys()) {
+      const routes = length <= key.length ? this.#byPrefix.get(key.slice(0, length)) : undefined;
+      if (routes === undefined) continue;
+      routes.changed.set(cell, key);
+      this.#pending.add(routes);
+    }
+  };
+}

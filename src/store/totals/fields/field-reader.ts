@@ -1,0 +1,112 @@
+/** Reads one field of documents as amounts or times, and notes in the term what it could not read, or has assumed. */
+import { checkString, describeValue, wrongArgument } from '../../../base/argument.js';
+import { MerganserError } from '../../../base/error.js';
+import { type Field, parseField } from '../../collections/field.js';
+import type { Amount } from '../figures/amounts.js';
+import { isSameCurrency, type NoteKind, noteText, remedyWith } from '../notes.js';
+import type { Term } from '../terms.js';
+import { TEXT_FORMS, type TextForms, type TotalsOptions } from '../totals-request.js';
+import { DURATION, type Reading } from './reading.js';
+import { currencyOf, readAmount } from './text-amounts.js';
+import { readTime, type Time } from './text-times.js';
+
+type Chosen = TextForms & Pick<TotalsOptions, 'onlyCurrency'>;
+
+/** A text can be read in two ways. Another value of its field may show the right one. */
+export class Ambiguity extends MerganserError {
+  readonly field: Field;
+  /** Returns whether the value has settled it. */
+  readonly learnFrom: (value: unknown) => boolean;
+
+  constructor(field: Field, text: unknown, option: keyof TextForms, learnFrom: Ambiguity['learnFrom']) {
+    super('BAD_ARGUMENT', `${describeValue(text)} in ${describeValue(field.name)} is ambiguous; ${remedyWith(option)}`);
+    this.field = field;
+    this.learnFrom = learnFrom;
+  }
+}
+
+/** Errors: BAD_ARGUMENT. */
+export function checkForms({ decimal, dates, durations, onlyCurrency: currency }: TotalsOptions): Chosen {
+  const forms = { decimal, dates, durations };
+  for (const [option, choices] of Object.entries(TEXT_FORMS)) {
+    const choice = forms[option as keyof TextForms];
+    if (choice !== undefined && !choices.includes(choice))
+      throw wrongArgument(`${option} must be ${choices.join(' or ')}`, choice);
+  }
+  const onlyCurrency = currency === undefined ? undefined : currencyOf(checkString('onlyCurrency', currency));
+  if (currency !== undefined && onlyCurrency === undefined)
+    throw wrongArgument('onlyCurrency must be a code or a symbol, such as EUR or $', currency);
+  return { ...forms, onlyCurrency };
+}
+
+export class FieldReader {
+  readonly field: Field;
+  readonly #chosen: Chosen;
+  /** The chosen forms, and those that values of the field have shown. */
+  #forms: TextForms;
+  readonly #notes = new Map<string, string>();
+
+  /** Errors: BAD_ARGUMENT. */
+  constructor(option: string, name: unknown, chosen: Chosen) {
+    this.field = parseField(checkString(option, name));
+    if (this.field.isList) throw wrongArgument(`${option} must be a field with a single value`, name);
+    this.#forms = this.#chosen = chosen;
+  }
+
+  /** Errors: `Ambiguity`. */
+  amount(value: unknown, term: Term): Amount | undefined {
+    if (typeof value === 'number') return value;
+    if (isMissing(value)) return this.note(term, 'missing');
+    const reading = typeof value === 'string' ? readAmount(value, this.#forms) : undefined;
+    if (reading === undefined) return this.note(term, 'unread', 'no number, amount or duration');
+    const [{ unit }, { onlyCurrency }] = [reading, this.#chosen];
+    if (onlyCurrency !== undefined && unit !== undefined && unit !== DURATION && !isSameCurrency(unit, onlyCurrency))
+      return this.note(term, 'unread', `not in ${onlyCurrency}`);
+    if (unit !== undefined) this.note(term, 'unit', unit);
+    return this.#accept(value, reading, term);
+  }
+
+  /** Errors: `Ambiguity`. */
+  time(value: unknown, term: Term, ifMissing: 'missing' | 'untimed'): Time | undefined {
+    if (isMissing(value)) return this.note(term, ifMissing);
+    const reading = typeof value === 'string' || typeof value === 'number' ? readTime(value, this.#forms) : undefined;
+    if (reading !== undefined) return this.#accept(value, reading, term);
+    const isShort = typeof value !== 'object' && Number(value) >= 10_000 && Number(value) < 1e6;
+    return this.note(
+      term,
+      'unread',
+      isShort ? 'no time without the option dates (--dates): serial, ymd, dmy or mdy' : 'no time',
+    );
+  }
+
+  scalar(value: unknown, term: Term): string | number | boolean | undefined {
+    if (isMissing(value)) return this.note(term, 'missing');
+    return typeof value === 'object' ? this.note(term, 'unread', 'no text or number') : (value as string);
+  }
+
+  note(term: Term, kind: NoteKind, detail = '', choice = ''): undefined {
+    const id = kind + detail + choice;
+    if (!this.#notes.has(id)) this.#notes.set(id, noteText(this.field.name, kind, detail, choice));
+    term.notes += this.#notes.get(id) as string;
+  }
+
+  #accept<T>(text: unknown, { value, option, choice, isAssumed = false }: Reading<T>, term: Term): T | undefined {
+    if (option === undefined) return value;
+    if (choice === undefined) throw new Ambiguity(this.field, text, option, (other) => this.#learn(option, other));
+    const chosen = this.#chosen[option];
+    if (chosen === undefined) this.note(term, isAssumed ? 'assumes' : 'shows', option, choice);
+    else if (chosen !== choice) return this.note(term, 'unread', `not written as ${option}: ${chosen} says`);
+    return value;
+  }
+
+  #learn(option: keyof TextForms, value: unknown): boolean {
+    const reading = typeof value === 'string' ? (option === 'dates' ? readTime : readAmount)(value, {}) : undefined;
+    if (reading?.option !== option || reading.isAssumed === true) return false;
+    this.#forms = { ...this.#forms, [option]: reading.choice };
+    return true;
+  }
+}
+
+function isMissing(value: unknown): boolean {
+  return value === undefined || value === null || value === '';
+}

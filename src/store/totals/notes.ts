@@ -1,0 +1,99 @@
+/**
+ * Counts what the terms of a total have noted about their fields: that a value is missing or unreadable, its currency,
+ * or its form. Only all notes together, also those of other partitions, show a misspelt field or two currencies.
+ */
+import { describeValue } from '../../base/argument.js';
+import { MerganserError } from '../../base/error.js';
+import { DURATION } from './fields/reading.js';
+import { TEXT_FORMS, type TextForms, type TotalsExtras } from './totals-request.js';
+
+/** `untimed` is `missing` for the field of the period. `shows` and `assumes` have an option and its choice. */
+export type NoteKind = 'unread' | 'missing' | 'untimed' | 'unit' | 'shows' | 'assumes';
+type Note = readonly [field: string, kind: NoteKind, detail: string, choice: string];
+export type NoteCounts = readonly (readonly [notes: string, terms: number])[];
+
+interface Entry {
+  readonly text: string;
+  readonly notes: readonly Note[];
+  terms: number;
+}
+
+/** The notes of one term are concatenated. */
+export function noteText(field: string, kind: NoteKind, detail = '', choice = ''): string {
+  return `${JSON.stringify([field, kind, detail, choice])}\n`;
+}
+
+export function remedyWith(option: keyof TextForms): string {
+  return `set the option ${option} (--${option}) to ${TEXT_FORMS[option].filter((choice) => choice !== 'serial').join(' or ')}`;
+}
+
+/** A dollar sign alone goes with any dollar. */
+export function isSameCurrency(a: string, b: string): boolean {
+  return (
+    a === b || ((a === '$' || b === '$') && [a, b].every((unit) => /\$|^(?:USD|CAD|AUD|NZD|SGD|HKD|MXN)$/.test(unit)))
+  );
+}
+
+export class Notes {
+  readonly #entries = new Map<string, Entry>();
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** Returns a shared copy of the text. */
+  add(text: string, terms: number): string {
+    if (text === '') return text;
+    let entry = this.#entries.get(text);
+    if (entry === undefined) {
+      const notes = Array.from(new Set(text.trimEnd().split('\n')), (line) => JSON.parse(line) as Note);
+      this.#entries.set(text, (entry = { text, notes, terms: 0 }));
+    }
+    if ((entry.terms += terms) === 0) this.#entries.delete(text);
+    return entry.text;
+  }
+
+  state(): NoteCounts {
+    return Array.from(this.#entries.values(), ({ text, terms }) => [text, terms]);
+  }
+
+  /** Errors: BAD_ARGUMENT if the values of a field contradict each other. @param count the terms that count */
+  summary(count: number): TotalsExtras {
+    if (this.#entries.size === 0) return {};
+    const all = new Map<string, { note: Note; terms: number }>();
+    for (const { notes, terms } of this.#entries.values())
+      for (const note of notes) all.set(note.join(), { note, terms: terms + (all.get(note.join())?.terms ?? 0) });
+    const sorted = [...all].sort(([a], [b]) => (a < b ? -1 : 1));
+    checkAgreement(sorted.map(([, { note }]) => note));
+    const reasons = new Map<string, string>();
+    for (const [id, { note, terms }] of sorted) {
+      const [field, kind, detail] = note;
+      if (kind === 'unread')
+        reasons.set(
+          id,
+          `${describeValue(field)} has ${terms} ${terms === 1 ? 'value that is' : 'values that are'} ${detail}`,
+        );
+      else if ((kind === 'missing' && terms === count) || (kind === 'untimed' && count === 0))
+        reasons.set(id, `no document has a value for ${describeValue(field)}; check the name of the field`);
+    }
+    let skipped = 0;
+    for (const { notes, terms } of this.#entries.values())
+      if (notes.some((note) => reasons.has(note.join()))) skipped += terms;
+    return skipped === 0 ? {} : { skipped, reasons: [...reasons.values()] };
+  }
+}
+
+function checkAgreement(notes: readonly Note[]): void {
+  for (const [field, kind, detail, choice] of notes) {
+    if (kind !== 'unit' && kind !== 'assumes') continue;
+    for (const [otherField, otherKind, otherDetail, otherChoice] of notes) {
+      if (otherField !== field) continue;
+      let cause: string | undefined;
+      if (kind === 'assumes' && otherDetail === detail && otherChoice !== choice)
+        cause = `can be read as ${choice} and as ${otherChoice}; ${remedyWith(detail as keyof TextForms)}`;
+      else if (kind === 'unit' && otherKind === kind && !isSameCurrency(detail, otherDetail))
+        cause = `has amounts in ${detail} and in ${otherDetail}; ${[detail, otherDetail].includes(DURATION) ? 'add a condition' : 'choose one currency with the option onlyCurrency (--only-currency)'}`;
+      if (cause !== undefined) throw new MerganserError('BAD_ARGUMENT', `${describeValue(field)} ${cause}`);
+    }
+  }
+}
