@@ -13,6 +13,7 @@ import { centsFor } from './rate.js';
 import type { CallRecord } from './record.js';
 import { hourOf, stampOf } from './record.js';
 import { LAST_CALLS } from './truth.js';
+import { storeCall } from './wallboard.js';
 
 /** All keys. Those that end in a slash are prefixes; an agent, a day or another name follows. */
 export const KEYS = {
@@ -44,6 +45,7 @@ export const KEYS = {
 } as const;
 
 const HOUR_MS = 3_600_000;
+const KEPT_RECORDS = 1000;
 
 /** Buckets of an hour, kept for longer than any call file covers. */
 export const HOURLY = { bucket: HOUR_MS, keep: 9_000 * HOUR_MS } as const;
@@ -71,8 +73,9 @@ export class Centre {
   readonly #track: Track;
   readonly #agents = new Set<string>();
   readonly #region: string | undefined;
+  #records = 0;
 
-  /** @param region replaces the region of the calls */
+  /** @param region for endless traffic: replaces the region of the calls */
   constructor(db: Database, track: Track, region?: string) {
     this.#db = db;
     this.#track = track;
@@ -99,6 +102,7 @@ export class Centre {
         return;
       case 'ended':
         this.#writeEnd(call);
+        this.#writeRecord(call, at);
         return;
     }
   }

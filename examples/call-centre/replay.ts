@@ -80,6 +80,7 @@ function reportOf(outcome: Outcome): object {
     converged_ms,
     gauges: Object.fromEntries(now),
     estimates: Object.fromEntries(REGIONS.map((region) => [region, readings[region].estimates])),
+    wallboard: readings.us.wallboard,
     ...(killed === undefined ? {} : { killed }),
     nodes,
   };

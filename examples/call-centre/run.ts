@@ -25,6 +25,7 @@ import type { CallRecord, Region } from './record.js';
 import { truthOf } from './truth.js';
 import type { Reading } from './view.js';
 import { readRegion } from './view.js';
+import { wallboardOf, wrongFigures } from './wallboard.js';
 
 export interface ReplayOptions extends FaultOptions {
   /** Whether a tenth of the calls is also delivered to another region. */
@@ -117,7 +118,12 @@ async function drive(
   watcher.say(`CONVERGED ${Math.round(same - done)} ms after the last write`);
   const readings = await readAll(cluster);
   await Promise.all(REGIONS.map((region) => lanes[region].close()));
-  const expected = { view: truthOf(calls), board: boardOf(calls), estimates: exactOf(calls) };
+  const expected = {
+    view: truthOf(calls),
+    board: boardOf(calls),
+    estimates: exactOf(calls),
+    wallboard: wallboardOf(calls),
+  };
   return {
     readings,
     expected,
@@ -205,9 +211,11 @@ function findDifferences(readings: Readonly<Record<Region, Reading>>, expected: 
     ),
   );
   const against = REGIONS.flatMap((region) =>
-    [...compare(readings[region], expected), ...misestimates(readings[region].estimates, expected.estimates)].map(
-      (difference) => `${region} differs from the records: ${difference}`,
-    ),
+    [
+      ...compare(readings[region], expected),
+      ...misestimates(readings[region].estimates, expected.estimates),
+      ...wrongFigures(readings[region].wallboard, expected.wallboard),
+    ].map((difference) => `${region} differs from the records: ${difference}`),
   );
   return [...between, ...against];
 }

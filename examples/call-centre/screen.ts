@@ -127,6 +127,8 @@ export function tableOf({ readings, expected }: Outcome): string {
   board('agents there', (reading) => reading.agents_present);
   board('talked, cents', (reading) => sum(reading.cents));
   rows.push(...estimatesOf(columns));
+  for (const name of Object.keys(expected.wallboard.values) as (keyof Reading['wallboard']['values'])[])
+    rows.push([`wallboard: ${name}`, ...columns.map(({ wallboard }) => text(wallboard.values[name] ?? ''))]);
   const widths = rows[0]?.map((_, column) => Math.max(...rows.map((cells) => cells[column]?.length ?? 0))) ?? [];
   return rows
     .map((cells) =>

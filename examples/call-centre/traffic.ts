@@ -19,6 +19,7 @@ import { parseCalls } from './record.js';
 import type { CallRecord } from './record.js';
 import { ARRIVALS_PER_HOUR } from './shapes.js';
 import { syntheticLines } from './synthetic.js';
+import { BOARD } from './wallboard.js';
 
 /** The window of calls per minute. At the default speed, a bucket takes a second. */
 export const PER_MINUTE = { key: 'calls/per_minute', bucket: 60_000, keep: 6 * 3_600_000 } as const;
@@ -86,6 +87,7 @@ export class Traffic {
       async ([region, url]) => [region, await connect(url, { timeout: Infinity })] as const,
     );
     const traffic = new Traffic(options, new Map(await Promise.all(opening)));
+    await traffic.#desks[0]?.db.register('boards/overview').set(BOARD);
     traffic.#scheduleStep();
     return traffic;
   }

@@ -9,6 +9,7 @@ import { BUSIEST, type Estimates, SHARES } from './estimates.js';
 import { dayOf } from './events.js';
 import type { View } from './truth.js';
 import { LAST_CALLS, byText, sorted } from './truth.js';
+import { readWallboard, type Wallboard } from './wallboard.js';
 
 const DAY_MS = 86_400_000;
 
@@ -16,13 +17,19 @@ export interface Reading {
   readonly view: View;
   readonly board: Board;
   readonly estimates: Estimates;
+  readonly wallboard: Wallboard;
 }
 
 /** Opens a connection, reads everything and closes it. */
 export async function readRegion(url: string): Promise<Reading> {
   const db = await connect(url, { timeout: Infinity });
   try {
-    return { view: await readView(db), board: await readBoard(db), estimates: await readEstimates(db) };
+    return {
+      view: await readView(db),
+      board: await readBoard(db),
+      estimates: await readEstimates(db),
+      wallboard: await readWallboard(db),
+    };
   } finally {
     await db.close();
   }

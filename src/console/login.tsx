@@ -1,17 +1,21 @@
-/** The login form, for a node that requires an access token. The browser stores the token until the tab is closed. */
+/** The login form. The browser stores the token until the tab is closed, or on request a read-only one for good. */
 import { type ReactNode, useState } from 'react';
 import { Permissions, UNLIMITED } from '../node/access/permissions.js';
 import { request } from './request.js';
-import { accessToken, keepToken } from './status.js';
+import { accessToken, keepToken, keepTokenOnScreen } from './status.js';
 
 export function Login({ done }: { readonly done: (permissions: Permissions) => void }): ReactNode {
   const [token, setToken] = useState('');
+  const [isKept, setKept] = useState(false);
   const [refusal, setRefusal] = useState(accessToken() === undefined ? '' : 'The node does not accept the token.');
   const tryToken = async (): Promise<void> => {
     keepToken(token.trim());
     const permissions = await fetchPermissions();
-    if (permissions === undefined) setRefusal('The node does not accept this token.');
-    else done(permissions);
+    if (permissions === undefined) return setRefusal('The node does not accept this token.');
+    if (isKept && (permissions.isAdmin || permissions.allowsAny(['write']) || permissions.allowsAny(['delete'])))
+      return setRefusal('A screen keeps only a token that can neither write nor delete.');
+    if (isKept) keepTokenOnScreen(token.trim());
+    done(permissions);
   };
   return (
     <form
@@ -37,6 +41,12 @@ export function Login({ done }: { readonly done: (permissions: Permissions) => v
         onChange={({ target }) => setToken(target.value)}
       />{' '}
       <button type="submit">Open</button>
+      <p>
+        <label>
+          <input type="checkbox" checked={isKept} onChange={({ target }) => setKept(target.checked)} /> Keep a read-only
+          token on this screen, also after a restart
+        </label>
+      </p>
       <p role="status">{refusal}</p>
     </form>
   );

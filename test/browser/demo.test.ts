@@ -68,6 +68,7 @@ describe('the pages of the demo', () => {
       await above(page, 'customers', 0);
       await above(page, 'money', 0);
       await page.locator('[data-list=calls] tr').nth(5).waitFor();
+      await expect.poll(() => page.locator('[data-tile="Service level"] output').textContent()).toMatch(/\d %/);
       await page.locator('[data-name=PS]').waitFor();
     }
   });

@@ -15,7 +15,7 @@ const PAUSE_MS = 500;
 /** Polls a server that answers each request after the next of these delays. Returns the reports with their times. */
 async function reportsOn(...delays: (number | 'refused')[]): Promise<string[]> {
   let request = { timeoutMs: 0, end: (_isAnswered: boolean): void => undefined };
-  vi.stubGlobal('sessionStorage', { getItem: () => null });
+  for (const storage of ['sessionStorage', 'localStorage']) vi.stubGlobal(storage, { getItem: () => null });
   // Fake timers do not reach the timer of the signal, so this function ends the request itself.
   const timeout = vi.spyOn(AbortSignal, 'timeout');
   vi.stubGlobal('fetch', async () => {

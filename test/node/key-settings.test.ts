@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
 import { CONTENTS } from '../../src/console/data/contents.js';
 import { EDITS } from '../../src/console/data/edits.js';
-import { KeyValues } from '../../src/console/data/key-values.js';
+import { readLine } from '../../src/console/data/key-values.js';
 import { RANGES } from '../../src/crdt/settings.js';
 import { exportKeys, importKeys } from '../../src/node/storage/export.js';
 import { engineOf } from '../../src/store/engine.js';
@@ -98,7 +98,7 @@ it.each(CASES)('a %s keeps its %s', async (type, setting) => {
     expect(numbersIn(changes)).toContain(`${n}`);
     break;
   }
-  const [shownType, line] = await new KeyValues(db).readLine('key');
+  const [shownType, line] = await readLine(db, 'key');
   expect([shownType, numbersIn(line)[0]]).toEqual([type, `${n}`]);
   expect(numbersIn((await CONTENTS[type]?.(db, 'key', 0, 10)) ?? line)).toContain(`${n}`);
   const before = await db.settings('key');
@@ -143,7 +143,7 @@ it('the subscriber of a counter gets the number that GET returns, or the error o
     await redis.call(...command.split(' '));
     await vi.waitFor(() => expect([command, shown]).toEqual([command, expected]));
   }
-  expect((await new KeyValues(db).readLine('k'))[0]).toBe('register');
+  expect((await readLine(db, 'k'))[0]).toBe('register');
 });
 
 it.each([1, 4])('every interface raises, shows and respects settings, with %i partitions', async (partitions) => {

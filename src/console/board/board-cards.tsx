@@ -1,24 +1,24 @@
 /** How a board shows each type of key, and a folder. */
 import type { ReactNode } from 'react';
 import { isPlainObject } from '../../base/argument.js';
-import type { Member, Totals } from '../../client/index.js';
+import type { Member } from '../../client/index.js';
 import { fieldOf } from '../collections/document-forms.js';
-import { KeyValues } from '../data/key-values.js';
+import { readLine } from '../data/key-values.js';
 import { brief, count, dateAndTime } from '../format.js';
 import { useClient, useLive } from '../ui/hooks.js';
-import { hrefOf } from '../ui/route.js';
 import { Grid, Problem } from '../ui/widgets.js';
 import type { Item } from './board-layout.js';
 import { type Subscribe, useSubscription } from './subscription.js';
-import { type Rank, Ranking, Trend } from './tiles.js';
-import { WindowPlot } from './window-plot.js';
+import { type Rank, Ranking } from './tiles.js';
+import { Folder } from './folder.js';
+import { type RangeChoice, WindowPlot } from './window-plot.js';
 
 const ROWS = 10;
 const COLUMNS = 6;
 const SHARES = [0.5, 0.9, 0.99];
 
 /** Undefined unless the key is a single figure. */
-export function figureOf({ name, type, scale }: Item): Subscribe<number | string> | undefined {
+export function figureOf({ name, type, scale = 0 }: Item): Subscribe<number | string> | undefined {
   const figures: Readonly<Record<string, Subscribe<number | string>>> = {
     counter: (db, to, options) => db.counter(name, { scale }).subscribe(to, options),
     gauge: (db, to, options) => db.gauge(name).subscribe(to, options),
@@ -36,12 +36,13 @@ function numberOrText(text: string): number | string {
   return String(Number(text)) === text && Number.isFinite(Number(text)) ? Number(text) : text;
 }
 
-export function CardContent({ name, type }: Item): ReactNode {
+export function CardContent({ item, choice }: { readonly item: Item; readonly choice: RangeChoice }): ReactNode {
+  const { name, type } = item;
   switch (type) {
     case 'folder':
-      return <Folder prefix={name} />;
+      return <Folder prefix={name} choice={choice} />;
     case 'window':
-      return <WindowPlot name={name} />;
+      return <WindowPlot item={item} choice={choice} />;
     case 'presence':
       return <Members name={name} />;
     case 'log':
@@ -100,26 +101,6 @@ function Ranks({ subscribe }: { readonly subscribe: Subscribe<readonly Rank[]> }
   return error === undefined ? <Ranking ranks={value} /> : <Problem error={error} />;
 }
 
-function Folder({ prefix }: { readonly prefix: string }): ReactNode {
-  const { value: totals, error } = useSubscription<Totals<string>>((db, to, options) =>
-    db.totals(prefix, { top: ROWS }).subscribe(to, options),
-  );
-  if (totals === undefined) return <Problem error={error} />;
-  return (
-    <>
-      <div className="headline">
-        <strong data-figure={prefix}>{count(totals.sum)}</strong> in {count(totals.count)}{' '}
-        {totals.count === 1 ? 'key' : 'keys'}
-        {totals.count === 0 && <a href={hrefOf('data', { prefix })}>with a number</a>}
-        <Trend value={totals.sum} />
-      </div>
-      <Ranking
-        ranks={totals.top.map(({ key, value }) => ({ name: key, label: key.slice(prefix.length) || key, value }))}
-      />
-    </>
-  );
-}
-
 function Entries({
   subscribe,
 }: {
@@ -174,5 +155,5 @@ function Table({
 /** Maps, lists and docs can be large, and a subscription would deliver them whole. */
 function Summary({ name }: { readonly name: string }): ReactNode {
   const { db } = useClient();
-  return <p>{useLive(() => new KeyValues(db).readLine(name), [name]).value?.[1]}</p>;
+  return <p>{useLive(() => readLine(db, name), [name]).value?.[1]}</p>;
 }

@@ -1,17 +1,16 @@
 /** Chooses what the board of a prefix shows: single keys, and folders of many keys as their totals. */
-import type { Database } from '../../client/index.js';
-import { KeyValues, scaleOf } from '../data/key-values.js';
+import type { Database, KeySettings } from '../../client/index.js';
 
-export interface Item {
+/** A folder has the type `folder`. */
+export interface Item extends KeySettings {
   /** A key, or the prefix of a folder. */
   readonly name: string;
-  /** The type of the key, or `folder`. */
-  readonly type: string;
-  readonly scale: number;
 }
 
 export interface Layout {
   readonly items: readonly Item[];
+  /** The windows among the keys, and among the first keys of each folder. */
+  readonly windows: readonly KeySettings[];
   /** Whether the prefix has more keys and folders than a board shows. */
   readonly isCrowded: boolean;
 }
@@ -32,16 +31,11 @@ const ADDED_TYPES: readonly string[] = [
   'presence',
   'window',
 ];
-/** A key that has just vanished reads as a register, and a failed read has no type. */
-const UNCERTAIN_TYPES: readonly string[] = ['folder', 'register', ''];
-/** A key can be replaced by one of another type or scale between two listings. */
-const RECHECK_MS = 30_000;
 
 export class BoardLayout {
   readonly #db: Database;
   readonly #prefix: string;
   #shown: readonly Item[] = [];
-  #checkedAt = 0;
 
   constructor(db: Database, prefix: string) {
     this.#db = db;
@@ -49,38 +43,29 @@ export class BoardLayout {
   }
 
   async read(): Promise<Layout> {
-    const { keys, folders, isCrowded } = await this.#children();
-    const isCheckDue = Date.now() - this.#checkedAt > RECHECK_MS;
-    if (isCheckDue) this.#checkedAt = Date.now();
-    const known = new Map(
-      isCheckDue
-        ? []
-        : this.#shown.filter(({ type }) => !UNCERTAIN_TYPES.includes(type)).map((item) => [item.name, item]),
-    );
-    const found = await Promise.all(keys.map(async (name) => known.get(name) ?? this.#describe(name)));
+    const { keys, folders, samples, isCrowded } = await this.#children();
+    const [found, sampled] = await Promise.all([this.#describe(keys), this.#describe(samples)]);
+    const windows = [...found, ...sampled].filter(({ type }) => type === 'window');
     // An idle gauge and an empty presence do not exist, but their tiles and folders must not come and go.
     const idle = this.#shown.filter(
       ({ name, type }) =>
         ['gauge', 'presence', 'folder'].includes(type) &&
-        !keys.includes(name) &&
+        !found.some((item) => item.name === name) &&
         !folders.some((folder) => name.startsWith(folder)),
     );
-    this.#shown = [
-      ...folders.map((name) => ({ name, type: 'folder', scale: 0 })),
-      ...[...found, ...idle].slice(0, MAX_KEYS),
-    ];
+    this.#shown = [...folders.map((name) => ({ name, type: 'folder' })), ...[...found, ...idle].slice(0, MAX_KEYS)];
     const items = this.#shown.filter(({ type }) => !isCrowded || !ADDED_TYPES.includes(type));
-    return { items: items.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })), isCrowded };
+    return { items: items.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })), windows, isCrowded };
   }
 
   /** A skip scan, so a folder costs one request however many keys it has. */
-  async #children(): Promise<{ keys: string[]; folders: string[]; isCrowded: boolean }> {
+  async #children(): Promise<{ keys: string[]; folders: string[]; samples: string[]; isCrowded: boolean }> {
     const prefix = this.#prefix;
-    const [keys, folders]: [string[], string[]] = [[], []];
+    const [keys, folders, samples]: [string[], string[], string[]] = [[], [], []];
     for (let [after, children] = ['', 0]; children <= MAX_CHILDREN; children++) {
       const page = await this.#db.keys(prefix, { after, limit: MAX_FOLDER_KEYS + 1 });
       const [first] = page;
-      if (first === undefined) return { keys, folders, isCrowded: false };
+      if (first === undefined) return { keys, folders, samples, isCrowded: false };
       // The board of `shop` is that of `shop/`, and not one folder.
       const [rest] = /^.[^/:]*[/:]/s.exec(first.slice(prefix.length)) ?? [];
       const folder = rest === undefined ? undefined : prefix + rest;
@@ -89,16 +74,18 @@ export class BoardLayout {
       if (
         folder !== undefined &&
         (isLarge || this.#shown.some(({ name, type }) => type === 'folder' && name === folder))
-      )
+      ) {
         folders.push(folder);
-      else keys.push(...inside);
+        samples.push(...inside);
+      } else keys.push(...inside);
       after = folder === undefined ? first : `${folder}\u{10ffff}`;
     }
-    return { keys, folders: [prefix], isCrowded: true };
+    return { keys, folders: [prefix], samples, isCrowded: true };
   }
 
-  async #describe(name: string): Promise<Item> {
-    const [type] = await new KeyValues(this.#db).readLine(name);
-    return { name, type, scale: type === 'counter' ? await scaleOf(this.#db, 'counter', name) : 0 };
+  /** Omits the keys that have vanished since the listing. */
+  async #describe(names: readonly string[]): Promise<Item[]> {
+    const all = await Promise.all(names.map((name) => this.#db.settings(name)));
+    return all.flatMap((settings, i) => (settings === undefined ? [] : { ...settings, name: names[i] as string }));
   }
 }

@@ -15,15 +15,16 @@ const THROTTLE_MS = 250;
 /** The subscription is renewed when `id` changes. It waits for the node without a limit, as nobody reloads a wall. */
 export function useSubscription<T>(subscribe: Subscribe<T>, id = ''): Outcome<T> {
   const { db } = useClient();
-  const [outcome, setOutcome] = useState<Outcome<T>>({});
-  useEffect(
-    () =>
-      subscribe(db, (value) => setOutcome({ value }), {
-        onError: (error) => setOutcome({ error }),
-        throttle: THROTTLE_MS,
-        timeout: Infinity,
-      }),
-    [db, id],
-  );
-  return outcome;
+  const [outcome, setOutcome] = useState<Outcome<T> & { readonly id?: string }>({});
+  useEffect(() => {
+    const onError = (error: MerganserError): void => setOutcome({ error, id });
+    try {
+      return subscribe(db, (value) => setOutcome({ value, id }), { onError, throttle: THROTTLE_MS, timeout: Infinity });
+    } catch (error) {
+      // The arguments can come from a stored board.
+      onError(error as MerganserError);
+      return undefined;
+    }
+  }, [db, id]);
+  return outcome.id === id ? outcome : {};
 }

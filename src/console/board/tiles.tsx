@@ -5,6 +5,7 @@ import { count, dateAndTime, duration } from '../format.js';
 import { Bar } from '../ui/cards.js';
 import { useClient } from '../ui/hooks.js';
 import { type Subscribe, useSubscription } from './subscription.js';
+import type { Totals } from '../../client/index.js';
 
 const SAMPLE_MS = 1000;
 const TREND_MS = 300_000;
@@ -78,6 +79,17 @@ export function Trend({ value, format = count }: { readonly value: number; reado
         {duration(Math.round(ms / 1000))}
       </small>
     </div>
+  );
+}
+
+/** Says what a total could not read. */
+export function Skipped({ skipped, reasons = [] }: Pick<Totals, 'skipped' | 'reasons'>): ReactNode {
+  return (
+    skipped !== undefined && (
+      <p className="skipped">
+        {count(skipped)} skipped: {reasons.join('; ')}
+      </p>
+    )
   );
 }
 

@@ -1,61 +1,55 @@
-/** A window as a live plot, in a range that fits it or that the user has chosen. */
+/** A window as a live plot, with its sum in a named period. */
 import { type ReactNode, useState } from 'react';
 import type { Series } from '../../store/handles/window.js';
-import { scaleOf } from '../data/key-values.js';
 import { count } from '../format.js';
-import { useClient, useLive } from '../ui/hooks.js';
-import { Loading, Problem } from '../ui/widgets.js';
+import { Problem } from '../ui/widgets.js';
+import type { Item } from './board-layout.js';
 import { Plot } from './plot.js';
-import { fittingRange, type Range, RANGES } from './ranges.js';
+import { chooseRange, misfitOf, type Range } from './ranges.js';
 import { useSubscription } from './subscription.js';
 
-const FIT_MS = 5000;
-
-interface Fit {
-  readonly scale: number;
+/** The period of a board. Each of its windows has a menu that changes it for all. */
+export interface RangeChoice {
   readonly range: Range;
+  readonly ranges: readonly Range[];
+  readonly choose: (name: string) => void;
 }
 
-export function WindowPlot({ name }: { readonly name: string }): ReactNode {
-  const { db } = useClient();
-  // The plot stays while the node does not answer.
-  const [fit, setFit] = useState<Fit>();
-  const { error } = useLive(
-    async () =>
-      setFit({
-        scale: await scaleOf(db, 'window', name),
-        range: await fittingRange((span, step) => db.window(name).recent(span, step)),
-      }),
-    [name],
-    FIT_MS,
+export function RangeMenu({ name, choice }: { readonly name: string; readonly choice: RangeChoice }): ReactNode {
+  return (
+    <select
+      aria-label={`range of ${name}`}
+      value={choice.range.name}
+      onChange={({ target }) => choice.choose(target.value)}
+    >
+      {choice.ranges.map((one, i) => (
+        <option key={i}>{one.name}</option>
+      ))}
+    </select>
   );
-  if (fit !== undefined) return <LivePlot name={name} {...fit} />;
-  return error === undefined ? <Loading /> : <Problem error={error} />;
 }
 
-function LivePlot({ name, scale, range: fitting }: Fit & { readonly name: string }): ReactNode {
-  const [range = fitting, choose] = useState<Range>();
+export function SingleWindow(item: Item): ReactNode {
+  const [wanted, choose] = useState<string>();
+  return <WindowPlot item={item} choice={{ ...chooseRange([item], wanted), choose }} />;
+}
+
+export function WindowPlot({ item, choice }: { readonly item: Item; readonly choice: RangeChoice }): ReactNode {
+  const [{ name, scale = 0 }, { range }] = [item, choice];
   const { value: series, error } = useSubscription<Series>(
     (db, listener, options) => db.window(name, { scale }).subscribe(listener, range.span, range.step, options),
     `${scale} ${range.name}`,
   );
-  const sum = series?.sums.reduce((a, b) => a + b, 0).toFixed(scale);
+  const misfit = misfitOf(item, range);
+  const sum = misfit === undefined ? series?.sums.reduce((a, b) => a + b, 0).toFixed(scale) : undefined;
   return (
     <>
       <p className="headline">
         <strong data-figure={name}>{sum === undefined ? '–' : count(Number(sum))}</strong> in
-        <select
-          aria-label={`range of ${name}`}
-          value={range.name}
-          onChange={({ target }) => choose(RANGES[target.selectedIndex])}
-        >
-          {RANGES.map((one) => (
-            <option key={one.name}>{one.name}</option>
-          ))}
-        </select>
+        <RangeMenu name={name} choice={choice} />
       </p>
-      <Problem error={error} />
-      {series && <Plot series={series} label={`${name}: ${range.name}`} />}
+      {misfit === undefined ? <Problem error={error} /> : <p className="note">{misfit}</p>}
+      {series && misfit === undefined && <Plot series={series} label={`${name}: ${range.name}`} />}
     </>
   );
 }

@@ -58,6 +58,9 @@ export function CollectionsPage({ params }: { readonly params: Params }): ReactN
             </button>
           )}
           <button onClick={() => open(BY_NAME)}>Open by name</button>
+          {chosen !== undefined && permissions.allowsAny(['write']) && (
+            <button onClick={() => go('board', { collection: chosen, edit: '1' })}>Make a board</button>
+          )}
         </div>
       </aside>
       {chosen !== undefined && (

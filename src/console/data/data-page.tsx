@@ -7,7 +7,7 @@ import { go, hrefOf, type Params } from '../ui/route.js';
 import { Pager, Problem } from '../ui/widgets.js';
 import { PAGE_ROWS } from './contents.js';
 import { type Edit, EDITS } from './edits.js';
-import { KeyValues } from './key-values.js';
+import { readLine } from './key-values.js';
 import { KeyView } from './key-view.js';
 import { prefixesIn, rootsOf } from './prefixes.js';
 
@@ -103,12 +103,11 @@ function Keys({ prefix }: { readonly prefix: string }): ReactNode {
 
 function KeyList({ prefix }: { readonly prefix: string }): ReactNode {
   const { db } = useClient();
-  const [values] = useState(() => new KeyValues(db));
   const [cursors, turn] = useState<readonly string[]>([]);
   const { value: page, error } = useLive(async () => {
     const keys = await db.keys(prefix, { limit: PAGE_ROWS + 1, after: cursors.at(-1) ?? '' });
     const rows = keys.slice(0, PAGE_ROWS).map(async (key) => {
-      const [[type, line], ttl = Infinity] = await Promise.all([values.readLine(key), db.ttl(key)]);
+      const [[type, line], ttl = Infinity] = await Promise.all([readLine(db, key), db.ttl(key)]);
       return { key, type, line, ttl };
     });
     return { rows: await Promise.all(rows), next: keys.length > PAGE_ROWS ? keys[PAGE_ROWS - 1] : undefined };

@@ -1,7 +1,6 @@
 /** The changes that the console offers for the keys of each type. The first one also creates a key. */
 import type { Database } from '../../client/index.js';
 import type { Input } from '../ui/form.js';
-import { scaleOf } from './key-values.js';
 
 export interface Edit {
   readonly label: string;
@@ -34,7 +33,7 @@ export const EDITS: Readonly<Record<string, readonly Edit[]>> = {
     {
       label: 'Add',
       inputs: [{ ...AMOUNT, hint: 'a negative number subtracts' }],
-      apply: async (db, key, n: number) => db.counter(key, { scale: await scaleOf(db, 'counter', key) }).increment(n),
+      apply: async (db, key, n: number) => db.counter(key, await optionsOf(db, key)).increment(n),
     },
   ],
   map: [{ label: 'Set field', inputs: [{ label: 'Field', kind: 'line' }, VALUE], apply: setField }],
@@ -54,7 +53,7 @@ export const EDITS: Readonly<Record<string, readonly Edit[]>> = {
     {
       label: 'Add',
       inputs: [AMOUNT],
-      apply: async (db, key, n: number) => db.window(key, { scale: await scaleOf(db, 'window', key) }).add(n),
+      apply: async (db, key, n: number) => db.window(key, await optionsOf(db, key)).add(n),
     },
   ],
   unique: [method('unique', 'add', 'Add', ELEMENT)],
@@ -62,6 +61,11 @@ export const EDITS: Readonly<Record<string, readonly Edit[]>> = {
   top: [method('top', 'add', 'Add', ELEMENT, AMOUNT)],
   peak: [method('peak', 'report', 'Report', AMOUNT)],
 };
+
+async function optionsOf(db: Database, key: string): Promise<object> {
+  const { scale, bucket } = (await db.settings(key)) ?? {};
+  return { scale, bucket };
+}
 
 /** A field that is a counter or a flag keeps its type. */
 export async function setField(db: Database, key: string, field: string, value: unknown): Promise<void> {

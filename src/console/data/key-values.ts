@@ -1,28 +1,20 @@
-/**
- * Reads the values of keys as text, for the web console. `brief` formats any value as one short line.
- *
- * The page does not know the type of a key. It reads the key as one type after another, because a node refuses reads of
- * the wrong type.
- */
+/** Reads the values of keys as text, for the web console. `brief` formats any value as one short line. */
 import type { Database, Member } from '../../client/index.js';
 import { type BuiltIn, SCHEMA, TYPE_NAMES } from '../../crdt/schema.js';
 import { brief, count as formatNumber } from '../format.js';
 
 /** The largest number of elements that is read. Of larger sets and maps, only the size is shown. */
 const MAX_ELEMENTS = 1_000;
-/** The largest number of decimal places of a counter. */
-const MAX_SCALE = 9;
 
-type Read<T> = (db: Database, key: string) => Promise<T>;
+type Read<T> = (db: Database, key: string, scale: number) => Promise<T>;
 
 /**
  * For each type, a function that reads a key and formats its value on one line. Every type starts with `defaultReader`,
- * and the entries below override it. `readLine` tries the types in this object's order, which is that of `TYPE_NAMES`
- * after `register`, because a counter's read also accepts a register with a number.
+ * and the entries below override it.
  */
 const LINE_READERS: Readonly<Record<string, Read<string>>> = {
-  ...Object.fromEntries((['register', ...TYPE_NAMES] as const).map((type) => [type, defaultReader(type)])),
-  counter: async (db, key) => formatNumber(await db.counter(key, { scale: await scaleOf(db, 'counter', key) }).value()),
+  ...Object.fromEntries(TYPE_NAMES.map((type) => [type, defaultReader(type)])),
+  counter: async (db, key, scale) => formatNumber(await db.counter(key, { scale }).value()),
   register: async (db, key) => brief(await db.register(key).get()),
   set: (db, key) =>
     unlessLarge(db.set(key).size(), async () => {
@@ -54,51 +46,15 @@ const LINE_READERS: Readonly<Record<string, Read<string>>> = {
   unique: async (db, key) => `about ${formatNumber(await db.unique(key).count())} distinct elements`,
   quantiles: async (db, key) => quantilesText(await db.quantiles(key).quantiles([0.5, 0.99])),
   top: async (db, key) => joinOnOneLine((await db.top(key).largest(3)).map(({ item, count: n }) => `${item}: ${n}`)),
-  window: async (db, key) =>
-    `${formatNumber(await db.window(key, { scale: await scaleOf(db, 'window', key) }).sum(0, Number.MAX_SAFE_INTEGER))} in all buckets`,
+  window: async (db, key, scale) =>
+    `${formatNumber(await db.window(key, { scale }).sum(0, Number.MAX_SAFE_INTEGER))} in all buckets`,
   doc: async (db, key) => brief(await db.doc(key).json()),
 };
 
-export class KeyValues {
-  readonly #db: Database;
-  /** The type of each key, as `readLine` has last found it. */
-  readonly #types = new Map<string, string>();
-
-  constructor(db: Database) {
-    this.#db = db;
-  }
-
-  /** Returns the type of a key and its value on one line, or placeholders if every read fails. */
-  async readLine(key: string): Promise<readonly [type: string, value: string]> {
-    const knownType = this.#types.get(key);
-    const candidates = Object.entries(LINE_READERS).filter(([type]) => knownType === undefined || type === knownType);
-    for (const [type, read] of candidates) {
-      try {
-        const value = await read(this.#db, key);
-        this.#types.set(key, type);
-        return [type, value];
-      } catch {
-        // The key has another type, or the read failed. Forget the cached type, so that the next call tries all types.
-        this.#types.delete(key);
-      }
-    }
-    return ['', '—'];
-  }
-}
-
-/**
- * Finds the scale (the number of decimal places) of a key, by reading it with every scale from 1 to `MAX_SCALE`. If
- * exactly one read succeeds, that is the scale. A key without decimal places accepts all of these reads.
- */
-export async function scaleOf(db: Database, type: 'counter' | 'window', key: string): Promise<number> {
-  const scales = Array.from({ length: MAX_SCALE }, (_, at) => at + 1);
-  const answers = await Promise.allSettled(
-    scales.map((scale) =>
-      type === 'counter' ? db.counter(key, { scale }).value() : db.window(key, { scale }).sum(0, 1),
-    ),
-  );
-  const accepted = scales.filter((_, at) => answers[at]?.status === 'fulfilled');
-  return accepted.length === 1 ? (accepted[0] as number) : 0;
+/** The type of a key and its value on one line, or placeholders for what cannot be read. */
+export async function readLine(db: Database, key: string): Promise<readonly [type: string, value: string]> {
+  const { type = '', scale = 0 } = (await db.settings(key).catch(() => undefined)) ?? {};
+  return [type, (await LINE_READERS[type]?.(db, key, scale).catch(() => undefined)) ?? '—'];
 }
 
 function joinOnOneLine(values: readonly unknown[]): string {

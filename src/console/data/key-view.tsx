@@ -6,26 +6,27 @@ import { useAction, useClient, useLive } from '../ui/hooks.js';
 import { Grid, Pager, Problem } from '../ui/widgets.js';
 import { type Content, CONTENTS, PAGE_ROWS, type Row } from './contents.js';
 import { type Edit, EDITS } from './edits.js';
-import { KeyValues } from './key-values.js';
-import { WindowPlot } from '../board/window-plot.js';
+import { readLine } from './key-values.js';
+import { SingleWindow } from '../board/window-plot.js';
+import { formatDuration } from '../../base/units.js';
+import type { KeySettings } from '../../client/index.js';
 
 const MAX_SHOWN_CHARACTERS = 100_000;
 
 export function KeyView({ name, back }: { readonly name: string; readonly back: string }): ReactNode {
   const { db } = useClient();
-  const [values] = useState(() => new KeyValues(db));
   const [cursors, turn] = useState<readonly number[]>([]);
   const [dialog, open] = useForm();
   const from = cursors.at(-1) ?? 0;
   const { value: shown, error } = useLive(async () => {
     const ttl = await db.ttl(name);
     if (ttl === undefined) return null;
-    const [type, line] = await values.readLine(name);
+    const [type, line] = await readLine(db, name);
     // A key that cannot be shown can still be deleted.
     const content = CONTENTS[type]?.(db, name, from, from + PAGE_ROWS).catch((cause: unknown): Content => ({
       note: reasonOf(cause),
     }));
-    return { type, line, ttl, ...(await content) };
+    return { type, line, ttl, settings: await db.settings(name), ...(await content) };
   }, [name, from]);
   return (
     <section className="card" data-view="key">
@@ -42,6 +43,7 @@ export function KeyView({ name, back }: { readonly name: string; readonly back: 
               {shown.type}
             </a>
             {shown.size !== undefined && <span>size {count(shown.size)}</span>}
+            {shown.settings && settingsTexts(shown.settings).map((text) => <span key={text}>{text}</span>)}
             <span>
               {shown.ttl === Infinity ? 'never expires' : `expires in ${duration(Math.ceil(shown.ttl / 1000))}`}
             </span>
@@ -50,7 +52,7 @@ export function KeyView({ name, back }: { readonly name: string; readonly back: 
           {shown.value !== undefined && <pre className="value">{textOf(shown.value)}</pre>}
           {shown.value === undefined && shown.rows === undefined && <output className="figure">{shown.line}</output>}
           {shown.rows && <Rows name={name} content={shown} open={open} />}
-          {shown.type === 'window' && <WindowPlot name={name} />}
+          {shown.settings?.type === 'window' && <SingleWindow name={name} {...shown.settings} />}
           <p className="note">{shown.note}</p>
           <Pager
             cursors={cursors}
@@ -61,6 +63,12 @@ export function KeyView({ name, back }: { readonly name: string; readonly back: 
       )}
       {dialog}
     </section>
+  );
+}
+
+function settingsTexts({ type: _, ...settings }: KeySettings): string[] {
+  return Object.entries(settings).map(
+    ([name, n]) => `${name} ${name === 'bucket' || name === 'keep' ? formatDuration(n) : count(n)}`,
   );
 }
 

@@ -20,6 +20,7 @@ import { ObjectsCard } from './objects-card.js';
 import { PartitionsCard } from './partitions-card.js';
 import { PeersCard } from './peers-card.js';
 import { SlowCard } from './slow-card.js';
+import { OVERVIEW_BOARD, OverviewBoard } from '../board/stored/stored-board.js';
 
 const STATUS_INTERVAL_MS = 500;
 
@@ -68,6 +69,7 @@ export function MonitoredPage({ page, nav, children }: Props): ReactNode {
         {children}
         {page === 'overview' && (
           <>
+            {permissions.allows('read', OVERVIEW_BOARD) && <OverviewBoard />}
             {demoProps && status && <RegionsCard {...demoProps} own={status.region} />}
             {demoProps && status && <HealCard {...demoProps} />}
             {hasCalls && <CallCentreBoard />}

@@ -1,0 +1,96 @@
+/** Checks the JSON document of a stored board. Anyone may have written it, so a mistake stays within its tile. */
+import { checkString, describeValue, isPlainObject, wrongArgument } from '../../../base/argument.js';
+import { checkKnown } from '../../../base/known-options.js';
+import { reasonOf } from '../../format.js';
+import { checkStyle, type Style } from './figure-style.js';
+
+/** The console lists the boards under this prefix. */
+export const BOARDS = 'boards/';
+const MAX_TILES = 64;
+const COMMON = { label: true, unit: true, warn: true, alert: true };
+
+/** The `collection` with its conditions in `where`, or the `prefix`; and the options of the total. */
+export type TotalSpec = Readonly<Record<string, unknown>>;
+
+export interface TotalTile extends Style {
+  readonly label: string;
+  readonly total: TotalSpec;
+  /** The name of a figure, `count` or `sum`. */
+  readonly value: string;
+  readonly show: 'figure' | 'rows' | 'series';
+}
+
+export interface KeyTile extends Style {
+  readonly label: string;
+  readonly key: string;
+  /** The type of a key that does not exist while it is idle. */
+  readonly type: string | undefined;
+  /** The period of a window. */
+  readonly today: string | undefined;
+  readonly span: string | undefined;
+}
+
+export type BoardTile = TotalTile | KeyTile | { readonly label: string; readonly mistake: string };
+
+export interface Board {
+  readonly title: string | undefined;
+  readonly tiles: readonly BoardTile[];
+}
+
+/** @param stored an object, or its JSON as Redis clients write it */
+export function readBoard(stored: unknown): Board {
+  try {
+    const document: unknown = typeof stored === 'string' ? JSON.parse(stored) : stored;
+    if (!isPlainObject(document)) throw wrongArgument('a board is an object like { "tiles": [] }', document);
+    const { title, tiles, totals = {} } = checkKnown(document, { title: true, totals: true, tiles: true }, 'field');
+    if (!Array.isArray(tiles) || tiles.length > MAX_TILES)
+      throw wrongArgument(`tiles must be a list of up to ${MAX_TILES}`, tiles);
+    if (!isPlainObject(totals)) throw wrongArgument('totals must be an object', totals);
+    return { title: optionalText('title', title), tiles: tiles.map((tile, i) => readTile(tile, i, totals)) };
+  } catch (error) {
+    return { title: undefined, tiles: [{ label: 'This is no board', mistake: reasonOf(error) }] };
+  }
+}
+
+function readTile(tile: unknown, index: number, totals: TotalSpec): BoardTile {
+  const fields = isPlainObject(tile) ? tile : {};
+  const label =
+    [fields['label'], fields['key'], fields['value']].find((text) => typeof text === 'string') ?? `Tile ${index + 1}`;
+  try {
+    if ('key' in fields === 'total' in fields) throw new Error('a tile needs either "key" or "total"');
+    if ('total' in fields) return { label, ...readTotalTile(fields, totals), ...checkStyle(fields) };
+    checkKnown(fields, { ...COMMON, key: true, type: true, today: true, span: true }, 'field');
+    const [type, today, span] = ['type', 'today', 'span'].map((name) => optionalText(name, fields[name]));
+    return { label, key: checkString('key', fields['key']), type, today, span, ...checkStyle(fields) };
+  } catch (error) {
+    return { label, mistake: reasonOf(error) };
+  }
+}
+
+function readTotalTile(fields: TotalSpec, totals: TotalSpec): Pick<TotalTile, 'total' | 'value' | 'show'> {
+  const {
+    total: given,
+    value: wanted,
+    show = 'figure',
+  } = checkKnown(fields, { ...COMMON, total: true, value: true, show: true }, 'field');
+  if (typeof given === 'string') checkKnown({ [given]: true }, totals, 'total');
+  const total = typeof given === 'string' ? totals[given] : given;
+  if (!isPlainObject(total) || 'collection' in total === 'prefix' in total)
+    throw new Error('a total needs either "collection" or "prefix"');
+  if (show !== 'figure' && show !== 'rows' && show !== 'series')
+    throw wrongArgument('show must be figure, rows or series', show);
+  if (show === 'series' && !('step' in total)) throw new Error('a series needs a total with "step"');
+  const { values, by } = total;
+  const isTable = values !== undefined || Array.isArray(by);
+  if (show === 'rows' && by === undefined && (isTable || 'collection' in total))
+    throw new Error('rows need a total with "by"');
+  const names = [...(isTable && !('sum' in total) ? [] : ['sum']), ...Object.keys(values ?? {}), 'count'];
+  const value = optionalText('value', wanted) ?? (names[0] as string);
+  if (!names.includes(value))
+    throw new Error(`the total has no value ${describeValue(value)}, but ${names.join(', ')}`);
+  return { total, value, show };
+}
+
+function optionalText(name: string, value: unknown): string | undefined {
+  return value === undefined ? undefined : checkString(name, value);
+}

@@ -1,0 +1,75 @@
+/** The frames of the tiles of a stored board: one for a single figure, and a wide one for tables and plots. */
+import type { CSSProperties, ReactNode } from 'react';
+import { formatDuration } from '../../../base/units.js';
+import { brief } from '../../format.js';
+import { Problem } from '../../ui/widgets.js';
+import { figureText, type Style, verdictOn } from './figure-style.js';
+
+interface Props {
+  readonly tile: Style & { readonly label: string };
+  readonly period?: string;
+  readonly error?: unknown;
+  readonly children?: ReactNode;
+}
+
+export function periodText({
+  today,
+  span,
+  ago,
+}: {
+  readonly today?: unknown;
+  readonly span?: unknown;
+  readonly ago?: unknown;
+}): string {
+  if (today !== undefined) return ago === undefined ? 'today' : `the day ${timeText(ago)} ago`;
+  if (span === undefined) return '';
+  return ago === undefined ? `last ${timeText(span)}` : `${timeText(span)}, ${timeText(ago)} ago`;
+}
+
+function timeText(time: unknown): string {
+  return typeof time === 'number' ? formatDuration(time) : brief(time);
+}
+
+export function FigureTile({
+  tile,
+  period,
+  error,
+  children,
+  value,
+}: Props & { readonly value?: number | string | null | undefined }): ReactNode {
+  const verdict = typeof value === 'string' ? undefined : verdictOn(value, tile);
+  const text = typeof value === 'string' ? value : figureText(value, tile);
+  return (
+    <section className="tile" data-tile={tile.label} data-verdict={verdict?.mood}>
+      <h2>
+        {tile.label} <small>{period}</small>
+      </h2>
+      {error === undefined && (
+        <output aria-live="off" style={{ '--letters': text.length } as CSSProperties}>
+          {text}
+        </output>
+      )}
+      <Problem error={error} />
+      <p className="target">
+        {verdict && (
+          <>
+            <b>{verdict.sign}</b> {verdict.text}
+          </>
+        )}
+      </p>
+      {children}
+    </section>
+  );
+}
+
+export function WideTile({ tile, period, error, children }: Props): ReactNode {
+  return (
+    <section className="card" data-tile={tile.label}>
+      <h2>
+        {tile.label} <small>{period}</small>
+      </h2>
+      <Problem error={error} />
+      {children}
+    </section>
+  );
+}
