@@ -12,6 +12,7 @@ import { memoryMb, startRegion } from './peer.js';
 import type { Shown } from './wallboards.js';
 import { startMeter } from './byte-meter.js';
 import { ofTotals } from './totals.js';
+import { ofTables } from './tables.js';
 
 const [BOARDS, SAMPLE] = [2000, 50];
 const LOW_PRIORITY = 10;
@@ -174,6 +175,7 @@ const ROWS: Readonly<Record<string, () => Promise<Figure[]>>> = {
   wallboards: ofWallboards,
   documents: async () => [...(await ofOneField(1000)), ...(await ofOneField(10_000))],
   totals: ofTotals,
+  tables: ofTables,
 };
 
 async function run(): Promise<Figure[]> {

@@ -13,13 +13,17 @@ interface SqliteDatabase {
 }
 
 /** Undefined before Node.js 22.13, which has no SQLite. */
-export async function sqliteCalls(): Promise<Calls | undefined> {
+export async function openSqlite(): Promise<SqliteDatabase | undefined> {
   const name: string = 'node:sqlite';
   const loaded = (await import(name).catch(() => undefined)) as
     | { readonly DatabaseSync: new (path: string) => SqliteDatabase }
     | undefined;
-  if (loaded === undefined) return undefined;
-  const db = new loaded.DatabaseSync(':memory:');
+  return loaded && new loaded.DatabaseSync(':memory:');
+}
+
+export async function sqliteCalls(): Promise<Calls | undefined> {
+  const db = await openSqlite();
+  if (db === undefined) return undefined;
   db.exec('CREATE TABLE calls (id TEXT PRIMARY KEY, state TEXT, account TEXT, at REAL, "from" TEXT) WITHOUT ROWID');
   db.exec('CREATE INDEX by_state ON calls (state); CREATE INDEX by_account ON calls (account, at)');
   const set = db.prepare('INSERT OR REPLACE INTO calls VALUES (?, ?, ?, ?, ?)');

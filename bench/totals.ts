@@ -19,7 +19,7 @@ interface Outcome {
 }
 
 /** The longest wait of another client until `work` has ended. */
-async function longestWait(db: Database, work: Promise<unknown>): Promise<number> {
+export async function longestWait(db: Database, work: Promise<unknown>): Promise<number> {
   let longest = 0;
   const ended = work.then(() => true);
   while (!(await Promise.race([ended, pause(50, false)]))) {

@@ -26,6 +26,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/node/assembly/backed-collections.test', // minio
     'test/node/frontends/rest/documentation.test', // curl
     'test/node/frontends/admin/metrics.test', // promtool
+    'test/node/frontends/rest/totals-metrics.test', // Prometheus
     'test/node/assembly/objects.test', // minio, boto3
     'test/node/frontends/redis/beside-redis.test', // redis-server 8
     'test/node/frontends/redis/cluster-clients.test', // redis-cli, redis-py

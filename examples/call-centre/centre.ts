@@ -102,7 +102,7 @@ export class Centre {
         return;
       case 'ended':
         this.#writeEnd(call);
-        this.#writeRecord(call, at);
+        this.#writeRecord(call, event.at);
         return;
     }
   }
@@ -134,6 +134,13 @@ export class Centre {
     this.#addToGauge(KEYS.agentsBusy, -1);
     this.#setAgentState(call.agent, 'free', call);
     if (call.talkSeconds > 0) this.#track(this.#db.top(KEYS.talkers).add(call.agent, call.talkSeconds));
+  }
+
+  /** Endless traffic reuses its ids, and takes the real time, by which the period of its board moves. */
+  #writeRecord(call: CallRecord, at: number): void {
+    const isEndless = this.#region !== undefined;
+    const id = isEndless ? `${this.#region} ${this.#records++ % KEPT_RECORDS}` : `${stampOf(call)} ${call.line}`;
+    this.#track(storeCall(this.#db, id, call, isEndless ? Date.now() : at));
   }
 
   /** Counts an event that a queue may deliver again, also to another region. */
