@@ -48,7 +48,7 @@ function callOf(i: number): Record<string, string | number> {
 
 async function measure(
   size: number,
-): Promise<{ first: TotalsTable; firstMs: number; waitMs: number; changeUs: number }> {
+): Promise<{ first: TotalsTable; firstMs: number; firstCpuMs: number; waitMs: number; changeUs: number }> {
   const region = await startRegion('us');
   const [db, viewer] = [
     await connect(region.clientUrl, { timeout: 60_000 }),
@@ -63,13 +63,13 @@ async function measure(
   await pause(scaled(2000));
   let seen: (table: TotalsTable) => void;
   const nextValue = (): Promise<TotalsTable> => new Promise((resolve) => (seen = resolve));
-  const [began, first] = [performance.now(), nextValue()];
+  const [began, cpuAtStart, first] = [performance.now(), cpuMs(region.pid as number), nextValue()];
   viewer
     .collection('calls')
     .totals({}, TABLE)
     .subscribe((table) => seen(table));
   const waitMs = await longestWait(db, first);
-  const firstMs = performance.now() - began;
+  const [firstMs, firstCpuMs] = [performance.now() - began, cpuMs(region.pid as number) - cpuAtStart];
   let changes = 0;
   const change = async (count: number): Promise<number> => {
     const before = cpuMs(region.pid as number);
@@ -81,7 +81,7 @@ async function measure(
   const changeUs = await change(scaled(1000));
   await Promise.all([db.close(), viewer.close()]);
   await region.stop();
-  return { first: await first, firstMs, waitMs, changeUs };
+  return { first: await first, firstMs, firstCpuMs, waitMs, changeUs };
 }
 
 /** The memory that the end of a subscription frees. */
@@ -143,6 +143,7 @@ export async function ofTables(): Promise<Figure[]> {
       unit: 'ms',
       ...(theirs !== undefined && { rivals: { SQLite: theirs }, atMost: 5 * theirs }),
     },
+    { name: 'tables: first value of 100,000 calls', value: many.firstCpuMs, unit: 'ms of CPU' },
     { name: 'tables: longest wait of another client meanwhile', value: many.waitMs, unit: 'ms' },
     { name: 'tables: memory of the view', value: (await viewBytes(size)) / size, unit: 'bytes per call', atMost: 150 },
   ];

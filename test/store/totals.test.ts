@@ -44,7 +44,7 @@ it('adds the numbers of all types exactly, and leaves other keys out', () => {
     ['p/gauge', 5],
     ['p/presence', 1],
   ]);
-  expect(store.feeds.isInUse).toBe(false);
+  expect([totals.skipped, store.feeds.isInUse]).toEqual([1, false]);
 });
 
 it('follows spans, midnight and expiry without a write', () => {

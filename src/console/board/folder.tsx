@@ -40,7 +40,6 @@ export function Folder({ prefix, choice }: Props): ReactNode {
   if (types === undefined) return <Problem error={error} />;
   const keys = `${count(types.count)} ${types.count === 1 ? 'key' : 'keys'}`;
   const hasNoNumber = totals?.count === 0 && types.count > 0;
-  const skipped = merge === SUM && names[0] === 'register' && totals !== undefined ? types.count - totals.count : 0;
   return (
     <>
       <div className="headline">
@@ -52,7 +51,7 @@ export function Folder({ prefix, choice }: Props): ReactNode {
         {names.includes('window') && <RangeMenu name={prefix} choice={choice} />}
       </div>
       <Problem error={error} />
-      {skipped > 0 && <Skipped skipped={skipped} reasons={['no number']} />}
+      {merge === SUM && <Skipped {...totals} />}
       <Ranking
         ranks={(totals?.top ?? []).map(({ key, value }) => ({
           name: key,

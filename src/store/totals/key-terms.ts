@@ -56,6 +56,7 @@ export class KeyTerms implements TermSource {
   readonly filters: undefined;
   readonly #access: Access;
   readonly #start: Uint8Array;
+  readonly #noNumber: string;
 
   /** Errors: BAD_ARGUMENT. */
   constructor(access: Access, prefix: string, options: TotalsOptions) {
@@ -67,6 +68,7 @@ export class KeyTerms implements TermSource {
     this.period = Period.of(options, access.replica.clock.wall);
     this.#access = access;
     this.#start = utf8(prefix);
+    this.#noNumber = noteText(`${prefix}*`, 'unread', 'no number');
     for (const by of this.shape.by)
       if (by !== 'type' && !(Number.isSafeInteger(by) && (by as number) > 0))
         throw wrongArgument('by must be "type", or a segment of the keys, from 1 for the first after the prefix', by);
@@ -91,7 +93,7 @@ export class KeyTerms implements TermSource {
     const { by, figures, columns } = this.shape;
     if (figures === undefined) {
       const amount = this.#amountOf(visit);
-      if (amount === undefined) return undefined;
+      if (amount === undefined) return type === 'register' ? { ...term, notes: this.#noNumber } : undefined;
       term.inputs.push(amount);
     } else for (const column of columns) term.inputs.push(this.#inputOf(visit, column));
     if (this.period?.step !== undefined)

@@ -38,6 +38,7 @@ export class OpenTotals implements TotalsHost {
   constructor(access: Access) {
     this.access = access;
     this.router = new ChangeRouter(access);
+    this.memory.hasRoom = () => !access.replica.isMemoryFull();
   }
 
   /** Uses the view of subscribers if there is one. Errors: those of `checkTotals`, `scanTotals` and `TotalsView.read`. */

@@ -56,8 +56,8 @@ export function OverviewBoard(): ReactNode {
 
 export const BoardTiles = memo(function BoardTiles({ board: { tiles } }: { readonly board: Board }): ReactNode {
   const figures = tiles.filter((tile) => !('show' in tile) || tile.show === 'figure').length;
-  // Beside tables and plots, the figures get two rows.
-  const rows = Math.min(Math.ceil(figures / 4), figures < tiles.length ? 2 : 3);
+  // Beside tables and plots, the figures get fewer rows.
+  const rows = figures < tiles.length ? Math.ceil(figures / 6) : Math.min(Math.ceil(figures / 4), 3);
   const columns = Math.min(6, Math.ceil(figures / rows) || 1);
   return (
     <div className="stored-tiles" style={{ '--columns': columns } as CSSProperties}>
