@@ -21,6 +21,7 @@ const SHARED = [
   'store/collections/schema',
   'store/export/json-text',
   'store/export/json-value',
+  'store/totals/totals-request',
   'sync/scrub/name-list',
 ];
 

@@ -389,7 +389,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
         number(60_000, (n) => n > -1000 && n < 1e8),
         number(1000, isStep),
       ],
-      recent: [number(60_000, (n) => n > -1000 && n < 1e8), number(1000, isStep)],
+      recent: [number(60_000, (n) => (n > -1000 && n <= 0) || (n > 59_000 && n < 1e8)), number(1000, isStep)],
       today: [ZONE],
       days: [ZONE, whole(1, 1, 1)],
       clear: [],

@@ -36,7 +36,7 @@ function figuresOf(calls) {
 }
 
 function tableOf(calls, keyOf) {
-  const keys = keyOf ? [...new Set(calls.map((call) => keyOf(call).join()))].sort() : [];
+  const keys = keyOf ? [...new Set(calls.map((call) => keyOf(call).join()))].sort((a, b) => (a < b ? -1 : 1)) : [];
   return {
     ...figuresOf(calls),
     rows: keys.map((key) => ({
@@ -47,7 +47,7 @@ function tableOf(calls, keyOf) {
 }
 
 /** The query, the options, which calls count at a time, and their keys. */
-const TOTALS = [
+const TOTALS: [object, object, (now, today) => (call) => boolean, ((call) => string[])?][] = [
   [{}, {}, () => () => true],
   [
     { state: 'a' },

@@ -153,15 +153,13 @@ it('twelve tiles fit a wall, whose screen keeps only a read-only token', async (
   const { node, store, page, textOf, picture } = await aPage({ secret: SECRET });
   const queues = ['Billing', 'Orders', 'Returns', 'Sales', 'Support'];
   for (let i = 0; i < 600; i++)
-    store
-      .collection('finished')
-      .set(`${i}`, {
-        at: Date.now(),
-        queue: queues[i % 5],
-        outcome: i % 13 === 0 ? 'HANG' : 'AGENT',
-        wait: Math.floor(((i % 17) * (1 + (i % 5))) ** 3 / 2000),
-        caller: i % 412,
-      });
+    store.collection('finished').set(`${i}`, {
+      at: Date.now(),
+      queue: queues[i % 5],
+      outcome: i % 13 === 0 ? 'HANG' : 'AGENT',
+      wait: Math.floor(((i % 17) * (1 + (i % 5))) ** 3 / 2000),
+      caller: i % 412,
+    });
   store.gauge('waiting').set(14);
   store.presence('agents').join('ann');
   store.window('revenue', { scale: 2 }).add(19_204.99);
@@ -200,7 +198,7 @@ it('twelve tiles fit a wall, whose screen keeps only a read-only token', async (
   await picture('stored-phone');
   expect((await size())[0]).toBe(390);
   await page.setViewportSize({ width: 1920, height: 1080 });
-  store.register('boards/wall').set({ ...board, tiles: board.tiles.with(-1, { label: 'Twelfth', key: 'waiting' }) });
+  store.register('boards/wall').set({ ...board, tiles: board.tiles.with(11, { label: 'Twelfth', key: 'waiting' }) });
   await expect.poll(textOf('Twelfth')).toContain('14');
   await picture('stored-figures');
   expect(await size()).toEqual([1920, 1080]);

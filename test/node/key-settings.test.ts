@@ -152,7 +152,7 @@ it.each([1, 4])('every interface raises, shows and respects settings, with %i pa
   await db.window('w', { bucket: '1d', keep: '7d' }).add(1);
   await fetch(`${url}/v1/windows/w?bucket=1d&keep=8d&raise`, { method: 'POST', body: '{"add":1}' });
   expect((await db.settings('w'))?.keep).toBe(8 * 864e5);
-  await redis.call('MG.WINDOW.ADD', 'w', 'KEEP', `${9 * 864e5}`, 'RAISE', 'BUCKET', `${864e5}`);
+  await redis.call('MG.WINDOW.ADD', 'w', 'KEEP', `${9 * 864e5}`, 'RAISE', 'BUCKET', '86400000');
   const settings = { type: 'window', scale: 0, bucket: 864e5, keep: 9 * 864e5 };
   expect([await db.settings('w'), await db.settings('none')]).toEqual([settings, undefined]);
   expect(JSON.parse((await run(['settings', 'w', '--json', '--at', url])).out)).toEqual(settings);
@@ -173,7 +173,7 @@ it('the log and the status name the keys with a forgotten scale', async () => {
     db.counter('mixed').increment(),
     db.window('mixed window').add(),
   ]);
-  await db.transaction((tx) => void tx.counter('in a transaction').increment());
+  await db.transaction((tx) => tx.counter('in a transaction').increment());
   await Promise.all([db.counter('meant', { scale: 0 }).increment(), db.counter('plain').increment()]);
   await (await RawClient.open(urlOf(node))).call('INCR', 'meant');
   expect(warned).toEqual(['late', 'late window', 'mixed', 'mixed window', 'in a transaction']);

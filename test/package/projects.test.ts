@@ -87,6 +87,10 @@ describe('the types of the package', () => {
       store.doc('page').transact((doc) => doc.getText('body').insert(0, 'Hello'));
       const db: Database = await connect('ws://127.0.0.1:7400');
       await db.counter('calls').increment(1);
+      const table = await db.collection('calls').totals({}, { by: ['queue'], values: { slow: { p90: 'wait' } } }).value();
+      table.rows[0]?.values.slow?.toFixed();
+      // @ts-expect-error: a table has only the values that it names
+      table.values.fast?.toFixed();
       // @ts-expect-error: a value of the wrong type, which untyped imports would accept
       store.counter('calls').increment('1');
       return store.counter('calls').value();

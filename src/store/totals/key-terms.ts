@@ -20,7 +20,7 @@ import { isLiveKey, keyListing } from './key-listing.js';
 import { noteText } from './notes.js';
 import { Period } from './period.js';
 import { checkShape, type Column, type Shape } from './shape.js';
-import { emptyTerm, type Listing, type Reach, type Term, type TermSource } from './terms.js';
+import { emptyTerm, type Listing, type Reach, type Term, type TermSource, untilReadable } from './terms.js';
 import { type GroupKey, PREFIX_OPTIONS, type TotalsOptions } from './totals-request.js';
 import { checkWindow, sumsByStep } from './window-terms.js';
 
@@ -76,8 +76,8 @@ export class KeyTerms implements TermSource {
       throw new MerganserError('BAD_ARGUMENT', 'a share needs the documents of a collection');
   }
 
-  // oxlint-disable-next-line require-yield
   *list(): Steps<Listing> {
+    yield* untilReadable(this.#access);
     return keyListing(this.#access.replica, this.prefix);
   }
 

@@ -1,6 +1,6 @@
 /** What one key adds to a total. key-terms.ts reads it from keys, and document-terms.ts from documents. */
 import type { Span } from '../../base/calendar.js';
-import type { Steps } from '../../base/steps.js';
+import { LATER, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
 import type { Filter } from '../collections/query.js';
 import type { Input } from './figures/aggregate.js';
@@ -53,4 +53,10 @@ export interface TermSource {
   termOf(access: Access, cell: number, reach: Reach | undefined): Term | undefined;
   /** Removes the cause of an error of `termOf`, or throws it. */
   settle?(error: unknown): Steps<void>;
+}
+
+/** The changes feed and the indexes lack the cells of a large frame until it is merged. */
+export function* untilReadable({ replica, guard }: Access): Steps<void> {
+  while (replica.overlay !== undefined) yield LATER;
+  guard.checkReadable();
 }

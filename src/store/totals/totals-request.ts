@@ -48,7 +48,7 @@ export interface QueryTotalsOptions extends PeriodOptions, TextForms {
   readonly time?: string | undefined;
   /** The time zone of groups, and of texts without an offset; by default that of `today`, or UTC. */
   readonly timeZone?: string | undefined;
-  /** Skips the amounts in other currencies than this one, such as `EUR`. */
+  /** Skips the amounts in other currencies than this one, such as `'EUR'`. */
   readonly onlyCurrency?: string | undefined;
 }
 

@@ -5,14 +5,14 @@
  * the keys that change before the scan has reached them are read from it at the end.
  * Cost: memory for the groups, and for the keys that change meanwhile.
  */
-import { LATER, type Steps } from '../../base/steps.js';
+import type { Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
 import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { ChangeRouter, Route } from './change-router.js';
 import type { Answer, CheckedTotals } from './checked-totals.js';
 import { PAGE } from './key-listing.js';
 import type { Tally } from './tally.js';
-import type { Listing, Reach } from './terms.js';
+import { type Listing, type Reach, untilReadable } from './terms.js';
 import { noRoomFor, type TotalsMemory } from './totals-memory.js';
 
 export interface TotalsHost {
@@ -37,12 +37,6 @@ export function* scanTotals(host: TotalsHost, checked: CheckedTotals, mayPause: 
       yield* checked.source.settle(error);
     }
   }
-}
-
-/** The changes feed and the indexes lack the cells of a large frame until it is merged. */
-export function* untilReadable({ replica, guard }: Access): Steps<void> {
-  while (replica.overlay !== undefined) yield LATER;
-  guard.checkReadable();
 }
 
 class Scan {

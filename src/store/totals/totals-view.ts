@@ -13,9 +13,9 @@ import type { Route } from './change-router.js';
 import type { Answer, CheckedTotals } from './checked-totals.js';
 import { IntMap } from './figures/int-map.js';
 import { KeptTerms } from './kept-terms.js';
-import type { Listing, Reach, Term, TermSource } from './terms.js';
+import { type Listing, type Reach, type Term, type TermSource, untilReadable } from './terms.js';
 import { noRoomFor } from './totals-memory.js';
-import { type TotalsHost, untilReadable } from './totals-scan.js';
+import type { TotalsHost } from './totals-scan.js';
 
 /** Approximate memory of an entry in a set or map. */
 const ENTRY_BYTES = 40;

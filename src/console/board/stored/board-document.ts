@@ -85,7 +85,7 @@ function readTotalTile(fields: TotalSpec, totals: TotalSpec): Pick<TotalTile, 't
   if (show === 'rows' && by === undefined && (isTable || 'collection' in total))
     throw new Error('rows need a total with "by"');
   const names = [...(isTable && !('sum' in total) ? [] : ['sum']), ...Object.keys(values ?? {}), 'count'];
-  const value = optionalText('value', wanted) ?? (names[0] as string);
+  const value = optionalText('value', wanted) ?? names[0] ?? 'count';
   if (!names.includes(value))
     throw new Error(`the total has no value ${describeValue(value)}, but ${names.join(', ')}`);
   return { total, value, show };

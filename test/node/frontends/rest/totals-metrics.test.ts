@@ -29,7 +29,7 @@ it('Prometheus gets each group as a series, whatever its text', async () => {
   const flags = ['--config.file=config.yml', '--storage.tsdb.path=data', `--web.listen-address=127.0.0.1:${port}`];
   const server = spawn('prometheus', flags, { cwd: folder, stdio: 'ignore' });
   const ended = once(server, 'exit');
-  atTheEnd(() => Promise.all([ended, server.kill('SIGKILL')]));
+  atTheEnd(() => server.kill('SIGKILL') && ended);
   await vi.waitFor(async () => {
     const { data } = await (
       await fetch(`http://127.0.0.1:${port}/api/v1/query?query=sort(merganser_totals_group_value)`)
