@@ -2,10 +2,6 @@
 
 /** Promises that the product does not keep yet. Each turns on its faults and checks; delete it once it holds. */
 export const KEEPS = {
-  /** A write that the SDK repeats at another node has had its effect once when the regions have converged. */
-  repetitionsCountOnce: true,
-  /** So has a call that is delivered again with its id, at any node. */
-  idsCountOnce: true,
   /** A `leave` also ends a leased `join` that has not reached its node. */
   leaveEndsUnseenJoin: false,
   /** A region that is evicted while it is only cut off rejoins with its writes, and nothing is oversold. */
@@ -60,8 +56,6 @@ export function describeTrials(trials: Trials): string {
 }
 
 export function untried(trials: Trials): Trial[] {
-  const isOff = (trial: Trial): boolean =>
-    (trial === 'delivered again' && !KEEPS.idsCountOnce) ||
-    (trial === 'living node evicted' && !KEEPS.evictionKeepsData);
+  const isOff = (trial: Trial): boolean => trial === 'living node evicted' && !KEEPS.evictionKeepsData;
   return TRIALS.filter((trial) => !trials.has(trial) && !isOff(trial));
 }

@@ -29,12 +29,14 @@ export async function checkRecovery(world: World): Promise<void> {
   await client.run(() => Promise.all(world.running.map(({ name }) => probe(name))));
 }
 
-/** Orders a failover, as an operator would, but only if the primary region has no node any more. */
+/** Orders a failover, as an operator would, but only if the primary region, or the one that must release it, is gone. */
 function replaceLostPrimary(world: World): void {
   const process = world.running[0]!;
   world.runIn(process, async () => {
     const { primaries } = process.node!.parts;
-    if (world.namesIn(primaries.region.name!).length > 0) return;
+    const { name, pending } = primaries.region;
+    const isGone = (who: string): boolean => !world.processes.has(who) && world.namesIn(who).length === 0;
+    if (![name!, ...(pending?.awaited ?? [])].some(isGone)) return;
     world.say('FAILOVER');
     await primaries.failOver(regionOf(process.name), /* force */ true).catch((error: unknown) => {
       if (!hasCode(error)) throw error;

@@ -67,8 +67,6 @@ export class World implements Environment {
   readonly onFault = new Set<(kind: string) => void>();
   /** Called after an end that may lose the last writes of a process. */
   readonly onCrash = new Set<(process: Process, losesPower: boolean) => void>();
-  /** Called after an orderly end. */
-  readonly onEnd = new Set<(process: Process) => void>();
   /** From each fault until the cluster has settled. */
   readonly unsettled: Period[] = [];
   readonly incidents = new Incidents(() => this.loop.now);
@@ -260,9 +258,8 @@ export class World implements Environment {
         if (closeFailure !== undefined) throw new CheckFailed(`closes: ${name} reports: ${closeFailure.message}`);
         this.noteTrial('orderly end');
       }
-      if (closeFailure !== undefined || (how === 'close' && !this.plan.hasDisks && (isLast || knowsNobody)))
+      if (closeFailure !== undefined || (this.processes.has(name) && !this.plan.hasDisks && (isLast || knowsNobody)))
         this.#noteCrash(process, /* losesPower */ false);
-      for (const listener of this.onEnd) listener(process);
       this.network.close(process);
       onEnd();
     });

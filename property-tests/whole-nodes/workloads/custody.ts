@@ -5,6 +5,8 @@
  * must have it. The excuse ends when a serving node shows the write again.
  */
 import { partitionOfKey } from '../../../src/base/hash-slot.js';
+import type { MerganserNode } from '../../../src/node/assembly/node.js';
+import type { Engine } from '../../../src/store/engine.js';
 import type { Store } from '../../../src/store/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import type { Outcome } from '../clients.js';
@@ -19,8 +21,6 @@ export type Durable = 0 | 1 | 'replica' | 'disk';
 
 export interface Write {
   outcome?: Outcome;
-  /** Whether it may have had its effect several times. */
-  mayRepeat: () => boolean;
   /** The nodes that have ever held it. */
   readonly holders: Set<string>;
   isOnDisk: boolean;
@@ -36,6 +36,7 @@ export class Custody {
   #isOver = false;
   /** Since when each store has held each write. */
   readonly #held = new WeakMap<Store, { ids: readonly number[]; since: Map<number, number> }>();
+  readonly #heldAtEnd = new WeakMap<Process, ReadonlyMap<number, number>>();
 
   /** @param read returns the id of each write in a store, as often as it counts there. The same array means no change */
   constructor(world: World, key: string, read: (store: Store) => readonly number[]) {
@@ -44,7 +45,7 @@ export class Custody {
     this.#partition = partitionOfKey(key, world.plan.partitions);
     this.#read = read;
     world.onCrash.add((process) => this.#noteCrash(process));
-    world.onEnd.add((process) => this.#look(process));
+    world.onFault.add(() => this.#lookEverywhere());
     world.onMap.add((process) => world.runIn(process, () => void this.#look(process)));
     world.runIn(world.loop.operator, async () => {
       for (; !this.#isOver; await world.loop.pass(world.random.below(2 * LOOK_MS))) this.#lookEverywhere();
@@ -52,8 +53,8 @@ export class Custody {
   }
 
   /** Call it before the write is sent. */
-  expect(id: number, mayRepeat = (): boolean => false): void {
-    this.writes.set(id, { mayRepeat, holders: new Set(), isOnDisk: false, mayBeLost: false });
+  expect(id: number): void {
+    this.writes.set(id, { holders: new Set(), isOnDisk: false, mayBeLost: false });
   }
 
   noteAnswer(id: number, outcome: Outcome, durable: Durable = 0): void {
@@ -68,11 +69,11 @@ export class Custody {
       this.#fail('durable', `write ${id} was confirmed as ${durable} with only ${[...write.holders].join(', ')}`);
   }
 
-  /** Describes a write that counts more often than it may. */
-  findDoubled(): string | undefined {
+  /** Describes a write that counts more than once. */
+  #findDoubled(): string | undefined {
     for (const { node, value: ids } of readEverywhere(this.#world, this.#key, this.#read)) {
       const sorted = ids.toSorted((a, b) => a - b);
-      const id = sorted.find((one, i) => one === sorted[i + 1] && !this.writes.get(one)!.mayRepeat());
+      const id = sorted.find((one, i) => one === sorted[i + 1]);
       if (id !== undefined) return `${this.#key} at ${node} counts write ${id} more than once`;
     }
     return undefined;
@@ -80,7 +81,7 @@ export class Custody {
 
   /** Call it once the replicas have converged. Returns the writes that count. */
   async checkFinal(): Promise<readonly number[]> {
-    await this.#world.eventually('doubled', () => this.findDoubled());
+    await this.#world.eventually('doubled', () => this.#findDoubled());
     const copies = readEverywhere(this.#world, this.#key, this.#read);
     for (const { node, value } of copies) {
       const present = new Set(value);
@@ -100,11 +101,28 @@ export class Custody {
 
   /** Returns since when the process has held each of its writes. */
   #look(process: Process): ReadonlyMap<number, number> {
-    const { loop, plan } = this.#world;
-    const node = plan.partitions === 1 ? process.node : process.partitions?.held.get(this.#partition)?.copy?.node;
-    if (node === undefined) return new Map();
-    const held = this.#held.get(node.store) ?? { ids: [], since: new Map<number, number>() };
-    this.#held.set(node.store, held);
+    const { plan } = this.#world;
+    const copy = process.partitions?.held.get(this.#partition)?.copy;
+    const [node, parts] = plan.partitions === 1 ? [process.node, process.node?.parts] : [copy?.node, copy?.parts];
+    if (node === undefined || parts === undefined) return this.#heldAtEnd.get(process) ?? new Map();
+    if (!this.#held.has(node.store)) this.#follow(process, node, parts.engine);
+    return this.#lookInto(process, node);
+  }
+
+  /** The last writes of a store would escape the periodic looks, so take one more before it closes. */
+  #follow(process: Process, node: MerganserNode, engine: Engine): void {
+    const refuseReads = engine.refuseReads.bind(engine);
+    this.#held.set(node.store, { ids: [], since: new Map() });
+    engine.refuseReads = (error) => {
+      const held = this.#lookInto(process, node);
+      if (process.isEnding === true) this.#heldAtEnd.set(process, held);
+      refuseReads(error);
+    };
+  }
+
+  #lookInto(process: Process, node: MerganserNode): ReadonlyMap<number, number> {
+    const { loop } = this.#world;
+    const held = this.#held.get(node.store)!;
     let ids: readonly number[];
     try {
       ids = loop.inspect(process, () => this.#read(node.store));
@@ -151,6 +169,7 @@ export class Custody {
   }
 
   #fail(check: string, finding: string): never {
-    throw new CheckFailed(`${check}: of ${this.#key}, ${finding}`);
+    // A closing node might catch it.
+    throw (this.#world.failure ??= new CheckFailed(`${check}: of ${this.#key}, ${finding}`));
   }
 }

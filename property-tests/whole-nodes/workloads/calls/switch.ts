@@ -178,9 +178,9 @@ export class Switch {
   async #write(what: string, custody: Custody, id: number, durable: Durable, send: Send): Promise<Period> {
     const world = this.#world;
     const period = { from: world.loop.now, until: Infinity };
-    const hasId = KEEPS.idsCountOnce && world.faults.length > 0 && world.random.chance(30);
+    const hasId = world.faults.length > 0 && world.random.chance(30);
     const options = { durable, ...(hasId && { id: `${what} ${id}` }) };
-    custody.expect(id, () => !hasId && !KEEPS.repetitionsCountOnce && this.#mayHaveMoved(period));
+    custody.expect(id);
     const deliver = async ({ db }: Switch): Promise<Outcome> => {
       const outcome = await outcomeOf(world, `${what} ${id}, durable ${durable}`, send(db, options));
       custody.noteAnswer(id, outcome, durable);
