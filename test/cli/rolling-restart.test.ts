@@ -104,15 +104,20 @@ type Topology = [name: string, seeds: number[][]];
 describe('a rolling restart', () => {
   it.each<Topology>([
     ['two servers, one of them without seeds', [[], [0]]],
-    [
-      'two servers with the same seeds',
-      [
-        [0, 1],
-        [0, 1],
-      ],
-    ],
     ['three servers in a line', [[], [0], [1]]],
-    ...extent<Topology[]>([], [['three servers in a circle', [[1], [2], [0]]]]),
+    ...extent<Topology[]>(
+      [],
+      [
+        [
+          'two servers with the same seeds',
+          [
+            [0, 1],
+            [0, 1],
+          ],
+        ],
+        ['three servers in a circle', [[1], [2], [0]]],
+      ],
+    ),
   ])(
     'of %s loses no data',
     async (_, seeds) => {

@@ -59,21 +59,31 @@ describe('the replay', () => {
     expect(out.match(/JOIN|LEAVE|KILL/g)).toHaveLength(9);
   });
 
-  it('shows the correct figures after all regions were killed at the same moment', { timeout: 300_000 }, async () => {
-    const { status, out, err } = await replay('--synthetic', '--seed', '21', '--kill-all', '--json');
-    expect([status, err]).toEqual([0, '']);
-    const told = JSON.parse(out) as Record<string, unknown>;
-    const truth = truthOf(parseCalls(syntheticLines({ seed: 21 }), 'the day'));
-    expect([told['us'], told['eu'], told['ap']]).toEqual([truth, truth, truth]);
-    expect(told['killed']).toMatchObject({ region: 'all' });
-  });
+  const outages = [
+    { event: 'all regions were killed at the same moment', flag: '--kill-all', seed: 21, scale: 1, region: 'all' },
+    { event: 'a region was down for the second half', flag: '--outage', seed: 1, scale: 0.2, region: 'eu' },
+  ];
 
-  it('shows the correct figures after a region was down for the second half', { timeout: 300_000 }, async () => {
-    const { status, out, err } = await replay('--synthetic', '--scale', '0.2', '--outage', '--json');
-    expect([status, err]).toEqual([0, '']);
-    const truth = truthOf(parseCalls(syntheticLines({ seed: 1, scale: 0.2 }), 'the day'));
-    expect(JSON.parse(out)).toMatchObject({ us: truth, eu: truth, ap: truth, killed: { region: 'eu' } });
-  });
+  it.each(extent([], outages))(
+    'shows the correct figures after $event',
+    { timeout: 300_000 },
+    async ({ flag, seed, scale, region }) => {
+      const { status, out, err } = await replay(
+        '--synthetic',
+        '--seed',
+        `${seed}`,
+        '--scale',
+        `${scale}`,
+        flag,
+        '--json',
+      );
+      expect([status, err]).toEqual([0, '']);
+      const told = JSON.parse(out) as Record<string, unknown>;
+      const truth = truthOf(parseCalls(syntheticLines({ seed, scale }), 'the day'));
+      expect([told['us'], told['eu'], told['ap']]).toEqual([truth, truth, truth]);
+      expect(told['killed']).toMatchObject({ region });
+    },
+  );
 
   it('reports an invalid command line or file in one line', async () => {
     expect(await replay('--rate', 'fast', '--synthetic')).toMatchObject({

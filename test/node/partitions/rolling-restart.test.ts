@@ -1,5 +1,6 @@
 /** Nodes with partitions restart one after the other, while a client writes to all partitions. */
 import { describe, expect, it } from 'vitest';
+import { extent } from '../../../property-tests/runs.js';
 import { closeFailureOf } from '../../../src/node/create-node.js';
 import type { MerganserNode, NodeOptions } from '../../../src/node/index.js';
 import { freePort } from '../../../src/testing/real/free-port.js';
@@ -12,8 +13,13 @@ const KEYS = Array.from({ length: 12 }, (_, i) => `key${i}`);
 describe('a rolling restart with partitions', () => {
   it.each([
     { copies: 1, hasDisks: false },
-    { copies: 1, hasDisks: true },
-    { copies: 2, hasDisks: false },
+    ...extent(
+      [],
+      [
+        { copies: 1, hasDisks: true },
+        { copies: 2, hasDisks: false },
+      ],
+    ),
   ])('fails no write, and counts each once: %o', async ({ copies, hasDisks }) => {
     const options: NodeOptions[] = [];
     const nodes: MerganserNode[] = [];

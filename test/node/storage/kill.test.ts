@@ -6,7 +6,7 @@ import { causeOutages } from '../../../scripts/chaos/outage.js';
 import { atTheEnd } from '../nodes.js';
 import { extent } from '../../../property-tests/runs.js';
 
-const KILLS = extent(15, 100);
+const KILLS = extent(6, 100);
 
 it(
   'keeps every write that a disk has confirmed while all regions are killed again and again',
