@@ -80,6 +80,7 @@ import { RecordColumn } from './paging/record-column.js';
 import { Prefetcher } from './cells/prefetcher.js';
 import { VerifyingCells, VerifyingSlots } from './verification.js';
 import { countEntries, presence } from '../crdt/shares/presence.js';
+import type { SpoolPort } from './frames/spool.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -234,8 +235,8 @@ export class Replica {
    * Whether this process saves its writes to disk. Its actor is then known outside the process, and must not change.
    */
   isActorOnDisk = false;
-  /** Names a peer while clients must not use this replica, because it has only the removals of that peer's frame. */
-  shedFor: string | undefined;
+  /** Provides files for the frames that do not fit beside the data. */
+  spools: SpoolPort | undefined;
   /** Set if the node has a data folder. */
   spendingRecord: SpendingRecord | undefined;
   /** Called from time to time while a frame is decoded. Errors: OUT_OF_MEMORY. */

@@ -42,8 +42,6 @@ export class Link implements Origin {
   usesZstd = false;
   /** False while the transport applies backpressure. The driver sets it through `Replicator.writable`. */
   writable = true;
-  /** Whether no cells may be sent, because this replica lacks values (replication/shedding.ts). */
-  isIsolated = false;
   /** The shortest round trip that heartbeats have measured, which tells how far away the peer is. */
   leastRttMs: number = Number.POSITIVE_INFINITY;
 

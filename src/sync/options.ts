@@ -24,8 +24,6 @@ export interface DiskPort {
   isPending(dot: number): boolean;
   /** Saves all writes so far as soon as possible. */
   requestSync(): void;
-  /** Replaces the saved changes with a copy of the present data. */
-  requestCheckpoint?(): void;
 }
 
 const NO_DISK: DiskPort = { isPending: () => false, requestSync: () => undefined };
@@ -134,8 +132,6 @@ export interface ReplicatorOptions {
   readonly parkMs?: number;
   /** The first pause after a frame was refused for lack of memory. The pause doubles while memory stays short. */
   readonly postponeMs?: number;
-  /** Whether the removals of a frame that does not fit are carried out ahead of it (replication/shedding.ts). */
-  readonly sheds?: boolean;
   /** Maximum memory for the unapplied bulk transfers of one peer. */
   readonly maxStagedBytes?: number;
   /**
@@ -201,7 +197,6 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
 
   parkMs: 3000,
   postponeMs: 2000,
-  sheds: false,
   maxStagedBytes: MAX_STAGED_BULK_BYTES,
   maxAhead: 65_536,
   newcomerMs: 60_000,

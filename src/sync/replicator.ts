@@ -277,7 +277,7 @@ export class Replicator {
     this.actorReuse.tick(now);
     this.membership.tick(now);
     this.inquiries.tick(now);
-    if (!this.receiver.shedding.hasGaps) this.scrub.tick(now);
+    this.scrub.tick(now);
     this.#cleanUpClosedLinks();
   }
 

@@ -69,6 +69,7 @@ import { describeTransfer } from '../cluster/transfer-progress.js';
 import { Waits } from '../cluster/waits.js';
 import { Primaries } from '../primary/primaries.js';
 import { PastShares } from '../cluster/past-shares.js';
+import { awaitFreedValues } from '../cluster/freed-values.js';
 
 /** The name and the resources that `createNode` has chosen and opened for the node. */
 export interface NodeResources {
@@ -293,7 +294,6 @@ export class NodeParts {
       ...(timing && { downAfterMs: timing.downAfterMs }),
       compression: new Deflation(compress),
       memory: this.memory.limit,
-      sheds: true,
       ...(this.dataFolder && { disk: this.dataFolder.journal }),
       ...ofRole,
     });
@@ -306,6 +306,7 @@ export class NodeParts {
       spill: this.#options.spill,
       log: this.#options.log,
       fullMember: () => this.replicator.fullMember,
+      isPostponing: () => this.replicator.receiver.isPostponingAny,
       host: this.host?.memory,
     });
   }
@@ -378,7 +379,7 @@ export class NodeParts {
       predatesData: (member) => this.#predatesData(member),
       // After a restart, the node may wait briefly in order to continue writing as the actor of its previous run.
       awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
-      preparation: () => this.#documentCheck(),
+      preparation: () => this.#freedValues() ?? this.#documentCheck(),
       buildsIndexes: () => this.engine.hasIndexWork,
       transfer: () => describeTransfer(this.#supplies(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),
@@ -390,6 +391,12 @@ export class NodeParts {
       },
       ...this.role.readinessOptions(),
     });
+  }
+
+  #freedValues(): string | undefined {
+    const { dataFolder, driver, engine, replicator } = this;
+    if (dataFolder === undefined || this.isAlone) return undefined;
+    return awaitFreedValues(dataFolder.members, engine.replica, replicator.membership, (node) => driver.hasCaughtUpWith(node));
   }
 
   #documentCheck(): string | undefined {

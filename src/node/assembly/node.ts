@@ -73,7 +73,6 @@ import { Turn } from '../../system/turn.js';
 import { exportChanges } from '../storage/export-changes.js';
 import type { ChangePage } from '../../protocol/changes.js';
 import { type ChangesOptions, followStore } from './embedded-changes.js';
-import { describeShedding } from '../memory/memory-messages.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
@@ -201,7 +200,7 @@ export class MerganserNode {
   get #mayRunObjectWork(): boolean {
     const { admin, engine, readiness } = this.#parts;
     // Stop during the last uploads of an exit. Otherwise, documents changed at other nodes would keep adding uploads.
-    if (this.#exit.isAboutToEnd || engine.replica.shedFor !== undefined) return false;
+    if (this.#exit.isAboutToEnd) return false;
     // `refusal` is set while the cluster rejects this process. A fenced engine refuses writes: it is evicted or
     // stopping.
     return readiness.isReady && admin.refusal === undefined && !engine.isFenced;
@@ -216,8 +215,6 @@ export class MerganserNode {
   get joiningReason(): string | undefined {
     if (this.#exit.isClosing) return undefined;
     const { partitions, readiness } = this.#parts;
-    const { shedFor } = this.#parts.engine.replica;
-    if (shedFor !== undefined) return describeShedding(shedFor);
     // `lateTransfer` is set if the node began to serve an empty store, and an older member's data is still arriving.
     if (readiness.isReady) return readiness.lateTransfer ?? partitions?.joiningReason;
     const { storage } = this;
@@ -540,7 +537,6 @@ export class MerganserNode {
     const isIntact = dataFolder.status.damage === undefined;
     this.#parts.hasOwnData = isIntact && engine.replica.vv.dots.some((writeCount) => writeCount > 0);
     if (saved === undefined) return;
-    this.#parts.replicator.receiver.shedding.restore(saved.gaps ?? []);
     if (saved.clusterIds !== undefined && this.#options.listen !== undefined)
       this.#parts.replicator.membership.clusterId.adopt({ ids: saved.clusterIds, isEstablished: true });
     // `saved` is the member table from the folder. `membersOf` returns undefined if this node has never used the

@@ -637,7 +637,6 @@ export class Driver implements TransportEvents, GroupedDriver {
   #carryOutOutputs(): void {
     const { memberFile, replicator } = this.#options;
     if (this.#hasLargeWork() && !this.#isStopped) this.#scheduleLargeWork();
-    memberFile?.noteGaps(replicator.receiver.shedding.saved);
     // Hold back all outputs while a change of the member table is not on disk. Otherwise this node could give part of a
     // bounded counter's quota to a new member, crash, and restart without knowing that member. `ensureSaved` starts the
     // write, and calls this method again afterwards.

@@ -24,7 +24,7 @@ import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
 import { Spill } from './spill.js';
 import { reservedBytes, WorkingSet } from './working-set.js';
-import { describeShedding } from './memory-messages.js';
+import { Spools } from './spools.js';
 
 /** `#releaseCopiesIfDue` can force a garbage collection, so it then pauses this many times as long. */
 const COPIES_PAUSE_FACTOR = 20;
@@ -40,6 +40,8 @@ export interface MemoryControlOptions {
   readonly log: NodeLog;
   /** Returns another node that is short of memory, if there is one. This node then refuses writes too. */
   readonly fullMember: () => FullMember | undefined;
+  /** Whether the frames of a peer are refused for lack of room. */
+  readonly isPostponing?: () => boolean;
   /** For the copy of a partition: the control of its node. */
   readonly host?: MemoryControl | undefined;
 }
@@ -56,6 +58,8 @@ export class MemoryControl {
   readonly #documentCacheBytes: number;
   readonly #log: NodeLog;
   readonly #spill: Spill | undefined;
+  readonly #spools: Spools;
+  readonly #isPostponing: (() => boolean) | undefined;
   readonly #eviction: CacheEviction;
   readonly #workingSet: WorkingSet;
   /** False if the application or other processes had used up the memory before the node read any data. */
@@ -65,7 +69,7 @@ export class MemoryControl {
   /** Whether a transfer has been staged since the node last had room. */
   #hasStaged = false;
 
-  constructor(engine: Engine, { maxBytes, folder, spill, log, fullMember, host }: MemoryControlOptions) {
+  constructor(engine: Engine, { maxBytes, folder, spill, log, fullMember, isPostponing, host }: MemoryControlOptions) {
     this.#engine = engine;
     this.#engines = (host ? host.#engines : new Set<Engine>()).add(engine);
     this.#controls = (host ? host.#controls : new Set<MemoryControl>()).add(this);
@@ -115,6 +119,8 @@ export class MemoryControl {
       folder === undefined
         ? undefined
         : new Spill(engine, this.limit, spillStoreIn(folder, spill), host && host.#spill);
+    this.#spools = engine.replica.spools = new Spools(this.limit, folder);
+    this.#isPostponing = isPostponing;
     engine.admitWrites = this.#admit;
     this.#installMemoryChecks();
     this.#documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
@@ -147,7 +153,6 @@ export class MemoryControl {
   /** Frees memory if it is short. Must be called regularly, because writes of other regions do not pass `#admit`. */
   check(mayMeasure = true): void {
     const { beforeImages, snapshotCopies } = this.#engine.replica;
-    if (this.#engine.replica.shedFor !== undefined) this.#engine.admitWrites = this.#admit;
     if (!this.#isCopy) this.#releaseCopiesIfDue();
     this.#workingSet.step(performance.now(), this.limit.isFull);
     this.#engine.replica.orderTrees.releaseIdle();
@@ -201,11 +206,16 @@ export class MemoryControl {
   }
 
   spillProblems(): string[] {
-    return this.#spill?.problems() ?? [];
+    const problems = this.#spill?.problems() ?? [];
+    const { problem } = this.#spools;
+    if (problem === undefined || this.#isPostponing?.() !== true) return problems;
+    const remedy = 'free disk space there, or start the node with TMPDIR set to a folder with room';
+    return [...problems, `DISK_FAILED: a peer's data fits neither beside the old nor into a file (${problem}): ${remedy}`];
   }
 
   close(): void {
     this.#spill?.close();
+    this.#spools.close();
     if (!this.#isCopy) return this.#workingSet.stop();
     const { beforeImages, snapshotCopies } = this.#engine.replica;
     this.#engines.delete(this.#engine);
@@ -240,8 +250,6 @@ export class MemoryControl {
    * call. Errors: OUT_OF_MEMORY.
    */
   readonly #admit = (): number => {
-    const { shedFor } = this.#engine.replica;
-    if (shedFor !== undefined) throw new MerganserError('OUT_OF_MEMORY', `this node is ${describeShedding(shedFor)}`);
     // If memory is short, first move and evict some values. Only `limit` decides whether the write is refused.
     this.#releaseSome();
     // All stores of the node write into the same free memory.

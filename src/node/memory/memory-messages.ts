@@ -24,8 +24,3 @@ export function describeUse(use: MemoryUse): string {
 export function formatPercent(share: number): string {
   return `${Math.round(100 * share)} %`;
 }
-
-/** Why a node serves nobody while it makes room for a frame (sync/replication/shedding.ts). */
-export function describeShedding(peer: string): string {
-  return `catching up with ${peer}, whose data fits only in place of the old; if it is down, start it, or evict it and lose the keys that it has overwritten`;
-}

@@ -2,9 +2,9 @@
  * A temporary file in the data folder. While memory is short, the node moves values there (crdt/memory/spilled-bytes.ts).
  *
  * The file is unlinked as soon as it is open, so the system frees its space when the process ends, even after a crash.
- * Windows cannot do that, so there the file stays until the next start replaces it.
+ * Windows cannot do that, so there the file is removed when it is closed.
  */
-import { readSync } from 'node:fs';
+import { readSync, rm } from 'node:fs';
 import { join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import type { SpillFile } from '../../crdt/memory/spilled-bytes.js';
@@ -24,8 +24,8 @@ export class DiskSpillFile implements SpillFile {
   problem: string | undefined;
 
   /** The file is created when it is first needed. */
-  constructor(folder: string) {
-    this.#path = join(folder, NAME);
+  constructor(folder: string, name: string = NAME) {
+    this.#path = join(folder, name);
   }
 
   /** Returns whether the write succeeded. If not, `problem` has the reason. */
@@ -59,7 +59,9 @@ export class DiskSpillFile implements SpillFile {
   }
 
   close(): void {
-    if (this.#descriptor !== undefined) closeOpened(this.#descriptor);
+    if (this.#descriptor === undefined) return;
+    closeOpened(this.#descriptor);
+    if (process.platform === 'win32') rm(this.#path, { force: true, maxRetries: 3 }, () => undefined);
     this.#descriptor = undefined;
   }
 

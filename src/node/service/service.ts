@@ -28,7 +28,6 @@ import { type Caller, NotLoaded } from './caller.js';
 import { isQuickWrite } from './operations.js';
 import { loadFor } from './read-through.js';
 import type { Target } from './target.js';
-import { describeShedding } from '../memory/memory-messages.js';
 
 export interface NodeIdentity {
   readonly node: string;
@@ -90,7 +89,6 @@ export class Service {
   #isRefusedByPeers = false;
   /** A node that was ready stays so. */
   #wasReady = false;
-  #wasShedding = false;
 
   constructor(options: ServiceOptions) {
     this.store = options.store;
@@ -143,7 +141,6 @@ export class Service {
 
   /** Whether `refusal` is undefined. Creates no error. */
   get isServing(): boolean {
-    if (this.store.replica.shedFor !== undefined) return false;
     return !this.#isStopping && !this.#isRefusedByPeers && (this.#wasReady ||= this.#isReady());
   }
 
@@ -152,8 +149,6 @@ export class Service {
     if (this.isServing) return undefined;
     if (this.#isStopping) return new MerganserError('SHUTTING_DOWN', 'the node is stopping');
     if (this.#isRefusedByPeers) return new MerganserError('NOT_READY', 'all other nodes refuse this node');
-    const { shedFor } = this.store.replica;
-    if (shedFor !== undefined) return new MerganserError('NOT_READY', `the node is ${describeShedding(shedFor)}`);
     return new MerganserError('NOT_READY', 'the node is still joining its cluster');
   }
 
@@ -200,9 +195,6 @@ export class Service {
   /** Called at the end of each step of the driver, after it has processed acknowledgements and notified watchers. */
   step(): void {
     this.durability.answerDurable();
-    const isShedding = this.store.replica.shedFor !== undefined;
-    if (isShedding && !this.#wasShedding) this.#disconnect();
-    this.#wasShedding = isShedding;
     for (const frontend of this.frontends) frontend.push?.();
   }
 

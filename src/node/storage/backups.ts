@@ -21,7 +21,6 @@ import { Undelete } from './undelete.js';
 import type { BackupSlices } from '../../objects/blobs/backup-slices.js';
 import type { BackedCollections } from '../../objects/documents/backed-collections.js';
 import type { RestoredDocuments } from '../../objects/documents/document-restore.js';
-import { describeShedding } from '../memory/memory-messages.js';
 
 export interface BackupsOptions {
   readonly store: Engine;
@@ -58,11 +57,7 @@ export class Backups {
     const { store, cluster, secret, log } = this.#options;
     const slices = await this.#options.slices()?.beginBackup();
     try {
-      for await (const part of writeBackup(store.replica, cluster, secret, slices)) {
-        const { shedFor } = store.replica;
-        if (shedFor !== undefined) throw new MerganserError('NOT_READY', `the node is ${describeShedding(shedFor)}`);
-        yield part;
-      }
+      yield* writeBackup(store.replica, cluster, secret, slices);
     } catch (error) {
       // Log the reason, because a download that has begun can no longer report it to the client.
       if (error instanceof MerganserError) log.warn({ code: error.code }, `ended a backup: ${error.message}`);

@@ -143,11 +143,6 @@ export class JournalFiles {
     return this.#room < CHECKPOINT_GROWTH * Math.max(this.#checkpointBytes, bytes) - bytes;
   }
 
-  /** The files hold removed data that the next start has no memory for. */
-  requestCheckpoint(): void {
-    this.#droppedGhostBytes = Number.POSITIVE_INFINITY;
-  }
-
   /**
    * A checkpoint is due in any of these cases:
    * - the ghosts in the files would take too much memory at the next start;

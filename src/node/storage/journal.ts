@@ -255,11 +255,6 @@ export class Journal implements DiskPort {
     return this.#problem === undefined && this.synced.get(this.#replica.self) < dot;
   }
 
-  requestCheckpoint(): void {
-    this.#files.requestCheckpoint();
-    this.#filesCheckedAt = Number.NEGATIVE_INFINITY;
-  }
-
   /** Calls `fsync` as soon as all changes up to now are written, regardless of the policy. */
   requestSync(): void {
     if (this.#isSyncMicrotaskQueued) return;

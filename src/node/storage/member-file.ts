@@ -23,7 +23,6 @@ import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { NodeLog } from '../runtime/log.js';
 import type { Disk } from './disk.js';
 import { RecordEncoder, RecordReader } from './records.js';
-import type { SavedGap } from '../../sync/replication/shedding.js';
 
 const NAME = 'members';
 /** The name of the file while it is being written. */
@@ -39,6 +38,11 @@ export interface MemberProcess {
   readonly incarnation: number;
 }
 
+export interface SavedGap {
+  readonly node: string;
+  readonly top: readonly (readonly [node: string, incarnation: number, dot: number])[];
+}
+
 /** The members that a node knew, and its name. */
 export interface SavedMembers extends SavedTable {
   readonly node: string;
@@ -46,7 +50,7 @@ export interface SavedMembers extends SavedTable {
   readonly incarnation?: number;
   /** The members whose data the node was waiting for (../cluster/awaited-members.ts); absent if there are none. */
   readonly awaited?: readonly MemberProcess[] | undefined;
-  /** The frames for which it has freed values (sync/replication/shedding.ts). */
+  /** The frames for which release 0.5 has freed values (../cluster/freed-values.ts). */
   readonly gaps?: readonly SavedGap[] | undefined;
   /** The IDs of its cluster (sync/membership/cluster-id.ts). */
   readonly clusterIds?: readonly string[] | undefined;
@@ -60,6 +64,7 @@ export class MemberFile {
    * node keeps waiting, instead of serving an empty store. Assign a new array; the next `ensureSaved` writes it.
    */
   awaited: readonly MemberProcess[] = [];
+  gaps: readonly SavedGap[] | undefined;
   readonly #disk: Disk;
   readonly #log: NodeLog;
   readonly #isAlone: () => boolean;
@@ -71,7 +76,6 @@ export class MemberFile {
    * The result of `essentialsOf` for the last successful write. The file is rewritten only when that result changes.
    */
   #writtenEssentials = '';
-  #gaps: readonly SavedGap[] | undefined;
   #comparedIds: readonly string[] | undefined;
   /** The last seen value of `Disk.replacements`, which rises when the data folder is recreated after a deletion. */
   #replacements = 0;
@@ -104,15 +108,10 @@ export class MemberFile {
     return disk.remove(NAME);
   }
 
-  /** The next `ensureSaved` writes them. */
-  noteGaps(gaps: readonly SavedGap[] | undefined): void {
-    if (gaps !== this.#gaps) this.#lastCompared = undefined;
-    this.#gaps = gaps;
-  }
-
   /** Reads the file at startup. Remembers its contents, because later writes must preserve parts of them. */
   async load(): Promise<SavedMembers | undefined> {
     this.#loaded = await MemberFile.read(this.#disk);
+    this.gaps = this.#loaded?.gaps;
     return this.#loaded;
   }
 
@@ -138,7 +137,7 @@ export class MemberFile {
     this.#comparedIds = clusterIds;
     const members = {
       ...this.#membersToSave(membership),
-      gaps: this.#gaps,
+      gaps: this.gaps,
       clusterIds,
       awaited: this.awaited.length > 0 ? this.awaited : undefined,
     };

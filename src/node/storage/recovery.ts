@@ -226,7 +226,7 @@ export class Recovery {
         await this.#finishMerging();
         // The checkpoint is the first frame of its file, and `reader.frames` counts completed frames.
         const isInCheckpoint = isCheckpoint && reader.frames === 0;
-        reader.read(message);
+        for (const _ of reader.readInSteps(message)) await this.#finishMerging();
         if (isInCheckpoint) this.#checkpointBytes = records.bytes;
         this.#readBytes = bytesOfEarlierFiles + records.bytes;
         preallocation.noteProgress(records.bytes, size);

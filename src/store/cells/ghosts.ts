@@ -17,13 +17,14 @@
 import { hasDotsBeyond, hasDotsWithin, joinDotsInto } from '../../crdt/merge/chain.js';
 import { isResetKnownToWriters } from '../../crdt/merge/resettable-sums.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
-import type { VersionVector } from '../../crdt/version-vector.js';
+import { VersionVector } from '../../crdt/version-vector.js';
 import { GHOST, INTERNAL, WATCHED } from './cells.js';
 import type { KeyOrder } from '../indexes/key-order.js';
 import type { BeforeImages } from '../snapshots/before-images.js';
 import type { ReplicaCore } from '../replica-core.js';
 import { register } from '../../crdt/register/register.js';
 import { hasRuns } from '../../crdt/register/register-runs.js';
+import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 
 /** The parts of the replica from which ghosts are removed. */
 interface ReplicaParts extends ReplicaCore {
@@ -120,11 +121,17 @@ export class Ghosts {
       overlay?.resolve(cell);
       // A cell that was written again or is now watched leaves the queue. A ghost that is still needed is requeued.
       if (!this.#isUnwatchedGhost(cell)) cells.setFlag(cell, GHOST, false);
-      else if (this.#isObsolete(cell, seen, stable, exemptions) && !this.#isReferenced(cell)) dropped.add(cell);
+      else if (this.#isObsolete(cell, seen, stable, exemptions) && !this.isReferenced(cell)) dropped.add(cell);
       else this.#enqueue(cell);
     }
     if (dropped.size > 0) this.#drop(dropped);
     return dropped.size;
+  }
+
+  /** Drops the cells without any state, for which no member waits. */
+  *dropEmpty(): Steps<void> {
+    const nothing = new VersionVector();
+    for (let left = this.count; left > 0; left -= ITEMS_PER_STEP, yield) this.collect(nothing, nothing, ITEMS_PER_STEP);
   }
 
   /** Removes and returns the first ghost of the queue, which must not be empty. */
@@ -152,7 +159,7 @@ export class Ghosts {
   }
 
   /** Whether a snapshot, a backup or an unfinished frame refers to the cell by its number. */
-  #isReferenced(cell: number): boolean {
+  isReferenced(cell: number): boolean {
     const replica = this.#replica;
     for (const isInBackup of replica.backups) if (isInBackup(cell)) return true;
     return replica.beforeImages.isReferenced(cell) || replica.merger.isArriving(cell) || replica.isInTransfer(cell);
@@ -213,7 +220,7 @@ export class Ghosts {
     const isQueued = cells.hasFlag(parent, GHOST);
     if (isQueued) return;
     // A referenced container cannot be dropped yet, so let `reindex` queue it for a later `collect`.
-    if (this.#isReferenced(parent)) this.#replica.reindex(parent);
+    if (this.isReferenced(parent)) this.#replica.reindex(parent);
     else dropped.add(parent);
   }
 

@@ -28,6 +28,8 @@ export interface DecodedFrame {
   readonly removesOmitted: boolean;
   /** A version vector that covers all ghosts that the sender has dropped (ghosts.ts). */
   readonly ghostFloor: VersionVector;
+  /** Runs first when a spooled frame is applied (sync/bulk/spooled-transfer.ts). */
+  readonly makeRoom?: () => void;
 }
 
 /** Wraps the staging area of a large frame in a `DecodedFrame`. */

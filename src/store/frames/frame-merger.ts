@@ -39,11 +39,13 @@ import { type MergeTarget, Overlay } from './overlay.js';
 import { StagingArea } from './staging-area.js';
 import type { Pager } from '../paging/pager.js';
 import type { ReplicaCore } from '../replica-core.js';
+import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 
 /** The parts of the replica into which frames are merged. */
 interface ReplicaParts extends ReplicaCore {
   readonly actors: ActorTable;
   readonly pager: Pager;
+  keyCellOf(cell: number): number;
   /** Earlier states of cells, for open snapshots. `save` must be called before a cell changes. */
   readonly beforeImages: BeforeImages;
   /** Bounded counters that have changed, so that their rights may have to be redistributed among the nodes. */
@@ -152,6 +154,7 @@ export class FrameMerger implements MergeTarget {
     const { vv, cells, ghostFloor: ownFloor } = this.#replica;
     // There is at most one overlay.
     this.finish();
+    for (const { makeRoom } of frames) makeRoom?.();
     this.#lastOverlayId++;
     // The cells are merged after `vv` has risen, so keep the present vector as their context.
     const contextBefore = vv.clone();
@@ -164,6 +167,25 @@ export class FrameMerger implements MergeTarget {
     // A handle (the API object of a key) caches the number of its cell, and would read the unmerged state. Invalidate
     // these caches: the next lookup merges the overlay into the cell.
     cells.lookupVersion++;
+  }
+
+  /** Merges the cells of a frame that do not grow. The caller must apply the frame in the same step. */
+  *freeAhead(frame: DecodedFrame, area: StagingArea): Steps<void> {
+    const { beforeImages, cells, changes, vv } = this.#replica;
+    for (let cell = 1; cell < cells.end; cell++) {
+      if (cell % ITEMS_PER_STEP === 0) yield;
+      if (area.has(cell) && area.spool?.grows(cell) !== true) {
+        area.load(cell);
+        const head = area.takeState(cell);
+        beforeImages.save(cell);
+        this.#mergeCell(cell, vv, frame, head);
+        area.releaseState(cell, head);
+      } else if (frame.removesOmitted && !area.refersTo(cell) && cells.exists(cell)) {
+        this.forgetCoveredWrites(cell, frame.ghostFloor);
+        // The cell may be dropped before the watchers of its key have seen it in the feed.
+        if (cells.isChild(cell)) changes.touch(this.#replica.keyCellOf(cell));
+      }
+    }
   }
 
   /** Merges the overlay into a cell and, for a container such as a set or map, into all cells below it. */
@@ -224,8 +246,10 @@ export class FrameMerger implements MergeTarget {
    * @param cells the cells of the frame
    */
   abandon(cells: StagingArea | readonly number[]): void {
-    if (cells instanceof StagingArea) this.#abandoned.push(cells);
-    else for (const cell of cells) this.#replica.reindex(cell);
+    if (cells instanceof StagingArea) {
+      cells.spool?.close();
+      this.#abandoned.push(cells);
+    } else for (const cell of cells) this.#replica.reindex(cell);
     if (this.#abandoned.length > MAX_ABANDONED) this.#cleanUpAbandoned(Number.POSITIVE_INFINITY);
   }
 

@@ -23,6 +23,10 @@ import { RaisedContexts } from './causal-contexts.js';
 import type { DecodedFrame } from './decoded-frame.js';
 import { SEGMENT_CELLS, type StagingArea, UNLISTED_COST } from './staging-area.js';
 import { NO_CELL } from '../cells/cells.js';
+import type { Spool } from './spool.js';
+
+/** Reading and decoding this much takes about as long as merging a cell. */
+const SPOOLED_BYTES_PER_CELL = 512;
 
 /** The functions of the replica into which the frames are merged. */
 export interface MergeTarget {
@@ -68,6 +72,9 @@ export class Overlay {
   #unmerged = 0;
   /** The next cell number for the background merge (`advance`). All lower numbers are resolved. */
   #cursor = 0;
+  /** With a spool, an earlier pass merges the cells that do not grow, which makes room for the others. */
+  #earlyCursor = 0;
+  readonly #spool: Spool | undefined;
   /** The cell that is being merged. */
   #resolving = NO_CELL;
   /** Containers whose children are all resolved. */
@@ -94,6 +101,8 @@ export class Overlay {
     this.#previousVector = previousVector;
     this.#removesOmitted = frames.some(({ removesOmitted }) => removesOmitted);
     this.#end = end;
+    this.#spool = frames[0]?.area?.spool;
+    assert(frames.length === 1 || frames.every(({ area }) => !area?.spool), 'a spooled frame is applied by itself');
   }
 
   /** Upper limit of the number of cells still to be merged; 0 if none are left. */
@@ -122,10 +131,22 @@ export class Overlay {
   /** Merges about `maxCells` cells in the background. Skipping a cell uses only a fraction of the budget of a merge. */
   advance(maxCells: number): void {
     for (let budget = maxCells; budget > 0 && this.pending > 0;) {
-      if (this.#cursor % SEGMENT_CELLS === 0) this.#skipEmptySegments();
-      const hasMerged = this.#mergeLayers(this.#cursor++);
-      budget -= hasMerged ? 1 : UNLISTED_COST;
+      const decodedBytes = this.#spool?.decodedBytes ?? 0;
+      budget -= this.#mergeNext() ? 1 : UNLISTED_COST;
+      budget -= ((this.#spool?.decodedBytes ?? 0) - decodedBytes) / SPOOLED_BYTES_PER_CELL;
     }
+    if (this.pending === 0) this.#spool?.close();
+  }
+
+  #mergeNext(): boolean {
+    if (this.#spool !== undefined && this.#earlyCursor < this.#end) {
+      const cell = this.#earlyCursor++;
+      return !this.#spool.grows(cell) && this.#mergeLayers(cell);
+    }
+    if (this.#cursor % SEGMENT_CELLS === 0) this.#skipEmptySegments();
+    // If the disk fails, the cursor must not have passed the cell.
+    if (this.#spool !== undefined) this.#layers[0]?.area.load(this.#cursor);
+    return this.#mergeLayers(this.#cursor++);
   }
 
   /**
@@ -172,6 +193,7 @@ export class Overlay {
 
   /** Merges the state that one frame has for the cell. */
   #mergeListed(cell: number, context: VersionVector, frame: DecodedFrame, area: StagingArea): void {
+    area.load(cell);
     this.#unmerged--;
     // The usual case: the cell is new here, and its received state already lies in the home slot, its final place.
     const isAdopted = area.isInHome(cell) && this.#target.adoptHomeSlot(cell, context, frame);

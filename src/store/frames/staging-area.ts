@@ -24,6 +24,8 @@
  *   PACKED − n        the state is number n of the packed states (packed-states.ts)
  *   MERGED            the state has been merged
  *
+ * A state can also wait in a file (`spool`), until `load` brings it here.
+ *
  * The frame can also refer to a cell that it does not contain, such as the parent of a listed one. Such a cell is
  * *pinned*: it has the entry MERGED from the start, which protects it from being dropped.
  *
@@ -42,6 +44,7 @@ import type { Pager } from '../paging/pager.js';
 import { PackedStates } from './packed-states.js';
 import { HEAD } from '../../crdt/memory/slot-layout.js';
 import type { ReplicaCore } from '../replica-core.js';
+import type { Spool } from './spool.js';
 
 const SEGMENT_BITS = 12;
 const MASK = (1 << SEGMENT_BITS) - 1;
@@ -77,6 +80,7 @@ export class StagingArea {
   readonly slots: Slots;
   /** Number of listed cells that are not merged yet. */
   unmerged = 0;
+  spool: Spool | undefined;
   readonly #replica: ReplicaParts;
   /** The entry of each cell, in segments of SEGMENT_CELLS. */
   readonly #segments: (Int32Array | undefined)[] = [undefined];
@@ -94,7 +98,7 @@ export class StagingArea {
 
   /** Whether the frame has a state of the cell that is not merged yet. */
   has(cell: number): boolean {
-    return isUnmerged(this.#entryOf(cell));
+    return isUnmerged(this.#entryOf(cell)) || this.spool?.has(cell) === true;
   }
 
   /** Whether the frame has, or had, a state of the cell, or the cell is pinned. */
@@ -103,15 +107,61 @@ export class StagingArea {
   }
 
   /** Lists a cell with its received state, which replaces or completes an earlier state of the cell. */
-  add(cell: number, head: number): void {
+  add(cell: number, head: number, mayPack = true): void {
     const previousEntry = this.#entryOf(cell);
     // A type with `divide` sends a very large state in several parts.
     const isFurtherPart = isInSlots(previousEntry) && this.#replica.type(cell).divide !== undefined;
-    if (isFurtherPart) return this.#addPart(cell, headIn(previousEntry), head);
+    if (isFurtherPart) return this.#setEntry(cell, entryOfState(this.#joinParts(cell, headIn(previousEntry), head)));
     if (isUnmerged(previousEntry)) this.#discardState(cell, previousEntry);
     else this.unmerged++;
     const entry = this.#tryMoveToHome(cell, head);
-    this.#setEntry(cell, isInSlots(entry) ? this.#tryPack(cell, head) : entry);
+    this.#setEntry(cell, mayPack && isInSlots(entry) ? this.#tryPack(cell, head) : entry);
+  }
+
+  /** Like `add`, for a state in the spool. */
+  addSpooled(cell: number, position: number, length: number): void {
+    const type = this.#replica.type(cell);
+    const entry = this.#entryOf(cell);
+    if (!this.has(cell)) this.unmerged++;
+    if (isUnmerged(entry) && type.divide === undefined) {
+      this.#discardState(cell, entry);
+      this.#setEntry(cell, MERGED);
+    }
+    this.pin(cell);
+    (this.spool as Spool).list(cell, type, position, length);
+  }
+
+  /**
+   * Moves the state of a cell from the spool into memory, if it is there. Errors: DISK_FAILED; nothing has changed then.
+   * @param keep is given if the state will stay for a while, and sees it first
+   */
+  load(cell: number, keep?: (head: number) => unknown): void {
+    if (this.spool?.has(cell) !== true) return;
+    const head = this.#decodeSpooled(this.spool, cell);
+    keep?.(head);
+    this.spool.unlist(cell);
+    if (!this.has(cell)) this.unmerged--;
+    this.add(cell, head, keep !== undefined);
+  }
+
+  /** Shows the state of a cell in memory, and that in the spool. Both stay where they are. */
+  inspect(cell: number, visit: (head: number, isSpooled: boolean) => void): void {
+    if (isUnmerged(this.#entryOf(cell))) {
+      const head = this.takeState(cell);
+      visit(head, false);
+      this.add(cell, head);
+    }
+    if (this.spool?.has(cell) !== true) return;
+    const head = this.#decodeSpooled(this.spool, cell);
+    visit(head, true);
+    this.releaseState(cell, head);
+  }
+
+  #decodeSpooled(spool: Spool, cell: number): number {
+    let head: number | undefined;
+    for (const part of spool.decode(cell, this.#replica.type(cell), this.slots))
+      head = head === undefined ? part : this.#joinParts(cell, head, part);
+    return head as number;
   }
 
   /** Returns the entry of the cell. */
@@ -130,11 +180,11 @@ export class StagingArea {
   }
 
   /** Merges another part of a very large state into the parts received so far, which begin at `head`. */
-  #addPart(cell: number, head: number, partHead: number): void {
+  #joinParts(cell: number, head: number, partHead: number): number {
     const { slots } = this;
     const merged = this.#replica.type(cell).merge(slots, head, NO_CONTEXT, slots, partHead, NO_CONTEXT);
     this.releaseState(cell, partHead);
-    this.#setEntry(cell, entryOfState(merged));
+    return merged;
   }
 
   /**

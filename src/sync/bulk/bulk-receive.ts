@@ -5,8 +5,8 @@
  * COMMIT, because a frame must be applied completely or not at all.
  *
  *   BEGIN                 the constructor, or `resume` if an interrupted transfer continues (receive-sessions.ts)
- *   CHUNK                 `receiveChunk`
- *   COMMIT                `finish`
+ *   CHUNK                 `spoolIfDue`, `receiveChunk`
+ *   COMMIT                `prepare` if chunks have gone to a file (spooled-transfer.ts), then `finish`
  *   the transfer fails    `abandon`
  *
  * A cell is *defined* by the first message that has its key; later messages have only its number. A new cell is created
@@ -33,6 +33,10 @@ import type { FrameVectors } from '../wire/frame.js';
 import { checkOwnWrites } from '../replication/diverged-writes.js';
 import type { ActorNumbers } from '../wire/actor-numbers.js';
 import { isActorKind, NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
+import type { Steps } from '../../base/steps.js';
+import type { SpoolPort } from '../../store/frames/spool.js';
+import { SpooledTransfer, type Verdict } from './spooled-transfer.js';
+import type { SurveyedFrame } from './survey.js';
 
 /**
  * How often a transfer may repeat each cell, on average. The sender repeats the cells that change during the transfer,
@@ -87,10 +91,15 @@ export class BulkReceive {
   #reference = new VersionVector();
   /** The maximum of the references that arrived over earlier links. On each link, the references start from empty. */
   readonly #earlierReferences = new VersionVector();
+  /** Undefined if a file would not help: an empty replica has nothing to replace. */
+  readonly #spools: SpoolPort | undefined;
+  #spooled: SpooledTransfer | undefined;
+  #isWithoutDisk = false;
 
   constructor(replica: Replica, begin: Begin, keepsKnownValues = false) {
     this.#keepsKnownValues = keepsKnownValues;
     this.#replica = replica;
+    this.#spools = !keepsKnownValues && replica.vv.dots.some((n) => n > 0) ? replica.spools : undefined;
     this.#staging = replica.merger.openStagingArea();
     this.id = begin.id;
     this.expected = begin.expectedCells;
@@ -109,6 +118,34 @@ export class BulkReceive {
    */
   get stagedBytes(): number {
     return this.#staging.slots.bytes + this.bytes;
+  }
+
+  get isSpooled(): boolean {
+    return this.#spooled !== undefined;
+  }
+
+  /** Whether the transfer needed a file, and no disk had room for it. */
+  get lacksDisk(): boolean {
+    return this.#spooled?.hasDiskFailed ?? this.#isWithoutDisk;
+  }
+
+  /** Call it before each message with cells. Returns whether the message will go to a file, and so needs no memory. */
+  spoolIfDue(bytes: number): boolean {
+    const port = this.#spools;
+    const mayBegin = port !== undefined && !this.isSpooled && !this.#isWithoutDisk;
+    if (mayBegin && (!port.hasMemoryFor(bytes) || port.isDue(this.stagedBytes))) {
+      if (port.hasDiskFor(bytes)) this.#spooled = new SpooledTransfer(this.#replica, this.#staging, port, this.expected);
+      else this.#isWithoutDisk = true;
+    }
+    return this.isSpooled && !this.lacksDisk;
+  }
+
+  /** For a spooled transfer: takes the cells in COMMIT, and finds out whether the frame fits. */
+  *prepare(r: Reader, actors: ActorNumbers, frame: SurveyedFrame, sliceCells: number): Steps<Verdict> {
+    assert(this.#spooled !== undefined, 'only a spooled transfer is prepared');
+    this.#checkReferences(frame.top);
+    this.#stage(r, actors, frame.top);
+    return yield* this.#spooled.prepare(frame, sliceCells);
   }
 
   /** Continues the transfer over another link. */
@@ -148,11 +185,26 @@ export class BulkReceive {
     { top, ghostFloor }: FrameVectors,
     removesOmitted: boolean,
   ): DecodedFrame | undefined {
+    this.#checkReferences(top);
+    const frame = frameOf(this.#staging, top, removesOmitted, ghostFloor);
+    const spooled = this.#spooled;
+    const passNumbers = (): void => void (receiver.cells = receiver.cells.mergeWithTransfer(this.cellNumbers));
+    if (spooled === undefined) {
+      if (!this.#stage(r, receiver.actors, top)) return undefined;
+      passNumbers();
+      return frame;
+    }
+    spooled.finish();
+    const makeRoom = (): void => {
+      spooled.makeRoom(frame);
+      passNumbers();
+    };
+    return { ...frame, makeRoom };
+  }
+
+  #checkReferences(top: VersionVector): void {
     if (!top.covers(this.#reference) || !top.covers(this.#earlierReferences))
       throw new MerganserError('MALFORMED_MESSAGE', 'a chunk contains later writes than its frame');
-    if (!this.#stage(r, receiver.actors, top)) return undefined;
-    receiver.cells = receiver.cells.mergeWithTransfer(this.cellNumbers);
-    return frameOf(this.#staging, top, removesOmitted, ghostFloor);
   }
 
   /** Discards the staged cells, because the transfer will not be applied. */
@@ -167,6 +219,12 @@ export class BulkReceive {
 
   /** Decodes the cells of a message into the staging area. Returns false if they use an undefined cell number. */
   #stage(r: Reader, actors: ActorNumbers, top: VersionVector): boolean {
+    if (this.#spooled !== undefined) {
+      this.#spooled.append(r.rest(), { top, actor: (remote) => actors.toLocal(remote) }, this.cellNumbers);
+      this.#receivedCount++;
+      this.#checkRepeats();
+      return true;
+    }
     const { slots } = this.#staging;
     const { cells } = this.#replica;
     // `room` is the number of cells that can still be created, so its decrease counts the new cells.

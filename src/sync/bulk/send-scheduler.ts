@@ -321,7 +321,7 @@ export class SendScheduler {
    */
   #canContinue(link: Link): boolean {
     const transfer = this.current(link);
-    if (transfer === undefined || !link.writable || link.isIsolated || this.#replica.unmergedCells > 0) return false;
+    if (transfer === undefined || !link.writable || this.#replica.unmergedCells > 0) return false;
     return this.#maySendMore(transfer);
   }
 

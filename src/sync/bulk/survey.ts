@@ -1,153 +1,133 @@
 /**
- * A dry run of a frame that does not fit into memory. It reads the frame one cell at a time, keeps none of it, and
- * finds the local cells whose content the frame would remove. shedding.ts frees those before the frame is sent again.
+ * A dry run of a complete frame on copies of the local cells. It estimates by how much the merge will change the memory
+ * in use, and finds the keys that the frame may keep alive.
  *
- * Invariant: freeing a marked cell first does not change the result of the merge. `#judge` tests that on copies.
- * Cost: eight bytes per cell of the frame, four bits per local cell, and a trial merge for each changed one.
+ * Invariant: the data does not change. Cost: a trial merge for each cell that both sides have.
  */
-import { compareBytes } from '../../base/byte-array.js';
-import type { Reader } from '../../base/bytes.js';
-import { MerganserError } from '../../base/error.js';
-import { MAX_ELEMENT_BYTES, MAX_RESERVED_KEY_BYTES } from '../../base/limits.js';
+import { Writer } from '../../base/bytes.js';
 import type { Crdt } from '../../crdt/crdt.js';
-import { NO_SLOT, Slots } from '../../crdt/memory/slots.js';
+import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import { hasDotsBeyond } from '../../crdt/merge/chain.js';
-import { hasRuns } from '../../crdt/register/register-runs.js';
-import { typeOfTag } from '../../crdt/registry.js';
-import { VersionVector } from '../../crdt/version-vector.js';
-import { INTERNAL, NO_CELL } from '../../store/cells/cells.js';
-import { canonical } from '../../store/digests/repair-join.js';
+import type { VersionVector } from '../../crdt/version-vector.js';
+import type { StagingArea } from '../../store/frames/staging-area.js';
 import type { Replica } from '../../store/replica.js';
-import { checkOwnWrites } from '../replication/diverged-writes.js';
-import type { ActorNumbers } from '../wire/actor-numbers.js';
 import { CellBitSet } from '../wire/cell-bit-set.js';
-import { numberAfter } from '../wire/cell-decoder.js';
-import { BARE, DEFINED } from '../wire/cell-encoder.js';
-import { CellNumbers } from '../wire/cell-numbers.js';
-import { readReference } from './bulk-message.js';
+
+/** Rough sizes in memory. They only weigh what a frame adds against what it frees. */
+const [SLOT_BYTES, OBJECT_BYTES, KEY_BYTES, PACKED_CELL_BYTES, INLINE_NAME_BYTES] = [20, 200, 80, 30, 24];
+
+export interface SurveyedFrame {
+  readonly top: VersionVector;
+  /** The writes that the frame removes from the cells that it omits, if it does. */
+  readonly omitted: VersionVector | undefined;
+  /** The sender's wall clock before it sent the frame. */
+  readonly sentAt: number;
+}
 
 export class Survey {
-  /** The id of the transfer, and the number of its chunks so far. */
-  readonly id: number;
-  chunks = 0;
-  /** The local cells that the frame has; those that it empties; and those whose values it replaces. */
-  readonly listed: CellBitSet = new CellBitSet();
-  readonly deleted: CellBitSet = new CellBitSet();
-  readonly replaced: CellBitSet = new CellBitSet();
-  /** The local cells of keys that the frame may keep alive, although they have expired here. */
+  /** The growth of the states, and that of the cells themselves, which are freed only when they are dropped. */
+  stateBytes = 0;
+  cellBytes = 0;
+  /** The number of cells that are still to be created. */
+  missingCells = 0;
+  /** The size of all states so far, as a measure of work. */
+  weighedBytes = 0;
+  /** The cells of keys that the frame may keep alive, although they have expired here. */
   readonly renewed: CellBitSet = new CellBitSet();
-  /** Estimates of the memory that staging the frame takes, and of that in `replaced`. */
-  neededBytes = 0;
-  replacedBytes = 0;
-  /** The writes that both nodes had when the frame began. */
-  readonly common: VersionVector;
   readonly #replica: Replica;
-  readonly #actors: ActorNumbers;
-  readonly #slots: Slots;
-  /** The peer's wall clock before it sent the frame. */
-  readonly #peerTime: number;
-  /** By the sender's numbers. */
-  readonly #tags = new CellNumbers();
-  readonly #cells = new CellNumbers();
-  #reference = new VersionVector();
+  readonly #area: StagingArea;
+  readonly #frame: SurveyedFrame;
+  readonly #writer = new Writer();
 
-  constructor(replica: Replica, actors: ActorNumbers, id: number, peerTime: number) {
-    this.id = id;
-    this.common = replica.vv.clone();
+  constructor(replica: Replica, area: StagingArea, frame: SurveyedFrame) {
     this.#replica = replica;
-    this.#actors = actors;
-    this.#slots = new Slots(replica.actors);
-    this.#peerTime = peerTime;
+    this.#area = area;
+    this.#frame = frame;
   }
 
-  readChunk(r: Reader): void {
-    this.#reference = readReference(r, this.#actors, this.#reference);
-    checkOwnWrites(this.#reference, this.#replica);
-    this.readCells(r, this.#reference);
-    this.chunks++;
+  noteMissingCell(isKey: boolean, nameBytes: number): void {
+    this.missingCells++;
+    this.cellBytes += sizeOfCell(isKey, nameBytes);
   }
 
-  /** Reads cells of the first frame of an epoch, which defines all its numbers. Errors: MALFORMED_MESSAGE. */
-  readCells(r: Reader, top: VersionVector): void {
-    const { cells, pager, vv } = this.#replica;
-    const context = { top, known: vv, actor: (remote: number): number => this.#actors.toLocal(remote) };
-    this.common.meet(top);
-    for (let remote = 0; !r.done;) {
-      cells.records.packIfDue();
-      const start = r.position;
-      const code = r.uint();
-      remote = numberAfter(remote, code);
-      if ((code & DEFINED) !== 0) this.#define(remote, r);
-      const type = typeOfTag(this.#tags.get(remote));
-      if (type === undefined) throw new MerganserError('MALFORMED_MESSAGE', 'a cell has no known type');
-      const cell = this.#cells.get(remote);
-      if (cell === NO_CELL) this.neededBytes += pager.bytesPerCell;
-      if ((code & BARE) !== 0) continue;
-      const head = type.read(this.#slots, r, context);
-      const isNew = hasDotsBeyond(this.#slots, head, vv);
-      if (isNew) this.neededBytes += r.position - start;
-      if (isNew) this.#noteRenewal(Math.abs(cell), type, head);
-      if (cell > NO_CELL && !this.listed.has(cell)) {
-        this.listed.add(cell);
-        if (isNew) this.#judge(cell, type, head, top);
-      }
-      type.free(this.#slots, head);
-    }
-  }
-
-  /** Whether a cell has content of users, all of which the peer has seen. Cells with concurrent writes stay as they are. */
-  isCandidate(cell: number): boolean {
-    const replica = this.#replica;
-    const { cells, slots } = replica;
-    if (!cells.exists(cell)) return false;
-    replica.overlay?.resolve(cell);
-    const head = cells.head(cell);
-    if (head === NO_SLOT || hasDotsBeyond(slots, head, this.common)) return false;
-    return !replica.type(cell).isGhost(slots, head) && !cells.hasFlag(replica.keyCellOf(cell), INTERNAL);
-  }
-
-  /** Maps the number to the local cell, or else to its nearest local container as a negative number. */
-  #define(remote: number, r: Reader): void {
+  examine(cell: number): void {
     const { cells } = this.#replica;
-    const tag = r.byte();
-    const remoteParent = Math.max(NO_CELL, r.uint() - 1);
-    const isKey = remoteParent === NO_CELL;
-    const start = r.skipBytes(isKey ? MAX_RESERVED_KEY_BYTES : MAX_ELEMENT_BYTES);
-    const parent = this.#cells.get(remoteParent);
-    const mayExist = isKey || (parent > NO_CELL && cells.exists(parent));
-    const cell = mayExist ? cells.find(tag, cells.encodePart(r.source, start, r.position, parent), parent) : NO_CELL;
-    this.#tags.set(remote, tag);
-    this.#cells.set(remote, cell === NO_CELL ? -Math.abs(parent) : cell);
+    const { omitted } = this.#frame;
+    if (!cells.exists(cell)) return;
+    cells.records.packIfDue();
+    if (this.#area.has(cell)) this.#examineListed(cell);
+    else if (omitted !== undefined && !this.#area.refersTo(cell)) this.#examineOmitted(cell, omitted);
   }
 
-  #noteRenewal(cell: number, type: Crdt, head: number): void {
-    const replica = this.#replica;
-    if (!replica.cells.exists(cell) || type.isGhost(this.#slots, head)) return;
-    const isKey = !replica.cells.isChild(cell) && replica.type(cell) === type;
-    const hasExpired = isKey && type.expiry !== undefined && type.expiry.time(this.#slots, head) <= this.#peerTime;
-    if (!hasExpired) this.renewed.add(replica.keyCellOf(cell));
+  #examineListed(cell: number): void {
+    const area = this.#area;
+    const type = this.#replica.type(cell);
+    let hasMerged = false;
+    area.inspect(cell, (head, isSpooled) => {
+      const size = this.sizeOf(type, area.slots, head);
+      // Of a long cell with parts in both places, only one can free the old state.
+      const growth = hasMerged ? size : (this.#tryMerge(cell, type, head) ?? size);
+      hasMerged = true;
+      this.stateBytes += isSpooled ? growth : growth - size;
+      if (isSpooled && growth > 0) area.spool?.noteGrowth(cell);
+      if (this.#renews(cell, type, head)) this.renewed.add(this.#replica.keyCellOf(cell));
+    });
   }
 
-  #judge(cell: number, type: Crdt, theirs: number, top: VersionVector): void {
-    const { cells, slots, vv } = this.#replica;
-    // The reset of a sum must be recorded, so forgetting it is no equivalent.
-    if (!this.isCandidate(cell) || this.#replica.type(cell) !== type || type.cumulative === true) return;
+  #tryMerge(cell: number, type: Crdt, theirs: number): number | undefined {
+    const { slots, vv } = this.#replica;
+    return this.#growthOf(cell, (copy) => type.merge(slots, copy, vv, this.#area.slots, theirs, this.#frame.top));
+  }
+
+  #examineOmitted(cell: number, omitted: VersionVector): void {
+    const { cells, ghosts, slots } = this.#replica;
+    let rest = NO_SLOT;
+    this.stateBytes += this.#growthOf(cell, (copy) => (rest = this.#replica.type(cell).forget(slots, copy, omitted))) ?? 0;
+    if (rest === NO_SLOT && !ghosts.isReferenced(cell))
+      this.cellBytes -= sizeOfCell(!cells.isChild(cell), cells.keyLength(cell));
+  }
+
+  /** Undefined if the cell has no state. */
+  #growthOf(cell: number, change: (copy: number) => number): number | undefined {
+    const { cells, slots } = this.#replica;
+    const type = this.#replica.type(cell);
     const own = cells.head(cell);
-    if (type.content === 'bytes per slot' && (hasRuns(slots, own) || hasRuns(this.#slots, theirs))) return;
-    // The live state of another type may be a delta or a part, which tells nothing about the rest.
-    if (!type.causal && !type.isGhost(this.#slots, theirs)) return;
+    if (own === NO_SLOT) return undefined;
     slots.home = NO_SLOT;
-    const merged = type.merge(slots, type.clone(slots, own), vv, this.#slots, theirs, top);
-    if (type.isGhost(slots, merged)) this.deleted.add(cell);
-    else if (type.causal && type.content !== undefined) {
-      const freed = type.forget(slots, type.clone(slots, own), this.common);
-      const mergedLater = type.merge(slots, freed, vv, this.#slots, theirs, top);
-      if (compareBytes(canonical(type, slots, merged), canonical(type, slots, mergedLater)) === 0) {
-        this.replaced.add(cell);
-        this.replacedBytes += canonical(type, slots, own).length;
-      }
-      type.free(slots, mergedLater);
-    }
-    type.free(slots, merged);
+    const changed = change(type.clone(slots, own));
+    const growth = this.sizeOf(type, slots, changed) - this.sizeOf(type, slots, own);
+    type.free(slots, changed);
+    return growth;
   }
+
+  #renews(cell: number, type: Crdt, head: number): boolean {
+    const { slots } = this.#area;
+    const { cells, vv } = this.#replica;
+    if (!hasDotsBeyond(slots, head, vv) || type.isGhost(slots, head)) return false;
+    return cells.isChild(cell) || type.expiry === undefined || type.expiry.time(slots, head) > this.#frame.sentAt;
+  }
+
+  sizeOf(type: Crdt, slots: Slots, head: number): number {
+    if (head === NO_SLOT) return 0;
+    let bytes = this.#sizeOfContent(type, slots, head);
+    // The first slot lies within the cell.
+    for (let slot = slots.next(head); slot !== NO_SLOT; slot = slots.next(slot)) bytes += SLOT_BYTES;
+    this.weighedBytes += bytes;
+    return bytes;
+  }
+
+  #sizeOfContent(type: Crdt, slots: Slots, head: number): number {
+    if (type.content === 'bytes per slot') return slots.valueBytes(head);
+    if (type.content === undefined || type.content === 'pair per BASE' || type.isGhost(slots, head)) return 0;
+    if (type.weigh !== undefined) return OBJECT_BYTES + type.weigh(slots, head, undefined);
+    const top = this.#frame.top.clone();
+    top.join(this.#replica.vv);
+    this.#writer.restart();
+    type.write(slots, head, this.#writer, top, undefined);
+    return OBJECT_BYTES + this.#writer.length;
+  }
+}
+
+function sizeOfCell(isKey: boolean, nameBytes: number): number {
+  return (isKey ? KEY_BYTES : PACKED_CELL_BYTES) + Math.max(0, nameBytes - INLINE_NAME_BYTES);
 }

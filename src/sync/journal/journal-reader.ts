@@ -27,6 +27,9 @@ import { CellNumbers } from '../wire/cell-numbers.js';
 import { decodeCells, type FrameVectors, readFrameStart, readFrameVectors } from '../wire/frame.js';
 import { BEGIN, CHUNK, COMMIT, FRAME } from '../wire/message.js';
 import { DeletedKeys } from './deleted-keys.js';
+import { finish, type Steps } from '../../base/steps.js';
+
+const SURVEYED_TOGETHER = 2000;
 
 export class JournalReader {
   readonly #replica: Replica;
@@ -79,13 +82,18 @@ export class JournalReader {
 
   /** Processes the next message. If it is invalid, throws (MALFORMED_MESSAGE, for example) and applies none of it. */
   read(message: Uint8Array): void {
+    finish(this.readInSteps(message));
+  }
+
+  /** Like `read`. It pauses while it prepares a frame that does not fit beside the data of the earlier ones. */
+  *readInSteps(message: Uint8Array): Steps<void> {
     const r = new Reader(message);
     const kind = r.byte();
     if (this.#isBackup && (kind === FRAME || kind === BEGIN)) this.#deletedKeys = new DeletedKeys(this.#replica);
-    if (kind === FRAME) this.#applyFrame(r);
+    if (kind === FRAME) yield* this.#applyFrame(r);
     else if (kind === BEGIN) this.#readBegin(r);
     else if (kind === CHUNK) this.#readChunk(r);
-    else if (kind === COMMIT) this.#readCommit(r);
+    else if (kind === COMMIT) yield* this.#readCommit(r);
     else throw new MerganserError('MALFORMED_MESSAGE', `message ${kind} does not belong into a journal`);
   }
 
@@ -109,16 +117,17 @@ export class JournalReader {
     const transfer = this.#transfer;
     // All chunks before this one must have been read.
     if (transfer?.isAtChunk(seq, index) !== true) throw missingPart();
+    transfer.spoolIfDue(bytes);
     const areCellsDefined = transfer.receiveChunk(r, actors, bytes);
     if (!areCellsDefined) throw missingPart();
   }
 
-  #readCommit(r: Reader): void {
+  *#readCommit(r: Reader): Steps<void> {
     const transfer = this.#transfer;
     if (transfer === undefined) throw missingPart();
     const writtenChunks = r.uint();
     if (!transfer.isAtChunk(this.#seq, writtenChunks)) throw missingPart();
-    this.#applyFrame(r, transfer);
+    yield* this.#applyFrame(r, transfer);
     this.#transfer = undefined;
   }
 
@@ -126,7 +135,7 @@ export class JournalReader {
    * Decodes and applies a FRAME or a COMMIT.
    * @param transfer for a COMMIT, the chunks that preceded it
    */
-  #applyFrame(r: Reader, transfer?: BulkReceive): void {
+  *#applyFrame(r: Reader, transfer?: BulkReceive): Steps<void> {
     const start = readFrameStart(r, this.#decoder.actors);
     if (start.seq !== this.#seq) throw missingPart();
     const vectors = readFrameVectors(this.#replica, this.#decoder, r, start.full);
@@ -140,11 +149,21 @@ export class JournalReader {
     // should stay. So a backup removes omitted cells only if that is the only way to convey removals: the backup has no
     // tombstones for the removals up to `ghostFloor`, and this replica has missed some of these removals.
     const removesOmitted = start.full && (!this.#isBackup || !vv.covers(vectors.ghostFloor));
+    if (transfer?.isSpooled === true) {
+      this.#replica.finishMerging();
+      const frame = { top: vectors.top, omitted: removesOmitted ? vectors.ghostFloor : undefined, sentAt: 0 };
+      // The verdict is left to the caller's own checks of the memory: a node that was full must be able to start again.
+      yield* transfer.prepare(r, this.#decoder.actors, frame, SURVEYED_TOGETHER);
+    }
     const staged = this.#decode(r, transfer, vectors, removesOmitted);
     if (staged === undefined) throw missingPart();
     staged.cells.forEach((cell, i) => this.#deletedKeys?.note(cell, staged.slots, staged.heads[i] as number));
     const isLarge = transfer !== undefined;
+    // A spooled frame may drop cells.
+    const forget = (dropped: ReadonlySet<number>): void => this.#decoder.cells.forget(dropped);
+    this.#replica.onDrop.add(forget);
     this.#replica.apply([staged], isLarge);
+    this.#replica.onDrop.delete(forget);
     assert(vv.covers(staged.top), 'a frame of a journal is applied completely');
     clock.observe(start.hlc);
     this.#decoder.top = vectors.top;

@@ -218,6 +218,8 @@ export class JournalWriter {
   /** Makes the next frame a full one, and abandons a large frame in progress. */
   #switchToFullFrame(): void {
     this.#isFullFrame = true;
+    // A reader that is short of memory drops the cells that the frame omits.
+    this.#definedCells.clear();
     this.#transfer = undefined;
     this.#recordedRemovals = this.#top.clone();
     this.#recordedRemovals.join(this.#replica.ghostFloor);

@@ -89,6 +89,7 @@ export class Heartbeats {
   receive(link: Link, beat: Heartbeat, now: number): void {
     const state = this.#states.of(link);
     state.last = { beat, at: now };
+    link.admittedMember.memoryShare = beat.report.memory.share;
     link.admittedMember.refusesFrames &&= beat.report.memory.isFull;
     // `echo` is the send time of the last heartbeat that the peer has received from this node; 0 if there was none.
     const isAnswer = beat.echo > 0;

@@ -45,6 +45,8 @@ export interface Member {
   surveyed: { readonly through: Reading; readonly renewed: { has(cell: number): boolean } } | undefined;
   /** Whether it has refused a frame since it ran short of memory. */
   refusesFrames: boolean;
+  /** The used share of its memory, according to its last heartbeat. */
+  memoryShare: number;
   /** For a joining member, the target that it must acknowledge next: this node's version vector at the time `since`. */
   awaited: { readonly vv: VersionVector; readonly since: number } | undefined;
   /** Whether `awaited` is overdue (`Members.checkJoiners`). The member may have too little memory for the data. */
@@ -132,6 +134,7 @@ export function newMember({ node, region, incarnation, key, state, types = [] }:
     writeTimeline: new Timeline(),
     surveyed: undefined,
     refusesFrames: false,
+    memoryShare: 1,
     awaited: undefined,
     isLateJoiner: false,
     linkId: undefined,

@@ -29,6 +29,9 @@ import { decodeCells } from '../wire/frame.js';
 import type { FrameClaims } from './frame-claims.js';
 import { isApplicable, jointCover, type ParkedFrame } from './parked-frames.js';
 import type { ReceiveStream } from './receive-stream.js';
+import type { Steps } from '../../base/steps.js';
+import type { BulkReceive } from '../bulk/bulk-receive.js';
+import type { Verdict } from '../bulk/spooled-transfer.js';
 
 /** The streams of all admitted peers, each with its queue of parked frames. */
 type Streams = ReadonlyMap<Link, ReceiveStream>;
@@ -43,6 +46,8 @@ export type Outcome =
    * valid. The receiver sends a NACK, so that the peer resends its changes and defines the numbers again.
    */
   | { readonly kind: 'unusable'; readonly link: Link }
+  /** The data would not fit into memory after the merge of a spooled frame. */
+  | { readonly kind: 'too large'; readonly link: Link; readonly frame: ParkedFrame; readonly verdict: Verdict }
   /** Verifying or decoding the frame threw `error`. The replicator closes the link, unless memory was short. */
   | { readonly kind: 'invalid'; readonly link: Link; readonly error: MerganserError };
 
@@ -90,6 +95,8 @@ export class FrameApplier {
    * (`#mustWait`) can be applied now.
    */
   isDue = false;
+  /** Only one spooled frame is prepared at a time, because two could count on freeing the same data. */
+  #preparation: { readonly frame: ParkedFrame; readonly steps: Steps<Verdict> } | undefined;
 
   constructor(
     replica: Replica,
@@ -119,6 +126,8 @@ export class FrameApplier {
   apply(streams: Streams, now: number): readonly Outcome[] {
     this.isDue = false;
     const queues = [...streams].filter(([, { parked }]) => parked.length > 0);
+    const prepared = this.#preparation?.frame.body;
+    if (prepared && !queues.some(([, { parked }]) => parked[0]?.body === prepared)) this.#preparation = undefined;
     if (queues.length === 0) return [];
     // Frames that were applied jointly can unblock single frames, so the two alternate until nothing changes.
     this.#applySingly(queues, now);
@@ -143,7 +152,9 @@ export class FrameApplier {
   #applyHead(link: Link, stream: ReceiveStream, now: number): boolean {
     const [frame] = stream.parked;
     if (frame === undefined || !isApplicable(frame, this.#replica.vv) || this.#mustWait(link, frame, now)) return false;
-    const verdict = this.#verifyClaims(link, stream, frame, now);
+    let verdict = this.#verifyClaims(link, stream, frame, now);
+    if (verdict === VERIFIED && frame.transfer?.isSpooled === true)
+      verdict = this.#prepare({ link, stream, frame }, frame.transfer, now);
     if (verdict === WAITING) return false;
     if (verdict === DISCARDED) return true;
     // A large frame needs its decoded states until all of its cells are merged, so it cannot use `#scratchSlots`.
@@ -156,12 +167,39 @@ export class FrameApplier {
     return true;
   }
 
+  /** Stage 3 for a spooled frame, one step for each call. */
+  #prepare(
+    { link, stream, frame }: QueuedFrame,
+    transfer: BulkReceive,
+    now: number,
+  ): typeof VERIFIED | typeof WAITING | typeof DISCARDED {
+    if (this.#preparation === undefined) {
+      const omitted = this.#removesOmitted(frame) ? frame.ghostFloor : undefined;
+      // An outgoing transfer would keep the removed cells from being dropped.
+      if (omitted && this.#isSendingSmallerTransfer(link, Number.POSITIVE_INFINITY, now)) return WAITING;
+      const surveyed = { top: frame.top, omitted, sentAt: stream.peerTimeBeforeTransfer };
+      const steps = transfer.prepare(new Reader(frame.body), stream.actors, surveyed, this.#maxCellsPerStep);
+      this.#preparation = { frame, steps };
+    }
+    const { steps, frame: prepared } = this.#preparation;
+    if (prepared.transfer !== transfer) return WAITING;
+    const step = this.#discardOnError(link, stream, () => steps.next());
+    this.isDue = true;
+    if (step !== DISCARDED && step.done !== true) return WAITING;
+    this.#preparation = undefined;
+    if (step === DISCARDED) return DISCARDED;
+    if (step.value.fits) return VERIFIED;
+    this.#outcomes.push({ kind: 'too large', link, frame, verdict: step.value });
+    stream.discard();
+    return DISCARDED;
+  }
+
   /** Applies frames that wait for each other. Returns whether a queue changed, so that another attempt may succeed. */
   #applyJointly(queues: Queues, now: number): boolean {
     if (this.#hasNoJointFrames) return false;
     // For each queue, the number of leading frames that are applied together.
     const counts = this.selectJoint(
-      queues.map(([, { parked }]) => parked),
+      queues.map(([, { parked }]) => beforeSpooled(parked)),
       this.#replica.vv,
     );
     this.#hasNoJointFrames = counts.every((n) => n === 0);
@@ -210,7 +248,7 @@ export class FrameApplier {
     this.#hasNoJointFrames = false;
     for (const { link, stream, frame, decoded } of ready) {
       // There was memory for this frame, so the receiver can stop postponing the peer's frames (receiver.ts).
-      stream.postponed = undefined;
+      stream.postponed = stream.refetch = undefined;
       this.#replica.clock.observe(frame.hlc);
       // Count the cells for the traffic statistics. A bulk transfer keeps its cells in `area` instead of `cells`.
       const cells = decoded.area?.unmerged ?? decoded.cells.length;
@@ -243,7 +281,8 @@ export class FrameApplier {
   #mustWait(link: Link, { transfer, full }: ParkedFrame, now: number): boolean {
     if (transfer === undefined && !full) return false;
     if (this.#replica.unmergedCells > 0 || this.#awaitsSendStep) return true;
-    return transfer !== undefined && this.#isSendingSmallerTransfer(link, transfer.progress.cells, now);
+    if (transfer === undefined || transfer === this.#preparation?.frame.transfer) return false;
+    return this.#isSendingSmallerTransfer(link, transfer.progress.cells, now);
   }
 
   /** Stage 2: verifies the frame's claims about the writes and removals of other nodes. */
@@ -302,4 +341,10 @@ export class FrameApplier {
       return DISCARDED;
     }
   }
+}
+
+/** A spooled frame is applied only by itself. If it waits in vain, the peer sends one that depends on no other. */
+function beforeSpooled(parked: readonly ParkedFrame[]): readonly ParkedFrame[] {
+  const first = parked.findIndex(({ transfer }) => transfer?.isSpooled === true);
+  return first === -1 ? parked : parked.slice(0, first);
 }

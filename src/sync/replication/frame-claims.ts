@@ -107,12 +107,6 @@ export class FrameClaims {
     );
   }
 
-  /** The part of a peer's ghost floor that needs no check. */
-  trustedFloor(link: Link, ghostFloor: VersionVector, now: number): VersionVector {
-    const doubtful = this.#doubtfulFloor(link, ghostFloor, now);
-    return ghostFloor.map((n, actor) => n - doubtful.get(actor));
-  }
-
   /** Claim 1 in the header. Returns false while a confirmation is missing. */
   #tryConfirmWrites(link: Link, frame: ParkedFrame, now: number): boolean {
     const { vv, actors } = this.#replica;

@@ -24,7 +24,7 @@ import { CellNumbers } from '../wire/cell-numbers.js';
 import type { DecoderState } from '../wire/frame.js';
 import { FragmentAssembler } from '../wire/fragment-message.js';
 import { isApplicable, type ParkedFrame } from './parked-frames.js';
-import type { Survey } from '../bulk/survey.js';
+import type { Refetch } from './refetch.js';
 
 export interface QueueLimits {
   /** How long a frame may wait for changes from other peers. */
@@ -57,9 +57,6 @@ interface Postponement {
   readonly waitMs: number;
   /** The used share of the memory when the pause began, from 0 to 1: the baseline for detecting freed memory. */
   readonly share: number;
-  /** The number of surveys since a frame was last applied, and whether one has followed this pause. */
-  surveys: number;
-  isSurveyed: boolean;
 }
 
 /** The longest pause, as a multiple of the first. */
@@ -94,8 +91,10 @@ export class ReceiveStream implements DecoderState {
   transfer: BulkReceive | undefined;
   /** The used share of the memory before `transfer` began. Discarding it returns there, which is no gain. */
   shareBeforeTransfer = 0;
-  /** Takes the place of `transfer` for a frame that is only surveyed. */
-  survey: Survey | undefined;
+  /** The peer's wall clock at that time. */
+  peerTimeBeforeTransfer = 0;
+  /** Ends the pauses after transfers that did not fit. It is cleared with `postponed`. */
+  refetch: Refetch | undefined;
   /** Whether the stream is refused or postponed. */
   isRefused = false;
   /** The last NACK: all epochs up to this one were refused. */
@@ -155,8 +154,6 @@ export class ReceiveStream implements DecoderState {
       waitMs,
       share,
       wasCutShort: false,
-      surveys: previous?.surveys ?? 0,
-      isSurveyed: false,
     };
   }
 
@@ -176,7 +173,6 @@ export class ReceiveStream implements DecoderState {
     for (const { transfer } of this.parked) transfer?.abandon();
     this.transfer?.abandon();
     this.transfer = undefined;
-    this.survey = undefined;
     this.parked = [];
     this.parkedBytes = 0;
     this.fragments.discard();
@@ -239,6 +235,11 @@ export class ReceiveStream implements DecoderState {
    */
   excludeStall(stallMs: number): void {
     this.parked = this.parked.map((frame) => ({ ...frame, parkedAt: frame.parkedAt + stallMs }));
+  }
+
+  /** Whether the next frame is complete, and lies in a file. */
+  get hasSpooledFrame(): boolean {
+    return this.parked[0]?.transfer?.isSpooled === true;
   }
 
   /** The sequence number of the first frame that is not applied yet. */

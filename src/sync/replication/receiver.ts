@@ -11,7 +11,7 @@
  * A peer numbers its frames from 0 within an *epoch*. If a frame is missing, or waits too long for changes from other
  * peers, this node *refuses* the epoch with a NACK. The peer then begins the next epoch from this node's version
  * vector. If memory is short, the peer's frames are *postponed*: this node ignores them, and sends the NACK only after
- * a pause. The next frame is then only surveyed, to make room for it (shedding.ts). A node never stops reading a link.
+ * a pause. A transfer first tries a file (bulk/spooled-transfer.ts). A node never stops reading a link.
  *
  * Each link has a `ReceiveStream`, with the queue of parked frames. It is in one of these states:
  *
@@ -24,14 +24,14 @@ import { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
-import { readBegin, readChunkStart, writeResume } from '../bulk/bulk-message.js';
+import { readBegin, readChunkStart } from '../bulk/bulk-message.js';
 import { ReceiveSessions } from '../bulk/receive-sessions.js';
 import type { ClusterSize } from '../membership/cluster-size.js';
 import type { Membership } from '../membership/membership.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import type { ReplicatorOptions } from '../options.js';
-import { type FrameStart, type FrameVectors, readFrameStart, readFrameVectors } from '../wire/frame.js';
+import { type FrameStart, readFrameStart, readFrameVectors } from '../wire/frame.js';
 import * as wire from '../wire/message.js';
 import { type Fragment, readFragment } from '../wire/fragment-message.js';
 import { Feedback } from './feedback.js';
@@ -39,29 +39,25 @@ import { FrameApplier, type IsSendingSmallerTransfer, type Outcome } from './fra
 import { type QueueLimits, ReceiveStream } from './receive-stream.js';
 import type { FrameClaims } from './frame-claims.js';
 import type { SourceSelection } from './source-selection.js';
-import { Survey } from '../bulk/survey.js';
+import { BulkReceive } from '../bulk/bulk-receive.js';
 import { isApplicable } from './parked-frames.js';
-import { Shedding } from './shedding.js';
+import { receivedThrough } from './progress.js';
+import { FREED_FRACTION, Refetch } from './refetch.js';
 import { STALLED_MS, StalledLinks } from './stalled-links.js';
+import { isLinked } from '../membership/member.js';
 
-/** Postponed frames are requested again at once if the memory use has fallen by this fraction of the limit. */
-const FREED_FRACTION = 0.05;
 /**
  * A peer omits the changes that other peers should deliver, until they are `lateAfterMs` old. If its frame has waited
  * this fraction of `lateAfterMs` for omitted changes, this node requests the changes of all nodes from that peer.
  */
 const LONG_WAIT_FRACTION = 0.2;
 
-/** While keys are deleted or expire, a pause ends after this many times `postponeMs`. */
-const SHORT_PAUSE_FACTOR = 4;
-
 /** The place of a frame in its stream. */
 type FramePlace = Pick<FrameStart, 'epoch' | 'seq' | 'full'>;
 
 export class Receiver {
   readonly applier: FrameApplier;
-  readonly shedding: Shedding;
-  readonly #claims: FrameClaims;
+  readonly #members: Membership['members'];
   readonly #stalledLinks: StalledLinks;
   /** When a part of any transfer last arrived. Other peers may be on hold for it. */
   #chunkAt = 0;
@@ -85,6 +81,8 @@ export class Receiver {
   readonly #streams = new Map<Link, ReceiveStream>();
   /** Those of them that may have parked frames. */
   readonly #waiting = new Map<Link, ReceiveStream>();
+  /** The streams of lost links with a complete frame in a file, which needs its sender no more. */
+  readonly #orphans = new Map<Link, ReceiveStream>();
 
   constructor(
     replica: Replica,
@@ -93,11 +91,10 @@ export class Receiver {
     sources: SourceSelection,
     claims: FrameClaims,
     isSendingSmallerTransfer: IsSendingSmallerTransfer,
-    membership: Pick<Membership, 'members' | 'savedMembers' | 'size'>,
+    membership: Pick<Membership, 'members' | 'size'>,
   ) {
     const { size } = membership;
-    this.shedding = new Shedding(replica, membership, links, options);
-    this.#claims = claims;
+    this.#members = membership.members;
     this.#stalledLinks = new StalledLinks(replica);
     this.#size = size;
     this.#replica = replica;
@@ -114,8 +111,8 @@ export class Receiver {
   open(link: Link, now: number): void {
     const stream = new ReceiveStream(link.actors);
     this.#streams.set(link, stream);
+    this.#releaseOrphans(now);
     this.#bulk.open(link);
-    link.isIsolated = this.shedding.isolates(link);
     // The first ACK has the whole version vector. A new link also changes which peer is the best source for each node.
     this.#feedback.ackAll(link, stream, now);
     this.#sources.noteLinkChange(link.member?.node);
@@ -128,8 +125,20 @@ export class Receiver {
     if (stream === undefined) return;
     this.#streams.delete(link);
     this.#waiting.delete(link);
-    this.#bulk.closed(link, stream, now);
+    if (stream.hasSpooledFrame) this.#orphans.set(link, stream);
+    else this.#bulk.closed(link, stream, now);
     this.#sources.noteLinkChange();
+  }
+
+  /** Nothing may arrive from a process once it is evicted or replaced. Over a new link, it resumes its transfer. */
+  #releaseOrphans(now: number): void {
+    for (const [link, stream] of this.#orphans) {
+      const member = this.#members.get(link.admittedMember.node);
+      const isAway = member !== undefined && member.incarnation === link.process?.incarnation && !isLinked(member);
+      if (isAway && stream.hasSpooledFrame && isApplicable(stream.parked[0]!, this.#replica.vv)) continue;
+      this.#orphans.delete(link);
+      this.#bulk.closed(link, stream, now);
+    }
   }
 
   /** Processes FRAME, FRAGMENT and the messages of a bulk transfer. Errors: MALFORMED_MESSAGE, MESSAGE_TOO_LARGE. */
@@ -147,15 +156,32 @@ export class Receiver {
   apply(now: number): readonly Outcome[] {
     for (const [link, { parked }] of this.#waiting) if (parked.length === 0) this.#waiting.delete(link);
     // Each message leads here, so a large cluster cannot afford a look at all streams.
-    const outcomes = this.applier.apply(this.#size.isLarge ? this.#waiting : this.#streams, now);
+    const streams = this.#size.isLarge ? this.#waiting : this.#streams;
+    this.#releaseOrphans(now);
+    const outcomes =
+      this.#orphans.size === 0
+        ? this.applier.apply(streams, now)
+        : this.applier.apply(new Map([...streams, ...this.#orphans]), now).filter(({ link }) => streams.has(link));
     for (const outcome of outcomes) {
       const { link, kind } = outcome;
       const stream = this.#streamOf(link);
       if (kind === 'applied') this.#feedback.ackSoon(link);
       // An unusable frame abbreviates a cell's name with a number that is invalid here. A new epoch defines it again.
       else if (kind === 'unusable') this.#refuseEpoch(link, stream, stream.epoch, now);
+      else if (outcome.kind === 'too large') this.#refuseSurveyed(outcome, now);
     }
     return outcomes;
+  }
+
+  #refuseSurveyed({ link, frame: { top, transfer }, verdict: { renewed } }: Outcome & { kind: 'too large' }, now: number): void {
+    link.admittedMember.acknowledged.join(top);
+    this.#postponeEpoch(link, this.#streamOf(link).epoch, now, transfer);
+    if (renewed === undefined) return;
+    // The survey shows which keys the members have extended, so the other expired ones need not wait for the frame.
+    for (const member of this.#members.others()) {
+      const through = receivedThrough({ actors: this.#replica.actors, vv: top }, member);
+      if (through !== undefined && top.covers(member.brought)) member.surveyed = { through, renewed };
+    }
   }
 
   /** Records the version vector in the peer's first ACK. `isSynced` is true once this node covers that vector. */
@@ -182,6 +208,7 @@ export class Receiver {
     this.#feedback.tick(link, stream, now);
     this.#bulk.confirm(link, stream, now);
     const lacksType = link.admittedMember.types.some((tag) => !this.#options.types.includes(tag));
+    if (stream.hasSpooledFrame) this.#chunkAt = now;
     const excusedAt = lacksType || stream.postponed !== undefined ? now : Math.max(stream.receivedAt, this.#chunkAt);
     if (this.#stalledLinks.poll(link, excusedAt, now))
       this.#links.close(link, 'PEER_SILENT', `heartbeats, but no data for ${STALLED_MS} ms`, now);
@@ -190,8 +217,7 @@ export class Receiver {
   /** Does the periodic work that concerns all peers. Must be called after `tick` was called for each link. */
   finishTick(now: number): void {
     this.applier.noteStep();
-    this.shedding.tick(now);
-    for (const link of this.#streams.keys()) link.isIsolated = this.shedding.isolates(link);
+    if (this.#orphans.size > 0) this.applier.isDue = true;
     this.#bulk.expire(now);
     this.#feedback.requestSources(this.#streams, now);
   }
@@ -224,20 +250,24 @@ export class Receiver {
 
   /** Called when cells were dropped here. Invalidates the short numbers by which the peers' frames refer to them. */
   noteDropped(dropped: ReadonlySet<number>): void {
-    for (const { cells, transfer } of this.#streams.values()) {
+    for (const { cells, transfer } of [...this.#streams.values(), ...this.#orphans.values()]) {
       cells.forget(dropped);
       transfer?.cellNumbers.forget(dropped);
     }
   }
 
   /** Postpones the peer's frames for lack of memory, up to `epoch` or the current epoch, whichever is later. */
-  #postponeEpoch(link: Link, epoch: number, now: number): void {
+  #postponeEpoch(link: Link, epoch: number, now: number, transfer = this.#streamOf(link).transfer): void {
     const { memory, postponeMs } = this.#options;
     const stream = this.#streamOf(link);
     // The rest of a refused epoch is no new failure.
     if (stream.isRefused && epoch <= (stream.postponed?.epoch ?? -1)) return;
     // `memory.share` is the used fraction of the memory limit. `#resumePostponed` compares it to detect freed memory.
-    stream.postpone(epoch, stream.transfer === undefined ? memory.share : stream.shareBeforeTransfer, now, postponeMs);
+    stream.postpone(epoch, transfer === undefined ? memory.share : stream.shareBeforeTransfer, now, postponeMs);
+    if (transfer === undefined || this.#replica.spools === undefined) return;
+    stream.postponed!.until = Number.POSITIVE_INFINITY;
+    stream.refetch ??= new Refetch(this.#replica, link.admittedMember, this.#options);
+    stream.refetch.noteFailure(stream.shareBeforeTransfer, transfer.lacksDisk ? transfer.bytes : undefined, now);
   }
 
   #streamOf(link: Link): ReceiveStream {
@@ -249,9 +279,9 @@ export class Receiver {
     // The complete message; or 'more' if further fragments follow, 'gap' if one is missing.
     const message = stream.fragments.add(fragment);
     // `fragment.length` is the length of the whole message, so memory is checked only at the first fragment.
-    // A survey keeps nothing, so the reserve of the node suffices for its message.
-    const isForSurvey = this.#isSurveyDue(stream) && fragment.length <= this.#options.maxInFlightBytes;
-    if (fragment.index === 0 && !isForSurvey && !this.#options.memory.hasRoomFor(fragment.length))
+    // The reserve of the node suffices for one message on its way to a file.
+    const maySpool = this.#replica.spools !== undefined && fragment.length <= this.#options.maxInFlightBytes;
+    if (fragment.index === 0 && !maySpool && !this.#options.memory.hasRoomFor(fragment.length))
       return this.#postponeEpoch(link, fragment.epoch, now);
     if (message === 'gap') return this.#refuseEpoch(link, stream, fragment.epoch, now);
     if (message === 'more') return;
@@ -269,11 +299,7 @@ export class Receiver {
     this.#enterEpochIfNew(link, stream, begin);
     if (!stream.isNext(begin.epoch, begin.seq)) return this.#refuseEpoch(link, stream, begin.epoch, now);
     checkFullIsFirst(begin);
-    if (this.#isSurveyDue(stream) && begin.seq === 0 && begin.keptChunks === 0) {
-      stream.survey ??= this.#newSurvey(link, begin.id);
-      return;
-    }
-    stream.shareBeforeTransfer = this.#options.memory.share;
+    this.#noteTransferStart(link, stream);
     // This fails if the peer tries to resume a transfer from chunks that this node has not kept.
     const hasBegun = this.#bulk.begin(link, stream, begin);
     if (!hasBegun) this.#refuseEpoch(link, stream, begin.epoch, now);
@@ -285,13 +311,8 @@ export class Receiver {
     const bytes = r.left;
     const { epoch, seq, index } = readChunkStart(r, link.actors);
     if (stream.isOld(epoch, seq)) return;
-    const { survey } = stream;
-    if (survey?.chunks === index && stream.isNext(epoch, seq)) {
-      survey.readChunk(r);
-      return this.#links.send(link, writeResume(survey));
-    }
-    if (!memory.hasRoomFor(bytes)) return this.#postponeEpoch(link, epoch, now);
     const { transfer } = stream;
+    if (transfer?.spoolIfDue(bytes) !== true && !memory.hasRoomFor(bytes)) return this.#postponeEpoch(link, epoch, now);
     const hasBegun = transfer?.epoch === epoch && transfer.seq === seq && !stream.isRefused;
     const followsGap = !hasBegun || index > transfer.chunks;
     if (followsGap) return this.#refuseEpoch(link, stream, epoch, now);
@@ -328,23 +349,17 @@ export class Receiver {
     // been lost.
     if (stream.isOld(epoch, seq) && !stream.isRefused) return this.#feedback.ackSoon(link);
     this.#enterEpochIfNew(link, stream, start);
-    const transfer = isCommit ? stream.transfer : undefined;
-    const lacksChunks =
-      isCommit && transfer?.isAtChunk(seq, sentChunks) !== true && stream.survey?.chunks !== sentChunks;
+    const lacksChunks = isCommit && stream.transfer?.isAtChunk(seq, sentChunks) !== true;
     if (!stream.isNext(epoch, seq) || lacksChunks) return this.#refuseEpoch(link, stream, epoch, now);
-    if (this.#isSurveyDue(stream) && seq === 0 && transfer === undefined)
-      return this.#endSurvey(
-        link,
-        stream,
-        { ...start, ...readFrameVectors(this.#replica, stream, r, start.full) },
-        r,
-        now,
-      );
 
     // Is there room for it? The length of the queue is checked here, and not only in `tick`: each new frame causes a
     // search through all parked ones (`jointCover`), so a burst of frames would take quadratic time.
-    if (!this.#options.memory.hasRoomFor(bytes) || this.shedding.isolates(link))
-      return this.#postponeEpoch(link, epoch, now);
+    const hasRoom = this.#options.memory.hasRoomFor(bytes);
+    // The first frame of an epoch defines all its cells, and so can pass for the COMMIT of a transfer without chunks.
+    const needsFile = !hasRoom && !isCommit && seq === 0 && this.#replica.spools !== undefined;
+    if (needsFile) this.#beginWithoutChunks(link, stream, start);
+    const transfer = isCommit || needsFile ? stream.transfer : undefined;
+    if (!hasRoom && transfer?.spoolIfDue(bytes) !== true) return this.#postponeEpoch(link, epoch, now);
     if (stream.isStuck(this.#replica.vv, now, this.#limitsWithoutTimeout))
       return this.#refuseEpoch(link, stream, epoch, now);
 
@@ -360,35 +375,20 @@ export class Receiver {
       parkedAt: now,
       ...(transfer !== undefined && { transfer }),
     });
-    if (isCommit) stream.transfer = undefined;
+    if (transfer !== undefined) stream.transfer = undefined;
     this.#waiting.set(link, stream);
     this.applier.noteParked();
   }
 
-  /** A replica without writes has nothing to free. */
-  #isSurveyDue({ postponed, survey }: ReceiveStream): boolean {
-    if (survey !== undefined) return true;
-    return this.#options.sheds && postponed?.isSurveyed === false && this.#replica.vv.dots.some((n) => n > 0);
+  #beginWithoutChunks(link: Link, stream: ReceiveStream, place: FramePlace): void {
+    this.#noteTransferStart(link, stream);
+    stream.transfer?.abandon();
+    stream.transfer = new BulkReceive(this.#replica, { ...place, id: 0, keptChunks: 0, expectedCells: 0 });
   }
 
-  #newSurvey({ actors, admittedMember }: Link, id: number): Survey {
-    return new Survey(this.#replica, actors, id, admittedMember.writeTimeline.last?.wall ?? 0);
-  }
-
-  /** Surveys the cells of a FRAME or COMMIT, and refuses the frame until there is room for it. */
-  #endSurvey(link: Link, stream: ReceiveStream, frame: FrameStart & FrameVectors, r: Reader, now: number): void {
-    const { postponed, survey = this.#newSurvey(link, 0) } = stream;
-    const { epoch, full, ghostFloor, top } = frame;
-    const { vv } = this.#replica;
-    survey.readCells(r, top);
-    if (postponed === undefined) return this.#refuseEpoch(link, stream, epoch, now);
-    stream.isRefused = postponed.isSurveyed = true;
-    postponed.epoch = epoch;
-    stream.discard();
-    if (!isApplicable(frame, vv)) return;
-    link.admittedMember.acknowledged.join(top);
-    const omitted = full && !vv.covers(ghostFloor) ? this.#claims.trustedFloor(link, ghostFloor, now) : undefined;
-    this.shedding.begin(link, { survey, top, omitted, isRepeated: postponed.surveys++ > 0 });
+  #noteTransferStart({ admittedMember }: Link, stream: ReceiveStream): void {
+    stream.shareBeforeTransfer = this.#options.memory.share;
+    stream.peerTimeBeforeTransfer = admittedMember.writeTimeline.last?.wall ?? 0;
   }
 
   /** Switches to a later epoch of the sender if this is its first frame. */
@@ -405,7 +405,7 @@ export class Receiver {
   #refuseEpoch(link: Link, stream: ReceiveStream, epoch: number, now: number): void {
     // During a pause, only record the epoch for the NACK that follows the pause.
     const isDeferred = stream.joinRunningPause(epoch, now);
-    if (isDeferred || this.shedding.isBusyFor(link)) return;
+    if (isDeferred) return;
     const refusedEpoch = Math.max(epoch, stream.epoch);
     const { lastNack } = stream;
     const isReported = stream.isRefused && refusedEpoch <= lastNack.epoch;
@@ -426,21 +426,15 @@ export class Receiver {
     this.#links.report('synced', node, `this node has everything that ${node} had`, link);
   }
 
-  /** Whether a long pause should end: keys have expired, or the peer has written, which now mostly means deleted. */
-  #mayHaveShrunk({ admittedMember: { surveyed, writeTimeline } }: Link, pausedAt: number, now: number): boolean {
-    if (surveyed === undefined || now - pausedAt < SHORT_PAUSE_FACTOR * this.#options.postponeMs) return false;
-    return this.#replica.expiryIndex.unremoved > 0 || writeTimeline.last?.dot !== surveyed.through.dot;
-  }
-
   /** Requests postponed frames again when the pause is over or memory was freed. */
   #resumePostponed(link: Link, stream: ReceiveStream, now: number): void {
     const { postponed } = stream;
     if (postponed === undefined) return;
-    const wasMemoryFreed = this.#options.memory.share < postponed.share - FREED_FRACTION;
-    if (
-      (wasMemoryFreed || this.#mayHaveShrunk(link, postponed.until - postponed.waitMs, now)) &&
-      now < postponed.until
-    ) {
+    const mayEndEarly =
+      postponed.until === Number.POSITIVE_INFINITY
+        ? stream.refetch?.poll(now) === true
+        : this.#options.memory.share < postponed.share - FREED_FRACTION;
+    if (mayEndEarly && now < postponed.until) {
       postponed.until = now;
       postponed.wasCutShort = true;
     }
@@ -451,7 +445,7 @@ export class Receiver {
     // sent all changes meanwhile. So the postponement also ends once the NACK is sent and this node has all the peer's
     // data.
     const isRequested = !stream.isRefused || stream.lastNack.at >= postponed.until;
-    if (isRequested && this.#replica.vv.covers(link.admittedMember.acknowledged)) stream.postponed = undefined;
+    if (isRequested && this.#replica.vv.covers(link.admittedMember.acknowledged)) stream.postponed = stream.refetch = undefined;
   }
 }
 

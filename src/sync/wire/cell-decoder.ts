@@ -208,16 +208,12 @@ class CellDecoder {
    */
   #readDefinition(remote: number, isBare: boolean): Crdt | undefined {
     const r = this.#r;
-    const tag = r.byte();
-    const type = typeOfTag(tag);
-    if (type === undefined) throwUnknownType(tag);
+    const type = readType(r);
     // The message has the number of the parent plus 1, or 0 for a top-level key.
     const remoteParent = Math.max(NO_CELL, r.uint() - 1);
     const isTopLevel = remoteParent === NO_CELL;
-    const keyStart = r.skipBytes(isTopLevel ? MAX_RESERVED_KEY_BYTES : MAX_ELEMENT_BYTES);
+    const keyStart = skipKey(r, isTopLevel);
     const keyEnd = r.position;
-    if (isTopLevel) checkKeyLength(r.source, keyStart, keyEnd);
-    if (!isText(r.source, keyStart, keyEnd)) throwMalformed('a key is not UTF-8');
     let parentType: Crdt | undefined;
     if (!isTopLevel) {
       parentType = this.#useAsParent(remoteParent, type);
@@ -225,7 +221,7 @@ class CellDecoder {
     }
     const isContainer = isContainerCell(type, parentType);
     if (!mayBeChildOf(type, parentType) || isContainer !== isBare) throwMisplaced(type);
-    this.#definitions.add(remote, tag, remoteParent, keyStart, keyEnd);
+    this.#definitions.add(remote, type.tag, remoteParent, keyStart, keyEnd);
     if (isBare) this.#containers.set(remote, { type, hasChild: false });
     return type;
   }
@@ -306,6 +302,20 @@ class CellDecoder {
     const { cells } = this.#replica;
     return cells.encodePart(this.#r.source, definitions.keyStart(i), definitions.keyEnd(i), localParent);
   }
+}
+
+/** Errors: UNKNOWN_TYPE. */
+export function readType(r: Reader): Crdt {
+  const tag = r.byte();
+  return typeOfTag(tag) ?? throwUnknownType(tag);
+}
+
+/** Checks the key in a definition, and returns where it begins. Errors: MALFORMED_MESSAGE. */
+export function skipKey(r: Reader, isTopLevel: boolean): number {
+  const start = r.skipBytes(isTopLevel ? MAX_RESERVED_KEY_BYTES : MAX_ELEMENT_BYTES);
+  if (isTopLevel) checkKeyLength(r.source, start, r.position);
+  if (!isText(r.source, start, r.position)) throwMalformed('a key is not UTF-8');
+  return start;
 }
 
 /** Checks the length of a top-level key. Errors: MALFORMED_MESSAGE. */

@@ -1,0 +1,121 @@
+/**
+ * The files for transfers that do not fit beside the data (store/frames/spool.ts). A spool begins in the data folder,
+ * and continues in the system's temporary folder if that has no room. Its files vanish with the process.
+ */
+import { randomUUID } from 'node:crypto';
+import { statfsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import type { SpoolFile, SpoolPort } from '../../store/frames/spool.js';
+import { type MemoryLimit, NEARLY_FULL } from './memory-limit.js';
+import { DiskSpillFile } from './spill-file.js';
+
+/** A node with a data folder first moves values there, from NEARLY_FULL on. */
+const DUE_WITH_FOLDER = 0.7;
+/** Shorter transfers are frequent under load, and fit into the last quarter of the memory. */
+const MIN_STAGED_BYTES = 2 << 20;
+/** A spool leaves the lesser of these free, for the journal and for other programs. */
+const [SPARED_BYTES, SPARED_SHARE] = [256 << 20, 0.1];
+const BYTES_PER_ROOM_CHECK = 1 << 20;
+
+interface Part {
+  readonly folder: string;
+  readonly file: DiskSpillFile;
+  length: number;
+  /** The length up to which the disk is known to have room. */
+  checkedLength: number;
+}
+
+export class Spools implements SpoolPort {
+  /** Why the last attempt has found no room on any disk. */
+  problem: string | undefined;
+  readonly #memory: MemoryLimit;
+  readonly #folder: string | undefined;
+  readonly #open = new Set<SpoolFile>();
+
+  constructor(memory: MemoryLimit, folder: string | undefined) {
+    this.#memory = memory;
+    this.#folder = folder;
+  }
+
+  isDue(stagedBytes: number): boolean {
+    const dueAt = this.#folder === undefined ? NEARLY_FULL : DUE_WITH_FOLDER;
+    return stagedBytes >= MIN_STAGED_BYTES && this.#memory.share >= dueAt;
+  }
+
+  hasMemoryFor(bytes: number): boolean {
+    return this.#memory.hasRoomFor(bytes);
+  }
+
+  hasDiskFor(bytes: number): boolean {
+    const parts = this.#newParts();
+    // A byte at the end reveals a limit of the file size, and takes no room before it.
+    const hasRoom = parts.some((part) => write(part, new Uint8Array(1), bytes));
+    for (const { file } of parts) file.close();
+    this.#noteResult(hasRoom, parts);
+    return hasRoom;
+  }
+
+  open(): SpoolFile {
+    const parts = this.#newParts();
+    const spool: SpoolFile = {
+      append: (bytes) => {
+        const part = parts.find((one) => one.file.problem === undefined && write(one, bytes, one.length));
+        this.#noteResult(part !== undefined, parts);
+        return part !== undefined;
+      },
+      read: (position, length) => {
+        const [first, second = first] = parts as [Part, Part?];
+        const bytes = new Uint8Array(length);
+        if (position < first.length) first.file.read(bytes, position);
+        else second.file.read(bytes, position - first.length);
+        return bytes;
+      },
+      close: () => {
+        for (const { file } of parts) file.close();
+        this.#open.delete(spool);
+      },
+    };
+    this.#open.add(spool);
+    return spool;
+  }
+
+  close(): void {
+    for (const spool of this.#open) spool.close();
+  }
+
+  #newParts(): Part[] {
+    return [...(this.#folder === undefined ? [] : [this.#folder]), tmpdir()].map((folder) => ({
+      folder,
+      file: new DiskSpillFile(folder, `merganser-${randomUUID()}.spool`),
+      length: 0,
+      checkedLength: 0,
+    }));
+  }
+
+  #noteResult(hasRoom: boolean, parts: readonly Part[]): void {
+    this.problem = hasRoom ? undefined : parts.map(({ folder, file }) => `${folder}: ${file.problem}`).join('; ');
+  }
+}
+
+/** Returns whether the write succeeded. If not, the file has the reason. */
+function write(part: Part, bytes: Uint8Array, position: number): boolean {
+  const end = position + bytes.length;
+  if (end > part.checkedLength) {
+    part.checkedLength = end + BYTES_PER_ROOM_CHECK;
+    part.file.problem = lackOfRoom(part.folder, part.checkedLength - part.length);
+  }
+  if (part.file.problem !== undefined || !part.file.write(bytes, position)) return false;
+  part.length = end;
+  return true;
+}
+
+function lackOfRoom(folder: string, bytes: number): string | undefined {
+  try {
+    const { bavail, blocks, bsize } = statfsSync(folder);
+    // Some virtual file systems report no size.
+    const hasRoom = blocks === 0 || bavail * bsize - bytes >= Math.min(SPARED_BYTES, SPARED_SHARE * blocks * bsize);
+    return hasRoom ? undefined : 'too little space is left';
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
