@@ -1,74 +1,39 @@
-/** Freeing a peer's removals ahead of its frame gives the same data as merging the frame with ample memory. */
-import { expect, it } from 'vitest';
-import type { Engine } from '../src/store/engine.js';
+/** The simulator of replication, with transfers and journals that go to files at random moments. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { FrameMerger } from '../src/store/frames/frame-merger.js';
 import { Random } from '../src/testing/random.js';
-import { Lab } from '../test/sync/lab.js';
+import { CURRENT } from '../src/testing/simulator/release.js';
+import { runSeed } from '../src/testing/simulator/run.js';
+import { newStatistics } from '../src/testing/simulator/statistics.js';
+import { MemorySpools } from '../test/sync/memory-spools.js';
 import { extent, seeds } from './runs.js';
 
-const WRITES: ((store: Engine, key: string, n: number) => unknown)[] = [
-  (store, key, n) => store.register(key).set(n),
-  (store, key, n) => store.register(key).set('x'.repeat(100 * n)),
-  (store, key, n) => store.counter(key).increment(n + 1),
-  (store, key, n) => store.set(key).add(`${n}`),
-  (store, key, n) => store.map(key).set(`${n % 2}`, n),
-  (store, key, n) => store.sorted(key).increment(`${n % 2}`, 1),
-  (store, key, n) => store.log(key).append(n),
-  (store, key, n) => store.window(key).add(n + 1),
-  (store, key, n) => store.top(key).add(`${n}`),
-  (store, key, n) => store.unique(key).add(`${n}`),
-];
-
-function write(store: Engine, random: Random, count: number) {
-  for (let i = 0; i < count; i++) {
-    const kind = random.below(WRITES.length);
-    const key = `${kind}/${random.below(3)}`;
-    if (random.chance(30)) store.delete(key);
-    else if (random.chance(15)) store.expire(key, 1e7 + i);
-    else if (kind === 0 && store.type(key) === 'register' && random.chance(50)) store.register(key).increment();
-    else WRITES[kind]!(store, key, random.below(4));
+it('spooled frames of all types keep the properties of replication', () => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  const newStore = CURRENT.store.bind(CURRENT);
+  const stores = vi.spyOn(CURRENT, 'store');
+  const freeAhead = vi.spyOn(FrameMerger.prototype, 'freeAhead');
+  const failures = [];
+  let [spooled, cramped] = [0, 0];
+  for (const seed of seeds(extent(30, 1000))) {
+    const random = Random.seeded(seed);
+    const spools = new MemorySpools();
+    let hadMemory = true;
+    spools.isDue = () => random.chance(50);
+    // Memory that ran out stays short only for a moment, so that most frames fit in the end.
+    spools.hasMemoryFor = (bytes) => (hadMemory = !hadMemory || bytes % 16 !== 0 || random.chance(80));
+    if (random.chance(20)) spools.diskBytes = 200;
+    stores.mockImplementation((options) => {
+      const store = newStore(options);
+      store.replica.spools = spools;
+      return store;
+    });
+    const failure = runSeed(seed, newStatistics(), { lines: 0 });
+    if (failure !== undefined) failures.push(`${seed}: ${failure.message}`);
+    spooled += spools.opened;
+    cramped += freeAhead.mock.calls.length;
+    vi.clearAllMocks();
   }
-}
-
-function play(seed: number, isShort: boolean) {
-  const random = Random.seeded(seed);
-  const lab = new Lab();
-  let isFull = false;
-  let hasShed = false;
-  // Only the estimates of a survey are fractions or negative, so each frame is refused but seems worth the room.
-  const memory = { share: 0, isFull: false, hasRoomFor: (bytes: number) => !isFull || bytes < 0 || bytes % 1 !== 0 };
-  const options = {
-    sheds: true,
-    newcomerMs: 0,
-    postponeMs: 200,
-    maxGhosts: random.pick([0, 1000]),
-    sliceCells: random.pick([4, 2000]),
-  };
-  const [a, b, c] = [lab.start('a', options), lab.start('b', { ...options, memory }), lab.start('c', options)];
-  for (const node of [a, c]) lab.link(node, b);
-  lab.run(500, 50);
-  for (const node of [a, b, c]) {
-    write(node.store, random, 30);
-    lab.run(500, 50);
-  }
-  for (const node of [a, c]) lab.cut(node, b);
-  for (const node of [a, a, a, a, b, c]) write(node.store, random, 12);
-  lab.run(5000, 100);
-  isFull = isShort;
-  for (const node of [a, c]) {
-    lab.link(node, b);
-    for (let i = 0; i < 40; i++, lab.run(100, 50)) hasShed ||= b.store.replica.shedFor !== undefined;
-  }
-  isFull = false;
-  lab.run(15_000, 100);
-  expect(new Set([a, b, c].map(({ store }) => store.digest())).size).toBe(1);
-  expect(b.store.replica.shedFor).toBeUndefined();
-  // Whether a change of the expiry outlives its value depends on the order of frames, so registers count by value.
-  const data = b.store
-    .keys()
-    .map((key) => [key, b.store.type(key) === 'register' ? b.store.register(key).values() : b.store.version(key)]);
-  return { hasShed, data };
-}
-
-it.each(seeds(extent(25, 500)))('seed %i', (seed) => {
-  expect(play(seed, true)).toEqual({ ...play(seed, false), hasShed: true });
+  expect(failures).toEqual([]);
+  expect(Math.min(spooled, cramped)).toBeGreaterThan(20);
 });

@@ -52,6 +52,9 @@ const DAYS: Record<string, (store: Store, i: number, day: number) => unknown> = 
     store.register(`k/${day}/${i}`).set(valueOf(day)),
   ],
   'overwrites its values': (store, i, day) => store.register(`k/${i}`).set(valueOf(day)),
+  'turns its logs over': (store, i, day) => store.log(`k/${i}`, { cap: 1 }).append(valueOf(day)),
+  'moves its values to older keys': (store, i, day) =>
+    [i, KEYS - 1 - i].map((n) => store.register(`k/${n}`).set(n < KEYS / 2 === (day === 2) ? [valueOf(day), valueOf(day)] : 0)),
   'replaces its maps': (store, i, day) => [
     store.delete(`k/${day - 1}/${i}`),
     store.map(`k/${day}/${i}`).set('f', valueOf(day)),
@@ -63,7 +66,7 @@ const DAYS: Record<string, (store: Store, i: number, day: number) => unknown> = 
 };
 
 describe('well-filled regions after a cut', () => {
-  it.each([...Object.keys(DAYS).map((kind) => [kind, false] as const), ['replaces its logs', true] as const])(
+  it.each([...Object.keys(DAYS).map((kind) => [kind, false] as const), ['replaces its logs', true] as const, ['turns its logs over', true] as const])(
     'converge if one %s, and clients never miss a key (disks: %s)',
     (kind, hasDisks) =>
       run(hasDisks, async (world) => {
@@ -76,8 +79,7 @@ describe('well-filled regions after a cut', () => {
         const shown = new Set<number>();
         world.runIn(eu, async () => {
           for (; ; await world.loop.pass(100))
-            if (eu.node!.isReady || eu.node!.parts.endpoints.service!.isServing)
-              shown.add(eu.node!.store.keys('k/', { limit: 2 * KEYS }).length);
+            shown.add(eu.node!.isReady ? eu.node!.store.keys('k/', { limit: 2 * KEYS }).length : 0);
         });
         await recover(world);
         expect(await at(world, 'us-2', (store) => store.register('own').get())).toBe('kept');
@@ -88,23 +90,20 @@ describe('well-filled regions after a cut', () => {
       }),
   );
 
-  it('serve nobody without the overwritten values, even after a restart', () =>
-    run(true, async (world) => {
-      const eu = () => world.processes.get('eu-1')!;
-      await at(world, 'us-2', (store) => store.register('k').set(valueOf(1)));
+  it('keep their old state without room on any disk, and name the remedy', () =>
+    run(false, async (world) => {
+      const eu = world.processes.get('eu-1')!;
+      await forAllKeys(world, 'us-2', (store, i) => DAYS['replaces its keys']!(store, i, 1));
       await converge(world);
       await cut(world);
-      await at(world, 'us-2', (store) => store.register('k').set(valueOf(2)));
-      // Values would move to the disk before the memory is full.
-      eu().node!.parts.memory.limit.hasRoomFor = (bytes) => bytes < VALUE_BYTES / 2;
+      await forAllKeys(world, 'us-2', (store, i) => DAYS['replaces its keys']!(store, i, 2));
+      world.files.faults.set(eu.name, { kind: 'full', since: world.loop.now });
       world.network.cuts.clear();
-      await world.eventually('sheds', () => (eu().node!.isReady ? 'is ready' : undefined));
-      await cut(world);
-      strike(world, 'kill', eu(), 100);
-      await world.loop.pass(30_000);
-      expect(eu().node!.joiningReason).toContain('catching up with us-2');
+      await world.loop.pass(40_000);
+      expect(await at(world, eu.name, (store) => store.keys('k/1/', { limit: 2 * KEYS }))).toHaveLength(KEYS);
+      expect(await at(world, eu.name, () => eu.node!.status().problems.join())).toMatch(/ENOSPC.*TMPDIR/);
+      world.files.faults.clear();
       await recover(world);
-      expect(await at(world, 'eu-1', (store) => store.register('k').get())).toEqual(valueOf(2));
     }));
 
   it.each(['register', 'map'])('free their expired sessions, but not one that the other has extended: %s', (type) =>

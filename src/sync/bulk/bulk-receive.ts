@@ -94,7 +94,8 @@ export class BulkReceive {
   /** Undefined if a file would not help: an empty replica has nothing to replace. */
   readonly #spools: SpoolPort | undefined;
   #spooled: SpooledTransfer | undefined;
-  #isWithoutDisk = false;
+  /** The size of the message for which no file could be begun. */
+  #refusedBytes: number | undefined;
 
   constructor(replica: Replica, begin: Begin, keepsKnownValues = false) {
     this.#keepsKnownValues = keepsKnownValues;
@@ -124,20 +125,20 @@ export class BulkReceive {
     return this.#spooled !== undefined;
   }
 
-  /** Whether the transfer needed a file, and no disk had room for it. */
-  get lacksDisk(): boolean {
-    return this.#spooled?.hasDiskFailed ?? this.#isWithoutDisk;
+  /** If the transfer needed a file, and no disk had room: a size that no disk would take now. */
+  get refusedByDisk(): number | undefined {
+    return this.#spooled?.hasDiskFailed === true ? this.bytes : this.#refusedBytes;
   }
 
   /** Call it before each message with cells. Returns whether the message will go to a file, and so needs no memory. */
   spoolIfDue(bytes: number): boolean {
     const port = this.#spools;
-    const mayBegin = port !== undefined && !this.isSpooled && !this.#isWithoutDisk;
+    const mayBegin = port !== undefined && !this.isSpooled && this.#refusedBytes === undefined;
     if (mayBegin && (!port.hasMemoryFor(bytes) || port.isDue(this.stagedBytes))) {
       if (port.hasDiskFor(bytes)) this.#spooled = new SpooledTransfer(this.#replica, this.#staging, port, this.expected);
-      else this.#isWithoutDisk = true;
+      else this.#refusedBytes = bytes;
     }
-    return this.isSpooled && !this.lacksDisk;
+    return this.isSpooled && this.refusedByDisk === undefined;
   }
 
   /** For a spooled transfer: takes the cells in COMMIT, and finds out whether the frame fits. */

@@ -267,7 +267,7 @@ export class Receiver {
     if (transfer === undefined || this.#replica.spools === undefined) return;
     stream.postponed!.until = Number.POSITIVE_INFINITY;
     stream.refetch ??= new Refetch(this.#replica, link.admittedMember, this.#options);
-    stream.refetch.noteFailure(stream.shareBeforeTransfer, transfer.lacksDisk ? transfer.bytes : undefined, now);
+    stream.refetch.noteFailure(stream.shareBeforeTransfer, transfer.refusedByDisk, now);
   }
 
   #streamOf(link: Link): ReceiveStream {

@@ -38,7 +38,7 @@ export class Refetch {
 
   /**
    * @param share the used share of the memory without the transfer
-   * @param refusedByDisk the size of the transfer so far, if no disk had room for it
+   * @param refusedByDisk as in `BulkReceive`
    */
   noteFailure(share: number, refusedByDisk: number | undefined, now: number): void {
     this.#failures++;

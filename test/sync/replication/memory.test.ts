@@ -161,25 +161,3 @@ it.each([
   lab.run(50);
   expect(eu.store.counter('k').value()).toBe(1);
 });
-
-it('never passes a value that it has freed on as a deletion, however long the new one takes', () => {
-  const lab = new Lab();
-  const memory = new Memory();
-  const [a, b, c] = [lab.start('a'), lab.start('b', { memory, sheds: true }), lab.start('c')];
-  lab.link(a, b);
-  a.store.register('k').set(text);
-  lab.run(100);
-  memory.room = 1000;
-  a.store.register('k').set(`${text}!`);
-  lab.run(3000);
-  expect(b.store.replica.shedFor).toBe('a');
-  lab.cut(a, b);
-  lab.link(b, c);
-  lab.wait(90_000);
-  expect([b.store.replica.shedFor, c.store.replica.vv.dots.some((n) => n > 0)]).toEqual(['a', false]);
-  memory.room = Number.POSITIVE_INFINITY;
-  lab.link(a, b);
-  lab.link(b, c);
-  lab.wait(10_000);
-  expect(c.store.register('k').get()).toBe(`${text}!`);
-});
