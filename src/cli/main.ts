@@ -281,7 +281,7 @@ program
 
 program
   .command('evict')
-  .description('remove a node that will not return; if it still runs, it restarts empty')
+  .description('remove a node that will not return; if it still runs, it rejoins with its data')
   .argument('<node>', 'the name of the node to remove')
   .option(...atOption('the node that removes it'))
   .option(...YES)
@@ -304,7 +304,7 @@ program
 
 program
   .command('rights')
-  .description('list or recover the rights of bounded counters that crashes have frozen')
+  .description('list or recover the rights of bounded counters that crashes or evictions have frozen')
   .option(...atOption('the node that has crashed'))
   .option('--prefix <text>', 'only keys that begin with this text')
   .option('--recover', 'make the rights usable again')

@@ -2,6 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
+import { maskedAddress } from '../base/masked-address.js';
 import type { MemberStatus } from '../node/cluster/cluster.js';
 import type { NodeStatus } from '../node/cluster/status.js';
 import { listPartitions, soleCopiesOf } from '../sync/partitions/overview-text.js';
@@ -78,10 +79,13 @@ export async function evict(node: string, { at = DEFAULT_ADDRESS, yes, force = f
   const description = `${node} in ${member.region}, incarnation ${member.incarnation}, is ${member.state}, ${silent}.`;
   const sole = partitions === undefined ? [] : soleCopiesOf(partitions, node);
   const loss = sole.length === 0 ? '' : ` It has the only copy of ${listPartitions(sole)}.`;
-  const consequence = `${description}${loss} Its writes and objects that no other member has will be lost.`;
+  const consequence = `${description}${loss} Its writes and objects that no other member has are missing until it returns, or else lost.`;
   if (!(await confirm({ yes, consequence, question: 'Evict it?' }))) return;
   const { incarnation } = await post<MemberStatus>(at, '/v1/admin/evict', { node, force });
-  process.stdout.write(`evicted: ${node}, incarnation ${incarnation}. If it still runs, it restarts empty.\n`);
+  process.stdout.write(`evicted: ${node}, incarnation ${incarnation}. If it still runs, it rejoins with its data.\n`);
+  const frozen = 'The rights of bounded counters that it may still spend are frozen.';
+  const command = `merganser rights --recover --at ${maskedAddress(at)}`;
+  process.stdout.write(`${frozen} Once all evicted machines are known to be off, free them with:\n  ${command}\n`);
 }
 
 /**

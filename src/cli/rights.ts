@@ -26,7 +26,9 @@ export async function rights({
   json,
 }: RightsFlags): Promise<void> {
   const { node, members } = await readStatus(at);
-  if (recover && !(await confirm({ yes, consequence: RISK, question: 'Recover the rights?' }))) return;
+  const evicted = members.flatMap((one) => (one.state === 'evicted' ? one.node : []));
+  const consequence = evicted.length === 0 ? RISK : `These evicted nodes must be off: ${evicted.join(', ')}. ${RISK}`;
+  if (recover && !(await confirm({ yes, consequence, question: 'Recover the rights?' }))) return;
   const otherThreads = members.filter(
     (one) => one.node !== node && one.linked && serverOf(one.node) === serverOf(node),
   );
@@ -34,15 +36,19 @@ export async function rights({
   const parts: FrozenRights[] = [];
   for (const address of [at, ...otherThreads.flatMap(({ addresses }) => addresses.slice(0, 1))])
     parts.push(await post(address, path, { prefix }, WORK_MS));
-  const elsewhere = [...new Set(parts.flatMap((part) => part.elsewhere ?? []))];
+  const declaredOff = [...new Set(parts.flatMap((part) => part.declaredOff ?? []))];
+  const elsewhere = declaredOff.length > 0 ? [] : [...new Set(parts.flatMap((part) => part.elsewhere ?? []))];
   const found = {
     count: parts.reduce((sum, { count }) => sum + count, 0),
     counters: parts.flatMap(({ counters }) => counters).toSorted((a, b) => (a.key < b.key ? -1 : 1)),
     ...(elsewhere.length > 0 && { elsewhere }),
+    ...(declaredOff.length > 0 && { declaredOff }),
   };
   if (json === true) process.stdout.write(`${JSON.stringify(found, null, 2)}\n`);
   else if (found.count > 0) process.stdout.write(describe(found, recover));
-  else process.stdout.write(`${node} has no frozen rights${prefix === '' ? '' : ' with this prefix'}\n`);
+  else if (declaredOff.length === 0) process.stdout.write(`${node} has no frozen rights${prefix === '' ? '' : ' with this prefix'}\n`);
+  if (json !== true && declaredOff.length > 0)
+    process.stdout.write(`all rights of ${declaredOff.join(', ')} pass on as soon as the members are connected\n`);
   if (json !== true) for (const line of elsewhere) process.stdout.write(`${line}\n`);
 }
 

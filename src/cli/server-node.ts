@@ -1,10 +1,10 @@
 /**
  * The node of a server process. If the cluster evicts the node (removes it from the members), it starts again by
- * itself: empty, as a new incarnation at the same address. If the node has left its cluster, the process ends.
+ * itself: with its data, as a new incarnation at the same address. If it has left its cluster, the process ends.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
-import { closeFailureOf, closeForReset, createNode, replaceEvicted } from '../node/create-node.js';
+import { closeFailureOf, closeForRejoin, closeForReset, createNode, startSuccessor } from '../node/create-node.js';
 import { DEFAULT_HOST, type ListenAddress, urlHost, WILDCARD_HOSTS } from '../node/runtime/config.js';
 import { readLocalNode } from '../node/cluster/node-request.js';
 import type { NodeLog } from '../node/runtime/log.js';
@@ -15,6 +15,7 @@ import { portOf } from './request.js';
 import type { Settings } from './settings/settings.js';
 import { thisProcess } from '../node/cluster/process-requests.js';
 import { listPartitions, soleCopiesOf } from '../sync/partitions/overview-text.js';
+import type { Predecessor } from '../node/assembly/predecessor.js';
 
 /** The pause between attempts to start the node, or to restart it after an eviction. */
 const RETRY_MS = 200;
@@ -32,7 +33,7 @@ export class ServerNode {
   /** The address of the node, with its actual port once it has started. */
   #listen: ListenAddress;
   #isStopping = false;
-  /** The running node; undefined until the first one has started. */
+  /** The running node; undefined while one starts. */
   node: MerganserNode | undefined;
 
   /** @param onLeft called once the node has left its cluster, and is closed */
@@ -79,22 +80,17 @@ export class ServerNode {
     if (failure !== undefined) throw failure;
   }
 
-  /**
-   * Creates the node, without waiting until it is ready (`eager`).
-   * @param evicted the closed predecessor, after an eviction. The new node dials the members that it knew
-   */
-  async #open(evicted?: MerganserNode): Promise<MerganserNode> {
+  /** Creates the node, without waiting until it is ready (`eager`). */
+  async #open(predecessor?: Predecessor): Promise<MerganserNode> {
     const listen = this.#listen;
     const options: NodeOptions = {
       ...this.#settings.node,
-      // The name may have come from the files that were set aside.
-      ...(evicted !== undefined && { node: evicted.name }),
       listen,
       log: this.#log,
       eager: true,
       ended: (end) => this.#handleEnd(end),
     };
-    const node = await (evicted === undefined ? createNode(options) : replaceEvicted(evicted, options));
+    const node = await (predecessor === undefined ? createNode(options) : startSuccessor(predecessor, options));
     this.node = node;
     thisProcess.resets.set(node, () => this.#reset(node));
     this.#listen = { ...listen, port: portOf(new URL(node.url as string)) };
@@ -108,8 +104,8 @@ export class ServerNode {
       this.#log.info({}, 'this node has left its cluster for good');
       return this.#onLeft();
     }
-    this.#log.warn({ unsynced }, `restarting empty; ${unsynced} writes that no other node has are lost`);
-    this.#exitUnless(this.#restart());
+    this.#log.warn({ unsynced }, `rejoining with all data, including ${unsynced} writes that no other node has`);
+    this.#exitUnless(closeForRejoin(this.node as MerganserNode).then((closed) => this.#restart(closed)));
   }
 
   /** Errors: BAD_ARGUMENT, PARTITION_UNAVAILABLE. */
@@ -137,7 +133,7 @@ export class ServerNode {
     this.#exitUnless(
       pause(RETRY_MS)
         .then(() => closeForReset(node))
-        .then(() => this.#restart()),
+        .then((closed) => this.#restart(closed)),
     );
   }
 
@@ -149,18 +145,17 @@ export class ServerNode {
   }
 
   /** Starts a new incarnation at the same address. */
-  async #restart(): Promise<void> {
-    const evicted = this.node;
-    await evicted?.close();
+  async #restart(predecessor: Predecessor): Promise<void> {
+    if (this.#isStopping) return;
+    // The new node needs the memory of the closed one.
+    this.node = undefined;
     for (let attempt = 0; !this.#isStopping; attempt++) {
       try {
-        await this.#open(evicted);
+        await this.#open(predecessor);
         return;
       } catch (error) {
-        const isAddressTaken = error instanceof MerganserError && error.code === 'ADDRESS_IN_USE';
-        if (closeFailureOf(evicted) === undefined || isAddressTaken) throw error;
-        // The disk failed while the evicted node was closing, so its data has not been set aside. Retry instead of
-        // exiting: a new process might not know of the eviction, and would start with the evicted data.
+        // An exit would lose the writes that only this process has.
+        if (predecessor.data === undefined && (predecessor.copies?.size ?? 0) === 0) throw error;
         if (attempt === 0) this.#log.error({ error: String(error) }, 'cannot restart yet; the node tries again');
         await pause(RETRY_MS);
       }

@@ -29,12 +29,13 @@ import {
 } from './assembly/node-options.js';
 import { openObjectStorage } from './assembly/object-storage.js';
 import { Folder } from './storage/disk.js';
-import { finishSettingAside, setAsideForReset } from './storage/evicted-files.js';
+import { finishSettingAside, setAsideForReset } from './storage/set-aside.js';
 import { incarnationIn, MemberFile } from './storage/member-file.js';
 import { keepAlive } from './runtime/timers.js';
 import type { JointExit } from './runtime/this-thread.js';
 import { checkSpill } from './memory/spill-store.js';
 import { forgetFutureIncarnations } from './runtime/incarnation.js';
+import type { Predecessor } from './assembly/predecessor.js';
 
 /**
  * Starts a node. Resolves when it is ready, or at once with `eager`. Errors: BAD_ARGUMENT for an unknown option,
@@ -45,23 +46,39 @@ export async function createNode(options: NodeOptions = NO_OPTIONS): Promise<Mer
   return keepAlive(startAndAwaitReady(options));
 }
 
-/**
- * Starts the next incarnation of a node that was evicted and closed, and does not wait until it is ready. No member
- * dials an evicted node, so the new one dials the members that the evicted one knew. Errors: as `createNode`.
- */
-export async function replaceEvicted(evicted: MerganserNode, options: NodeOptions): Promise<MerganserNode> {
-  return keepAlive(startNode(resolveOptions(options), evicted));
+/** Starts the next incarnation of a closed node, and does not wait until it is ready. Errors: as `createNode`. */
+export async function startSuccessor(predecessor: Predecessor, options: NodeOptions): Promise<MerganserNode> {
+  // The name may have come from files that were set aside.
+  const node = await keepAlive(startNode(resolveOptions({ ...options, node: predecessor.name }), predecessor));
+  predecessor.data?.close();
+  return node;
 }
 
-/** Closes a node, sets its files aside, and lets `replaceEvicted` start an empty one. Errors: those of the disk. */
-export async function closeForReset(node: MerganserNode): Promise<void> {
+/** Closes an evicted node so that its successor gets all its data, with or without a data folder. */
+export async function closeForRejoin(node: MerganserNode): Promise<Predecessor> {
+  const partitioned = node.parts.partitions && (await import('./partitions/partitioned-node.js'));
+  const held = [...(partitioned?.partitionsOf(node).held.values() ?? [])];
+  node.exit.mustCarryData = true;
+  for (const one of held) one.mustCarryData = true;
+  await node.close();
+  const { slices } = node.parts.objectStorage;
+  return {
+    ...node.asPredecessor,
+    copies: new Map(held.flatMap(({ partition, carried }) => (carried === undefined ? [] : [[partition, carried]]))),
+    slices: slices.isPersistent ? undefined : slices,
+  };
+}
+
+/** Closes a node and sets its files aside, so that its successor is empty. Errors: those of the disk. */
+export async function closeForReset(node: MerganserNode): Promise<Predecessor> {
   const path = node.storage?.folder;
   await node.close();
   forgetFutureIncarnations();
-  if (path === undefined) return;
+  if (path === undefined) return node.asPredecessor;
   const folder = await Folder.open(path);
   try {
     await setAsideForReset(folder);
+    return node.asPredecessor;
   } finally {
     await folder.close();
   }
@@ -110,7 +127,7 @@ async function startAndAwaitReady(options: NodeOptions): Promise<MerganserNode> 
 /** Opens the resources of a node, and starts it. After an error, the listener and the folder are closed again. */
 async function startNode(
   options: ResolvedOptions,
-  evicted?: MerganserNode,
+  predecessor?: Predecessor,
   timing?: TestTiming,
 ): Promise<MerganserNode> {
   warnOfEmptyPrefixes(options);
@@ -121,10 +138,7 @@ async function startNode(
   let folder: Folder | undefined;
   try {
     if (options.data !== undefined) folder = await Folder.open(options.data);
-    // The writes of an evicted node must not return, so it moves its files aside when it closes. If that failed or was
-    // interrupted, finish it before anything reads the folder.
-    const hasCloseFailed = evicted?.closeFailure !== undefined;
-    if (folder !== undefined) await finishSettingAside(folder, hasCloseFailed);
+    if (folder !== undefined) await finishSettingAside(folder);
     // Unlike `address`, this has the port that the system has selected.
     const listening = listener?.address;
     const saved = folder && (await MemberFile.read(folder));
@@ -139,14 +153,14 @@ async function startNode(
       folder,
       credentials,
       timing,
-      storage: await openObjectStorage(options),
+      storage: { ...(await openObjectStorage(options)), ...(predecessor?.slices && { slices: predecessor.slices }) },
     };
     const node = new MerganserNode(options, resources);
     if (options.partitions > 1) {
       const { PartitionedNode } = await import('./partitions/partitioned-node.js');
-      node.parts.partitions = await PartitionedNode.open(node.parts, options, resources);
+      node.parts.partitions = await PartitionedNode.open(node.parts, options, resources, predecessor?.copies);
     }
-    await node.start(listener, evicted);
+    await node.start(listener, predecessor);
     return node;
   } catch (error) {
     await listener?.close();

@@ -10,6 +10,10 @@
 import type { Actor } from '../base/actor.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 
+export interface EvictedNode extends Actor {
+  readonly temporary: boolean;
+}
+
 /** A watermark: this replica has received all writes that the other members made up to this time. */
 export interface Horizon {
   /** By the clocks of the members, in milliseconds since 1970. */
@@ -57,6 +61,8 @@ export interface ClusterView {
    * evicted it. `presumed`: a timeout may have evicted it. `forgotten`: the member table no longer tells.
    */
   departureOf(actor: number): 'declared' | 'presumed' | 'forgotten' | undefined;
+  /** The nodes that the member table shows as evicted. */
+  evicted(): readonly EvictedNode[];
   /** The member that gets the rights of former members. It follows from the member table alone. */
   heir(): string | undefined;
   /**
@@ -155,6 +161,7 @@ export const NO_CLUSTER: ClusterView = {
   isCutOff: () => false,
   serversByRegion: () => ({ own: [], others: [] }),
   departureOf: () => undefined,
+  evicted: () => [],
   heir: () => undefined,
   confirmHeir: () => false,
   absent: () => [],

@@ -19,6 +19,8 @@ interface Origin {
   readonly certifiedNodes: ReadonlySet<string> | undefined;
   /** The dialled address, if it came from the member table. Undefined for a seed and for an incoming link. */
   readonly memberAddress: string | undefined;
+  /** The dialled address of a seed. */
+  readonly seedAddress?: string | undefined;
 }
 
 export class Link implements Origin {
@@ -27,6 +29,7 @@ export class Link implements Origin {
   readonly isTrusted: boolean;
   readonly certifiedNodes: ReadonlySet<string> | undefined;
   readonly memberAddress: string | undefined;
+  readonly seedAddress: string | undefined;
   /** Each node numbers the actors in its own way. This translates the peer's numbers into the local ones. */
   readonly actors: ActorNumbers;
   /**
@@ -45,12 +48,13 @@ export class Link implements Origin {
   /** The shortest round trip that heartbeats have measured, which tells how far away the peer is. */
   leastRttMs: number = Number.POSITIVE_INFINITY;
 
-  constructor(id: number, { dialled, isTrusted, certifiedNodes, memberAddress }: Origin, replica: Replica) {
+  constructor(id: number, { dialled, isTrusted, certifiedNodes, memberAddress, seedAddress }: Origin, replica: Replica) {
     this.id = id;
     this.dialled = dialled;
     this.isTrusted = isTrusted;
     this.certifiedNodes = certifiedNodes;
     this.memberAddress = memberAddress;
+    this.seedAddress = seedAddress;
     this.actors = new ActorNumbers(replica, () => replica.clock.wall);
   }
 

@@ -180,7 +180,8 @@ export class Replicator {
   ): void {
     // A dialled address that no operator has configured came from the member table.
     const memberAddress = isTrusted ? undefined : address;
-    const link = new Link(id, { dialled, isTrusted, certifiedNodes, memberAddress }, this.#store.replica);
+    const seedAddress = isTrusted ? address : undefined;
+    const link = new Link(id, { dialled, isTrusted, certifiedNodes, memberAddress, seedAddress }, this.#store.replica);
     this.#links.add(link);
     this.#heartbeats.noteReceived(link, now);
     this.#admission.open(link, this.membership.size.isLarge);

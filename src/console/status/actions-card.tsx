@@ -146,14 +146,14 @@ function drain({ node, incarnation, clients }: Status): Action {
 }
 
 function evict({ node, region, silentMs }: Member): Action {
-  const consequence = `${node} in ${region} has been silent for ${duration(Math.round(silentMs / 1000))}. Writes that no other node has will be lost. First make sure that its process has ended and is not only disconnected.`;
+  const consequence = `${node} in ${region} has been silent for ${duration(Math.round(silentMs / 1000))}. Writes that no other node has are missing until it returns, or else lost.`;
   return {
     name: `evict ${node}`,
     label: `Evict ${node}`,
     confirmation: { title: `Evict ${node}`, consequence, verb: 'Evict' },
     async run() {
       await request('./v1/admin/evict', { node, force: false });
-      return `${node} is evicted. To bring it back, start it again: it receives all data.`;
+      return `${node} is evicted. Once all evicted machines are off, merganser rights --recover frees their rights to bounded counters.`;
     },
   };
 }

@@ -46,6 +46,7 @@ import { awaitMovedShares, awaitShares, prepareHandover } from './client-handove
 import { DRAINED } from '../cluster/status.js';
 import { keepAlive, realTimers } from '../runtime/timers.js';
 import type { Meet } from '../runtime/this-thread.js';
+import { CarriedData } from '../storage/carried-data.js';
 
 /** Linked members and backing stores get at least this long to receive the last writes, even if `stopMs` is lower. */
 export const LAST_WRITES_MS = 2_000;
@@ -94,8 +95,12 @@ export class NodeExit {
   #activeLeaves = 0;
   /** Why a `leave` has failed after the node had sent its clients away. */
   #lateLeaveFailure: string | undefined;
-  /** Set by `close` if writes or objects may have been lost, or if an evicted node's data is still in its folder. */
+  /** Set by `close` if writes or objects may have been lost. */
   closeFailure: Error | undefined;
+  /** Whether `close` must put the data into `carried`, unless the data folder has all of it. */
+  mustCarryData = false;
+  carried: CarriedData | undefined;
+  #isInFolder = false;
   /** Ends the background work of the object storage. The node sets it when that work starts. */
   stopObjects: () => void = () => undefined;
 
@@ -229,6 +234,8 @@ export class NodeExit {
     // assume that this node is running again.
     endpoints.refusePeers();
     this.closeFailure = (await this.#closeDiskInTime(isSaved)) ?? this.closeFailure;
+    // Values that have moved to the disk are gone after `memory.close`.
+    if (this.mustCarryData && !this.#isInFolder) this.carried = await CarriedData.of(this.#parts.engine.replica);
     memory.close();
     role.stop?.();
     await endpoints.closeAll();
@@ -268,11 +275,10 @@ export class NodeExit {
     // manager might kill the process before the last writes are on disk.
     const [isFolderInOrder, areSlicesSynced] = await Promise.all([dataFolder?.close(isEvicted), objects.closeDisk()]);
     const hasDiskFailed = isFolderInOrder === false;
-    if (hasDiskFailed && isEvicted)
-      return new MerganserError('DISK_FAILED', 'the data of this evicted node is not set aside');
+    this.#isInFolder = isFolderInOrder === true;
     if (hasDiskFailed && !isSaved)
       return new MerganserError('DISK_FAILED', 'neither the disk nor another node has confirmed the last writes');
-    if (!areSlicesSynced && !isEvicted)
+    if (!areSlicesSynced)
       return new MerganserError('DISK_FAILED', 'the disk has not confirmed the last objects');
     return undefined;
   }

@@ -146,7 +146,7 @@ export class NodeParts {
    */
   hasOwnData = false;
   readonly #options: ResolvedOptions;
-  readonly #storage: OpenedStorage;
+  readonly objectStorage: OpenedStorage;
   #objects: Objects | undefined;
   readonly #listening: ListenAddress | undefined;
 
@@ -156,7 +156,7 @@ export class NodeParts {
     this.#options = options;
     this.#listening = listening;
     this.isAlone = listening === undefined && (options.join ?? []).length === 0;
-    this.#storage = storage;
+    this.objectStorage = storage;
     this.host = host;
 
     // The data, in memory and on disk.
@@ -217,7 +217,7 @@ export class NodeParts {
 
   /** Created at the first use, because the copy of a partition needs it only for documents with a backing store. */
   get objects(): Objects {
-    return (this.#objects ??= createObjects(this, this.#options, this.#storage));
+    return (this.#objects ??= createObjects(this, this.#options, this.objectStorage));
   }
 
   /**

@@ -35,7 +35,6 @@ import type { AnyDocument } from '../../store/collections/collection.js';
 import type { ExactDigest } from '../../store/digests/exact-digest.js';
 import type { ImportSummary } from '../../store/export/key-import.js';
 import type { Store, Synchronous } from '../../store/store.js';
-import type { SavedTable } from '../../sync/membership/saved-members.js';
 import { auditCall } from '../runtime/audit.js';
 import type { LeaveOptions, MemberStatus } from '../cluster/cluster.js';
 import type { CollectionBacking } from './collection-backing.js';
@@ -73,6 +72,7 @@ import { Turn } from '../../system/turn.js';
 import { exportChanges } from '../storage/export-changes.js';
 import type { ChangePage } from '../../protocol/changes.js';
 import { type ChangesOptions, followStore } from './embedded-changes.js';
+import type { Predecessor } from './predecessor.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
@@ -145,18 +145,21 @@ export class MerganserNode {
 
   /**
    * Reads the data folder, and opens the connections that the options require. `createNode` calls it.
-   * @param evicted the evicted node that this node replaces in the same process. The members that it knew are dialled
    * @internal
    */
-  async start(listener: Listener | undefined, evicted?: MerganserNode): Promise<void> {
-    const { endpoints, driver, host, partitions, replicator } = this.#parts;
+  async start(listener: Listener | undefined, predecessor?: Predecessor): Promise<void> {
+    const { endpoints, engine, driver, host, memory, partitions, replicator } = this.#parts;
     // Reading the folder can take long. Meanwhile the listener already answers health checks.
     listener?.answerJoining(() => this.#publicJoiningReason);
     await this.#readFolder();
     const { mergeWith } = this.#options;
     if (mergeWith !== undefined && host === undefined)
       replicator.membership.clusterId.adopt({ ids: [mergeWith], isEstablished: false });
-    if (evicted !== undefined) replicator.membership.savedMembers.load(evicted.#lastMembers);
+    if (predecessor !== undefined) replicator.membership.savedMembers.load(predecessor.members);
+    if (predecessor?.data !== undefined) {
+      await predecessor.data.readInto(engine.replica, () => memory.check());
+      this.#parts.hasOwnData = engine.replica.vv.dots.some((writes) => writes > 0);
+    }
     if (listener !== undefined) {
       const handlers = await endpoints.open(this.#httpSource(), this.#parts.primaries);
       endpoints.serve(listener, partitions?.route(handlers) ?? handlers);
@@ -513,13 +516,13 @@ export class MerganserNode {
     return this.#parts.partitions?.wholeRegion;
   }
 
-  /** The members that this evicted node knew. The table is not complete, because others may have joined since. */
-  get #lastMembers(): SavedTable {
+  /** @internal Its member table is not complete, because others may have joined since. */
+  get asPredecessor(): Predecessor {
     const { own, savedMembers } = this.#parts.replicator.membership;
     const table = savedMembers.tableToSave;
     // A reset also forgets whom this node has evicted.
     const rows = table.rows.filter(({ state }) => own.state === 'evicted' || state !== 'evicted');
-    return { ...table, rows, complete: false };
+    return { name: this.name, members: { ...table, rows, complete: false }, data: this.#exit.carried };
   }
 
   /** Reads the data folder, if there is one. Errors: BAD_DATA_FOLDER; BAD_CONFIG if the memory is too small for it. */
@@ -539,6 +542,7 @@ export class MerganserNode {
     if (saved === undefined) return;
     if (saved.clusterIds !== undefined && this.#options.listen !== undefined)
       this.#parts.replicator.membership.clusterId.adopt({ ids: saved.clusterIds, isEstablished: true });
+    this.#parts.replicator.membership.clusterId.seeds = saved.seeds ?? {};
     // `saved` is the member table from the folder. `membersOf` returns undefined if this node has never used the
     // folder.
     const members = membersOf(saved, this.name);
@@ -578,7 +582,7 @@ export class MerganserNode {
       verify: (repair) => (region ?? waits).verify(repair, {}),
       bootstrap: () => this.#bootstrap(),
       frozenRights: (prefix, recovers) =>
-        new Turn().run(frozenRights(this.#parts.partitions?.admin.stores() ?? [engine], prefix, recovers)),
+        new Turn().run(frozenRights(engine, this.#parts.partitions?.admin.stores() ?? [engine], prefix, recovers)),
       joining: () => this.joiningReason,
       backup: () => region?.backup() ?? backups.write(),
       restore: (backup, options) => this.#restore(backup, options),

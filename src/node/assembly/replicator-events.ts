@@ -48,7 +48,7 @@ export function handleEvent(context: EventContext, { event, node, link, code, me
   if (event === 'synced' && link !== undefined) endpoints.noteSynced(link);
 }
 
-/** Stops all service after this incarnation was evicted: its writes no longer count. */
+/** Stops all service after this incarnation was evicted: only its successor can pass its writes on. */
 function stopAsEvicted({ membership, endpoints, internalErrors, log, ended }: EventContext, message: string): void {
   // The number of this node's writes that no other node is known to have.
   const { unsynced } = membership;

@@ -1,4 +1,4 @@
-/** Lists and recovers the rights of bounded counters that crashes of this node have frozen. */
+/** Lists and recovers the rights of bounded counters that crashes of this node, or evictions, have frozen. */
 import type { Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import type { Lost } from '../../store/handles/bounded.js';
@@ -12,10 +12,12 @@ export interface FrozenRights {
   readonly counters: readonly (Lost & { readonly key: string; readonly value: number })[];
   /** Rights of former members that this node cannot recover, with the remedy. */
   readonly elsewhere?: readonly string[];
+  /** The evicted nodes that a recovery has declared off. Their heirs free their rights. */
+  readonly declaredOff?: readonly string[];
 }
 
 /** Errors: with `recovers`, those of writes. */
-export function* frozenRights(stores: readonly Engine[], prefix: string, recovers: boolean): Steps<FrozenRights> {
+export function* frozenRights(own: Engine, stores: readonly Engine[], prefix: string, recovers: boolean): Steps<FrozenRights> {
   const counters: FrozenRights['counters'][number][] = [];
   let count = 0;
   for (const store of stores) {
@@ -31,6 +33,8 @@ export function* frozenRights(stores: readonly Engine[], prefix: string, recover
       if (recovers && up > 0) counter.recoverUp(up);
     }
   }
+  const declaredOff = recovers && prefix === '' ? own.rights.evicted.declareOff() : [];
+  if (declaredOff.length > 0) return { count, counters, declaredOff };
   const elsewhere = stores.flatMap(({ rights }) => rights.leftBehind ?? []);
   return { count, counters, ...(elsewhere.length > 0 && { elsewhere }) };
 }

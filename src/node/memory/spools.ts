@@ -47,34 +47,21 @@ export class Spools implements SpoolPort {
   }
 
   hasDiskFor(bytes: number): boolean {
-    const parts = this.#newParts();
+    const parts = newParts(this.#folder);
     // A byte at the end reveals a limit of the file size, and takes no room before it.
     const hasRoom = parts.some((part) => write(part, new Uint8Array(1), bytes));
     for (const { file } of parts) file.close();
-    this.#noteResult(hasRoom, parts);
+    this.problem = hasRoom ? undefined : describe(parts);
     return hasRoom;
   }
 
   open(): SpoolFile {
-    const parts = this.#newParts();
-    const spool: SpoolFile = {
-      append: (bytes) => {
-        const part = parts.find((one) => one.file.problem === undefined && write(one, bytes, one.length));
-        this.#noteResult(part !== undefined, parts);
-        return part !== undefined;
-      },
-      read: (position, length) => {
-        const [first, second = first] = parts as [Part, Part?];
-        const bytes = new Uint8Array(length);
-        if (position < first.length) first.file.read(bytes, position);
-        else second.file.read(bytes, position - first.length);
-        return bytes;
-      },
-      close: () => {
-        for (const { file } of parts) file.close();
-        this.#open.delete(spool);
-      },
+    const file = openSpoolFile(this.#folder, (problem) => (this.problem = problem));
+    const close = (): void => {
+      file.close();
+      this.#open.delete(spool);
     };
+    const spool = { ...file, close };
     this.#open.add(spool);
     return spool;
   }
@@ -82,19 +69,40 @@ export class Spools implements SpoolPort {
   close(): void {
     for (const spool of this.#open) spool.close();
   }
+}
 
-  #newParts(): Part[] {
-    return [...(this.#folder === undefined ? [] : [this.#folder]), tmpdir()].map((folder) => ({
-      folder,
-      file: new DiskSpillFile(folder, `merganser-${randomUUID()}.spool`),
-      length: 0,
-      checkedLength: 0,
-    }));
-  }
+export function openSpoolFile(dataFolder: string | undefined, onFailure?: (problem: string) => void): SpoolFile {
+  const parts = newParts(dataFolder);
+  return {
+    append(bytes) {
+      const isWritten = parts.some((part) => part.file.problem === undefined && write(part, bytes, part.length));
+      if (!isWritten) onFailure?.(describe(parts));
+      return isWritten;
+    },
+    read(position, length) {
+      const [first, second = first] = parts as [Part, Part?];
+      const bytes = new Uint8Array(length);
+      if (position < first.length) first.file.read(bytes, position);
+      else second.file.read(bytes, position - first.length);
+      return bytes;
+    },
+    close() {
+      for (const { file } of parts) file.close();
+    },
+  };
+}
 
-  #noteResult(hasRoom: boolean, parts: readonly Part[]): void {
-    this.problem = hasRoom ? undefined : parts.map(({ folder, file }) => `${folder}: ${file.problem}`).join('; ');
-  }
+function newParts(dataFolder: string | undefined): Part[] {
+  return [...(dataFolder === undefined ? [] : [dataFolder]), tmpdir()].map((folder) => ({
+    folder,
+    file: new DiskSpillFile(folder, `merganser-${randomUUID()}.spool`),
+    length: 0,
+    checkedLength: 0,
+  }));
+}
+
+function describe(parts: readonly Part[]): string {
+  return parts.map(({ folder, file }) => `${folder}: ${file.problem}`).join('; ');
 }
 
 /** Returns whether the write succeeded. If not, the file has the reason. */

@@ -35,6 +35,7 @@ import type { Reports } from './reports.js';
 import { KeptShares, watchShareRecords } from './shares/kept-shares.js';
 import type { ShareOwners } from './shares/share-owners.js';
 import type { Service } from '../service/service.js';
+import type { Predecessor } from '../assembly/predecessor.js';
 
 /** Covers the time until a node reports a new copy, and the error in the estimated time of its heartbeats. */
 const REPORT_MARGIN_MS = 5_000;
@@ -52,6 +53,8 @@ export interface CopyContext {
   readonly peers: PeerChannels;
   readonly reports: Reports;
   readonly owners: ShareOwners;
+  /** By partition: the copies of the node's evicted predecessor that are not opened yet. */
+  readonly carried: Map<number, Predecessor>;
   readonly map: () => PartitionMap;
   readonly hasHandedOver: () => boolean;
   readonly logOf: (partition: number) => NodeLog;
@@ -79,6 +82,10 @@ export class Copy {
     this.node = new MerganserNode(optionsOfCopy(context, partition), { ...resources, host: this.#asHost() });
     this.parts.replicator.carrier = context.host.replicator;
     this.parts.engine.replica.scope = new KeyScope(partition, context.options.partitions);
+    this.parts.engine.rights.evicted.host = {
+      evicted: context.host.engine.rights.evicted,
+      isGone: (other) => this.#isReportedGone({ ...other, aliveAt: Number.POSITIVE_INFINITY }),
+    };
     watchShareRecords(this.parts.engine, (name) => this.openKeptShares().noteChange(name));
   }
 
@@ -91,16 +98,18 @@ export class Copy {
     const folder = folders && (await Folder.open(folders.pathOf(partition), resources.folder));
     let copy: Copy | undefined;
     try {
-      // A copy that was evicted has set its journal aside.
       if (previous !== undefined) await folders?.checkMark(partition);
       const saved = folder && (await MemberFile.read(folder));
       const earlier = saved === undefined ? 0 : incarnationIn(saved, resources.name);
       const previousIncarnation = Math.max(earlier, host.engine.replica.incarnation);
       const storage = await openObjectStorage(optionsOfCopy(context, partition));
       copy = new Copy(context, partition, isComplete, { ...resources, previousIncarnation, folder, storage });
-      await copy.node.start(undefined, previous?.node);
+      const carried = context.carried.get(partition);
+      await copy.node.start(undefined, previous?.node.asPredecessor ?? carried);
+      carried?.data?.close();
+      context.carried.delete(partition);
       if (previous !== undefined) await copy.#takeDataOf(previous);
-      else if (copy.node.storage?.damage !== undefined && !options.acceptDamage) {
+      else if (carried === undefined && copy.node.storage?.damage !== undefined && !options.acceptDamage) {
         copy.isComplete = false;
         await folders?.mark(partition, false);
       }
@@ -174,7 +183,7 @@ export class Copy {
   }
 
   /** Whether the node of another copy has reported, after that copy began, that it has none. */
-  #isReportedGone({ node, incarnation, aliveAt }: Member): boolean {
+  #isReportedGone({ node, incarnation, aliveAt }: Pick<Member, 'node' | 'incarnation' | 'aliveAt'>): boolean {
     const { host, reports } = this.#context;
     const report = reports.of(node);
     if (report === undefined || report.states[this.partition] !== undefined) return false;

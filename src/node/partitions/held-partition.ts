@@ -13,6 +13,7 @@ import { MAX_SNAPSHOT_MS } from '../../base/limits.js';
 import type { CopyState } from '../../sync/partitions/partition-map.js';
 import { Copy, type CopyContext } from './copy.js';
 import { Pins } from './pins.js';
+import type { Predecessor } from '../assembly/predecessor.js';
 
 /** How long a copy that is dropped waits until another one has acknowledged its writes. */
 const LEAVE_MS = 5_000;
@@ -29,6 +30,9 @@ export class HeldPartition {
   copy: Copy | undefined;
   /** Why the copy cannot be opened or saved. */
   failure: MerganserError | undefined;
+  /** Whether `close` must put a complete copy into `carried`, unless its folder has all data. */
+  mustCarryData = false;
+  carried: Predecessor | undefined;
   readonly pins: Pins = new Pins();
   readonly #context: CopyContext;
   readonly #changed: () => void;
@@ -129,8 +133,11 @@ export class HeldPartition {
     this.copy?.parts.readiness.stop();
     await this.#work;
     const { copy } = this;
-    if (copy !== undefined) await this.#closeCopy(copy);
-    return copy?.node.closeFailure;
+    if (copy === undefined) return undefined;
+    copy.node.exit.mustCarryData = this.mustCarryData && copy.isComplete;
+    await this.#closeCopy(copy);
+    if (copy.node.exit.carried !== undefined) this.carried = copy.node.asPredecessor;
+    return copy.node.closeFailure;
   }
 
   async #open(isComplete: boolean, previous?: Copy): Promise<void> {

@@ -17,6 +17,7 @@ import { Partitions } from './partitions.js';
 import type { PartitionsPort } from '../assembly/partition-ports.js';
 import { PartitionAdmin } from './status/partition-admin.js';
 import { WholeRegion } from './whole-region/whole-region.js';
+import type { Predecessor } from '../assembly/predecessor.js';
 
 export class PartitionedNode implements PartitionsPort {
   readonly admin: PartitionAdmin;
@@ -34,9 +35,9 @@ export class PartitionedNode implements PartitionsPort {
     this.wholeRegion = new WholeRegion(partitions);
   }
 
-  static async open(host: NodeParts, options: ResolvedOptions, resources: NodeResources): Promise<PartitionedNode> {
+  static async open(host: NodeParts, options: ResolvedOptions, resources: NodeResources, carried?: ReadonlyMap<number, Predecessor>): Promise<PartitionedNode> {
     const partitions = new Partitions(host, options, resources);
-    await partitions.findCopies();
+    await partitions.findCopies(carried);
     return new PartitionedNode(partitions);
   }
 

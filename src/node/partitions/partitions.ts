@@ -36,6 +36,7 @@ import { PeerChannels } from './peer-channels.js';
 import { Reports } from './reports.js';
 import { Room } from './room.js';
 import { ShareOwners } from './shares/share-owners.js';
+import type { Predecessor } from '../assembly/predecessor.js';
 
 /** The interval of the control loop while nothing changes. */
 const UPDATE_MS = 190;
@@ -111,6 +112,7 @@ export class Partitions {
       peers,
       reports,
       owners: this.owners,
+      carried: new Map(),
       map: () => this.map,
       hasHandedOver: () => this.hasHandedOver,
       cellGroup: new CellGroup(options.partitions, spareRecordBudget(options.maxMemory)),
@@ -119,9 +121,14 @@ export class Partitions {
     };
   }
 
-  /** Finds the copies in the data folder. Must be called before the node starts. */
-  async findCopies(): Promise<void> {
-    this.#onDisk = (await this.#context.folders?.list(this.count)) ?? [];
+  /** Finds the copies in the data folder, and adds those of an evicted predecessor. Must be called before the node starts. */
+  async findCopies(carried: ReadonlyMap<number, Predecessor> = new Map()): Promise<void> {
+    const found = (await this.#context.folders?.list(this.count)) ?? [];
+    this.#onDisk = found.filter(({ partition }) => !carried.has(partition));
+    for (const [partition, copy] of carried) {
+      this.#context.carried.set(partition, copy);
+      this.#onDisk.push({ partition, isComplete: true });
+    }
   }
 
   /** The number of copies on disk that the node has not begun to open. */

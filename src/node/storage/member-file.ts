@@ -54,6 +54,8 @@ export interface SavedMembers extends SavedTable {
   readonly gaps?: readonly SavedGap[] | undefined;
   /** The IDs of its cluster (sync/membership/cluster-id.ts). */
   readonly clusterIds?: readonly string[] | undefined;
+  /** The nodes that it has met at the addresses of its seeds. */
+  readonly seeds?: Readonly<Record<string, string>>;
   /** The contents of the file before a node with another name used the folder. */
   readonly former?: SavedMembers | undefined;
 }
@@ -76,6 +78,7 @@ export class MemberFile {
    * The result of `essentialsOf` for the last successful write. The file is rewritten only when that result changes.
    */
   #writtenEssentials = '';
+  #comparedSeeds: object | undefined;
   #comparedIds: readonly string[] | undefined;
   /** The last seen value of `Disk.replacements`, which rises when the data folder is recreated after a deletion. */
   #replacements = 0;
@@ -128,17 +131,21 @@ export class MemberFile {
     // only leads to a comparison of the essential fields.
     const { hash } = membership.table;
     const clusterIds = membership.clusterId.current?.ids ?? this.#loaded?.clusterIds;
+    const { seeds } = membership.clusterId;
     const isUnchanged =
+      seeds === this.#comparedSeeds &&
       clusterIds === this.#comparedIds &&
       hash === this.#lastCompared?.hash &&
       this.awaited === this.#lastCompared.awaited;
     if (isUnchanged || now < this.#retryAt || this.#isClosed) return true;
     this.#lastCompared = { hash, awaited: this.awaited };
     this.#comparedIds = clusterIds;
+    this.#comparedSeeds = seeds;
     const members = {
       ...this.#membersToSave(membership),
       gaps: this.gaps,
       clusterIds,
+      seeds,
       awaited: this.awaited.length > 0 ? this.awaited : undefined,
     };
     const essentials = essentialsOf(members);
@@ -236,7 +243,7 @@ export function incarnationIn(saved: SavedMembers, name: string): number {
 }
 
 /** Serialises the fields that must survive a crash, for comparison. A change to any other field causes no write. */
-function essentialsOf({ complete, incarnation, forgotten, rows, awaited, clusterIds, gaps }: SavedMembers): string {
+function essentialsOf({ complete, incarnation, forgotten, rows, awaited, clusterIds, gaps, seeds }: SavedMembers): string {
   const processes = rows.map((row) => `${row.node} ${row.incarnation} ${row.key} ${hasLeftOrWasEvicted(row)}`);
-  return JSON.stringify([complete, incarnation, forgotten, processes.sort(), awaited, clusterIds, gaps]);
+  return JSON.stringify([complete, incarnation, forgotten, processes.sort(), awaited, clusterIds, gaps, seeds]);
 }

@@ -8,7 +8,6 @@ import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { NodeLog } from '../runtime/log.js';
 import { realTimers } from '../runtime/timers.js';
 import type { Folder } from './disk.js';
-import { setAside } from './evicted-files.js';
 import type { FsyncPolicy } from '../runtime/fsync-policy.js';
 import { Journal } from './journal.js';
 import { MemberFile, type SavedMembers } from './member-file.js';
@@ -100,30 +99,18 @@ export class StoredData {
     return members;
   }
 
-  /**
-   * Flushes the last changes and unlocks the folder. If the node was evicted from its cluster, also renames the journal
-   * files so that they are never loaded again. Returns whether the folder is fit for the next start: it has all writes
-   * or, after an eviction, none.
-   */
+  /** Flushes the last changes and unlocks the folder. Returns whether the folder has all writes. */
   async close(isEvicted: boolean): Promise<boolean> {
     const { folder, log } = this.#options;
-    const awaitAndLogFailure = async (work: Promise<void>, message: string): Promise<boolean> => {
-      try {
-        await work;
-        return true;
-      } catch (error) {
-        log.error({ code: 'DISK_FAILED', error: String(error) }, message);
-        return false;
-      }
-    };
-    const isSaved = await awaitAndLogFailure(this.journal.close(), 'the last writes are not on disk');
+    let isSaved = true;
+    await this.journal.close().catch((error: unknown) => {
+      isSaved = false;
+      log.error({ code: 'DISK_FAILED', error: String(error) }, 'the last writes are not on disk');
+    });
     await this.members.close();
     await this.#spending.close(isSaved && !isEvicted);
     await this.aliveMark.close();
-    const isFit = isEvicted
-      ? await awaitAndLogFailure(setAside(folder), 'empty the data folder, except objects/, before the next start')
-      : isSaved;
     await folder.close();
-    return isFit;
+    return isSaved;
   }
 }

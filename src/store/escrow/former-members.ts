@@ -1,6 +1,6 @@
 /**
- * Passes on the rights of members that have left or were evicted. One member, the *heir*, takes over what they have
- * certainly not spent, and reports the rest as its own lost rights.
+ * Passes on the rights of members that have left or were evicted. One member, the *heir*, takes over what they
+ * cannot have spent (evicted-nodes.ts), and reports the rest as its own lost rights.
  *
  * Invariant: no right is taken twice. The member table alone determines the heir, and that acts only while all members
  * have confirmed this table. A later heir, or a node that returns under the name, needs their confirmation of its own
@@ -12,37 +12,47 @@ import { participantsOf, rightsOfEnded } from '../../crdt/bounded/bounded-rights
 import { type Bounds, isBounded, position, type Side, SIDES } from '../../crdt/bounded/escrow.js';
 import type { Replica } from '../replica.js';
 import type { VersionGate } from '../writes/version-gate.js';
+import type { EvictedNodes, EvictedState } from './evicted-nodes.js';
 
 export class FormerMembers {
   readonly #replica: Replica;
   readonly #gate: VersionGate;
-  /** As of the last `update`. */
-  #actors = new Set<number>();
+  readonly #evicted: EvictedNodes;
+  /** As of the last `update`: the actors of former members, and their heir. */
+  #actors = new Map<number, EvictedState | 'left'>();
+  #heir: string | undefined;
   #isGateUsed = false;
   #isAnyWaiting = false;
-  #rounds = 0;
 
-  constructor(replica: Replica, gate: VersionGate) {
+  constructor(replica: Replica, gate: VersionGate, evicted: EvictedNodes) {
     this.#replica = replica;
     this.#gate = gate;
+    this.#evicted = evicted;
   }
 
   /**
-   * Returns a text that changes whenever the counters need another look.
+   * Returns whether the counters need another look.
    * @param haveRights whether former members are known to have rights
    */
-  update(haveRights: boolean): string {
+  update(haveRights: boolean): boolean {
     const { actors, cluster } = this.#replica;
-    this.#actors = new Set();
+    const [before, heirBefore] = [this.#actors, this.#heir];
+    this.#actors = new Map();
     for (let actor = 0; actor < actors.size; actor++)
-      if (cluster.departureOf(actor) !== undefined) this.#actors.add(actor);
-    if (this.#actors.size === 0) return '';
+      if (cluster.departureOf(actor) !== undefined) this.#actors.set(actor, this.#stateOf(actor));
+    if (this.#actors.size === 0) return before.size > 0;
+    this.#heir = cluster.heir();
     const isConfirmed = haveRights && cluster.confirmHeir();
     // A node of an older release would reuse its actor without waiting for the takeover.
     this.#isGateUsed ||= isConfirmed && this.#gate.tryUse(SHARED_RIGHTS);
-    if (this.#isAnyWaiting && isConfirmed && this.#isGateUsed)
-      [this.#isAnyWaiting, this.#rounds] = [false, this.#rounds + 1];
-    return `${[...this.#actors].join()} ${cluster.heir()} ${this.#rounds}`;
+    const hasBecomeHeir = this.#isAnyWaiting && isConfirmed && this.#isGateUsed;
+    if (hasBecomeHeir) this.#isAnyWaiting = false;
+    const areSame = before.size === this.#actors.size && [...before].every(([actor, state]) => this.#actors.get(actor) === state);
+    return hasBecomeHeir || this.#heir !== heirBefore || !areSame;
+  }
+
+  #stateOf(actor: number): EvictedState | 'left' {
+    return this.#evicted.stateOf(this.#replica.actors.get(actor).node) ?? 'left';
   }
 
   /** Records that a counter needs another look once this node is the heir. */
@@ -80,10 +90,17 @@ export class FormerMembers {
     return actors.length > 0 && this.isHeir ? actors : [];
   }
 
-  /** Those of `inherited` that have certainly ended. The others may be cut off and spend, so all their rights are lost. */
+  /** Those of `inherited` whose lost rights an operator has freed. */
+  toRecover(head: number): number[] {
+    return this.inherited(head).filter((actor) => this.#actors.get(actor) === 'off' && this.#stateOf(actor) === 'off');
+  }
+
+  /** Those of `inherited` that cannot pass their published limits. All rights of the others count as lost. */
   toTakeOver(head: number): number[] {
     const { cluster, slots } = this.#replica;
     return this.inherited(head).filter((actor) => {
+      const state = this.#stateOf(actor);
+      if (state === 'accompanied' || state === 'off') return state === 'off';
       const departure = cluster.departureOf(actor);
       if (departure !== 'forgotten') return departure === 'declared';
       const row = rowOf(slots, head, actor);

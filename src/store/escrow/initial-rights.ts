@@ -25,6 +25,9 @@
  * after the crash, the next owner of the parts of `us` therefore gets only 22 seats from these parts, and counts the
  * other 8 as lost.
  *
+ * An evicted owner may still run (evicted-nodes.ts), so its reserve stays lost until it has returned or is declared off.
+ * If it may have company, the next owners *withhold* its parts for that long: they take them in no counter.
+ *
  * Invariant: two running members never own the same part, unless their clusters were declared new separately.
  * Cost: a few writes for each member that joins, leaves or crashes; one look at the list each CHECK_MS.
  */
@@ -62,10 +65,13 @@ import {
 } from './part-transitions.js';
 import { ensureBackedUp, lostUsesSince } from './doubt.js';
 import { type Bounds, initialRights, rightsInParts, type Side } from '../../crdt/bounded/escrow.js';
+import type { EvictedNodes } from './evicted-nodes.js';
 
 const CHECK_MS = 50;
 
 export class InitialRights {
+  isWithholding = false;
+  readonly #evicted: EvictedNodes;
   readonly #replica: Replica;
   readonly #writer: CellWriter;
   /** Whether this node applies for parts without an owner. Set by `requireOwners`. */
@@ -88,7 +94,8 @@ export class InitialRights {
    */
   #crashesSeenAt = new Map<number, number>();
 
-  constructor(replica: Replica, writer: CellWriter) {
+  constructor(replica: Replica, writer: CellWriter, evicted: EvictedNodes) {
+    this.#evicted = evicted;
     this.#replica = replica;
     this.#writer = writer;
   }
@@ -128,7 +135,8 @@ export class InitialRights {
    * differently, depending on its key; `partsInCounter` converts from the numbers in the list of owners.
    */
   partsToTake(key: string, taken: PartSet): PartSet {
-    return withoutParts(partsInCounter(key, this.ownParts), taken);
+    const withheld = this.isWithholding ? partsWhere(this.#ownerships, ({ crashedAt }) => crashedAt !== undefined) : NO_PARTS;
+    return withoutParts(partsInCounter(key, withoutParts(this.ownParts, withheld)), taken);
   }
 
   /**
@@ -233,10 +241,22 @@ export class InitialRights {
     this.#crashesSeenAt = seenAt;
   }
 
-  /** The `crashedAt` of the crashes that are too old to matter: known here for RECENT_CRASH_MS or more. */
-  #oldCrashes(now: number): number[] {
+  /** Returns whether an earlier owner of parts may still spend them. */
+  #checkEvicted(): boolean {
+    const { cluster } = this.#replica;
+    const { suspects } = this.#evicted;
+    // A timeout evicts temporary nodes, so no operator expects to declare them off.
+    const mayRun = suspects.some(({ temporary }) => !temporary);
+    if (mayRun && suspects.length > 1) this.isWithholding = true;
+    // A node that has returned must first tell in which counters it has taken the parts.
+    else this.isWithholding &&= !(cluster.confirmEarlierWrites() && cluster.isKnownToAll(this.#lastWriteDot));
+    return mayRun || this.isWithholding;
+  }
+
+  /** The `crashedAt` of the crashes that matter no more: known here for RECENT_CRASH_MS, or settled by an operator. */
+  #oldCrashes(now: number, mayOwnerRun: boolean): number[] {
     return [...this.#crashesSeenAt]
-      .filter(([, seenAt]) => now - seenAt >= RECENT_CRASH_MS)
+      .filter(([time, seenAt]) => !mayOwnerRun && (now - seenAt >= RECENT_CRASH_MS || time <= this.#evicted.declaredAt))
       .map(([crashedAt]) => crashedAt);
   }
 
@@ -249,7 +269,8 @@ export class InitialRights {
       replica,
       self: this.#self,
       time: replica.clock.next(),
-      oldCrashes: this.#oldCrashes(now),
+      oldCrashes: this.#oldCrashes(now, this.#checkEvicted()),
+      evicted: this.#evicted,
       needsOwners: this.#needsOwners && !isEnding,
       lastWriteDot: this.#lastWriteDot,
     };

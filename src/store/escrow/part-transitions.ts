@@ -37,6 +37,7 @@ import {
   type Ownership,
   passOn,
 } from './ownership-register.js';
+import type { EvictedNodes } from './evicted-nodes.js';
 
 /** For this long after an owner's crash, clients are expected to recreate the counters that were lost with it. */
 export const RECENT_CRASH_MS = 600_000;
@@ -51,6 +52,7 @@ export interface PartCheck {
    * The crashes (values of `crashedAt`) that no longer matter, because this process has known them for RECENT_CRASH_MS.
    */
   readonly oldCrashes: readonly number[];
+  readonly evicted: EvictedNodes;
   /** Whether parts without an owner must be assigned. */
   readonly needsOwners: boolean;
   /** The dot (sequence number) of this node's last write to the list of owners. That write has all its applications. */
@@ -89,8 +91,11 @@ function mayApplyFor(part: Ownership, { replica, needsOwners }: PartCheck): bool
 }
 
 /** The state after this node has applied for a part that is free, or has a holder that has ended. */
-function stateAfterApplying(part: Ownership, { replica, self, time }: PartCheck): Ownership {
-  return { ...passOn(part, self), appliedAt: time, crashedAt: crashTime(replica, part, time) };
+function stateAfterApplying(part: Ownership, { evicted, replica, self, time }: PartCheck): Ownership {
+  const applied = { ...passOn(part, self), appliedAt: time };
+  const holder = evicted.stateOf(part.node);
+  if (holder === 'off') return applied;
+  return { ...applied, crashedAt: holder === 'accompanied' ? time : crashTime(replica, part, time) };
 }
 
 /** Withdraws this node's application if a link is down, wins it once all members have agreed, or leaves it open. */

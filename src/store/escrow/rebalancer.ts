@@ -106,7 +106,7 @@ export class Rebalancer {
     if (stored === undefined && !hasInitialRights(bounds)) return NO_RIGHTS_YET;
     const change = new RowChange(this.#replica, cell, bounds);
     // Step 1: take over the rights of ended actors.
-    change.takeOver(this.#endedActors(head));
+    change.takeOver(this.#endedActors(head), this.#formerMembers.toRecover(head));
     change.carryLimit(this.#previousActors.leaverOfLimit(cell));
     return this.#runSteps(change, bounds, demands, now);
   }
@@ -207,6 +207,7 @@ export class Rebalancer {
         (side) =>
           rightsOfEnded(replica.slots, head, actor, side, lostUsesOf(replica, cell, actor, side).total).unspent > 0,
       );
+    if (this.#formerMembers.toRecover(head).length > 0) return true;
     return this.#endedActors(head).some(hasUnspent) || this.#previousActors.leaverOfLimit(cell) !== undefined;
   }
 }

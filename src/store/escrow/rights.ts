@@ -52,6 +52,7 @@ import { FrozenCounters } from './frozen-counters.js';
 import { FormerMembers } from './former-members.js';
 import { Standby } from './standby.js';
 import type { VersionGate } from '../writes/version-gate.js';
+import { EvictedNodes } from './evicted-nodes.js';
 
 /** Maximum number of counters per step: some milliseconds of work. */
 const COUNTERS_PER_STEP = 500;
@@ -86,11 +87,10 @@ export class Rights {
   /** The rights that former members still have, whoever their heir is. */
   readonly #leftBehind = new FrozenCounters();
   readonly #formerMembers: FormerMembers;
+  readonly evicted: EvictedNodes;
   readonly standby: Standby;
   /** False until the replica has seen a bounded counter. */
   #hasCounters = false;
-  /** What the last check of the members has found. */
-  #members = '';
   #membersCheckedAt = Number.NEGATIVE_INFINITY;
   #cutOffSince = Number.POSITIVE_INFINITY;
   readonly #replica: Replica;
@@ -122,9 +122,10 @@ export class Rights {
     this.#writer = writer;
     this.#lastActor = replica.self;
     this.#previousActors = new PreviousActors(replica);
-    this.#formerMembers = new FormerMembers(replica, writer.gate);
+    this.evicted = new EvictedNodes(replica, writer);
+    this.#formerMembers = new FormerMembers(replica, writer.gate, this.evicted);
     this.standby = new Standby(replica);
-    this.#initialRights = new InitialRights(replica, writer);
+    this.#initialRights = new InitialRights(replica, writer, this.evicted);
     this.#rebalancer = new Rebalancer(
       replica,
       writer,
@@ -228,7 +229,9 @@ export class Rights {
     const mayTakeOverOldRights = this.#previousActors.update(this.#now);
     if (continuesAsEarlierActor || mayTakeOverOldRights) this.#nextCellToScan = FIRST_CELL;
     this.#continueScan();
+    const wasWithholding = this.#initialRights.isWithholding;
     const hasGainedParts = this.#initialRights.update(this.#now);
+    if (wasWithholding && !this.#initialRights.isWithholding) this.#nextCellToScan = FIRST_CELL;
     if (hasGainedParts) for (const cell of this.#unsettled.keys()) this.rebalanceSoon(cell);
   }
 
@@ -239,10 +242,9 @@ export class Rights {
     if (!this.#hasCounters || this.#now - this.#membersCheckedAt < MEMBERS_CHECK_MS) return;
     this.#membersCheckedAt = this.#now;
     this.#cutOffSince = cluster.isCutOff() ? Math.min(this.#cutOffSince, this.#now) : Number.POSITIVE_INFINITY;
-    const members = this.standby.update() + this.#formerMembers.update(this.#leftBehind.size > 0);
+    const changes = [this.standby.update(), this.#formerMembers.update(this.#leftBehind.size > 0)];
     if (this.standby.isUnknown) this.#initialRights.introduce();
-    if (members !== this.#members && cluster.isServing()) this.#nextCellToScan = FIRST_CELL;
-    this.#members = members;
+    if (changes.includes(true) && cluster.isServing()) this.#nextCellToScan = FIRST_CELL;
   }
 
   /**
@@ -408,6 +410,11 @@ export class Rights {
   /** Describes the rights of former members, unless this node reports them as its own frozen ones. */
   get leftBehind(): string | undefined {
     const { cluster, node } = this.#replica;
+    const suspects = this.#hasCounters && this.#initialRights.isWithholding ? this.evicted.suspects : [];
+    if (suspects.length > 0) {
+      const names = suspects.map((one) => one.node).sort().join(', ');
+      return `the rights of the evicted nodes ${names} are frozen: once these are off, run merganser rights --recover`;
+    }
     if (this.#leftBehind.size === 0 || this.#formerMembers.isHeir) return undefined;
     const state = `${this.#leftBehind.total} rights of former members are frozen`;
     if (cluster.heir() === node) return `${state} until all members are connected and run release 0.5 or later`;

@@ -98,17 +98,18 @@ export class RowChange {
     return Math.max(this.position(side), Math.min(limit, this.#row[side].publishedLimit));
   }
 
-  /** Takes over the unspent rights of ended actors. */
-  takeOver(actors: readonly number[]): void {
+  /** Takes over the unspent rights of ended actors, and from those in `recovered` also the lost ones. */
+  takeOver(actors: readonly number[], recovered: readonly number[] = []): void {
     const { self, slots } = this.#replica;
     for (const side of this.sides) {
       if (isInherited(slots, this.head, self)) this.#loseOverdrafts(side, self, this.unused(side));
       for (const actor of actors) {
         const { total } = lostUsesOf(this.#replica, this.#cell, actor, side);
-        const { unspent } = rightsOfEnded(slots, this.head, actor, side, total);
+        const { lost, unspent } = rightsOfEnded(slots, this.head, actor, side, total);
+        const free = recovered.includes(actor) ? unspent + lost : unspent;
         // The row keeps a running total of the rights taken over from each actor. Cap `n`, so that it stays a safe
         // integer.
-        const n = Math.min(unspent, Number.MAX_SAFE_INTEGER - (this.#row[side].takenOver.get(actor) ?? 0));
+        const n = Math.min(free, Number.MAX_SAFE_INTEGER - (this.#row[side].takenOver.get(actor) ?? 0));
         if (n === 0) continue;
         this.#row = escrow.withTakeover(this.#row, side, actor, n);
         this.#gain(side, n);

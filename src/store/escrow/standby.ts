@@ -28,8 +28,8 @@ export class Standby {
     this.#replica = replica;
   }
 
-  /** Returns a text that changes whenever the counters need another look. */
-  update(): string {
+  /** Returns whether the counters need another look. */
+  update(): boolean {
     const { actors, cluster, vv } = this.#replica;
     const isActive = cluster.isServing() && cluster.membersBelow(SHARED_RIGHTS).length === 0;
     const { own, others } = isActive ? cluster.serversByRegion() : { own: [], others: [] };
@@ -37,9 +37,12 @@ export class Standby {
       const actor = actors.actorNamed(name);
       return actor !== undefined && vv.get(actor) > 0 ? actor : [];
     };
+    const [before, wasAlone] = [this.#regions, this.isAloneInRegion];
     this.#regions = others.map((names) => names.flatMap(known));
     this.isAloneInRegion = own.length === 0 && others.length > 0;
-    return others.length === 0 ? '' : `${this.isAloneInRegion} ${this.#regions.join(' ')};`;
+    const isSame = (members: number[], i: number): boolean =>
+      members.length === before[i]?.length && members.every((actor, j) => actor === before[i]?.[j]);
+    return wasAlone !== this.isAloneInRegion || before.length !== others.length || !this.#regions.every(isSame);
   }
 
   /** Whether this node must write something, because other regions learn its actor only from a write. */

@@ -215,7 +215,10 @@ export class Admission {
   }
 
   #checkClusterId(link: Link, hello: Hello): void {
-    this.#membership.clusterId.check(link, hello, this.#knownRow(hello.node), this.#replica.node);
+    const { clusterId, members } = this.#membership;
+    if (members.get(hello.node)?.linkId === undefined)
+      clusterId.adoptIfReborn(link, hello, this.#replica.actors, (node) => this.#knownRow(node));
+    clusterId.check(link, hello, this.#knownRow(hello.node), this.#replica.node);
   }
 
   /** The row of a node in the member table, or else among the members that were saved to disk before a restart. */
@@ -249,7 +252,7 @@ export class Admission {
     const vv = importVersionVector(hello, this.#replica);
     const member = this.#membership.connect(link, row, now);
     if (member === undefined) return undefined;
-    this.#membership.clusterId.adopt(hello.clusterIds);
+    this.#membership.clusterId.noteAdmitted(link, hello);
     // Release the named version vector, which takes some 200 bytes per actor.
     this.#handshakes.of(link).hello = { ...hello, vv: [] };
     if (hello.tableHash !== undefined) this.#membership.gossip.noteHello(link, hello.tableHash);

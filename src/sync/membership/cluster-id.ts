@@ -15,10 +15,15 @@ import type { Links } from '../links.js';
 import { type ClusterIds, type Hello, MAX_CLUSTER_IDS, writeClusterIds } from '../wire/handshake.js';
 import { CLUSTER_ID } from '../wire/message.js';
 import { isSameProcess, type MemberRow } from './member-table.js';
+import type { Actor, ActorTable } from '../../base/actor.js';
+
+const MAX_SEEDS = 64;
 
 export class ClusterId {
   /** Replaced at each change. */
   current: ClusterIds | undefined;
+  /** By the address of a seed: the node that was last admitted there. Replaced at each change. */
+  seeds: Readonly<Record<string, string>> = {};
   readonly #sent = new WeakMap<Link, ClusterIds | undefined>();
 
   adopt(other: ClusterIds | undefined): void {
@@ -27,6 +32,26 @@ export class ClusterId {
     const isEstablished = other.isEstablished || this.current?.isEstablished === true;
     if (ids.length !== this.current?.ids.length || isEstablished !== this.current.isEstablished)
       this.current = { ids, isEstablished };
+  }
+
+  noteAdmitted({ seedAddress }: Link, { node, clusterIds }: Hello): void {
+    this.adopt(clusterIds);
+    if (seedAddress === undefined || this.seeds[seedAddress] === node) return;
+    this.seeds = Object.fromEntries([...Object.entries(this.seeds).slice(1 - MAX_SEEDS), [seedAddress, node]]);
+  }
+
+  /**
+   * A first node has no seeds, so it founds a cluster anew if it loses its folder during a cut. It is recognised by its
+   * name and address, and because only later runs of known members have written there. This node then adopts its ID,
+   * with which the next HELLO passes at the other end too.
+   */
+  adoptIfReborn(link: Link, hello: Hello, actors: ActorTable, rowOf: (node: string) => MemberRow | undefined): void {
+    const [known, address] = [rowOf(hello.node), link.seedAddress ?? link.memberAddress];
+    if (known === undefined || known.state === 'closed' || address === undefined || this.current === undefined) return;
+    const isAtItsAddress = this.seeds[address] === hello.node || known.addresses.includes(address);
+    const isLaterRun = ({ node, incarnation }: Actor): boolean => incarnation > (rowOf(node)?.incarnation ?? incarnation);
+    const hasStrangers = hello.vv.some((writer) => !isLaterRun(writer) && actors.actorNamed(writer) === undefined);
+    if (isAtItsAddress && isLaterRun(hello) && !hasStrangers) this.adopt(hello.clusterIds);
   }
 
   forHello(link: Link): Pick<Hello, 'clusterIds'> {

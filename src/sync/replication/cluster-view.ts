@@ -51,6 +51,7 @@ export class MemberClusterView implements ClusterView {
   #now = 0;
   /** The hash of the member table under which this node was last confirmed as the heir. */
   #heirOfTable: number | undefined;
+  #evicted: { readonly hash: number; readonly rows: readonly MemberRow[] } | undefined;
   /** When the version vectors of all members were last requested. */
   #requestedAt = Number.NEGATIVE_INFINITY;
 
@@ -225,6 +226,13 @@ export class MemberClusterView implements ClusterView {
     if (row === undefined) return 'forgotten';
     if (!hasLeftOrWasEvicted(row)) return undefined;
     return row.state === 'evicted' && row.temporary ? 'presumed' : 'declared';
+  }
+
+  evicted(): readonly MemberRow[] {
+    const { table } = this.#membership;
+    if (this.#evicted?.hash !== table.hash)
+      this.#evicted = { hash: table.hash, rows: [...table.all()].filter(({ state }) => state === 'evicted') };
+    return this.#evicted.rows;
   }
 
   /** The member with the lowest name, preferably a permanent one. */

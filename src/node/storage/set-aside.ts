@@ -1,7 +1,5 @@
 /**
- * Renames the files of a node that was evicted from its cluster, so that the next start does not load them. Other nodes
- * may have taken over its *rights*: its quota for changing bounded counters. Replaying its writes could then spend the
- * same quota twice.
+ * Renames the files of a node that an operator resets, so that the next start does not load them.
  *
  * An empty file marks the folder until all is done. After an error or a crash, the next start finds the mark, and
  * completes the work before it reads anything.
@@ -10,14 +8,12 @@ import { MerganserError } from '../../base/error.js';
 import { type Disk, PARTITIONS_FOLDER } from './disk.js';
 import { numberOf } from './journal-file.js';
 import { MemberFile } from './member-file.js';
-import { ignoreErrors } from './open-journal.js';
 
+/** Up to release 0.5, an evicted node did the same. */
 const MARK = 'evicting';
 
 /** Renames the journal files, which must be closed, and deletes the member file. Errors: those of the file system. */
-export async function setAside(disk: Disk): Promise<void> {
-  // Continue if the mark cannot be created: it may exist already, and a full disk may still be able to rename files.
-  await ignoreErrors(createMark(disk));
+async function setAside(disk: Disk): Promise<void> {
   for (const name of await disk.names()) {
     const isJournal = numberOf(name) !== undefined;
     if (isJournal) await disk.rename(name, name.replace('.journal', '.evicted'));
@@ -45,16 +41,13 @@ export async function setAsideForReset(disk: Disk): Promise<void> {
   await setAside(disk);
 }
 
-/**
- * Completes a `setAside` that has failed or was interrupted, if there is one. Errors: BAD_DATA_FOLDER.
- * @param hasFailed whether `setAside` has failed in this process, possibly before it could create the mark
- */
-export async function finishSettingAside(disk: Disk, hasFailed: boolean): Promise<void> {
-  if (!hasFailed && !(await disk.names()).includes(MARK)) return;
+/** Completes a renaming that has failed or was interrupted, if there is one. Errors: BAD_DATA_FOLDER. */
+export async function finishSettingAside(disk: Disk): Promise<void> {
+  if (!(await disk.names()).includes(MARK)) return;
   try {
     await setAside(disk);
   } catch (error) {
-    const cause = `cannot set the data of an evicted node aside: ${(error as Error).message}`;
+    const cause = `cannot set the data of a reset node aside: ${(error as Error).message}`;
     throw new MerganserError('BAD_DATA_FOLDER', `${cause}. Repair the disk, or empty the data folder, except objects/`);
   }
 }
