@@ -19,6 +19,8 @@ export const SENT_CHUNKS: number = 4;
 export const WRITE_IDS: number = 5;
 /** Members of presences that belong to a lease (crdt/shares/leased-sessions.ts). */
 export const LEASES: number = 4;
+/** A `leave` also ends leased joins that arrive after it (crdt/shares/leased-sessions.ts). */
+export const LEAVE_MARKS: number = 5;
 /** Nodes answer questions about third members (sync/replication/inquiries.ts). */
 export const INQUIRIES: number = 2;
 /** Merges keep the resets of sums that the sender has dropped, and so can forward them (crdt/merge/resettable-sums.ts). */

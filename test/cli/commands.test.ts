@@ -287,7 +287,8 @@ describe('the membership commands', () => {
     const json = JSON.parse((await run(['members', '--json', '--at', eu.url])).out) as { node: string }[];
     expect(json[0]).toMatchObject({ node: 'eu-1', region: 'eu', state: 'alive' });
     expect((json[0] as { incarnation?: number }).incarnation).toBeGreaterThan(before);
-    expect(eu.log()).toContain('restarting empty; 0 writes');
+    expect(eu.log()).toContain('rejoining with all data');
+    expect(evicted.out).toContain(`merganser rights --recover --at ${urlOf(us)}`);
     const db = await aClient(eu.url);
     expect(await db.counter('calls').value()).toBe(3);
 

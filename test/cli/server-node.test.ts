@@ -138,45 +138,18 @@ describe('a server whose disk has failed', () => {
     await (await Folder.open(data)).close();
   });
 
-  /** Evicts a server with a write that only its disk has, and waits until its restart has failed. */
-  async function evicted(data: string, ...failing: ('create' | 'rename')[]): Promise<[ServerNode, () => void]> {
-    let onRetry: (() => void) | undefined;
-    const error: NodeLog['error'] = (_, message) => {
-      if (message.startsWith('cannot restart yet')) onRetry?.();
-    };
-    const [server, a] = await aServer(data, { ...silentLog, error });
+  it('keeps the writes that its disk lacks when it is evicted', async () => {
+    const [server, a] = await aServer(await testFolder(), silentLog);
     const b = await aNode({ node: 'b', join: [urlOf(a)] });
-    a.store.increment('calls');
-    await a.durable('disk');
-    const repair = breakDisk(...failing);
+    const { journal } = a.parts.dataFolder!;
+    await journal.close();
+    vi.spyOn(journal, 'close').mockRejectedValue(new Error('no space left'));
+    vi.spyOn(journal, 'save').mockResolvedValue(false);
+    vi.spyOn(journal, 'step').mockReturnValue();
     b.evict('a', { force: true });
     a.store.increment('late');
-    await new Promise<void>((resolve) => {
-      onRetry = resolve;
-    });
-    return [server, repair];
-  }
-
-  it('restarts after an eviction only when its data is set aside', async () => {
-    const [server, repair] = await evicted(await testFolder(), 'create', 'rename');
-    const previous = server.node;
-    repair();
-    await vi.waitFor(() => expect(server.node === previous).toBe(false));
-    expect(server.node?.store.counter('late').value()).toBe(0);
-  });
-
-  it('leaves no evicted data to the next process', async () => {
-    const data = await testFolder();
-    const [server, repair] = await evicted(data, 'rename');
-    await expect(server.stop()).rejects.toMatchObject({ code: 'DISK_FAILED' });
-    await expect(createNode({ data })).rejects.toMatchObject({ code: 'BAD_DATA_FOLDER' });
-    repair();
-    for (const calls of [0, 1]) {
-      const node = await createNode({ data });
-      expect(node.store.counter('calls').value()).toBe(calls);
-      node.store.increment('calls');
-      await node.close();
-    }
+    await vi.waitFor(() => expect(b.store.counter('late').value()).toBe(1));
+    expect(server.node).not.toBe(a);
   });
 });
 

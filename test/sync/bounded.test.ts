@@ -276,6 +276,46 @@ describe('the initial rights', () => {
   });
 });
 
+describe('the rights of evicted nodes that are only cut off', () => {
+  const BALANCES = { paid: { min: 0 }, initial: { min: 0, initial: 900 }, later: { min: 0, initial: 900 } };
+
+  function evictRegion(names: string[]) {
+    const { lab, nodes } = mesh(['ap', 'us', ...names]);
+    const [staying, evicted] = [nodes.slice(0, 2), nodes.slice(2)];
+    lab.run(1000);
+    evicted[0]!.store.bounded('paid', BALANCES.paid).increment(900);
+    staying[0]!.store.bounded('initial', BALANCES.initial).decrement();
+    lab.run(1000);
+    for (const one of staying) for (const other of evicted) lab.cut(one, other);
+    lab.wait(5000);
+    for (const name of names) staying[1]!.replicator.membership.evict(name, true, lab.now);
+    lab.wait(610_000);
+    const sold = { paid: 0, initial: 1, later: 0 };
+    const sellAt = (sellers: LabNode[]): number[] => {
+      for (let round = 0; round < 60; round++, lab.run(100))
+        for (const { store } of sellers)
+          for (const key of ['paid', 'initial', 'later'] as const)
+            sold[key] += most(() => store.bounded(key, BALANCES[key]).decrement());
+      return Object.values(sold);
+    };
+    return { nodes, staying, sellAt };
+  }
+
+  it.each([[['eu']], [['eu-1', 'eu-2']]])('are not sold twice: %j', (names) => {
+    const { nodes, sellAt } = evictRegion(names);
+    expect(Math.max(...sellAt(nodes))).toBeLessThanOrEqual(900);
+  });
+
+  it('are frozen until an operator declares the nodes off, at any member', () => {
+    const { staying, sellAt } = evictRegion(['eu-1', 'eu-2']);
+    const { rights } = staying[1]!.store;
+    expect(Math.max(...sellAt(staying))).toBeLessThan(700);
+    expect(rights.leftBehind).toMatch(/eu-1, eu-2 .* merganser rights --recover/);
+    expect(rights.evicted.declareOff()).toEqual(['eu-1', 'eu-2']);
+    expect([sellAt(staying), rights.leftBehind]).toEqual([[900, 900, 900], undefined]);
+  });
+});
+
 describe('the rights of an evicted node', () => {
   it('pass to the others, and a node with its name does not get them again', () => {
     const { lab, nodes } = mesh(['us', 'eu', 'ap']);

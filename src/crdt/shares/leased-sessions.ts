@@ -5,11 +5,14 @@
  * An entry that also has other sessions must stay. The remover then adds a *revocation* to its own entry: a tombstone
  * that names the ended session. Example: Ann's phone has a lease and her page has none, both at `us`. `eu` ends the
  * session of the phone with a revocation, and she stays present through her page.
+ *
+ * A switch can end a call at a node that has not seen its join. So a `leave` also writes a *leave mark*: a revocation of
+ * all leased sessions up to its time. Once all earlier joins have arrived, it is removed together with them.
  */
 import type { Value } from '../../base/value.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { OBJECTS, REMOVED } from '../merge/observed-remove.js';
-import { grantIn, isLeased, leasedName, revocationOf, timeOf } from './presence-names.js';
+import { grantIn, isLeased, isLeaveMark, leasedName, leaveMarkAt, revocationOf, timeOf } from './presence-names.js';
 import {
   allSessions,
   isEnded,
@@ -50,16 +53,26 @@ export function joinLeased(slots: Slots, actor: number, grant: string, meta: Val
   };
 }
 
-/** Ends all leased sessions that this replica has seen, also hidden ones. Undefined if there are none. */
-export function leaveLeased(slots: Slots, present: number, actor: number): Change | undefined {
-  if (grantsAt(slots, present) === undefined) return undefined;
-  if (leasedNames(slots, present).every((name) => isRevoked(slots, present, name))) return undefined;
+/** Whether the member has a leased session that is not revoked, also a hidden one. */
+export function hasLeasedSession(slots: Slots, head: number): boolean {
+  return grantsAt(slots, head) !== undefined && leasedNames(slots, head).some((name) => !isRevoked(slots, head, name));
+}
+
+/** Ends all leased sessions that this replica has seen. @param markedAt the time for a leave mark, or 0 for none */
+export function leaveLeased(slots: Slots, actor: number, markedAt: number): Change {
   return (head, dot) => {
+    let time = Math.floor(markedAt);
+    for (const { session } of allSessions(slots, head)) if (isLeaveMark(session)) time = Math.max(time, timeOf(session));
     const newHead = remove(slots, head, actor, dot, (name) => grantIn(name) !== undefined);
-    let own = sessionsOf(slots, newHead, actor);
-    for (const name of leasedNames(slots, newHead)) own = withSession(own, revocationOf(name), null);
-    return setSessions(slots, newHead, actor, dot, own);
+    const revocations = leasedNames(slots, newHead).map(revocationOf);
+    return addOwn(slots, newHead, actor, dot, time === 0 ? revocations : [...revocations, leaveMarkAt(time)]);
   };
+}
+
+function addOwn(slots: Slots, head: number, actor: number, dot: number, revocations: readonly string[]): number {
+  let own = sessionsOf(slots, head, actor);
+  for (const name of revocations) own = withSession(own, name, null);
+  return setSessions(slots, head, actor, dot, own);
 }
 
 /** Removes the traces of a grant that will never be valid again. Undefined if only other actors can do that. */
@@ -72,7 +85,14 @@ export function removeLapsed(
   const isRemoved = (name: string): boolean => grantIn(name) !== undefined && isLapsed(grantIn(name) as string);
   let hasWork = listOf(sessionsOf(slots, present, actor)).some(({ session }) => isRemoved(session));
   for (let slot = present; slot !== NO_SLOT; slot = slots.next(slot)) hasWork ||= hasOnly(slots, slot, isRemoved);
-  return hasWork ? (head, dot) => remove(slots, head, actor, dot, isRemoved) : undefined;
+  if (!hasWork) return undefined;
+  const revoked = leasedNames(slots, present).filter((name) => !isRemoved(name) && isRevoked(slots, present, name));
+  return (head, dot) => {
+    const newHead = remove(slots, head, actor, dot, (name) => isRemoved(name) || revoked.includes(name));
+    // Without its leave mark, a session in an entry that must stay would be shown again.
+    const left = leasedNames(slots, newHead).filter((name) => revoked.includes(name));
+    return addOwn(slots, newHead, actor, dot, left.map(revocationOf));
+  };
 }
 
 /** Removes sessions from the actor's own entry, and the entries of others that have nothing else. */

@@ -15,6 +15,8 @@ const LOCAL = `${CLIENT_PREFIX}#`;
 /** A session whose id is the grant of a lease, and its revocation (leased-sessions.ts). Since protocol 4. */
 const LEASED = `${CLIENT_PREFIX}+`;
 const REVOKED = `${CLIENT_PREFIX}-`;
+/** Begins the grant in a leave mark, which no lease has. The marks of one second share a grant. Since protocol 5. */
+const MARK_GRANT = '*';
 const TIME_DIGITS = 10;
 const ID_START = MOBILE.length + TIME_DIGITS;
 
@@ -56,6 +58,19 @@ export function isLeased(name: string): boolean {
 
 export function revocationOf(leased: string): string {
   return REVOKED + leased.slice(LEASED.length);
+}
+
+export function leaveMarkAt(time: number): string {
+  return revocationOf(leasedName(`${MARK_GRANT}${Math.ceil(time / 1000).toString(36)}`, time));
+}
+
+export function isLeaveMark(name: string): boolean {
+  return name[ID_START] === MARK_GRANT && name.startsWith(REVOKED);
+}
+
+/** The latest time of the leave marks with this grant; undefined for the grant of a lease. */
+export function timeOfMarks(grant: string): number | undefined {
+  return grant.startsWith(MARK_GRANT) ? 1000 * Number.parseInt(grant.slice(MARK_GRANT.length), 36) : undefined;
 }
 
 /** The grant of a leased session or of a revocation; undefined for other names. */

@@ -30,7 +30,7 @@ import type { Crdt } from '../crdt.js';
 import { stateWithObjects, objectAt } from '../merge/observed-remove-codec.js';
 import { OBJECTS, REMOVED, replaceOwn } from '../merge/observed-remove.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
-import { grantIn, isLeased, isMobile, revocationOf, timeOf } from './presence-names.js';
+import { grantIn, isLeased, isLeaveMark, isMobile, revocationOf, timeOf } from './presence-names.js';
 
 /** An encoded session has at least the length of its name, and its metadata. */
 const MIN_SESSION_BYTES = 2;
@@ -120,7 +120,8 @@ export function isRevoked(slots: Slots, head: number, leased: string): boolean {
   // A revocation is in the entry of another actor.
   if (slots.next(head) === NO_SLOT) return false;
   const revocation = revocationOf(leased);
-  return [...allSessions(slots, head)].some(({ session }) => session === revocation);
+  const revokes = (name: string): boolean => name === revocation || (isLeaveMark(name) && timeOf(name) >= timeOf(leased));
+  return [...allSessions(slots, head)].some(({ session }) => revokes(session));
 }
 
 export function listOf(first: MemberSession | undefined): MemberSession[] {
@@ -276,11 +277,22 @@ function readSessions(r: Reader): MemberSession {
   return first;
 }
 
+/** Leave marks alone do not make a key exist. */
+function isLive(slots: Slots, head: number): boolean {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    if (slots.value(slot) === REMOVED) continue;
+    const { session, next } = sessionsAt(slots, slot);
+    if (next !== undefined || !isLeaveMark(session)) return true;
+  }
+  return false;
+}
+
 export const presence: Crdt = {
   ...stateWithObjects<MemberSession>({ write: writeSessions, read: readSessions }),
   tag: 11,
   name: 'presence',
   hasChildren: true,
+  isLive,
   // The value can change without a write, when a node goes down or comes back.
   dependsOnLiveness: true,
   // The store sorts children by (score, name), and omits children without a score. So a constant score lists the

@@ -16,8 +16,8 @@ import { checkElement } from '../../base/element.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { copyForCaller, toValue, type Value, writeValue } from '../../base/value.js';
 import * as crdt from '../../crdt/shares/presence.js';
-import { joinLeased, leaveLeased } from '../../crdt/shares/leased-sessions.js';
-import { LEASES } from '../../base/protocol-version.js';
+import { hasLeasedSession, joinLeased, leaveLeased } from '../../crdt/shares/leased-sessions.js';
+import { LEASES, LEAVE_MARKS } from '../../base/protocol-version.js';
 import type { LeaseIndex } from '../shares/lease-ports.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Access } from '../access.js';
@@ -85,22 +85,32 @@ export class Presence<Meta = unknown> extends ContainerHandle {
     this.access.mutate(this.writableElementCell(member), joinLeased(slots, self, grant, copy, clock.wall));
   }
 
-  /** @internal Ends the member's sessions with leases, at all nodes. */
-  static leaveLeased(presence: Presence, member: string): void {
-    presence.#leaveLeased(presence.elementCell(member));
-  }
-
-  #leaveLeased(cell: number): void {
-    const { slots, self, cells } = this.access.replica;
-    const change = cell === NO_CELL ? undefined : leaveLeased(slots, cells.head(cell), self);
-    if (change !== undefined) this.access.mutate(cell, change);
+  /**
+   * @internal Ends the member's sessions with leases at all nodes, also earlier ones that have not arrived.
+   * @param hasLeft whether the caller has just ended a session without a lease
+   */
+  static leaveLeased(presence: Presence, member: string, hasLeft = false): void {
+    const { access } = presence;
+    const { clock, leasedMembers, self, slots } = access.replica;
+    const hasSession = hasLeasedSession(slots, presence.#headOf(member));
+    try {
+      if (leasedMembers?.wantsLeaveMark(hasSession || hasLeft) === true && access.gate.allows(LEAVE_MARKS))
+        return access.guard.withReplicationMemoryLimit(() => {
+          access.gate.tryUse(LEAVE_MARKS);
+          access.mutate(presence.writableElementCell(member), leaveLeased(slots, self, clock.wall));
+        });
+    } catch (error) {
+      // A node without any room must still end the calls that it knows.
+      if (!(error instanceof MerganserError) || error.code !== 'OUT_OF_MEMORY') throw error;
+    }
+    if (hasSession) access.mutate(presence.elementCell(member), leaveLeased(slots, self, 0));
   }
 
   /** Ends the member's presence through this session; without one, also through leases. Errors: as `join`. */
   leave(member: string, session: string = NO_SESSION, options?: NoOptions): void {
     refuseOptions(options);
-    this.#leave(member, checkSession(session));
-    if (session === NO_SESSION) Presence.leaveLeased(this, member);
+    const hasLeft = this.#leave(member, checkSession(session));
+    if (session === NO_SESSION) Presence.leaveLeased(this, member, hasLeft);
   }
 
   /** Creates the *share* of a client session: it tracks the session's members, to remove them when the session ends. */
@@ -177,12 +187,13 @@ export class Presence<Meta = unknown> extends ContainerHandle {
     this.access.mutate(cell, (head, dot) => crdt.join(slots, head, self, dot, session, copy, formerName));
   }
 
-  /** Removes a session of a member. */
-  #leave(member: string, session: string): void {
+  /** Removes a session of a member. Returns whether it existed. */
+  #leave(member: string, session: string): boolean {
     const { slots, self, cells } = this.access.replica;
     const cell = this.elementCell(member);
-    if (cell === NO_CELL || !crdt.hasSession(crdt.sessionsOf(slots, cells.head(cell), self), session)) return;
+    if (cell === NO_CELL || !crdt.hasSession(crdt.sessionsOf(slots, cells.head(cell), self), session)) return false;
     this.access.mutate(cell, (head, dot) => crdt.leave(slots, head, self, dot, session));
+    return true;
   }
 
   /** Whether the member is present in this replica's view. */
@@ -240,8 +251,8 @@ export class Presence<Meta = unknown> extends ContainerHandle {
 
   /** Removes the member from all sessions of this node, and from all leases. */
   protected override removeElement(cell: number): void {
-    this.#leaveLeased(cell);
     const { slots, cells, self } = this.access.replica;
+    if (hasLeasedSession(slots, cells.head(cell))) this.access.mutate(cell, leaveLeased(slots, self, 0));
     if (crdt.sessionsOf(slots, cells.head(cell), self) === undefined) return;
     this.access.mutate(cell, (head, dot) => crdt.leaveAll(slots, head, self, dot));
   }

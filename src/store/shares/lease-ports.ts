@@ -5,6 +5,8 @@ export interface LeaseSource {
   /** Whether a member may not know yet that this node has just ended a lease. */
   readonly isEndInTransit: boolean;
   has(name: string): boolean;
+  /** Whether any lease is known, also one that has lapsed. */
+  readonly isInUse: boolean;
   /** The grant for a new member. Errors: NOT_FOUND. */
   grantOf(name: string): string;
   /** As of the last `refresh`. */
@@ -20,6 +22,8 @@ export interface LeaseSource {
 export interface LeaseIndex {
   readonly leases: LeaseSource;
   note(cell: number, head: number): void;
+  /** Whether a `leave` should write a leave mark. @param hasEndedSession whether it has found a join to end */
+  wantsLeaveMark(hasEndedSession: boolean): boolean;
   refresh(): void;
   close(): void;
 }

@@ -1,6 +1,7 @@
 /**
  * The index from the grants of leases (leases.ts) to the members of presences that belong to them. It hides and shows
- * these members without a write, and removes them once no renewal can arrive any more.
+ * these members without a write, and removes them once no renewal can arrive any more. Leave marks have grants that are
+ * never valid, and so are removed in the same way.
  *
  * Cost: two entries of maps per member. A lapse visits only the members of its lease.
  */
@@ -9,11 +10,18 @@ import { grantsAt, removeLapsed } from '../../crdt/shares/leased-sessions.js';
 import type { Replica } from '../replica.js';
 import type { CellWriter } from '../writes/cell-writer.js';
 import type { LeaseIndex, LeaseSource } from './lease-ports.js';
+import { timeOfMarks } from '../../crdt/shares/presence-names.js';
+import type { EvictedNodes } from '../escrow/evicted-nodes.js';
+import { settledTimeOf } from './leases.js';
 
 const CHECK_MS = 1000;
 const EXAMINED_AT_ONCE = 500;
 /** After this time, a node also removes the members that another one should have removed. */
 const TAKEOVER_MS = 30_000;
+/** Leave marks pile up while a member is away. Beyond half of these, only a `leave` that finds no join writes one. */
+const MAX_LEAVE_MARKS = 50_000;
+/** For so long, they also wait for an evicted node, which may return with its joins. */
+const EVICTED_WAIT_MS = 86_400_000;
 const NO_GRANTS: readonly string[] = [];
 
 export class LeasedMembers implements LeaseIndex {
@@ -28,10 +36,15 @@ export class LeasedMembers implements LeaseIndex {
   readonly #lapsedAt = new Map<string, number>();
   /** The grants that have changed since their members were indexed. */
   readonly #changed = new Set<string>();
+  readonly #evicted: EvictedNodes;
+  #leaveMarks = 0;
+  /** The number of evicted nodes that may return, and when it last rose. */
+  #suspects = { count: 0, since: 0 };
   #removal: Iterator<void> | undefined;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica, writer: CellWriter, leases: LeaseSource) {
+  constructor(replica: Replica, writer: CellWriter & { readonly rights: { readonly evicted: EvictedNodes } }, leases: LeaseSource) {
+    this.#evicted = writer.rights.evicted;
     this.#replica = replica;
     this.#writer = writer;
     this.leases = leases;
@@ -46,6 +59,7 @@ export class LeasedMembers implements LeaseIndex {
   note(cell: number, head: number): void {
     const before = this.#grantsByCell.get(cell) ?? NO_GRANTS;
     const grants = grantsAt(this.#replica.slots, head) ?? NO_GRANTS;
+    this.#leaveMarks += Number(grants.some(isOfMarks)) - Number(before.some(isOfMarks));
     if (grants.length > 0) this.#grantsByCell.set(cell, grants);
     else if (before.length > 0) this.#grantsByCell.delete(cell);
     for (const grant of grants) {
@@ -56,6 +70,22 @@ export class LeasedMembers implements LeaseIndex {
       this.#cellsByGrant.get(grant)?.add(cell);
     }
     for (const grant of before) if (!grants.includes(grant)) this.#forget(grant, cell);
+  }
+
+  wantsLeaveMark(hasEndedSession: boolean): boolean {
+    const { cluster, scope } = this.#replica;
+    // A lease may have begun on the other side of a cut.
+    const mayMissLease = (): boolean => !hasEndedSession && (cluster.unreachable().length > 0 || cluster.isCutOff());
+    if (!this.leases.isInUse && !mayMissLease()) return false;
+    if (this.#leaveMarks * (scope?.count ?? 1) * (hasEndedSession ? 2 : 1) >= MAX_LEAVE_MARKS) return false;
+    return cluster.otherRuns().length > 0 || this.#awaitsEvicted();
+  }
+
+  #awaitsEvicted(): boolean {
+    const now = this.#replica.clock.wall;
+    const count = this.#evicted.suspects.filter(({ temporary }) => !temporary).length;
+    this.#suspects = { count, since: count > this.#suspects.count ? now : this.#suspects.since };
+    return count > 0 && now - this.#suspects.since < EVICTED_WAIT_MS;
   }
 
   /** Hides and shows members as their leases demand now. Call it before a read. */
@@ -89,7 +119,10 @@ export class LeasedMembers implements LeaseIndex {
 
   *#removeLapsed(): Generator<void, void> {
     const { settledUpTo } = this.leases;
-    const isLapsed = (grant: string): boolean => (this.#lapsedAt.get(grant) ?? settledUpTo) < settledUpTo;
+    // With partitions, joins and renewals arrive in different stores.
+    const joinsUpTo = this.#awaitsEvicted() ? Number.NEGATIVE_INFINITY : settledTimeOf(this.#replica);
+    const isLapsed = (grant: string): boolean =>
+      (this.#lapsedAt.get(grant) ?? Number.POSITIVE_INFINITY) < (isOfMarks(grant) ? joinsUpTo : settledUpTo);
     let examined = 0;
     for (const [grant, lapsedAt] of this.#lapsedAt) {
       for (const cell of this.#cellsByGrant.get(grant) ?? []) {
@@ -119,7 +152,7 @@ export class LeasedMembers implements LeaseIndex {
     this.#lapsedAt.delete(grant);
     if (!this.#cellsByGrant.has(grant)) return;
     if (this.leases.isValid(grant)) actors.validGrants.add(grant);
-    else this.#lapsedAt.set(grant, clock.wall);
+    else this.#lapsedAt.set(grant, Math.max(clock.wall, timeOfMarks(grant) ?? 0));
   }
 
   #forget(grant: string, cell: number): void {
@@ -129,4 +162,8 @@ export class LeasedMembers implements LeaseIndex {
     this.#cellsByGrant.delete(grant);
     this.#judge(grant);
   }
+}
+
+function isOfMarks(grant: string): boolean {
+  return timeOfMarks(grant) !== undefined;
 }

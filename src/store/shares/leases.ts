@@ -22,6 +22,7 @@ import { LEASES } from '../../base/protocol-version.js';
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
 import type { LeaseSource } from './lease-ports.js';
+import type { Replica } from '../replica.js';
 
 export const LEASE_PREFIX = 'lease ';
 /** Covers the differences between clocks, before anything of a lapsed lease is removed. */
@@ -31,7 +32,13 @@ const ENDED = '-';
 const KEPT_TOMBSTONES = 4;
 const REMOVED_AT_ONCE = 500;
 
-type Term = readonly [until: number, ...grants: string[]];
+/** One write of a lease: the grants that it continues up to a time, and the tombstones of others. */
+interface Term {
+  readonly until: number;
+  readonly grants: readonly string[];
+  readonly ended: readonly string[];
+}
+type StoredTerm = readonly [until: number, ...ids: string[]];
 
 export class Leases implements LeaseSource {
   readonly #access: Access;
@@ -58,22 +65,20 @@ export class Leases implements LeaseSource {
     const register = this.#registerOf(name);
     const until = Math.floor(replica.clock.wall) + ms;
     const terms = this.#terms.get(name) ?? [];
-    const tombstones = [...new Set(terms.flatMap(([, ...ids]) => ids.filter((id) => id.startsWith(ENDED))))].slice(
-      -KEPT_TOMBSTONES,
-    );
+    const ended = [...new Set(terms.flatMap((term) => term.ended))].slice(-KEPT_TOMBSTONES);
     // A full node must not end the calls of a switch, nor keep them.
-    const update = (ids: string[]): void =>
-      guard.withReplicationMemoryLimit(() => register.set([until, ...tombstones, ...ids]));
+    const update = (term: Term): void =>
+      guard.withReplicationMemoryLimit(() => register.set(encodeTerm(term)));
     if (ms === 0) {
-      if (terms.length > 0) update(terms.flatMap(grantsIn).map((grant) => ENDED + grant));
+      if (terms.length > 0) update({ until, grants: [], ended: [...ended, ...terms.flatMap(grantsIn)] });
       this.#lastEnd = { dot: replica.vv.get(replica.self), at: until };
-    } else if (grants.length > 0) update(grants);
+    } else if (grants.length > 0) update({ until, grants, ended });
     else {
       if (this.#valid.size >= MAX_LEASES)
         throw new MerganserError('BAD_ARGUMENT', `a cluster has at most ${MAX_LEASES} leases; let members share them`);
       gate.use(LEASES, 'a lease');
       const id = [hashText(replica.node) >>> 0, replica.incarnation, replica.vv.get(replica.self)];
-      register.set([until, ...tombstones, id.map((n) => n.toString(36)).join('.')]);
+      register.set(encodeTerm({ until, grants: [id.map((n) => n.toString(36)).join('.')], ended }));
     }
     this.noteChange(name);
     this.refresh();
@@ -82,6 +87,10 @@ export class Leases implements LeaseSource {
 
   has(name: string): boolean {
     return this.#grantsOf(name).length > 0;
+  }
+
+  get isInUse(): boolean {
+    return this.#terms.size + this.#changedNames.size > 0;
   }
 
   grantOf(name: string): string {
@@ -100,10 +109,7 @@ export class Leases implements LeaseSource {
   }
 
   get settledUpTo(): number {
-    const { cluster, clock, overlay } = this.#access.replica;
-    const horizon = overlay === undefined && cluster.isServing() ? cluster.horizon('all') : undefined;
-    if (horizon === undefined) return Number.NEGATIVE_INFINITY;
-    return (horizon.isAlone === true ? clock.wall : Math.min(horizon.wall, clock.wall)) - MARGIN_MS;
+    return settledTimeOf(this.#access.replica);
   }
 
   listen(changed: (grant: string) => void): () => void {
@@ -121,7 +127,7 @@ export class Leases implements LeaseSource {
     const now = this.#access.replica.clock.wall;
     for (const name of this.#changedNames) {
       const before = this.#terms.get(name) ?? [];
-      const terms = this.#registerOf(name).values();
+      const terms = this.#registerOf(name).values().map(decodeTerm);
       this.#changedNames.delete(name);
       if (terms.length > 0) this.#terms.set(name, terms);
       else this.#terms.delete(name);
@@ -138,15 +144,15 @@ export class Leases implements LeaseSource {
     if (this.#terms.size === 0 || now - this.#cleanedAt < 1000 || this.#access.isFenced) return;
     this.#cleanedAt = now;
     const { settledUpTo } = this;
-    const lapsed = [...this.#terms].filter(([, terms]) => terms.every(([until]) => until < settledUpTo));
+    const lapsed = [...this.#terms].filter(([, terms]) => terms.every(({ until }) => until < settledUpTo));
     for (const [name] of lapsed.slice(0, REMOVED_AT_ONCE)) this.#registerOf(name).delete();
   }
 
   /** Decides by `terms` whether each grant in `affected` is valid. */
   #judge(affected: readonly Term[], terms: readonly Term[], now: number): void {
     for (const grant of affected.flatMap(grantsIn)) {
-      const hasEnded = terms.some((term) => term.includes(ENDED + grant));
-      const until = Math.max(...terms.filter((term) => !hasEnded && term.includes(grant)).map(([time]) => time));
+      const hasEnded = terms.some((term) => term.ended.includes(grant));
+      const until = Math.max(...terms.filter((term) => !hasEnded && term.grants.includes(grant)).map((term) => term.until));
       const wasValid = this.#valid.delete(grant);
       if (until > now) {
         this.#valid.add(grant);
@@ -166,19 +172,35 @@ export class Leases implements LeaseSource {
     const grants = new Set(
       this.#terms
         .get(name)
-        ?.toSorted(([a], [b]) => b - a)
+        ?.toSorted((a, b) => b.until - a.until)
         .flatMap(grantsIn),
     );
     return [...grants].filter((grant) => this.#valid.has(grant));
   }
 
-  #registerOf(name: string): Register<Term> {
-    return new Register<Term>(this.#access, `\u0000${LEASE_PREFIX}${name}`);
+  #registerOf(name: string): Register<StoredTerm> {
+    return new Register<StoredTerm>(this.#access, `\u0000${LEASE_PREFIX}${name}`);
   }
 }
 
-function grantsIn([, ...grants]: Term): string[] {
-  return grants.filter((id) => !id.startsWith(ENDED));
+/** All writes of the members up to this time have arrived at the replica, and all clocks have passed it. */
+export function settledTimeOf({ cluster, clock, overlay }: Replica): number {
+  const horizon = overlay === undefined && cluster.isServing() ? cluster.horizon('all') : undefined;
+  if (horizon === undefined) return Number.NEGATIVE_INFINITY;
+  return (horizon.isAlone === true ? clock.wall : Math.min(horizon.wall, clock.wall)) - MARGIN_MS;
+}
+
+function decodeTerm([until, ...ids]: StoredTerm): Term {
+  const ended = ids.filter((id) => id.startsWith(ENDED)).map((id) => id.slice(ENDED.length));
+  return { until, ended, grants: ids.filter((id) => !id.startsWith(ENDED)) };
+}
+
+function encodeTerm({ until, ended, grants }: Term): StoredTerm {
+  return [until, ...ended.map((grant) => ENDED + grant), ...grants];
+}
+
+function grantsIn({ grants }: Term): readonly string[] {
+  return grants;
 }
 
 export function noSuchLease(name: string): MerganserError {

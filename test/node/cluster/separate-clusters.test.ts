@@ -47,6 +47,31 @@ it('a member that has lost its folder and served alone returns to its cluster', 
   await expect.poll(() => eu.store.keys(), { timeout: 30_000 }).toEqual(['eu', 'us']);
 });
 
+it.each([
+  ['returns after it has lost its folder and established an ID of its own', false],
+  ['is not confused with an older server of its name at its address', true],
+])('a first node %s', async (_, isStranger) => {
+  const other = isStranger ? await aServerInUse('us') : undefined;
+  await other?.node.close();
+  const first = { node: 'us', listen: `127.0.0.1:${await freePort(new Set())}`, advertise: [] };
+  const second = { node: 'eu', data: await aFolder(), join: [first.listen], advertise: [] };
+  const us = await aNode({ ...first, data: await aFolder() });
+  us.bootstrap();
+  const eu = await aNode(second);
+  eu.store.register('eu').set('own');
+  await eu.durable(1);
+  for (const node of [eu, us]) await node.close();
+  const reborn = await aNode({ ...first, data: other?.options.data ?? (await aFolder()) });
+  reborn.store.register('us').set('own');
+  reborn.bootstrap();
+  await expect.poll(() => reborn.parts.replicator.membership.clusterId.current?.isEstablished).toBe(true);
+  const outcome = await aNode(second).then(
+    ({ store }) => store.keys(),
+    ({ code }: { code: string }) => code,
+  );
+  expect(outcome).toEqual(isStranger ? 'WRONG_CLUSTER' : ['eu', 'us']);
+});
+
 it('refuses a mergeWith that is no ID', async () => {
   await expect(aNode({ mergeWith: 'production' })).rejects.toMatchObject({ code: 'BAD_CONFIG' });
 });

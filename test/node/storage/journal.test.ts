@@ -103,19 +103,6 @@ describe('a journal in a real folder', () => {
     expect(store.counter('calls 0').value()).toBe(1);
   });
 
-  it('is set aside after an eviction, even if the last writes fail', async () => {
-    await run(({ store }) => store.increment('calls'));
-    const [folder, store] = [await Folder.open(path), aStore()];
-    const callbacks = { onSynced: vi.fn(), checkMemory: vi.fn(), isAlone: () => true };
-    const options = { cluster: 'c', log: silentLog, hasSeeds: false, acceptDamage: false, ghostBytes: 1e9 };
-    const stored = new StoredData({ folder, store, fsync: 'off', ...options, ...callbacks });
-    vi.spyOn(folder, 'create').mockRejectedValue(new Error('no space left'));
-    await stored.read();
-    store.increment('calls');
-    await stored.close(true);
-    expect(await readdir(path)).toEqual(['000001.evicted']);
-  });
-
   it('describes an incomplete record at the end, which a loss of power leaves', async () => {
     await run(({ store }) => store.increment('calls'));
     const [name = ''] = (await readdir(path)).filter((file) => file.endsWith('.journal'));

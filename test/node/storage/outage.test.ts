@@ -164,7 +164,7 @@ describe('a node with a data folder', () => {
     expect(second.store.counter('calls').value()).toBe(3);
   });
 
-  it('restarts without the data of an incarnation that was evicted', async () => {
+  it('restarts with the data of an incarnation that was evicted', async () => {
     const data = await aFolder();
     const us = await aNode({ region: 'us', node: 'us' });
     const ended = vi.fn<(end: NodeEnd) => void>();
@@ -175,7 +175,7 @@ describe('a node with a data folder', () => {
     await vi.waitFor(() => expect(ended).toHaveBeenCalledOnce());
     await eu.close();
     const again = await aNode({ region: 'eu', node: 'alone', data });
-    expect(again.status().keys).toBe(0);
+    expect(again.store.counter('calls').value()).toBe(3);
   });
 
   it('counts the regions of members that have not returned yet', async () => {

@@ -170,8 +170,9 @@ function joinLeased({ store, client, reply }: Context, request: Request, data: u
 /** KEY MEMBER. Replies with the number of members. */
 function leave(context: Context, request: Request): number {
   return changeMember(context, request, (share, member) => {
+    const isOwn = share.has(member);
     share.leave(member);
-    Presence.leaveLeased(context.store.presence(request.key(1)), member);
+    if (isOwn) Presence.leaveLeased(context.store.presence(request.key(1)), member, /* hasLeft */ true);
   });
 }
 

@@ -1,0 +1,62 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it, vi } from 'vitest';
+import { ServerNode } from '../../src/cli/server-node.js';
+import { readSettings } from '../../src/cli/settings/settings.js';
+import { silentLog } from '../../src/node/runtime/log.js';
+import { Folder } from '../../src/node/storage/disk.js';
+import { MemberFile } from '../../src/node/storage/member-file.js';
+import { RecordEncoder } from '../../src/node/storage/records.js';
+import { aFolder, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+
+it.each([
+  [true, 1],
+  [false, 1],
+  [true, 4],
+  [false, 4],
+])('an evicted server rejoins with its writes (folder: %s, partitions: %i)', async (hasFolder, partitions) => {
+  const us = await aNode({ region: 'us', node: 'us', partitions });
+  us.bootstrap();
+  const { node: defaults, ...settings } = readSettings({ node: 'eu', listen: '127.0.0.1:0', stopTimeout: '1ms' }, {});
+  const options = { region: 'eu', join: [urlOf(us)], partitions, ...(hasFolder && { data: await aFolder() }) };
+  const server = new ServerNode({ ...settings, node: { ...defaults, ...options } }, silentLog);
+  atTheEnd(() => server.stop());
+  const eu = await server.start();
+  await eu.ready();
+  const keys = ['a', 'b', 'c', 'd'];
+  const stores = await vi.waitFor(() => keys.map((key) => eu.storeOf(key)));
+  us.evict('eu', { force: true });
+  keys.forEach((key, i) => stores[i]!.increment(key));
+  await vi.waitFor(() => expect(keys.map((key) => us.storeOf(key).counter(key).value())).toEqual([1, 1, 1, 1]));
+  expect(server.node?.parts.objectStorage.slices === eu.parts.objectStorage.slices).toBe(!hasFolder);
+});
+
+it('a start completes an interrupted reset', async () => {
+  const data = await aFolder();
+  const node = await aNode({ data });
+  node.store.increment('calls');
+  await node.close();
+  await writeFile(join(data, 'evicting'), '');
+  expect((await aNode({ data })).store.keys()).toEqual([]);
+});
+
+it.each(['returns', 'is evicted'])('a folder in which 0.5 has freed values serves once the sender %s', async (end) => {
+  const [ofUs, ofEu] = [{ node: 'us', data: await aFolder() }, { node: 'eu', data: await aFolder() }];
+  const us = await aNode(ofUs);
+  const before = await aNode({ ...ofEu, join: [urlOf(us)] });
+  before.store.increment('own');
+  await before.close();
+  us.store.increment('new');
+  const { dot, incarnation } = us.status();
+  await us.close();
+  const folder = await Folder.open(ofEu.data);
+  const saved = { ...(await MemberFile.read(folder)), gaps: [{ node: 'us', top: [['us', incarnation, dot]] }] };
+  await folder.close();
+  await writeFile(join(ofEu.data, 'members'), new RecordEncoder().encode(Buffer.from(JSON.stringify(saved))));
+  const eu = await aNode({ ...ofEu, eager: true });
+  await vi.waitFor(() => expect(eu.joiningReason).toContain('catching up with us'));
+  if (end === 'returns') await aNode({ ...ofUs, join: [urlOf(eu)] });
+  else eu.evict('us', { force: true });
+  await eu.ready();
+  expect(eu.store.keys()).toEqual(end === 'returns' ? ['new', 'own'] : ['own']);
+});
