@@ -117,7 +117,7 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     bug: 'an heir spends the rights of a node that is only presumed dead',
     check: 'oversold',
     plan: { ...CALM, finale: 'presumed dead' },
-    edits: [['store/escrow/former-members.ts', "return departure === 'declared';", 'return true;']],
+    edits: [['store/escrow/former-members.ts', "return state === 'off';", 'return true;']],
   },
   'kept-share': {
     bug: 'an undone transaction does not restore the share of its client',

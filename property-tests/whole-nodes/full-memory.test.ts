@@ -54,7 +54,9 @@ const DAYS: Record<string, (store: Store, i: number, day: number) => unknown> = 
   'overwrites its values': (store, i, day) => store.register(`k/${i}`).set(valueOf(day)),
   'turns its logs over': (store, i, day) => store.log(`k/${i}`, { cap: 1 }).append(valueOf(day)),
   'moves its values to older keys': (store, i, day) =>
-    [i, KEYS - 1 - i].map((n) => store.register(`k/${n}`).set(n < KEYS / 2 === (day === 2) ? [valueOf(day), valueOf(day)] : 0)),
+    [i, KEYS - 1 - i].map((n) =>
+      store.register(`k/${n}`).set(n < KEYS / 2 === (day === 2) ? [valueOf(day), valueOf(day)] : 0),
+    ),
   'replaces its maps': (store, i, day) => [
     store.delete(`k/${day - 1}/${i}`),
     store.map(`k/${day}/${i}`).set('f', valueOf(day)),
@@ -66,28 +68,30 @@ const DAYS: Record<string, (store: Store, i: number, day: number) => unknown> = 
 };
 
 describe('well-filled regions after a cut', () => {
-  it.each([...Object.keys(DAYS).map((kind) => [kind, false] as const), ['replaces its logs', true] as const, ['turns its logs over', true] as const])(
-    'converge if one %s, and clients never miss a key (disks: %s)',
-    (kind, hasDisks) =>
-      run(hasDisks, async (world) => {
-        await forAllKeys(world, 'us-2', (store, i) => DAYS[kind]!(store, i, 1));
-        await converge(world);
-        await cut(world);
-        await forAllKeys(world, 'us-2', (store, i) => DAYS[kind]!(store, i, 2));
-        await at(world, 'eu-1', (store) => store.register('own').set('kept'));
-        const eu = world.processes.get('eu-1')!;
-        const shown = new Set<number>();
-        world.runIn(eu, async () => {
-          for (; ; await world.loop.pass(100))
-            shown.add(eu.node!.isReady ? eu.node!.store.keys('k/', { limit: 2 * KEYS }).length : 0);
-        });
-        await recover(world);
-        expect(await at(world, 'us-2', (store) => store.register('own').get())).toBe('kept');
-        expect([...shown]).toEqual([KEYS]);
-        if (!hasDisks) return;
-        strike(world, 'kill', eu, 100);
-        await recover(world);
-      }),
+  it.each([
+    ...Object.keys(DAYS).map((kind) => [kind, false] as const),
+    ['replaces its logs', true] as const,
+    ['turns its logs over', true] as const,
+  ])('converge if one %s, and clients never miss a key (disks: %s)', (kind, hasDisks) =>
+    run(hasDisks, async (world) => {
+      await forAllKeys(world, 'us-2', (store, i) => DAYS[kind]!(store, i, 1));
+      await converge(world);
+      await cut(world);
+      await forAllKeys(world, 'us-2', (store, i) => DAYS[kind]!(store, i, 2));
+      await at(world, 'eu-1', (store) => store.register('own').set('kept'));
+      const eu = world.processes.get('eu-1')!;
+      const shown = new Set<number>();
+      world.runIn(eu, async () => {
+        for (; ; await world.loop.pass(100))
+          shown.add(eu.node!.isReady ? eu.node!.store.keys('k/', { limit: 2 * KEYS }).length : 0);
+      });
+      await recover(world);
+      expect(await at(world, 'us-2', (store) => store.register('own').get())).toBe('kept');
+      expect([...shown]).toEqual([KEYS]);
+      if (!hasDisks) return;
+      strike(world, 'kill', eu, 100);
+      await recover(world);
+    }),
   );
 
   it('keep their old state without room on any disk, and name the remedy', () =>

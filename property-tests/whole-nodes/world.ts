@@ -211,10 +211,8 @@ export class World implements Environment {
     process.isEnding = true;
     this.runIn(process, async () => {
       this.say('REJOIN');
-      await evicted.close();
-      const node: object = await this.program
-        .import('node/create-node.js')
-        .replaceEvicted(evicted, this.#optionsOf(name, false));
+      const { closeForRejoin, startSuccessor } = this.program.import('node/create-node.js');
+      const node: object = await startSuccessor(await closeForRejoin(evicted), this.#optionsOf(name, false));
       process.isEnding = process.isReady = false;
       await this.#serve(process, node as InternalNode);
     });

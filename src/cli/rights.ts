@@ -46,7 +46,8 @@ export async function rights({
   };
   if (json === true) process.stdout.write(`${JSON.stringify(found, null, 2)}\n`);
   else if (found.count > 0) process.stdout.write(describe(found, recover));
-  else if (declaredOff.length === 0) process.stdout.write(`${node} has no frozen rights${prefix === '' ? '' : ' with this prefix'}\n`);
+  else if (declaredOff.length === 0)
+    process.stdout.write(`${node} has no frozen rights${prefix === '' ? '' : ' with this prefix'}\n`);
   if (json !== true && declaredOff.length > 0)
     process.stdout.write(`all rights of ${declaredOff.join(', ')} pass on as soon as the members are connected\n`);
   if (json !== true) for (const line of elsewhere) process.stdout.write(`${line}\n`);

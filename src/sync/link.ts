@@ -48,7 +48,11 @@ export class Link implements Origin {
   /** The shortest round trip that heartbeats have measured, which tells how far away the peer is. */
   leastRttMs: number = Number.POSITIVE_INFINITY;
 
-  constructor(id: number, { dialled, isTrusted, certifiedNodes, memberAddress, seedAddress }: Origin, replica: Replica) {
+  constructor(
+    id: number,
+    { dialled, isTrusted, certifiedNodes, memberAddress, seedAddress }: Origin,
+    replica: Replica,
+  ) {
     this.id = id;
     this.dialled = dialled;
     this.isTrusted = isTrusted;

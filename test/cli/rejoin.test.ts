@@ -41,9 +41,13 @@ it('a start completes an interrupted reset', async () => {
 });
 
 it.each(['returns', 'is evicted'])('a folder in which 0.5 has freed values serves once the sender %s', async (end) => {
-  const [ofUs, ofEu] = [{ node: 'us', data: await aFolder() }, { node: 'eu', data: await aFolder() }];
+  const [ofUs, ofEu] = [
+    { node: 'us', data: await aFolder() },
+    { node: 'eu', data: await aFolder() },
+  ];
   const us = await aNode(ofUs);
-  const before = await aNode({ ...ofEu, join: [urlOf(us)] });
+  const seeds = [urlOf(us)];
+  const before = await aNode({ ...ofEu, join: seeds });
   before.store.increment('own');
   await before.close();
   us.store.increment('new');
@@ -53,7 +57,7 @@ it.each(['returns', 'is evicted'])('a folder in which 0.5 has freed values serve
   const saved = { ...(await MemberFile.read(folder)), gaps: [{ node: 'us', top: [['us', incarnation, dot]] }] };
   await folder.close();
   await writeFile(join(ofEu.data, 'members'), new RecordEncoder().encode(Buffer.from(JSON.stringify(saved))));
-  const eu = await aNode({ ...ofEu, eager: true });
+  const eu = await aNode({ ...ofEu, join: seeds, eager: true });
   await vi.waitFor(() => expect(eu.joiningReason).toContain('catching up with us'));
   if (end === 'returns') await aNode({ ...ofUs, join: [urlOf(eu)] });
   else eu.evict('us', { force: true });

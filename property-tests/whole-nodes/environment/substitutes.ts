@@ -128,7 +128,12 @@ function builtInsOf(simulated: Simulated): Record<string, object> {
           .replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-'),
     },
     'node:net': { ...net, connect: undefined, createServer: undefined },
-    'node:os': { ...os, hostname: () => simulated().loop.current.name, networkInterfaces: () => ({}), tmpdir: () => '/' },
+    'node:os': {
+      ...os,
+      hostname: () => simulated().loop.current.name,
+      networkInterfaces: () => ({}),
+      tmpdir: () => '/',
+    },
     'node:perf_hooks': { performance: { now: () => simulated().loop.now } },
     'node:timers/promises': { setTimeout: pause, setImmediate: () => simulated().loop.pass(0) },
     'node:v8': {

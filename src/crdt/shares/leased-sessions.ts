@@ -62,7 +62,8 @@ export function hasLeasedSession(slots: Slots, head: number): boolean {
 export function leaveLeased(slots: Slots, actor: number, markedAt: number): Change {
   return (head, dot) => {
     let time = Math.floor(markedAt);
-    for (const { session } of allSessions(slots, head)) if (isLeaveMark(session)) time = Math.max(time, timeOf(session));
+    for (const { session } of allSessions(slots, head))
+      if (isLeaveMark(session)) time = Math.max(time, timeOf(session));
     const newHead = remove(slots, head, actor, dot, (name) => grantIn(name) !== undefined);
     const revocations = leasedNames(slots, newHead).map(revocationOf);
     return addOwn(slots, newHead, actor, dot, time === 0 ? revocations : [...revocations, leaveMarkAt(time)]);

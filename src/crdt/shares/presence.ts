@@ -120,7 +120,8 @@ export function isRevoked(slots: Slots, head: number, leased: string): boolean {
   // A revocation is in the entry of another actor.
   if (slots.next(head) === NO_SLOT) return false;
   const revocation = revocationOf(leased);
-  const revokes = (name: string): boolean => name === revocation || (isLeaveMark(name) && timeOf(name) >= timeOf(leased));
+  const revokes = (name: string): boolean =>
+    name === revocation || (isLeaveMark(name) && timeOf(name) >= timeOf(leased));
   return [...allSessions(slots, head)].some(({ session }) => revokes(session));
 }
 

@@ -278,8 +278,7 @@ export class NodeExit {
     this.#isInFolder = isFolderInOrder === true;
     if (hasDiskFailed && !isSaved)
       return new MerganserError('DISK_FAILED', 'neither the disk nor another node has confirmed the last writes');
-    if (!areSlicesSynced)
-      return new MerganserError('DISK_FAILED', 'the disk has not confirmed the last objects');
+    if (!areSlicesSynced) return new MerganserError('DISK_FAILED', 'the disk has not confirmed the last objects');
     return undefined;
   }
 

@@ -396,7 +396,9 @@ export class NodeParts {
   #freedValues(): string | undefined {
     const { dataFolder, driver, engine, replicator } = this;
     if (dataFolder === undefined || this.isAlone) return undefined;
-    return awaitFreedValues(dataFolder.members, engine.replica, replicator.membership, (node) => driver.hasCaughtUpWith(node));
+    return awaitFreedValues(dataFolder.members, engine.replica, replicator.membership, (node) =>
+      driver.hasCaughtUpWith(node),
+    );
   }
 
   #documentCheck(): string | undefined {

@@ -17,7 +17,12 @@ export interface FrozenRights {
 }
 
 /** Errors: with `recovers`, those of writes. */
-export function* frozenRights(own: Engine, stores: readonly Engine[], prefix: string, recovers: boolean): Steps<FrozenRights> {
+export function* frozenRights(
+  own: Engine,
+  stores: readonly Engine[],
+  prefix: string,
+  recovers: boolean,
+): Steps<FrozenRights> {
   const counters: FrozenRights['counters'][number][] = [];
   let count = 0;
   for (const store of stores) {

@@ -210,7 +210,10 @@ export class MemoryControl {
     const { problem } = this.#spools;
     if (problem === undefined || this.#isPostponing?.() !== true) return problems;
     const remedy = 'free disk space there, or start the node with TMPDIR set to a folder with room';
-    return [...problems, `DISK_FAILED: a peer's data fits neither beside the old nor into a file (${problem}): ${remedy}`];
+    return [
+      ...problems,
+      `DISK_FAILED: a peer's data fits neither beside the old nor into a file (${problem}): ${remedy}`,
+    ];
   }
 
   close(): void {

@@ -35,7 +35,12 @@ export class PartitionedNode implements PartitionsPort {
     this.wholeRegion = new WholeRegion(partitions);
   }
 
-  static async open(host: NodeParts, options: ResolvedOptions, resources: NodeResources, carried?: ReadonlyMap<number, Predecessor>): Promise<PartitionedNode> {
+  static async open(
+    host: NodeParts,
+    options: ResolvedOptions,
+    resources: NodeResources,
+    carried?: ReadonlyMap<number, Predecessor>,
+  ): Promise<PartitionedNode> {
     const partitions = new Partitions(host, options, resources);
     await partitions.findCopies(carried);
     return new PartitionedNode(partitions);

@@ -243,7 +243,16 @@ export function incarnationIn(saved: SavedMembers, name: string): number {
 }
 
 /** Serialises the fields that must survive a crash, for comparison. A change to any other field causes no write. */
-function essentialsOf({ complete, incarnation, forgotten, rows, awaited, clusterIds, gaps, seeds }: SavedMembers): string {
+function essentialsOf({
+  complete,
+  incarnation,
+  forgotten,
+  rows,
+  awaited,
+  clusterIds,
+  gaps,
+  seeds,
+}: SavedMembers): string {
   const processes = rows.map((row) => `${row.node} ${row.incarnation} ${row.key} ${hasLeftOrWasEvicted(row)}`);
   return JSON.stringify([complete, incarnation, forgotten, processes.sort(), awaited, clusterIds, gaps, seeds]);
 }

@@ -128,10 +128,10 @@ export class Ghosts {
     return dropped.size;
   }
 
-  /** Drops the cells without any state, for which no member waits. */
-  *dropEmpty(): Steps<void> {
+  /** Drops the ghosts that a full frame with this floor has left. A member that lacks them needs such a frame anyway. */
+  *dropForgotten(floor: VersionVector): Steps<void> {
     const nothing = new VersionVector();
-    for (let left = this.count; left > 0; left -= ITEMS_PER_STEP, yield) this.collect(nothing, nothing, ITEMS_PER_STEP);
+    for (let left = this.count; left > 0; left -= ITEMS_PER_STEP, yield) this.collect(floor, nothing, ITEMS_PER_STEP);
   }
 
   /** Removes and returns the first ghost of the queue, which must not be empty. */

@@ -66,7 +66,9 @@ export class EvictedNodes {
   get #namesOff(): string[] {
     if (this.host !== undefined) return this.host.evicted.#namesOff;
     const declared = new Map(this.#declarations.flatMap(([, nodes]) => nodes));
-    return this.#replica.cluster.evicted().flatMap(({ node, incarnation }) => (declared.get(node) === incarnation ? node : []));
+    return this.#replica.cluster
+      .evicted()
+      .flatMap(({ node, incarnation }) => (declared.get(node) === incarnation ? node : []));
   }
 
   get #declarations(): Declaration[] {

@@ -47,7 +47,8 @@ export class FormerMembers {
     this.#isGateUsed ||= isConfirmed && this.#gate.tryUse(SHARED_RIGHTS);
     const hasBecomeHeir = this.#isAnyWaiting && isConfirmed && this.#isGateUsed;
     if (hasBecomeHeir) this.#isAnyWaiting = false;
-    const areSame = before.size === this.#actors.size && [...before].every(([actor, state]) => this.#actors.get(actor) === state);
+    const areSame =
+      before.size === this.#actors.size && [...before].every(([actor, state]) => this.#actors.get(actor) === state);
     return hasBecomeHeir || this.#heir !== heirBefore || !areSame;
   }
 

@@ -135,7 +135,9 @@ export class InitialRights {
    * differently, depending on its key; `partsInCounter` converts from the numbers in the list of owners.
    */
   partsToTake(key: string, taken: PartSet): PartSet {
-    const withheld = this.isWithholding ? partsWhere(this.#ownerships, ({ crashedAt }) => crashedAt !== undefined) : NO_PARTS;
+    const withheld = this.isWithholding
+      ? partsWhere(this.#ownerships, ({ crashedAt }) => crashedAt !== undefined)
+      : NO_PARTS;
     return withoutParts(partsInCounter(key, withoutParts(this.ownParts, withheld)), taken);
   }
 

@@ -412,7 +412,10 @@ export class Rights {
     const { cluster, node } = this.#replica;
     const suspects = this.#hasCounters && this.#initialRights.isWithholding ? this.evicted.suspects : [];
     if (suspects.length > 0) {
-      const names = suspects.map((one) => one.node).sort().join(', ');
+      const names = suspects
+        .map((one) => one.node)
+        .sort()
+        .join(', ');
       return `the rights of the evicted nodes ${names} are frozen: once these are off, run merganser rights --recover`;
     }
     if (this.#leftBehind.size === 0 || this.#formerMembers.isHeir) return undefined;

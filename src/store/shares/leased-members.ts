@@ -43,7 +43,11 @@ export class LeasedMembers implements LeaseIndex {
   #removal: Iterator<void> | undefined;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica, writer: CellWriter & { readonly rights: { readonly evicted: EvictedNodes } }, leases: LeaseSource) {
+  constructor(
+    replica: Replica,
+    writer: CellWriter & { readonly rights: { readonly evicted: EvictedNodes } },
+    leases: LeaseSource,
+  ) {
     this.#evicted = writer.rights.evicted;
     this.#replica = replica;
     this.#writer = writer;

@@ -67,8 +67,7 @@ export class Leases implements LeaseSource {
     const terms = this.#terms.get(name) ?? [];
     const ended = [...new Set(terms.flatMap((term) => term.ended))].slice(-KEPT_TOMBSTONES);
     // A full node must not end the calls of a switch, nor keep them.
-    const update = (term: Term): void =>
-      guard.withReplicationMemoryLimit(() => register.set(encodeTerm(term)));
+    const update = (term: Term): void => guard.withReplicationMemoryLimit(() => register.set(encodeTerm(term)));
     if (ms === 0) {
       if (terms.length > 0) update({ until, grants: [], ended: [...ended, ...terms.flatMap(grantsIn)] });
       this.#lastEnd = { dot: replica.vv.get(replica.self), at: until };
@@ -152,7 +151,9 @@ export class Leases implements LeaseSource {
   #judge(affected: readonly Term[], terms: readonly Term[], now: number): void {
     for (const grant of affected.flatMap(grantsIn)) {
       const hasEnded = terms.some((term) => term.ended.includes(grant));
-      const until = Math.max(...terms.filter((term) => !hasEnded && term.grants.includes(grant)).map((term) => term.until));
+      const until = Math.max(
+        ...terms.filter((term) => !hasEnded && term.grants.includes(grant)).map((term) => term.until),
+      );
       const wasValid = this.#valid.delete(grant);
       if (until > now) {
         this.#valid.add(grant);

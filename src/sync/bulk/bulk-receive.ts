@@ -135,7 +135,8 @@ export class BulkReceive {
     const port = this.#spools;
     const mayBegin = port !== undefined && !this.isSpooled && this.#refusedBytes === undefined;
     if (mayBegin && (!port.hasMemoryFor(bytes) || port.isDue(this.stagedBytes))) {
-      if (port.hasDiskFor(bytes)) this.#spooled = new SpooledTransfer(this.#replica, this.#staging, port, this.expected);
+      if (port.hasDiskFor(bytes))
+        this.#spooled = new SpooledTransfer(this.#replica, this.#staging, port, this.expected);
       else this.#refusedBytes = bytes;
     }
     return this.isSpooled && this.refusedByDisk === undefined;

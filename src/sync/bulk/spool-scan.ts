@@ -93,7 +93,9 @@ export class SpoolScan {
   #find({ tag }: Crdt, name: Uint8Array, parent: number): number {
     const { cells } = this.#replica;
     const length = cells.encodePart(name, 0, name.length, parent);
-    return this.#wanted === 'existing' ? cells.find(tag, length, parent) : this.#replica.findOrCreate(tag, length, parent);
+    return this.#wanted === 'existing'
+      ? cells.find(tag, length, parent)
+      : this.#replica.findOrCreate(tag, length, parent);
   }
 
   #cellOf(remote: number): number {

@@ -79,7 +79,12 @@ export class SpooledTransfer {
     if ((yield* this.#scan('existing', mayFit, survey)) < this.#numbers.length) return { fits: false };
     this.#missingCells = survey.missingCells;
 
-    yield* this.#visitCells(survey, sliceCells, () => true, (cell) => survey.examine(cell));
+    yield* this.#visitCells(
+      survey,
+      sliceCells,
+      () => true,
+      (cell) => survey.examine(cell),
+    );
     const load = (cell: number): void => {
       if (survey.stateBytes <= 0 || !this.#spool.grows(cell)) return;
       area.load(cell, (head) => (survey.stateBytes -= survey.sizeOf(this.#replica.type(cell), area.slots, head)));
@@ -102,7 +107,7 @@ export class SpooledTransfer {
   makeRoom(frame: DecodedFrame): void {
     if (!this.#isCramped) return;
     finish(this.#replica.merger.freeAhead(frame, this.#area));
-    finish(this.#replica.ghosts.dropEmpty());
+    if (frame.removesOmitted) finish(this.#replica.ghosts.dropForgotten(frame.ghostFloor));
     finish(this.#scan('missing'));
   }
 
@@ -117,7 +122,12 @@ export class SpooledTransfer {
     return i;
   }
 
-  *#visitCells(survey: Survey, sliceCells: number, mayContinue: () => boolean, visit: (cell: number) => void): Steps<void> {
+  *#visitCells(
+    survey: Survey,
+    sliceCells: number,
+    mayContinue: () => boolean,
+    visit: (cell: number) => void,
+  ): Steps<void> {
     const { end } = this.#replica.cells;
     for (let cell = 1; cell < end && mayContinue(); yield) {
       const [lastCell, lastByte] = [Math.min(end, cell + sliceCells), survey.weighedBytes + STEP_BYTES];

@@ -81,9 +81,18 @@ export class Survey {
 
   #examineOmitted(cell: number, omitted: VersionVector): void {
     const { cells, ghosts, slots } = this.#replica;
-    let rest = NO_SLOT;
-    this.stateBytes += this.#growthOf(cell, (copy) => (rest = this.#replica.type(cell).forget(slots, copy, omitted))) ?? 0;
-    if (rest === NO_SLOT && !ghosts.isReferenced(cell))
+    const type = this.#replica.type(cell);
+    const isForgotten = (rest: number): boolean =>
+      rest === NO_SLOT ||
+      (type.cumulative !== true && type.isGhost(slots, rest) && !hasDotsBeyond(slots, rest, omitted));
+    let isDropped = cells.head(cell) === NO_SLOT;
+    const growth = this.#growthOf(cell, (copy) => {
+      const rest = type.forget(slots, copy, omitted);
+      isDropped = isForgotten(rest);
+      return rest;
+    });
+    this.stateBytes += growth ?? 0;
+    if (isDropped && !ghosts.isReferenced(cell))
       this.cellBytes -= sizeOfCell(!cells.isChild(cell), cells.keyLength(cell));
   }
 

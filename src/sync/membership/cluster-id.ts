@@ -43,15 +43,21 @@ export class ClusterId {
   /**
    * A first node has no seeds, so it founds a cluster anew if it loses its folder during a cut. It is recognised by its
    * name and address, and because only later runs of known members have written there. This node then adopts its ID,
-   * with which the next HELLO passes at the other end too.
+   * with which the next HELLO passes at the other end too. Errors: NOT_READY, to close the link for that.
    */
   adoptIfReborn(link: Link, hello: Hello, actors: ActorTable, rowOf: (node: string) => MemberRow | undefined): void {
+    const [own, theirs] = [this.current, hello.clusterIds];
+    if (own === undefined || theirs?.isEstablished !== true || own.ids.some((id) => theirs.ids.includes(id))) return;
     const [known, address] = [rowOf(hello.node), link.seedAddress ?? link.memberAddress];
-    if (known === undefined || known.state === 'closed' || address === undefined || this.current === undefined) return;
+    if (known === undefined || known.state === 'closed' || address === undefined || own.ids.length >= MAX_CLUSTER_IDS)
+      return;
     const isAtItsAddress = this.seeds[address] === hello.node || known.addresses.includes(address);
-    const isLaterRun = ({ node, incarnation }: Actor): boolean => incarnation > (rowOf(node)?.incarnation ?? incarnation);
+    const isLaterRun = ({ node, incarnation }: Actor): boolean =>
+      incarnation > (rowOf(node)?.incarnation ?? incarnation);
     const hasStrangers = hello.vv.some((writer) => !isLaterRun(writer) && actors.actorNamed(writer) === undefined);
-    if (isAtItsAddress && isLaterRun(hello) && !hasStrangers) this.adopt(hello.clusterIds);
+    if (!isAtItsAddress || !isLaterRun(hello) || hasStrangers) return;
+    this.adopt(theirs);
+    throw new MerganserError('NOT_READY', `${hello.node} has lost its data, and rejoins with the next link`);
   }
 
   forHello(link: Link): Pick<Hello, 'clusterIds'> {

@@ -173,7 +173,10 @@ export class Receiver {
     return outcomes;
   }
 
-  #refuseSurveyed({ link, frame: { top, transfer }, verdict: { renewed } }: Outcome & { kind: 'too large' }, now: number): void {
+  #refuseSurveyed(
+    { link, frame: { top, transfer }, verdict: { renewed } }: Outcome & { kind: 'too large' },
+    now: number,
+  ): void {
     link.admittedMember.acknowledged.join(top);
     this.#postponeEpoch(link, this.#streamOf(link).epoch, now, transfer);
     if (renewed === undefined) return;
@@ -445,7 +448,8 @@ export class Receiver {
     // sent all changes meanwhile. So the postponement also ends once the NACK is sent and this node has all the peer's
     // data.
     const isRequested = !stream.isRefused || stream.lastNack.at >= postponed.until;
-    if (isRequested && this.#replica.vv.covers(link.admittedMember.acknowledged)) stream.postponed = stream.refetch = undefined;
+    if (isRequested && this.#replica.vv.covers(link.admittedMember.acknowledged))
+      stream.postponed = stream.refetch = undefined;
   }
 }
 

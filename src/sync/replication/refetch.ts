@@ -83,6 +83,9 @@ export class Refetch {
 
   #countWrites(): number {
     const { acknowledged, writeTimeline } = this.#sender;
-    return [...this.#replica.vv.dots, ...acknowledged.dots].reduce((sum, dot) => sum + dot, writeTimeline.last?.dot ?? 0);
+    return [...this.#replica.vv.dots, ...acknowledged.dots].reduce(
+      (sum, dot) => sum + dot,
+      writeTimeline.last?.dot ?? 0,
+    );
   }
 }

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { expect, it, vi } from 'vitest';
+import { expect, it, vi, vi } from 'vitest';
 import { ClusterFounding } from '../../../src/node/cluster/cluster-founding.js';
 import { createNode } from '../../../src/node/index.js';
 import { aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
@@ -59,14 +59,14 @@ it.each([
   us.bootstrap();
   const eu = await aNode(second);
   eu.store.register('eu').set('own');
-  await eu.durable(1);
+  await expect.poll(() => eu.parts.replicator.membership.clusterId.current?.isEstablished).toBe(true);
   for (const node of [eu, us]) await node.close();
   const reborn = await aNode({ ...first, data: other?.options.data ?? (await aFolder()) });
   reborn.store.register('us').set('own');
   reborn.bootstrap();
   await expect.poll(() => reborn.parts.replicator.membership.clusterId.current?.isEstablished).toBe(true);
   const outcome = await aNode(second).then(
-    ({ store }) => store.keys(),
+    ({ store }) => vi.waitUntil(() => store.keys().length > 1 && store.keys(), 30_000),
     ({ code }: { code: string }) => code,
   );
   expect(outcome).toEqual(isStranger ? 'WRONG_CLUSTER' : ['eu', 'us']);

@@ -75,7 +75,7 @@ it('reuses the cells of removed keys if even the new names do not fit beside the
   const { lab, a, b, spools, runUntil } = afterCut();
   const { cells } = b.store.replica;
   let notices = 0;
-  b.store.set('tags').watch(() => notices++);
+  b.store.watch('set', 'tags', () => notices++);
   spools.hasMemoryFor = () => cells.count < 1.1 * KEYS;
   runUntil(() => shown(b) === NEW);
   lab.run(100);
@@ -85,13 +85,12 @@ it('reuses the cells of removed keys if even the new names do not fit beside the
 
 it('keeps the old state if the live data does not fit, fetches it ever more rarely, and soon after a deletion', () => {
   const { lab, a, b, spools, runUntil } = afterCut();
-  spools.hasMemoryFor = () => false;
+  spools.hasMemoryFor = (bytes) => bytes > 0 && bytes < 1000;
   a.store.register('large').set('x'.repeat(100_000));
   lab.wait(500_000);
   expect([shown(b), spools.opened, spools.files.size]).toEqual([OLD, 3, 0]);
   expect(b.replicator.peers(lab.now)).toMatchObject([{ postponed: true }]);
   a.store.delete('large');
-  a.store.delete('tags');
   runUntil(() => shown(b) === NEW);
 });
 
