@@ -19,7 +19,9 @@ COPY --from=build /build/package/dist dist
 RUN ln -s /opt/merganser/dist/cli/merganser.js /usr/local/bin/merganser \
   && mkdir /data \
   && chown 1000:1000 /data
+# Large transfers need a file also without a data folder, and the rest of the image may be read-only.
 ENV NODE_ENV=production \
+  TMPDIR=/data \
   MERGANSER_LISTEN=[::]:7400 \
   MERGANSER_DATA=/data
 WORKDIR /data

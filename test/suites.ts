@@ -43,6 +43,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
   sim: [
     'property-tests/crdt/byte-arena.test',
     'property-tests/simulator.test',
+    'property-tests/spooling.test',
     'property-tests/store/arguments.test',
     'property-tests/store/takes.test',
     'property-tests/whole-nodes/',

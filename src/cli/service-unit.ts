@@ -56,9 +56,11 @@ TimeoutStopSec=${Math.ceil(stopMs / 1000) + CLOSING_SECONDS}
 LimitNOFILE=1048576
 # A core file would contain the secret of the cluster.
 LimitCORE=0
+# Large transfers go there if no data folder has room. /tmp is often in memory.
+Environment=TMPDIR=/var/tmp
 
 ReadWritePaths=${folders.map(quote).join(' ')}
-ProtectSystem=strict
+${usesTmp ? 'ReadWritePaths=-/var/tmp\n' : ''}ProtectSystem=strict
 ProtectHome=read-only
 PrivateTmp=${usesTmp ? 'no' : 'yes'}
 PrivateDevices=yes

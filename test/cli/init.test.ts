@@ -384,6 +384,7 @@ it('a service waits for the mounts of its files and data', () => {
 it('a service has a private /tmp, unless that would hide its own files', () => {
   const unit = { user: 'merganser', command: ['/usr/bin/merganser'], files: [], folders: [], ports: [7400], stopMs: 0 };
   expect(unitText({ ...unit, file: '/srv/merganser/merganser.toml' })).toContain('PrivateTmp=yes');
+  expect(unitText({ ...unit, file: '/tmp/a.toml' })).toMatch(/TMPDIR=\/var\/tmp\n.*ReadWritePaths=-\/var\/tmp\n/s);
   expect(unitText({ ...unit, file: '/tmp/trial/merganser.toml' })).toContain('PrivateTmp=no');
   for (const paths of [{ files: ['/tmp/node.key'] }, { folders: ['/var/tmp/calls'] }])
     expect(unitText({ ...unit, file: '/srv/merganser.toml', ...paths })).toContain('PrivateTmp=no');

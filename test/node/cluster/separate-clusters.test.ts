@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { expect, it, vi, vi } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { ClusterFounding } from '../../../src/node/cluster/cluster-founding.js';
 import { createNode } from '../../../src/node/index.js';
 import { aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';

@@ -5,6 +5,7 @@
 {{- $delay := hasKey .Values "preStopSeconds" | ternary .Values.preStopSeconds 5 | int }}
 {{- $certificates := (.Values.tls).existing }}
 {{- $data := $settings.data | default "/data" }}
+{{- $volumePath := and (isAbs $data) (not (hasPrefix "/data/" $data)) | ternary $data "/data" }}
 {{- $volumes := concat (.Values.extraVolumes | default list) (.Values.podSpec.volumes | default list) }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -52,6 +53,8 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: TMPDIR
+              value: {{ quote $volumePath }}
             - name: MERGANSER_SECRET
               valueFrom: { secretKeyRef: { name: {{ include "merganser.secret" . }}, key: secret } }
             {{- with .Values.objectsSecret }}
@@ -99,7 +102,7 @@ spec:
             capabilities: { drop: [ALL] }
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            - { name: data, mountPath: {{ and (isAbs $data) (not (hasPrefix "/data/" $data)) | ternary $data "/data" }} }
+            - { name: data, mountPath: {{ $volumePath }} }
             {{- if $certificates }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
