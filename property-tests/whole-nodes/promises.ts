@@ -3,11 +3,11 @@
 /** Promises that the product does not keep yet. Each turns on its faults and checks; delete it once it holds. */
 export const KEEPS = {
   /** A `leave` also ends a leased `join` that has not reached its node. */
-  leaveEndsUnseenJoin: false,
+  leaveEndsUnseenJoin: true,
   /** A region that is evicted while it is only cut off rejoins with its writes, and nothing is oversold. */
-  evictionKeepsData: false,
+  evictionKeepsData: true,
   /** A node never shows, or keeps, only half of a transfer that does not fit beside its data. */
-  transfersAreWhole: false,
+  transfersAreWhole: true,
 };
 
 /** The situations that put a promise to the test. One counts only if no excuse has applied. */

@@ -36,10 +36,13 @@ export abstract class KeyWrites extends HandleSource {
     return this.#expire(key, () => ({ ttl: Number.POSITIVE_INFINITY }), options);
   }
 
-  /** Creates or renews a lease for members of presences, or ends it with 0. A transaction refuses it. */
-  lease(name: string, ttl: Duration, options?: WriteOptions): Promise<void> {
+  /**
+   * Creates or renews a lease for members of presences, or ends it with 0. Resolves with whether it was valid before; if
+   * not, it has no members. A transaction refuses it.
+   */
+  lease(name: string, ttl: Duration, options?: WriteOptions): Promise<boolean> {
     return this.#write(name, options, (calls, checked) =>
-      calls.send(Op.store.lease, checked, ttl === 0 ? 0 : checkTtl(ttl)),
+      calls.send<boolean>(Op.store.lease, checked, ttl === 0 ? 0 : checkTtl(ttl)),
     );
   }
 

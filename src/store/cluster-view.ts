@@ -42,6 +42,8 @@ export interface ClusterView {
    * those nodes had at that moment have arrived here.
    */
   isKnownToAll(dot: number): boolean;
+  /** Whether the linked members of this region have acknowledged an own write. */
+  hasReachedRegion(dot: number): boolean;
   /** The part of `vv` that is causally stable, whoever wrote it. */
   stable(vv: VersionVector): VersionVector;
   /** The part of `vv` that all connected members have acknowledged. Ignores joining members that lag behind. */
@@ -152,6 +154,7 @@ export function startOrEvict(nodes: readonly string[]): string {
 /** The view of a node without a cluster. */
 export const NO_CLUSTER: ClusterView = {
   ensureBackedUp: () => true,
+  hasReachedRegion: () => true,
   isKnownToAll: () => true,
   stable: (vv) => vv,
   acknowledged: (vv) => vv,

@@ -19,12 +19,13 @@ export function mustCreateLater(store: Engine, lease: string): boolean {
   return mayStillArrive(store, lease) && store.leases.isEndInTransit;
 }
 
-export function writeLease(store: Engine, key: string, operation: Operation): Steps<void> | void {
+/** The result of a renewal is whether the lease was valid. */
+export function writeLease(store: Engine, key: string, operation: Operation): unknown {
   if (operation.code === Op.store.lease) {
     const ms = operation.n;
     return after(
       () => ms > 0 && mustCreateLater(store, key),
-      () => void store.lease(key, ms),
+      () => store.lease(key, ms),
     );
   }
   if (operation.code === Op.store.leaveLeased)
@@ -34,11 +35,11 @@ export function writeLease(store: Engine, key: string, operation: Operation): St
   return after(() => mayStillArrive(store, lease), join);
 }
 
-function after(mustWait: () => boolean, write: () => void): Steps<void> | void {
-  function* waitAndWrite(): Steps<void> {
+function after(mustWait: () => boolean, write: () => unknown): unknown {
+  function* waitAndWrite(): Steps<unknown> {
     const end = performance.now() + LEASE_ARRIVAL_MS;
     while (mustWait() && performance.now() < end) yield LATER;
-    write();
+    return write();
   }
   return mustWait() ? waitAndWrite() : write();
 }

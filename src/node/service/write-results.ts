@@ -32,6 +32,7 @@ const MAX_INLINE_BYTES = MAX_BYTES_IN_WINDOW / 2;
 const PART_BYTES = SMALL_VALUE_BYTES / 2;
 /** A result up to this size is always stored inline, because listing the name of a part would save no room. */
 const SMALL_BYTES = 1 << 10;
+const FEW_RESULTS = 100;
 
 export class WriteResults {
   readonly #store: Engine;
@@ -78,6 +79,13 @@ export class WriteResults {
     for (const [i, name] of partNamesOf(kept).entries())
       this.#store.reservedRegister(name).set(encoded.subarray(i * PART_BYTES, (i + 1) * PART_BYTES));
     this.join([prefix === undefined ? [number, kept] : [number, kept, prefix]]);
+    return encoded;
+  }
+
+  /** Like `keep`, for a tiny result whose write must not fail for lack of room. */
+  keepIfFew(number: number, result: unknown): Uint8Array {
+    const encoded = joinBytes(finish(new ValueEncoder().encode(result)));
+    if ((this.#kept?.size ?? 0) < FEW_RESULTS) this.join([[number, encoded]]);
     return encoded;
   }
 

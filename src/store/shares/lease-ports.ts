@@ -1,9 +1,19 @@
 /** What a replica and its handles need of leases (leases.ts) and of the index of their members (leased-members.ts). */
 
+export interface LeaseStatus {
+  readonly name: string;
+  /** The milliseconds until it lapses. */
+  readonly ttl: number;
+}
+
 export interface LeaseSource {
+  /** The valid leases, by name. */
+  list(prefix: string): LeaseStatus[];
   renew(name: string, ms: number): boolean;
   /** Whether a member may not know yet that this node has just ended a lease. */
   readonly isEndInTransit: boolean;
+  /** Whether a node of this region lacks a lease that this one has just created. */
+  readonly isCreationInTransit: boolean;
   has(name: string): boolean;
   /** Whether any lease is known, also one that has lapsed. */
   readonly isInUse: boolean;

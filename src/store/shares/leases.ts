@@ -21,7 +21,7 @@ import { MAX_LEASE_MS, MAX_LEASE_NAME, MAX_LEASES } from '../../base/limits.js';
 import { LEASES } from '../../base/protocol-version.js';
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
-import type { LeaseSource } from './lease-ports.js';
+import type { LeaseSource, LeaseStatus } from './lease-ports.js';
 import type { Replica } from '../replica.js';
 
 export const LEASE_PREFIX = 'lease ';
@@ -51,6 +51,7 @@ export class Leases implements LeaseSource {
   /** No grant lapses or becomes valid again while the clock is in this range. */
   #stable = { from: Number.NEGATIVE_INFINITY, until: Number.POSITIVE_INFINITY };
   #lastEnd = { dot: 0, at: 0 };
+  #lastCreationDot = 0;
   #cleanedAt = Number.NEGATIVE_INFINITY;
 
   constructor(access: Access) {
@@ -78,6 +79,7 @@ export class Leases implements LeaseSource {
       gate.use(LEASES, 'a lease');
       const id = [hashText(replica.node) >>> 0, replica.incarnation, replica.vv.get(replica.self)];
       register.set(encodeTerm({ until, grants: [id.map((n) => n.toString(36)).join('.')], ended }));
+      this.#lastCreationDot = replica.vv.get(replica.self);
     }
     this.noteChange(name);
     this.refresh();
@@ -86,6 +88,19 @@ export class Leases implements LeaseSource {
 
   has(name: string): boolean {
     return this.#grantsOf(name).length > 0;
+  }
+
+  list(prefix: string): LeaseStatus[] {
+    this.refresh();
+    const now = Math.floor(this.#access.replica.clock.wall);
+    return [...this.#terms.keys()].filter((name) => name.startsWith(prefix)).sort().flatMap((name) => {
+      const terms = this.#terms.get(name)?.filter(({ grants }) => grants.some((grant) => this.#valid.has(grant))) ?? [];
+      return terms.length === 0 ? [] : { name, ttl: Math.max(0, ...terms.map(({ until }) => until - now)) };
+    });
+  }
+
+  get isCreationInTransit(): boolean {
+    return !this.#access.replica.cluster.hasReachedRegion(this.#lastCreationDot);
   }
 
   get isInUse(): boolean {

@@ -89,6 +89,12 @@ export class MemberClusterView implements ClusterView {
     return knowsAllWriters(this.#replica, this.#membership);
   }
 
+  hasReachedRegion(dot: number): boolean {
+    const { members, own } = this.#membership;
+    const near = [...members.others()].filter((member) => member.region === own.region && isLinked(member));
+    return near.every(({ acknowledged }) => acknowledged.get(this.#replica.self) >= dot);
+  }
+
   stable(vv: VersionVector): VersionVector {
     const { members, savedMembers } = this.#membership;
     return savedMembers.unmet.length > 0 ? new VersionVector() : members.stableVector(vv, this.#replica.node);

@@ -50,7 +50,7 @@ export const calls: Workload = async (world) => {
 
 /** Two nodes renew a lease before they hear of each other. The later renewal lapses at once, and must not count. */
 async function renewConcurrently(world: World, lease: string): Promise<void> {
-  const processes = world.running.toSorted((a, b) => a.skewMs - b.skewMs);
+  const processes = world.running.filter(({ isReady }) => isReady === true).sort((a, b) => a.skewMs - b.skewMs);
   if (processes.length < 2) return;
   const [early, late] = [processes[0]!, processes.at(-1)!];
   const cut = [[late.name], processes.slice(0, -1).map(({ name }) => name)] as const;

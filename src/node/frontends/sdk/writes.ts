@@ -290,6 +290,7 @@ export class ClientWrites implements Caller<unknown> {
     if (this.#subscriptions.size > 0) this.#noteWritten(code, key);
     if (result === SKIPPED && typeof this.#once === 'string')
       return this.#refuse(number, { code: DUPLICATE, message: '' });
+    if (code === Op.store.lease) this.#connection.deliverResult(number, this.session.results.keepIfFew(number, result));
     const wasMissing = result === false && REPORTS_EXISTENCE.includes(code);
     if (!wasMissing) return this.#markDone(number);
     // The key or document did not exist. That is answered as NOT_FOUND, which the SDK turns back into false, because

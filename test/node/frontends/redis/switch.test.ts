@@ -48,13 +48,24 @@ it('a lease serves all partitions from the moment it is created', async () => {
   const keys = nodes.map((node) => aKeyAt(node));
   const counts = [0, 0];
   for (const [i, key] of keys.entries()) db.presence(key).subscribeCount((count) => (counts[i] = count));
-  await db.lease('sdk', '10m');
+  expect([await db.lease('sdk', '10m'), await db.lease('sdk', '10m')]).toEqual([false, true]);
   await Promise.all(keys.map((key) => db.presence(key).join('x', {}, { lease: 'sdk' })));
   await redis(`mg.lease ${keys[0]} 600000`);
   expect(await (await redisAt(urlOf(nodes[1])))(`mg.presence.join ${keys[1]} y lease ${keys[0]}`)).toBe(2);
   await expect.poll(() => counts).toEqual([1, 2]);
   await httpTo(urlOf(nodes[1]))('DELETE /v1/leases/sdk');
   await expect.poll(() => counts).toEqual([0, 1]);
+});
+
+it('a transaction at another node finds a lease whose creation was confirmed', async () => {
+  const nodes = await aRegion(['a', 'b'], { partitions: 2, flushMs: 20 });
+  const [a, b] = [await redisAt(urlOf(nodes[0])), await redisAt(urlOf(nodes[1]))];
+  for (let i = 1; i <= 5; i++) {
+    const lease = aKeyAt(nodes[0], `pbx${i}-`);
+    await b('multi');
+    await b(`mg.presence.join ${aKeyAt(nodes[1])} ${i} lease ${lease}`);
+    expect([await a(`mg.lease ${lease} 600000`), await b('exec')]).toEqual([0, [i]]);
+  }
 });
 
 it('a lease needs the permission of a key with its name', async () => {

@@ -26,9 +26,12 @@ import { syntaxError, textOfError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { storedValueOf, textOf } from '../strings/stored-text.js';
 import { RIGHTS_MS, RightsRetry } from '../../../cluster/rights-retry.js';
+import { performance } from '../../../runtime/real-time.js';
+import type { Timers } from '../../../runtime/timers.js';
 
 /** Values of `mergeNote`: texts for docs/build/redis.md on the outcome if several regions write concurrently. */
 const GAUGE_NOTE = 'the shares of all connections add up, wherever they are';
+const LEASE_POLL_MS = 5;
 const PRESENCE_NOTE = 'a member is present while any of its connections or leases is';
 const BOUNDED_NOTE = 'the bounds hold for all regions together; each spends its own part';
 /** The default COUNT of MG.PRESENCE.MEMBERS. */
@@ -114,25 +117,38 @@ function addToGauge({ store, keyspace, client }: Context, request: Request, sign
   return gauge.value();
 }
 
-/** NAME ms. Replies whether the lease was valid. */
+/**
+ * NAME ms. Replies whether the lease was valid. With partitions, the reply to a creation waits for the nodes of the
+ * region, because a join in a transaction or script cannot wait for its lease.
+ */
 function renewLease({ store, keyspace, reply }: Context, request: Request): Blocked | void {
   const [name, ms] = [request.key(1), request.integer(2)];
-  const renew = (): void => reply.oneOrZero(store.leases.renew(name, ms));
-  if (ms === 0 || !mustCreateLater(store, name)) return renew();
-  let isDue = false;
-  return {
-    timeoutMs: 0,
-    attempt() {
-      if (isDue) renew();
-      return isDue;
-    },
-    replyTimeout: () => reply.error('TRYAGAIN the lease has just ended; create it again in a moment'),
-    watch: (changed) =>
-      keyspace.service.timers.after(LEASE_ARRIVAL_MS, () => {
-        isDue = true;
-        changed();
-      }),
+  if (ms === 0 || !mayStillArrive(store, name)) return reply.oneOrZero(store.leases.renew(name, ms));
+  const createAt = performance.now() + (mustCreateLater(store, name) ? LEASE_ARRIVAL_MS : 0);
+  let wasValid: boolean | undefined;
+  const answer = (): void => {
+    if (wasValid === undefined) reply.error('TRYAGAIN the lease has just ended; create it again in a moment');
+    else reply.oneOrZero(wasValid);
   };
+  const attempt = (): boolean => {
+    if (performance.now() < createAt) return false;
+    wasValid ??= store.leases.renew(name, ms);
+    if (store.leases.isCreationInTransit && performance.now() < createAt + LEASE_ARRIVAL_MS) return false;
+    answer();
+    return true;
+  };
+  if (attempt()) return undefined;
+  return { timeoutMs: 0, attempt, replyTimeout: answer, watch: (changed) => poll(keyspace.service.timers, changed) };
+}
+
+/** Returns a function that ends the calls. */
+function poll(timers: Timers, task: () => void): () => void {
+  const run = (): void => {
+    cancel = timers.after(LEASE_POLL_MS, run);
+    task();
+  };
+  let cancel = timers.after(LEASE_POLL_MS, run);
+  return () => cancel();
 }
 
 /** KEY MEMBER [data] [LEASE name]. Replies with the number of members. */
