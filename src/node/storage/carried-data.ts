@@ -7,7 +7,7 @@ import type { Replica } from '../../store/replica.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
 import { openSpoolFile } from '../memory/spools.js';
-import { Turn } from '../../objects/scheduling/turn.js';
+import { Turn } from '../../system/turn.js';
 
 export class CarriedData {
   readonly #file: SpoolFile = openSpoolFile(undefined);
