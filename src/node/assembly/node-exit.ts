@@ -239,6 +239,7 @@ export class NodeExit {
     memory.close();
     role.stop?.();
     await endpoints.closeAll();
+    for (const cancel of this.#parts.graceTimers) cancel();
   }
 
   /**

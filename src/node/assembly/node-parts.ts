@@ -138,6 +138,8 @@ export class NodeParts {
 
   /** Whether the node has no listener and no seeds, so that it is the only member. `MerganserNode.join` clears it. */
   isAlone: boolean;
+  /** Cancel the timers that would keep the store of a closed node in memory, beside that of its successor. */
+  readonly graceTimers: Set<() => void> = new Set();
   /** Whether an operator has confirmed that the cluster is new. `MerganserNode.bootstrap` sets it. */
   isBootstrapped = false;
   /**
@@ -180,12 +182,7 @@ export class NodeParts {
     // Replication, and the connections to peers and clients.
     this.replicator = this.#makeReplicator(resources);
     this.driver = this.#makeDriver();
-    engine.keepSharesOfEndedNodes((end) =>
-      realTimers.after(options.graceMs, () => {
-        end();
-        this.driver.wake();
-      }),
-    );
+    engine.keepSharesOfEndedNodes((end) => this.#afterGrace(end));
     this.endpoints = new Endpoints({
       ...role.shared,
       store: engine,
@@ -391,6 +388,15 @@ export class NodeParts {
       },
       ...this.role.readinessOptions(),
     });
+  }
+
+  #afterGrace(end: () => void): void {
+    const cancel = realTimers.after(this.#options.graceMs, () => {
+      this.graceTimers.delete(cancel);
+      end();
+      this.driver.wake();
+    });
+    this.graceTimers.add(cancel);
   }
 
   #freedValues(): string | undefined {

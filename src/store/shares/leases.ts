@@ -93,10 +93,14 @@ export class Leases implements LeaseSource {
   list(prefix: string): LeaseStatus[] {
     this.refresh();
     const now = Math.floor(this.#access.replica.clock.wall);
-    return [...this.#terms.keys()].filter((name) => name.startsWith(prefix)).sort().flatMap((name) => {
-      const terms = this.#terms.get(name)?.filter(({ grants }) => grants.some((grant) => this.#valid.has(grant))) ?? [];
-      return terms.length === 0 ? [] : { name, ttl: Math.max(0, ...terms.map(({ until }) => until - now)) };
-    });
+    return [...this.#terms.keys()]
+      .filter((name) => name.startsWith(prefix))
+      .sort()
+      .flatMap((name) => {
+        const terms =
+          this.#terms.get(name)?.filter(({ grants }) => grants.some((grant) => this.#valid.has(grant))) ?? [];
+        return terms.length === 0 ? [] : { name, ttl: Math.max(0, ...terms.map(({ until }) => until - now)) };
+      });
   }
 
   get isCreationInTransit(): boolean {

@@ -30,7 +30,7 @@ function afterCut() {
   lab.wait(5000);
   b.store.replica.spools = spools;
   const received = { [CHUNK]: 0, [COMMIT]: 0 };
-  lab.onMessage = (to, [kind]) => void (to === b && (kind === CHUNK || kind === COMMIT) && received[kind]!++);
+  lab.onMessage = (to, [kind]) => void (to === b && (kind === CHUNK || kind === COMMIT) && received[kind]++);
   lab.link(a, b);
   const runUntil = (isDone: () => boolean) => {
     for (const end = lab.now + 20_000; !isDone(); lab.run(10)) {
@@ -43,7 +43,7 @@ function afterCut() {
 
 it('keeps the old state if the sender dies before the end of its transfer', () => {
   const { lab, a, b, spools, received, runUntil } = afterCut();
-  runUntil(() => received[CHUNK]! >= 5);
+  runUntil(() => received[CHUNK] >= 5);
   lab.kill(a);
   lab.wait(70_000);
   expect([shown(b), spools.opened, spools.files.size]).toEqual([OLD, 1, 0]);
@@ -64,7 +64,7 @@ it.each([
 
 it.each([CHUNK, COMMIT] as const)('continues the same file over the next link (after message %i)', (kind) => {
   const { lab, a, b, spools, received, runUntil } = afterCut();
-  runUntil(() => received[kind]! > 0);
+  runUntil(() => received[kind] > 0);
   lab.cut(a, b);
   lab.link(a, b);
   runUntil(() => shown(b) === NEW);
