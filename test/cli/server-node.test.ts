@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ServerNode } from '../../src/cli/server-node.js';
 import { readSettings } from '../../src/cli/settings/settings.js';
-import { type MerganserNode } from '../../src/node/index.js';
+import type { MerganserNode } from '../../src/node/index.js';
 import { silentLog } from '../../src/node/runtime/log.js';
 import { realTimers } from '../../src/node/runtime/timers.js';
 import { Folder } from '../../src/node/storage/disk.js';
