@@ -377,7 +377,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
   },
   window: {
     type: 'window',
-    open: (store, key) => store.window(key),
+    open: (store, key) => store.window(key, { bucket: 60_000 }),
     fill: (store, key) => store.window(key).add(1),
     methods: {
       add: [optional(SAFE), optional(AT), EXPIRY],
