@@ -1,7 +1,6 @@
 /** The settings of a world, which its seed draws. */
 import type { FsyncPolicy } from '../../src/node/runtime/fsync-policy.js';
 import type { Random } from '../../src/testing/random.js';
-import type { Finale } from './finales/index.js';
 
 /**
  * The faults of a world, and so the promises that hold in it. Except with `any`, the cluster settles after each fault.
@@ -12,6 +11,9 @@ import type { Finale } from './finales/index.js';
  *   any         all faults, which overlap
  */
 export type Severity = 'handovers' | 'crashes' | 'cuts' | 'any';
+
+/** See finales/index.ts. */
+export type Finale = 'succession' | 'relay' | 'presumed dead';
 
 export interface Plan {
   readonly severity: Severity;

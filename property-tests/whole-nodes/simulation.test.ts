@@ -33,7 +33,8 @@ describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
   });
 
   it('has put each promise to the test in these seeds', () => {
-    expect(untried(trials), describeTrials(trials)).toEqual([]);
+    process.stdout.write(`put to the test: ${describeTrials(trials)}\n`);
+    expect(untried(trials)).toEqual([]);
   });
 
   it.each(extent([2], [1, 2]))(

@@ -156,7 +156,7 @@ async function runOnce<State>(
     const run = new Run(cluster, options, state);
     await run.play(steps).then(tearDown, async (error: unknown) => {
       // A client may need its region to close in order. No error of that must hide the finding.
-      if (options.teardown !== undefined) await Promise.allSettled([run.recover().finally(tearDown)]);
+      if (options.teardown !== undefined) await Promise.allSettled([run.recover().then(tearDown, tearDown)]);
       throw error;
     });
   } finally {

@@ -70,16 +70,18 @@ export class Interference {
     const { cluster } = this.#run;
     const { region } = write.client;
     if (!cluster.running.includes(region) || ++this.#writes > at) return this.#send(write);
-    // Otherwise chance would decide whether the earlier writes survive.
-    if (this.#writes < at) return this.#send(write).finally(() => this.#strike ?? this.#replicate(region));
+    if (this.#writes < at) return this.#replicate(write);
     if (this.#kills) return this.#killAfter(write);
     return write.hasTimeLimit ? this.#loseAnswer(write) : this.#send(write);
   }
 
-  /** The operation itself may have cut or killed a region, and a concurrent write may be struck meanwhile. */
-  async #replicate(region: string): Promise<void> {
-    const replicated = this.#run.cluster.replicated(this.#run.sideOf(region));
-    while (!(await settlesWithin(BLOCKED_MS, replicated))) if (this.#strike !== undefined) return;
+  /** Delays the answer, or chance would decide whether a write before the interrupt survives it. */
+  async #replicate(write: ClientWrite): Promise<unknown> {
+    const answer = await this.#send(write);
+    // It fails if the operation itself has cut a region off, and stalls if a concurrent write is struck.
+    const replicated = this.#run.cluster.replicated(this.#run.sideOf(write.client.region));
+    while (!(await settlesWithin(BLOCKED_MS, replicated))) if (this.#strike !== undefined) break;
+    return answer;
   }
 
   #send(write: ClientWrite): Promise<unknown> {

@@ -1,7 +1,7 @@
 /** The property runner finds the faults of an application, and shrinks them. */
 import * as fc from 'fast-check';
 import { Redis } from 'ioredis';
-import { describe, expect, it, vi } from 'vitest';
+import { assert, describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
 import { checkProperty, type PropertyOptions } from '../../src/testing/check-property.js';
 
@@ -115,7 +115,7 @@ describe('an interrupt', () => {
   });
 
   it('does not excuse a failed assertion', async () => {
-    await expect(checkBilling((db) => billDurably(db).catch(({ code }) => expect(code).toBe('none')))).rejects.toThrow(
+    await expect(checkBilling((db) => billDurably(db).catch(({ code }) => assert.fail(code)))).rejects.toThrow(
       'bill throws',
     );
   });

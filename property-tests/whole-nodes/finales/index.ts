@@ -2,15 +2,13 @@
  * Sequences of faults that chance would take thousands of seeds to find. One may follow the checks of a world, in the
  * cluster that the random faults have left.
  */
-import { AMPLE_BYTES } from '../plan.js';
+import { AMPLE_BYTES, type Finale } from '../plan.js';
 import type { World } from '../world.js';
 import { presumedDead } from './presumed-dead.js';
 import { relay } from './relay.js';
 import { succession } from './succession.js';
 
 const FINALES = { succession, relay, 'presumed dead': presumedDead };
-
-export type Finale = keyof typeof FINALES;
 
 export async function runFinale(world: World): Promise<void> {
   const name = world.plan.finale ?? chooseFinale(world);

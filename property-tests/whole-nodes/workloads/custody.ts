@@ -169,7 +169,9 @@ export class Custody {
   }
 
   #fail(check: string, finding: string): never {
+    const failure = new CheckFailed(`${check}: of ${this.#key}, ${finding}`);
     // A closing node might catch it.
-    throw (this.#world.failure ??= new CheckFailed(`${check}: of ${this.#key}, ${finding}`));
+    this.#world.failure ??= failure;
+    throw failure;
   }
 }

@@ -73,6 +73,12 @@ class Queue {
       });
     if (obstacles.some(splitsRegion)) return true;
     if (this.#hasQuorum) return crashes.length > 0 && crashes.length + obstacles.length > 1;
+    // Without a disk, a node that starts during a cut knows of no failover.
+    const hasStartedIn = (cut: Incident): boolean =>
+      incidents
+        .since(cut.from, 'handover')
+        .some(({ from, nodes }) => from >= cut.from && nodes.map(regionOf).includes(plan.regions[0]!));
+    if (this.isGlobal && !plan.hasDisks && obstacles.some(hasStartedIn)) return true;
     // In a handover, the successor must be able to catch up.
     const isHindered = crashes.length + obstacles.length > 0;
     return crashes.some(concerns) || (isHindered && incidents.since(sentAt, 'handover').some(concerns));
