@@ -25,6 +25,7 @@ import { ProcessMemory } from './process-memory.js';
 import { Spill } from './spill.js';
 import { reservedBytes, WorkingSet } from './working-set.js';
 import { Spools } from './spools.js';
+import { TotalsRoom } from './totals-room.js';
 
 /** `#releaseCopiesIfDue` can force a garbage collection, so it then pauses this many times as long. */
 const COPIES_PAUSE_FACTOR = 20;
@@ -62,6 +63,7 @@ export class MemoryControl {
   readonly #isPostponing: (() => boolean) | undefined;
   readonly #eviction: CacheEviction;
   readonly #workingSet: WorkingSet;
+  readonly #totals: TotalsRoom;
   /** False if the application or other processes had used up the memory before the node read any data. */
   readonly #hadRoomAtStart: boolean;
   /** The time before which `#releaseCopiesIfDue` does nothing. */
@@ -122,6 +124,8 @@ export class MemoryControl {
     this.#spools = engine.replica.spools = new Spools(this.limit, folder);
     this.#isPostponing = isPostponing;
     engine.admitWrites = this.#admit;
+    this.#totals = host ? host.#totals : new TotalsRoom(this.limit, this.#engines, () => this.releasableBytes);
+    engine.openTotals.memory.hasRoom = this.#totals.hasRoom;
     this.#installMemoryChecks();
     this.#documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
     this.#divideCaches();
@@ -159,6 +163,7 @@ export class MemoryControl {
     this.#hasStaged = this.#engine.replica.merger.stagedBytes > 0 || (this.#hasStaged && this.limit.isFull);
     if (this.#hasStaged) this.limit.forgetPeak();
     this.limit.check(mayMeasure);
+    if (!this.#isCopy) this.#totals.shrinkIfShort();
     // Many copies can step in one turn of the event loop, so each takes only as much time as a write.
     if (this.#isCopy) return this.#releaseSome();
     this.#spill?.step();
@@ -236,7 +241,8 @@ export class MemoryControl {
   }
 
   #divideCaches(): void {
-    for (const { replica } of this.#engines) {
+    for (const { replica, openTotals } of this.#engines) {
+      openTotals.memory.stores = this.#engines.size;
       replica.documentCacheBytes = this.#documentCacheBytes / this.#engines.size;
       replica.pager.shareAmong(this.#engines.size);
       replica.slots.shareCacheAmong(this.#engines.size);
@@ -255,6 +261,7 @@ export class MemoryControl {
   readonly #admit = (): number => {
     // If memory is short, first move and evict some values. Only `limit` decides whether the write is refused.
     this.#releaseSome();
+    if (this.#engine.openTotals.memory.usedBytes > 0 && this.limit.isFullNow()) this.#totals.shrinkIfShort();
     // All stores of the node write into the same free memory.
     return Math.floor(this.limit.admit() / Math.ceil(this.#engines.size / STORES_PER_ALLOWANCE));
   };

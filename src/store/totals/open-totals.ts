@@ -9,7 +9,7 @@ import type { Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
 import { ChangeRouter, isSelective } from './change-router.js';
 import { type Answer, type CheckedTotals, checkTotals } from './checked-totals.js';
-import { TotalsMemory, UNCHECKED_BYTES } from './totals-memory.js';
+import { TotalsMemory } from './totals-memory.js';
 import type { TotalsRequest } from './totals-request.js';
 import { scanTotals, type TotalsHost } from './totals-scan.js';
 import { TotalsView } from './totals-view.js';
@@ -38,7 +38,6 @@ export class OpenTotals implements TotalsHost {
   constructor(access: Access) {
     this.access = access;
     this.router = new ChangeRouter(access);
-    this.memory.hasRoom = () => !access.replica.isMemoryFull();
   }
 
   /** Uses the view of subscribers if there is one. Errors: those of `checkTotals`, `scanTotals` and `TotalsView.read`. */
@@ -87,10 +86,10 @@ export class OpenTotals implements TotalsHost {
 
   /** Frees half of the memory of views, from the largest on, because writes need it. Returns false if they have little. */
   shrink(): boolean {
-    if (this.memory.usedBytes <= UNCHECKED_BYTES) return false;
+    if (this.memory.usedBytes <= this.memory.uncheckedBytes) return false;
     const views = Array.from(this.#byId.values(), ({ view }) => view).sort((a, b) => b.usedBytes - a.usedBytes);
     let excess = views.reduce((sum, { usedBytes }) => sum + usedBytes, 0) / 2;
-    if (2 * excess <= UNCHECKED_BYTES) return false;
+    if (2 * excess <= this.memory.uncheckedBytes) return false;
     for (const view of views) {
       if (excess <= 0) break;
       excess -= view.usedBytes;

@@ -3,7 +3,7 @@ import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 
 /** Growth is checked in these steps, so small totals work on a full node too. */
-export const UNCHECKED_BYTES: number = 1 << 20;
+const UNCHECKED_BYTES = 1 << 20;
 
 export function noRoomFor(prefix: string): MerganserError {
   return new MerganserError(
@@ -15,6 +15,8 @@ export function noRoomFor(prefix: string): MerganserError {
 export class TotalsMemory {
   /** Set by the node, which can measure memory. */
   hasRoom: (bytes: number) => boolean = () => true;
+  /** The number of stores in the process. */
+  stores = 1;
   #usedBytes = 0;
   #checkedBytes = 0;
 
@@ -22,11 +24,15 @@ export class TotalsMemory {
     return this.#usedBytes;
   }
 
+  get uncheckedBytes(): number {
+    return UNCHECKED_BYTES / this.stores;
+  }
+
   /** Counts the new size of one total. Returns false if that must be released. */
   resize(before: number, bytes: number): boolean {
     this.#usedBytes += bytes - before;
     this.#checkedBytes = Math.min(this.#checkedBytes, this.#usedBytes);
-    if (bytes <= before || this.#usedBytes <= this.#checkedBytes + UNCHECKED_BYTES) return true;
+    if (bytes <= before || this.#usedBytes <= this.#checkedBytes + this.uncheckedBytes) return true;
     // Arrays and tables grow by copying.
     if (!this.hasRoom(UNCHECKED_BYTES + bytes / 2)) return false;
     this.#checkedBytes = this.#usedBytes;

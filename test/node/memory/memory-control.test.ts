@@ -5,6 +5,7 @@ import { MemoryControl } from '../../../src/node/memory/memory-control.js';
 import { exportKeys, importKeys } from '../../../src/node/storage/export.js';
 import type { Engine } from '../../../src/store/engine.js';
 import { store } from '../../store/a-store.js';
+import { finish } from '../../../src/base/steps.js';
 
 const LOG = { info: () => undefined, warn: () => undefined, error: () => undefined } as unknown as NodeLog;
 
@@ -47,4 +48,18 @@ it('an import does not parse a line that does not fit', async () => {
   const chunks = Readable.from([new TextEncoder().encode(line)]);
   await expect(importKeys(db, chunks, { replace: false, dryRun: true })).rejects.toThrow(/line 1: about 8 MB/);
   expect(parse.mock.calls.some(([text]) => text === line)).toBe(false);
+});
+
+it('a node without room releases a large view, builds no other, and still reads totals', () => {
+  const db = store();
+  for (let i = 0; i < 8000; i++) db.increment(`p/${i}`);
+  const [large, small, late] = ['p/', 'p/77', 'p'].map((prefix) =>
+    db.openTotals.follow({ prefix, options: {} }, () => undefined),
+  );
+  for (const reader of [large, small]) finish(reader.read());
+  const memory = withoutMemory(db);
+  memory.limit.measureAfterRelease();
+  memory.check();
+  for (const reader of [large, late]) expect(() => finish(reader.read())).toThrow('keeps for writes');
+  expect([finish(small.read()).sum, db.totals('p/').value().sum]).toEqual([111, 8000]);
 });

@@ -47,6 +47,7 @@ export function readAmount(written: string, forms: TextForms): Reading<Amount> |
 
 function readShort(written: string, forms: TextForms): Reading<Amount> | undefined {
   const text = written
+    .replaceAll(/[\uFF01-\uFF5E]/g, (fullWidth) => fullWidth.normalize('NFKC'))
     .replaceAll(/\p{Cf}/gu, '')
     .replaceAll(/\s+/g, ' ')
     .replaceAll(/[−–]/g, '-')
