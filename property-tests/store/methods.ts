@@ -280,6 +280,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       persist: [KEY],
       ttl: [KEY],
       settings: [KEY],
+      leases: [optional(TEXT)],
       counter: [KEY, options({ scale: optional(whole(2, 0, 9)) })],
       log: [KEY, options({ cap: optional(whole(3, 1, 1_000_000)) })],
       window: [KEY, options({ bucket: optional(whole(60_000, 1)), keep: optional(whole(3_600_000, 1)) })],

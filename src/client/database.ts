@@ -43,6 +43,7 @@ import { type ChangesOptions, followChanges } from './changes.js';
 import { isSame } from './same.js';
 import type { KeySettings } from '../store/key-settings.js';
 import type { WriteOutcome } from '../base/write-id.js';
+import type { LeaseStatus } from '../store/shares/lease-ports.js';
 
 export interface Connected {
   readonly url: string;
@@ -243,6 +244,11 @@ export class Database extends KeyWrites {
   /** Milliseconds until the key expires; Infinity if it does not, undefined if there is no such key. */
   ttl(key: string, options?: CallOptions): Promise<number | undefined> {
     return this.calls.readOfKey(Op.store.ttl, options, key);
+  }
+
+  /** The valid leases whose names begin with `prefix`, in order. */
+  leases(prefix = '', options?: CallOptions): Promise<LeaseStatus[]> {
+    return this.calls.read(Op.store.leases, options, prefix);
   }
 
   /** The type of a key and its settings, such as `scale` and `keep`; undefined if there is no such key. */

@@ -37,6 +37,7 @@ export type { ConnectOptions } from './connect-options.js';
 export type { Connected, DatabaseEvents, DatabaseStatus } from './database.js';
 export type { ChangePage, KeyChange } from '../protocol/changes.js';
 export type { ChangesOptions } from './changes.js';
+export type { LeaseStatus } from '../store/shares/lease-ports.js';
 export type { KeySettings } from '../store/key-settings.js';
 export type {
   Figure,

@@ -81,6 +81,7 @@ export type { TokenDot } from '../store/tokens/dot-codec.js';
 export type { Coverage } from '../store/tokens/token-coverage.js';
 export type { ChangesOptions } from './assembly/embedded-changes.js';
 export type { ChangePage, KeyChange } from '../protocol/changes.js';
+export type { LeaseStatus } from '../store/shares/lease-ports.js';
 export type { KeySettings } from '../store/key-settings.js';
 export type { TotalsHandle } from '../store/totals/totals-handle.js';
 export type { WriteId, WriteOutcome } from '../base/write-id.js';

@@ -107,6 +107,7 @@ const STORE = {
     /** The totals of a prefix or a query (totals.ts). */
     totals: { code: 137, takes: 'fields' },
     settings: { code: 138, takes: 'text' },
+    leases: { code: 139, takes: 'text' },
   },
 } as const;
 
@@ -231,7 +232,7 @@ export function featureLevelOf(code: number): number {
   if (code === Op.counter.take) return ONCE_LEVEL;
   if (code === Op.bounded.raiseMax || code === Op.bounded.lowerMin || code === Op.store.totals) return 2;
   if (isLeaseWrite(code)) return 2;
-  if (code === Op.store.settings) return 3;
+  if (code === Op.store.settings || code === Op.store.leases) return 3;
   return code === Op.store.changes || code === Op.log.raiseCap ? 1 : 0;
 }
 

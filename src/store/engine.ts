@@ -114,7 +114,7 @@ export class Engine extends Store {
   readonly #access: Access;
   /** Removes the presence members of ended nodes. */
   readonly #presenceCleanup: PresenceCleanup;
-  readonly leases: LeaseSource;
+  readonly leaseSource: LeaseSource;
   readonly #ownLeases: Leases;
   readonly #leasedMembers: LeasedMembers;
   #feeds: KeyFeeds | undefined;
@@ -145,8 +145,8 @@ export class Engine extends Store {
     this.watchReservedNames(LEASE_PREFIX.slice(0, 3), (name) => {
       if (name.startsWith(LEASE_PREFIX)) this.#ownLeases.noteChange(name.slice(LEASE_PREFIX.length));
     });
-    this.leases = sharedLeases ?? this.#ownLeases;
-    this.replica.leasedMembers = this.#leasedMembers = new LeasedMembers(this.replica, access, this.leases);
+    this.leaseSource = sharedLeases ?? this.#ownLeases;
+    this.replica.leasedMembers = this.#leasedMembers = new LeasedMembers(this.replica, access, this.leaseSource);
     this.#scaleCleanup = new ScaleCleanup(access);
     // Rewrite the scale when this node begins to use a counter, because another node may be removing the scale.
     access.onFirstIncrement = (cell) => this.#scaleCleanup.renew(cell);

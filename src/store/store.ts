@@ -11,7 +11,7 @@
  *
  * Cost: `increment` by key is one hash, one look-up and a store into typed arrays. A kept handle saves the look-up.
  */
-import type { LeaseIndex } from './shares/lease-ports.js';
+import type { LeaseIndex, LeaseStatus } from './shares/lease-ports.js';
 import { checkFunction, isThenable } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { checkExpiryTime, checkTtl, type ExpiryOptions, NEVER, timeAfter } from '../base/expiry-time.js';
@@ -175,6 +175,12 @@ export class Store extends DeprecatedStore {
   lease(name: string, ttl: Duration, options?: NoOptions): boolean {
     refuseOptions(options);
     return (this.#access.replica.leasedMembers as LeaseIndex).leases.renew(name, ttl === 0 ? 0 : checkTtl(ttl));
+  }
+
+  /** The valid leases whose names begin with `prefix`, in order. */
+  leases(prefix = '', options?: NoOptions): LeaseStatus[] {
+    refuseOptions(options);
+    return (this.#access.replica.leasedMembers as LeaseIndex).leases.list(prefix);
   }
 
   /** Removes the expiry of a key. Returns whether it had one. */

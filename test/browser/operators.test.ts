@@ -120,6 +120,13 @@ describe('the console of an operator, on a phone', () => {
     await expect.poll(result).toMatch(/eu-1 holds the same data/);
   });
 
+  it('lists a lease while it is valid', async () => {
+    await db.lease('pbx-7', '1h');
+    await page.getByText('pbx-7').waitFor();
+    await db.lease('pbx-7', 0);
+    await page.getByText('pbx-7').waitFor({ state: 'detached' });
+  });
+
   it('saves a backup', async () => {
     await page.locator('[data-action=backup]').click();
     const saved = page.waitForEvent('download');

@@ -407,6 +407,7 @@ export const DATABASE: Readonly<Record<string, Method>> = {
   expireAt: [unsure(KEY), number(1_700_000_000_000, (n) => n >= 946_684_800_000), WRITE],
   persist: [unsure(KEY), WRITE],
   ttl: [unsure(KEY), CALL],
+  leases: [optional(TEXT), CALL],
   settings: [unsure(KEY), CALL],
   keys: [optional(TEXT), PAGE],
   version: [unsure(KEY), CALL],

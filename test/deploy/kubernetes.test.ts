@@ -123,6 +123,7 @@ it('with partitions and without volumes, the nodes have no data folder, and the 
   expect(stdout).toContain('merganser bootstrap --yes');
   const environment = { MERGANSER_DATA: '/data', ...(await environmentOf('cache-merganser')) };
   expect(readSettings({}, environment).node.data).toBeUndefined();
+  expect(environment).toMatchObject({ TMPDIR: '/data' });
 });
 
 it('with partitions and seeds in other regions, the notes say how to begin without them', async () => {

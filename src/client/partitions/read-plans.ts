@@ -49,6 +49,7 @@ const PLANS: Readonly<Record<number, (operation: Operation, count: number) => Re
     partitions: partitionsOfPrefix(value as string, count),
     merge: (pages) => mergeKeys(pages, n),
   }),
+  [Op.store.leases]: () => ({ partitions: [0] }),
   [Op.store.token]: (_, count) => ({ partitions: all(count), merge: (tokens) => joinTokens(tokens.entries()) }),
   [Op.store.waitFor]: ({ value }, count) => {
     const tokens = splitToken(value as string, count);

@@ -19,6 +19,7 @@ import { HistoryCard } from './history-card.js';
 import { ObjectsCard } from './objects-card.js';
 import { PartitionsCard } from './partitions-card.js';
 import { PeersCard } from './peers-card.js';
+import { LeasesCard } from './leases-card.js';
 import { SlowCard } from './slow-card.js';
 import { OVERVIEW_BOARD, OverviewBoard } from '../board/stored/stored-board.js';
 
@@ -82,6 +83,7 @@ export function MonitoredPage({ page, nav, children }: Props): ReactNode {
           <>
             {status.partitions && <PartitionsCard status={status.partitions} region={status.region} />}
             <PeersCard status={status} />
+            <LeasesCard />
             {permissions.isAdmin && <ActionsCard status={status} />}
           </>
         )}

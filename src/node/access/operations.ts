@@ -51,7 +51,8 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       return;
     }
     case Op.store.keys:
-      // `value` is the prefix of the keys to list.
+    case Op.store.leases:
+      // `value` is the prefix of the names to list.
       permissions.checkAll('read', value as string);
       return;
     case Op.store.changes:

@@ -214,7 +214,7 @@ export class Copy {
       memory: host.memory,
       drivers: this.#context.drivers,
       cellGroup: this.#context.cellGroup,
-      leases: host.engine.leases,
+      leases: host.engine.leaseSource,
       objects: host.objects,
       backed: resources.storage.backed,
       hasKey: (key) => partitionOfKey(key, this.#context.options.partitions) === this.partition,

@@ -11,12 +11,12 @@ import { performance } from '../runtime/real-time.js';
 export const LEASE_ARRIVAL_MS = 500;
 
 export function mayStillArrive(store: Engine, lease: string): boolean {
-  return store.replica.scope !== undefined && !store.leases.has(lease);
+  return store.replica.scope !== undefined && !store.leaseSource.has(lease);
 }
 
 /** A node that has not seen the end of a lease would add the members of the next one to it. */
 export function mustCreateLater(store: Engine, lease: string): boolean {
-  return mayStillArrive(store, lease) && store.leases.isEndInTransit;
+  return mayStillArrive(store, lease) && store.leaseSource.isEndInTransit;
 }
 
 /** The result of a renewal is whether the lease was valid. */

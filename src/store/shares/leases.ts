@@ -23,6 +23,7 @@ import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
 import type { LeaseSource, LeaseStatus } from './lease-ports.js';
 import type { Replica } from '../replica.js';
+import { checkWellFormed } from '../../base/element.js';
 
 export const LEASE_PREFIX = 'lease ';
 /** Covers the differences between clocks, before anything of a lapsed lease is removed. */
@@ -91,6 +92,7 @@ export class Leases implements LeaseSource {
   }
 
   list(prefix: string): LeaseStatus[] {
+    checkWellFormed('a prefix', prefix);
     this.refresh();
     const now = Math.floor(this.#access.replica.clock.wall);
     return [...this.#terms.keys()]

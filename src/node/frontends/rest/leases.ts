@@ -1,10 +1,11 @@
 /**
  * Translates the requests for leases and their members:
  *
+ *   GET /v1/leases?prefix=TEXT
  *   PUT /v1/leases/NAME?ttl=10s                  DELETE /v1/leases/NAME
  *   PUT /v1/presences/KEY/MEMBER?lease=NAME      DELETE /v1/presences/KEY/MEMBER
  */
-import { NO_OPTIONS } from '../../../base/known-options.js';
+import { checkKnown, NO_OPTIONS } from '../../../base/known-options.js';
 import { MerganserError } from '../../../base/error.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { decodeLimited } from '../../../base/limited-decoding.js';
@@ -14,6 +15,14 @@ import { type Address, refuseParameters } from '../../http/address.js';
 import { Target } from '../../service/target.js';
 import { type Command, expiryIn, operandFromBody } from './command.js';
 import { MethodRefused, type Verb } from './resources.js';
+
+/** Errors: BAD_ARGUMENT. */
+export function readLeases({ key, parameters }: Address): Command {
+  if (key !== undefined) throw new MerganserError('BAD_ARGUMENT', 'list leases with GET /v1/leases?prefix=NAME');
+  checkKnown(Object.fromEntries(parameters), { prefix: true }, 'parameter');
+  const operation = operationOf(Op.store.leases, [parameters.get('prefix') ?? '']);
+  return { target: new Target('register', '', NO_OPTIONS), operation, hasNoKey: true };
+}
 
 /** Undefined for any other request. Errors: BAD_ARGUMENT. */
 export function leaseCommand(verb: Verb, address: Address, body: unknown): Command | undefined {

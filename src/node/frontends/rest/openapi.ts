@@ -90,6 +90,11 @@ export function openApi(version: string): Json {
       ...Object.fromEntries(TYPE_NAMES.flatMap(pathsOf)),
       ...collectionPaths(),
       ...otherPaths(),
+      '/v1/leases': {
+        get: readOperation('presence', 'GET leases', 'Returns the valid leases', [
+          inQuery('prefix', TEXT, 'The beginning of their names'),
+        ]),
+      },
       '/v1/leases/{key}': {
         parameters: [inPath('key')],
         ...leaseOperations('lease', inQuery('ttl', { anyOf: [NUMBER, TEXT] }, 'How long the lease lasts')),

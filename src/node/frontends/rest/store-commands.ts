@@ -26,7 +26,7 @@ import { type Address, addressIn, isDataUrl, refuseParameters } from '../../http
 import { readCollection, writeCollection } from './collections.js';
 import { type Command, parameterOf, readCommand, writeCommand } from './command.js';
 import { type ConditionContext, preconditionOf } from './preconditions.js';
-import { leaseCommand } from './leases.js';
+import { leaseCommand, readLeases } from './leases.js';
 import { isVerb, type Verb } from './resources.js';
 import { readTotals } from './totals.js';
 
@@ -150,6 +150,7 @@ function translateTransactionPart(
 export function translateRead(address: Address): Command {
   if (address.resource === 'keys') return translateKeysRead(address);
   if (address.resource === 'changes') return translateChangesRead(address);
+  if (address.resource === 'leases') return readLeases(address);
   if (address.resource === 'totals') return readTotals(address);
   return address.resource === 'collections' ? readCollection(address) : readCommand(address);
 }

@@ -53,8 +53,12 @@ it('a lease serves all partitions from the moment it is created', async () => {
   await redis(`mg.lease ${keys[0]} 600000`);
   expect(await (await redisAt(urlOf(nodes[1])))(`mg.presence.join ${keys[1]} y lease ${keys[0]}`)).toBe(2);
   await expect.poll(() => counts).toEqual([1, 2]);
-  await httpTo(urlOf(nodes[1]))('DELETE /v1/leases/sdk');
+  const http = httpTo(urlOf(nodes[1]));
+  const listed = [{ name: 'sdk', ttl: expect.closeTo(600_000, -5.5) as number }];
+  expect([await db.leases('s'), (await http('GET /v1/leases?prefix=s')).json]).toEqual([listed, listed]);
+  await http('DELETE /v1/leases/sdk');
   await expect.poll(() => counts).toEqual([0, 1]);
+  expect(await db.leases()).toMatchObject([{ name: keys[0] }]);
 });
 
 it('a transaction at another node finds a lease whose creation was confirmed', async () => {
@@ -82,6 +86,7 @@ it('a lease needs the permission of a key with its name', async () => {
     expect(String(await redis(line))).toContain('NOPERM');
   await expect(db.lease('theirs', 0)).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
   await expect(db.presence('calls').join('a', {}, { lease: 'theirs' })).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
+  await expect(db.leases()).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
   await db.lease('mine', '1h');
   expect(await redis('mg.presence.join calls a lease mine')).toBe(1);
 });

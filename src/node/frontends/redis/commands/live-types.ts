@@ -123,7 +123,7 @@ function addToGauge({ store, keyspace, client }: Context, request: Request, sign
  */
 function renewLease({ store, keyspace, reply }: Context, request: Request): Blocked | void {
   const [name, ms] = [request.key(1), request.integer(2)];
-  if (ms === 0 || !mayStillArrive(store, name)) return reply.oneOrZero(store.leases.renew(name, ms));
+  if (ms === 0 || !mayStillArrive(store, name)) return reply.oneOrZero(store.leaseSource.renew(name, ms));
   const createAt = performance.now() + (mustCreateLater(store, name) ? LEASE_ARRIVAL_MS : 0);
   let wasValid: boolean | undefined;
   const answer = (): void => {
@@ -132,8 +132,8 @@ function renewLease({ store, keyspace, reply }: Context, request: Request): Bloc
   };
   const attempt = (): boolean => {
     if (performance.now() < createAt) return false;
-    wasValid ??= store.leases.renew(name, ms);
-    if (store.leases.isCreationInTransit && performance.now() < createAt + LEASE_ARRIVAL_MS) return false;
+    wasValid ??= store.leaseSource.renew(name, ms);
+    if (store.leaseSource.isCreationInTransit && performance.now() < createAt + LEASE_ARRIVAL_MS) return false;
     answer();
     return true;
   };
@@ -179,7 +179,7 @@ function joinLeased({ store, client, reply }: Context, request: Request, data: u
     timeoutMs: LEASE_ARRIVAL_MS,
     attempt,
     replyTimeout,
-    watch: (changed) => store.leases.listen(changed),
+    watch: (changed) => store.leaseSource.listen(changed),
   };
 }
 
