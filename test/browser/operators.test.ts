@@ -147,7 +147,7 @@ describe('the console of an operator, on a phone', () => {
     const evict = page.locator('[data-action="evict ap-1"]');
     await evict.click();
     const dialog = page.getByRole('dialog');
-    expect(await dialog.textContent()).toContain('Writes that no other node has will be lost.');
+    expect(await dialog.textContent()).toContain('Writes that no other node has are missing');
     await dialog.getByText('Cancel').click();
     expect(await stateOf('ap-1')).toBe('down');
     await evict.click();
