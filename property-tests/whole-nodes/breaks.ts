@@ -119,6 +119,12 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     plan: { ...CALM, finale: 'presumed dead' },
     edits: [['store/escrow/former-members.ts', "return state === 'off';", 'return true;']],
   },
+  'unsaved-confirmation': {
+    bug: 'a write with `durable: disk` is confirmed before the disk has it',
+    check: 'lost',
+    plan: { ...CALM, hasDisks: true, finale: 'blackout' },
+    edits: [['node/cluster/durability.ts', 'copies.isOnDisk?.(dot) === true :', 'true :']],
+  },
   'kept-share': {
     bug: 'an undone transaction does not restore the share of its client',
     check: 'gauge',

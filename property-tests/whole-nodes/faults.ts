@@ -1,7 +1,6 @@
 /** The faults of a world. Each strikes a running process, and ends by itself after `ms`. */
 import type { DiskFault } from './environment/file-system.js';
 import type { Severity } from './plan.js';
-import { KEEPS } from './promises.js';
 import { hasCode, type Process, regionOf, type World } from './world.js';
 
 const MAX_NODES = 6;
@@ -160,13 +159,9 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 export const FAULTS_BY_SEVERITY: Readonly<Record<Severity, readonly string[]>> = {
   handovers: ['join', 'leave and return', 'stop', 'drain', 'failover'],
   crashes: ['kill', 'primary killed'],
-  cuts: ['region cut', 'region cut', 'eviction'].filter(isOn),
-  any: Object.keys(FAULTS).filter(isOn),
+  cuts: ['region cut', 'region cut', 'eviction'],
+  any: Object.keys(FAULTS),
 };
-
-function isOn(kind: string): boolean {
-  return kind !== 'eviction' || KEEPS.evictionKeepsData;
-}
 
 /** For how long the cluster must not be healed after a fault, or it would not take place. */
 export function leadOf(kind: string): number {

@@ -13,7 +13,7 @@ import type { Random } from '../../src/testing/random.js';
 export type Severity = 'handovers' | 'crashes' | 'cuts' | 'any';
 
 /** See finales/index.ts. */
-export type Finale = 'succession' | 'relay' | 'presumed dead';
+export type Finale = 'succession' | 'relay' | 'blackout' | 'presumed dead';
 
 export interface Plan {
   readonly severity: Severity;

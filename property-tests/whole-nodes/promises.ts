@@ -1,19 +1,10 @@
 /** The promises that worlds put to the test. A campaign counts the trials of each, and fails if one has none. */
 
-/** Promises that the product does not keep yet. Each turns on its faults and checks; delete it once it holds. */
-export const KEEPS = {
-  /** A `leave` also ends a leased `join` that has not reached its node. */
-  leaveEndsUnseenJoin: true,
-  /** A region that is evicted while it is only cut off rejoins with its writes, and nothing is oversold. */
-  evictionKeepsData: true,
-  /** A node never shows, or keeps, only half of a transfer that does not fit beside its data. */
-  transfersAreWhole: true,
-};
-
 /** The situations that put a promise to the test. One counts only if no excuse has applied. */
 const TRIALS = [
   'durable',
   'kept in a crash',
+  'blackout after a confirmation',
   'whole transaction',
   'write in a move',
   'delivered again',
@@ -56,6 +47,5 @@ export function describeTrials(trials: Trials): string {
 }
 
 export function untried(trials: Trials): Trial[] {
-  const isOff = (trial: Trial): boolean => trial === 'living node evicted' && !KEEPS.evictionKeepsData;
-  return TRIALS.filter((trial) => !trials.has(trial) && !isOff(trial));
+  return TRIALS.filter((trial) => !trials.has(trial));
 }

@@ -22,6 +22,7 @@ const QUICKLY_FOUND = [
   'latest-renewal',
   'one-read-quorum',
   'presumed-heir',
+  'unsaved-confirmation',
 ];
 const program = await Program.load();
 

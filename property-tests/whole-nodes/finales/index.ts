@@ -4,11 +4,12 @@
  */
 import { AMPLE_BYTES, type Finale } from '../plan.js';
 import type { World } from '../world.js';
+import { blackout } from './blackout.js';
 import { presumedDead } from './presumed-dead.js';
 import { relay } from './relay.js';
 import { succession } from './succession.js';
 
-const FINALES = { succession, relay, 'presumed dead': presumedDead };
+const FINALES = { succession, relay, blackout, 'presumed dead': presumedDead };
 
 export async function runFinale(world: World): Promise<void> {
   const name = world.plan.finale ?? chooseFinale(world);
@@ -24,6 +25,7 @@ export async function runFinale(world: World): Promise<void> {
 function chooseFinale({ hasQuorum, lostPartitions, plan, random, running }: World): Finale | undefined {
   if (plan.workloads !== undefined || plan.partitions > 1 || plan.roomBytes < AMPLE_BYTES) return undefined;
   if (hasQuorum) return 'succession';
-  if (running.length > 1 && random.chance(15)) return 'relay';
-  return lostPartitions.size === 0 && random.chance(15) ? 'presumed dead' : undefined;
+  if (running.length > 1 && random.chance(20)) return 'relay';
+  if (lostPartitions.size === 0 && random.chance(22)) return 'presumed dead';
+  return plan.hasDisks && random.chance(60) ? 'blackout' : undefined;
 }

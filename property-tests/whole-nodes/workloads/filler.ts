@@ -5,7 +5,6 @@
 import type { Database } from '../../../src/client/index.js';
 import type { Store } from '../../../src/store/store.js';
 import { Client, outcomeOf } from '../clients.js';
-import { KEEPS } from '../promises.js';
 import { converge, settle } from '../settling.js';
 import type { World } from '../world.js';
 import { Custody } from './custody.js';
@@ -32,7 +31,7 @@ export const filler: Workload = async (world) => {
   loops.running++;
   world.runIn(client.process, async () => {
     for (let i = 0; i < 30 && network.cuts.size === 0; i++) await loop.pass(250);
-    for (const id of KEEPS.transfersAreWhole ? invoices : invoices.slice(0, 5)) {
+    for (const id of invoices) {
       void outcomeOf(world, `rename ${id}`, rename(db, id));
       await loop.pass(30);
     }

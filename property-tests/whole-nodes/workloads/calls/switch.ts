@@ -2,7 +2,6 @@
 import type { WriteOptions } from '../../../../src/client/call-options.js';
 import type { Database } from '../../../../src/client/index.js';
 import { Client, type Outcome, outcomeOf } from '../../clients.js';
-import { KEEPS } from '../../promises.js';
 import type { Period } from '../../incidents.js';
 import type { World } from '../../world.js';
 import type { Custody, Durable } from '../custody.js';
@@ -102,10 +101,7 @@ export class Switch {
       (!world.incidents.hasCrashSince(signal.from) ||
         (witnesses.includes(signal.witness) && !this.#mayHaveMoved(signal)));
     if (join.outcome === 'refused') return false;
-    if (leave !== undefined && leave.outcome !== 'refused') {
-      const hasSeenJoin = !this.#mayHaveMoved({ from: join.from, until: leave.until });
-      return hasSurvived(leave, calls) && (hasSeenJoin || KEEPS.leaveEndsUnseenJoin) ? false : undefined;
-    }
+    if (leave !== undefined && leave.outcome !== 'refused') return hasSurvived(leave, calls) ? false : undefined;
     // With partitions, a lease is not in the store of its members, so the witness does not speak for it.
     const mayLackLease = world.plan.partitions > 1 && world.lostPartitions.size > 0;
     // Another node may lack the last renewals, or have another time.
