@@ -2,13 +2,20 @@
  * Converts a page of the documentation from Markdown to HTML, for nodes to serve. Links between the pages keep working, and those
  * to other files of the repository become plain text.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { Marked } from 'marked';
 
-/** The folders of docs/, in the order of the sidebar. */
-const PARTS: readonly string[] = ['start', 'build', 'operate', 'reference', 'internals'];
-const README = readFileSync('README.md', 'utf8');
+interface Part {
+  readonly name: string;
+  readonly files: readonly string[];
+}
+
+/** The rows of the README's table of the manual. Parts are not folders, so a page keeps its address in another part. */
+export const PARTS: readonly Part[] = Array.from(
+  readFileSync('README.md', 'utf8').matchAll(/^\| (\w+) \| (\[.*) \|$/gm),
+  ([, name = '', links = '']) => ({ name, files: links.match(/docs\/[\w/-]+\.md/g) ?? [] }),
+);
 
 /** @param file the path of the Markdown file in the repository */
 export function pageOf(file: string, markdown: string): string {
@@ -43,7 +50,7 @@ export function pageAround(path: string, title: string, content: string): string
     <main>
 ${content}    </main>
     <aside id="contents" aria-label="Contents">
-${PARTS.map((part) => contentsOf(`docs/${part}`, path, link)).join('')}    </aside>
+${PARTS.map((part) => contentsOf(part, path, link)).join('')}    </aside>
   </body>
 </html>
 `;
@@ -51,12 +58,6 @@ ${PARTS.map((part) => contentsOf(`docs/${part}`, path, link)).join('')}    </asi
 
 function titleOf(file: string, markdown: string = readFileSync(file, 'utf8')): string {
   return /^# (.*)$/m.exec(markdown)?.[1]?.replaceAll('`', '') ?? file;
-}
-
-/** The place of a page in the README's table of the manual. Pages that it omits come last. */
-function rankOf(file: string): number {
-  const at = README.lastIndexOf(`(${file})`);
-  return at === -1 ? README.length : at;
 }
 
 /** The sections of a page for the search (src/console/docs-search.ts): address, title and plain text. */
@@ -78,19 +79,13 @@ export function sectionsOf(file: string, markdown: string): [address: string, ti
   return sections;
 }
 
-/** The sidebar's section for a folder. It is open on the pages of that folder; the first page opens the five parts. */
-function contentsOf(folder: string, current: string, link: (target: string) => string): string {
-  const entries = readdirSync(folder, { withFileTypes: true });
-  entries.sort((a, b) => rankOf(`${folder}/${a.name}`) - rankOf(`${folder}/${b.name}`));
-  const items = entries.map((entry) => {
-    const file = `${folder}/${entry.name}`;
-    if (entry.isDirectory()) return contentsOf(file, current, link);
-    if (!file.endsWith('.md')) return '';
+/** The sidebar's section for a part. It is open on the pages of that part; the first page opens the guide. */
+function contentsOf({ name, files }: Part, current: string, link: (target: string) => string): string {
+  const items = files.map((file) => {
     const path = servedPath(file) ?? '';
     return `<a href="${link(path)}"${path === current ? ' aria-current="page"' : ''}>${titleOf(file)}</a>\n`;
   });
-  const name = posix.basename(folder);
-  const isOpen = current.startsWith(`${folder}/`) || (current === 'docs/index.html' && PARTS.includes(name));
+  const isOpen = current === 'docs/index.html' ? name === 'Guide' : files.some((file) => servedPath(file) === current);
   return `<details${isOpen ? ' open' : ''}><summary>${name}</summary>\n${items.join('')}</details>\n`;
 }
 

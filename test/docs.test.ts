@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
+import { PARTS } from '../scripts/docs-page.js';
 import { BREAKS } from '../src/testing/index.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -38,6 +39,10 @@ describe('the documentation', () => {
       return anchor !== undefined && !anchorsOf(other).has(anchor);
     });
     expect(missing).toEqual([]);
+  });
+
+  it("has each page once in the README's table, which is also the sidebar", () => {
+    expect(PARTS.flatMap(({ files }) => files).toSorted()).toEqual(pagesIn('docs').toSorted());
   });
 
   it('uses every file in docs/figures', () => {

@@ -20,10 +20,12 @@ it('links the pages that a node serves, and drops links to other files of the re
   expect(servedPath('README.md')).toBe('docs/index.html');
 });
 
-it('has a sidebar with the five parts, which marks the page and opens its folders', () => {
+it('has a sidebar with the parts of the manual, which marks the page and opens its part', () => {
   const page = pageOf('docs/reference/types/set.md', '');
-  expect(page.match(/(?<=<summary>)\w+/g)).toEqual(['start', 'build', 'operate', 'reference', 'types', 'internals']);
-  expect(page.match(/(?<= open><summary>)\w+/g)).toEqual(['reference', 'types']);
+  expect(page.match(/(?<=<summary>)\w+/g)?.join(' ')).toBe(
+    'Guide Types Tools Data Operate Redis Objects Partitions Reference Internals',
+  );
+  expect(page.match(/(?<= open><summary>)\w+/g)).toEqual(['Types']);
   expect(page).toContain('<a href="set.html" aria-current="page">');
   expect(page).toContain('<a href="../limits.html">Limits</a>');
 });
