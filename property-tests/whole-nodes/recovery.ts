@@ -29,14 +29,16 @@ export async function checkRecovery(world: World): Promise<void> {
   await client.run(() => Promise.all(world.running.map(({ name }) => probe(name))));
 }
 
-/** Orders a failover, as an operator would, but only if the primary region, or the one that must release it, is gone. */
+/** Orders a failover, as an operator would, but only if the primary region, its predecessor or a majority is gone. */
 function replaceLostPrimary(world: World): void {
   const process = world.running[0]!;
   world.runIn(process, async () => {
     const { primaries } = process.node!.parts;
     const { name, pending } = primaries.region;
     const isGone = (who: string): boolean => !world.processes.has(who) && world.namesIn(who).length === 0;
-    if (![name!, ...(pending?.awaited ?? [])].some(isGone)) return;
+    const { failoverAfterMs, regions } = world.plan;
+    const hasLostMajority = failoverAfterMs > 0 && regions.filter(isGone).length > regions.length / 2;
+    if (!hasLostMajority && ![name!, ...(pending?.awaited ?? [])].some(isGone)) return;
     world.say('FAILOVER');
     await primaries.failOver(regionOf(process.name), /* force */ true).catch((error: unknown) => {
       if (!hasCode(error)) throw error;
