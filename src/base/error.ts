@@ -31,7 +31,7 @@ export const ERRORS = {
   UNIQUE_VIOLATION:
     'Another document of the collection has this value in a unique index, so nothing was written. Choose another value, or first change or delete that document; `findUnique` returns it.',
   TOO_MANY_ACTORS:
-    'More than 32,766 incarnations of nodes have written here since this node started. Restart the node empty: it then learns only of incarnations whose writes still exist.',
+    'A cluster accepts the writes of about 30,000 processes in its life. Export the data and import it into a new cluster; a backup would carry them along.',
   TOO_MANY_KEYS: 'The store is full: it can hold 67 million keys and elements. Delete some, or use partitions.',
   OUT_OF_MEMORY:
     'A node of the cluster has no memory left for more data, so all regions refuse writes that need memory. Reads and removals continue. Delete data, give the node that the message names more memory, or declare caches; writes are then accepted again without a restart.',

@@ -82,7 +82,7 @@ export interface Crdt {
   readonly hasChildren: boolean;
   /**
    * Whether a missing element means removal: if a replica's context covers the dot of an element, but its state lacks
-   * the element, that replica has removed it. A causal type is always encoded whole, because anything omitted would
+   * the element, that replica has removed it. A causal type encodes all its elements, because anything omitted would
    * count as removed. Its merged state is valid at the join of both contexts.
    *
    * Other types record their removals explicitly, so they can send deltas. Some of them still use the contexts, to

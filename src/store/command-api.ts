@@ -43,7 +43,7 @@ export class CommandApi {
 
   /** Like `Store.token`, but also after the node was evicted. */
   sessionToken(): string {
-    return writeToken(this.#replica.vv, this.#replica.actors);
+    return writeToken(this.#replica.vv, this.#replica.actors, this.#replica.past);
   }
 
   unreachableRegions(): readonly string[] {

@@ -80,6 +80,7 @@ import { type OpenTotals, openTotalsOf } from './totals/open-totals.js';
 import { WriteIds } from './ids/write-ids.js';
 import { checkConditions } from './writes/key-version.js';
 import { checkVersions, type Versions } from '../base/transaction-conditions.js';
+import { PastWriters } from './tokens/past-writers.js';
 
 /** The first character of reserved keys, which applications cannot use. */
 const RESERVED = '\u0000';
@@ -119,6 +120,7 @@ export class Engine extends Store {
   readonly #leasedMembers: LeasedMembers;
   #feeds: KeyFeeds | undefined;
   /** Removes the stored scale (number of decimal places) of each deleted counter. */
+  readonly #pastWriters: PastWriters;
   readonly #scaleCleanup: ScaleCleanup;
   readonly #expiryCleanup: ExpiryCleanup;
 
@@ -147,6 +149,7 @@ export class Engine extends Store {
     });
     this.leaseSource = sharedLeases ?? this.#ownLeases;
     this.replica.leasedMembers = this.#leasedMembers = new LeasedMembers(this.replica, access, this.leaseSource);
+    this.#pastWriters = new PastWriters(this.#access);
     this.#scaleCleanup = new ScaleCleanup(access);
     // Rewrite the scale when this node begins to use a counter, because another node may be removing the scale.
     access.onFirstIncrement = (cell) => this.#scaleCleanup.renew(cell);
@@ -581,6 +584,7 @@ export class Engine extends Store {
     (now) => this.#feeds?.closeUnused(now),
     () => this.#scaleCleanup.run(),
     () => this.eviction.flushes.run(),
+    (now) => this.#pastWriters.run(now),
     (now, hasTime) => this.removeExpiredKeys(now, hasTime),
     (now) => catalogOf(this.#access).homes.run(now),
     () => this.updateIndexes(),

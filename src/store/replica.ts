@@ -81,6 +81,7 @@ import { Prefetcher } from './cells/prefetcher.js';
 import { VerifyingCells, VerifyingSlots } from './verification.js';
 import { countEntries, presence } from '../crdt/shares/presence.js';
 import type { SpoolPort } from './frames/spool.js';
+import type { Past } from './tokens/session-token.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -126,6 +127,8 @@ export class Replica {
   readonly vv: VersionVector = new VersionVector();
   /** Covers the dots of all ghosts (tombstones) that were dropped, here or at a node that sent a full frame. */
   readonly ghostFloor: VersionVector = new VersionVector();
+  /** The writes that tokens may omit; undefined in a young cluster. */
+  past: Past | undefined;
 
   // Indexes, which are derived from the data. `reindex` updates them.
 

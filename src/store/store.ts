@@ -283,7 +283,7 @@ export class Store extends DeprecatedStore {
   token(options?: NoOptions): string {
     refuseOptions(options);
     this.#access.guard.checkReadable();
-    const { vv, actors } = this.#access.replica;
-    return writeToken(vv, actors);
+    const { vv, actors, past } = this.#access.replica;
+    return writeToken(vv, actors, past);
   }
 }

@@ -43,6 +43,7 @@ import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { VersionVector } from '../version-vector.js';
 import { RAISED, capIn, emptyLog, type LogState, type Trim } from './log-state.js';
 import { type Retraction, withRetractions } from './log-retractions.js';
+import { presentWriters } from './idle-writers.js';
 
 /** The least size of an encoded trim: its id, and the number of its dots. */
 const MIN_TRIM_BYTES = 11;
@@ -90,9 +91,11 @@ function writeUpToEntries(
   top: VersionVector,
   receiverHas: VersionVector | undefined,
 ): LogState | undefined {
-  writeMarks(slots, head, w, top);
+  const stored = cellObject<LogState>(slots, head);
+  const listed = presentWriters(slots, head, stored, receiverHas);
+  writeMarks(slots, head, w, top, listed);
   if (isGhost(slots, head)) return undefined;
-  const state = cellObject<LogState>(slots, head) ?? emptyLog(slots);
+  const state = stored ?? emptyLog(slots);
   const { caps, lift, trims, droppedByCap } = state;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
     if (hasWrites(slots, slot)) w.uint(caps[slots.actor(slot)] ?? MAX_LOG_CAP);
@@ -100,9 +103,11 @@ function writeUpToEntries(
   const lacking = trims.filter(({ dots }) => receiverHas === undefined || !receiverHas.covers(dots));
   const retractions = state.retractions.filter(({ actor, dot }) => dot > (receiverHas?.get(actor) ?? 0));
   w.uint(lacking.length + retractions.length);
+  const isNeeded = (actor: number, dot: number): boolean =>
+    dot > (listed?.has(actor) === false ? (receiverHas?.get(actor) ?? 0) : 0);
   for (const { below, dots } of lacking) {
     writeId(below, w, top);
-    writeDots(dots, w, top);
+    writeDots(dots, w, top, isNeeded);
   }
   for (const { id, actor, dot } of retractions) {
     writeId(id, w, top);
@@ -110,7 +115,7 @@ function writeUpToEntries(
     w.uint(actor);
     writeDot(w, actor, dot, top);
   }
-  if (lacking.length > 0) writeDots(droppedByCap, w, top);
+  if (lacking.length > 0) writeDots(droppedByCap, w, top, isNeeded);
   return state;
 }
 
@@ -123,10 +128,15 @@ function writeEntries(entries: readonly Entry[], lift: number, w: Writer, top: V
   }
 }
 
-function writeDots(dots: VersionVector, w: Writer, top: VersionVector): void {
-  w.uint(dots.dots.reduce((count, dot) => count + (dot > 0 ? 1 : 0), 0));
+function writeDots(
+  dots: VersionVector,
+  w: Writer,
+  top: VersionVector,
+  isNeeded: (actor: number, dot: number) => boolean,
+): void {
+  w.uint(dots.dots.reduce((count, dot, actor) => count + (isNeeded(actor, dot) ? 1 : 0), 0));
   dots.dots.forEach((dot, actor) => {
-    if (dot === 0) return;
+    if (!isNeeded(actor, dot)) return;
     w.uint(actor);
     writeDot(w, actor, dot, top);
   });

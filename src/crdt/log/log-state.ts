@@ -26,6 +26,14 @@ export interface Trim {
   readonly dots: VersionVector;
 }
 
+/** Local to a replica. Only logs with many writers have it (idle-writers.ts). */
+interface WriterHistory {
+  /** The log's dots when a slot last became empty. They cover the write that emptied it. */
+  readonly emptiedAt: VersionVector;
+  /** The log's dots at an earlier append of `actor`. */
+  readonly probe?: { readonly actor: number; readonly dots: VersionVector } | undefined;
+}
+
 export interface LogState {
   /** By actor: the cap (maximum number of entries) that its last write declared. Ignored once that write is cleared. */
   readonly caps: number[];
@@ -49,6 +57,7 @@ export interface LogState {
   readonly droppedByCap: VersionVector;
   /** The sequence number of the entry that became visible last. It is local, and not replicated. */
   lastArrival: number;
+  history: WriterHistory | undefined;
   readonly [RELEASE]: (this: LogState) => void;
 }
 
@@ -63,6 +72,7 @@ export function emptyLog(slots: Slots, caps: number[] = []): LogState {
     lift: 0,
     droppedByCap: new VersionVector(),
     lastArrival: 0,
+    history: undefined,
     [RELEASE]: releaseEntries,
   };
 }
@@ -178,7 +188,7 @@ function isTrimmed(slots: Slots, { trims }: LogState, entry: Id): boolean {
 
 /** Whether a clear has removed all entries that the trim covers. */
 export function isObsolete(slots: Slots, head: number, { dots }: Trim): boolean {
-  return dots.dots.every((dot, actor) => dot <= markOf(slots, head, actor));
+  return dots.dots.every((dot, actor) => dot === 0 || dot <= markOf(slots, head, actor));
 }
 
 /** Removes cleared entries and obsolete trims. An actor's entries are cleared up to the dot that `markOf` returns. */

@@ -74,6 +74,7 @@ import {
 } from './log-state.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
+import { noteMerge, presentWriters, retireIdleWriters } from './idle-writers.js';
 
 export type { Entry };
 export { clear };
@@ -131,7 +132,9 @@ export function append(
   // `arrival` numbers the entries in the order in which this replica got them.
   const entry = newEntry({ time: time + lift, actor, n: dot }, lift, state.lastArrival + 1, value);
   state.lastArrival = state.entries.addAll(slots, [entry], state.lastArrival);
-  trimTo(slots, newHead, state, keepsHidden ? MAX_COPIES * cap : cap);
+  const kept = keepsHidden ? MAX_COPIES * cap : cap;
+  if (state.entries.length > kept) retireIdleWriters(slots, newHead, state, actor);
+  trimTo(slots, newHead, state, kept);
   return newHead;
 }
 
@@ -200,8 +203,18 @@ export function since(slots: Slots, head: number, covered: VersionVector): Entry
 
 /** Whether the cap dropped entries before a reader with the dots `covered` got them. Cleared entries do not count. */
 export function hasMissedEntries(slots: Slots, head: number, covered: VersionVector): boolean {
-  const dropped = cellObject<LogState>(slots, head)?.droppedByCap.dots ?? [];
-  return dropped.some((dot, actor) => dot > covered.get(actor) && dot > markOf(slots, head, actor));
+  const dropped = cellObject<LogState>(slots, head)?.droppedByCap;
+  for (let slot = head; dropped !== undefined && slot !== NO_SLOT;) {
+    const { actor, dot, value: mark, next } = slots.load(slot);
+    if (mark < dot && dropped.get(actor) > Math.max(mark, covered.get(actor))) return true;
+    slot = next;
+  }
+  return false;
+}
+
+/** The actors of the log, without those that a replica with the writes `known` has retired. Undefined means all. */
+export function writersOf(slots: Slots, head: number, known: VersionVector): ReadonlySet<number> | undefined {
+  return presentWriters(slots, head, cellObject<LogState>(slots, head), known);
 }
 
 /** By actor: the last dot among its entries that the cap has dropped. Returns a copy. */
@@ -222,6 +235,7 @@ function merge(local: MergeSide, other: MergeSide): number {
   let head = mergeMarks(local, other, 'seen writes', () => (wasCleared = true));
   if (isGhost(slots, head)) return head;
   if (mine !== undefined && wasCleared) removeCleared(slots, head, mine);
+  if (mine !== undefined) noteMerge(slots, head, mine, other, wasCleared);
   if (theirs === undefined) return head;
   if (mine === undefined) {
     mine = emptyLog(slots, theirs.caps.slice());

@@ -58,6 +58,7 @@ export function recordDot(slots: Slots, head: number, actor: number, dot: number
 
 /**
  * Encodes the mods: the last dot of each actor.
+ * @param listed the actors to encode; undefined for all
  * @param writeMore encodes further data of a slot, after its dot
  */
 export function writeMods(
@@ -65,14 +66,16 @@ export function writeMods(
   head: number,
   w: Writer,
   top: VersionVector,
+  listed?: ReadonlySet<number>,
   writeMore?: (slot: number) => void,
 ): void {
-  let count = 0;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.actor(slot) !== CELL) count++;
+  let count = listed?.size ?? 0;
+  if (listed === undefined)
+    for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.actor(slot) !== CELL) count++;
   w.uint(count);
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const actor = slots.actor(slot);
-    if (actor === CELL) continue;
+    if (actor === CELL || listed?.has(actor) === false) continue;
     w.uint(actor);
     writeDot(w, actor, slots.dot(slot), top);
     writeMore?.(slot);

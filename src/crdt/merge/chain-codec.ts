@@ -57,16 +57,16 @@ export function writeChain(
       return w.int(value);
     }
   }
-  const isWhole = since === undefined || mayLackReset(slots, head, since);
+  const isWhole = since === undefined || mayLackReset(slots, head, top, since);
   let count = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
-    if (isWhole || hasChangedSince(slots, head, slot, since)) count++;
+    if (isWhole || hasChangedSince(slots, head, slot, top, since)) count++;
   w.uint(withFlag(count, isWhole));
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
-    if (isWhole || hasChangedSince(slots, head, slot, since)) writeSlot(slots, slot, w, top);
+    if (isWhole || hasChangedSince(slots, head, slot, top, since)) writeSlot(slots, slot, w, top);
 }
 
-function writeSlot(slots: Slots, slot: number, w: Writer, top: VersionVector): void {
+export function writeSlot(slots: Slots, slot: number, w: Writer, top: VersionVector): void {
   const { actor: kind, dot, value } = slots.load(slot);
   const actor = actorOfKind(kind);
   w.uint(withFlag(actor, isBaseKind(kind)));
@@ -83,18 +83,24 @@ function writeSlot(slots: Slots, slot: number, w: Writer, top: VersionVector): v
  *   - After a reset, the counter's slots were garbage-collected. `us` then increments it with its dot 12, and gets a
  *     new BASE slot just below, at 11. A receiver with us:11 may still have the old slots, so the test uses `>=`.
  */
-function mayLackReset(slots: Slots, head: number, since: VersionVector): boolean {
+function mayLackReset(slots: Slots, head: number, top: VersionVector, since: VersionVector): boolean {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const kind = slots.actor(slot);
-    if (isBaseKind(kind) && slots.dot(slot) >= since.get(actorOfKind(kind))) return true;
+    if (
+      isBaseKind(kind) &&
+      slots.dot(slot) >= since.get(actorOfKind(kind)) &&
+      top.get(actorOfKind(kind)) > since.get(actorOfKind(kind))
+    )
+      return true;
   }
   return false;
 }
 
 /** Whether the slot's actor has changed the cell after `since`. A BASE slot is sent together with its actor's slot. */
-function hasChangedSince(slots: Slots, head: number, slot: number, since: VersionVector): boolean {
+function hasChangedSince(slots: Slots, head: number, slot: number, top: VersionVector, since: VersionVector): boolean {
   const kind = slots.actor(slot);
   const actor = actorOfKind(kind);
+  if (top.get(actor) <= since.get(actor)) return false;
   const actorSlot = isBaseKind(kind) ? slots.find(head, actor) : slot;
   return actorSlot !== NO_SLOT && slots.dot(actorSlot) > since.get(actor);
 }

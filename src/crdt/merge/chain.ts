@@ -7,7 +7,7 @@
  * of the whole cell. `slots.actor` then returns that kind instead of an actor, and `isActorKind` is false.
  */
 import { CELL, isActorKind, NO_SLOT, type Slots } from '../memory/slots.js';
-import type { VersionVector } from '../version-vector.js';
+import { VersionVector } from '../version-vector.js';
 
 /** Whether the chain has a dot that `context` does not cover, and so must be sent to a replica with that context. */
 export function hasDotsBeyond(slots: Slots, head: number, context: VersionVector): boolean {
@@ -35,6 +35,23 @@ export function joinDotsInto(slots: Slots, head: number, into: VersionVector): v
     if (isActorKind(actor)) into.raise(actor, dot);
     slot = next;
   }
+}
+
+/** The last dot of each actor on the cell. */
+export function dotsOf(slots: Slots, head: number): VersionVector {
+  const dots = new VersionVector();
+  joinDotsInto(slots, head, dots);
+  return dots;
+}
+
+/** To list this many actors in each delta costs less than to track which of them it may omit. */
+export const FEW_WRITERS = 4;
+
+export function hasManyWriters(slots: Slots, head: number): boolean {
+  let count = 0;
+  for (let slot = head; slot !== NO_SLOT && count <= FEW_WRITERS; slot = slots.next(slot))
+    if (isActorKind(slots.actor(slot))) count++;
+  return count > FEW_WRITERS;
 }
 
 /**

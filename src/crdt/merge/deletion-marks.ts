@@ -16,7 +16,7 @@
  * A cell with only empty slots is therefore a *ghost*, a tombstone that may be dropped. Dropping it changes no later
  * merge, whichever replicas still have it, and whichever writes arrive late.
  *
- * Invariant: the mark is the `value` of the slot. Every message, even a delta, has all slots of the cell.
+ * Invariant: the mark is the `value` of the slot. Every message, even a delta, has all slots that are not empty.
  * Encoding: count, then for each slot its actor, the distance of its dot below `top` (the sender's version vector), and
  * the distance of its mark below the dot.
  * Source: causal contexts in place of tombstones (Almeida, Shoker, Baquero, JPDC 2018).
@@ -146,8 +146,14 @@ function knownMark(slots: Slots, slot: number, seen: number): number {
 }
 
 /** Encodes the slots as the header describes. `writeMods` writes the count, actors and dots. */
-export function writeMarks(slots: Slots, head: number, w: Writer, top: VersionVector): void {
-  writeMods(slots, head, w, top, (slot) => w.uint(slots.dot(slot) - slots.value(slot)));
+export function writeMarks(
+  slots: Slots,
+  head: number,
+  w: Writer,
+  top: VersionVector,
+  listed?: ReadonlySet<number>,
+): void {
+  writeMods(slots, head, w, top, listed, (slot) => w.uint(slots.dot(slot) - slots.value(slot)));
 }
 
 /** Decodes the output of `writeMarks`, and returns the head. Errors: MALFORMED_MESSAGE. */

@@ -22,10 +22,11 @@
 import type { Reader, Writer } from '../../base/bytes.js';
 import { hasFlag, withFlag, withoutFlag } from '../../base/flagged-number.js';
 import { actorsInOrder, cloneChain } from './chain.js';
-import { checkNewInChain, readChain, readDot, writeActor, writeChain, writeDot } from './chain-codec.js';
+import { checkNewInChain, readChain, readDot, writeActor, writeSlot, writeDot } from './chain-codec.js';
 import type { Crdt, WireContext } from '../crdt.js';
 import { cloneEntries, type EntryStorage, NUMBERS, OBJECTS, observedRemove, REMOVED } from './observed-remove.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
+import type { VersionVector } from '../version-vector.js';
 
 /** An encoded slot has at least its actor and its dot. */
 const MIN_SLOT_BYTES = 2;
@@ -61,8 +62,11 @@ type CommonParts =
 /** The `Crdt` functions for a type that stores a plain number in each slot. */
 export const STATE_WITH_NUMBERS: Pick<Crdt, CommonParts> = {
   ...observedRemove(NUMBERS),
-  // Always the whole state, because the receiver treats missing entries as removed.
-  write: (slots, head, w, top) => writeChain(slots, head, w, top, /* since */ undefined),
+  write(slots, head, w, top, since) {
+    w.uint(withFlag(countSent(slots, head, since), /* isWhole */ true));
+    for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+      if (isSent(slots, slot, since)) writeSlot(slots, slot, w, top);
+  },
   read: (slots, r, context) => readChain(slots, r, context, /* hasBases */ false),
   canonical: (slots, head, w) => writeCanonicalEntries(slots, head, w, (slot) => w.int(slots.value(slot))),
   clone: cloneChain,
@@ -89,15 +93,14 @@ export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
   const { storage } = codec;
   return {
     ...observedRemove(storage),
-    write(slots, head, w, top) {
-      if (head === NO_SLOT) w.uint(0);
-      for (let slot = head; slot !== NO_SLOT;) {
-        const { actor, dot, value, next } = slots.load(slot);
-        if (slot === head) w.uint(1 + lengthOfChain(slots, next));
+    write(slots, head, w, top, since) {
+      w.uint(countSent(slots, head, since));
+      for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+        if (!isSent(slots, slot, since)) continue;
+        const { actor, dot, value } = slots.load(slot);
         w.uint(withFlag(actor, value !== REMOVED));
         writeDot(w, actor, dot, top);
         if (value !== REMOVED) codec.write(slots, value, w);
-        slot = next;
       }
     },
     read: (slots, r, context) => readState(codec, slots, r, context),
@@ -114,10 +117,15 @@ export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
   };
 }
 
-function lengthOfChain(slots: Slots, head: number): number {
-  let length = 0;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) length++;
-  return length;
+/** The receiver treats a missing entry as removed. So it needs all live slots, and of the others only the new dots. */
+function isSent(slots: Slots, slot: number, since: VersionVector | undefined): boolean {
+  return since === undefined || slots.value(slot) !== REMOVED || slots.dot(slot) > since.get(slots.actor(slot));
+}
+
+function countSent(slots: Slots, head: number, since: VersionVector | undefined): number {
+  let count = 0;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (isSent(slots, slot, since)) count++;
+  return count;
 }
 
 /**

@@ -70,15 +70,18 @@ export function write(
   since: VersionVector | undefined,
   protocol: number = OLDEST_PROTOCOL,
 ): void {
-  writeMods(slots, head, w, top);
+  const state = cellObject<WindowState>(slots, head);
+  const listed = state && since && changedActors(slots, head, state, since);
+  writeMods(slots, head, w, top, listed);
   // Leave out actors without a slot, because `read` rejects their sums. An actor can lose its slot when damaged memory
   // is repaired (store/digests/repair.ts).
-  const contributions = cellObject<WindowState>(slots, head)?.contributions;
+  const isSent = (actor: number): boolean => listed?.has(actor) ?? slots.find(head, actor) !== NO_SLOT;
+  const contributions = state?.contributions;
   let count = 0;
-  for (const actor of contributions?.keys() ?? []) if (slots.find(head, actor) !== NO_SLOT) count++;
+  for (const actor of contributions?.keys() ?? []) if (isSent(actor)) count++;
   w.uint(withFlag(count, since === undefined));
   for (const [actor, { keep, settings, drops, sums }] of contributions ?? []) {
-    if (slots.find(head, actor) === NO_SLOT) continue;
+    if (!isSent(actor)) continue;
     w.uint(actor);
     w.uint(keep);
     const sinceDot = since?.get(actor) ?? 0;
@@ -101,6 +104,25 @@ export function write(
       writeSums(w, actor, sums, top, sinceDot);
     }
   }
+}
+
+/** The actors of which a replica with the writes `since` may lack a sum or a drop record. Undefined means all. */
+function changedActors(
+  slots: Slots,
+  head: number,
+  { contributions, emptiedAt }: WindowState,
+  since: VersionVector,
+): ReadonlySet<number> | undefined {
+  if (emptiedAt === undefined || !since.covers(emptiedAt)) return undefined;
+  const changed = new Set<number>();
+  for (let slot = head; slot !== NO_SLOT;) {
+    const { actor, dot, next } = slots.load(slot);
+    const one = contributions.get(actor);
+    // Other actors write drop records too, so the actor's own dot does not tell whether they are new.
+    if (dot > since.get(actor) || (one !== undefined && one.drops.length > 0 && one.sums.size > 0)) changed.add(actor);
+    slot = next;
+  }
+  return changed;
 }
 
 function numbersOf(settings: Settings): number[] {

@@ -13,6 +13,7 @@ import type { Slots } from '../memory/slots.js';
 import { SumRun } from './sum-chunk.js';
 import { Sums } from './sums.js';
 import { NO_SETTINGS, type Settings } from './window-settings.js';
+import type { VersionVector } from '../version-vector.js';
 
 /** Clearing a window writes a drop record with this `below`, which covers all buckets. */
 export const ALL_TIMES: number = Number.MAX_SAFE_INTEGER;
@@ -48,6 +49,11 @@ export interface WindowState {
    * conclude from a missing sum that the sender has removed it.
    */
   readonly isWhole: boolean;
+  /**
+   * The window's dots when a contribution without sums last got a drop record. A replica that covers them has all these
+   * records. Local to a replica, and only in windows with many writers.
+   */
+  emptiedAt: VersionVector | undefined;
   readonly [RELEASE]: (this: WindowState) => void;
 }
 
@@ -56,7 +62,7 @@ const NO_DROPS: readonly Drop[] = [];
 const [received, accepted] = [new SumRun(), new SumRun()];
 
 export function emptyWindow(isWhole = false): WindowState {
-  return { contributions: new Map(), isWhole, [RELEASE]: releaseSums };
+  return { contributions: new Map(), isWhole, emptiedAt: undefined, [RELEASE]: releaseSums };
 }
 
 function releaseSums(this: WindowState): void {
@@ -144,8 +150,9 @@ export function contributionOf(slots: Slots, state: WindowState, actor: number):
 }
 
 /** A copy that later changes of the state do not affect. */
-export function copyState({ contributions }: WindowState): WindowState {
+export function copyState({ contributions, emptiedAt }: WindowState): WindowState {
   const copy = emptyWindow();
+  copy.emptiedAt = emptiedAt;
   for (const [actor, { keep, settings, drops, sums }] of contributions)
     copy.contributions.set(actor, { keep, settings, drops, sums: sums.copy() });
   return copy;

@@ -39,7 +39,7 @@ import { MerganserError } from '../../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
 import { DEFAULT_BUCKET_MS, DEFAULT_KEEP_MS, WINDOW_GRACE_MS } from '../../base/limits.js';
 import { addObject, cellObject, objectInCell, recordDot } from '../memory/cell-object.js';
-import { mergeLatest } from '../merge/chain.js';
+import { mergeLatest, dotsOf, FEW_WRITERS } from '../merge/chain.js';
 import type { Crdt } from '../crdt.js';
 import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
@@ -57,6 +57,7 @@ import {
   type WindowState,
   isDropped,
   type Contribution,
+  type Drop,
 } from './window-state.js';
 import { nextSettings, NO_SETTINGS, widthsIn } from './window-settings.js';
 
@@ -106,8 +107,19 @@ export function expiryLimits(
 function dropVisible(slots: Slots, head: number, state: WindowState, belowOf: (actor: number) => number): void {
   for (const [actor, contribution] of state.contributions) {
     const below = belowOf(actor);
-    if (contribution.sums.oldest < below) applyDrop(contribution, { below, dot: lastDot(slots, head, actor) });
+    if (contribution.sums.oldest < below) dropFrom(state, contribution, { below, dot: lastDot(slots, head, actor) });
   }
+}
+
+function dropFrom(state: WindowState, contribution: Contribution, drop: Drop): void {
+  const before = contribution.drops;
+  applyDrop(contribution, drop);
+  if (contribution.drops !== before && contribution.sums.size === 0) state.emptiedAt = undefined;
+}
+
+/** Renews `emptiedAt` if a change has discarded it. The slots must have the dots of that change. */
+function noteEmptied(slots: Slots, head: number, state: WindowState): void {
+  if (state.contributions.size > FEW_WRITERS) state.emptiedAt ??= dotsOf(slots, head);
 }
 
 /** An addition to a bucket. */
@@ -140,7 +152,8 @@ export function add(
   const sum = previousSum + n;
   if (!Number.isSafeInteger(sum))
     throw new MerganserError('COUNTER_OVERFLOW', 'the bucket would leave the safe integers');
-  if (state !== undefined) dropVisible(slots, head, state, (writer) => (writer === actor ? limits.own : limits.others));
+  if (state !== undefined && limits !== NO_EXPIRY)
+    dropVisible(slots, head, state, (writer) => (writer === actor ? limits.own : limits.others));
   let newHead = recordDot(slots, head, actor, dot);
   if (state === undefined) {
     state = emptyWindow();
@@ -150,6 +163,7 @@ export function add(
   contribution.keep = keep ?? UNDECLARED;
   contribution.settings = nextSettings(contribution.settings, contribution.sums, bucket, isRaised);
   contribution.sums.put(start, dot, sum);
+  noteEmptied(slots, newHead, state);
   return newHead;
 }
 
@@ -273,10 +287,11 @@ function merge(
     if (lead >= 0) contribution.keep = keep;
     // A sender omits the settings that the receiver has, and releases before 0.6 forward none.
     if (lead > 0 || (lead === 0 && settings !== NO_SETTINGS)) contribution.settings = settings;
-    for (const drop of drops) applyDrop(contribution, drop);
+    for (const drop of drops) dropFrom(mine, contribution, drop);
     mergeSums(slots, contribution, sums, localContext.get(actor));
   }
   const newHead = mergeLatest(slots, head, localContext, otherSlots, otherHead);
+  noteEmptied(slots, newHead, mine);
   // If `mine` was created above, attach it to the cell. The CELL slot holds the reference to the state object.
   const needsObject = mine.contributions.size > 0 && slots.find(newHead, CELL) === NO_SLOT;
   return needsObject ? addObject(slots, newHead, mine) : newHead;
@@ -291,7 +306,10 @@ function lastDot(slots: Slots, head: number, actor: number): number {
  * @param theirs the other replica's whole state; undefined if it no longer has the window
  */
 function deleteRemoved(slots: Slots, head: number, otherContext: VersionVector, theirs?: WindowState): void {
-  for (const [actor, { sums }] of cellObject<WindowState>(slots, head)?.contributions ?? [])
+  const state = cellObject<WindowState>(slots, head);
+  if (state === undefined) return;
+  state.emptiedAt = undefined;
+  for (const [actor, { sums }] of state.contributions)
     deleteMissing(sums, otherContext.get(actor), theirs?.contributions.get(actor)?.sums);
 }
 

@@ -5,7 +5,7 @@
  * code or, if it has none, by its wording (console/remedies.ts).
  */
 import { describeValue } from '../../base/argument.js';
-import { MAX_CLOSED_MEMBERS } from '../../base/limits.js';
+import { MAX_CLOSED_MEMBERS, MAX_RELAYED_ACTORS } from '../../base/limits.js';
 import type { ObjectsStatus, QueueStatus } from '../../objects/status.js';
 import type { Membership } from '../../sync/membership/membership.js';
 import { listNames } from '../../sync/scrub/name-list.js';
@@ -49,6 +49,14 @@ export function scaleProblems(disputed: ReadonlyMap<string, readonly number[]>):
   const [name, scales] = first;
   const example = `${describeValue(name)} with ${scales.join(' and ')}`;
   return [`CONFIG_CONFLICT: ${disputed.size} counters have several scales, ${example}: reset them`];
+}
+
+/** Reports a table of actors that is half full. Nothing removes an actor, so the remedy needs planning. */
+export function actorProblems(count: number): string[] {
+  if (count < MAX_RELAYED_ACTORS / 2) return [];
+  const cause = `${count} processes have written to this cluster, and it accepts ${MAX_RELAYED_ACTORS}`;
+  const remedy = 'let short-lived programs connect as clients, or export the data and import it into a new cluster';
+  return [`TOO_MANY_ACTORS: ${cause}: ${remedy}`];
 }
 
 /** An upload to a backing store is reported once it has been pending for this long. */

@@ -7,7 +7,7 @@ import type { Engine } from '../../store/engine.js';
 import { systemMemory } from '../memory/system-memory.js';
 import { RELEASE } from '../runtime/package-folder.js';
 import type { CachesStatus, MemoryParts, NodeStatus, SnapshotsStatus } from '../cluster/status.js';
-import { diskProblems, clusterProblems, scaleProblems, typeProblems } from './status-problems.js';
+import { diskProblems, clusterProblems, scaleProblems, typeProblems, actorProblems } from './status-problems.js';
 import type { StatusSource } from './status-source.js';
 import type { Purpose } from '../memory/connection-status.js';
 import { FrozenCounters } from '../../store/escrow/frozen-counters.js';
@@ -42,6 +42,7 @@ export function nodeStatus(engine: Engine, source: StatusSource, stores: readonl
     ...clusterProblems(source),
     ...typeProblems(conflicts),
     ...scaleProblems(disputed),
+    ...actorProblems(Math.max(...replicas.map(({ actors }) => actors.size))),
     ...stores
       .flatMap(({ rights }) => rights.leftBehind ?? [])
       .slice(0, 1)

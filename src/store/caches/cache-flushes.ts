@@ -7,11 +7,11 @@
 import { DATABASES, databaseOfWord } from '../../base/databases.js';
 import { hasDotsBeyond } from '../../crdt/merge/chain.js';
 import { register } from '../../crdt/register/register.js';
-import { VersionVector } from '../../crdt/version-vector.js';
+import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
 import { KeyCursor } from '../cells/key-cursor.js';
-import { readToken, writeToken } from '../tokens/session-token.js';
+import { vectorOf, writeToken } from '../tokens/session-token.js';
 import { utf8 } from '../../base/text.js';
 
 /** The reserved register of each database has this name, and then its number. */
@@ -66,14 +66,7 @@ export class CacheFlushes {
     const { actors } = this.#access.replica;
     return this.#registerOf(database)
       .values()
-      .map((token) => {
-        const vv = new VersionVector();
-        for (const { node, incarnation, n } of readToken(token)) {
-          const actor = actors.actorOfIncarnation(node, incarnation);
-          if (actor !== undefined) vv.set(actor, n);
-        }
-        return vv;
-      });
+      .map((token) => vectorOf(token, actors));
   }
 
   #registerOf(database: number): Register<string> {

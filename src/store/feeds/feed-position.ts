@@ -1,8 +1,8 @@
 /** Finds where a cursor continues in this replica's journal of a prefix, whichever nodes have served its reader. */
 import { hashText } from '../../base/hash.js';
-import { VersionVector } from '../../crdt/version-vector.js';
+
 import type { Replica } from '../replica.js';
-import { readToken } from '../tokens/session-token.js';
+import { readToken, vectorOf } from '../tokens/session-token.js';
 import { TokenCoverage } from '../tokens/token-coverage.js';
 import type { FeedCursor } from './feed-cursor.js';
 import type { KeyJournal } from './key-journal.js';
@@ -15,11 +15,7 @@ export function positionOf(replica: Replica, journal: KeyJournal, cursor: FeedCu
   if (own >= 0 && cursor.positions.size === 1) return isKept(own) ? own : 'reset';
   // Gauges and presences change without a write, and the journal knows only those that were read here.
   if (cursor.liveness !== 0 && cursor.liveness !== livenessOf(replica, cursor.seen)) return 'reset';
-  const complete = new VersionVector();
-  for (const { node, incarnation, n } of readToken(cursor.complete)) {
-    const actor = actors.actorOfIncarnation(node, incarnation);
-    if (actor !== undefined) complete.raise(actor, n);
-  }
+  const complete = vectorOf(cursor.complete, actors, replica.past);
   const position = Math.max(own, journal.positionFor(complete, cursor.time));
   if (!isKept(position)) return 'reset';
   const { missing } = new TokenCoverage(replica, cursor.seen);

@@ -145,7 +145,7 @@ export class KeyFeeds {
       return { changes: [], cursor: text, reset: false, more: true };
     }
     const reset = from === 'reset';
-    const complete = writeToken(replica.vv, replica.actors);
+    const complete = writeToken(replica.vv, replica.actors, replica.past);
     const [present, { end }] = [{ complete, time: this.#now() }, journal];
     const cursor = reset ? { ...present, seen: complete, positions: new Map(), lastListed: '', liveness: 0 } : given!;
     const start = reset ? end : from;
@@ -154,7 +154,7 @@ export class KeyFeeds {
         ? this.#readJournal(feed, start)
         : yield* this.#list(feed, start, cursor.lastListed);
     const more = lastListed !== undefined || position < journal.end;
-    const seen = cursor.lastListed === undefined ? complete : writeToken(replica.vv, replica.actors);
+    const seen = cursor.lastListed === undefined ? complete : writeToken(replica.vv, replica.actors, replica.past);
     const next: FeedCursor = {
       ...(position >= end ? present : cursor),
       seen,

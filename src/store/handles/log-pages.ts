@@ -60,8 +60,7 @@ export function pageSince<E>(
   const dropped = crdt.lastDropped(slots, head);
   const hasLoss = cursor !== undefined && cursor !== '' && crdt.hasMissedEntries(slots, head, received);
   // If everything fits into one page, the next cursor covers the old cursor and every write that the log has now.
-  const endOfLog = received.clone();
-  joinDotsInto(slots, head, endOfLog);
+  const endOfLog = endAfter(access, head, received);
   const nextCursor = writeCursor({ covered: endOfLog, foreign, knownVanished }, key, actors, witnessOf(access));
   const entries = crdt.since(slots, head, received).sort((a, b) => a.arrival - b.arrival);
   const bytes = entries.reduce((sum, entry) => sum + sizeOf(entry), 0);
@@ -79,6 +78,23 @@ export function pageSince<E>(
     cursor: writeCursor({ covered: end, foreign, knownLoss: lossAtEnd, knownVanished }, key, actors),
   };
   return page.length < entries.length ? { ...result, more: true } : result;
+}
+
+/** Covers `received` and the writes of the log, without the past writers whose entries no member has any more. */
+function endAfter(
+  { replica: { cluster, past, slots, vv } }: Access,
+  head: number,
+  received: VersionVector,
+): VersionVector {
+  const end = received.clone();
+  joinDotsInto(slots, head, end);
+  const present = past && crdt.writersOf(slots, head, vv);
+  if (past === undefined || present === undefined) return end;
+  const isStable = crdt.writersOf(slots, head, cluster.stable(vv)) !== undefined;
+  return end.map((n, actor) => {
+    if (present.has(actor) || n > past.dots.get(actor)) return n;
+    return isStable ? 0 : received.get(actor);
+  });
 }
 
 /** A dot that covers nothing, of a writer that every node with this node's data knows. */

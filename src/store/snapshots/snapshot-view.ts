@@ -41,7 +41,7 @@ import { movedSharesName } from '../handles/moved-shares.js';
 import { Replica } from '../replica.js';
 import { sumsName } from '../counters/session-entries.js';
 import { scaleName } from '../counters/scale-conflicts.js';
-import { writeToken } from '../tokens/session-token.js';
+import { writeToken, type Past } from '../tokens/session-token.js';
 import { versionOf } from '../writes/key-version.js';
 import { ledgerName } from '../handles/gauge-ledger.js';
 
@@ -58,6 +58,7 @@ export class SnapshotView {
   readonly #copier: CellCopier;
   readonly #actors: ActorTable;
   readonly #vv: VersionVector;
+  readonly #past: Past | undefined;
   /**
    * Set if the wall clock had just jumped when the view was created, and expiry had not yet adopted the new time
    * (expiry-index.ts). The copies receive it, so that they treat the same keys as expired as the live replica did.
@@ -80,6 +81,7 @@ export class SnapshotView {
     replica.leasedMembers?.refresh();
     this.#actors = replica.actors.frozen();
     this.#vv = replica.vv.clone();
+    this.#past = replica.past;
     this.#images = access.guard.openSnapshot();
     this.#copier = new CellCopier(replica, this.#images);
     const { unadoptedTime } = replica.expiryIndex;
@@ -112,7 +114,7 @@ export class SnapshotView {
 
   /** A session token that covers everything in the view. */
   token(): string {
-    return writeToken(this.#vv, this.#actors);
+    return writeToken(this.#vv, this.#actors, this.#past);
   }
 
   /** The version of a key at the time of the snapshot. Errors: those of `Store.version` and of `accessTo`. */

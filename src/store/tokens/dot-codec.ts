@@ -60,8 +60,12 @@ function byNodeAndIncarnation(a: TokenDot, b: TokenDot): number {
 }
 
 /** Returns undefined for text that `writeDots` did not create with this seed. */
-export function readDots(text: unknown, seed: number): TokenDot[] | undefined {
-  if (typeof text !== 'string' || text.length > MAX_TOKEN_CHARACTERS) return undefined;
+export function readDots(
+  text: unknown,
+  seed: number,
+  maxLength: number = MAX_TOKEN_CHARACTERS,
+): TokenDot[] | undefined {
+  if (typeof text !== 'string' || text.length > maxLength) return undefined;
   const bytes = fromBase64url(text);
   if (bytes === undefined) return undefined;
   // A view would move the short array out of V8's heap, which is slower than a copy.

@@ -13,17 +13,24 @@
 import type { ActorTable } from '../../base/actor.js';
 import { MerganserError } from '../../base/error.js';
 import { issuerOf } from '../../base/issuers.js';
-import type { VersionVector } from '../../crdt/version-vector.js';
+import { VersionVector } from '../../crdt/version-vector.js';
 import { type TokenDot, readDots, writeDots } from './dot-codec.js';
 
 /** The seed of the checksum, so that a log cursor is not accepted as a token. */
 export const SEED = 0x746f6b65;
 
+/** The last dots of ended actors, and a write that causally follows them (past-writers.ts). */
+export interface Past {
+  readonly witness: VersionVector;
+  readonly dots: VersionVector;
+}
+
 /** Encodes a version vector as a token. `actors` translates the local actor numbers into names. */
-export function writeToken(vv: VersionVector, actors: ActorTable): string {
+export function writeToken(vv: VersionVector, actors: ActorTable, past?: Past): string {
   const dots: TokenDot[] = [];
+  const implied = past !== undefined && vv.covers(past.witness) ? past.dots : undefined;
   vv.dots.forEach((n, actor) => {
-    if (n === 0) return;
+    if (n <= (implied?.get(actor) ?? 0)) return;
     const { node } = actors.get(actor);
     const issuers = actors.issuers(actor);
     // The list of issuers has a limited length. If the issuer of dot `n` is no longer in it, name the oldest known one.
@@ -38,6 +45,17 @@ export function readToken(token: string): TokenDot[] {
   const dots = readDots(token, SEED);
   if (dots !== undefined) return dots;
   throw new MerganserError('BAD_TOKEN', 'that is not a session token, or not all of one');
+}
+
+/** Reverses `writeToken` for a token that is known to be valid, and omits the actors that are unknown here. */
+export function vectorOf(token: string, actors: ActorTable, past?: Past): VersionVector {
+  const vv = new VersionVector();
+  for (const { node, incarnation, n } of readDots(token, SEED, Number.POSITIVE_INFINITY) ?? []) {
+    const actor = actors.actorOfIncarnation(node, incarnation);
+    if (actor !== undefined) vv.raise(actor, n);
+  }
+  if (past !== undefined && vv.covers(past.witness)) vv.join(past.dots);
+  return vv;
 }
 
 /** A version vector by the names of its actors. */

@@ -228,7 +228,7 @@ export class JournalWriter {
   /** Encodes all changes in one message. Returns undefined if that would be too long. */
   #encodeSingleFrame(): Uint8Array | undefined {
     const state = { definedCells: this.#definedCells, lastTop: this.#deltaReference, feedPosition: this.#feedPosition };
-    const header = { ...this.#framePosition, full: this.#isFullFrame, base: this.#top };
+    const header = { ...this.#framePosition, full: this.#isFullFrame, base: this.#top, applied: this.#top };
     // The encoder updates `state`: the defined cells, `lastTop` and the feed position.
     const bytes = encodeShortFrame(this.#replica, state, header, this.#frameBytes);
     if (bytes !== undefined) this.#completeFrame(state.feedPosition);

@@ -118,7 +118,9 @@ export class Sender {
     const included = stream.eagerActors();
     const { epoch, seq, full } = stream;
     const { confirmedDefinitions } = link.actors;
-    const header = { epoch, seq, full, confirmedDefinitions, base };
+    const applied = base.clone();
+    applied.meet(link.admittedMember.acknowledged);
+    const header = { epoch, seq, full, confirmedDefinitions, base, applied };
     const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_FRACTION);
     // The frame has few cells but exceeds the byte limit, so send it as a bulk transfer after all.
     if (bytes === undefined) return this.#bulk.begin(link, stream, now);

@@ -24,7 +24,7 @@ import type { Writer } from '../../base/bytes.js';
 import { hasDotsBeyond } from '../../crdt/merge/chain.js';
 import type { StateParts } from '../../crdt/crdt.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
-import type { VersionVector } from '../../crdt/version-vector.js';
+import { VersionVector } from '../../crdt/version-vector.js';
 import { GHOST, LIVE, NO_CELL } from '../../store/cells/cells.js';
 import type { Replica } from '../../store/replica.js';
 import type { CellBitSet } from './cell-bit-set.js';
@@ -35,6 +35,7 @@ export const BARE = 2;
 
 /** The absence of the flag BARE. */
 const WITH_STATE = 0;
+const NO_WRITES = new VersionVector();
 
 /** Writes the cells of a message in sequence. */
 export class CellEncoder {
@@ -45,6 +46,11 @@ export class CellEncoder {
   rest: StateParts | undefined;
   /** The version of the link, if the cells are for a peer. */
   protocol: number | undefined;
+  /**
+   * Writes that the receiver has applied. Causal types omit only these: another frame of the same step may bring the
+   * others, and its merge would then take their dots for known.
+   */
+  applied: VersionVector = NO_WRITES;
   readonly #replica: Replica;
   readonly #w: Writer;
   /** The cells whose numbers the peer knows. */
@@ -89,7 +95,7 @@ export class CellEncoder {
       return true;
     }
     this.#writeHeader(cell, WITH_STATE);
-    type.write(slots, head, this.#w, vv, since, this.protocol);
+    type.write(slots, head, this.#w, vv, type.causal && since !== undefined ? this.applied : since, this.protocol);
     // This message carries the removal, so the peer may drop the cell afterwards.
     if (!isLive && type.isGhost(slots, head)) this.#forgetDefinitions(cell);
     return true;

@@ -68,6 +68,8 @@ export interface FrameHeader {
   readonly confirmedDefinitions: number;
   /** The version vector that the peer must cover; ignored for full frames. */
   readonly base: VersionVector;
+  /** The part of `base` that the receiver has applied before this frame arrives. It is not encoded. */
+  readonly applied?: VersionVector;
 }
 
 /**
@@ -91,6 +93,7 @@ export function encodeShortFrame(
   // `seal` returns the current end of the feed. All later changes come after this position.
   const feedEnd = replica.changes.seal();
   const encoder = new CellEncoder(replica, w, sender.definedCells, maxBytes);
+  if (header.applied !== undefined) encoder.applied = header.applied;
   // The encoder sets `rest` if it has written only the first part of a long cell.
   const isTooLong = (): boolean => w.length > maxBytes || encoder.rest !== undefined;
   const omittedWrites = header.full ? undefined : header.base;
