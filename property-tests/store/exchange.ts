@@ -49,7 +49,13 @@ export class EncodedFrame {
    * @param since the version vector of the receiver in the sender's actor numbers; without it, cells are sent whole
    * @param listed selects the sender's cells
    */
-  constructor(from: Engine, since?: VersionVector, full = false, listed: (cell: number) => boolean = () => true) {
+  constructor(
+    from: Engine,
+    since?: VersionVector,
+    full = false,
+    listed: (cell: number) => boolean = () => true,
+    applied = since && new VersionVector(),
+  ) {
     const { cells, slots, vv, ghostFloor } = from.replica;
     this.#actors = actorsOf(from);
     this.#top = vv.clone();
@@ -60,7 +66,7 @@ export class EncodedFrame {
       if (head === 0 || !listed(cell) || (since !== undefined && !hasDotsBeyond(slots, head, since))) return;
       const w = new Writer();
       const type = from.replica.type(cell);
-      type.write(slots, head, w, vv, since);
+      type.write(slots, head, w, vv, type.causal ? applied : since);
       const path = [];
       for (let part = cell; part !== 0; part = cells.parent(part))
         path.unshift({ tag: cells.tag(part), name: cells.keyBytes(part).slice() });
@@ -136,7 +142,14 @@ export function stage(
   full = false,
   listed?: (cell: number) => boolean,
 ): DecodedFrame {
-  return new EncodedFrame(from, since, full, listed).decodeFor(to);
+  // As `CellEncoder.applied`.
+  const { actors, vv } = to.replica;
+  const applied = since?.map((n, actor) => {
+    const { node, incarnation } = from.replica.actors.get(actor);
+    const there = actors.actorOfIncarnation(node, incarnation);
+    return there === undefined ? 0 : Math.min(n, vv.get(there));
+  });
+  return new EncodedFrame(from, since, full, listed, applied).decodeFor(to);
 }
 
 /**

@@ -36,6 +36,8 @@ export interface LoginHost {
 const MIN_DELAY_MS = 250;
 /** The longest interval at which a signed-out client asks, to notice a login in another tab. */
 const MAX_POLL_MS = 30_000;
+/** How long a token without an expiry outlives a `null` of the function. */
+const MAX_DOUBT_MS = 300_000;
 /** How long a change of the user waits for the answers to writes in flight. */
 const DRAIN_MS = 1000;
 /** So many failures in a row are reported. */
@@ -80,7 +82,8 @@ export class Login {
     this.#state = settings.user;
     this.#host = host;
     db.on('connected', () => {
-      if (this.#expiresAt === undefined) this.#validUntil = Number.POSITIVE_INFINITY;
+      if (this.#isInDoubt) this.#schedule();
+      else if (this.#expiresAt === undefined) this.#validUntil = Number.POSITIVE_INFINITY;
       this.#accepted();
     });
     db.on('disconnected', () => {
@@ -156,6 +159,7 @@ export class Login {
       async (token) => {
         if (isLatest() && this.#db.status().state !== 'closed' && this.#mayBeOffline(token)) {
           this.#isInDoubt = true;
+          if (this.#validUntil === Number.POSITIVE_INFINITY) this.#validUntil = Date.now() + MAX_DOUBT_MS;
           this.#schedule();
           return this.#token;
         }

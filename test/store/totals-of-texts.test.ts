@@ -98,3 +98,34 @@ it('compares durations in a share', () => {
     level: 0.5,
   });
 });
+
+it('a period or a condition hides no value that contradicts the form of a text', () => {
+  expect(() => totalOf(['03/29/2023', '25/03/2023', '03/04/2023'], { time: 'x', today: 'UTC' })).toThrow(
+    /as mdy and as dmy/,
+  );
+  const prices = store().collection('prices');
+  prices.set('1', { shop: 'a', price: '1.250' });
+  prices.set('2', { shop: 'b', price: '2,50' });
+  expect(() => prices.totals({ where: { shop: 'a' } }, { sum: 'price' }).value()).toThrow(/option decimal/);
+});
+
+it('a live total forgets the form of documents that are gone', () => {
+  const calls = store().collection('calls');
+  calls.set('1', { at: '03/04/2026' });
+  calls.set('2', { at: '03/29/2026' });
+  const totals = calls.totals({}, { by: 'at:month' });
+  totals.subscribe(() => undefined);
+  expect(totals.value().top).toHaveLength(1);
+  calls.set('2', { at: '25/03/2026' });
+  expect(totals.value().top).toHaveLength(2);
+});
+
+it('takes a lone m for minutes only in a field of durations', () => {
+  expect(totalOf([900_000, '2.5m'], { sum: 'x' })).toMatchObject({ sum: 900_000, skipped: 1 });
+  expect(totalOf(['5m'], { sum: 'x', durations: 'm:ss' }).sum).toBe(300);
+});
+
+it('a share compares a text with a single number too', () => {
+  const shareOf = (x) => totalOf(['00:00:00', '00:00:09'], { values: { level: { share: { x } } } });
+  expect(shareOf(0)).toEqual(shareOf({ lte: 0 }));
+});

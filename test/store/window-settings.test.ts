@@ -22,6 +22,16 @@ function twoStores(): { us: Engine; eu: Engine; clock: { now: number }; sync: ()
 }
 
 describe('the width of buckets', () => {
+  it('is exported with the former ones', () => {
+    const { us, eu, clock } = twoStores();
+    us.window('w', { bucket: '1d', keep: '30d' }).add(5);
+    clock.now += 7 * DAY;
+    us.window('w', { bucket: '15m', keep: '30d' }).add(2);
+    for (const record of us.export()) eu.import([record]);
+    expect([...eu.export()]).toEqual([...us.export()]);
+    expect(eu.totals('w', { today: ZONE }).value().sum).toBe(2);
+  });
+
   it('makes every reader refuse a day that begins within a bucket', () => {
     const { us, eu, sync } = twoStores();
     us.window('calls/a', { bucket: '1d', keep: '30d' }).add(42);

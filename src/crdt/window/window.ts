@@ -59,7 +59,7 @@ import {
   type Contribution,
   type Drop,
 } from './window-state.js';
-import { nextSettings, NO_SETTINGS, widthsIn } from './window-settings.js';
+import { nextSettings, NO_SETTINGS, widthsIn, type Width } from './window-settings.js';
 
 /** An addition drops the buckets that start before these times: `own` for its actor, `others` for all other actors. */
 export interface ExpiryLimits {
@@ -210,12 +210,16 @@ export function hasRaisedKeep(slots: Slots, head: number): boolean {
   return false;
 }
 
+export function allWidths(slots: Slots, head: number): Width[] {
+  const all = [...(cellObject<WindowState>(slots, head)?.contributions.values() ?? [])];
+  return all.flatMap(({ settings, sums }) => widthsIn(settings, sums));
+}
+
 /** The known widths of the newest buckets, and of all that end after `from`, the widest first. */
 export function widthsOf(slots: Slots, head: number, from: number = Number.POSITIVE_INFINITY): number[] {
   const all = [...(cellObject<WindowState>(slots, head)?.contributions.values() ?? [])];
   const newest = Math.max(...all.filter(({ settings }) => settings !== NO_SETTINGS).map(({ sums }) => sums.newest));
-  return all
-    .flatMap(({ settings, sums }) => widthsIn(settings, sums))
+  return allWidths(slots, head)
     .filter(({ end }) => end > Math.min(from, newest))
     .map(({ ms }) => ms)
     .sort((a, b) => b - a);

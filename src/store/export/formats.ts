@@ -194,7 +194,7 @@ export const logFormat: KeyFormat<Log> = {
 export const windowFormat: KeyFormat<Window> = {
   setting: 'keep',
   moreSettings: ['scale'],
-  optionalFields: ['bucket', 'raise'],
+  optionalFields: ['bucket', 'former', 'raise'],
   hasOtherSetting: ({ key, keep, scale = 0 }, access) =>
     settingsConflict(keep, presentKeep(key, access)) || settingsConflict(scale, storedScale(access, key) || undefined),
   presentSetting: presentKeep,
@@ -206,9 +206,13 @@ export const windowFormat: KeyFormat<Window> = {
     const { slots } = access.replica;
     const head = headOf(access, windows.window.tag, key);
     const sums = windows.buckets(slots, head, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY);
-    const [bucket] = windows.widthsOf(slots, head, Number.NEGATIVE_INFINITY);
+    const [bucket] = windows.widthsOf(slots, head);
+    const former = windows
+      .allWidths(slots, head)
+      .flatMap(({ ms, end }) => (ms > (bucket ?? 0) ? [[ms, end] as const] : []));
     const optional = {
       ...(bucket !== undefined && { bucket }),
+      ...(former.length > 0 && { former }),
       ...(windows.hasRaisedKeep(slots, head) && { raise: true }),
     };
     const value = inBatches(yield* sortInSteps([...sums], ([a], [b]) => a - b));
@@ -217,8 +221,10 @@ export const windowFormat: KeyFormat<Window> = {
     return { ...(keep !== undefined && { keep }), ...(scale !== 0 && { scale }), ...optional, value };
   },
   // Bypasses the handle, which would round each start to its own bucket width.
-  write({ key }, { value, keep: given, scale = 0, bucket, raise: isRaised }, access) {
-    if (bucket !== undefined) checkWhole('bucket', bucket, 1);
+  write({ key }, { value, keep: given, scale = 0, bucket: latest, former = [], raise: isRaised }, access) {
+    if (latest !== undefined) checkWhole('bucket', latest, 1);
+    const widths = pairsIn<number, number>(former).toSorted(([a], [b]) => b - a);
+    for (const n of widths.flat()) checkWhole('former', n, 1);
     if (isRaised === true) access.gate.use(RAISED_KEEP, 'a window with a raised keep');
     if (scale !== 0) new KeyScale(access, key, scale).store();
     const { slots, self, clock } = access.replica;
@@ -231,6 +237,7 @@ export const windowFormat: KeyFormat<Window> = {
       access.guard.checkMemory();
       // Drop expired buckets only with the last sum, because each drop rewrites a chunk.
       const isLast = i === sums.length - 1;
+      const bucket = widths.find(([, end]) => start < end)?.[0] ?? latest;
       access.mutate(access.writableCell(windows.window.tag, key), (head, dot) => {
         const limits = isLast ? windows.expiryLimits(slots, head, self, start, clock.wall) : windows.NO_EXPIRY;
         return windows.add(slots, head, self, dot, { start, n, keep, isRaised, bucket, limits });

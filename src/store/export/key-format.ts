@@ -25,6 +25,8 @@ export interface PlainKey {
   readonly bucket?: number;
   /** Whether `cap` or `keep` was raised. */
   readonly raise?: boolean;
+  /** Pairs of an earlier width of buckets, and the time at which they end. */
+  readonly former?: readonly (readonly [ms: number, end: number])[];
   /** Milliseconds since 1970. */
   readonly expireAt?: number;
   /** Whether the next object has further elements of the same key. */
@@ -43,7 +45,7 @@ export interface KeyFormat<Handle = unknown> {
   /** Further such fields, which outlast a deletion of the key. */
   readonly moreSettings?: readonly 'scale'[];
   /** Further fields, which cannot conflict with the key. */
-  readonly optionalFields?: readonly ('bucket' | 'raise')[];
+  readonly optionalFields?: readonly ('bucket' | 'former' | 'raise')[];
   /**
    * Whether the key has a setting that differs from that of `plain`. An import cannot change a setting.
    */

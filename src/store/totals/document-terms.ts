@@ -25,6 +25,7 @@ import { Period } from './period.js';
 import { checkShape, type Column, type Shape } from './shape.js';
 import { emptyTerm, type Listing, type Reach, type Term, type TermSource } from './terms.js';
 import { type GroupKey, QUERY_OPTIONS, type TotalsOptions } from './totals-request.js';
+import { contradiction } from './notes.js';
 
 type Read<T> = (documents: Documents, document: number, term: Term) => T;
 
@@ -45,6 +46,8 @@ export class DocumentTerms implements TermSource {
   readonly #time: FieldReader | undefined;
   readonly #groupings: readonly Read<GroupKey>[];
   readonly #columns: readonly Read<Input>[];
+  /** For each form that a document has settled, whether that document still shows it. */
+  readonly #learned = new Map<Ambiguity, () => boolean>();
   #times: TimeGroups | undefined;
   #snapshot: { readonly access: Access; readonly documents: Documents } | undefined;
 
@@ -98,20 +101,40 @@ export class DocumentTerms implements TermSource {
     return term;
   }
 
-  /** Searches the whole collection for a value that shows the form of an ambiguous field. */
+  /** Searches the whole collection for the values that show the form of an ambiguous field. They must agree. */
   *settle(error: unknown): Steps<void> {
     if (!(error instanceof Ambiguity)) throw error;
-    const documents = this.#documents;
-    const settles = (cell: number): boolean =>
-      this.#isDocument(this.#access, cell) &&
-      documents.isShown(cell) &&
-      error.learnFrom(documents.valueOf(cell, error.field));
+    const { field, option, usual } = error;
+    const shownIn = (cell: number): string | undefined =>
+      this.#isDocument(this.#access, cell) && this.#documents.isShown(cell)
+        ? error.shownBy(this.#documents.valueOf(cell, field))
+        : undefined;
+    let choice = usual;
+    let witness: number | undefined;
     const listing = yield* this.list(undefined, []);
     for (let page = listing.nextPage(); page !== undefined; page = listing.nextPage()) {
-      if (Array.from(page).some(settles)) return;
+      for (const cell of Array.from(page)) {
+        const shown = shownIn(cell);
+        if (shown === undefined) continue;
+        if (shown !== (choice ??= shown)) throw contradiction(field.name, option, choice, shown);
+        witness = cell;
+      }
+      if (usual !== undefined && witness !== undefined) break;
       yield;
     }
-    throw new MerganserError(error.code, error.message);
+    if (choice === undefined) throw new MerganserError(error.code, error.message);
+    error.learn(choice);
+    if (usual === undefined) this.#learned.set(error, () => shownIn(witness as number) === choice);
+  }
+
+  forgetUnfounded(): boolean {
+    const { size } = this.#learned;
+    for (const [ambiguity, isShown] of this.#learned) {
+      if (isShown()) continue;
+      ambiguity.learn(undefined);
+      this.#learned.delete(ambiguity);
+    }
+    return this.#learned.size < size;
   }
 
   #isDocument({ replica: { cells } }: Access, cell: number): boolean {
@@ -169,10 +192,11 @@ export class DocumentTerms implements TermSource {
     const { field, range, not = filter } = filter;
     const asksForAbsence = not.values?.includes(undefined) === true;
     if (field.isList || asksForAbsence) return (documents, document) => documents.fulfils(document, filter);
+    const hasNumbers = range?.kind === NUMBER || not.values?.every((value) => typeof value === 'number') === true;
     const reader = new FieldReader('share', field.name, this.#forms);
     return (documents, document, term) => {
       let value: Value | undefined = documents.valueOf(document, field);
-      if (range?.kind === NUMBER) {
+      if (hasNumbers) {
         const amount = reader.amount(value, term);
         value = amount === undefined ? undefined : rounded(amount);
       } else if (value === undefined) reader.note(term, 'missing');

@@ -27,6 +27,13 @@ export function remedyWith(option: keyof TextForms): string {
   return `set the option ${option} (--${option}) to ${TEXT_FORMS[option].filter((choice) => choice !== 'serial').join(' or ')}`;
 }
 
+export function contradiction(field: string, option: keyof TextForms, one: string, other: string): MerganserError {
+  return new MerganserError(
+    'BAD_ARGUMENT',
+    `${describeValue(field)} can be read as ${one} and as ${other}; ${remedyWith(option)}`,
+  );
+}
+
 /** A dollar sign alone goes with any dollar. */
 export function isSameCurrency(a: string, b: string): boolean {
   return (
@@ -73,7 +80,12 @@ export class Notes {
           id,
           `${describeValue(field)} has ${terms} ${terms === 1 ? 'value that is' : 'values that are'} ${detail}`,
         );
-      else if ((kind === 'missing' && terms === count) || (kind === 'untimed' && count === 0))
+      else if (kind === 'untimed' && count === 0)
+        reasons.set(
+          id,
+          `there is no value for ${describeValue(field)} in ${terms} of the documents, and no other lies in the period; check the name of the field`,
+        );
+      else if (kind === 'missing' && terms === count)
         reasons.set(id, `no document has a value for ${describeValue(field)}; check the name of the field`);
     }
     let skipped = 0;
@@ -88,12 +100,11 @@ function checkAgreement(notes: readonly Note[]): void {
     if (kind !== 'unit' && kind !== 'assumes') continue;
     for (const [otherField, otherKind, otherDetail, otherChoice] of notes) {
       if (otherField !== field) continue;
-      let cause: string | undefined;
       if (kind === 'assumes' && otherDetail === detail && otherChoice !== choice)
-        cause = `can be read as ${choice} and as ${otherChoice}; ${remedyWith(detail as keyof TextForms)}`;
-      else if (kind === 'unit' && otherKind === kind && !isSameCurrency(detail, otherDetail))
-        cause = `has amounts in ${detail} and in ${otherDetail}; ${[detail, otherDetail].includes(DURATION) ? 'add a condition' : 'choose one currency with the option onlyCurrency (--only-currency)'}`;
-      if (cause !== undefined) throw new MerganserError('BAD_ARGUMENT', `${describeValue(field)} ${cause}`);
+        throw contradiction(field, detail as keyof TextForms, choice, otherChoice);
+      if (kind !== 'unit' || otherKind !== kind || isSameCurrency(detail, otherDetail)) continue;
+      const cause = `has amounts in ${detail} and in ${otherDetail}; ${[detail, otherDetail].includes(DURATION) ? 'add a condition' : 'choose one currency with the option onlyCurrency (--only-currency)'}`;
+      throw new MerganserError('BAD_ARGUMENT', `${describeValue(field)} ${cause}`);
     }
   }
 }

@@ -68,6 +68,8 @@ export class Tally {
 
   partial(top: number, period: Span | undefined): PartialTotals {
     const [[count, state], ...rows] = this.#body.partial(top);
+    // Refuses contradictions here too, because clients of release 0.5 ignore the notes.
+    this.notes.summary(count);
     return [[count, state, { notes: this.notes.state(), ...this.#seriesIn(period, ({ text }) => text) }], ...rows];
   }
 

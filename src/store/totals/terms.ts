@@ -53,6 +53,8 @@ export interface TermSource {
   termOf(access: Access, cell: number, reach: Reach | undefined): Term | undefined;
   /** Removes the cause of an error of `termOf`, or throws it. */
   settle?(error: unknown): Steps<void>;
+  /** Forgets what `settle` has learned from documents that have changed since. If so, all terms are outdated. */
+  forgetUnfounded?(): boolean;
 }
 
 /** The changes feed and the indexes lack the cells of a large frame until it is merged. */

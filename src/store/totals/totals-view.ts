@@ -22,7 +22,7 @@ const ENTRY_BYTES = 40;
 const MAX_KEYS_PER_STEP = 4096;
 /** With this many more dirty keys than terms, as when no subscriber reads, the view starts again. */
 const MAX_BACKLOG = 100_000;
-/** A view that has failed is not built again for this long. The time doubles with each failure in a row. */
+/** A view that has failed is not built again for this long. The time doubles each time that it was too large. */
 const RETRY_MS = 30_000;
 /** A span keeps the documents that will enter it within its length, or this time. Then the view starts again. */
 const MIN_LOOKAHEAD_MS = 3_600_000;
@@ -90,6 +90,7 @@ export class TotalsView {
       yield* untilReadable(access);
       router.catchUp();
       if (this.#refusal !== undefined) throw this.#refusal.error;
+      if (this.#source.forgetUnfounded?.() === true) this.#restart();
       const state = this.#state;
       if (state.listing === undefined) {
         const listing = yield* this.#source.list(state.reach);
@@ -149,7 +150,7 @@ export class TotalsView {
     if (refusal === undefined || Math.abs(now - refusal.at) < this.#retryMs) return;
     refusal.at = now;
     if (refusal.bytes > 0 && !this.#host.memory.hasRoom(2 * refusal.bytes)) return;
-    this.#retryMs *= 2;
+    if (refusal.error instanceof MerganserError && refusal.error.code !== 'BAD_ARGUMENT') this.#retryMs *= 2;
     this.#refusal = undefined;
     this.#restart();
   }

@@ -15,13 +15,31 @@ type Chosen = TextForms & Pick<TotalsOptions, 'onlyCurrency'>;
 /** A text can be read in two ways. Another value of its field may show the right one. */
 export class Ambiguity extends MerganserError {
   readonly field: Field;
-  /** Returns whether the value has settled it. */
-  readonly learnFrom: (value: unknown) => boolean;
+  readonly option: keyof TextForms;
+  /** The choice that applies unless a value contradicts it. */
+  readonly usual: string | undefined;
+  /** Sets the choice for the field, or forgets it. */
+  readonly learn: (choice: string | undefined) => void;
 
-  constructor(field: Field, text: unknown, option: keyof TextForms, learnFrom: Ambiguity['learnFrom']) {
+  constructor(
+    field: Field,
+    text: unknown,
+    option: keyof TextForms,
+    usual: string | undefined,
+    learn: Ambiguity['learn'],
+  ) {
     super('BAD_ARGUMENT', `${describeValue(text)} in ${describeValue(field.name)} is ambiguous; ${remedyWith(option)}`);
     this.field = field;
-    this.learnFrom = learnFrom;
+    this.option = option;
+    this.usual = usual;
+    this.learn = learn;
+  }
+
+  /** The only choice with which the value can be read, if there is one. */
+  shownBy(value: unknown): string | undefined {
+    const reading =
+      typeof value === 'string' ? (this.option === 'dates' ? readTime : readAmount)(value, {}) : undefined;
+    return reading?.option === this.option && reading.isAssumed !== true ? reading.choice : undefined;
   }
 }
 
@@ -92,18 +110,14 @@ export class FieldReader {
 
   #accept<T>(text: unknown, { value, option, choice, isAssumed = false }: Reading<T>, term: Term): T | undefined {
     if (option === undefined) return value;
-    if (choice === undefined) throw new Ambiguity(this.field, text, option, (other) => this.#learn(option, other));
+    if (choice === undefined || (isAssumed && this.#forms[option] === undefined))
+      throw new Ambiguity(this.field, text, option, choice, (learned) => {
+        this.#forms = { ...this.#forms, [option]: learned };
+      });
     const chosen = this.#chosen[option];
     if (chosen === undefined) this.note(term, isAssumed ? 'assumes' : 'shows', option, choice);
     else if (chosen !== choice) return this.note(term, 'unread', `not written as ${option}: ${chosen} says`);
     return value;
-  }
-
-  #learn(option: keyof TextForms, value: unknown): boolean {
-    const reading = typeof value === 'string' ? (option === 'dates' ? readTime : readAmount)(value, {}) : undefined;
-    if (reading?.option !== option || reading.isAssumed === true) return false;
-    this.#forms = { ...this.#forms, [option]: reading.choice };
-    return true;
   }
 }
 

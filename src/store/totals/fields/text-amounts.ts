@@ -81,8 +81,10 @@ function readMoney(text: string, { decimal }: TextForms): Reading<Amount> | unde
 function readDuration(text: string, { durations }: TextForms): Reading<Amount> | undefined {
   const [, sign, days = '0', first, second, third, fraction] = CLOCK.exec(text) ?? [];
   if (first === undefined) {
-    // 5M is more likely five million.
-    const ms = /^[\d.]+ ?[MW]$/.test(text) ? undefined : parseDuration(text.replace(ISO_DURATION, '$1$2'));
+    // 5M and 5m may be millions or metres.
+    const ms = (durations === undefined ? /^[\d.]+ ?[MWm]$/ : /^[\d.]+ ?[MW]$/).test(text)
+      ? undefined
+      : parseDuration(text.replace(ISO_DURATION, '$1$2'));
     return ms === undefined ? undefined : { value: Number(`${ms}e-3`), unit: DURATION };
   }
   const valueOf = (seconds: number): Amount | undefined =>
