@@ -1,8 +1,9 @@
 /** The stored widths of windows, and raised settings of windows and logs. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { Engine } from '../../src/store/engine.js';
 import { code } from '../error-code.js';
+import { createNode } from '../../src/node/index.js';
 
 const [MINUTE, DAY] = [60_000, 86_400_000];
 const ZONE = 'America/New_York';
@@ -22,14 +23,14 @@ function twoStores(): { us: Engine; eu: Engine; clock: { now: number }; sync: ()
 }
 
 describe('the width of buckets', () => {
-  it('is exported with the former ones', () => {
-    const { us, eu, clock } = twoStores();
-    us.window('w', { bucket: '1d', keep: '30d' }).add(5);
-    clock.now += 7 * DAY;
-    us.window('w', { bucket: '15m', keep: '30d' }).add(2);
-    for (const record of us.export()) eu.import([record]);
-    expect([...eu.export()]).toEqual([...us.export()]);
-    expect(eu.totals('w', { today: ZONE }).value().sum).toBe(2);
+  it('is exported with the former ones', async () => {
+    const [from, to] = await Promise.all([createNode({ region: 'us' }), createNode({ region: 'eu' })]);
+    onTestFinished(async () => void (await Promise.all([from.close(), to.close()])));
+    from.store.window('w', { bucket: '1d', keep: '30d' }).add(5, Date.now() - 7 * DAY);
+    from.store.window('w', { bucket: '15m', keep: '30d' }).add(2);
+    await to.import(from.export());
+    expect(to.store.totals('w', { span: '2h' }).value().sum).toBe(2);
+    expect(code(() => to.store.totals('w', { span: '8d', step: '1h' }).value())).toBe('BAD_ARGUMENT');
   });
 
   it('makes every reader refuse a day that begins within a bucket', () => {
