@@ -5,7 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { createNode } from 'merganser';
 import { DelayedLink } from '../src/node/runtime/delayed-link.js';
-import { freePort } from '../src/testing/real/free-port.js';
+import { freePort } from '../test/processes/free-port.js';
 import type { Benchmark, Figure } from './figure.js';
 import { keyOf } from './keys.js';
 import { startRegion } from './peer.js';

@@ -1,7 +1,7 @@
 /** The price of the majority that the global port waits for, beside `--failover-async`. */
 import { Redis } from 'ioredis';
-import { Cluster } from '../src/testing/real/cluster.js';
-import { freePort } from '../src/testing/real/free-port.js';
+import { Cluster } from '../test/processes/cluster.js';
+import { freePort } from '../test/processes/free-port.js';
 import { type Benchmark, median } from './figure.js';
 
 const ONE_WAY_MS = 20;

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { WebSocket } from 'ws';
-import { freePort } from '../src/testing/real/free-port.js';
+import { freePort } from '../test/processes/free-port.js';
 
 export interface Nats {
   readonly url: string;

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createNode, type MerganserNode, type NodeStatus, type PeerStatus } from 'merganser';
-import { freePort } from '../src/testing/real/free-port.js';
-import { RegionProcess } from '../src/testing/real/region-process.js';
+import { freePort } from '../test/processes/free-port.js';
+import { RegionProcess } from '../test/processes/region-process.js';
 
 const FLUSHES_MS = 30;
 

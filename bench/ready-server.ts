@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { freePort } from '../src/testing/real/free-port.js';
+import { freePort } from '../test/processes/free-port.js';
 
 const PROGRAM = fileURLToPath(new URL('../dist/cli/merganser.js', import.meta.url));
 

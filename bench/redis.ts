@@ -3,7 +3,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { DelayedLink } from '../src/node/runtime/delayed-link.js';
-import { freePort } from '../src/testing/real/free-port.js';
+import { freePort } from '../test/processes/free-port.js';
 import { keyOf } from './keys.js';
 
 const PIPELINED = 10_000;

@@ -9,8 +9,8 @@
 import { writeFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { DelayedLink } from '../src/node/runtime/delayed-link.js';
-import { Cluster } from '../src/testing/real/cluster.js';
-import { waitUntilLinked } from '../src/testing/real/status.js';
+import { Cluster } from '../test/processes/cluster.js';
+import { waitUntilLinked } from '../test/processes/status.js';
 import { barChart } from './bar-chart.js';
 import { ifRedisIsInstalled, startRival, waitForReplication } from './beside-redis.js';
 import { runCallers, warmUp } from './callers.js';

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { CreateBucketCommand } from '@aws-sdk/client-s3';
 import { DelayedLink } from 'merganser';
-import { freePort } from '../src/testing/real/free-port.js';
+import { freePort } from '../test/processes/free-port.js';
 import { startS3InNewFolder } from '../test/objects/minio.js';
 import type { Benchmark, Figure } from './figure.js';
 import { startRegion, statusOf } from './peer.js';

@@ -1,5 +1,5 @@
 /** Starts three regions in a process each, connected by simulated long-distance links. */
-import { Cluster } from '../../src/testing/real/cluster.js';
+import { Cluster } from '../../test/processes/cluster.js';
 import { REGIONS } from './record.js';
 import type { Region } from './record.js';
 import { oneWayMs } from './region-links.js';

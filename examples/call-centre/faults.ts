@@ -12,7 +12,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CutMode } from '../../src/node/runtime/delayed-link.js';
-import { waitUntilLinked } from '../../src/testing/real/status.js';
+import { waitUntilLinked } from '../../test/processes/status.js';
 import type { CallCluster } from './cluster.js';
 import type { CallEvent } from './events.js';
 import type { Lane } from './lane.js';

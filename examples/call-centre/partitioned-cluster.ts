@@ -1,9 +1,9 @@
 /** Three regions of several processes each, which divide the keys of their region among them (`--nodes`). */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeStatus } from '../../src/node/cluster/status.js';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { freePort } from '../../test/processes/free-port.js';
 import { Mesh } from '../../src/testing/real/mesh.js';
-import { RegionProcess } from '../../src/testing/real/region-process.js';
+import { RegionProcess } from '../../test/processes/region-process.js';
 import { type Region, REGIONS } from './record.js';
 import { oneWayMs } from './region-links.js';
 

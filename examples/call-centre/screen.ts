@@ -3,7 +3,7 @@
  * end. If the output is not a terminal, a new line shows the progress every two seconds.
  */
 import { styleText } from 'node:util';
-import { statusOf } from '../../src/testing/real/status.js';
+import { statusOf } from '../../test/processes/status.js';
 import type { Board } from './board.js';
 import { type Estimates, SHARES } from './estimates.js';
 import type { Progress, Outcome } from './run.js';

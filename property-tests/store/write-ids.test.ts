@@ -20,7 +20,7 @@ function book(store, id, mayHaveDecimals) {
   return amount;
 }
 
-function run(seed, mayHaveDecimals) {
+function expectEachOnce(seed, mayHaveDecimals) {
   const [random, lab] = [Random.seeded(seed), new Lab()];
   const nodes = ['a', 'b', 'c'].map((name) => lab.start(name));
   const links = nodes.map((from, i) => ({ from, to: nodes[(i + 1) % 3], isUp: false }));
@@ -35,7 +35,7 @@ function run(seed, mayHaveDecimals) {
   for (let step = 0; step < 60; step++) {
     const id = (step >> 2) + random.below(3);
     if (random.chance(15)) toggle(random.pick(links));
-    else if (random.chance(15)) taken += nodes[0].store.counter('usage').take();
+    else if (random.chance(16)) taken += nodes[0].store.counter('usage').take();
     else amounts.set(id, book(random.pick(nodes).store, id, mayHaveDecimals));
     lab.run(random.pick([0, 0, 50, 50, 600]), 50);
   }
@@ -62,5 +62,5 @@ it.each([
   ['integers', false],
   ['integers and decimals', true],
 ])('counts each call once, with %s', (_, mayHaveDecimals) => {
-  for (const seed of seeds(40)) run(seed, mayHaveDecimals);
+  for (const seed of seeds(40)) expectEachOnce(seed, mayHaveDecimals);
 });

@@ -12,7 +12,7 @@
  * - In the end every link is healed and every region runs.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Cluster } from '../../src/testing/real/cluster.js';
+import type { Cluster } from '../../test/processes/cluster.js';
 import type { LinkStep, Plan, ProcessStep } from './plan.js';
 
 export class Faults {

@@ -5,9 +5,9 @@
  * next one is not due for a minute.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Cluster } from '../../src/testing/real/cluster.js';
+import type { Cluster } from '../../test/processes/cluster.js';
 import { QUIET_AFTER_MS } from '../../src/store/escrow/rights-policy.js';
-import { statusOf } from '../../src/testing/real/status.js';
+import { statusOf } from '../../test/processes/status.js';
 
 const LISTEN_MS = 2_500;
 /** The delay before measuring, in which bounded counters finish moving rights and the last ACKs arrive. */

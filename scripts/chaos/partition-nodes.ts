@@ -3,9 +3,9 @@
  * that these requests can be cut too, each process redirects its connections to other nodes through the `Mesh`.
  */
 import { join } from 'node:path';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { freePort } from '../../test/processes/free-port.js';
 import { Mesh } from '../../src/testing/real/mesh.js';
-import { RegionProcess } from '../../src/testing/real/region-process.js';
+import { RegionProcess } from '../../test/processes/region-process.js';
 import type { ChaosOptions } from './run.js';
 
 const PARTITIONS = 12;

@@ -5,8 +5,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeStatus } from '../../src/node/cluster/status.js';
 import { Random } from '../../src/testing/random.js';
-import { BackgroundErrors } from '../../src/testing/real/background-errors.js';
-import type { RegionProcess } from '../../src/testing/real/region-process.js';
+import { BackgroundErrors } from '../../test/processes/background-errors.js';
+import type { RegionProcess } from '../../test/processes/region-process.js';
 import { PartitionClients } from './partition-clients.js';
 import { type PartitionChaosOptions, type PartitionNodes, prepareNodes } from './partition-nodes.js';
 import { PartitionSessionClient } from './partition-session.js';

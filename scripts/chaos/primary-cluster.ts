@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeStatus } from '../../src/node/cluster/status.js';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { freePort } from '../../test/processes/free-port.js';
 import { Mesh } from '../../src/testing/real/mesh.js';
-import { RegionProcess } from '../../src/testing/real/region-process.js';
+import { RegionProcess } from '../../test/processes/region-process.js';
 
 const BETWEEN_REGIONS_MS = 20;
 

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { PROGRAM } from '../../src/node/assembly/server-process.js';
-import { BackgroundErrors } from '../../src/testing/real/background-errors.js';
+import { BackgroundErrors } from '../../test/processes/background-errors.js';
 import type { PartitionChaosOptions } from './partition-nodes.js';
 import { type PrimaryChaosOutcome, PrimaryCluster, type PrimaryNode, until } from './primary-cluster.js';
 import { FAILOVER_AFTER_MS, FailoverRun } from './failover-run.js';

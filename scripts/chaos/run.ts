@@ -16,9 +16,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../src/client/database.js';
 import { Random } from '../../src/testing/random.js';
-import { Cluster } from '../../src/testing/real/cluster.js';
-import { waitUntilLinked, waitForComparisons, waitUntilEqual } from '../../src/testing/real/status.js';
-import { BackgroundErrors } from '../../src/testing/real/background-errors.js';
+import { Cluster } from '../../test/processes/cluster.js';
+import { waitUntilLinked, waitForComparisons, waitUntilEqual } from '../../test/processes/status.js';
+import { BackgroundErrors } from '../../test/processes/background-errors.js';
 import { Checker } from './checker.js';
 import { Faults } from './faults.js';
 import { Ledger } from './ledger.js';

@@ -1,4 +1,4 @@
-/** The nearest-rank definition of percentiles, as in `percentile_disc` of SQL. */
+/** The nearest-rank definition of percentiles, which SQL calls discrete. */
 
 /** The position, from 0, of the smallest of `count` values that has at least this share of them at or below it. */
 export function nearestRank(share: number, count: number): number {

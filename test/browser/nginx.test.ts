@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { freePort } from '../processes/free-port.js';
 import { blocksOf } from '../example-code.js';
 import { aNode, urlOf } from '../node/nodes.js';
 import { browser } from './running.js';

@@ -124,7 +124,7 @@ describe('the console of an operator, on a phone', () => {
     await db.lease('pbx-7', '1h');
     await page.getByText('pbx-7').waitFor();
     await db.lease('pbx-7', 0);
-    await page.getByText('pbx-7').waitFor({ state: 'detached' });
+    await expect.poll(() => page.getByText('pbx-7').count()).toBe(0);
   });
 
   it('saves a backup', async () => {

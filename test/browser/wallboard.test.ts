@@ -5,8 +5,8 @@ import { Centre } from '../../examples/call-centre/centre.js';
 import { eventsInOrder } from '../../examples/call-centre/events.js';
 import { parseCalls, readCalls, REGIONS } from '../../examples/call-centre/record.js';
 import { syntheticLines } from '../../examples/call-centre/synthetic.js';
-import { Cluster } from '../../src/testing/real/cluster.js';
-import { waitUntilLinked } from '../../src/testing/real/status.js';
+import { Cluster } from '../processes/cluster.js';
+import { waitUntilLinked } from '../processes/status.js';
 import { aClient, atTheEnd } from '../node/nodes.js';
 import { browser } from './running.js';
 

@@ -2,8 +2,8 @@
 import { expect, it, vi } from 'vitest';
 import { type Database, MerganserError } from '../../src/client/index.js';
 import type { NodeStatus } from '../../src/node/index.js';
-import { Cluster } from '../../src/testing/real/cluster.js';
-import { waitUntilEqual } from '../../src/testing/real/status.js';
+import { Cluster } from '../processes/cluster.js';
+import { waitUntilEqual } from '../processes/status.js';
 import { aClient, atTheEnd } from '../node/nodes.js';
 import { extent } from '../../property-tests/runs.js';
 

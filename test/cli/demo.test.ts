@@ -11,7 +11,7 @@ import { openerOf } from '../../src/cli/demo/pages.js';
 import { freePorts } from '../../src/cli/demo/ports.js';
 import { fit, lineOf } from '../../src/cli/demo/terminal.js';
 import { World } from '../../src/cli/demo/world.js';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { freePort } from '../processes/free-port.js';
 
 const COMMAND = new URL('../../dist/cli/merganser.js', import.meta.url).pathname;
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, vi } from 'vitest';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { freePort } from '../processes/free-port.js';
 import { aClient, atTheEnd } from '../node/nodes.js';
 import { extent } from '../../property-tests/runs.js';
 

@@ -10,7 +10,7 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { describe, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { freePort } from '../processes/free-port.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 
 const COMMAND = fileURLToPath(new URL('../../dist/cli/merganser.js', import.meta.url));

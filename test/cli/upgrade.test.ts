@@ -1,9 +1,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import { connect, type Database } from '../../src/client/index.js';
 import type { MerganserNode } from '../../src/node/index.js';
-import { Cluster } from '../../src/testing/real/cluster.js';
+import { Cluster } from '../processes/cluster.js';
 import { Pace } from '../../scripts/chaos/pace.js';
-import { waitUntilLinked } from '../../src/testing/real/status.js';
+import { waitUntilLinked } from '../processes/status.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { run } from './run.js';
 

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { SERVER_OPTIONS } from '../../src/cli/settings/server-options.js';
 import { readSettings } from '../../src/cli/settings/settings.js';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { freePort } from '../processes/free-port.js';
 import { blocksOf } from '../example-code.js';
 
 const CHART = fileURLToPath(new URL('../../deploy/helm/merganser', import.meta.url));

@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 // @ts-expect-error The example is JavaScript.
 import { startSwitch } from '../../examples/kamailio/telephony.mjs';
-import { Cluster } from '../../src/testing/real/cluster.js';
+import { Cluster } from '../processes/cluster.js';
 import { aClient, atTheEnd } from '../node/nodes.js';
 
 it("a subscriber has SIPp's figures through a restart and a cut, and a killed switch's calls end", async () => {

@@ -2,8 +2,8 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
-import { freePort } from '../../src/testing/real/free-port.js';
-import { RegionProcess } from '../../src/testing/real/region-process.js';
+import { freePort } from '../processes/free-port.js';
+import { RegionProcess } from '../processes/region-process.js';
 import { root } from '../example-code.js';
 import { aClient, aFolder, atTheEnd } from '../node/nodes.js';
 

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { getPriority } from 'node:os';
 import { expect, it } from 'vitest';
-import { freePort } from '../../src/testing/real/free-port.js';
-import { RegionProcess } from '../../src/testing/real/region-process.js';
+import { freePort } from '../processes/free-port.js';
+import { RegionProcess } from '../processes/region-process.js';
 import { atTheEnd } from '../node/nodes.js';
 
 it("a server lowers the priority of V8's threads, and of no others", async () => {

@@ -1,7 +1,7 @@
 /** Three server processes, each of which knows the others. */
 import { join } from 'node:path';
-import { freePort } from '../../src/testing/real/free-port.js';
-import { RegionProcess } from '../../src/testing/real/region-process.js';
+import { freePort } from '../processes/free-port.js';
+import { RegionProcess } from '../processes/region-process.js';
 import { atTheEnd } from './nodes.js';
 
 let clusters = 0;

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { freePort } from '../processes/free-port.js';
 
 /** A real S3 server. */
 export interface S3Server {

@@ -123,6 +123,6 @@ it('the programs of the manual, and the tests that import only entries of the pa
     readFileSync(join(project, '.cache/reports/built.json'), 'utf8'),
   );
   const failed = testResults.filter(({ status }) => status === 'failed').map(({ name }) => relative(project, name));
-  expect(failed, output.slice(-20_000)).toEqual([]);
+  expect(failed.length === 0 ? '' : `${failed.join()}\n${output.slice(-20_000)}`).toBe('');
   expect([numPendingTests, numPassedTests > 100]).toEqual([INTENDED.length, true]);
 }, 900_000);

@@ -1,13 +1,13 @@
 /** Rolling upgrade of real processes from the previous release (scripts/previous.ts) to the present build. */
 import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
-import { Cluster } from '../../src/testing/real/cluster.js';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { Cluster } from '../processes/cluster.js';
+import { freePort } from '../processes/free-port.js';
 import { Pace } from '../../scripts/chaos/pace.js';
 import { buildOf, commandOf, OLDEST, PREVIOUS as LATEST } from '../../scripts/previous.js';
-import { RegionProcess } from '../../src/testing/real/region-process.js';
+import { RegionProcess } from '../processes/region-process.js';
 import { PROGRAM } from '../../src/node/assembly/server-process.js';
-import { waitUntilLinked, waitUntilEqual } from '../../src/testing/real/status.js';
+import { waitUntilLinked, waitUntilEqual } from '../processes/status.js';
 import { aClient, atTheEnd } from '../node/nodes.js';
 import { RawClient } from '../node/frontends/redis/raw-client.js';
 import { aPreviousClient, PREVIOUS_PROGRAM as PREVIOUS } from './previous-build.js';

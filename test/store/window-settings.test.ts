@@ -1,9 +1,9 @@
 /** The stored widths of windows, and raised settings of windows and logs. */
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { Engine } from '../../src/store/engine.js';
 import { code } from '../error-code.js';
-import { createNode } from '../../src/node/index.js';
+import { exportKeys, importKeys } from '../../src/node/storage/export.js';
 
 const [MINUTE, DAY] = [60_000, 86_400_000];
 const ZONE = 'America/New_York';
@@ -24,13 +24,13 @@ function twoStores(): { us: Engine; eu: Engine; clock: { now: number }; sync: ()
 
 describe('the width of buckets', () => {
   it('is exported with the former ones', async () => {
-    const [from, to] = await Promise.all([createNode({ region: 'us' }), createNode({ region: 'eu' })]);
-    onTestFinished(async () => void (await Promise.all([from.close(), to.close()])));
-    from.store.window('w', { bucket: '1d', keep: '30d' }).add(5, Date.now() - 7 * DAY);
-    from.store.window('w', { bucket: '15m', keep: '30d' }).add(2);
-    await to.import(from.export());
-    expect(to.store.totals('w', { span: '2h' }).value().sum).toBe(2);
-    expect(code(() => to.store.totals('w', { span: '8d', step: '1h' }).value())).toBe('BAD_ARGUMENT');
+    const { us, eu, clock } = twoStores();
+    us.window('w', { bucket: '1d', keep: '30d' }).add(5);
+    clock.now += 7 * DAY;
+    us.window('w', { bucket: '15m', keep: '30d' }).add(2);
+    await importKeys(eu, exportKeys(us, ''), { replace: false, dryRun: false });
+    expect(eu.totals('w', { today: ZONE }).value().sum).toBe(2);
+    expect(() => eu.totals('w', { span: '8d', step: '1h' }).value()).toThrow(/bucket/);
   });
 
   it('makes every reader refuse a day that begins within a bucket', () => {

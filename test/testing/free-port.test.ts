@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { freePort } from '../../src/testing/real/free-port.js';
+import { freePort } from '../processes/free-port.js';
 
 it('gives a port only once, although nothing listens on it yet', async () => {
   const random = vi.spyOn(Math, 'random');

@@ -204,7 +204,8 @@ export function since(slots: Slots, head: number, covered: VersionVector): Entry
 /** Whether the cap dropped entries before a reader with the dots `covered` got them. Cleared entries do not count. */
 export function hasMissedEntries(slots: Slots, head: number, covered: VersionVector): boolean {
   const dropped = cellObject<LogState>(slots, head)?.droppedByCap;
-  for (let slot = head; dropped !== undefined && slot !== NO_SLOT;) {
+  if (dropped === undefined) return false;
+  for (let slot = head; slot !== NO_SLOT;) {
     const { actor, dot, value: mark, next } = slots.load(slot);
     if (mark < dot && dropped.get(actor) > Math.max(mark, covered.get(actor))) return true;
     slot = next;

@@ -3,8 +3,8 @@ import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
-import { freePort } from '../../../src/testing/real/free-port.js';
-import { RegionProcess } from '../../../src/testing/real/region-process.js';
+import { freePort } from '../../processes/free-port.js';
+import { RegionProcess } from '../../processes/region-process.js';
 import { run } from '../../cli/run.js';
 import { atTheEnd } from '../nodes.js';
 

@@ -11,7 +11,7 @@ import { engineOf } from '../../../src/store/engine.js';
 import { Rejection } from '../../../src/sync/membership/rejection.js';
 import { Sender } from '../../../src/sync/replication/sender.js';
 import { writeGoodbye } from '../../../src/sync/wire/message.js';
-import { freePort } from '../../../src/testing/real/free-port.js';
+import { freePort } from '../../processes/free-port.js';
 import { aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { aClientAt } from '../../client/wire.js';
 import { nextTurn } from '../../next-turn.js';

@@ -4,7 +4,7 @@ import { expect, it, vi } from 'vitest';
 import { ClusterFounding } from '../../../src/node/cluster/cluster-founding.js';
 import { createNode } from '../../../src/node/index.js';
 import { aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
-import { freePort } from '../../../src/testing/real/free-port.js';
+import { freePort } from '../../processes/free-port.js';
 
 async function aServerInUse(name: string) {
   const options = { node: name, data: await aFolder() };

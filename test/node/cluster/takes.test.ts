@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import type { MerganserError } from '../../../src/base/error.js';
-import { Cluster } from '../../../src/testing/real/cluster.js';
+import { Cluster } from '../../processes/cluster.js';
 import { aClient, atTheEnd } from '../nodes.js';
 
 const REGIONS = ['us', 'eu', 'ap'] as const;

@@ -4,7 +4,7 @@ import type { NodeStatus } from '../../../src/node/index.js';
 import { CacheEviction } from '../../../src/node/memory/cache-eviction.js';
 import type { MemoryLimit } from '../../../src/node/memory/memory-limit.js';
 import type { MemoryUse } from '../../../src/node/memory/process-memory.js';
-import { Cluster } from '../../../src/testing/real/cluster.js';
+import { Cluster } from '../../processes/cluster.js';
 import { store } from '../../store/a-store.js';
 import { aClient, atTheEnd } from '../nodes.js';
 

@@ -19,7 +19,7 @@ import { type Consumer, ConnectionMemory } from '../../../src/node/memory/connec
 import { connectionLimit } from '../../../src/node/memory/budgets.js';
 import type { NodeStatus } from '../../../src/node/index.js';
 import { Op } from '../../../src/protocol/methods.js';
-import { Cluster } from '../../../src/testing/real/cluster.js';
+import { Cluster } from '../../processes/cluster.js';
 import { aClosedNode, SECRET } from '../access/credentials.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { operation, RawClient } from '../raw-client.js';

@@ -7,7 +7,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../../src/client/index.js';
 import type { NodeStatus } from '../../../src/node/index.js';
 import { DiskSpillFile } from '../../../src/node/memory/spill-file.js';
-import { Cluster } from '../../../src/testing/real/cluster.js';
+import { Cluster } from '../../processes/cluster.js';
 import { run } from '../../example-code.js';
 import { aClient, aFolder, atTheEnd } from '../nodes.js';
 import { extent } from '../../../property-tests/runs.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { INITIAL_ACTOR } from '../../../src/base/actor.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { freePort } from '../../../src/testing/real/free-port.js';
+import { freePort } from '../../processes/free-port.js';
 import { nextTurn } from '../../next-turn.js';
 import { aFolder, withoutFailureDetection } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf, settled, storesOf } from './region.js';

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { extent } from '../../../property-tests/runs.js';
 import { closeFailureOf } from '../../../src/node/create-node.js';
 import type { MerganserNode, NodeOptions } from '../../../src/node/index.js';
-import { freePort } from '../../../src/testing/real/free-port.js';
+import { freePort } from '../../processes/free-port.js';
 import { aClient, aFolder } from '../nodes.js';
 import { aHolder, partitionsOf, settled, storesOf } from './region.js';
 

@@ -2,7 +2,7 @@
 import { Redis } from 'ioredis';
 import { describe, expect, it, vi } from 'vitest';
 import { DelayedLink, type MerganserNode, type NodeOptions } from '../../../src/node/index.js';
-import { freePort } from '../../../src/testing/real/free-port.js';
+import { freePort } from '../../processes/free-port.js';
 import { aFolder, aNode, atTheEnd, holdMessages, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from '../frontends/redis/raw-client.js';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { Redis, type RedisOptions } from 'ioredis';
 import { describe, expect, it, vi } from 'vitest';
 import type { MerganserNode, NodeOptions } from '../../../src/node/index.js';
-import { freePort } from '../../../src/testing/real/free-port.js';
+import { freePort } from '../../processes/free-port.js';
 import { aNode, atTheEnd, holdMessages, urlOf } from '../nodes.js';
 import { RawClient, type Reply } from '../frontends/redis/raw-client.js';
 

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { createNode, type MerganserNode } from '../../../src/node/index.js';
 import { Folder } from '../../../src/node/storage/disk.js';
 import { MemberFile } from '../../../src/node/storage/member-file.js';
-import { freePort } from '../../../src/testing/real/free-port.js';
+import { freePort } from '../../processes/free-port.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
 
 const PATIENCE = { timeoutMs: 60_000 };

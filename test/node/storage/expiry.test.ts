@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../../src/client/index.js';
-import { freePort } from '../../../src/testing/real/free-port.js';
-import { RegionProcess } from '../../../src/testing/real/region-process.js';
+import { freePort } from '../../processes/free-port.js';
+import { RegionProcess } from '../../processes/region-process.js';
 import { aClient, aNode, atTheEnd } from '../nodes.js';
 
 const HOUR = 3_600_000;

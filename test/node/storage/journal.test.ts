@@ -8,7 +8,7 @@ import { finish, type Steps } from '../../../src/base/steps.js';
 import { Folder } from '../../../src/node/storage/disk.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
 import { Random } from '../../../src/testing/random.js';
-import { store as aStore } from '../../store/a-store.js';
+
 import { ManualTimers } from '../manual-timers.js';
 import { FailingDisk } from './failing-disk.js';
 import { Machine } from './machine.js';

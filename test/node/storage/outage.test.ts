@@ -6,7 +6,7 @@ import type { Database } from '../../../src/client/index.js';
 import { createNode } from '../../../src/node/create-node.js';
 import { MemoryLimit } from '../../../src/node/memory/memory-limit.js';
 import type { NodeEnd } from '../../../src/node/assembly/node-options.js';
-import type { RegionProcess } from '../../../src/testing/real/region-process.js';
+import type { RegionProcess } from '../../processes/region-process.js';
 import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { threeRegions } from '../regions.js';
 import { extent } from '../../../property-tests/runs.js';

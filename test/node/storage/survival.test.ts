@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { Cluster } from '../../../src/testing/real/cluster.js';
+import { Cluster } from '../../processes/cluster.js';
 import { aClient, atTheEnd } from '../nodes.js';
 
 const REGIONS = ['us', 'eu'] as const;

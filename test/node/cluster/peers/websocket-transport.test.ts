@@ -6,7 +6,7 @@ import { Listener, type ListenerHandlers } from '../../../../src/node/assembly/l
 import { silentLog } from '../../../../src/node/runtime/log.js';
 import { WebSocketTransport } from '../../../../src/node/cluster/peers/websocket-transport.js';
 import { realTimers, type Timers } from '../../../../src/node/runtime/timers.js';
-import { freePort } from '../../../../src/testing/real/free-port.js';
+import { freePort } from '../../../processes/free-port.js';
 import { openAccess } from '../../open-access.js';
 import { atTheEnd } from '../../nodes.js';
 import { TimedLoop } from '../../timed-loop.js';

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { Redis } from 'ioredis';
 import { describe, expect, it, vi } from 'vitest';
 import { realTimers } from '../../../../src/node/runtime/timers.js';
-import { freePort } from '../../../../src/testing/real/free-port.js';
+import { freePort } from '../../../processes/free-port.js';
 import { aClosedNode, administer, aToken } from '../../access/credentials.js';
 import { aNode, atTheEnd, urlOf } from '../../nodes.js';
 import { aSilentSeed } from '../../silent-seed.js';

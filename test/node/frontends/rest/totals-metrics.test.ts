@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { expect, it, vi } from 'vitest';
-import { freePort } from '../../../../src/testing/real/free-port.js';
+import { freePort } from '../../../processes/free-port.js';
 import { aFolder, aNode, atTheEnd, urlOf } from '../../nodes.js';
 
 it('Prometheus gets each group as a series, whatever its text', async () => {

@@ -2,8 +2,8 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Database, LogPage } from '../../../../src/client/index.js';
 import { SubscriptionTable } from '../../../../src/client/subscriptions.js';
-import { Cluster } from '../../../../src/testing/real/cluster.js';
-import { waitUntilLinked, waitUntilEqual } from '../../../../src/testing/real/status.js';
+import { Cluster } from '../../../processes/cluster.js';
+import { waitUntilLinked, waitUntilEqual } from '../../../processes/status.js';
 import { aClientAt, Wire } from '../../../client/wire.js';
 import { aClient, aCluster, atTheEnd, urlOf } from '../../nodes.js';
 

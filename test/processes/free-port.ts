@@ -1,7 +1,7 @@
 /** Finds ports for test processes that must restart on the same port, and so cannot let the system choose one. */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { canListen } from '../../node/runtime/can-listen.js';
+import { canListen } from '../../src/node/runtime/can-listen.js';
 
 /**
  * Returns a random free port that is not in `taken`. The port is below the system's ephemeral range, so that no

@@ -6,7 +6,7 @@
  *   keeps its data only if `flags` name a folder for it.
  * - The process never outlives the test that started it (`abandon`).
  */
-import { PROGRAM, ServerProcess, type ServerProcessOptions } from '../../node/assembly/server-process.js';
+import { PROGRAM, ServerProcess, type ServerProcessOptions } from '../../src/node/assembly/server-process.js';
 
 export interface RegionOptions<Region extends string = string> extends ServerProcessOptions {
   readonly region: Region;

@@ -7,7 +7,7 @@
  */
 import path from 'node:path';
 import { freePort } from './free-port.js';
-import { Mesh } from './mesh.js';
+import { Mesh } from '../../src/testing/real/mesh.js';
 import { RegionProcess } from './region-process.js';
 
 export interface ClusterOptions<Region extends string> {
