@@ -453,6 +453,7 @@ export class Session implements NodeMessageHandler {
   /** Fails a call that the node would not understand. */
   #refuseUnsent({ kind, id }: Call | Subscription, { code, message }: MerganserError): void {
     if (kind === 'subscription') this.subscriptionRefused(id, code, message);
+    else if (kind === 'read') this.readFailed(id, code, message);
     else this.writeFailed(id, code, message);
   }
 

@@ -28,6 +28,7 @@ describe.each(['1', '4'])('with --partitions %s, a node', (partitions) => {
     const old = await aServer(PREVIOUS_PROGRAM, '--data', stopped);
     const writer = await aClient(old.url, { durable: 'disk' });
     await writeSamples(writer, old.url);
+    await writer.window('hours', { bucket: '1h' }).add(1);
     await writer.close();
     await old.kill();
     await cp(stopped, killed, { recursive: true, filter: (file) => !file.endsWith('lock') });
@@ -44,6 +45,14 @@ describe.each(['1', '4'])('with --partitions %s, a node', (partitions) => {
       await expectSamples(db, node.url);
       await db.bounded('account').decrement(1, { timeoutMs: 60_000 });
       expect(await db.bounded('account').value()).toBe(balance);
+      // A window learns its width, which does not prevent the rollback.
+      await db.window('hours', { bucket: '1h' }).add(1);
+      expect(await db.window('hours').sum(0, Number.MAX_SAFE_INTEGER)).toBe(101 - balance);
+      const width = await db.settings('hours').then(
+        (settings) => settings?.bucket,
+        ({ code }) => code,
+      );
+      expect(width).toBe(program === PROGRAM ? 3_600_000 : 'UNSUPPORTED_VERSION');
       await db.close();
       await node.stop();
     }
