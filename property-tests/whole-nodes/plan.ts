@@ -37,7 +37,9 @@ export interface Plan {
   readonly hasLargePartition: boolean;
   /** If set, these workloads run, instead of a random choice. */
   readonly workloads?: readonly string[];
-  /** If set, it follows the checks. */
+  /** So many times, `partitions` grows during the faults (split.ts). It needs disks, and suits the workload `calls`. */
+readonly splits?: number;
+/** If set, it follows the checks. */
   readonly finale?: Finale;
   /** If set, only these faults occur. */
   readonly faults?: readonly string[];

@@ -14,6 +14,7 @@ import { checkRecovery } from './recovery.js';
 import { converge, settle } from './settling.js';
 import { chooseWorkloads } from './workloads/index.js';
 import { PATIENCE_MS, type Process, World } from './world.js';
+import { split } from './split.js';
 
 /** A silent node counts as down after eight seconds. */
 const ATTACK_MS = 9_000;
@@ -78,7 +79,10 @@ async function runWorkloads(world: World): Promise<void> {
   const { loop, loops } = world;
   loop.after(6 * PATIENCE_MS, () => (world.failure ??= new CheckFailed('answers: a workload waits without end')));
   const checks = await Promise.all(chooseWorkloads(world).map((workload) => workload(world)));
-  await (world.plan.severity === 'any' ? attack(world) : attackInTurns(world));
+  const splitAll = async (): Promise<void> => {
+for (let left = world.plan.splits ?? 0; left > 0; left--) await split(world);
+};
+await Promise.all([world.plan.severity === 'any' ? attack(world) : attackInTurns(world), splitAll()]);
   world.say('HEAL');
   world.isHealed = true;
   world.network.cuts.clear();

@@ -19,6 +19,7 @@ import { EMPTY_BYTES, type Environment } from './environment/substitutes.js';
 import { Incidents, type Period } from './incidents.js';
 import { drawPlan, type Plan } from './plan.js';
 import type { Trial, Trials } from './promises.js';
+import { partitionOfKey } from '../../src/base/hash-slot.js';
 
 /** Longer than all timeouts of a node, such as the minute for which it distrusts a new member. */
 export const PATIENCE_MS = 150_000;
@@ -30,6 +31,8 @@ type InternalNode = MerganserNode & { readonly parts: NodeParts; readonly exit: 
 export interface Process extends Owner {
   node?: InternalNode;
   partitions?: Partitions;
+/** The number of partitions with which it has started. */
+layout?: number;
   /** Whether `ready` has resolved. */
   isReady?: boolean;
   /** Whether a `close` or `leave` is running. */
@@ -212,7 +215,7 @@ export class World implements Environment {
     this.runIn(process, async () => {
       this.say('REJOIN');
       const { closeForRejoin, startSuccessor } = this.program.import('node/create-node.js');
-      const node: object = await startSuccessor(await closeForRejoin(evicted), this.#optionsOf(name, false));
+      const node: object = await startSuccessor(await closeForRejoin(evicted), this.#optionsOf(name, false, process.layout));
       process.isEnding = process.isReady = false;
       await this.#serve(process, node as InternalNode);
     });
@@ -285,10 +288,10 @@ export class World implements Environment {
   }
 
   /** The running nodes' holdings of a partition that would outlive a crash of others. */
-  survivorsOf(partition: number): MerganserNode[] {
+  survivorsOf(partitionOrKey: number | string): MerganserNode[] {
     return this.running.flatMap((one) => {
       if (one.partitions === undefined) return holdingsOf(one).map(({ node }) => node);
-      const held = one.partitions.held.get(partition);
+      const held = one.partitions.held.get(typeof partitionOrKey === 'string' ? partitionOfKey(partitionOrKey, one.partitions.count) : partitionOrKey);
       return held?.state === 'serving' && held.copy?.node.isReady === true ? [held.copy.node] : [];
     });
   }
@@ -300,9 +303,10 @@ export class World implements Environment {
     for (const listener of this.onCrash) listener(ended, losesPower);
   }
 
-  #optionsOf(name: string, isUnnamed: boolean): NodeOptions {
-    const { copies, failoverAfterMs, fsync, hasDisks, partitions, regions, repairAfterMs } = this.plan;
-    const write: NodeLog['info'] = (context, message) => {
+  #optionsOf(name: string, isUnnamed: boolean, partitions = this.plan.partitions): NodeOptions {
+    const { copies, failoverAfterMs, fsync, hasDisks, regions, repairAfterMs } = this.plan;
+    (this.loop.current as Process).layout = partitions;
+const write: NodeLog['info'] = (context, message) => {
       if (message !== 'dialling again') this.say(`${message} ${JSON.stringify(context)}`);
       if ('code' in context && context.code === 'INTERNAL_ERROR')
         this.failure ??= new CheckFailed(`error: ${JSON.stringify(context)}`);
@@ -316,7 +320,7 @@ export class World implements Environment {
       advertise: [urlOf(name)],
       join: [...this.processes.keys()].filter((other) => other !== name).map(urlOf),
       ...(partitions > 1 && { partitions, copies, repairAfterMs, weight: 1 }),
-      ...(failoverAfterMs > 0 && { failoverAfterMs }),
+      ...(failoverAfterMs > 0 && { failoverAfterMs }),...(partitions > 1 && this.faults.includes('split') && { repartition: true }),
       maxMemory: this.#maxMemory,
       compress: false,
       eager: true,

@@ -23,3 +23,21 @@ export function parseCluster(name: string): { cluster: string; partitions: numbe
   const [cluster = '', partitions = 1] = name.split(SEPARATOR);
   return { cluster, partitions: Number(partitions) };
 }
+
+interface Layout {
+  readonly node: string;
+  readonly partitions: number;
+}
+
+/** Why two nodes with different partitions do not link. Both show this text, which must fit into a close frame. */
+export function describeLayouts(peer: Layout, own: Layout, isMember: boolean): string {
+  const [fewer, more] = peer.partitions < own.partitions ? [peer, own] : [own, peer];
+  if (isMember && more.partitions % fewer.partitions === 0)
+    return `to complete a split, restart ${fewer.node} with --partitions ${more.partitions} --repartition`;
+  return `restart the new node: ${peer.node} with --partitions ${own.partitions}, or ${own.node} with --partitions ${peer.partitions}`;
+}
+
+/** Whether a text has a result of `describeLayouts`. */
+export function isAboutLayouts(text = ''): boolean {
+  return /to complete a split, |restart the new node: /.test(text);
+}

@@ -10,7 +10,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   'Security:': 'secret-file tls-cert tls-key tls-ca no-tls plain-redis insecure allow-origin allow-host trust-proxy',
   'Users of an application:':
     'jwt-issuer jwt-audience jwt-allow jwks-url jwt-key-file jwt-secret-file jwt-issuer-file jwt-same-users-as',
-  'Partitions:': 'partitions copies threads weight machine repair-after move-rate',
+  'Partitions:': 'partitions repartition copies threads weight machine repair-after move-rate',
   'Objects:': 'objects objects-memory objects-disk',
   'Replication:': 'flush no-compress max-bandwidth',
   'Time limits:': 'join-timeout stop-timeout grace id-retention drop-after read-script-time',

@@ -56,8 +56,12 @@ export class PendingWrites extends PendingCalls {
   #sumRecord: ReplayState | undefined;
   /** By gauge: the increments that have timed out since the last welcome, and that no decrement has offset. */
   readonly #droppedAmounts = new Map<string, number>();
-  /** For each policy declaration that a node has refused: its promise (`Target.declaration`) → the error. */
-  readonly #refusedPolicies = new WeakMap<Promise<unknown>, MerganserError>();
+  /** The promise of each policy declaration (`Target.declaration`), with the error if a node has refused it. */
+declarations: WeakMap<Promise<unknown>, MerganserError | undefined> = new WeakMap();
+
+get records(): (ReplayState | undefined)[] {
+return [this.shareRecord, this.#policyRecord, this.#sumRecord];
+}
 
   /** Numbers and stores a new write to the key `target`, and queues it in the record that it affects, if any. */
   addWrite(target: Target, operation: Operation, durable: number, once?: string | number): Call {
@@ -65,7 +69,7 @@ export class PendingWrites extends PendingCalls {
     write.once = once;
     write.mayBeDone = typeof once === 'number';
     if (isShare(operation.code)) this.#noteCalled(this.shareRecord, write);
-    else if (operation.code === Op.store.declareCollection) this.#noteCalled(this.#policyRecord, write);
+    else if (operation.code === Op.store.declareCollection) { this.#noteCalled(this.#policyRecord, write); this.declarations.set(write.promise, undefined); }
     else this.#noteForSums(write);
     return write;
   }
@@ -135,7 +139,7 @@ export class PendingWrites extends PendingCalls {
       return error;
     });
     if (write?.operation.code === Op.store.declareCollection)
-      this.#refusedPolicies.set(write.promise, errorOf(code, message));
+      this.declarations.set(write.promise, errorOf(code, message));
   }
 
   /**
@@ -206,7 +210,7 @@ export class PendingWrites extends PendingCalls {
 
   /** The error with which the node has refused the policy of a target's collection, if it has. */
   refusalOf({ declaration }: Target): MerganserError | undefined {
-    return declaration && this.#refusedPolicies.get(declaration);
+    return declaration && this.declarations.get(declaration);
   }
 
   /**
@@ -225,17 +229,12 @@ export class PendingWrites extends PendingCalls {
 
   /** Removes and returns a write. The records drop it too, unless they have already applied it as executed. */
   forget(id: number): Call | undefined {
-    this.shareRecord.forget(id);
-    this.#policyRecord.forget(id);
-    this.#sumRecord?.forget(id);
+    for (const record of this.records) record?.forget(id);
     return this.removeCall(id);
   }
 
   #noteExecuted(id: number): void {
     this.executedUpTo = Math.max(this.executedUpTo, id);
-    if (!this.#hasRecords) return;
-    this.shareRecord.noteExecuted(id);
-    this.#policyRecord.noteExecuted(id);
-    this.#sumRecord?.noteExecuted(id);
+    if (this.#hasRecords) for (const record of this.records) record?.noteExecuted(id);
   }
 }

@@ -119,7 +119,7 @@ export class PendingCalls {
   /** The number of the last call. */
   lastId = 0;
   /** A lower bound of `answeredUpTo`. */
-  #answered = 0;
+  answered = 0;
 
   get size(): number {
     return this.#size;
@@ -127,8 +127,8 @@ export class PendingCalls {
 
   /** No call up to this number waits for an answer. For writes, the protocol calls it `acked`. */
   get answeredUpTo(): number {
-    while (this.#answered < this.lastId && this.get(this.#answered + 1) === undefined) this.#answered++;
-    return this.#answered;
+    while (this.answered < this.lastId && this.get(this.answered + 1) === undefined) this.answered++;
+    return this.answered;
   }
 
   /** All calls without an answer, oldest first. */
@@ -177,7 +177,7 @@ export class PendingCalls {
     if (previous === undefined) this.#buckets[at] = call.next;
     else previous.next = call.next;
     if (--this.#size < FEW_CALLS && this.#buckets.length > KEPT_BUCKETS) this.#resize(KEPT_BUCKETS);
-    if (id === this.#answered + 1) this.#answered = id;
+    if (id === this.answered + 1) this.answered = id;
     return call;
   }
 

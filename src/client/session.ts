@@ -243,7 +243,15 @@ export class Session implements NodeMessageHandler {
     this.#noteAnswer();
   }
 
-  /** Resolves once no operation waits for an answer. */
+  /** Takes the identity of a session whose store was split (partitions/fork.ts). */
+succeed(parent: Session): void {
+this.#chosenId = parent.#id;
+this.#nodeProcess = parent.#nodeProcess;
+this.#receivedAt = parent.#receivedAt;
+this.#sessionReads.lastToken = parent.#sessionReads.lastToken;
+}
+
+/** Resolves once no operation waits for an answer. */
   whenIdle(): Promise<void> {
     return this.#whenAnswered(() => this.queuedCount === 0);
   }

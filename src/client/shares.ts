@@ -32,7 +32,7 @@ type Repetitions = Map<string, Repetition>;
 
 /** Accumulates one kind of state. A write enters with `noteCalled`, and takes effect with `noteExecuted`. */
 export class ReplayState {
-  readonly #repetitions: Repetitions = new Map();
+  readonly repetitions: Repetitions = new Map();
   /** The writes that may not be executed yet, by number, oldest first. */
   readonly #waiting = new Map<number, Call>();
   readonly #apply: (repetitions: Repetitions, write: Call) => void;
@@ -44,7 +44,7 @@ export class ReplayState {
   }
 
   get isEmpty(): boolean {
-    return this.#repetitions.size === 0 && this.#waiting.size === 0;
+    return this.repetitions.size === 0 && this.#waiting.size === 0;
   }
 
   /** Records a write of the caller that no node has executed yet. */
@@ -64,18 +64,18 @@ export class ReplayState {
       if (write.id > id) break;
       if (!IN_PAGE) assert(write.id > this.#lastApplied, 'a record applies each write once, in order');
       this.#lastApplied = write.id;
-      this.#apply(this.#repetitions, write);
+      this.#apply(this.repetitions, write);
       this.#waiting.delete(write.id);
     }
   }
 
   /** The recorded share of a gauge. */
   amountOf(target: Target): number {
-    return this.#repetitions.get(shareKeyOf(target, ''))?.[1].n ?? 0;
+    return this.repetitions.get(shareKeyOf(target, ''))?.[1].n ?? 0;
   }
 
   all(): Repetition[] {
-    return [...this.#repetitions.values()];
+    return [...this.repetitions.values()];
   }
 }
 

@@ -24,8 +24,8 @@ export class Target {
    * reconnect or once the number was reused, so `numberOf` verifies it.
    */
   number = -1;
-  /** The partition of the key, once partitions/router.ts has computed it. */
-  partition: number | undefined;
+  /** The hash slot of the key, once partitions/router.ts has computed it. */
+  hashSlot: number | undefined;
   /**
    * Set by collection.ts if the target belongs to a collection: the write that declares the collection's policy (its
    * indexes and TTL). If the node refuses that write, the session rejects the queued writes to this target, and ends

@@ -36,6 +36,7 @@ import type { JointExit } from './runtime/this-thread.js';
 import { checkSpill } from './memory/spill-store.js';
 import { forgetFutureIncarnations } from './runtime/incarnation.js';
 import type { Predecessor } from './assembly/predecessor.js';
+import { finishSwap } from './storage/folder-swap.js';
 
 /**
  * Starts a node. Resolves when it is ready, or at once with `eager`. Errors: BAD_ARGUMENT for an unknown option,
@@ -138,7 +139,7 @@ async function startNode(
   let folder: Folder | undefined;
   try {
     if (options.data !== undefined) folder = await Folder.open(options.data);
-    if (folder !== undefined) await finishSettingAside(folder);
+    if (folder !== undefined) await prepareFolder(folder, options, listener);
     // Unlike `address`, this has the port that the system has selected.
     const listening = listener?.address;
     const saved = folder && (await MemberFile.read(folder));
@@ -167,6 +168,14 @@ async function startNode(
     await folder?.close();
     throw error;
   }
+}
+
+async function prepareFolder(folder: Folder, options: ResolvedOptions, listener: Listener | undefined): Promise<void> {
+await finishSettingAside(folder);
+await finishSwap(folder);
+if (options.repartition !== true) return;
+listener?.answerJoining(() => 'splitting its data folder');
+await (await import('./partitions/split/split-folder.js')).splitFolder(folder, options);
 }
 
 /** Warns of empty prefixes, which match all keys. They are valid, but may come from an unset shell variable. */

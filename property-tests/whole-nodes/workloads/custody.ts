@@ -4,7 +4,6 @@
  * Invariant: a crash excuses the loss of a write only if that process held it, no serving survivor does, and no disk
  * must have it. The excuse ends when a serving node shows the write again.
  */
-import { partitionOfKey } from '../../../src/base/hash-slot.js';
 import type { MerganserNode } from '../../../src/node/assembly/node.js';
 import type { Engine } from '../../../src/store/engine.js';
 import type { Store } from '../../../src/store/store.js';
@@ -31,7 +30,7 @@ export class Custody {
   readonly writes = new Map<number, Write>();
   readonly #world: World;
   readonly #key: string;
-  readonly #partition: number;
+  
   readonly #read: (store: Store) => readonly number[];
   #isOver = false;
   /** Since when each store has held each write. */
@@ -42,7 +41,7 @@ export class Custody {
   constructor(world: World, key: string, read: (store: Store) => readonly number[]) {
     this.#world = world;
     this.#key = key;
-    this.#partition = partitionOfKey(key, world.plan.partitions);
+    
     this.#read = read;
     world.onCrash.add((process) => this.#noteCrash(process));
     world.onFault.add(() => this.#lookEverywhere());
@@ -101,9 +100,8 @@ export class Custody {
 
   /** Returns since when the process has held each of its writes. */
   #look(process: Process): ReadonlyMap<number, number> {
-    const { plan } = this.#world;
-    const copy = process.partitions?.held.get(this.#partition)?.copy;
-    const [node, parts] = plan.partitions === 1 ? [process.node, process.node?.parts] : [copy?.node, copy?.parts];
+    const copy = process.partitions?.held.get(process.partitions.of(this.#key))?.copy;
+    const [node, parts] = process.partitions === undefined ? [process.node, process.node?.parts] : [copy?.node, copy?.parts];
     if (node === undefined || parts === undefined) return this.#heldAtEnd.get(process) ?? new Map();
     if (!this.#held.has(node.store)) this.#follow(process, node, parts.engine);
     return this.#lookInto(process, node);
@@ -149,15 +147,15 @@ export class Custody {
   }
 
   #isSurvivor(store: Store): boolean {
-    return this.#world.survivorsOf(this.#partition).some((node) => node.store === store);
+    return this.#world.survivorsOf(this.#key).some((node) => node.store === store);
   }
 
   #noteCrash(ended: Process): void {
     const world = this.#world;
     this.#lookEverywhere();
-    const survivors = world.survivorsOf(this.#partition).map(({ store }) => this.#held.get(store)?.since);
+    const survivors = world.survivorsOf(this.#key).map(({ store }) => this.#held.get(store)?.since);
     const hasFolder =
-      world.plan.hasDisks && (ended.partitions?.held.get(this.#partition)?.state ?? 'serving') === 'serving';
+      world.plan.hasDisks && (ended.partitions?.held.get(ended.partitions.of(this.#key))?.state ?? 'serving') === 'serving';
     const savedUntil = hasFolder ? world.incidents.lastSmoothRun(ended.name, SAVED_MS) : -1;
     const held = this.#look(ended);
     for (const [id, since] of held) {

@@ -334,6 +334,13 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     read: ([objectsSecretKey]) => ({ objectsSecretKey }),
   },
   {
+name: 'repartition',
+help: 'with --data, split a folder that has fewer partitions, or none; it cannot be undone',
+details: 'See [partitions.md](../operate/partitions.md#split-a-running-cluster)',
+defaultText: 'false',
+read: ([text]) => ({ repartition: isOn(text) }),
+},
+{
     name: 'copies',
     value: '<number>',
     help: 'how many nodes of each region hold a partition, and the bytes of an object',

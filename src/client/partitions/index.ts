@@ -15,17 +15,18 @@ import type { Session } from '../session.js';
 import type { Subscription } from '../subscriptions.js';
 import { Router } from './router.js';
 import { type Client, hasEnded, Sessions } from './sessions.js';
+import { settleWith, takeOver, writesOf } from './fork.js';
+import { Op } from '../../protocol/methods.js';
 
 /** Returns the replacements for the session and the connection. Throws `refusal` if it has another cause. */
 export function connect(refusal: MerganserError, ...client: Client): [Session, Connection] {
   const [first] = client;
   const count = partitionsIn(refusal);
   if (count === 0 || first instanceof Sessions) throw refusal;
-  const items = first.all().sort((a, b) => a.sequence - b.sequence);
-  // Such a session has used a cluster without partitions.
-  if (items.some(({ sent }) => sent) || first.position.highestAnswered > 0) throw refusal;
+  const ClientError = refusal.constructor as typeof MerganserError;
   const sessions = new Sessions(count, client);
   const router = new Router(sessions);
+sessions.onSplit = (parents) => router.succeed(parents, new ClientError('DISCONNECTED', 'the partition was split'));
   const withClientErrors =
     (method: Router['write']): Router['write'] =>
     (target, operation, options) => {
@@ -33,7 +34,7 @@ export function connect(refusal: MerganserError, ...client: Client): [Session, C
         return method(target, operation, options);
       } catch (error) {
         if (!(error instanceof MerganserError)) throw error;
-        return Promise.reject(new (refusal.constructor as typeof MerganserError)(error.code, error.message));
+        return Promise.reject(new ClientError(error.code, error.message));
       }
     };
   // The handles keep calling the first session.
@@ -42,9 +43,15 @@ export function connect(refusal: MerganserError, ...client: Client): [Session, C
     read: withClientErrors(router.read.bind(router)),
     subscribe: router.subscribe.bind(router),
   } as CallSink);
-  for (const item of items) {
+  // Unless it is new, the session has used the cluster before its split.
+const writes = writesOf(first);
+if (writes.size === 0 || writes.answeredUpTo > 0 || writes.all().some(({ sent }) => sent)) {
+for (const write of writes.all()) if (write.operation.code === Op.store.take) searchOnIfEmpty(first, write);
+router.fork(first, 0, 1);
+}
+for (const item of first.all().sort((a, b) => a.sequence - b.sequence)) {
     if (item.kind === 'subscription') moveSubscription(first, item);
-    else moveCall(first, router, item);
+    else if (!item.isInternal) moveCall(first, router, item);
   }
   sessions.connection.start();
   return [sessions as unknown as Session, sessions.connection];
@@ -52,31 +59,23 @@ export function connect(refusal: MerganserError, ...client: Client): [Session, C
 
 /** Repeats a call that the first session has queued. That session still handles its signal. */
 function moveCall(first: Session, router: Router, call: Call): void {
-  const { id, target, operation, durable } = call;
-  const aborted = new AbortController();
-  const limits = {
-    timeout: Math.max(1, Math.ceil(call.calledAt + call.timeout - performance.now())),
-    signal: aborted.signal,
-  };
-  call.timeout = Number.POSITIVE_INFINITY;
-  call.sent = true;
-  call.promise.catch(() => aborted.abort());
-  const isWrite = call.kind === 'write';
-  const outcome = isWrite
-    ? first.write(target, operation, {
-        ...limits,
-        ...operation.expiry,
-        durable: durabilityOf(durable),
-      })
-    : first.read(target, operation, limits);
-  const writes = router.declarations.get(outcome);
-  if (writes !== undefined) router.declarations.set(call.promise, writes);
-  const settle = (): void => {
-    if (!isWrite) return first.readDone(id, outcome);
-    first.writeResult(id, outcome);
-    first.writesDone(id, id);
-  };
-  outcome.then(settle, settle);
+const { id, kind, promise, target, operation } = call;
+call.sent = true;
+const outcome = first[kind](target, operation, takeOver(call));
+const settleRead = (): void => first.readDone(id, outcome);
+if (kind === 'read') return void outcome.then(settleRead, settleRead);
+const writes = router.declarations.get(outcome);
+if (writes !== undefined) router.declarations.set(promise, writes);
+writesOf(first).declarations.delete(promise);
+writesOf(first).forget(id);
+settleWith(call, outcome);
+}
+
+/** A take that was under way continues in one partition. If that has no match, others may. */
+function searchOnIfEmpty(first: Session, take: Call): void {
+const { settle, target, operation, durable } = take;
+take.settle = (taken) =>
+settle(taken ?? (take.isCancelled ? undefined : first.write(target, operation, { durable: durabilityOf(durable) })));
 }
 
 /** Repeats a subscription of the first session. That session still handles its timeout and its signal. */

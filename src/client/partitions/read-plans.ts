@@ -41,6 +41,10 @@ export function planRead(operation: Operation, count: number): ReadPlan | undefi
   return PLANS[operation.code]?.(operation, count);
 }
 
+export function hasPlan({ code }: Operation): boolean {
+return code in PLANS;
+}
+
 const PLANS: Readonly<Record<number, (operation: Operation, count: number) => ReadPlan>> = {
   [Op.store.version]: planKeyOperand,
   [Op.store.ttl]: planKeyOperand,
@@ -70,7 +74,7 @@ const PLANS: Readonly<Record<number, (operation: Operation, count: number) => Re
   }),
   [Op.store.closeSnapshot]: ({ value }, count) => {
     const ids = (value as string).split(SEPARATOR);
-    return { partitions: all(count), operandFor: (partition) => ids[partition] };
+    return { partitions: all(count), operandFor: (partition) => ids[partition] ?? '' };
   },
   [Op.store.snapshotRead]: planSnapshotRead,
   [Op.store.find]: planQuery,
@@ -144,7 +148,7 @@ function planSnapshotRead({ value }: Operation, count: number): ReadPlan {
   const read = (value as Uint8Array).subarray(reader.position);
   const operandFor = (partition: number): Uint8Array => {
     const writer = new Writer();
-    writer.string(ids[partition] as string);
+    writer.string(ids[partition] ?? '');
     writer.rest(read);
     return writer.finish();
   };

@@ -3,7 +3,7 @@ import { queueMicrotask } from '../real-time.js';
 import { Reader, Writer } from '../../base/bytes.js';
 import type { EncodedValue } from '../../base/encoded-value.js';
 import type { MerganserError } from '../../base/error.js';
-import { partitionOfKey } from '../../base/hash-slot.js';
+import { partitionOfKey, hashSlotOfKey, partitionOfHashSlot } from '../../base/hash-slot.js';
 import { MAX_CLIENT_MESSAGE_BYTES } from '../../base/limits.js';
 import { onAbort } from '../../base/abort.js';
 import { Op } from '../../protocol/methods.js';
@@ -14,40 +14,80 @@ import type { CallOptions, KeyWriteOptions, SubscriptionSettings } from '../call
 import { asError } from '../emitter.js';
 import { isSame } from '../same.js';
 import type { Target } from '../target.js';
-import { needsHashTag, operandOf, planRead, type ReadPlan } from './read-plans.js';
+import { needsHashTag, operandOf, planRead, type ReadPlan, hasPlan } from './read-plans.js';
 import { hasEnded, type Sessions } from './sessions.js';
+import { fork, settleWith, takeOver } from './fork.js';
+import type { Session } from '../session.js';
 
 export class Router {
   /** For the promise of each declaration of a policy, the promises of its writes, by partition. */
   readonly declarations: WeakMap<Promise<unknown>, Map<number, Promise<void>>> = new WeakMap();
   readonly #sessions: Sessions;
-  readonly #count: number;
+  
 
   constructor(sessions: Sessions) {
     this.#sessions = sessions;
-    this.#count = sessions.count;
+    }
+
+get #count(): number {
+return this.#sessions.count;
+}
+
+/** Continues the work of the sessions of an earlier layout. @param end closes them */
+succeed(parents: readonly (Session | undefined)[], end: MerganserError): void {
+for (const [partition, parent] of parents.entries()) {
+if (parent === undefined) continue;
+this.fork(parent, partition, parents.length);
+for (const call of parent.all()) {
+if (call.kind !== 'read' || call.isInternal || hasPlan(call.operation)) continue;
+settleWith({ settle: call.settle }, this.read(call.target, call.operation, takeOver(call)));
+call.settle = () => undefined;
+parent.readDone(call.id, undefined);
+}
+}
+for (const reopen of this.#sessions.subscriptions.values()) reopen();
+for (const parent of parents) parent?.close(end);
+}
+
+/** Moves the writes of the session that had `partition` of `count`. */
+fork(parent: Session, partition: number, count: number): void {
+if (!this.#sessions.hasHistory(parent)) return;
+const length = this.#count / count;
+const children = Array.from({ length }, (_, i) => this.#sessions.of(partition * length + i));
+fork(parent, children, (target, operation) => {
+const isTake = operation.code === Op.store.take;
+const partitions = isTake || operation.code === Op.store.declareCollection
+? partitionsOfCollection(operandOf(operation).name, this.#count)
+: [this.#partitionOfWrite(target, operation)];
+// Any child has the result of a take that was executed.
+return partitions.flatMap((one) => children[one - partition * length] ?? []).slice(0, isTake ? 1 : length);
+});
   }
 
   write(target: Target, operation: Operation, options: KeyWriteOptions | undefined): Promise<unknown> {
-    const { code, value } = operation;
+    const { code } = operation;
     if (code === Op.store.declareCollection) return this.#declare(target, operation, options);
     if (code === Op.store.take) {
-      const taken = this.#take(target, operation, options);
+      const taken = this.#takeInAnyLayout(target, operation, options);
       this.#sessions.longCalls.add(taken);
       return taken.finally(() => this.#sessions.longCalls.delete(taken));
     }
-    // The node refuses a transaction with keys of other partitions.
-    const partition =
-      code === Op.store.transaction
-        ? partitionOfKey(firstKeyOf(value as Uint8Array), this.#count)
-        : this.#partitionOf(target);
-    return this.#writeAt(partition, target, operation, options);
-  }
+    return this.#writeAt(this.#partitionOfWrite(target, operation), target, operation, options);
+}
+
+/** The node refuses a transaction with keys of other partitions. */
+#partitionOfWrite(target: Target, { code, value }: Operation): number {
+return code === Op.store.transaction ? partitionOfKey(firstKeyOf(value as Uint8Array), this.#count) : this.#partitionOf(target);
+}
 
   read(target: Target, operation: Operation, options: CallOptions | undefined): Promise<unknown> {
     const plan = planRead(operation, this.#count);
     if (plan === undefined) return this.#sessions.of(this.#partitionOf(target)).read(target, operation, options);
-    return this.#readAll(plan, target, operation, options).then(plan.merge ?? (([first]) => first));
+    const count = this.#count;
+return this.#readAll(plan, target, operation, options).then(plan.merge ?? (([first]) => first), (error: unknown) => {
+if (count === this.#count) throw error;
+return this.read(target, operation, options);
+});
   }
 
   subscribe(
@@ -56,9 +96,6 @@ export class Router {
     listener: (value: never) => void,
     options: SubscriptionSettings | undefined,
   ): () => void {
-    const { partitions, merge, operandFor } = planRead(operation, this.#count) ?? {
-      partitions: [this.#partitionOf(target)],
-    };
     // A subscription ends with its first part, because its values would be incomplete.
     const handleError = (error: MerganserError): boolean => {
       if (end.hasEnded()) end();
@@ -70,11 +107,12 @@ export class Router {
       for (const endPart of parts) endPart();
     };
     end.hasEnded = (): boolean => parts.some(hasEnded);
-    const merged =
+    const open = (settings: SubscriptionSettings | undefined): void => {
+const { partitions, merge, operandFor } = planRead(operation, this.#count) ?? { partitions: [this.#partitionOf(target)] };
+const merged =
       merge &&
       this.#merging(partitions.length, merge, (value) => end.hasEnded() || listener(value as never), handleError);
-    try {
-      for (const [i, partition] of partitions.entries()) {
+    for (const [i, partition] of partitions.entries()) {
         const received = merged === undefined ? listener : (value: never): void => merged(i, value);
         parts.push(
           this.#sessions
@@ -83,17 +121,18 @@ export class Router {
               this.#targetAt(partition, target),
               { ...operation, ...(operandFor && { value: operandFor(partition) }) },
               received,
-              { ...options, signal: undefined, handleError },
+              { ...settings, signal: undefined, handleError },
             ),
         );
       }
-    } catch (error) {
-      end();
-      throw error;
-    }
-    this.#sessions.subscriptions.add(parts);
     if (options?.signal !== undefined) parts.push(onAbort(options.signal, end));
-    return end;
+};
+this.#sessions.subscriptions.set(parts, () => {
+for (const endPart of parts.splice(0)) endPart();
+open({ ...options, timeout: undefined });
+});
+try { open(options); } catch (error) { end(); throw error; }
+return end;
   }
 
   /** Returns a function that receives the value of one part. The listener is called once all parts have a value. */
@@ -129,22 +168,17 @@ export class Router {
   }
 
   #partitionOf(target: Target): number {
-    return (target.partition ??= partitionOfKey(target.key, this.#count));
+    return partitionOfHashSlot((target.hashSlot ??= hashSlotOfKey(target.key)), this.#count);
   }
 
   /** Makes a target of a collection depend on the declaration in this partition. */
   #targetAt(partition: number, target: Target): Target {
-    if (target.declaration === undefined) return target;
-    const { type, key, options } = target;
-    return {
-      type,
-      key,
-      options,
-      number: -1,
-      partition,
-      declaration: this.declarations.get(target.declaration)?.get(partition),
-    };
-  }
+    const writes = target.declaration && this.declarations.get(target.declaration);
+if (writes === undefined) return target;
+const { type, key, options, hashSlot } = target;
+// After a split, any of the former partitions stands in.
+return { type, key, options, number: -1, hashSlot, declaration: writes.get(partition) ?? [...writes.values()][0] };
+}
 
   #writeAt<T>(
     partition: number,
@@ -153,7 +187,7 @@ export class Router {
     options: KeyWriteOptions | undefined,
   ): Promise<T> {
     // A declaration without writes was refused by this client.
-    if (target.declaration !== undefined && !this.declarations.has(target.declaration))
+    if (target.declaration !== undefined && !this.declarations.has(target.declaration) && !this.#sessions.hasSent(target.declaration))
       return target.declaration as Promise<T>;
     return this.#sessions.of(partition).write(this.#targetAt(partition, target), operation, options);
   }
@@ -186,7 +220,15 @@ export class Router {
     return declared;
   }
 
-  /** Finds the first match of each partition, and takes from the partition with the best one. */
+  async #takeInAnyLayout(target: Target, operation: Operation, options: KeyWriteOptions | undefined): Promise<unknown> {
+const count = this.#count;
+const taken = await this.#take(target, operation, options).catch((error: MerganserError) => {
+if (count === this.#count || error.code !== 'DISCONNECTED' || error.mayBeDone) throw error;
+});
+return taken === undefined && count !== this.#count ? this.#takeInAnyLayout(target, operation, options) : taken;
+}
+
+/** Finds the first match of each partition, and takes from the partition with the best one. */
   async #take(target: Target, operation: Operation, options: KeyWriteOptions | undefined): Promise<unknown> {
     const { name, query, waiter } = operandOf(operation);
     const partitions = partitionsOfCollection(name, this.#count);

@@ -6,7 +6,7 @@ import type { MerganserError } from '../../base/error.js';
 import type { Welcome } from '../../protocol/answer.js';
 import { Op } from '../../protocol/methods.js';
 import { operationOf } from '../../protocol/operation-codec.js';
-import { CLIENT_HELLO, FRAMES, FrameWriter, readFrames } from '../../protocol/partitions/frames.js';
+import { CLIENT_HELLO, FRAMES, FrameWriter, readFrames, pageWithCount, partitionsIn } from '../../protocol/partitions/frames.js';
 import { CLIENT_PROTOCOL, encodeBye, encodeHello, encodeRenewal } from '../../protocol/request.js';
 import { randomId, type Settings } from '../connect-options.js';
 import type { Connection, ConnectionEvents } from '../connection.js';
@@ -14,27 +14,28 @@ import type { Session, SessionEvents } from '../session.js';
 import type { Socket } from '../socket.js';
 import { afterThisTurn } from '../turn.js';
 import { type Link, PartitionSession, type SessionOwner } from './partition-session.js';
+import { writesOf } from './fork.js';
 
 /** How often the sessions learn that their connection is alive. */
 const ALIVE_MS = 1000;
 
 export class Sessions implements SessionOwner {
-  readonly count: number;
+  count: number;
   readonly name: string;
   readonly connection: Connection;
   link: Link | undefined;
   definitions = 0;
-  /** For each subscription, the functions that end its parts. */
-  readonly subscriptions: Set<readonly (() => void)[]> = new Set();
+  /** For each subscription, the functions that end its parts, and one that opens them anew. */
+  readonly subscriptions: Map<readonly (() => void)[], () => void> = new Map();
   /** The calls that take several round trips. */
   readonly longCalls: Set<Promise<unknown>> = new Set();
-  /** The session with which the client has begun. No node has accepted it. */
+  /** The session with which the client has begun.  */
   readonly #first: Session;
   readonly #settings: Settings;
   readonly #report: (error: Error) => void;
   #id = randomId();
   /** By partition. */
-  readonly #sessions: (PartitionSession | undefined)[];
+  #sessions: (PartitionSession | undefined)[];
   /** The sessions with calls of this turn. */
   readonly #unflushed: Session[] = [];
   #socket: Socket | undefined;
@@ -43,6 +44,8 @@ export class Sessions implements SessionOwner {
   #turnTime: number | undefined;
   #closeError: MerganserError | undefined;
   noteMissing: (writes: number) => void = () => undefined;
+/** Called after `count` has grown, with the former sessions by partition. */
+onSplit: (parents: readonly (Session | undefined)[]) => void = () => undefined;
 
   constructor(count: number, [first, connection, urls, settings, events, report]: Client) {
     this.count = count;
@@ -70,7 +73,19 @@ export class Sessions implements SessionOwner {
   }
 
   newSession(events: SessionEvents): Session {
-    return new (this.#first.constructor as typeof Session)(this.#settings, events);
+    const session = new (this.#first.constructor as typeof Session)(this.#settings, events);
+writesOf(session).declarations = writesOf(this.#first).declarations;
+return session;
+}
+
+/** Whether a declaration of a policy was sent by one session, and not by the router. */
+hasSent(declaration: Promise<unknown>): boolean {
+return writesOf(this.#first).declarations.has(declaration);
+}
+
+/** Whether the successors of a session need anything of it. */
+hasHistory(session: Session): boolean {
+return session.position.lastId > 0 || this.#settings.read === 'session';
   }
 
   flushSoon(session: Session): void {
@@ -92,7 +107,7 @@ export class Sessions implements SessionOwner {
 
   /** A subscription ends with its first part, because its values would be incomplete. */
   #removeEndedSubscriptions(): void {
-    for (const parts of this.subscriptions) {
+    for (const parts of this.subscriptions.keys()) {
       if (!parts.some(hasEnded)) continue;
       this.subscriptions.delete(parts);
       for (const end of parts) end();
@@ -179,7 +194,7 @@ export class Sessions implements SessionOwner {
     socket.events = { ...events, received };
     const hello = encodeHello({
       version: CLIENT_PROTOCOL,
-      session: this.#id,
+      session: this.#id,page: pageWithCount(this.count, this.#id),
       acked: 0,
       isResumed: false,
       hasExtensions: true,
@@ -202,7 +217,21 @@ export class Sessions implements SessionOwner {
   }
 
   closingError(code: string, message: string): void {
-    this.#first.closingError(code, message);
+    const isPlain = code === 'MALFORMED_MESSAGE' && message.includes(`kind ${CLIENT_HELLO}`);
+const count = isPlain ? 1 : partitionsIn({ name: code, message });
+const isSplit = count > 0 && Math.max(count, this.count) % Math.min(count, this.count) === 0;
+if (!isSplit) return this.#first.closingError(code, message);
+if (count > this.count) this.#split(count);
+// Sessions cannot be joined again, so the client looks for a node that is split.
+this.#first.closingError('NOT_READY', `the cluster is being split into ${this.count} partitions`);
+}
+
+#split(count: number): void {
+this.detach();
+const parents = this.#sessions.map((one) => one?.session);
+this.count = count;
+this.#sessions = Array.from({ length: count });
+this.onSplit(parents);
   }
 
   noteReceived(): void {

@@ -56,6 +56,7 @@ import { describeLostSender, LateTransfers, type PeerProgress } from './late-tra
 import { MAX_ATTEMPTS, phaseOf } from './seed-phase.js';
 import { isRedundant, type SeedStatus } from './status.js';
 import type { Timers } from '../runtime/timers.js';
+import { isAboutLayouts } from '../../base/cluster-name.js';
 
 /** Interval at which a changed `reason` is logged. */
 const LOG_MS = 3_000;
@@ -342,6 +343,8 @@ export class Readiness {
   /** Why the node still waits for a seed; undefined if the seed has sent its data or is not expected to send it. */
   #seedBlocker(seed: SeedStatus): Blocker | undefined {
     const { url, code, failures, trouble } = seed;
+// During a split, a seed with the other layout counts as cut off.
+if (isAboutLayouts(trouble) && code === 'WRONG_CLUSTER' && this.#options.hasOwnData()) return undefined;
     switch (phaseOf(seed)) {
       case 'sentAll':
         return undefined;

@@ -137,13 +137,15 @@ function parseReport(value: unknown, count: number): DatedReport | undefined {
   const { incarnation, at, machine, weight, states, ending, lastDot } = value;
   if (typeof incarnation !== 'number' || typeof at !== 'number' || typeof machine !== 'string') return undefined;
   if (typeof weight !== 'number' || !Number.isFinite(weight) || weight <= 0) return undefined;
-  if (typeof states !== 'string' || states.length !== count) return undefined;
+  if (typeof states !== 'string' || count % states.length !== 0) return undefined;
+// A node that is not split yet has all partitions within its old ones.
+const letters = states.replaceAll(/./g, (letter) => letter.repeat(count / states.length));
   return {
     incarnation,
     at,
     machine,
     weight,
-    states: states.split('').map((letter) => COPY_STATES.find((state) => state.startsWith(letter))),
+    states: letters.split('').map((letter) => COPY_STATES.find((state) => state.startsWith(letter))),
     ending: ENDINGS.find((one) => one === ending),
     ...(typeof lastDot === 'number' && { lastDot }),
   };

@@ -107,7 +107,12 @@ export class MemberFile {
     }
   }
 
-  static remove(disk: Disk): Promise<void> {
+  static async copy(from: Disk, to: Disk): Promise<void> {
+const saved = await MemberFile.read(from);
+if (saved !== undefined) await replaceFile(to, saved);
+}
+
+static remove(disk: Disk): Promise<void> {
     return disk.remove(NAME);
   }
 
@@ -195,7 +200,7 @@ export class MemberFile {
   /** Writes the file. After a failure, logs it and lets `ensureSaved` retry in RETRY_MS. */
   async #save(members: SavedMembers, essentials: string, now: number): Promise<void> {
     try {
-      await this.#replaceFile(members);
+      await replaceFile(this.#disk, members);
       this.#writtenEssentials = essentials;
     } catch (error) {
       this.#lastCompared = undefined;
@@ -206,20 +211,21 @@ export class MemberFile {
     }
   }
 
+}
+
   /** Replaces the file atomically, by writing a temporary file and renaming it. */
-  async #replaceFile(saved: SavedMembers): Promise<void> {
-    await this.#disk.remove(NEXT_NAME);
-    const file = await this.#disk.create(NEXT_NAME);
+  async function replaceFile(disk: Disk, saved: SavedMembers): Promise<void> {
+    await disk.remove(NEXT_NAME);
+    const file = await disk.create(NEXT_NAME);
     try {
       await file.append(new RecordEncoder().encode(new TextEncoder().encode(JSON.stringify(saved))));
       await file.sync();
     } finally {
       await file.close();
     }
-    await this.#disk.rename(NEXT_NAME, NAME);
-    await this.#disk.sync();
+    await disk.rename(NEXT_NAME, NAME);
+    await disk.sync();
   }
-}
 
 /** The contents that the node with this name has saved; undefined if it has not used the folder. */
 export function membersOf(saved: SavedMembers, name: string): SavedMembers | undefined {

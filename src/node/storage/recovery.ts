@@ -279,6 +279,7 @@ function unsupportedData(name: string, { message }: MerganserError): MerganserEr
 function describeOtherCluster(stored: string, given: string): string {
   const [file, node] = [parseCluster(stored), parseCluster(given)];
   if (file.cluster !== node.cluster) return `belongs to cluster ${stored}, not ${given}: correct --cluster or --data`;
-  const cause = `was written with --partitions ${file.partitions}, not ${node.partitions}`;
-  return `${cause}: give --data an empty folder, or start with --partitions ${file.partitions} if you need the data in this one`;
+  const split = node.partitions % file.partitions === 0 ? '. To split it for good, add --repartition' : '';
+const cause = `was written with --partitions ${file.partitions}, not ${node.partitions}`;
+  return `${cause}: give --data an empty folder, or start with --partitions ${file.partitions} if you need the data in this one${split}`;
 }

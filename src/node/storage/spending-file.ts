@@ -31,6 +31,7 @@ import {
   type Header,
   HEADER_BYTES,
 } from './spending-format.js';
+import type { Folder } from './disk.js';
 
 const NAME = /^\d+\.(?:spending|overdrafts)$/;
 /** Removing a seal blocks the node for one fsync, so a file is sealed only after this long without spending. */
@@ -339,12 +340,12 @@ export class SpendingFile implements SpendingRecord {
     await rewriteHeader(this.#path, header).catch(() => undefined);
   }
 
-  #identityOf({ dev, ino, birthtimeNs }: fs.BigIntStats): Header {
+  #identityOf(stats: fs.BigIntStats): Header {
     const { bootId } = this.#options;
     return {
       owner: hashText(this.#replica.node),
-      inode: `${ino} ${birthtimeNs}`,
-      pageCache: bootId && `${bootId} ${dev}`,
+      inode: inodeOf(stats),
+      pageCache: bootId && `${bootId} ${stats.dev}`,
     };
   }
 
@@ -360,5 +361,26 @@ async function rewriteHeader(path: string, header: Header): Promise<void> {
     await promisify(fs.fdatasync)(fd);
   } finally {
     fs.close(fd, () => undefined);
+  }
+}
+
+function inodeOf({ ino, birthtimeNs }: fs.BigIntStats): string {
+  return `${ino} ${birthtimeNs}`;
+}
+
+/** For a split. The copy of an original counts as one, because the store of the original never runs again. */
+export async function copySpendingFiles(from: Folder, to: Folder): Promise<void> {
+  for (const name of (await from.names()).filter((one) => NAME.test(one))) {
+    const inodeIn = async ({ path }: Folder): Promise<string> => inodeOf(await fs.promises.stat(join(path, name), { bigint: true }));
+    const bytes = await fs.promises.readFile(join(from.path, name));
+    const { header } = decodeSpending(bytes);
+    const file = await to.create(name);
+    try {
+      if (header.inode === (await inodeIn(from))) bytes.write(encodeHeader({ ...header, inode: await inodeIn(to) }));
+      await file.append([bytes]);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
   }
 }

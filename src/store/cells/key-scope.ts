@@ -21,7 +21,11 @@ export class KeyScope {
     this.count = count;
   }
 
-  /** Errors: CROSS_PARTITION. */
+  has(key: string): boolean {
+return partitionOfKey(key, this.count) === this.#partition;
+}
+
+/** Errors: CROSS_PARTITION. */
   check(key: string): void {
     if (key === this.#accepted || isReservedName(key)) return;
     const partition = partitionOfKey(key, this.count);

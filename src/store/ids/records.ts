@@ -106,7 +106,11 @@ export class Records {
     return this.#bySubject.get(kind)?.get(subject) ?? NONE;
   }
 
-  hasAny(kind: RecordKind): boolean {
+  named(name: string): IdRecord | undefined {
+return this.#byName.get(name);
+}
+
+hasAny(kind: RecordKind): boolean {
     return this.#bySubject.get(kind)?.size !== 0;
   }
 

@@ -20,7 +20,7 @@ import type { Originals } from './originals.js';
 import { type IdLimits, RecordCleanup } from './record-cleanup.js';
 import { RECORD_PREFIX, Records } from './records.js';
 import { TakeBack } from './take-back.js';
-import { Takes } from './takes.js';
+import { Takes, type Removal } from './takes.js';
 import { startOrEvict } from '../cluster-view.js';
 
 const SWEEP_MS = 200;
@@ -59,7 +59,22 @@ export class WriteIds {
     return this.#records.bytes;
   }
 
-  /** Whether this replica shows a write that some node will take back. */
+  /** The part of `bytes` for ids whose keys are no longer known. */
+get pageBytes(): number {
+this.#duplicates.update();
+return this.#records.pageBytes;
+}
+
+/** The keys that a record concerns. Empty if it does not tell, and for other reserved names. */
+keysOfRecord(name: string): string[] {
+this.#duplicates.update();
+const record = this.#records.named(name);
+if (record === undefined || ['page', 'originals'].includes(record.queue.kind)) return [];
+const [content] = this.#records.contentOf<[Effect[] | Removal]>(record);
+return Array.isArray(content) ? content.map(([, key]) => key) : [content.key];
+}
+
+/** Whether this replica shows a write that some node will take back. */
   get hasDuplicates(): boolean {
     this.#duplicates.update();
     return this.#records.queues.size > 0 && this.#duplicates.areAnyDue;

@@ -34,7 +34,7 @@
  * All checks come before any data of the peer is used.
  */
 import type { Reader } from '../../base/bytes.js';
-import { parseCluster } from '../../base/cluster-name.js';
+import { parseCluster, describeLayouts } from '../../base/cluster-name.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_START_AHEAD_MS } from '../../base/limits.js';
 import { PROTOCOL } from '../../base/protocol-version.js';
@@ -155,7 +155,9 @@ export class Admission {
   #receiveHello(link: Link, hello: Hello, now: number): VersionVector | undefined {
     // The identity in HELLO is only a claim. It is proven once `#admitIfBothProved` has admitted the peer.
     link.process = { node: hello.node, incarnation: hello.incarnation, key: hello.key };
-    checkClusterAndClock(hello, this.#replica.node, this.#options);
+    // A member that has lost its data, and has a wrong flag, is no reason to split the others.
+const isMember = this.#knownRow(hello.node) !== undefined && hello.vv.length > 0;
+checkClusterAndClock(hello, this.#replica.node, isMember, this.#options);
     link.protocol = Math.min(hello.protocol, this.#options.protocol ?? PROTOCOL);
     link.usesZstd = hello.hasZstd === true && this.#options.compression?.hasZstd === true;
     checkProtocol(link, this.#replica);
@@ -299,11 +301,10 @@ export function checkProtocol(link: Link, replica: Replica): void {
 }
 
 /** Refuses a peer of another cluster, or with a very different clock. Errors: WRONG_CLUSTER, CLOCK_SKEW. */
-function checkClusterAndClock(hello: Hello, ownName: string, { cluster, maxSkewMs, wall }: AdmissionOptions): void {
+function checkClusterAndClock(hello: Hello, ownName: string, isMember: boolean, { cluster, maxSkewMs, wall }: AdmissionOptions): void {
   if (hello.cluster !== cluster) {
     const [theirs, own] = [parseCluster(hello.cluster), parseCluster(cluster)];
-    // Both nodes show this text, and neither knows which one is wrong. It must fit into a close frame.
-    const remedy = `restart the new node: ${hello.node} with --partitions ${own.partitions}, or ${ownName} with --partitions ${theirs.partitions}`;
+    const remedy = describeLayouts({ ...theirs, node: hello.node }, { ...own, node: ownName }, isMember);
     const clusters = `${hello.node} is in cluster "${hello.cluster}", ${ownName} in "${cluster}"`;
     throw new MerganserError('WRONG_CLUSTER', theirs.cluster === own.cluster ? remedy : clusters);
   }

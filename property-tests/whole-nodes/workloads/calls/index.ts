@@ -11,7 +11,7 @@ import { type Truth, Wallboard } from './wallboard.js';
 
 export const calls: Workload = async (world) => {
   const { loop, plan, random } = world;
-  const customers = (plan.partitions > 1 ? ['a', 'b'] : ['a']).map((name) => ({
+  const customers = (plan.partitions > 1 || plan.splits !== undefined ? ['a', 'b'] : ['a']).map((name) => ({
     account: new Account(world, name),
     attempts: new Attempts(world, name),
   }));

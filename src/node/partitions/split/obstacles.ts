@@ -1,0 +1,35 @@
+/** What a split cannot carry. `upgrade-check` asks the running node, and the split itself checks again. */
+import { hasHashTag } from '../../../base/hash-slot.js';
+import { POLICY_PREFIX } from '../../../store/collections/policy.js';
+import type { Engine } from '../../../store/engine.js';
+import { idBudget } from '../../memory/budgets.js';
+
+export function obstaclesOfCount(from: number, to: number): string[] {
+  if (to % from === 0) return [];
+  return [`${from} partitions can only be split into a multiple, such as ${2 * from}; ${to} need a new cluster`];
+}
+
+/** For a store without partitions. */
+export function obstaclesOfKeys(engine: Engine): string[] {
+  const policies = POLICY_PREFIX.slice(1);
+  const unique = engine
+    .reservedNames(policies)
+    .map((name) => name.slice(policies.length))
+    .filter((name) => !hasHashTag(name) && engine.collection(name).policy().unique !== undefined)
+    .map(
+      (name) =>
+        `the collection ${JSON.stringify(name)} has a unique index: remove that, or move the documents to a name with a hash tag`,
+    );
+  const databases = [...engine.replica.keyCounts.ofDatabase].flatMap((keys, database) =>
+    database > 0 && keys > 0 ? `the Redis database ${database} has ${keys} keys: MOVE them to database 0` : [],
+  );
+  return [...unique, ...databases];
+}
+
+/** The hash of an id does not tell its key, so each new partition gets all. @param bytes of all these copies */
+export function obstaclesOfIds(bytes: number, maxMemory: number): string[] {
+  if (bytes <= idBudget(maxMemory)) return [];
+  const [needed, budget] = [Math.ceil(bytes / 1e6), Math.floor(idBudget(maxMemory) / 1e6)];
+  const remedy = 'split in smaller steps, raise --max-memory, or run with a shorter --id-retention first';
+  return [`the ids of recent writes would take ${needed} MB, and may take ${budget} MB: ${remedy}`];
+}
