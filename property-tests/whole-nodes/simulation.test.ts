@@ -5,7 +5,7 @@ import { extent, seeds, SOAK } from '../runs.js';
 import { NODE_BREAKS } from './breaks.js';
 import { Client } from './clients.js';
 import { Program } from './environment/program.js';
-import { SCARCE_BYTES } from './plan.js';
+import { SCARCE_BYTES, AMPLE_BYTES } from './plan.js';
 import { CAMPAIGN_SEEDS, describeTrials, type Trials, untried } from './promises.js';
 import { runNodeSeed } from './simulation.js';
 import type { World } from './world.js';
@@ -33,7 +33,12 @@ describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
     expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, trials })).toBeUndefined();
   });
 
-  it('has put each promise to the test in these seeds', () => {
+  it.each(seeds(extent(4, 500)))('finds no fault in a split with seed %i', async (seed) => {
+const plan = { workloads: ['calls'], severity: 'any', hasDisks: true, roomBytes: AMPLE_BYTES, splits: 1 } as const;
+expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, plan })).toBeUndefined();
+});
+
+it('has put each promise to the test in these seeds', () => {
     process.stdout.write(`put to the test: ${describeTrials(trials)}\n`);
     expect(untried(trials)).toEqual([]);
   });

@@ -12,7 +12,7 @@ import { uploadText } from '../upload.js';
 import { readDocumentKey } from '../../base/collection-name.js';
 import { MAX_NAME_BYTES } from '../../base/limits.js';
 
-/** Their content ends with the connections of its writers, who set it again at the target. */
+/** Their content ends with the connections of its writers, who set it again. Leased members are copied apart. */
 export const SESSION_TYPES: ReadonlySet<string> = new Set(['gauge', 'presence']);
 const BATCH_CHARACTERS = 1 << 19;
 /** Errors that are about one key, and not about the state of the target. */
@@ -34,7 +34,9 @@ export class CopyTarget {
   readonly refused: Map<string, string> = new Map();
   /** The collections of the copied documents. */
   readonly collections: Set<string> = new Set();
-  copied = 0;
+  /** The presences that have members. */
+readonly presences: Set<string> = new Set();
+copied = 0;
   isComplete = false;
 
   constructor(node: string, hasPartitions: boolean) {
@@ -80,7 +82,9 @@ export class CopyTarget {
 
   async #addKey(change: ChangedKey, text: string): Promise<void> {
     const { key, type, more } = change;
-    if (SESSION_TYPES.has(type)) return;
+    if (type === 'presence' && (change.value as unknown[]).length > 0) this.presences.add(key);
+else this.presences.delete(key);
+if (SESSION_TYPES.has(type)) return;
     const collection = type === 'map' ? readDocumentKey(key)?.[0] : undefined;
     if (collection !== undefined && Buffer.byteLength(collection) <= MAX_NAME_BYTES && !/\p{Cs}/u.test(collection))
       this.collections.add(collection);
@@ -129,7 +133,7 @@ export class CopyTarget {
 
   /** Rights cannot be imported, so the target reaches the value by spending its own. */
   async #setBounded({ key, value, bounds, expireAt }: ChangedKey): Promise<void> {
-    if (bounds === undefined) throw new MerganserError('BAD_VALUE', 'the export lacks its bounds; create it again');
+    if (bounds === undefined) throw new MerganserError('BAD_VALUE', 'the export lacks its bounds; upgrade the source');
     const settings = new URLSearchParams(
       Object.entries(bounds.original ?? bounds).map(([name, n]): [string, string] => [name, `${n as number}`]),
     );

@@ -156,7 +156,7 @@ readonly repartition?: boolean;
   readonly copies?: number;
   /**
    * The number of partitions into which the cluster divides its keys, so that the nodes of a region share them. The same
-   * at all nodes, and chosen once. With the default of 1, every node holds all keys. More than 1 needs `listen`.
+   * at all nodes; see `repartition`. With the default of 1, every node holds all keys. More than 1 needs `listen`.
    */
   readonly partitions?: number;
   /** The node's share of the partitions, relative to the others of its region. Its memory limit in GB by default. */

@@ -73,6 +73,8 @@ import { exportChanges } from '../storage/export-changes.js';
 import type { ChangePage } from '../../protocol/changes.js';
 import { type ChangesOptions, followStore } from './embedded-changes.js';
 import type { Predecessor } from './predecessor.js';
+import { exportSupplement } from '../storage/export-supplement.js';
+import { splitObstacles } from './split-obstacles.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
@@ -587,10 +589,12 @@ export class MerganserNode {
       backup: () => region?.backup() ?? backups.write(),
       restore: (backup, options) => this.#restore(backup, options),
       evict: (node, force) => this.#evict(node, force),
-      partitionAdmin: () => this.#partitionAdmin(),
+      splitObstacles: (count) => splitObstacles(this.#parts, this.#options, count),
+partitionAdmin: () => this.#partitionAdmin(),
       exportKeys: (prefix) => exportLimit.admit(region?.exportKeys(prefix) ?? this.#export(prefix)),
       ...(region === undefined && { exportChanges: () => exportLimit.admit(exportChanges(engine)) }),
-      importKeys: (lines, options) => region?.importKeys(lines, options) ?? this.#importKeys(lines, options),
+      exportSupplement: () => exportLimit.admit(region?.exportSupplement() ?? exportSupplement(engine)),
+importKeys: (lines, options) => region?.importKeys(lines, options) ?? this.#importKeys(lines, options),
       ...(region && { servePart: region.servePart.bind(region) }),
       carryOutEviction: (order) =>
         driver.changeMembership(({ evictions }, now) => evictions.carryOut(order, now, order.by)),

@@ -43,7 +43,8 @@ export interface PartitionWaits extends Pick<Waits, 'fresh' | 'waitForToken' | '
 export interface WholeRegionPort extends Required<Pick<BackupSource, 'restore' | 'importKeys' | 'servePart'>> {
   backup(): AsyncGenerator<Uint8Array, void, undefined>;
   exportKeys(prefix: string): AsyncGenerator<Uint8Array, void, undefined>;
-  digest(): Promise<ExactDigest>;
+  exportSupplement(): AsyncGenerator<Uint8Array, void, undefined>;
+digest(): Promise<ExactDigest>;
   verify(repair: boolean, options: WaitOptions): Promise<Verification[]>;
   backing<T>(collection: string): CollectionBacking<T>;
 }

@@ -36,6 +36,7 @@ import { Listing } from '../../store/handles/listing.js';
 import { readChangesOperand } from '../../protocol/changes.js';
 import { readTotalsOperand } from '../../protocol/totals.js';
 import { type Once, SKIPPED } from './once.js';
+import { noteTransaction } from './spread-transactions.js';
 
 interface Write {
   readonly target: Target;
@@ -122,8 +123,9 @@ export function* performTransaction(
       'CROSS_PARTITION',
       'with partitions, a transaction cannot set a policy; send the policy by itself',
     );
-  if (scope !== undefined)
-    commonPartition([...conditions.map(([key]) => key), ...writes.map(({ target }) => target.key)], scope.count);
+  const keys = [...conditions.map(([key]) => key), ...writes.map(({ target }) => target.key)];
+if (scope !== undefined) commonPartition(keys, scope.count);
+noteTransaction(store, keys);
   for (const { target: key, operation } of writes) {
     const target = new Target(key.type, key.key, key.options, /* isOfSdk */ ifMissing === 'ignore');
     checkType(target, operation.code);

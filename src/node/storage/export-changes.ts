@@ -61,7 +61,7 @@ function lineOf(change: ChangeLine): Uint8Array {
 }
 
 /** Like `readPlainKey`, but also names a key that is gone or has no format, and the bounds of a counter. */
-function* readChange(access: Access, key: string): Batches<ChangedKey> {
+export function* readChange(access: Access, key: string): Batches<ChangedKey> {
   const type = access.typeOf(key);
   if (type === undefined || dataTypeOf(type).format === undefined)
     return yield [{ key, type: type ?? DELETED, value: null }];

@@ -87,7 +87,11 @@ export class Leases implements LeaseSource {
     return grants.length > 0;
   }
 
-  has(name: string): boolean {
+  namesOfGrants(): Map<string, string> {
+return new Map(this.list('').flatMap(({ name }) => this.#grantsOf(name).map((grant) => [grant, name] as const)));
+}
+
+has(name: string): boolean {
     return this.#grantsOf(name).length > 0;
   }
 

@@ -57,7 +57,9 @@ export interface AdminSource extends InvitationSource, TokenSource {
   failOver(to: string, force: boolean): Promise<object>;
   /** Errors: BAD_ARGUMENT if the cluster has no partitions. */
   partitionAdmin(): PartitionOrders;
-  slowCommands(): SlowCommands;
+  /** Why the node should not be split into so many partitions. */
+splitObstacles(count: number): string[];
+slowCommands(): SlowCommands;
   readonly objects: Objects;
 }
 

@@ -31,6 +31,8 @@ export interface BackupSource {
   exportKeys(prefix: string): AsyncIterable<Uint8Array>;
   /** Without partitions: all keys, and then their changes. Errors: OVER_BUDGET. */
   exportChanges?(): AsyncIterable<Uint8Array>;
+/** What a copy between clusters needs besides the export. Errors: OVER_BUDGET. */
+exportSupplement(): AsyncIterable<Uint8Array>;
   /**
    * Resolves when the keys are on disk, if the node has a data folder. Errors: BAD_ARGUMENT, DISK_FAILED, and those of
    * writes.
@@ -82,7 +84,7 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
       }),
     ),
   );
-  app.get('/export', refuseOtherParameters({ prefix: true, follow: true }), (c) =>
+  app.get('/export', refuseOtherParameters({ prefix: true, follow: true, supplement: true }), (c) =>
     answerDownload(c, () => beginExport(source, c), 'application/jsonl'),
   );
   app.post('/import', refuseOtherParameters({ replace: true, 'dry-run': true }), (c) =>
@@ -105,9 +107,10 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
 function beginExport(source: BackupSource, c: Context): AsyncIterable<Uint8Array> {
   const prefix = c.req.query('prefix') ?? '';
   const permissions = source.access.identifyRequest((c.env as HttpBindings).incoming);
-  if (hasOption(c, 'follow')) permissions.checkAdmin();
+  if (hasOption(c, 'follow') || hasOption(c, 'supplement')) permissions.checkAdmin();
   else permissions.checkAll('read', prefix);
-  if (!hasOption(c, 'follow')) return source.exportKeys(prefix);
+  if (hasOption(c, 'supplement')) return source.exportSupplement();
+if (!hasOption(c, 'follow')) return source.exportKeys(prefix);
   if (prefix === '' && source.exportChanges !== undefined) return source.exportChanges();
   throw new MerganserError('BAD_ARGUMENT', 'follow works neither with partitions nor with a prefix; omit it');
 }

@@ -2,6 +2,8 @@
 import { Hono } from 'hono';
 import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
 import { problem } from '../../http/problem.js';
+import { MAX_PARTITIONS } from '../../../base/limits.js';
+import { checkWhole } from '../../../base/argument.js';
 
 export interface PartitionOrders {
   /** Errors: NOT_READY. */
@@ -10,7 +12,7 @@ export interface PartitionOrders {
   reset(confirmed?: readonly unknown[]): number[];
 }
 
-export function partitionApp(source: { partitionAdmin(): PartitionOrders }): Hono {
+export function partitionApp(source: { partitionAdmin(): PartitionOrders; splitObstacles(count: number): string[] }): Hono {
   const app = new Hono();
   for (const paused of [true, false])
     app.post(paused ? '/pause' : '/resume', withFields({}), (c) =>
@@ -25,5 +27,12 @@ export function partitionApp(source: { partitionAdmin(): PartitionOrders }): Hon
     if (!Array.isArray(partitions)) return problem('BAD_ARGUMENT', 400, 'partitions must list the lost partitions');
     return answerWithProblems(() => c.json({ partitions: source.partitionAdmin().reset(partitions) }));
   });
-  return app;
+  app.post('/check', withFields({ partitions: 'number' }), async (c) => {
+const count = (await readJsonBody(c)).partitions as number;
+return answerWithProblems(() => {
+checkWhole('partitions', count, 2, MAX_PARTITIONS);
+return c.json({ obstacles: source.splitObstacles(count) });
+});
+});
+return app;
 }

@@ -16,7 +16,7 @@ import { incarnationIn, MemberFile } from '../../storage/member-file.js';
 import { RecordReader } from '../../storage/records.js';
 import { CopyFolders } from '../copy-folders.js';
 import { CLUSTER_STORE, divideCells } from './destinations.js';
-import { obstaclesOfCount, obstaclesOfIds, obstaclesOfKeys } from './obstacles.js';
+import { obstaclesOfCount, obstaclesOfIds, obstaclesOfKeys } from '../../assembly/split-obstacles.js';
 import { OldStore } from './old-store.js';
 
 /** Does nothing if the folder is empty, or has the wanted layout. Errors: BAD_DATA_FOLDER. */
@@ -96,10 +96,12 @@ class Split {
       const hasJournal = (await folder.names()).some((name) => numberOf(name) !== undefined);
       return refuse(hasJournal ? [`${folder.path} is damaged: let the node fetch that partition again first`] : []);
     }
-    if ((saved?.gaps?.length ?? 0) > 0) refuse(['it lacks values of a transfer: let the node become ready first']);
     const store = new OldStore(folder, header, saved ? incarnationIn(saved, header.node) : 0, this.#options);
     try {
       await store.read();
+const { actors, vv } = store.engine.replica;
+const hasGap = saved?.gaps?.some(({ top }) => top.some(([node, incarnation, dot]) => vv.get(actors.actorNamed({ node, incarnation }) ?? actors.size) < dot));
+if (hasGap === true) refuse(['it lacks values of a transfer: let the node become ready first']);
       await work(store);
     } finally {
       store.close();

@@ -19,6 +19,7 @@ import type { Partitions } from '../partitions.js';
 import type { Pins } from '../pins.js';
 import { requestPart } from './part-request.js';
 import type { RestoreOptions } from '../../storage/backup-summary.js';
+import { exportSupplement } from '../../storage/export-supplement.js';
 
 /** How long a part waits for a copy that moves, and the pause between two attempts. */
 const SEARCH_MS = 5_000;
@@ -31,6 +32,7 @@ type Task =
   | { readonly action: 'reserve' | 'backup' | 'digest' }
   | ({ readonly action: 'restore' } & Omit<RestoreOptions, 'unsigned'>)
   | { readonly action: 'export'; readonly prefix: string }
+| { readonly action: 'supplement' }
   | { readonly action: 'verify'; readonly repair: boolean; readonly timeoutMs?: number | undefined }
   | ({ readonly action: 'import' } & ImportOptions)
   | ({ readonly action: 'backing' } & BackingRequest);
@@ -80,7 +82,8 @@ export class Parts {
     if (task.action === 'backup') return this.#limits.backup.admit(pinned(pins, () => copy.handlers.backup()));
     if (task.action === 'export')
       return this.#limits.export.admit(pinned(pins, () => copy.handlers.exportKeys(task.prefix)));
-    pins.begin();
+    if (task.action === 'supplement') return this.#limits.export.admit(pinned(pins, () => exportSupplement(copy.parts.engine)));
+pins.begin();
     return streamOf(stringify(await execute(copy, task, body).finally(() => pins.end())));
   }
 

@@ -18,6 +18,7 @@ import type { WholeRegionPort } from '../../assembly/partition-ports.js';
 import { type Bytes, type Download, Parts } from './parts.js';
 import { restoreRegionBackup, writeRegionBackup } from './region-backup.js';
 import { RegionImport } from './region-import.js';
+import { exportSupplement } from '../../storage/export-supplement.js';
 
 /** The states of a comparison, the worst first. */
 const STATES = ['DIFFERENT', 'not comparable yet', 'equal'];
@@ -51,7 +52,16 @@ export class WholeRegion implements WholeRegionPort {
     return this.#logFailure(this.#export(this.#partitionsWith(prefix), prefix));
   }
 
-  importKeys(lines: Bytes, options: ImportOptions): Promise<ImportSummary> {
+  exportSupplement(): Download {
+return this.#logFailure(this.#supplement(this.#parts.all()));
+}
+
+async *#supplement(partitions: readonly number[]): Download {
+yield* exportSupplement(this.#partitions.host.engine);
+for (const partition of partitions) yield* this.#parts.stream(partition, { action: 'supplement' });
+}
+
+importKeys(lines: Bytes, options: ImportOptions): Promise<ImportSummary> {
     return new RegionImport(this.#partitions, this.#parts, options).run(lines);
   }
 

@@ -1,8 +1,28 @@
 /** What a split cannot carry. `upgrade-check` asks the running node, and the split itself checks again. */
-import { hasHashTag } from '../../../base/hash-slot.js';
-import { POLICY_PREFIX } from '../../../store/collections/policy.js';
-import type { Engine } from '../../../store/engine.js';
-import { idBudget } from '../../memory/budgets.js';
+import { hasHashTag } from '../../base/hash-slot.js';
+import { POLICY_PREFIX } from '../../store/collections/policy.js';
+import type { Engine } from '../../store/engine.js';
+import { idBudget, sumOver } from '../memory/budgets.js';
+import type { NodeParts } from './node-parts.js';
+import type { ResolvedOptions } from './node-options.js';
+import { recentSpreadKeys } from '../service/spread-transactions.js';
+
+/** Also names what clients do now, and could not do with partitions. */
+export function splitObstacles(parts: NodeParts, { maxMemory, partitions: from }: ResolvedOptions, to: number): string[] {
+if (from === to) return [];
+const stores = parts.partitions?.admin.stores() ?? [parts.engine];
+const obstacles = [
+...obstaclesOfCount(from, to),
+...obstaclesOfIds((sumOver(stores, ({ ids }) => ids.pageBytes) * to) / from, maxMemory),
+...(from === 1 ? obstaclesOfKeys(parts.engine) : []),
+];
+if (parts.dataFolder === undefined) obstacles.push('it has no data folder: restart it with --data first');
+const keys = stores.map(recentSpreadKeys).find((found) => found !== undefined)?.map((key) => JSON.stringify(key));
+if (keys !== undefined) obstacles.push(`a recent transaction has used ${keys.join(' and ')}: give its keys a common hash tag`);
+const redisClients = from === 1 ? (parts.endpoints.redis?.size ?? 0) : 0;
+if (redisClients > 0) obstacles.push(`${redisClients} Redis clients are connected: they will need their cluster mode`);
+return obstacles;
+}
 
 export function obstaclesOfCount(from: number, to: number): string[] {
   if (to % from === 0) return [];

@@ -1,0 +1,130 @@
+/** A restart with `repartition`. The simulator of whole nodes adds faults (property-tests/whole-nodes/split.ts). */
+import { readdir } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { expect, it, vi } from 'vitest';
+import { markOf } from '../../../src/base/databases.js';
+import type { MerganserNode, NodeOptions } from '../../../src/node/index.js';
+import { Folder } from '../../../src/node/storage/disk.js';
+import { run } from '../../cli/run.js';
+import { aToken, SECRET } from '../access/credentials.js';
+import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
+
+const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
+
+async function split(node: MerganserNode, partitions: number, options: NodeOptions = {}): Promise<MerganserNode> {
+  const same = { data: node.storage?.folder as string, listen: new URL(urlOf(node)).host, region: node.region };
+  await node.close();
+  return aNode({ ...same, partitions, repartition: true, ...options });
+}
+
+it('all kinds of data survive two splits', async () => {
+  let node = await aNode({ data: await aFolder(), secret: SECRET });
+  const db = await aClient(urlOf(node), { token: await aToken(node, 'pbx', ['admin']) });
+  await node.objects.buckets.create('sounds');
+  await node.objects.put('sounds', 'a', Readable.from([Buffer.from('ring')]), { headers: {} });
+  await db.lease('pbx', '1h');
+  await db.log('log').append('before');
+  const { cursor } = await db.log('log').since();
+  await db.log('log').append('after');
+  await db.collection('calls').configure({ indexes: ['state'] });
+  for (let i = 0; i < 3000; i++) node.store.set('large').add(`${i}`);
+  for (const key of KEYS) {
+    await db.counter(key, { scale: 2 }).increment(1.5, { id: key, ttl: '1h' });
+    await db.window(`rate/${key}`, { keep: '2h' }).add(1);
+    await db.bounded(`balance/${key}`, { min: 0 }).increment(2);
+    await db.presence(`up/${key}`).join('call', {}, { lease: 'pbx' });
+    await db.collection('calls').set(key, { state: 'up' });
+  }
+  for (const partitions of [2, 4]) {
+    node = await split(node, partitions, { secret: SECRET });
+    for (const key of KEYS) {
+      expect(await db.settings(key)).toMatchObject({ scale: 2 });
+      expect(await db.counter(key, { scale: 2 }).increment(1.5, { id: key })).toEqual({ duplicate: true });
+      expect(await db.counter(key, { scale: 2 }).value()).toBe(1.5);
+      expect(await db.ttl(key)).toBeLessThan(3_600_000);
+      expect(await db.settings(`rate/${key}`)).toMatchObject({ keep: 7_200_000 });
+      expect(await db.presence(`up/${key}`).count()).toBe(1);
+      await db.bounded(`balance/${key}`, { min: 0 }).decrement(1, { timeoutMs: 60_000 });
+    }
+    expect(await db.collection('calls').count({ where: { state: 'up' } })).toBe(KEYS.length);
+    expect(node.storeOf('a').collection('calls').policy().indexes).toEqual([['state']]);
+    expect(await db.log('log').since(cursor)).toMatchObject({ entries: [{ value: 'after' }], missed: false });
+    expect(await db.set('large').size()).toBe(3000);
+    const object = await node.objects.open('sounds', 'a');
+    expect(await text(object!.read(0, 4, new AbortController().signal))).toBe('ring');
+  }
+  await expect(db.bounded('balance/a', { min: 0 }).decrement(1, { timeoutMs: 0 })).rejects.toThrow(/rights/);
+});
+
+it.each([{}, { exactlyOnce: true, read: 'session' as const }])('an open client with %o continues', async (options) => {
+  let node = await aNode({ data: await aFolder() });
+  const db = await aClient(urlOf(node), options);
+  const jobs = db.collection('jobs', { indexes: ['n'] });
+  let total = 0;
+  db.totals('calls/').subscribe(({ sum }) => (total = sum));
+  const write = (): Promise<unknown> =>
+    Promise.all(KEYS.flatMap((key) => [db.counter(`calls/${key}`).increment(), db.gauge(key).add(1)]));
+  await write();
+  for (const partitions of [2, 4]) {
+    await jobs.set(`${partitions}`, { n: partitions });
+    const next = split(node, partitions);
+    await node.close();
+    const waiting = Promise.all([jobs.take(), db.keys('calls/'), db.counter('none').value(), write()]);
+    node = await next;
+    const [job, keys, none] = await waiting;
+    expect([job?.id, keys.length, none]).toEqual([`${partitions}`, KEYS.length, 0]);
+  }
+  await expect.poll(() => total).toBe(3 * KEYS.length);
+  for (const key of KEYS) await expect.poll(() => db.gauge(key).value()).toBe(3);
+});
+
+it('both layouts serve during a split, and a duplicate between them is taken back', async () => {
+  const old = await aNode({ node: 'us-1', region: 'us', data: await aFolder() });
+  const other = await aNode({ node: 'eu-1', region: 'eu', data: await aFolder(), join: [urlOf(old)] });
+  const bill = async (node: MerganserNode): Promise<unknown> =>
+    (await aClient(urlOf(node))).counter('a').increment(1, { id: 'call' });
+  await (await aClient(urlOf(old))).counter('a').increment(1, { id: 'first', durable: 1 });
+  const eu = await split(other, 2, { join: [urlOf(old)] });
+  await Promise.all([bill(eu), bill(old)]);
+  for (const node of [eu, old])
+    await expect.poll(() => node.status().problems.join()).toContain('restart us-1 with --partitions 2 --repartition');
+  const us = await split(old, 2, { join: [urlOf(eu)] });
+  for (const node of [eu, us]) await node.fresh();
+  for (const node of [eu, us]) await expect.poll(() => node.storeOf('a').counter('a').value()).toBe(2);
+});
+
+it('a folder is refused without the flag, or with data that partitions cannot serve', async () => {
+  const data = await aFolder();
+  const node = await aNode({ data });
+  node.store.collection('users', { unique: ['mail'] }).set('a', { mail: 'a' });
+  node.store.register(`${markOf(2)}key`).set(1);
+  await (await aClient(urlOf(node))).transaction((tx) => KEYS.forEach((key) => tx.counter(key).increment()));
+  const { code, out } = await run(['upgrade-check', '--partitions', '4', '--at', urlOf(node)]);
+  expect([code, out]).toEqual([1, expect.stringMatching(/"users" has a unique.*database 2.*used "a" and "b"/s)]);
+  await node.close();
+  const files = await readdir(data);
+  await expect(aNode({ data, partitions: 4 })).rejects.toThrow('add --repartition');
+  await expect(aNode({ data, partitions: 4, repartition: true })).rejects.toThrow(/unique index.*database 2/);
+  expect(await readdir(data)).toEqual(files);
+  await expect(aNode({ partitions: 4, repartition: true })).rejects.toThrow('--data');
+  await expect(split(await aNode({ data: await aFolder(), partitions: 2 }), 3)).rejects.toThrow('a multiple');
+});
+
+it('a start completes a split that has ended after any of its renames', async () => {
+  const data = await aFolder();
+  const node = await aNode({ data, partitions: 2 });
+  for (const key of KEYS) node.storeOf(key).counter(key).increment();
+  await node.close();
+  const rename = Reflect.get(Folder.prototype, 'rename');
+  const spy = vi.spyOn(Folder.prototype, 'rename').mockImplementation(async function (this: Folder, from, to) {
+    await rename.call(this, from, to);
+    if (`${from} ${to}`.includes('split.')) throw new Error('killed');
+  });
+  atTheEnd(() => spy.mockRestore());
+  await expect(aNode({ data, partitions: 4, repartition: true })).rejects.toThrow('killed');
+  while (!(await readdir(data)).some((name) => name.startsWith('before-split')))
+    await expect(aNode({ data, partitions: 4 })).rejects.toThrow('killed');
+  const next = await aNode({ data, partitions: 4 });
+  expect(KEYS.map((key) => next.storeOf(key).counter(key).value())).toEqual(KEYS.map(() => 1));
+});
