@@ -38,8 +38,8 @@ export interface Plan {
   /** If set, these workloads run, instead of a random choice. */
   readonly workloads?: readonly string[];
   /** So many times, `partitions` grows during the faults (split.ts). It needs disks, and suits the workload `calls`. */
-readonly splits?: number;
-/** If set, it follows the checks. */
+  readonly splits?: number;
+  /** If set, it follows the checks. */
   readonly finale?: Finale;
   /** If set, only these faults occur. */
   readonly faults?: readonly string[];

@@ -34,11 +34,11 @@ describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
   });
 
   it.each(seeds(extent(4, 500)))('finds no fault in a split with seed %i', async (seed) => {
-const plan = { workloads: ['calls'], severity: 'any', hasDisks: true, roomBytes: AMPLE_BYTES, splits: 1 } as const;
-expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, plan })).toBeUndefined();
-});
+    const plan = { workloads: ['calls'], severity: 'any', hasDisks: true, roomBytes: AMPLE_BYTES, splits: 1 } as const;
+    expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, plan })).toBeUndefined();
+  });
 
-it('has put each promise to the test in these seeds', () => {
+  it('has put each promise to the test in these seeds', () => {
     process.stdout.write(`put to the test: ${describeTrials(trials)}\n`);
     expect(untried(trials)).toEqual([]);
   });

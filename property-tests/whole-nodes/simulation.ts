@@ -80,9 +80,9 @@ async function runWorkloads(world: World): Promise<void> {
   loop.after(6 * PATIENCE_MS, () => (world.failure ??= new CheckFailed('answers: a workload waits without end')));
   const checks = await Promise.all(chooseWorkloads(world).map((workload) => workload(world)));
   const splitAll = async (): Promise<void> => {
-for (let left = world.plan.splits ?? 0; left > 0; left--) await split(world);
-};
-await Promise.all([world.plan.severity === 'any' ? attack(world) : attackInTurns(world), splitAll()]);
+    for (let left = world.plan.splits ?? 0; left > 0; left--) await split(world);
+  };
+  await Promise.all([world.plan.severity === 'any' ? attack(world) : attackInTurns(world), splitAll()]);
   world.say('HEAL');
   world.isHealed = true;
   world.network.cuts.clear();

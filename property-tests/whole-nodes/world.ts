@@ -31,8 +31,8 @@ type InternalNode = MerganserNode & { readonly parts: NodeParts; readonly exit: 
 export interface Process extends Owner {
   node?: InternalNode;
   partitions?: Partitions;
-/** The number of partitions with which it has started. */
-layout?: number;
+  /** The number of partitions with which it has started. */
+  layout?: number;
   /** Whether `ready` has resolved. */
   isReady?: boolean;
   /** Whether a `close` or `leave` is running. */
@@ -215,7 +215,10 @@ export class World implements Environment {
     this.runIn(process, async () => {
       this.say('REJOIN');
       const { closeForRejoin, startSuccessor } = this.program.import('node/create-node.js');
-      const node: object = await startSuccessor(await closeForRejoin(evicted), this.#optionsOf(name, false, process.layout));
+      const node: object = await startSuccessor(
+        await closeForRejoin(evicted),
+        this.#optionsOf(name, false, process.layout),
+      );
       process.isEnding = process.isReady = false;
       await this.#serve(process, node as InternalNode);
     });
@@ -291,7 +294,9 @@ export class World implements Environment {
   survivorsOf(partitionOrKey: number | string): MerganserNode[] {
     return this.running.flatMap((one) => {
       if (one.partitions === undefined) return holdingsOf(one).map(({ node }) => node);
-      const held = one.partitions.held.get(typeof partitionOrKey === 'string' ? partitionOfKey(partitionOrKey, one.partitions.count) : partitionOrKey);
+      const held = one.partitions.held.get(
+        typeof partitionOrKey === 'string' ? partitionOfKey(partitionOrKey, one.partitions.count) : partitionOrKey,
+      );
       return held?.state === 'serving' && held.copy?.node.isReady === true ? [held.copy.node] : [];
     });
   }
@@ -306,7 +311,7 @@ export class World implements Environment {
   #optionsOf(name: string, isUnnamed: boolean, partitions = this.plan.partitions): NodeOptions {
     const { copies, failoverAfterMs, fsync, hasDisks, regions, repairAfterMs } = this.plan;
     (this.loop.current as Process).layout = partitions;
-const write: NodeLog['info'] = (context, message) => {
+    const write: NodeLog['info'] = (context, message) => {
       if (message !== 'dialling again') this.say(`${message} ${JSON.stringify(context)}`);
       if ('code' in context && context.code === 'INTERNAL_ERROR')
         this.failure ??= new CheckFailed(`error: ${JSON.stringify(context)}`);
@@ -320,7 +325,8 @@ const write: NodeLog['info'] = (context, message) => {
       advertise: [urlOf(name)],
       join: [...this.processes.keys()].filter((other) => other !== name).map(urlOf),
       ...(partitions > 1 && { partitions, copies, repairAfterMs, weight: 1 }),
-      ...(failoverAfterMs > 0 && { failoverAfterMs }),...(partitions > 1 && this.faults.includes('split') && { repartition: true }),
+      ...(failoverAfterMs > 0 && { failoverAfterMs }),
+      ...(partitions > 1 && this.faults.includes('split') && { repartition: true }),
       maxMemory: this.#maxMemory,
       compress: false,
       eager: true,

@@ -14,18 +14,22 @@ import { MerganserError } from '../base/error.js';
 export interface UpgradeFlags {
   readonly at?: string;
   readonly json?: boolean;
-readonly partitions?: string;
+  readonly partitions?: string;
 }
 
 export async function upgradeCheck({ at = DEFAULT_ADDRESS, json = false, partitions }: UpgradeFlags): Promise<void> {
   const status = await readStatus(at);
-  const obstacles = partitions === undefined ? [...obstaclesIn(status), ...partitionObstacles(status)] : await splitObstacles(at, partitions);
+  const obstacles =
+    partitions === undefined
+      ? [...obstaclesIn(status), ...partitionObstacles(status)]
+      : await splitObstacles(at, partitions);
   if (json)
     process.stdout.write(
       `${JSON.stringify({ node: status.node, safe: obstacles.length === 0, obstacles }, null, 2)}\n`,
     );
-  else if (obstacles.length === 0 && partitions !== undefined) process.stdout.write(`${status.node} can be restarted with --partitions ${partitions} --repartition\n`);
-else if (obstacles.length === 0)
+  else if (obstacles.length === 0 && partitions !== undefined)
+    process.stdout.write(`${status.node} can be restarted with --partitions ${partitions} --repartition\n`);
+  else if (obstacles.length === 0)
     process.stdout.write(`${status.node} can be restarted: the other nodes take its clients and data meanwhile\n`);
   else {
     const lines = obstacles.map((obstacle) => `  ${styleText('yellow', '!')} ${obstacle}\n`);
@@ -35,13 +39,14 @@ else if (obstacles.length === 0)
 }
 
 async function splitObstacles(at: string, count: string): Promise<string[]> {
-if (!/^\d+$/.test(count)) throw new MerganserError('BAD_ARGUMENT', `--partitions is "${count}"; give a number`);
-try {
-return (await post<{ obstacles: string[] }>(at, '/v1/admin/partitions/check', { partitions: Number(count) })).obstacles;
-} catch (error) {
-if (!(error instanceof MerganserError) || error.code !== 'NOT_FOUND') throw error;
-return ['it runs an earlier release: upgrade all nodes first'];
-}
+  if (!/^\d+$/.test(count)) throw new MerganserError('BAD_ARGUMENT', `--partitions is "${count}"; give a number`);
+  try {
+    return (await post<{ obstacles: string[] }>(at, '/v1/admin/partitions/check', { partitions: Number(count) }))
+      .obstacles;
+  } catch (error) {
+    if (!(error instanceof MerganserError) || error.code !== 'NOT_FOUND') throw error;
+    return ['it runs an earlier release: upgrade all nodes first'];
+  }
 }
 
 /** The reasons why a restart would lose data, disturb clients or split the cluster. */

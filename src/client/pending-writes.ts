@@ -57,11 +57,11 @@ export class PendingWrites extends PendingCalls {
   /** By gauge: the increments that have timed out since the last welcome, and that no decrement has offset. */
   readonly #droppedAmounts = new Map<string, number>();
   /** The promise of each policy declaration (`Target.declaration`), with the error if a node has refused it. */
-declarations: WeakMap<Promise<unknown>, MerganserError | undefined> = new WeakMap();
+  declarations: WeakMap<Promise<unknown>, MerganserError | undefined> = new WeakMap();
 
-get records(): (ReplayState | undefined)[] {
-return [this.shareRecord, this.#policyRecord, this.#sumRecord];
-}
+  get records(): (ReplayState | undefined)[] {
+    return [this.shareRecord, this.#policyRecord, this.#sumRecord];
+  }
 
   /** Numbers and stores a new write to the key `target`, and queues it in the record that it affects, if any. */
   addWrite(target: Target, operation: Operation, durable: number, once?: string | number): Call {
@@ -69,8 +69,10 @@ return [this.shareRecord, this.#policyRecord, this.#sumRecord];
     write.once = once;
     write.mayBeDone = typeof once === 'number';
     if (isShare(operation.code)) this.#noteCalled(this.shareRecord, write);
-    else if (operation.code === Op.store.declareCollection) { this.#noteCalled(this.#policyRecord, write); this.declarations.set(write.promise, undefined); }
-    else this.#noteForSums(write);
+    else if (operation.code === Op.store.declareCollection) {
+      this.#noteCalled(this.#policyRecord, write);
+      this.declarations.set(write.promise, undefined);
+    } else this.#noteForSums(write);
     return write;
   }
 

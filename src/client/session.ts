@@ -244,14 +244,14 @@ export class Session implements NodeMessageHandler {
   }
 
   /** Takes the identity of a session whose store was split (partitions/fork.ts). */
-succeed(parent: Session): void {
-this.#chosenId = parent.#id;
-this.#nodeProcess = parent.#nodeProcess;
-this.#receivedAt = parent.#receivedAt;
-this.#sessionReads.lastToken = parent.#sessionReads.lastToken;
-}
+  succeed(parent: Session): void {
+    this.#chosenId = parent.#id;
+    this.#nodeProcess = parent.#nodeProcess;
+    this.#receivedAt = parent.#receivedAt;
+    this.#sessionReads.lastToken = parent.#sessionReads.lastToken;
+  }
 
-/** Resolves once no operation waits for an answer. */
+  /** Resolves once no operation waits for an answer. */
   whenIdle(): Promise<void> {
     return this.#whenAnswered(() => this.queuedCount === 0);
   }

@@ -171,11 +171,11 @@ async function startNode(
 }
 
 async function prepareFolder(folder: Folder, options: ResolvedOptions, listener: Listener | undefined): Promise<void> {
-await finishSettingAside(folder);
-await finishSwap(folder);
-if (options.repartition !== true) return;
-listener?.answerJoining(() => 'splitting its data folder');
-await (await import('./partitions/split/split-folder.js')).splitFolder(folder, options);
+  await finishSettingAside(folder);
+  await finishSwap(folder);
+  if (options.repartition !== true) return;
+  listener?.answerJoining(() => 'splitting its data folder');
+  await (await import('./partitions/split/split-folder.js')).splitFolder(folder, options);
 }
 
 /** Warns of empty prefixes, which match all keys. They are valid, but may come from an unset shell variable. */

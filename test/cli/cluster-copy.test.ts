@@ -76,31 +76,37 @@ it('a source with partitions is copied once, with its policies', async () => {
   expect([code, calls.get('c1'), calls.policy().ttl]).toEqual([0, { n: 1 }, 3_600_000]);
 });
 
-it.each([[1, 4], [4, 1]])('bounded counters and leased members go from %i partitions to %i', async (from, to) => {
-const [source, target] = [await aNode({ partitions: from }), await aNode({ partitions: to })];
-for (const node of [source, target]) node.bootstrap();
-const [before, after] = [await aClient(urlOf(source)), await aClient(urlOf(target))];
-const meta = { bytes: Uint8Array.of(1) };
-await before.bounded('balance', { min: 0 }).increment(50);
-await before.collection('empty').configure({ indexes: ['state'] });
-await before.lease('pbx/1', '10m');
-for (const call of ['a/1', 'ended']) await before.presence('up').join(call, meta, { lease: 'pbx/1' });
-await before.presence('up').leave('ended');
-await before.presence('up').join('without a lease');
-expect(await run(['import', urlOf(source), '--once', '--at', urlOf(target)])).toMatchObject({ code: 0 });
-expect(await after.presence('up').members()).toMatchObject([{ member: 'a/1', meta }]);
-expect(await after.bounded('balance', { min: 0 }).value()).toBe(50);
-expect(await read(target, 'collections/empty?policy')).toContain('state');
-await after.lease('pbx/1', 0);
-expect(await after.presence('up').count()).toBe(0);
+it.each([
+  [1, 4],
+  [4, 1],
+])('bounded counters and leased members go from %i partitions to %i', async (from, to) => {
+  const [source, target] = [await aNode({ partitions: from }), await aNode({ partitions: to })];
+  for (const node of [source, target]) node.bootstrap();
+  const [before, after] = [await aClient(urlOf(source)), await aClient(urlOf(target))];
+  const meta = { bytes: Uint8Array.of(1) };
+  await before.bounded('balance', { min: 0 }).increment(50);
+  await before.collection('empty').configure({ indexes: ['state'] });
+  await before.lease('pbx/1', '10m');
+  for (const call of ['a/1', 'ended']) await before.presence('up').join(call, meta, { lease: 'pbx/1' });
+  await before.presence('up').leave('ended');
+  await before.presence('up').join('without a lease');
+  expect(await run(['import', urlOf(source), '--once', '--at', urlOf(target)])).toMatchObject({ code: 0 });
+  expect(await after.presence('up').members()).toMatchObject([{ member: 'a/1', meta }]);
+  expect(await after.bounded('balance', { min: 0 }).value()).toBe(50);
+  expect(await read(target, 'collections/empty?policy')).toContain('state');
+  await after.lease('pbx/1', 0);
+  expect(await after.presence('up').count()).toBe(0);
 });
 
 it('a copy fails if the source has objects', async () => {
-const [source, target] = [await aNode(), await aNode()];
-await source.objects.buckets.create('sounds');
-await source.objects.put('sounds', 'a', Readable.from([Uint8Array.of(1)]), { headers: {} });
-const { code, out, err } = await run(['import', urlOf(source), '--once', '--at', urlOf(target)]);
-expect([code, out.includes('equal'), err]).toEqual([1, false, expect.stringContaining('objects: copy them')]);
+  const [source, target] = [await aNode(), await aNode()];
+  await source.objects.buckets.create('sounds');
+  await source.objects.put('sounds', 'a', Readable.from([Uint8Array.of(1)]), {
+    headers: {},
+    signal: new AbortController().signal,
+  });
+  const { code, out, err } = await run(['import', urlOf(source), '--once', '--at', urlOf(target)]);
+  expect([code, out.includes('equal'), err]).toEqual([1, false, expect.stringContaining('objects: copy them')]);
 });
 
 it('a copy into its own source is refused', async () => {

@@ -141,7 +141,7 @@ describe('a server with threads', () => {
 
 describe('the settings of threads', () => {
   it.each<[Flags, string]>([
-    [{ partitions: '1', threads: 'auto' }, 'add --partitions 64'],
+    [{ partitions: '1', threads: 'auto' }, 'add --partitions 16'],
     [{ partitions: '2' }, 'cannot divide 2 partitions'],
     [{ maxMemory: '256mb' }, 'need 512mb'],
     [{ redisPort: '7403' }, 'ports 7400 to 7403'],

@@ -30,7 +30,7 @@ export class Custody {
   readonly writes = new Map<number, Write>();
   readonly #world: World;
   readonly #key: string;
-  
+
   readonly #read: (store: Store) => readonly number[];
   #isOver = false;
   /** Since when each store has held each write. */
@@ -41,7 +41,7 @@ export class Custody {
   constructor(world: World, key: string, read: (store: Store) => readonly number[]) {
     this.#world = world;
     this.#key = key;
-    
+
     this.#read = read;
     world.onCrash.add((process) => this.#noteCrash(process));
     world.onFault.add(() => this.#lookEverywhere());
@@ -101,7 +101,8 @@ export class Custody {
   /** Returns since when the process has held each of its writes. */
   #look(process: Process): ReadonlyMap<number, number> {
     const copy = process.partitions?.held.get(process.partitions.of(this.#key))?.copy;
-    const [node, parts] = process.partitions === undefined ? [process.node, process.node?.parts] : [copy?.node, copy?.parts];
+    const [node, parts] =
+      process.partitions === undefined ? [process.node, process.node?.parts] : [copy?.node, copy?.parts];
     if (node === undefined || parts === undefined) return this.#heldAtEnd.get(process) ?? new Map();
     if (!this.#held.has(node.store)) this.#follow(process, node, parts.engine);
     return this.#lookInto(process, node);
@@ -155,7 +156,8 @@ export class Custody {
     this.#lookEverywhere();
     const survivors = world.survivorsOf(this.#key).map(({ store }) => this.#held.get(store)?.since);
     const hasFolder =
-      world.plan.hasDisks && (ended.partitions?.held.get(ended.partitions.of(this.#key))?.state ?? 'serving') === 'serving';
+      world.plan.hasDisks &&
+      (ended.partitions?.held.get(ended.partitions.of(this.#key))?.state ?? 'serving') === 'serving';
     const savedUntil = hasFolder ? world.incidents.lastSmoothRun(ended.name, SAVED_MS) : -1;
     const held = this.#look(ended);
     for (const [id, since] of held) {

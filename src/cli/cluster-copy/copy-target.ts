@@ -35,8 +35,8 @@ export class CopyTarget {
   /** The collections of the copied documents. */
   readonly collections: Set<string> = new Set();
   /** The presences that have members. */
-readonly presences: Set<string> = new Set();
-copied = 0;
+  readonly presences: Set<string> = new Set();
+  copied = 0;
   isComplete = false;
 
   constructor(node: string, hasPartitions: boolean) {
@@ -83,8 +83,8 @@ copied = 0;
   async #addKey(change: ChangedKey, text: string): Promise<void> {
     const { key, type, more } = change;
     if (type === 'presence' && (change.value as unknown[]).length > 0) this.presences.add(key);
-else this.presences.delete(key);
-if (SESSION_TYPES.has(type)) return;
+    else this.presences.delete(key);
+    if (SESSION_TYPES.has(type)) return;
     const collection = type === 'map' ? readDocumentKey(key)?.[0] : undefined;
     if (collection !== undefined && Buffer.byteLength(collection) <= MAX_NAME_BYTES && !/\p{Cs}/u.test(collection))
       this.collections.add(collection);

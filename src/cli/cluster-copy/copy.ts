@@ -91,41 +91,45 @@ export async function copyCluster(
 
 /** Leases come last, because their time runs. @param follows whether the target has bounds and policies already */
 async function copySupplement(source: SourceCluster, at: string, target: CopyTarget, follows: boolean): Promise<void> {
-const { address, token } = source;
-const lines = await supplementOf(address, { token });
-if (lines === undefined) {
-if (!follows) await copyPolicies(source, target);
-for (const key of target.presences) target.refused.set(nameOfKey(key), 'the source does not tell which members have leases; upgrade it');
-return target.finish();
-}
-for (const line of lines) {
-if ('omitted' in line) target.refused.set(line.omitted, line.remedy);
-else if (!isMember(line) && !follows) await target.add(line, '');
-}
-await target.finish();
-const leases = (await (await requestWhole(address, '/v1/leases', { token })).json()) as LeaseStatus[];
-for (const [name, cause] of await copyLeases(at, leases, lines.filter(isMember))) target.refused.set(name, cause);
+  const { address, token } = source;
+  const lines = await supplementOf(address, { token });
+  if (lines === undefined) {
+    if (!follows) await copyPolicies(source, target);
+    for (const key of target.presences)
+      target.refused.set(nameOfKey(key), 'the source does not tell which members have leases; upgrade it');
+    return target.finish();
+  }
+  for (const line of lines) {
+    if ('omitted' in line) target.refused.set(line.omitted, line.remedy);
+    else if (!isMember(line) && !follows) await target.add(line, '');
+  }
+  await target.finish();
+  const leases = (await (await requestWhole(address, '/v1/leases', { token })).json()) as LeaseStatus[];
+  for (const [name, cause] of await copyLeases(at, leases, lines.filter(isMember))) target.refused.set(name, cause);
 }
 
 /** Undefined for an earlier release. */
-async function supplementOf(address: string, options: { readonly token?: string | null }): Promise<SupplementLine[] | undefined> {
-// Every partition repeats the policies.
-const lines = new Set<string>();
-try {
-const { body } = await request(address, '/v1/export?supplement', options);
-for await (const line of linesIn(failOnDisconnect(body as ReadableStream<Uint8Array>))) {
-lines.delete(line);
-lines.add(line);
-}
-} catch (error) {
-if (error instanceof MerganserError && error.code === 'BAD_ARGUMENT') return undefined;
-throw error;
-}
-return Array.from(lines, (line) => JSON.parse(line) as SupplementLine);
+async function supplementOf(
+  address: string,
+  options: { readonly token?: string | null },
+): Promise<SupplementLine[] | undefined> {
+  // Every partition repeats the policies.
+  const lines = new Set<string>();
+  try {
+    const { body } = await request(address, '/v1/export?supplement', options);
+    for await (const line of linesIn(failOnDisconnect(body as ReadableStream<Uint8Array>))) {
+      lines.delete(line);
+      lines.add(line);
+    }
+  } catch (error) {
+    if (error instanceof MerganserError && error.code === 'BAD_ARGUMENT') return undefined;
+    throw error;
+  }
+  return Array.from(lines, (line) => JSON.parse(line) as SupplementLine);
 }
 
 function isMember(line: SupplementLine): line is LeasedMember {
-return 'presence' in line;
+  return 'presence' in line;
 }
 
 /** A plain export has no policies, so they are requested for each collection that has documents. */
@@ -138,16 +142,22 @@ async function copyPolicies({ address, token }: SourceCluster, target: CopyTarge
 }
 
 async function compare(source: SourceCluster, at: string, { refused, keyCount }: CopyTarget): Promise<void> {
-  process.stdout.write('not copied or compared: objects, access tokens, functions, ids of writes, gauges, and members without a lease\n');
+  process.stdout.write(
+    'not copied or compared: objects, access tokens, functions, ids of writes, gauges, and members without a lease\n',
+  );
   const hasRefusedKeys = reportKeys(refused, 'were not copied');
-  const [original = [], copied = []] = await Promise.all([supplementOf(source.address, { token: source.token }), supplementOf(at, {})]);
-const differing = await compareExports(
+  const [original = [], copied = []] = await Promise.all([
+    supplementOf(source.address, { token: source.token }),
+    supplementOf(at, {}),
+  ]);
+  const differing = await compareExports(
     () => read(source, '/v1/export'),
     () => readExport(at, ''),
     keyCount,
   );
-  for (const [name, cause] of compareMembers(original.filter(isMember), copied.filter(isMember))) differing.set(name, cause);
-for (const key of refused.keys()) differing.delete(key);
+  for (const [name, cause] of compareMembers(original.filter(isMember), copied.filter(isMember)))
+    differing.set(name, cause);
+  for (const key of refused.keys()) differing.delete(key);
   if (reportKeys(differing, 'differ') || hasRefusedKeys) process.exitCode = 1;
   else process.stdout.write(`apart from these, ${EQUAL}`);
 }

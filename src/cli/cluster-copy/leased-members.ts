@@ -8,7 +8,11 @@ import { requestWhole, UNREACHABLE } from '../request.js';
 import { encodeName } from '../data/data-request.js';
 
 /** Returns the cause of each refusal, by name. Errors: those of connections. */
-export async function copyLeases(target: string, leases: readonly LeaseStatus[], members: readonly LeasedMember[]): Promise<Map<string, string>> {
+export async function copyLeases(
+  target: string,
+  leases: readonly LeaseStatus[],
+  members: readonly LeasedMember[],
+): Promise<Map<string, string>> {
   const refused = new Map<string, string>();
   const put = async (name: string, path: string, body?: string): Promise<void> => {
     try {
@@ -18,10 +22,16 @@ export async function copyLeases(target: string, leases: readonly LeaseStatus[],
       refused.set(name, error.message);
     }
   };
-  await inParallel(leases, ({ name, ttl }) => put(`the lease ${name}`, `/v1/leases/${encodeName(name)}?ttl=${Math.max(1, ttl)}ms`));
+  await inParallel(leases, ({ name, ttl }) =>
+    put(`the lease ${name}`, `/v1/leases/${encodeName(name)}?ttl=${Math.max(1, ttl)}ms`),
+  );
   await inParallel([...byMember(members)], async ([name, joins]) => {
     for (const { presence, member, lease, meta } of joins.values())
-      await put(name, `/v1/presences/${encodeName(presence)}/${encodeName(member)}?lease=${encodeURIComponent(lease)}`, JSON.stringify(meta));
+      await put(
+        name,
+        `/v1/presences/${encodeName(presence)}/${encodeName(member)}?lease=${encodeURIComponent(lease)}`,
+        JSON.stringify(meta),
+      );
   });
   return refused;
 }
@@ -32,7 +42,8 @@ export function compareMembers(source: readonly LeasedMember[], target: readonly
   const differing = new Map<string, string>();
   for (const name of found.keys()) if (!expected.has(name)) differing.set(name, 'only the target has it');
   for (const [name, joins] of expected)
-    if (!isDeepStrictEqual(joins, found.get(name))) differing.set(name, found.has(name) ? 'the target has other leases or data' : 'the target lacks it');
+    if (!isDeepStrictEqual(joins, found.get(name)))
+      differing.set(name, found.has(name) ? 'the target has other leases or data' : 'the target lacks it');
   return differing;
 }
 

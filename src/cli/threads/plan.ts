@@ -38,7 +38,9 @@ export function planThreads({ node, threads = 1 }: Settings): ThreadPlan | undef
   const { partitions = 1, maxMemory = Number.POSITIVE_INFINITY } = node;
   if (partitions === 1) {
     if (threads === 1) return undefined;
-    refuse('the threads divide the partitions among them, so add --partitions 16 at all nodes, and --repartition if they have data');
+    refuse(
+      'the threads divide the partitions among them, so add --partitions 16 at all nodes, and --repartition if they have data',
+    );
   }
   const memory = processLimit(maxMemory);
   const limits = [AUTO.maxThreads, memory / AUTO.bytesPerThread, partitions / AUTO.partitionsPerThread];

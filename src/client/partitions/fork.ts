@@ -35,7 +35,10 @@ export function fork(
       repeatIn(child, write, options, write.id <= executedUpTo),
     );
     writes.removeCall(write.id);
-    settleWith(write, Promise.all(outcomes).then(([first]) => first));
+    settleWith(
+      write,
+      Promise.all(outcomes).then(([first]) => first),
+    );
   }
   for (const child of children) {
     child.succeed(parent);

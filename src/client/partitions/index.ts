@@ -26,7 +26,7 @@ export function connect(refusal: MerganserError, ...client: Client): [Session, C
   const ClientError = refusal.constructor as typeof MerganserError;
   const sessions = new Sessions(count, client);
   const router = new Router(sessions);
-sessions.onSplit = (parents) => router.succeed(parents, new ClientError('DISCONNECTED', 'the partition was split'));
+  sessions.onSplit = (parents) => router.succeed(parents, new ClientError('DISCONNECTED', 'the partition was split'));
   const withClientErrors =
     (method: Router['write']): Router['write'] =>
     (target, operation, options) => {
@@ -44,12 +44,12 @@ sessions.onSplit = (parents) => router.succeed(parents, new ClientError('DISCONN
     subscribe: router.subscribe.bind(router),
   } as CallSink);
   // Unless it is new, the session has used the cluster before its split.
-const writes = writesOf(first);
-if (writes.size === 0 || writes.answeredUpTo > 0 || writes.all().some(({ sent }) => sent)) {
-for (const write of writes.all()) if (write.operation.code === Op.store.take) searchOnIfEmpty(first, write);
-router.fork(first, 0, 1);
-}
-for (const item of first.all().sort((a, b) => a.sequence - b.sequence)) {
+  const writes = writesOf(first);
+  if (writes.size === 0 || writes.answeredUpTo > 0 || writes.all().some(({ sent }) => sent)) {
+    for (const write of writes.all()) if (write.operation.code === Op.store.take) searchOnIfEmpty(first, write);
+    router.fork(first, 0, 1);
+  }
+  for (const item of first.all().sort((a, b) => a.sequence - b.sequence)) {
     if (item.kind === 'subscription') moveSubscription(first, item);
     else if (!item.isInternal) moveCall(first, router, item);
   }
@@ -59,23 +59,25 @@ for (const item of first.all().sort((a, b) => a.sequence - b.sequence)) {
 
 /** Repeats a call that the first session has queued. That session still handles its signal. */
 function moveCall(first: Session, router: Router, call: Call): void {
-const { id, kind, promise, target, operation } = call;
-call.sent = true;
-const outcome = first[kind](target, operation, takeOver(call));
-const settleRead = (): void => first.readDone(id, outcome);
-if (kind === 'read') return void outcome.then(settleRead, settleRead);
-const writes = router.declarations.get(outcome);
-if (writes !== undefined) router.declarations.set(promise, writes);
-writesOf(first).declarations.delete(promise);
-writesOf(first).forget(id);
-settleWith(call, outcome);
+  const { id, kind, promise, target, operation } = call;
+  call.sent = true;
+  const outcome = first[kind](target, operation, takeOver(call));
+  const settleRead = (): void => first.readDone(id, outcome);
+  if (kind === 'read') return void outcome.then(settleRead, settleRead);
+  const writes = router.declarations.get(outcome);
+  if (writes !== undefined) router.declarations.set(promise, writes);
+  writesOf(first).declarations.delete(promise);
+  writesOf(first).forget(id);
+  settleWith(call, outcome);
 }
 
 /** A take that was under way continues in one partition. If that has no match, others may. */
 function searchOnIfEmpty(first: Session, take: Call): void {
-const { settle, target, operation, durable } = take;
-take.settle = (taken) =>
-settle(taken ?? (take.isCancelled ? undefined : first.write(target, operation, { durable: durabilityOf(durable) })));
+  const { settle, target, operation, durable } = take;
+  take.settle = (taken) =>
+    settle(
+      taken ?? (take.isCancelled ? undefined : first.write(target, operation, { durable: durabilityOf(durable) })),
+    );
 }
 
 /** Repeats a subscription of the first session. That session still handles its timeout and its signal. */

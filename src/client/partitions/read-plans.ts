@@ -42,7 +42,7 @@ export function planRead(operation: Operation, count: number): ReadPlan | undefi
 }
 
 export function hasPlan({ code }: Operation): boolean {
-return code in PLANS;
+  return code in PLANS;
 }
 
 const PLANS: Readonly<Record<number, (operation: Operation, count: number) => ReadPlan>> = {

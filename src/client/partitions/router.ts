@@ -23,45 +23,45 @@ export class Router {
   /** For the promise of each declaration of a policy, the promises of its writes, by partition. */
   readonly declarations: WeakMap<Promise<unknown>, Map<number, Promise<void>>> = new WeakMap();
   readonly #sessions: Sessions;
-  
 
   constructor(sessions: Sessions) {
     this.#sessions = sessions;
+  }
+
+  get #count(): number {
+    return this.#sessions.count;
+  }
+
+  /** Continues the work of the sessions of an earlier layout. @param end closes them */
+  succeed(parents: readonly (Session | undefined)[], end: MerganserError): void {
+    for (const [partition, parent] of parents.entries()) {
+      if (parent === undefined) continue;
+      this.fork(parent, partition, parents.length);
+      for (const call of parent.all()) {
+        if (call.kind !== 'read' || call.isInternal || hasPlan(call.operation)) continue;
+        settleWith({ settle: call.settle }, this.read(call.target, call.operation, takeOver(call)));
+        call.settle = () => undefined;
+        parent.readDone(call.id, undefined);
+      }
     }
+    for (const reopen of this.#sessions.subscriptions.values()) reopen();
+    for (const parent of parents) parent?.close(end);
+  }
 
-get #count(): number {
-return this.#sessions.count;
-}
-
-/** Continues the work of the sessions of an earlier layout. @param end closes them */
-succeed(parents: readonly (Session | undefined)[], end: MerganserError): void {
-for (const [partition, parent] of parents.entries()) {
-if (parent === undefined) continue;
-this.fork(parent, partition, parents.length);
-for (const call of parent.all()) {
-if (call.kind !== 'read' || call.isInternal || hasPlan(call.operation)) continue;
-settleWith({ settle: call.settle }, this.read(call.target, call.operation, takeOver(call)));
-call.settle = () => undefined;
-parent.readDone(call.id, undefined);
-}
-}
-for (const reopen of this.#sessions.subscriptions.values()) reopen();
-for (const parent of parents) parent?.close(end);
-}
-
-/** Moves the writes of the session that had `partition` of `count`. */
-fork(parent: Session, partition: number, count: number): void {
-if (!this.#sessions.hasHistory(parent)) return;
-const length = this.#count / count;
-const children = Array.from({ length }, (_, i) => this.#sessions.of(partition * length + i));
-fork(parent, children, (target, operation) => {
-const isTake = operation.code === Op.store.take;
-const partitions = isTake || operation.code === Op.store.declareCollection
-? partitionsOfCollection(operandOf(operation).name, this.#count)
-: [this.#partitionOfWrite(target, operation)];
-// Any child has the result of a take that was executed.
-return partitions.flatMap((one) => children[one - partition * length] ?? []).slice(0, isTake ? 1 : length);
-});
+  /** Moves the writes of the session that had `partition` of `count`. */
+  fork(parent: Session, partition: number, count: number): void {
+    if (!this.#sessions.hasHistory(parent)) return;
+    const length = this.#count / count;
+    const children = Array.from({ length }, (_, i) => this.#sessions.of(partition * length + i));
+    fork(parent, children, (target, operation) => {
+      const isTake = operation.code === Op.store.take;
+      const partitions =
+        isTake || operation.code === Op.store.declareCollection
+          ? partitionsOfCollection(operandOf(operation).name, this.#count)
+          : [this.#partitionOfWrite(target, operation)];
+      // Any child has the result of a take that was executed.
+      return partitions.flatMap((one) => children[one - partition * length] ?? []).slice(0, isTake ? 1 : length);
+    });
   }
 
   write(target: Target, operation: Operation, options: KeyWriteOptions | undefined): Promise<unknown> {
@@ -73,21 +73,26 @@ return partitions.flatMap((one) => children[one - partition * length] ?? []).sli
       return taken.finally(() => this.#sessions.longCalls.delete(taken));
     }
     return this.#writeAt(this.#partitionOfWrite(target, operation), target, operation, options);
-}
+  }
 
-/** The node refuses a transaction with keys of other partitions. */
-#partitionOfWrite(target: Target, { code, value }: Operation): number {
-return code === Op.store.transaction ? partitionOfKey(firstKeyOf(value as Uint8Array), this.#count) : this.#partitionOf(target);
-}
+  /** The node refuses a transaction with keys of other partitions. */
+  #partitionOfWrite(target: Target, { code, value }: Operation): number {
+    return code === Op.store.transaction
+      ? partitionOfKey(firstKeyOf(value as Uint8Array), this.#count)
+      : this.#partitionOf(target);
+  }
 
   read(target: Target, operation: Operation, options: CallOptions | undefined): Promise<unknown> {
     const plan = planRead(operation, this.#count);
     if (plan === undefined) return this.#sessions.of(this.#partitionOf(target)).read(target, operation, options);
     const count = this.#count;
-return this.#readAll(plan, target, operation, options).then(plan.merge ?? (([first]) => first), (error: unknown) => {
-if (count === this.#count) throw error;
-return this.read(target, operation, options);
-});
+    return this.#readAll(plan, target, operation, options).then(
+      plan.merge ?? (([first]) => first),
+      (error: unknown) => {
+        if (count === this.#count) throw error;
+        return this.read(target, operation, options);
+      },
+    );
   }
 
   subscribe(
@@ -108,11 +113,13 @@ return this.read(target, operation, options);
     };
     end.hasEnded = (): boolean => parts.some(hasEnded);
     const open = (settings: SubscriptionSettings | undefined): void => {
-const { partitions, merge, operandFor } = planRead(operation, this.#count) ?? { partitions: [this.#partitionOf(target)] };
-const merged =
-      merge &&
-      this.#merging(partitions.length, merge, (value) => end.hasEnded() || listener(value as never), handleError);
-    for (const [i, partition] of partitions.entries()) {
+      const { partitions, merge, operandFor } = planRead(operation, this.#count) ?? {
+        partitions: [this.#partitionOf(target)],
+      };
+      const merged =
+        merge &&
+        this.#merging(partitions.length, merge, (value) => end.hasEnded() || listener(value as never), handleError);
+      for (const [i, partition] of partitions.entries()) {
         const received = merged === undefined ? listener : (value: never): void => merged(i, value);
         parts.push(
           this.#sessions
@@ -125,14 +132,19 @@ const merged =
             ),
         );
       }
-    if (options?.signal !== undefined) parts.push(onAbort(options.signal, end));
-};
-this.#sessions.subscriptions.set(parts, () => {
-for (const endPart of parts.splice(0)) endPart();
-open({ ...options, timeout: undefined });
-});
-try { open(options); } catch (error) { end(); throw error; }
-return end;
+      if (options?.signal !== undefined) parts.push(onAbort(options.signal, end));
+    };
+    this.#sessions.subscriptions.set(parts, () => {
+      for (const endPart of parts.splice(0)) endPart();
+      open({ ...options, timeout: undefined });
+    });
+    try {
+      open(options);
+    } catch (error) {
+      end();
+      throw error;
+    }
+    return end;
   }
 
   /** Returns a function that receives the value of one part. The listener is called once all parts have a value. */
@@ -174,11 +186,11 @@ return end;
   /** Makes a target of a collection depend on the declaration in this partition. */
   #targetAt(partition: number, target: Target): Target {
     const writes = target.declaration && this.declarations.get(target.declaration);
-if (writes === undefined) return target;
-const { type, key, options, hashSlot } = target;
-// After a split, any of the former partitions stands in.
-return { type, key, options, number: -1, hashSlot, declaration: writes.get(partition) ?? [...writes.values()][0] };
-}
+    if (writes === undefined) return target;
+    const { type, key, options, hashSlot } = target;
+    // After a split, any of the former partitions stands in.
+    return { type, key, options, number: -1, hashSlot, declaration: writes.get(partition) ?? [...writes.values()][0] };
+  }
 
   #writeAt<T>(
     partition: number,
@@ -187,7 +199,11 @@ return { type, key, options, number: -1, hashSlot, declaration: writes.get(parti
     options: KeyWriteOptions | undefined,
   ): Promise<T> {
     // A declaration without writes was refused by this client.
-    if (target.declaration !== undefined && !this.declarations.has(target.declaration) && !this.#sessions.hasSent(target.declaration))
+    if (
+      target.declaration !== undefined &&
+      !this.declarations.has(target.declaration) &&
+      !this.#sessions.hasSent(target.declaration)
+    )
       return target.declaration as Promise<T>;
     return this.#sessions.of(partition).write(this.#targetAt(partition, target), operation, options);
   }
@@ -221,14 +237,14 @@ return { type, key, options, number: -1, hashSlot, declaration: writes.get(parti
   }
 
   async #takeInAnyLayout(target: Target, operation: Operation, options: KeyWriteOptions | undefined): Promise<unknown> {
-const count = this.#count;
-const taken = await this.#take(target, operation, options).catch((error: MerganserError) => {
-if (count === this.#count || error.code !== 'DISCONNECTED' || error.mayBeDone) throw error;
-});
-return taken === undefined && count !== this.#count ? this.#takeInAnyLayout(target, operation, options) : taken;
-}
+    const count = this.#count;
+    const taken = await this.#take(target, operation, options).catch((error: MerganserError) => {
+      if (count === this.#count || error.code !== 'DISCONNECTED' || error.mayBeDone) throw error;
+    });
+    return taken === undefined && count !== this.#count ? this.#takeInAnyLayout(target, operation, options) : taken;
+  }
 
-/** Finds the first match of each partition, and takes from the partition with the best one. */
+  /** Finds the first match of each partition, and takes from the partition with the best one. */
   async #take(target: Target, operation: Operation, options: KeyWriteOptions | undefined): Promise<unknown> {
     const { name, query, waiter } = operandOf(operation);
     const partitions = partitionsOfCollection(name, this.#count);

@@ -6,7 +6,14 @@ import type { MerganserError } from '../../base/error.js';
 import type { Welcome } from '../../protocol/answer.js';
 import { Op } from '../../protocol/methods.js';
 import { operationOf } from '../../protocol/operation-codec.js';
-import { CLIENT_HELLO, FRAMES, FrameWriter, readFrames, pageWithCount, partitionsIn } from '../../protocol/partitions/frames.js';
+import {
+  CLIENT_HELLO,
+  FRAMES,
+  FrameWriter,
+  readFrames,
+  pageWithCount,
+  partitionsIn,
+} from '../../protocol/partitions/frames.js';
 import { CLIENT_PROTOCOL, encodeBye, encodeHello, encodeRenewal } from '../../protocol/request.js';
 import { randomId, type Settings } from '../connect-options.js';
 import type { Connection, ConnectionEvents } from '../connection.js';
@@ -44,8 +51,8 @@ export class Sessions implements SessionOwner {
   #turnTime: number | undefined;
   #closeError: MerganserError | undefined;
   noteMissing: (writes: number) => void = () => undefined;
-/** Called after `count` has grown, with the former sessions by partition. */
-onSplit: (parents: readonly (Session | undefined)[]) => void = () => undefined;
+  /** Called after `count` has grown, with the former sessions by partition. */
+  onSplit: (parents: readonly (Session | undefined)[]) => void = () => undefined;
 
   constructor(count: number, [first, connection, urls, settings, events, report]: Client) {
     this.count = count;
@@ -74,18 +81,18 @@ onSplit: (parents: readonly (Session | undefined)[]) => void = () => undefined;
 
   newSession(events: SessionEvents): Session {
     const session = new (this.#first.constructor as typeof Session)(this.#settings, events);
-writesOf(session).declarations = writesOf(this.#first).declarations;
-return session;
-}
+    writesOf(session).declarations = writesOf(this.#first).declarations;
+    return session;
+  }
 
-/** Whether a declaration of a policy was sent by one session, and not by the router. */
-hasSent(declaration: Promise<unknown>): boolean {
-return writesOf(this.#first).declarations.has(declaration);
-}
+  /** Whether a declaration of a policy was sent by one session, and not by the router. */
+  hasSent(declaration: Promise<unknown>): boolean {
+    return writesOf(this.#first).declarations.has(declaration);
+  }
 
-/** Whether the successors of a session need anything of it. */
-hasHistory(session: Session): boolean {
-return session.position.lastId > 0 || this.#settings.read === 'session';
+  /** Whether the successors of a session need anything of it. */
+  hasHistory(session: Session): boolean {
+    return session.position.lastId > 0 || this.#settings.read === 'session';
   }
 
   flushSoon(session: Session): void {
@@ -194,7 +201,8 @@ return session.position.lastId > 0 || this.#settings.read === 'session';
     socket.events = { ...events, received };
     const hello = encodeHello({
       version: CLIENT_PROTOCOL,
-      session: this.#id,page: pageWithCount(this.count, this.#id),
+      session: this.#id,
+      page: pageWithCount(this.count, this.#id),
       acked: 0,
       isResumed: false,
       hasExtensions: true,
@@ -218,20 +226,20 @@ return session.position.lastId > 0 || this.#settings.read === 'session';
 
   closingError(code: string, message: string): void {
     const isPlain = code === 'MALFORMED_MESSAGE' && message.includes(`kind ${CLIENT_HELLO}`);
-const count = isPlain ? 1 : partitionsIn({ name: code, message });
-const isSplit = count > 0 && Math.max(count, this.count) % Math.min(count, this.count) === 0;
-if (!isSplit) return this.#first.closingError(code, message);
-if (count > this.count) this.#split(count);
-// Sessions cannot be joined again, so the client looks for a node that is split.
-this.#first.closingError('NOT_READY', `the cluster is being split into ${this.count} partitions`);
-}
+    const count = isPlain ? 1 : partitionsIn({ name: code, message });
+    const isSplit = count > 0 && Math.max(count, this.count) % Math.min(count, this.count) === 0;
+    if (!isSplit) return this.#first.closingError(code, message);
+    if (count > this.count) this.#split(count);
+    // Sessions cannot be joined again, so the client looks for a node that is split.
+    this.#first.closingError('NOT_READY', `the cluster is being split into ${this.count} partitions`);
+  }
 
-#split(count: number): void {
-this.detach();
-const parents = this.#sessions.map((one) => one?.session);
-this.count = count;
-this.#sessions = Array.from({ length: count });
-this.onSplit(parents);
+  #split(count: number): void {
+    this.detach();
+    const parents = this.#sessions.map((one) => one?.session);
+    this.count = count;
+    this.#sessions = Array.from({ length: count });
+    this.onSplit(parents);
   }
 
   noteReceived(): void {

@@ -132,8 +132,8 @@ export interface NodeOptions extends JwtOptions {
    * only if other nodes may have the lost data; otherwise it fails with BAD_DATA_FOLDER.
    */
   readonly acceptDamage?: boolean;
-/** Allows a data folder with fewer `partitions`, or none, to be split. That cannot be undone. */
-readonly repartition?: boolean;
+  /** Allows a data folder with fewer `partitions`, or none, to be split. That cannot be undone. */
+  readonly repartition?: boolean;
   /** The ID of a separate cluster, as WRONG_CLUSTER names it. This cluster then merges with it, for good. */
   readonly mergeWith?: string;
   /**
@@ -298,7 +298,8 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   data: TEXT,
   fsync: FSYNC,
   spill: SPILL,
-  acceptDamage: SWITCH,repartition: SWITCH,
+  acceptDamage: SWITCH,
+  repartition: SWITCH,
   mergeWith: TEXT,
   objects: TEXTS,
   objectsAccessKey: SECRET_TEXT,
@@ -435,14 +436,15 @@ export function resolveOptions(options: NodeOptions): ResolvedOptions {
   checkPrimaryRegion(resolved);
   checkMergeWith(options);
   checkSentinel(resolved);
-  checkPartitioning(resolved);checkRepartition(resolved);
+  checkPartitioning(resolved);
+  checkRepartition(resolved);
   return resolved;
 }
 
 function checkRepartition({ repartition, data, partitions }: ResolvedOptions): void {
-if (repartition !== true || (data !== undefined && partitions > 1)) return;
-const remedy = data === undefined ? 'restart all nodes with --data first' : 'add --partitions N';
-throw new MerganserError('BAD_CONFIG', `--repartition splits a data folder into partitions: ${remedy}`);
+  if (repartition !== true || (data !== undefined && partitions > 1)) return;
+  const remedy = data === undefined ? 'restart all nodes with --data first' : 'add --partitions N';
+  throw new MerganserError('BAD_CONFIG', `--repartition splits a data folder into partitions: ${remedy}`);
 }
 
 function checkMergeWith({ mergeWith }: NodeOptions): void {

@@ -590,11 +590,11 @@ export class MerganserNode {
       restore: (backup, options) => this.#restore(backup, options),
       evict: (node, force) => this.#evict(node, force),
       splitObstacles: (count) => splitObstacles(this.#parts, this.#options, count),
-partitionAdmin: () => this.#partitionAdmin(),
+      partitionAdmin: () => this.#partitionAdmin(),
       exportKeys: (prefix) => exportLimit.admit(region?.exportKeys(prefix) ?? this.#export(prefix)),
       ...(region === undefined && { exportChanges: () => exportLimit.admit(exportChanges(engine)) }),
       exportSupplement: () => exportLimit.admit(region?.exportSupplement() ?? exportSupplement(engine)),
-importKeys: (lines, options) => region?.importKeys(lines, options) ?? this.#importKeys(lines, options),
+      importKeys: (lines, options) => region?.importKeys(lines, options) ?? this.#importKeys(lines, options),
       ...(region && { servePart: region.servePart.bind(region) }),
       carryOutEviction: (order) =>
         driver.changeMembership(({ evictions }, now) => evictions.carryOut(order, now, order.by)),

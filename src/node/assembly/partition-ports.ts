@@ -44,7 +44,7 @@ export interface WholeRegionPort extends Required<Pick<BackupSource, 'restore' |
   backup(): AsyncGenerator<Uint8Array, void, undefined>;
   exportKeys(prefix: string): AsyncGenerator<Uint8Array, void, undefined>;
   exportSupplement(): AsyncGenerator<Uint8Array, void, undefined>;
-digest(): Promise<ExactDigest>;
+  digest(): Promise<ExactDigest>;
   verify(repair: boolean, options: WaitOptions): Promise<Verification[]>;
   backing<T>(collection: string): CollectionBacking<T>;
 }

@@ -8,20 +8,29 @@ import type { ResolvedOptions } from './node-options.js';
 import { recentSpreadKeys } from '../service/spread-transactions.js';
 
 /** Also names what clients do now, and could not do with partitions. */
-export function splitObstacles(parts: NodeParts, { maxMemory, partitions: from }: ResolvedOptions, to: number): string[] {
-if (from === to) return [];
-const stores = parts.partitions?.admin.stores() ?? [parts.engine];
-const obstacles = [
-...obstaclesOfCount(from, to),
-...obstaclesOfIds((sumOver(stores, ({ ids }) => ids.pageBytes) * to) / from, maxMemory),
-...(from === 1 ? obstaclesOfKeys(parts.engine) : []),
-];
-if (parts.dataFolder === undefined) obstacles.push('it has no data folder: restart it with --data first');
-const keys = stores.map(recentSpreadKeys).find((found) => found !== undefined)?.map((key) => JSON.stringify(key));
-if (keys !== undefined) obstacles.push(`a recent transaction has used ${keys.join(' and ')}: give its keys a common hash tag`);
-const redisClients = from === 1 ? (parts.endpoints.redis?.size ?? 0) : 0;
-if (redisClients > 0) obstacles.push(`${redisClients} Redis clients are connected: they will need their cluster mode`);
-return obstacles;
+export function splitObstacles(
+  parts: NodeParts,
+  { maxMemory, partitions: from }: ResolvedOptions,
+  to: number,
+): string[] {
+  if (from === to) return [];
+  const stores = parts.partitions?.admin.stores() ?? [parts.engine];
+  const obstacles = [
+    ...obstaclesOfCount(from, to),
+    ...obstaclesOfIds((sumOver(stores, ({ ids }) => ids.pageBytes) * to) / from, maxMemory),
+    ...(from === 1 ? obstaclesOfKeys(parts.engine) : []),
+  ];
+  if (parts.dataFolder === undefined) obstacles.push('it has no data folder: restart it with --data first');
+  const keys = stores
+    .map(recentSpreadKeys)
+    .find((found) => found !== undefined)
+    ?.map((key) => JSON.stringify(key));
+  if (keys !== undefined)
+    obstacles.push(`a recent transaction has used ${keys.join(' and ')}: give its keys a common hash tag`);
+  const redisClients = from === 1 ? (parts.endpoints.redis?.size ?? 0) : 0;
+  if (redisClients > 0)
+    obstacles.push(`${redisClients} Redis clients are connected: they will need their cluster mode`);
+  return obstacles;
 }
 
 export function obstaclesOfCount(from: number, to: number): string[] {

@@ -343,8 +343,8 @@ export class Readiness {
   /** Why the node still waits for a seed; undefined if the seed has sent its data or is not expected to send it. */
   #seedBlocker(seed: SeedStatus): Blocker | undefined {
     const { url, code, failures, trouble } = seed;
-// During a split, a seed with the other layout counts as cut off.
-if (isAboutLayouts(trouble) && code === 'WRONG_CLUSTER' && this.#options.hasOwnData()) return undefined;
+    // During a split, a seed with the other layout counts as cut off.
+    if (isAboutLayouts(trouble) && code === 'WRONG_CLUSTER' && this.#options.hasOwnData()) return undefined;
     switch (phaseOf(seed)) {
       case 'sentAll':
         return undefined;

@@ -138,8 +138,8 @@ function parseReport(value: unknown, count: number): DatedReport | undefined {
   if (typeof incarnation !== 'number' || typeof at !== 'number' || typeof machine !== 'string') return undefined;
   if (typeof weight !== 'number' || !Number.isFinite(weight) || weight <= 0) return undefined;
   if (typeof states !== 'string' || count % states.length !== 0) return undefined;
-// A node that is not split yet has all partitions within its old ones.
-const letters = states.replaceAll(/./g, (letter) => letter.repeat(count / states.length));
+  // A node that is not split yet has all partitions within its old ones.
+  const letters = states.replaceAll(/./g, (letter) => letter.repeat(count / states.length));
   return {
     incarnation,
     at,

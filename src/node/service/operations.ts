@@ -124,8 +124,8 @@ export function* performTransaction(
       'with partitions, a transaction cannot set a policy; send the policy by itself',
     );
   const keys = [...conditions.map(([key]) => key), ...writes.map(({ target }) => target.key)];
-if (scope !== undefined) commonPartition(keys, scope.count);
-noteTransaction(store, keys);
+  if (scope !== undefined) commonPartition(keys, scope.count);
+  noteTransaction(store, keys);
   for (const { target: key, operation } of writes) {
     const target = new Target(key.type, key.key, key.options, /* isOfSdk */ ifMissing === 'ignore');
     checkType(target, operation.code);

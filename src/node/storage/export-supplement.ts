@@ -66,7 +66,9 @@ function leasedMembersOf({ replica }: Engine, key: string, leases: ReadonlyMap<s
       .sort((a, b) => timeOf(a.session) - timeOf(b.session))
       .flatMap(({ session, meta }) => {
         const lease = leases.get(grantIn(session) as string);
-        return lease === undefined ? [] : { presence: key, member: cells.name(cell), lease, meta: toJson(copyForCaller(meta)) };
+        return lease === undefined
+          ? []
+          : { presence: key, member: cells.name(cell), lease, meta: toJson(copyForCaller(meta)) };
       });
   });
 }

@@ -21,7 +21,10 @@ const SWAPPING = 'split.swapping';
 const NEW = 'new';
 
 /** Returns the path of the old stores. @param write must sync what it writes. If it fails, nothing has changed */
-export async function replaceStores(folder: Folder, write: (target: Folder) => Promise<void>): Promise<string | undefined> {
+export async function replaceStores(
+  folder: Folder,
+  write: (target: Folder) => Promise<void>,
+): Promise<string | undefined> {
   const work = await Folder.open(join(folder.path, WRITING), folder);
   try {
     await write(await Folder.open(join(work.path, NEW), folder));
@@ -60,7 +63,8 @@ async function moveStores(folder: Folder, from: string, to: string): Promise<voi
   // The state must be durable before anything is done in it.
   await folder.sync();
   for (const name of await readdir(join(folder.path, from)))
-    if (numberOf(name) !== undefined || name === PARTITIONS_FOLDER) await folder.rename(join(from, name), join(to, name));
+    if (numberOf(name) !== undefined || name === PARTITIONS_FOLDER)
+      await folder.rename(join(from, name), join(to, name));
   await syncFolder(join(folder.path, to));
   await syncFolder(join(folder.path, from));
 }

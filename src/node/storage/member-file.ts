@@ -108,11 +108,11 @@ export class MemberFile {
   }
 
   static async copy(from: Disk, to: Disk): Promise<void> {
-const saved = await MemberFile.read(from);
-if (saved !== undefined) await replaceFile(to, saved);
-}
+    const saved = await MemberFile.read(from);
+    if (saved !== undefined) await replaceFile(to, saved);
+  }
 
-static remove(disk: Disk): Promise<void> {
+  static remove(disk: Disk): Promise<void> {
     return disk.remove(NAME);
   }
 
@@ -210,22 +210,21 @@ static remove(disk: Disk): Promise<void> {
       this.#writing = undefined;
     }
   }
-
 }
 
-  /** Replaces the file atomically, by writing a temporary file and renaming it. */
-  async function replaceFile(disk: Disk, saved: SavedMembers): Promise<void> {
-    await disk.remove(NEXT_NAME);
-    const file = await disk.create(NEXT_NAME);
-    try {
-      await file.append(new RecordEncoder().encode(new TextEncoder().encode(JSON.stringify(saved))));
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await disk.rename(NEXT_NAME, NAME);
-    await disk.sync();
+/** Replaces the file atomically, by writing a temporary file and renaming it. */
+async function replaceFile(disk: Disk, saved: SavedMembers): Promise<void> {
+  await disk.remove(NEXT_NAME);
+  const file = await disk.create(NEXT_NAME);
+  try {
+    await file.append(new RecordEncoder().encode(new TextEncoder().encode(JSON.stringify(saved))));
+    await file.sync();
+  } finally {
+    await file.close();
   }
+  await disk.rename(NEXT_NAME, NAME);
+  await disk.sync();
+}
 
 /** The contents that the node with this name has saved; undefined if it has not used the folder. */
 export function membersOf(saved: SavedMembers, name: string): SavedMembers | undefined {

@@ -280,6 +280,6 @@ function describeOtherCluster(stored: string, given: string): string {
   const [file, node] = [parseCluster(stored), parseCluster(given)];
   if (file.cluster !== node.cluster) return `belongs to cluster ${stored}, not ${given}: correct --cluster or --data`;
   const split = node.partitions % file.partitions === 0 ? '. To split it for good, add --repartition' : '';
-const cause = `was written with --partitions ${file.partitions}, not ${node.partitions}`;
+  const cause = `was written with --partitions ${file.partitions}, not ${node.partitions}`;
   return `${cause}: give --data an empty folder, or start with --partitions ${file.partitions} if you need the data in this one${split}`;
 }

@@ -371,7 +371,8 @@ function inodeOf({ ino, birthtimeNs }: fs.BigIntStats): string {
 /** For a split. The copy of an original counts as one, because the store of the original never runs again. */
 export async function copySpendingFiles(from: Folder, to: Folder): Promise<void> {
   for (const name of (await from.names()).filter((one) => NAME.test(one))) {
-    const inodeIn = async ({ path }: Folder): Promise<string> => inodeOf(await fs.promises.stat(join(path, name), { bigint: true }));
+    const inodeIn = async ({ path }: Folder): Promise<string> =>
+      inodeOf(await fs.promises.stat(join(path, name), { bigint: true }));
     const bytes = await fs.promises.readFile(join(from.path, name));
     const { header } = decodeSpending(bytes);
     const file = await to.create(name);

@@ -77,12 +77,12 @@ export function partitionsIn({ message }: Error): number {
 
 /** The `page` of a CLIENT_HELLO names the client's number of partitions, so that a node can refuse it at once. */
 export function pageWithCount(count: number, session: string): string {
-return `partitions-${count}-${session}`;
+  return `partitions-${count}-${session}`;
 }
 
 /** Earlier clients name their number only in each `Opening`. */
 export function hasOtherCount(page: string | undefined, count: number): boolean {
-return page?.startsWith('partitions-') === true && !page.startsWith(pageWithCount(count, ''));
+  return page?.startsWith('partitions-') === true && !page.startsWith(pageWithCount(count, ''));
 }
 
 export type FrameHandler = (kind: number, channel: number, bytes: Uint8Array) => void;

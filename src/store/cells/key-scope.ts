@@ -22,10 +22,10 @@ export class KeyScope {
   }
 
   has(key: string): boolean {
-return partitionOfKey(key, this.count) === this.#partition;
-}
+    return partitionOfKey(key, this.count) === this.#partition;
+  }
 
-/** Errors: CROSS_PARTITION. */
+  /** Errors: CROSS_PARTITION. */
   check(key: string): void {
     if (key === this.#accepted || isReservedName(key)) return;
     const partition = partitionOfKey(key, this.count);

@@ -298,7 +298,8 @@ export class Homes {
   }
 
   #documentExists(key: string): boolean {
-    return this.#access.typeOf(key) === map.name;
+    // After a split, the registers also name documents of other partitions.
+    return this.#access.replica.scope?.has(key) !== false && this.#access.typeOf(key) === map.name;
   }
 
   #openRegister<T>(register: string): Register<T> {

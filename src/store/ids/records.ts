@@ -107,10 +107,10 @@ export class Records {
   }
 
   named(name: string): IdRecord | undefined {
-return this.#byName.get(name);
-}
+    return this.#byName.get(name);
+  }
 
-hasAny(kind: RecordKind): boolean {
+  hasAny(kind: RecordKind): boolean {
     return this.#bySubject.get(kind)?.size !== 0;
   }
 

@@ -38,8 +38,8 @@ export class TakeBack {
   /** Errors: those of a bounded counter, such as INSUFFICIENT_RIGHTS; COUNTER_OVERFLOW. @param actor made the effect */
   reverse(effect: Effect, actor: number): void {
     const [kind, key] = effect;
-// After a split, each partition takes back its own part of a transaction.
-if (this.#access.replica.scope?.has(key) === false) return;
+    // After a split, each partition takes back its own part of a transaction.
+    if (this.#access.replica.scope?.has(key) === false) return;
     if (kind === EffectKind.window) this.#reverseAddition(effect, actor);
     else if (kind === EffectKind.log) this.#retractEntry(effect, actor);
     else if (kind === EffectKind.bounded) this.#reverseChange(effect);

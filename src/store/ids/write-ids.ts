@@ -60,21 +60,21 @@ export class WriteIds {
   }
 
   /** The part of `bytes` for ids whose keys are no longer known. */
-get pageBytes(): number {
-this.#duplicates.update();
-return this.#records.pageBytes;
-}
+  get pageBytes(): number {
+    this.#duplicates.update();
+    return this.#records.pageBytes;
+  }
 
-/** The keys that a record concerns. Empty if it does not tell, and for other reserved names. */
-keysOfRecord(name: string): string[] {
-this.#duplicates.update();
-const record = this.#records.named(name);
-if (record === undefined || ['page', 'originals'].includes(record.queue.kind)) return [];
-const [content] = this.#records.contentOf<[Effect[] | Removal]>(record);
-return Array.isArray(content) ? content.map(([, key]) => key) : [content.key];
-}
+  /** The keys that a record concerns. Empty if it does not tell, and for other reserved names. */
+  keysOfRecord(name: string): string[] {
+    this.#duplicates.update();
+    const record = this.#records.named(name);
+    if (record === undefined || ['page', 'originals'].includes(record.queue.kind)) return [];
+    const [content] = this.#records.contentOf<[Effect[] | Removal]>(record);
+    return Array.isArray(content) ? content.map(([, key]) => key) : [content.key];
+  }
 
-/** Whether this replica shows a write that some node will take back. */
+  /** Whether this replica shows a write that some node will take back. */
   get hasDuplicates(): boolean {
     this.#duplicates.update();
     return this.#records.queues.size > 0 && this.#duplicates.areAnyDue;

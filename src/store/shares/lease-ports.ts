@@ -10,8 +10,8 @@ export interface LeaseSource {
   /** The valid leases, by name. */
   list(prefix: string): LeaseStatus[];
   /** The name of the lease of each valid grant. */
-namesOfGrants(): Map<string, string>;
-renew(name: string, ms: number): boolean;
+  namesOfGrants(): Map<string, string>;
+  renew(name: string, ms: number): boolean;
   /** Whether a member may not know yet that this node has just ended a lease. */
   readonly isEndInTransit: boolean;
   /** Whether a node of this region lacks a lease that this one has just created. */

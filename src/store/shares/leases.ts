@@ -88,10 +88,10 @@ export class Leases implements LeaseSource {
   }
 
   namesOfGrants(): Map<string, string> {
-return new Map(this.list('').flatMap(({ name }) => this.#grantsOf(name).map((grant) => [grant, name] as const)));
-}
+    return new Map(this.list('').flatMap(({ name }) => this.#grantsOf(name).map((grant) => [grant, name] as const)));
+  }
 
-has(name: string): boolean {
+  has(name: string): boolean {
     return this.#grantsOf(name).length > 0;
   }
 

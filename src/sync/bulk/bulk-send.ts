@@ -100,8 +100,8 @@ export type FramePosition = Pick<FrameHeader, 'epoch' | 'seq' | 'confirmedDefini
 /** The state of the peer's stream at the start of the transfer. */
 interface StreamState {
   readonly full: boolean;
-/** Limits a full frame to these cells. The store must not change meanwhile. */
-readonly only?: Int32Array | undefined;
+  /** Limits a full frame to these cells. The store must not change meanwhile. */
+  readonly only?: Int32Array | undefined;
   /** Position in the changes feed where the previous frame ended. */
   readonly feedPosition: number;
   /** The cells that the peer knows by number, so that their keys need not be sent. */
@@ -181,7 +181,7 @@ export class BulkSend {
     const { full, feedPosition, only } = sending;
     this.#replica = replica;
     this.#cursor = new CellCursor(replica, full && !only, only ? replica.changes.seal() : feedPosition);
-if (only) this.#cursor.repeat([only.toReversed()]);
+    if (only) this.#cursor.repeat([only.toReversed()]);
     this.#initialEnd = replica.cells.end;
     this.id = id;
     this.full = full;

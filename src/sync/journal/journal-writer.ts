@@ -60,8 +60,8 @@ export interface JournalWriterOptions {
   readonly frameBytes?: number;
   /** Whether this is a backup. If so, `next` throws OUT_OF_MEMORY if the last step does not fit into memory. */
   readonly isBackup?: boolean;
-/** Limits the checkpoint to these cells, of a replica that does not change. */
-readonly only?: Int32Array | undefined;
+  /** Limits the checkpoint to these cells, of a replica that does not change. */
+  readonly only?: Int32Array | undefined;
 }
 
 /** Messages from the end of a large frame: encoded, but not yet returned by `next`. */
@@ -79,7 +79,7 @@ export class JournalWriter {
   readonly #chunkBytes: number;
   readonly #frameBytes: number;
   readonly #isBackup: boolean;
-readonly #only: Int32Array | undefined;
+  readonly #only: Int32Array | undefined;
   /** The cells whose keys the journal contains, so that their numbers suffice. */
   #definedCells = new CellBitSet();
   /** The version vector that the journal reaches, together with earlier journals. */
@@ -122,14 +122,16 @@ readonly #only: Int32Array | undefined;
       sliceCells = 2000,
       chunkBytes = 256 << 10,
       frameBytes = MAX_FRAME_BYTES,
-      isBackup = false,only,
+      isBackup = false,
+      only,
     }: JournalWriterOptions = {},
   ) {
     this.#replica = replica;
     this.#sliceCells = sliceCells;
     this.#chunkBytes = chunkBytes;
     this.#frameBytes = frameBytes;
-    this.#isBackup = isBackup;this.#only = only;
+    this.#isBackup = isBackup;
+    this.#only = only;
     this.#top = base?.clone() ?? new VersionVector();
     this.#isFullFrame = base === undefined;
     this.#recordedRemovals = this.#top;
@@ -241,7 +243,8 @@ readonly #only: Int32Array | undefined;
   /** Begins a frame of many cells, which the next calls continue. */
   #beginLargeFrame(now: number): Uint8Array {
     const state = {
-      full: this.#isFullFrame,only: this.#only,
+      full: this.#isFullFrame,
+      only: this.#only,
       feedPosition: this.#feedPosition,
       definedCells: this.#definedCells,
       // Unlike a peer, the disk has no other source, so it receives the changes of all actors.

@@ -156,8 +156,8 @@ export class Admission {
     // The identity in HELLO is only a claim. It is proven once `#admitIfBothProved` has admitted the peer.
     link.process = { node: hello.node, incarnation: hello.incarnation, key: hello.key };
     // A member that has lost its data, and has a wrong flag, is no reason to split the others.
-const isMember = this.#knownRow(hello.node) !== undefined && hello.vv.length > 0;
-checkClusterAndClock(hello, this.#replica.node, isMember, this.#options);
+    const isMember = this.#knownRow(hello.node) !== undefined && hello.vv.length > 0;
+    checkClusterAndClock(hello, this.#replica.node, isMember, this.#options);
     link.protocol = Math.min(hello.protocol, this.#options.protocol ?? PROTOCOL);
     link.usesZstd = hello.hasZstd === true && this.#options.compression?.hasZstd === true;
     checkProtocol(link, this.#replica);
@@ -301,7 +301,12 @@ export function checkProtocol(link: Link, replica: Replica): void {
 }
 
 /** Refuses a peer of another cluster, or with a very different clock. Errors: WRONG_CLUSTER, CLOCK_SKEW. */
-function checkClusterAndClock(hello: Hello, ownName: string, isMember: boolean, { cluster, maxSkewMs, wall }: AdmissionOptions): void {
+function checkClusterAndClock(
+  hello: Hello,
+  ownName: string,
+  isMember: boolean,
+  { cluster, maxSkewMs, wall }: AdmissionOptions,
+): void {
   if (hello.cluster !== cluster) {
     const [theirs, own] = [parseCluster(hello.cluster), parseCluster(cluster)];
     const remedy = describeLayouts({ ...theirs, node: hello.node }, { ...own, node: ownName }, isMember);

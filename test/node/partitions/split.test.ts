@@ -9,6 +9,7 @@ import { Folder } from '../../../src/node/storage/disk.js';
 import { run } from '../../cli/run.js';
 import { aToken, SECRET } from '../access/credentials.js';
 import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
+import { partitionsOf } from './region.js';
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
 
@@ -22,7 +23,10 @@ it('all kinds of data survive two splits', async () => {
   let node = await aNode({ data: await aFolder(), secret: SECRET });
   const db = await aClient(urlOf(node), { token: await aToken(node, 'pbx', ['admin']) });
   await node.objects.buckets.create('sounds');
-  await node.objects.put('sounds', 'a', Readable.from([Buffer.from('ring')]), { headers: {} });
+  await node.objects.put('sounds', 'a', Readable.from([Buffer.from('ring')]), {
+    headers: {},
+    signal: new AbortController().signal,
+  });
   await db.lease('pbx', '1h');
   await db.log('log').append('before');
   const { cursor } = await db.log('log').since();
@@ -54,7 +58,7 @@ it('all kinds of data survive two splits', async () => {
     const object = await node.objects.open('sounds', 'a');
     expect(await text(object!.read(0, 4, new AbortController().signal))).toBe('ring');
   }
-  await expect(db.bounded('balance/a', { min: 0 }).decrement(1, { timeoutMs: 0 })).rejects.toThrow(/rights/);
+  await expect(db.bounded('balance/a', { min: 0 }).decrement(1, { timeoutMs: 0 })).rejects.toThrow('its value is 0');
 });
 
 it.each([{}, { exactlyOnce: true, read: 'session' as const }])('an open client with %o continues', async (options) => {
@@ -92,6 +96,29 @@ it('both layouts serve during a split, and a duplicate between them is taken bac
   const us = await split(old, 2, { join: [urlOf(eu)] });
   for (const node of [eu, us]) await node.fresh();
   for (const node of [eu, us]) await expect.poll(() => node.storeOf('a').counter('a').value()).toBe(2);
+});
+
+it('requests for documents of other partitions cause no errors after a split', async () => {
+  const a = await aNode({ node: 'a', data: await aFolder() });
+  const home = { key: 'jobs:1', node: 'a', incarnation: a.incarnation };
+  a.store.collection('jobs').set('1', { n: 1 });
+  a.parts.engine.reservedRegister('collection home/1').set(home);
+  const node = await split(a, 2);
+  for (const { parts } of partitionsOf(node).copies())
+    expect(() => parts.engine.runBackgroundWork(performance.now() + 2000, () => false)).not.toThrow();
+});
+
+it('documents keep their link to a backing store', async () => {
+  const bucket = `${await aFolder()}/box`;
+  const objects = [`file://${bucket}`];
+  const old = await aNode({ data: await aFolder(), objects });
+  for (const id of KEYS) old.store.collection('calls', { backing: 'box' }).set(id, { id });
+  await old.backing('calls').save();
+  const node = await split(old, 2, { objects });
+  for (const id of KEYS.slice(1)) node.storeOf(`calls:${id}`).delete(`calls:${id}`);
+  await node.backing('calls').save();
+  expect((await readdir(bucket)).filter((name) => name.endsWith('json'))).toHaveLength(1);
+  expect(await node.backing('calls').fresh('a')).toEqual({ id: 'a' });
 });
 
 it('a folder is refused without the flag, or with data that partitions cannot serve', async () => {

@@ -58,8 +58,8 @@ export interface AdminSource extends InvitationSource, TokenSource {
   /** Errors: BAD_ARGUMENT if the cluster has no partitions. */
   partitionAdmin(): PartitionOrders;
   /** Why the node should not be split into so many partitions. */
-splitObstacles(count: number): string[];
-slowCommands(): SlowCommands;
+  splitObstacles(count: number): string[];
+  slowCommands(): SlowCommands;
   readonly objects: Objects;
 }
 

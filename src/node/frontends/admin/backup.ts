@@ -31,8 +31,8 @@ export interface BackupSource {
   exportKeys(prefix: string): AsyncIterable<Uint8Array>;
   /** Without partitions: all keys, and then their changes. Errors: OVER_BUDGET. */
   exportChanges?(): AsyncIterable<Uint8Array>;
-/** What a copy between clusters needs besides the export. Errors: OVER_BUDGET. */
-exportSupplement(): AsyncIterable<Uint8Array>;
+  /** What a copy between clusters needs besides the export. Errors: OVER_BUDGET. */
+  exportSupplement(): AsyncIterable<Uint8Array>;
   /**
    * Resolves when the keys are on disk, if the node has a data folder. Errors: BAD_ARGUMENT, DISK_FAILED, and those of
    * writes.
@@ -110,7 +110,7 @@ function beginExport(source: BackupSource, c: Context): AsyncIterable<Uint8Array
   if (hasOption(c, 'follow') || hasOption(c, 'supplement')) permissions.checkAdmin();
   else permissions.checkAll('read', prefix);
   if (hasOption(c, 'supplement')) return source.exportSupplement();
-if (!hasOption(c, 'follow')) return source.exportKeys(prefix);
+  if (!hasOption(c, 'follow')) return source.exportKeys(prefix);
   if (prefix === '' && source.exportChanges !== undefined) return source.exportChanges();
   throw new MerganserError('BAD_ARGUMENT', 'follow works neither with partitions nor with a prefix; omit it');
 }

@@ -12,7 +12,10 @@ export interface PartitionOrders {
   reset(confirmed?: readonly unknown[]): number[];
 }
 
-export function partitionApp(source: { partitionAdmin(): PartitionOrders; splitObstacles(count: number): string[] }): Hono {
+export function partitionApp(source: {
+  partitionAdmin(): PartitionOrders;
+  splitObstacles(count: number): string[];
+}): Hono {
   const app = new Hono();
   for (const paused of [true, false])
     app.post(paused ? '/pause' : '/resume', withFields({}), (c) =>
@@ -28,11 +31,11 @@ export function partitionApp(source: { partitionAdmin(): PartitionOrders; splitO
     return answerWithProblems(() => c.json({ partitions: source.partitionAdmin().reset(partitions) }));
   });
   app.post('/check', withFields({ partitions: 'number' }), async (c) => {
-const count = (await readJsonBody(c)).partitions as number;
-return answerWithProblems(() => {
-checkWhole('partitions', count, 2, MAX_PARTITIONS);
-return c.json({ obstacles: source.splitObstacles(count) });
-});
-});
-return app;
+    const count = (await readJsonBody(c)).partitions as number;
+    return answerWithProblems(() => {
+      checkWhole('partitions', count, 2, MAX_PARTITIONS);
+      return c.json({ obstacles: source.splitObstacles(count) });
+    });
+  });
+  return app;
 }

@@ -9,7 +9,22 @@
 import { queueMicrotask } from '../../runtime/real-time.js';
 import type { WebSocket } from 'ws';
 import { MerganserError } from '../../../base/error.js';
-import { CLIENT_HELLO, CLOSE, DATA, FRAMES, FrameWriter, OPEN, type Opening, partitionsRefusal, PING, PONG, readFrames, readOpening, RELAY_HELLO, hasOtherCount } from '../../../protocol/partitions/frames.js';
+import {
+  CLIENT_HELLO,
+  CLOSE,
+  DATA,
+  FRAMES,
+  FrameWriter,
+  OPEN,
+  type Opening,
+  partitionsRefusal,
+  PING,
+  PONG,
+  readFrames,
+  readOpening,
+  RELAY_HELLO,
+  hasOtherCount,
+} from '../../../protocol/partitions/frames.js';
 import { helloIn, isBye, renewalIn } from '../../../protocol/request.js';
 import type { ClientConnection, MessageRouter, SharedTurn } from '../../frontends/sdk/connection.js';
 import { UnsentMessages } from '../../memory/unsent-messages.js';
@@ -76,7 +91,8 @@ export class ClientChannels implements MessageRouter, Carrier {
     const [kind] = message;
     if (this.#caller === undefined) {
       const hello = kind === CLIENT_HELLO || kind === RELAY_HELLO ? helloIn(message.subarray(1)) : undefined;
-      if (hello === undefined || hasOtherCount(hello.page, this.#partitions.count)) throw partitionsRefusal(this.#partitions.count);
+      if (hello === undefined || hasOtherCount(hello.page, this.#partitions.count))
+        throw partitionsRefusal(this.#partitions.count);
       this.#caller = { token: hello.token, isRelay: kind === RELAY_HELLO };
       return message.subarray(1);
     }

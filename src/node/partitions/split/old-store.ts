@@ -31,7 +31,13 @@ export class OldStore {
     // The new journals name this actor, which never writes. It must not be later than the next run.
     const incarnation = Math.max(header.incarnation, lastIncarnation) + 1;
     this.engine = new Engine({ node: header.node, incarnation, clock: Date.now });
-    this.#memory = new MemoryControl(this.engine, { maxBytes, folder: folder.path, spill, log, fullMember: () => undefined });
+    this.#memory = new MemoryControl(this.engine, {
+      maxBytes,
+      folder: folder.path,
+      spill,
+      log,
+      fullMember: () => undefined,
+    });
   }
 
   /** Errors: BAD_DATA_FOLDER, also for any damage; OUT_OF_MEMORY. */
@@ -39,7 +45,13 @@ export class OldStore {
     const { replica } = this.engine;
     const checkMemory = (): void => this.#memory.checkWhileLoading();
     const { cluster } = this.#header;
-    await new Recovery(replica, { disk: this.#folder, cluster, now: () => performance.now(), checkMemory, acceptDamage: false }).run();
+    await new Recovery(replica, {
+      disk: this.#folder,
+      cluster,
+      now: () => performance.now(),
+      checkMemory,
+      acceptDamage: false,
+    }).run();
     while (replica.runDeferredWork(MERGED_TOGETHER)) checkMemory();
   }
 

@@ -99,9 +99,11 @@ class Split {
     const store = new OldStore(folder, header, saved ? incarnationIn(saved, header.node) : 0, this.#options);
     try {
       await store.read();
-const { actors, vv } = store.engine.replica;
-const hasGap = saved?.gaps?.some(({ top }) => top.some(([node, incarnation, dot]) => vv.get(actors.actorNamed({ node, incarnation }) ?? actors.size) < dot));
-if (hasGap === true) refuse(['it lacks values of a transfer: let the node become ready first']);
+      const { actors, vv } = store.engine.replica;
+      const hasGap = saved?.gaps?.some(({ top }) =>
+        top.some(([node, incarnation, dot]) => vv.get(actors.actorNamed({ node, incarnation }) ?? actors.size) < dot),
+      );
+      if (hasGap === true) refuse(['it lacks values of a transfer: let the node become ready first']);
       await work(store);
     } finally {
       store.close();

@@ -32,7 +32,7 @@ type Task =
   | { readonly action: 'reserve' | 'backup' | 'digest' }
   | ({ readonly action: 'restore' } & Omit<RestoreOptions, 'unsigned'>)
   | { readonly action: 'export'; readonly prefix: string }
-| { readonly action: 'supplement' }
+  | { readonly action: 'supplement' }
   | { readonly action: 'verify'; readonly repair: boolean; readonly timeoutMs?: number | undefined }
   | ({ readonly action: 'import' } & ImportOptions)
   | ({ readonly action: 'backing' } & BackingRequest);
@@ -82,8 +82,9 @@ export class Parts {
     if (task.action === 'backup') return this.#limits.backup.admit(pinned(pins, () => copy.handlers.backup()));
     if (task.action === 'export')
       return this.#limits.export.admit(pinned(pins, () => copy.handlers.exportKeys(task.prefix)));
-    if (task.action === 'supplement') return this.#limits.export.admit(pinned(pins, () => exportSupplement(copy.parts.engine)));
-pins.begin();
+    if (task.action === 'supplement')
+      return this.#limits.export.admit(pinned(pins, () => exportSupplement(copy.parts.engine)));
+    pins.begin();
     return streamOf(stringify(await execute(copy, task, body).finally(() => pins.end())));
   }
 

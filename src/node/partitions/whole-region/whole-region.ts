@@ -53,15 +53,15 @@ export class WholeRegion implements WholeRegionPort {
   }
 
   exportSupplement(): Download {
-return this.#logFailure(this.#supplement(this.#parts.all()));
-}
+    return this.#logFailure(this.#supplement(this.#parts.all()));
+  }
 
-async *#supplement(partitions: readonly number[]): Download {
-yield* exportSupplement(this.#partitions.host.engine);
-for (const partition of partitions) yield* this.#parts.stream(partition, { action: 'supplement' });
-}
+  async *#supplement(partitions: readonly number[]): Download {
+    yield* exportSupplement(this.#partitions.host.engine);
+    for (const partition of partitions) yield* this.#parts.stream(partition, { action: 'supplement' });
+  }
 
-importKeys(lines: Bytes, options: ImportOptions): Promise<ImportSummary> {
+  importKeys(lines: Bytes, options: ImportOptions): Promise<ImportSummary> {
     return new RegionImport(this.#partitions, this.#parts, options).run(lines);
   }
 
