@@ -6,7 +6,7 @@ import { exportKeys } from './export.js';
 import { allSessions, isRevoked, presence } from '../../crdt/shares/presence.js';
 import { grantIn, isLeased, timeOf } from '../../crdt/shares/presence-names.js';
 import { Turn } from '../../system/turn.js';
-import { finish } from '../../base/steps.js';
+
 import { stringify } from '../../base/json/json-text.js';
 import { toJson } from '../../base/json/json-value.js';
 import { copyForCaller } from '../../base/value.js';
@@ -43,10 +43,11 @@ export async function* exportSupplement(store: Engine): Download {
     yield linesOf(leasedMembersOf(store, key, leases));
     if (turn.isOver) await turn.next();
   }
-  const collections = store.reservedNames(POLICY_PREFIX.slice(1)).map((name) => name.slice(POLICY_PREFIX.length - 1));
+  const policies = await turn.run(store.reservedNamesInSteps(POLICY_PREFIX.slice(1), '', Infinity));
+  const collections = policies.map((name) => name.slice(POLICY_PREFIX.length - 1));
   yield linesOf(collections.map((collection) => ({ collection, policy: store.collection(collection).policy() })));
   for (const [prefix, omitted, remedy] of OMITTED)
-    if (finish(store.reservedNamesInSteps(prefix, '', 1)).length > 0) yield linesOf([{ omitted, remedy }]);
+    if ((await turn.run(store.reservedNamesInSteps(prefix, '', 1))).length > 0) yield linesOf([{ omitted, remedy }]);
 }
 
 function linesOf(lines: readonly SupplementLine[]): Uint8Array {

@@ -15,6 +15,8 @@ const PAGE_SIZE = 1000;
 
 /** The names of the collections that have a policy. */
 export function collectionsOf(store: Engine): string[] {
+  // A start leaves the last frame of the data folder unmerged.
+  store.replica.finishMerging();
   return finish(store.reservedNamesInSteps(POLICIES, '', Infinity)).map((name) => name.slice(POLICIES.length));
 }
 

@@ -99,13 +99,14 @@ it('both layouts serve during a split, and a duplicate between them is taken bac
 });
 
 it('requests for documents of other partitions cause no errors after a split', async () => {
-  const a = await aNode({ node: 'a', data: await aFolder() });
-  const home = { key: 'jobs:1', node: 'a', incarnation: a.incarnation };
-  a.store.collection('jobs').set('1', { n: 1 });
-  a.parts.engine.reservedRegister('collection home/1').set(home);
-  const node = await split(a, 2);
-  for (const { parts } of partitionsOf(node).copies())
-    expect(() => parts.engine.runBackgroundWork(performance.now() + 2000, () => false)).not.toThrow();
+  const node = await aNode({ partitions: 2 });
+  for (const {
+    parts: { engine },
+  } of partitionsOf(node).copies()) {
+    engine.runBackgroundWork(performance.now(), () => false);
+    engine.reservedRegister('collection home/1').set({ key: 'jobs:1', node: 'gone', incarnation: 1 });
+    expect(() => engine.runBackgroundWork(performance.now() + 2000, () => false)).not.toThrow();
+  }
 });
 
 it('documents keep their link to a backing store', async () => {
