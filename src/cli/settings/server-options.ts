@@ -338,7 +338,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'with --data, split a folder that has fewer partitions, or none; it cannot be undone',
     details: 'See [partitions.md](../operate/partitions.md#split-a-running-cluster)',
     defaultText: 'false',
-    read: ([text]) => ({ repartition: isOn(text) }),
+    read: ([text]) => (isOn(text) ? { repartition: true } : {}),
   },
   {
     name: 'copies',
