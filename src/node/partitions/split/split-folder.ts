@@ -120,9 +120,13 @@ async function newestHeader(folder: Folder): Promise<JournalHeader | undefined> 
   const numbers = (await folder.names()).flatMap((name) => numberOf(name) ?? []);
   for (const name of numbers.sort((a, b) => b - a).map(journalName)) {
     const file = await folder.read(name);
-    const record = await new RecordReader(file).next().finally(() => file.close());
-    const header = record && decodeHeader(name, record);
-    if (header !== undefined) return header;
+    try {
+      const record = await new RecordReader(file).next();
+      const header = record && decodeHeader(name, record);
+      if (header !== undefined) return header;
+    } finally {
+      await file.close();
+    }
   }
   return undefined;
 }
