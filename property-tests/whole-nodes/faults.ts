@@ -57,7 +57,9 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     const region = regionOf(victim.name);
     FAULTS['region cut']?.(world, victim, DOWN_MS + 3_000 + ms);
     world.loop.after(DOWN_MS, () => {
-      const at = world.running.find((one) => regionOf(one.name) !== region && one.isReady === true);
+      // The manual allows evictions on one side of a cut only.
+      const otherSide = new Set([region, ...[...world.evicted].map(regionOf)]);
+      const at = world.running.find((one) => !otherSide.has(regionOf(one.name)) && one.isReady === true);
       if (at === undefined || world.isHealed) return;
       world.runIn(at, () => {
         for (const { node, state } of at.isEnding === true ? [] : at.node!.members()) {

@@ -46,6 +46,11 @@ class FrozenRights {
   }
 }
 
+/** Then all their rights are frozen. The operator leaves them so, because a recovery also frees the lost uses. */
+function areSeveralEvicted({ loop, running: [first] }: World): boolean {
+  return loop.inspect(first!, () => first!.node!.members()).filter(({ state }) => state === 'evicted').length > 1;
+}
+
 export const sellable: Workload = async (world) => {
   const { loop, plan, random } = world;
   const limits = { min: 0, initial: random.pick([0, 0, 300]) };
@@ -92,17 +97,22 @@ export const sellable: Workload = async (world) => {
     const balance = (await client.connect({}, random.pick(world.running).name)).bounded(KEY, limits);
     credit = CREDIT;
     await client.run(() => balance.lowerMin(-CREDIT));
+    let most = Infinity;
     await world.eventually('sellable', async () => {
       // The operator evicts a destroyed node once it counts as down.
       await settle(world);
       const doubts = everywhere((counter) => counter.lost().down);
       const left = (await client.run(() => balance.value())) + CREDIT - doubts.reduce((sum, n) => sum + n, 0);
       // Rights that exist twice hide behind the doubt, so go on until a refusal.
-      const n = Math.max(1, Math.ceil(left / 1.1));
+      const n = Math.max(1, Math.min(most, Math.ceil(left / 1.1)));
       const outcome = await client.run(() =>
         outcomeOf(world, `spend ${n}`, balance.decrement(n, { timeoutMs: 1_000 })),
       );
       if (outcome === 'done') noteSale(n);
+      if (areSeveralEvicted(world)) {
+        if (outcome !== 'done') most = n >> 2;
+        return most === 0 || mayRepeatRights() ? undefined : `${left} are left`;
+      }
       const isOver = left <= 0 && (outcome !== 'done' || mayRepeatRights());
       if (isOver && !mayRepeatRights())
         frozen.check(
