@@ -5,7 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
 import { closeFailureOf, closeForRejoin, closeForReset, createNode, startSuccessor } from '../node/create-node.js';
-import { DEFAULT_HOST, type ListenAddress, urlHost, WILDCARD_HOSTS } from '../node/runtime/config.js';
+import { DEFAULT_HOST, DEFAULT_STOP_MS, type ListenAddress, urlHost, WILDCARD_HOSTS } from '../node/runtime/config.js';
 import { readLocalNode } from '../node/cluster/node-request.js';
 import type { NodeLog } from '../node/runtime/log.js';
 import type { MerganserNode } from '../node/assembly/node.js';
@@ -16,6 +16,7 @@ import type { Settings } from './settings/settings.js';
 import { thisProcess } from '../node/cluster/process-requests.js';
 import { listPartitions, soleCopiesOf } from '../sync/partitions/overview-text.js';
 import type { Predecessor } from '../node/assembly/predecessor.js';
+import { realTimers } from '../node/runtime/timers.js';
 
 /** The pause between attempts to start the node, or to restart it after an eviction. */
 const RETRY_MS = 200;
@@ -33,6 +34,10 @@ export class ServerNode {
   /** The address of the node, with its actual port once it has started. */
   #listen: ListenAddress;
   #isStopping = false;
+  /** The last restart, up to the start of the new node. It never rejects. */
+  #restarting: Promise<void> | undefined;
+  /** Whether only this process has the data of an evicted node. */
+  #carriesData = false;
   /** The running node; undefined while one starts. */
   node: MerganserNode | undefined;
 
@@ -73,11 +78,34 @@ export class ServerNode {
    */
   async stop(): Promise<void> {
     this.#isStopping = true;
+    if (this.#restarting !== undefined) await this.#finishRejoin();
     const { node } = this;
     await node?.close();
     // `close` only logs its failure. Throw it here, so that the process exits with an error.
     const failure = closeFailureOf(node);
     if (failure !== undefined) throw failure;
+    if (this.#carriesData)
+      throw new MerganserError(
+        'LOST_WRITES',
+        'the node was evicted, and has stopped before it could rejoin with its writes',
+      );
+  }
+
+  /** A node that has rejoined hands its data over when it closes. */
+  async #finishRejoin(): Promise<void> {
+    await this.#restarting;
+    const end = performance.now() + (this.#settings.node.stopMs ?? DEFAULT_STOP_MS);
+    while (this.#isRejoining() && performance.now() < end) await pause(RETRY_MS);
+  }
+
+  #isRejoining(): boolean {
+    const { node } = this;
+    this.#carriesData &&= !(node?.isReady === true && node.members().some(({ linked }) => linked));
+    return this.#carriesData && node !== undefined;
+  }
+
+  #watchRejoin(): void {
+    if (!this.#isStopping && this.#isRejoining()) realTimers.after(RETRY_MS, () => this.#watchRejoin());
   }
 
   /** Creates the node, without waiting until it is ready (`eager`). */
@@ -138,7 +166,7 @@ export class ServerNode {
   }
 
   #exitUnless(restart: Promise<void>): void {
-    restart.catch((error: unknown) => {
+    this.#restarting = restart.catch((error: unknown) => {
       this.#log.error({ error: String(error) }, 'could not restart');
       exitProcess(1);
     });
@@ -146,16 +174,18 @@ export class ServerNode {
 
   /** Starts a new incarnation at the same address. */
   async #restart(predecessor: Predecessor): Promise<void> {
-    if (this.#isStopping) return;
+    this.#carriesData = predecessor.data !== undefined || (predecessor.copies?.size ?? 0) > 0;
+    if (this.#isStopping && !this.#carriesData) return;
     // The new node needs the memory of the closed one.
     this.node = undefined;
-    for (let attempt = 0; !this.#isStopping; attempt++) {
+    for (let attempt = 0; attempt === 0 || !this.#isStopping; attempt++) {
       try {
         await this.#open(predecessor);
+        this.#watchRejoin();
         return;
       } catch (error) {
         // An exit would lose the writes that only this process has.
-        if (predecessor.data === undefined && (predecessor.copies?.size ?? 0) === 0) throw error;
+        if (!this.#carriesData) throw error;
         if (attempt === 0) this.#log.error({ error: String(error) }, 'cannot restart yet; the node tries again');
         await pause(RETRY_MS);
       }

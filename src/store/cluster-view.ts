@@ -65,6 +65,8 @@ export interface ClusterView {
   departureOf(actor: number): 'declared' | 'presumed' | 'forgotten' | undefined;
   /** The nodes that the member table shows as evicted. */
   evicted(): readonly EvictedNode[];
+  /** Undefined if the member table has no row of the node. */
+  incarnationOf(node: string): number | undefined;
   /** The member that gets the rights of former members. It follows from the member table alone. */
   heir(): string | undefined;
   /**
@@ -164,6 +166,7 @@ export const NO_CLUSTER: ClusterView = {
   isCutOff: () => false,
   serversByRegion: () => ({ own: [], others: [] }),
   departureOf: () => undefined,
+  incarnationOf: () => undefined,
   evicted: () => [],
   heir: () => undefined,
   confirmHeir: () => false,

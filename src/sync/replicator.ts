@@ -142,7 +142,8 @@ export class Replicator {
 
     // Work in the background.
     this.scrub = new Scrub(replica, settings, links);
-    this.actorReuse = new ActorReuse(replica, settings, links, membership, this.barriers);
+    const mayReuseActor = (): boolean => settings.mayReuseActor() && !store.rights.evicted.awaitsOwnCompany;
+    this.actorReuse = new ActorReuse(replica, { ...settings, mayReuseActor }, links, membership, this.barriers);
     this.inquiries = new Inquiries(replica, membership, links, settings.heartbeatMs);
     this.#ghostCollection = new GhostCollection(replica, membership, this.inquiries.exposures, settings);
 
@@ -278,7 +279,7 @@ export class Replicator {
     this.actorReuse.tick(now);
     this.membership.tick(now);
     this.inquiries.tick(now);
-    this.scrub.tick(now);
+    if (this.receiver.freedValues.blocker === undefined) this.scrub.tick(now);
     this.#cleanUpClosedLinks();
   }
 

@@ -28,7 +28,29 @@ it.each([
   us.evict('eu', { force: true });
   keys.forEach((key, i) => stores[i]!.increment(key));
   await vi.waitFor(() => expect(keys.map((key) => us.storeOf(key).counter(key).value())).toEqual([1, 1, 1, 1]));
+  await server.node?.ready();
   expect(server.node?.parts.objectStorage.slices === eu.parts.objectStorage.slices).toBe(!hasFolder);
+});
+
+it.each([
+  ['hands its writes over', true],
+  ['reports their loss if no member is left', false],
+])('a server without a folder that is stopped while it rejoins %s', async (_, hasMember) => {
+  const us = await aNode({ node: 'us' });
+  const settings = readSettings({ node: 'eu', listen: '127.0.0.1:0', stopTimeout: hasMember ? '30s' : '1ms' }, {});
+  let stopped: Promise<unknown> | undefined;
+  const warn = (_fields: object, message: string): void => {
+    if (!message.startsWith('rejoining')) return;
+    if (!hasMember) void us.close();
+    queueMicrotask(() => (stopped = server.stop().catch(({ code }: { code: string }) => code)));
+  };
+  const server = new ServerNode({ ...settings, node: { ...settings.node, join: [urlOf(us)] } }, { ...silentLog, warn });
+  const eu = await server.start();
+  await eu.ready();
+  us.evict('eu', { force: true });
+  eu.store.increment('calls');
+  await vi.waitFor(() => expect(stopped).toBeDefined());
+  expect((await stopped) ?? us.store.keys()).toEqual(hasMember ? ['calls'] : 'LOST_WRITES');
 });
 
 it('a start completes an interrupted reset', async () => {

@@ -298,12 +298,29 @@ describe('the rights of evicted nodes that are only cut off', () => {
             sold[key] += most(() => store.bounded(key, BALANCES[key]).decrement());
       return Object.values(sold);
     };
-    return { nodes, staying, sellAt };
+    return { lab, nodes, staying, sellAt };
   }
 
   it.each([[['eu']], [['eu-1', 'eu-2']]])('are not sold twice: %j', (names) => {
     const { nodes, sellAt } = evictRegion(names);
     expect(Math.max(...sellAt(nodes))).toBeLessThanOrEqual(900);
+  });
+
+  it.each(['replaced', 'forgotten'])('stay frozen if the row of their company is %s', (fate) => {
+    const { lab, nodes, staying, sellAt } = evictRegion(['eu-1', 'eu-2']);
+    const [paid] = sellAt([...staying, nodes[2]!]);
+    lab.kill(nodes[3]!);
+    const empty = fate === 'replaced' ? lab.start('eu-2', { incarnation: 2 }) : undefined;
+    for (const one of staying) {
+      const { table } = one.replicator.membership;
+      if (empty !== undefined) lab.link(empty, one);
+      else for (const name of ['eu-1', 'eu-2']) table.drop(table.get(name)!);
+    }
+    lab.wait(10_000);
+    const { evicted } = staying[0]!.store.rights;
+    expect([evicted.stateOf('eu-1'), sellAt(staying)[0]]).toEqual(['accompanied', paid]);
+    evicted.declareOff();
+    expect(evicted.stateOf('eu-1')).toBe('off');
   });
 
   it('are frozen until an operator declares the nodes off, at any member', () => {

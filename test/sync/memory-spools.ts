@@ -13,6 +13,10 @@ export class MemorySpools implements SpoolPort {
     return bytes <= this.diskBytes;
   }
 
+  crash(cause: unknown): never {
+    throw new Error('the process ends', { cause });
+  }
+
   open(): SpoolFile {
     let content = Buffer.alloc(0);
     const file: SpoolFile = {

@@ -69,7 +69,6 @@ import { describeTransfer } from '../cluster/transfer-progress.js';
 import { Waits } from '../cluster/waits.js';
 import { Primaries } from '../primary/primaries.js';
 import { PastShares } from '../cluster/past-shares.js';
-import { awaitFreedValues } from '../cluster/freed-values.js';
 
 /** The name and the resources that `createNode` has chosen and opened for the node. */
 export interface NodeResources {
@@ -376,7 +375,8 @@ export class NodeParts {
       predatesData: (member) => this.#predatesData(member),
       // After a restart, the node may wait briefly in order to continue writing as the actor of its previous run.
       awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
-      preparation: () => this.#freedValues() ?? this.#documentCheck(),
+      preparation: () =>
+        (this.isAlone ? undefined : this.replicator.receiver.freedValues.blocker) ?? this.#documentCheck(),
       buildsIndexes: () => this.engine.hasIndexWork,
       transfer: () => describeTransfer(this.#supplies(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),
@@ -397,14 +397,6 @@ export class NodeParts {
       this.driver.wake();
     });
     this.graceTimers.add(cancel);
-  }
-
-  #freedValues(): string | undefined {
-    const { dataFolder, driver, engine, replicator } = this;
-    if (dataFolder === undefined || this.isAlone) return undefined;
-    return awaitFreedValues(dataFolder.members, engine.replica, replicator.membership, (node) =>
-      driver.hasCaughtUpWith(node),
-    );
   }
 
   #documentCheck(): string | undefined {

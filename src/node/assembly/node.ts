@@ -542,6 +542,10 @@ export class MerganserNode {
     const isIntact = dataFolder.status.damage === undefined;
     this.#parts.hasOwnData = isIntact && engine.replica.vv.dots.some((writeCount) => writeCount > 0);
     if (saved === undefined) return;
+    // A closed gap stays in the file, because the journal may still lack its frame.
+    this.#parts.replicator.receiver.freedValues.restore(saved.gaps ?? [], (sender) => {
+      dataFolder.members.gaps = dataFolder.members.gaps?.filter(({ node }) => node !== sender);
+    });
     if (saved.clusterIds !== undefined && this.#options.listen !== undefined)
       this.#parts.replicator.membership.clusterId.adopt({ ids: saved.clusterIds, isEstablished: true });
     this.#parts.replicator.membership.clusterId.seeds = saved.seeds ?? {};

@@ -3,7 +3,7 @@
  * and continues in the system's temporary folder if that has no room. Its files vanish with the process.
  */
 import { randomUUID } from 'node:crypto';
-import { statfsSync } from 'node:fs';
+import { statfsSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import type { SpoolFile, SpoolPort } from '../../store/frames/spool.js';
 import { type MemoryLimit, NEARLY_FULL } from './memory-limit.js';
@@ -64,6 +64,14 @@ export class Spools implements SpoolPort {
     const spool = { ...file, close };
     this.#open.add(spool);
     return spool;
+  }
+
+  crash(cause: unknown): never {
+    try {
+      writeSync(2, `merganser must end, because a transfer has failed while it replaced the data: ${String(cause)}\n`);
+    } finally {
+      process.exit(1);
+    }
   }
 
   close(): void {

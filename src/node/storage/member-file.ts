@@ -23,6 +23,7 @@ import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { NodeLog } from '../runtime/log.js';
 import type { Disk } from './disk.js';
 import { RecordEncoder, RecordReader } from './records.js';
+import type { SavedGap } from '../../sync/replication/freed-values.js';
 
 const NAME = 'members';
 /** The name of the file while it is being written. */
@@ -38,11 +39,6 @@ export interface MemberProcess {
   readonly incarnation: number;
 }
 
-export interface SavedGap {
-  readonly node: string;
-  readonly top: readonly (readonly [node: string, incarnation: number, dot: number])[];
-}
-
 /** The members that a node knew, and its name. */
 export interface SavedMembers extends SavedTable {
   readonly node: string;
@@ -50,7 +46,7 @@ export interface SavedMembers extends SavedTable {
   readonly incarnation?: number;
   /** The members whose data the node was waiting for (../cluster/awaited-members.ts); absent if there are none. */
   readonly awaited?: readonly MemberProcess[] | undefined;
-  /** The frames for which release 0.5 has freed values (../cluster/freed-values.ts). */
+  /** The frames for which release 0.5 has freed values (sync/replication/freed-values.ts). */
   readonly gaps?: readonly SavedGap[] | undefined;
   /** The IDs of its cluster (sync/membership/cluster-id.ts). */
   readonly clusterIds?: readonly string[] | undefined;

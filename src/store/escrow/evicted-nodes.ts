@@ -2,10 +2,11 @@
  * What evicted nodes can still spend. From outside, a dead node looks like one that is only cut off.
  *
  *   alone         it stops at its published limits, because no other node confirms higher ones
- *   accompanied   another evicted node may confirm them, so it can spend all its rights
+ *   accompanied   another evicted node may confirm them, or may have done so, so it can spend all its rights
  *   off           an operator has declared that, in a reserved register
  *
- * With partitions, the register is in the cluster store, so one declaration holds for all copies.
+ * The member table forgets a row after a while, or when a new process takes the name. So a second register has a *record*
+ * of each evicted server, until it and its company return. With partitions, one declaration in the cluster store covers all copies.
  */
 import { toStorable } from '../../base/value.js';
 import { assign, register, values } from '../../crdt/register/register.js';
@@ -13,18 +14,26 @@ import { NO_CELL, NO_PARENT } from '../cells/cells.js';
 import type { EvictedNode } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
 import type { CellWriter } from '../writes/cell-writer.js';
+import { MAX_MEMBERS } from '../../base/limits.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
 
 const DECLARATION = '\u0000evicted nodes that are off';
+const RECORDS = '\u0000evicted nodes';
+const RECORD_MS = 200;
 
 export type EvictedState = 'alone' | 'accompanied' | 'off';
 /** A hybrid timestamp, and the incarnation of each node. */
 type Declaration = readonly [time: number, nodes: readonly (readonly [string, number])[]];
+type EvictionRecord = readonly [node: string, incarnation: number, hadCompany: boolean];
 
 export class EvictedNodes {
   /** Set for the copy of a partition. `isGone` tells whether an evicted copy has certainly ended. */
   host: { readonly evicted: EvictedNodes; readonly isGone: (copy: EvictedNode) => boolean } | undefined;
   readonly #replica: Replica;
   readonly #writer: CellWriter;
+  #recordedAt = Number.NEGATIVE_INFINITY;
+  /** The decoded records, and the sum of the dots of their writes. */
+  #decoded: { readonly dots: number; readonly records: readonly EvictionRecord[] } = { dots: 0, records: [] };
 
   constructor(replica: Replica, writer: CellWriter) {
     this.#replica = replica;
@@ -33,16 +42,46 @@ export class EvictedNodes {
 
   /** The evicted nodes that may still run. */
   get suspects(): EvictedNode[] {
-    const evicted = this.#replica.cluster.evicted();
+    const evicted = this.#evicted;
     const off = evicted.length === 0 ? [] : this.#namesOff;
     return evicted.filter((one) => !off.includes(one.node) && this.host?.isGone(one) !== true);
   }
 
-  /** Undefined unless the member table shows the node as evicted. */
+  /** Whether any suspect is accompanied. */
+  get haveCompany(): boolean {
+    const { suspects } = this;
+    return suspects.length > 1 || suspects.some((one) => this.#hadCompany(one));
+  }
+
+  /** Whether this node was evicted with others that are still away. Only they may know what its last process has spent. */
+  get awaitsOwnCompany(): boolean {
+    return (
+      this.#records.some(([node, , hadCompany]) => hadCompany && node === this.#replica.node) && this.#isCompanyAway
+    );
+  }
+
+  /** Undefined unless the node is evicted. */
   stateOf(name: string): EvictedState | undefined {
-    if (!this.#replica.cluster.evicted().some(({ node }) => node === name)) return undefined;
+    if (!this.#evicted.some(({ node }) => node === name)) return undefined;
     if (this.#namesOff.includes(name)) return 'off';
-    return this.suspects.some(({ node }) => node !== name) ? 'accompanied' : 'alone';
+    return this.suspects.some((one) => one.node !== name || this.#hadCompany(one)) ? 'accompanied' : 'alone';
+  }
+
+  /** Brings the records up to date. @param now of a monotonic clock */
+  record(now: number): void {
+    const { clock, cluster } = this.#replica;
+    if (now - this.#recordedAt < RECORD_MS || !cluster.isServing()) return;
+    this.#recordedAt = now;
+    const [before, suspects] = [this.#records, this.suspects];
+    const isCompanyAway = this.#isCompanyAway;
+    const kept = before.filter((record) => this.#isAway(record) || (record[2] && isCompanyAway));
+    const lacksRecord = (one: EvictedNode): boolean =>
+      suspects.length > 1 ? !this.#hadCompany(one) : !before.some((record) => isRecordOf(record, one));
+    const added = suspects
+      .filter((one) => !one.temporary && lacksRecord(one))
+      .map(({ node, incarnation }): EvictionRecord => [node, incarnation, suspects.length > 1]);
+    if (added.length > 0 || kept.length < before.length)
+      this.#write(RECORDS, clock.next(), [...kept, ...added].slice(-2 * MAX_MEMBERS));
   }
 
   /** The hybrid timestamp of the last declaration; 0 if there is none. */
@@ -52,30 +91,74 @@ export class EvictedNodes {
 
   /** Declares that all evicted nodes are off. Returns those for which that is new. Errors: those of writes. */
   declareOff(): string[] {
-    const replica = this.#replica;
-    const { cells, clock, cluster, self, slots } = replica;
     const names = this.suspects.map(({ node }) => node);
     if (names.length === 0) return [];
-    const time = clock.next();
-    const value = toStorable([time, cluster.evicted().map(({ node, incarnation }) => [node, incarnation])]);
-    const cell = replica.findOrCreate(register.tag, cells.encode(DECLARATION, NO_PARENT), NO_PARENT);
-    this.#writer.mutate(cell, (head, dot) => assign(slots, head, self, dot, time, value));
+    const time = this.#replica.clock.next();
+    this.#write(DECLARATION, time, [time, this.#evicted.map(({ node, incarnation }) => [node, incarnation])]);
     return names;
   }
 
   get #namesOff(): string[] {
     if (this.host !== undefined) return this.host.evicted.#namesOff;
     const declared = new Map(this.#declarations.flatMap(([, nodes]) => nodes));
-    return this.#replica.cluster
-      .evicted()
-      .flatMap(({ node, incarnation }) => (declared.get(node) === incarnation ? node : []));
+    return this.#evicted.flatMap(({ node, incarnation }) => (declared.get(node) === incarnation ? node : []));
+  }
+
+  get #evicted(): readonly EvictedNode[] {
+    const { cluster } = this.#replica;
+    const forgotten = new Map<string, EvictedNode>();
+    for (const [node, incarnation] of this.#records)
+      if (cluster.incarnationOf(node) === undefined) forgotten.set(node, { node, incarnation, temporary: false });
+    return forgotten.size === 0 ? cluster.evicted() : [...cluster.evicted(), ...forgotten.values()];
+  }
+
+  get #isCompanyAway(): boolean {
+    const away = this.#records.filter((record) => record[2] && this.#isAway(record));
+    const off = away.length === 0 ? [] : this.#namesOff;
+    return away.some(([node]) => !off.includes(node));
+  }
+
+  #isAway([node, incarnation]: EvictionRecord): boolean {
+    const hasReturned = (this.#replica.cluster.incarnationOf(node) ?? 0) > incarnation;
+    return !hasReturned && this.host?.isGone({ node, incarnation, temporary: false }) !== true;
+  }
+
+  #hadCompany(one: EvictedNode): boolean {
+    return this.#records.some((record) => isRecordOf(record, one) && record[2]);
+  }
+
+  get #records(): readonly EvictionRecord[] {
+    const { slots } = this.#replica;
+    const head = this.#headOf(RECORDS);
+    let dots = 0;
+    for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) dots += slots.dot(slot);
+    if (dots !== this.#decoded.dots) {
+      const all = (values(slots, head) as unknown as EvictionRecord[][]).flat();
+      this.#decoded = { dots, records: [...new Map(all.map((record) => [record.join(), record])).values()] };
+    }
+    return this.#decoded.records;
   }
 
   get #declarations(): Declaration[] {
-    const { cells, overlay, slots } = this.#replica;
-    const cell = cells.findKey(register.tag, DECLARATION);
-    if (cell === NO_CELL) return [];
-    overlay?.resolve(cell);
-    return values(slots, cells.head(cell)) as unknown as Declaration[];
+    return values(this.#replica.slots, this.#headOf(DECLARATION)) as unknown as Declaration[];
   }
+
+  #headOf(key: string): number {
+    const { cells, overlay } = this.#replica;
+    const cell = cells.findKey(register.tag, key);
+    if (cell === NO_CELL) return NO_SLOT;
+    overlay?.resolve(cell);
+    return cells.head(cell);
+  }
+
+  #write(key: string, time: number, content: Declaration | readonly EvictionRecord[]): void {
+    const { cells, self, slots } = this.#replica;
+    const value = toStorable(content);
+    const cell = this.#replica.findOrCreate(register.tag, cells.encode(key, NO_PARENT), NO_PARENT);
+    this.#writer.mutate(cell, (head, dot) => assign(slots, head, self, dot, time, value));
+  }
+}
+
+function isRecordOf([node, incarnation]: EvictionRecord, one: EvictedNode): boolean {
+  return node === one.node && incarnation === one.incarnation;
 }

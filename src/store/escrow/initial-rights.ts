@@ -249,7 +249,7 @@ export class InitialRights {
     const { suspects } = this.#evicted;
     // A timeout evicts temporary nodes, so no operator expects to declare them off.
     const mayRun = suspects.some(({ temporary }) => !temporary);
-    if (mayRun && suspects.length > 1) this.isWithholding = true;
+    if (mayRun && this.#evicted.haveCompany) this.isWithholding = true;
     // A node that has returned must first tell in which counters it has taken the parts.
     else this.isWithholding &&= !(cluster.confirmEarlierWrites() && cluster.isKnownToAll(this.#lastWriteDot));
     return mayRun || this.isWithholding;

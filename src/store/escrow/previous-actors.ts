@@ -15,12 +15,14 @@
 import { participantsOf } from '../../crdt/bounded/bounded-rights.js';
 import { lastWriterOf } from './doubt.js';
 import type { Replica } from '../replica.js';
+import type { EvictedNodes } from './evicted-nodes.js';
 
 /** Minimum interval between two checks whether the writes are final. */
 const CHECK_MS = 50;
 
 export class PreviousActors {
   readonly #replica: Replica;
+  readonly #evicted: EvictedNodes;
   /** The actors of this node, except the present one. */
   readonly #earlierActors = new Set<number>();
   /** Actors are numbered in the order in which the replica learns of them. Those below this number were examined. */
@@ -32,7 +34,8 @@ export class PreviousActors {
   #limitsLeftBy: number | undefined;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica) {
+  constructor(replica: Replica, evicted: EvictedNodes) {
+    this.#evicted = evicted;
     this.#replica = replica;
     this.#self = replica.self;
   }
@@ -71,7 +74,7 @@ export class PreviousActors {
     if (!this.isPending || now - this.#checkedAt < CHECK_MS) return false;
     this.#checkedAt = now;
     // If the answer is not known yet, this queries the other members, so that a later check can succeed.
-    this.#areFinal = this.#replica.cluster.confirmEarlierWrites();
+    this.#areFinal = this.#replica.cluster.confirmEarlierWrites() && !this.#evicted.awaitsOwnCompany;
     if (this.#areFinal || this.#limitsLeftBy !== undefined || !this.#replica.cluster.isServing()) return this.#areFinal;
     this.#limitsLeftBy = this.#replica.spendingRecord?.claimLimits();
     return this.#limitsLeftBy !== undefined;

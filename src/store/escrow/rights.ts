@@ -121,8 +121,8 @@ export class Rights {
     this.#replica = replica;
     this.#writer = writer;
     this.#lastActor = replica.self;
-    this.#previousActors = new PreviousActors(replica);
     this.evicted = new EvictedNodes(replica, writer);
+    this.#previousActors = new PreviousActors(replica, this.evicted);
     this.#formerMembers = new FormerMembers(replica, writer.gate, this.evicted);
     this.standby = new Standby(replica);
     this.#initialRights = new InitialRights(replica, writer, this.evicted);
@@ -213,6 +213,7 @@ export class Rights {
     this.#checkMembers();
     this.#queueDueCounters();
     this.#rebalanceQueuedCounters();
+    this.evicted.record(now);
   }
 
   /**
@@ -351,7 +352,7 @@ export class Rights {
 
   /** Whether this node will soon take over the rights of its earlier actors, and can then hand them over. */
   get isTakingOver(): boolean {
-    return this.#previousActors.isPending && this.#replica.cluster.isLinkedToAll();
+    return this.#previousActors.isPending && this.#replica.cluster.isLinkedToAll() && !this.evicted.awaitsOwnCompany;
   }
 
   /**

@@ -25,6 +25,8 @@ export interface SpoolPort {
   hasMemoryFor(bytes: number): boolean;
   hasDiskFor(bytes: number): boolean;
   open(): SpoolFile;
+  /** Ends the process before anything reads, saves or sends the half of a frame that the replica now has. */
+  crash(cause: unknown): never;
 }
 
 export interface SpooledChunk {

@@ -106,9 +106,13 @@ export class SpooledTransfer {
   /** The first part of applying the frame. */
   makeRoom(frame: DecodedFrame): void {
     if (!this.#isCramped) return;
-    finish(this.#replica.merger.freeAhead(frame, this.#area));
-    if (frame.removesOmitted) finish(this.#replica.ghosts.dropForgotten(frame.ghostFloor));
-    finish(this.#scan('missing'));
+    try {
+      finish(this.#replica.merger.freeAhead(frame, this.#area));
+      if (frame.removesOmitted) finish(this.#replica.ghosts.dropForgotten(frame.ghostFloor));
+      finish(this.#scan('missing'));
+    } catch (error) {
+      this.#port.crash(error);
+    }
   }
 
   /** Passes over the chunks that are not listed completely. Returns the index at which it has stopped. */

@@ -234,6 +234,10 @@ export class MemberClusterView implements ClusterView {
     return row.state === 'evicted' && row.temporary ? 'presumed' : 'declared';
   }
 
+  incarnationOf(node: string): number | undefined {
+    return this.#membership.table.get(node)?.incarnation;
+  }
+
   evicted(): readonly MemberRow[] {
     const { table } = this.#membership;
     if (this.#evicted?.hash !== table.hash)

@@ -45,6 +45,7 @@ import { receivedThrough } from './progress.js';
 import { FREED_FRACTION, Refetch } from './refetch.js';
 import { STALLED_MS, StalledLinks } from './stalled-links.js';
 import { isLinked } from '../membership/member.js';
+import { FreedValues } from './freed-values.js';
 
 /**
  * A peer omits the changes that other peers should deliver, until they are `lateAfterMs` old. If its frame has waited
@@ -57,6 +58,7 @@ type FramePlace = Pick<FrameStart, 'epoch' | 'seq' | 'full'>;
 
 export class Receiver {
   readonly applier: FrameApplier;
+  readonly freedValues: FreedValues;
   readonly #members: Membership['members'];
   readonly #stalledLinks: StalledLinks;
   /** When a part of any transfer last arrived. Other peers may be on hold for it. */
@@ -91,11 +93,12 @@ export class Receiver {
     sources: SourceSelection,
     claims: FrameClaims,
     isSendingSmallerTransfer: IsSendingSmallerTransfer,
-    membership: Pick<Membership, 'members' | 'size'>,
+    membership: Pick<Membership, 'members' | 'savedMembers' | 'size'>,
   ) {
     const { size } = membership;
     this.#members = membership.members;
     this.#stalledLinks = new StalledLinks(replica);
+    this.freedValues = new FreedValues(replica, membership, links);
     this.#size = size;
     this.#replica = replica;
     this.#options = options;
@@ -113,6 +116,7 @@ export class Receiver {
     this.#streams.set(link, stream);
     this.#releaseOrphans(now);
     this.#bulk.open(link);
+    link.isIsolated = this.freedValues.isolates(link);
     // The first ACK has the whole version vector. A new link also changes which peer is the best source for each node.
     this.#feedback.ackAll(link, stream, now);
     this.#sources.noteLinkChange(link.member?.node);
@@ -220,6 +224,8 @@ export class Receiver {
   /** Does the periodic work that concerns all peers. Must be called after `tick` was called for each link. */
   finishTick(now: number): void {
     this.applier.noteStep();
+    this.freedValues.tick();
+    for (const link of this.#streams.keys()) link.isIsolated &&= this.freedValues.isolates(link);
     if (this.#orphans.size > 0) this.applier.isDue = true;
     this.#bulk.expire(now);
     this.#feedback.requestSources(this.#streams, now);
@@ -267,7 +273,7 @@ export class Receiver {
     if (stream.isRefused && epoch <= (stream.postponed?.epoch ?? -1)) return;
     // `memory.share` is the used fraction of the memory limit. `#resumePostponed` compares it to detect freed memory.
     stream.postpone(epoch, transfer === undefined ? memory.share : stream.shareBeforeTransfer, now, postponeMs);
-    if (transfer === undefined || this.#replica.spools === undefined) return;
+    if (transfer === undefined || this.#replica.spools === undefined || link.isIsolated) return;
     stream.postponed!.until = Number.POSITIVE_INFINITY;
     stream.refetch ??= new Refetch(this.#replica, link.admittedMember, this.#options);
     stream.refetch.noteFailure(stream.shareBeforeTransfer, transfer.refusedByDisk, now);
@@ -354,6 +360,7 @@ export class Receiver {
     this.#enterEpochIfNew(link, stream, start);
     const lacksChunks = isCommit && stream.transfer?.isAtChunk(seq, sentChunks) !== true;
     if (!stream.isNext(epoch, seq) || lacksChunks) return this.#refuseEpoch(link, stream, epoch, now);
+    if (link.isIsolated) return this.#postponeEpoch(link, epoch, now);
 
     // Is there room for it? The length of the queue is checked here, and not only in `tick`: each new frame causes a
     // search through all parked ones (`jointCover`), so a burst of frames would take quadratic time.

@@ -133,7 +133,7 @@ export class Sender {
     const { maxInFlight, maxInFlightBytes } = this.#options;
     // Send nothing if this replica uses a data type that the peer does not know, because the peer could not decode it.
     if (unknownType(this.#replica, link.admittedMember.types) !== undefined) return false;
-    if (!link.canCarry(this.#replica)) return false;
+    if (link.isIsolated || !link.canCarry(this.#replica)) return false;
     // A frame must not overtake a bulk transfer in progress. And while a large received frame is only partly merged,
     // the changes feed lacks changes that the version vector already covers.
     if (this.#bulk.current(link) !== undefined || this.#replica.unmergedCells > 0) return false;

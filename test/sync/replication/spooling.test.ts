@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { CHUNK, COMMIT } from '../../../src/sync/wire/message.js';
 import { Lab, type LabNode } from '../lab.js';
 import { MemorySpools } from '../memory-spools.js';
@@ -81,6 +81,33 @@ it('reuses the cells of removed keys if even the new names do not fit beside the
   lab.run(100);
   expect(cells.end).toBeLessThan(1.5 * KEYS);
   expect([b.store.digest(), notices > 0]).toEqual([a.store.digest(), true]);
+});
+
+it('ends the process if the file fails after old cells were reused', () => {
+  const { b, spools, runUntil } = afterCut();
+  const { cells, onDrop } = b.store.replica;
+  const crash = vi.spyOn(spools, 'crash');
+  spools.hasMemoryFor = () => cells.count < 1.1 * KEYS;
+  onDrop.add(() => spools.files.clear());
+  expect(() => runUntil(() => shown(b) === NEW)).toThrow('the process ends');
+  expect(crash).toHaveBeenCalledOnce();
+});
+
+it('gives no other node the holes that 0.5 has left, until their values have arrived', () => {
+  const lab = new Lab();
+  const [a, b, c] = [lab.start('a'), lab.start('b'), lab.start('c')];
+  lab.link(a, b);
+  write(a, 1);
+  lab.run(500);
+  lab.cut(a, b);
+  write(a, 2);
+  b.replicator.receiver.freedValues.restore([{ node: 'a', top: [['a', a.store.replica.incarnation, a.store.dot]] }]);
+  lab.link(b, c);
+  lab.run(1000);
+  expect(shown(c)).toBe('0,0');
+  lab.link(a, b);
+  lab.wait(10_000);
+  expect(shown(c)).toBe(NEW);
 });
 
 it('keeps the old state if the live data does not fit, fetches it ever more rarely, and soon after a deletion', () => {
