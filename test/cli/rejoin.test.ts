@@ -42,7 +42,7 @@ it.each([
   const warn = (_fields: object, message: string): void => {
     if (!message.startsWith('rejoining')) return;
     if (!hasMember) void us.close();
-    queueMicrotask(() => (stopped = server.stop().catch(({ code }: { code: string }) => code)));
+    queueMicrotask(() => void (stopped = server.stop().catch(({ code }: { code: string }) => code)));
   };
   const server = new ServerNode({ ...settings, node: { ...settings.node, join: [urlOf(us)] } }, { ...silentLog, warn });
   const eu = await server.start();
