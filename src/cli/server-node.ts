@@ -180,8 +180,8 @@ export class ServerNode {
     this.node = undefined;
     for (let attempt = 0; attempt === 0 || !this.#isStopping; attempt++) {
       try {
-        await this.#open(predecessor);
-        this.#watchRejoin();
+        const watch = (): void => this.#watchRejoin();
+        void (await this.#open(predecessor)).ready().then(watch, watch);
         return;
       } catch (error) {
         // An exit would lose the writes that only this process has.

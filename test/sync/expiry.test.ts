@@ -175,7 +175,8 @@ describe('a key with an expiry', () => {
     lab.run(1000);
     b.replicator.membership.evict('a', true, lab.now);
     lab.wait(3 * MINUTE);
-    expect([cellsOf(b), cellsOf(c)]).toEqual([0, 0]);
+    // The record of the eviction stays.
+    expect([cellsOf(b), cellsOf(c)]).toEqual([1, 1]);
     expectEqual(b, c);
   });
 });

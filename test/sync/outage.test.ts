@@ -188,7 +188,8 @@ describe('while a member is away', () => {
     expect(retries.mock.calls.length).toBeLessThan(20);
     a.replicator.membership.evict('b', false, lab.now);
     lab.wait(2000);
-    expect(cellsOf(a)).toBe(0);
+    // The record of the eviction stays.
+    expect(cellsOf(a)).toBe(1);
   });
 
   it('that runs an older release, removed sums wait for it', () => {
@@ -260,7 +261,8 @@ describe('a former member', () => {
     lab.link(a2, b2);
     serve(lab, a2, b2);
     churn(lab, a2, b2);
-    expect([a2, b2].map(cellsOf)).toEqual([0, 0]);
+    const records = how === 'left' ? 0 : 1;
+    expect([a2, b2].map(cellsOf)).toEqual([records, records]);
   });
 });
 

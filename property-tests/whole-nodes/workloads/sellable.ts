@@ -47,8 +47,8 @@ class FrozenRights {
 }
 
 /** Then all their rights are frozen. The operator leaves them so, because a recovery also frees the lost uses. */
-function areSeveralEvicted({ loop, running: [first] }: World): boolean {
-  return loop.inspect(first!, () => first!.node!.members()).filter(({ state }) => state === 'evicted').length > 1;
+function wereSeveralEvicted({ loop, running: [first] }: World): boolean {
+  return loop.inspect(first!, () => first!.node!.parts.engine.rights.evicted.haveCompany);
 }
 
 export const sellable: Workload = async (world) => {
@@ -109,7 +109,7 @@ export const sellable: Workload = async (world) => {
         outcomeOf(world, `spend ${n}`, balance.decrement(n, { timeoutMs: 1_000 })),
       );
       if (outcome === 'done') noteSale(n);
-      if (areSeveralEvicted(world)) {
+      if (wereSeveralEvicted(world)) {
         if (outcome !== 'done') most = n >> 2;
         return most === 0 || mayRepeatRights() ? undefined : `${left} are left`;
       }

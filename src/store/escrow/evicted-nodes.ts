@@ -18,7 +18,7 @@ import { MAX_MEMBERS } from '../../base/limits.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 
 const DECLARATION = '\u0000evicted nodes that are off';
-const RECORDS = '\u0000evicted nodes';
+export const EVICTION_RECORDS = '\u0000evicted nodes';
 const RECORD_MS = 200;
 
 export type EvictedState = 'alone' | 'accompanied' | 'off';
@@ -81,7 +81,7 @@ export class EvictedNodes {
       .filter((one) => !one.temporary && lacksRecord(one))
       .map(({ node, incarnation }): EvictionRecord => [node, incarnation, suspects.length > 1]);
     if (added.length > 0 || kept.length < before.length)
-      this.#write(RECORDS, clock.next(), [...kept, ...added].slice(-2 * MAX_MEMBERS));
+      this.#write(EVICTION_RECORDS, clock.next(), [...kept, ...added].slice(-2 * MAX_MEMBERS));
   }
 
   /** The hybrid timestamp of the last declaration; 0 if there is none. */
@@ -129,7 +129,7 @@ export class EvictedNodes {
 
   get #records(): readonly EvictionRecord[] {
     const { slots } = this.#replica;
-    const head = this.#headOf(RECORDS);
+    const head = this.#headOf(EVICTION_RECORDS);
     let dots = 0;
     for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) dots += slots.dot(slot);
     if (dots !== this.#decoded.dots) {

@@ -23,6 +23,7 @@ import type { Key, Plan } from './plan.js';
 import { EPOCH_MS, type Process } from './process.js';
 import { OBSERVED_SUMS, PROTOCOL } from '../../base/protocol-version.js';
 import { MARKS } from '../../store/writes/version-gate.js';
+import { EVICTION_RECORDS } from '../../store/escrow/evicted-nodes.js';
 
 /**
  * Nodes divide the quotas (*rights*) of new bounded counters by writing to a hidden register. The history needs an
@@ -101,7 +102,10 @@ export class Turn {
         return operation === undefined ? [] : [{ key, operation }];
       });
       if (match !== undefined) this.#recordOperation(match.key, match.operation, dot);
-      else if (dot === lastRightsDot(store) || MARKS.some((mark) => dot === lastOwnDot(store, register.tag, mark)))
+      else if (
+        dot === lastRightsDot(store) ||
+        [...MARKS, EVICTION_RECORDS].some((key) => dot === lastOwnDot(store, register.tag, key))
+      )
         this.#recordOperation(RIGHTS_PLACEHOLDER, { op: { kind: 'delete' } }, dot);
       else
         this.problem ??= `dots: the background work used ${store.dot - before} dots, of which ${dot} belongs to no key`;

@@ -29,5 +29,6 @@ it('the status and the refusal of a write name the absent member for which memor
 
   a.replicator.membership.evict('b', false, lab.now);
   lab.wait(5000);
-  expect([held(), a.store.replica.expiryIndex.unremoved, a.store.replica.cells.count]).toEqual([[], 0, 0]);
+  // The record of the eviction stays.
+  expect([held(), a.store.replica.expiryIndex.unremoved, a.store.replica.cells.count]).toEqual([[], 0, 1]);
 });
