@@ -11,6 +11,6 @@ export interface Predecessor {
   readonly data?: CarriedData | undefined;
   /** The complete copies of partitions that have such data. */
   readonly copies?: Map<number, Predecessor>;
-  /** The bytes of objects, if they are only in memory. */
+  /** @internal The bytes of objects, if they are only in memory. */
   readonly slices?: Slices | undefined;
 }

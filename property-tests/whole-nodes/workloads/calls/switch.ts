@@ -23,7 +23,8 @@ export interface Customer {
 /** A `join` or `leave`, and the write that has followed it in the same message. */
 interface Signal extends Period {
   readonly outcome: Outcome;
-  readonly witness: number;
+  /** Undefined if another switch has delivered that write too. */
+  readonly witness: number | undefined;
 }
 
 interface Line extends Customer {
@@ -100,9 +101,14 @@ export class Switch {
     const hasSurvived = (signal: Signal, witnesses: readonly number[]): boolean =>
       signal.outcome === 'done' &&
       (!world.incidents.hasCrashSince(signal.from) ||
-        (witnesses.includes(signal.witness) && !this.#mayHaveMoved(signal)));
+        (signal.witness !== undefined && witnesses.includes(signal.witness) && !this.#mayHaveMoved(signal)));
     if (join.outcome === 'refused') return false;
-    if (leave !== undefined && leave.outcome !== 'refused') return hasSurvived(leave, calls) ? false : undefined;
+    if (leave !== undefined && leave.outcome !== 'refused') {
+      // At two nodes, their clocks decide which was earlier.
+      const mayBeSwapped =
+        leave.from - join.until < world.plan.skewMs && this.#mayHaveMoved({ from: join.from, until: leave.until });
+      return hasSurvived(leave, calls) && !mayBeSwapped ? false : undefined;
+    }
     // With partitions, a lease is not in the store of its members, so the witness does not speak for it.
     const mayLackLease = world.plan.partitions > 1 && world.lostPartitions.size > 0;
     // Another node may lack the last renewals, or have another time.
@@ -145,7 +151,9 @@ export class Switch {
     const member = `line ${id}`;
     const joined = this.db.presence(account.key('sum/up')).join(member, { id }, { lease: this.name, durable });
     const send: Send = (db, options) => attempts.kind.write(db, id, options);
-    const written = this.#write(`attempt ${account.name}`, attempts.custody, id, durable, send).then(() => id);
+    const written = this.#write(`attempt ${account.name}`, attempts.custody, id, durable, send).then((period) =>
+      period === ANY_TIME ? undefined : id,
+    );
     this.lines.push({
       account,
       attempts,
@@ -161,10 +169,11 @@ export class Switch {
     const left = this.db.presence(account.key('sum/up')).leave(member, { durable });
     const lateSeconds = random.chance(40) ? random.below(LATE_SECONDS) : 0;
     const billed = this.bill(account, lateSeconds, random.chance(40) ? -random.between(1, 99) : 0, durable);
-    line.leave = await this.#signal(`leave ${account.name} ${member}`, left, billed);
+    const witness = billed.then((id) => (this.#billed.get(account.calls.get(id)!) === ANY_TIME ? undefined : id));
+    line.leave = await this.#signal(`leave ${account.name} ${member}`, left, witness);
   }
 
-  async #signal(what: string, write: Promise<unknown>, next: Promise<number>): Promise<Signal> {
+  async #signal(what: string, write: Promise<unknown>, next: Promise<number | undefined>): Promise<Signal> {
     const { loop } = this.#world;
     const from = loop.now;
     const [outcome, witness] = await Promise.all([outcomeOf(this.#world, what, write), next]);
