@@ -36,9 +36,11 @@ class FrozenRights {
     return spending.finally(() => (use.answeredAt = this.#world.loop.now));
   }
 
-  check(frozen: number, allRights: number): void {
+  check(frozen: number, allRights: number, initial: number): void {
     const world = this.#world;
-    const most = Math.ceil((1 - this.#freeShare) * allRights) + 2 * this.#lostUses;
+    // An evicted node may spend a quarter of its initial rights unseen. That stays frozen even if it returns.
+    const reserves = world.evicted.size > 0 ? initial / 4 : 0;
+    const most = Math.ceil((1 - this.#freeShare) * allRights + reserves) + 2 * this.#lostUses;
     if (frozen > most)
       throw new CheckFailed(`frozen: ${frozen} of ${allRights} rights, but crashes explain only ${most}`);
     if (world.incidents.hasCrashSince(0) && most < allRights) world.noteTrial('frozen rights');
@@ -118,6 +120,7 @@ export const sellable: Workload = async (world) => {
         frozen.check(
           doubts.reduce((sum, one) => sum + one),
           paidIn + credit,
+          limits.initial,
         );
       return isOver ? undefined : `${left} cannot be spent beside the doubt of ${doubts.join(' + ')}`;
     });
