@@ -15,7 +15,7 @@ import { dirname, join, relative, resolve, sep } from 'node:path';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { SOAK } from './property-tests/runs.js';
-import { suiteOf, SUITES } from './test/suites.js';
+import { CORE, suiteOf, SUITES } from './test/suites.js';
 
 /**
  * Files that take long, especially for their size: Vitest would start the smallest files last. They start first, so that
@@ -57,9 +57,7 @@ const FILES = ['test', 'property-tests']
   )
   .filter((file) => file.endsWith('.test.ts'));
 
-const stale = Object.values(SUITES)
-  .flat()
-  .filter((start) => !FILES.some((file) => file.startsWith(start)));
+const stale = [...Object.values(SUITES), CORE].flat().filter((start) => !FILES.some((file) => file.startsWith(start)));
 if (stale.length > 0) throw new Error(`test/suites.ts names tests that do not exist: ${stale.join(', ')}`);
 
 /** Redirects imports of `src/` to `dist/`. The console is built as one bundle, so its modules have no files there. */
@@ -95,11 +93,13 @@ function projectOf(file: string, isBuilt: boolean): string {
 }
 
 function projectsFor(mode: string): TestProjectInlineConfiguration[] {
-  const isSuite = mode === 'regular' || mode in SUITES;
+  const isSuite = mode === 'regular' || mode === 'core' || mode in SUITES;
   const isBuilt = isSuite || mode === 'built';
   // Simulations run at a low priority beside the other suites.
   const timeoutMs = mode === 'sim' ? 3_600_000 : 120_000;
-  const files = FILES.filter((file) => !isSuite || suiteOf(file) === mode).map((file) => ({
+  const files = FILES.filter((file) =>
+    mode === 'core' ? CORE.some((start) => file.startsWith(start)) : !isSuite || suiteOf(file) === mode,
+  ).map((file) => ({
     file,
     project: projectOf(file, isBuilt),
   }));

@@ -50,7 +50,10 @@ const rules: readonly Rule[] = [
     message: 'wait for an event or a condition instead of sleeping',
     where: TEST,
     // The simulator has the name of that module as a key, to substitute it.
-    broken: (_path, text) => /\b(setTimeout|setInterval|sleep|delay)\(|timers\/promises(?!':)/.test(text),
+    // The harness of processes polls, and runs outside Vitest too.
+    broken: (path, text) =>
+      path !== 'test/processes/status.ts' &&
+      /\b(setTimeout|setInterval|sleep|delay)\(|timers\/promises(?!':)/.test(text),
     sample: ['test/base/slow.test.ts', 'await sleep(100);'],
   },
   {

@@ -124,6 +124,42 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
+/** The part of `npm test` that `npm run test:core` runs: the quick tests of the core (ARCHITECTURE.md). */
+export const CORE: readonly string[] = [
+  'property-tests/laws',
+  'property-tests/store/joint-apply',
+  'property-tests/store/log-cursor',
+  'test/base/',
+  'test/client/once',
+  'test/client/presence',
+  'test/client/regions',
+  'test/client/subscriptions',
+  'test/client/totals',
+  'test/crdt/counter',
+  'test/crdt/golden',
+  'test/crdt/presence',
+  'test/crdt/register',
+  'test/node/service/',
+  'test/node/storage/journal',
+  'test/protocol/',
+  'test/react/',
+  'test/store/handles',
+  'test/store/ids/',
+  'test/store/leases',
+  'test/store/log',
+  'test/store/presence',
+  'test/store/replica',
+  'test/store/session-',
+  'test/store/totals',
+  'test/store/transaction',
+  'test/store/watch',
+  'test/store/window',
+  'test/sync/journal/',
+  'test/sync/membership/',
+  'test/sync/replicat',
+  'test/sync/wire/',
+];
+
 export function suiteOf(path: string): string {
   return Object.entries(SUITES).find(([, starts]) => starts.some((start) => path.startsWith(start)))?.[0] ?? 'regular';
 }

@@ -1,7 +1,6 @@
 /** The rules of following a prefix, for the SDK, embedded nodes and event streams alike. */
 import { checkString } from '../base/argument.js';
 import { checkKnown } from '../base/known-options.js';
-import type { ChangePage } from './changes.js';
 
 export interface FollowOptions<Signal> {
   /** That of the last page that the program has handled. */
@@ -18,13 +17,4 @@ export function checkChangesOptions<Signal>(
   checkString('the prefix', prefix);
   const { cursor = '', signal } = checkKnown(options, { cursor: true, signal: true });
   return { cursor: checkString('cursor', cursor), signal };
-}
-
-/**
- * Whether a reader needs the page. The first one tells it that it is up to date, even without changes. A node
- * that lags behind the cursor repeats its empty page.
- */
-export function isNews(page: ChangePage, previous: ChangePage | undefined): boolean {
-  if (page.changes.length > 0 || page.reset || previous === undefined) return true;
-  return previous.more && !(page.more && page.cursor === previous.cursor);
 }

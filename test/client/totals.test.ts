@@ -127,7 +127,8 @@ it.each([1, 4])(
       String.raw`merganser_totals_group_value{total="calls",figure="slow",queue="a\"\\\n"} 80`,
     );
     expect((await ask(`${url}/v1/totals/calls?span=3`)).body.count).toBe(10);
-    expect((await ask(`${url}/v1/totals/calls?today=UTC`)).status).toBe(400);
+    expect((await ask(`${url}/v1/totals/calls?span=15m`)).body.count).toBe(0);
+    expect((await ask(`${url}/v1/totals/calls?today=UTC&value.paid=sum:price`)).status).toBe(400);
     const { sums } = (await db.totals('w/', { span: '2h', step: '1h' }).value()).series;
     expect(sums[0] + sums[1]).toBe(10);
 

@@ -6,6 +6,7 @@ import { finish } from '../../src/base/steps.js';
 import { actorProblems } from '../../src/node/assembly/status-problems.js';
 import { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
+import { extent } from '../../property-tests/runs.js';
 
 let now = 1_700_000_000_000;
 const start = (node: string): Engine => new Engine({ node, incarnation: 1, clock: () => now });
@@ -58,7 +59,7 @@ describe('deltas', () => {
     expect(bytesOfWrite(us, WRITES.counter)).toBeLessThan(10);
   });
 
-  it.each(Array.from({ length: 25 }, (_, seed) => seed))('merge like whole states, seed %i', (seed) => {
+  it.each(Array.from({ length: extent(8, 100) }, (_, seed) => seed))('merge like whole states, seed %i', (seed) => {
     const random = Random.seeded(seed);
     const pairOf = (name: string): Engine[] => [start(name), start(name)];
     const nodes = ['us', 'eu', 'ap', 'pod'].map(pairOf);

@@ -1,11 +1,12 @@
 /** Follows the keys with a prefix in the store of this process. */
 import { setImmediate } from '../runtime/real-time.js';
 import { onAbort } from '../../base/abort.js';
-import { type FollowOptions, checkChangesOptions, isNews } from '../../protocol/change-pages.js';
+import { type FollowOptions, checkChangesOptions } from '../../protocol/change-pages.js';
 import { Turn } from '../../system/turn.js';
 import type { ChangePage } from '../../protocol/changes.js';
 import type { Engine } from '../../store/engine.js';
 import { keepAlive, realTimers } from '../runtime/timers.js';
+import { isNews } from '../../protocol/news.js';
 
 export type ChangesOptions = FollowOptions<AbortSignal>;
 

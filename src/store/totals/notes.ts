@@ -4,8 +4,8 @@
  */
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
-import { DURATION } from './fields/reading.js';
-import { TEXT_FORMS, type TextForms, type TotalsExtras } from './totals-request.js';
+import { DURATION, TEXT_FORMS } from './fields/reading.js';
+import type { TextForms, TotalsExtras } from './totals-request.js';
 
 /** `untimed` is `missing` for the field of the period. `shows` and `assumes` have an option and its choice. */
 export type NoteKind = 'unread' | 'missing' | 'untimed' | 'unit' | 'shows' | 'assumes';

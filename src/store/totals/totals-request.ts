@@ -132,12 +132,6 @@ export const QUERY_OPTIONS: Readonly<Record<keyof QueryTotalsOptions | 'values',
   onlyCurrency: true,
 };
 
-export const TEXT_FORMS: Readonly<Record<keyof TextForms, readonly string[]>> = {
-  decimal: ['point', 'comma'],
-  dates: ['dmy', 'mdy', 'ymd', 'serial'],
-  durations: ['m:ss', 'h:mm'],
-};
-
 /** Has either the `name` of a collection, or a `prefix`. */
 export interface TotalsRequest {
   readonly prefix?: string | undefined;

@@ -1,11 +1,11 @@
 /** The source of server-sent events (event-stream.ts) for the changes of a prefix. The ids of its pages are cursors. */
-import { isNews } from '../../../protocol/change-pages.js';
 import type { Steps } from '../../../base/steps.js';
 import type { ChangePage, ChangesOperand } from '../../../protocol/changes.js';
 import type { Engine } from '../../../store/engine.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import type { LiveEvent, LiveSource } from './event-stream.js';
 import { encodeJson } from './json-answer.js';
+import { isNews } from '../../../protocol/news.js';
 
 export class LiveChanges implements LiveSource {
   readonly end: () => void;

@@ -7,7 +7,6 @@ import { toSentQuery, toSentSelection } from '../../../protocol/query-codec.js';
 import {
   PREFIX_OPTIONS,
   QUERY_OPTIONS,
-  TEXT_FORMS,
   type TextForms,
   type TotalsOptions,
 } from '../../../store/totals/totals-request.js';
@@ -15,6 +14,7 @@ import { type Address, refuseParameters, takeSwitch } from '../../http/address.j
 import { collectionCommand, conditionsIn, consumeParameter, queryIn } from './collections.js';
 import { type Command, parameterOf } from './command.js';
 import { prometheusForm } from './totals-metrics.js';
+import { TEXT_FORMS } from '../../../store/totals/fields/reading.js';
 
 type Parameters = Address['parameters'];
 
@@ -78,7 +78,9 @@ function isOption(parameters: Parameters, name: string): boolean {
   if (Object.hasOwn(TEXT_FORMS, name)) return TEXT_FORMS[name as keyof TextForms].includes(text);
   if (!['time', 'today', 'span', 'ago'].includes(name)) return true;
   if (parameters.has('time') && (parameters.has('today') || parameters.has('span'))) return true;
-  // Half of a period must be refused, and not match no document.
+  // Half of a period is a condition in release 0.5, which has no tables. In a table, it must be refused.
+  const hasFigure = [...parameters].some(([key, value]) => key.startsWith(FIGURE_PREFIX) && FIGURE.test(value));
+  if (!hasFigure && !isOption(parameters, 'values')) return false;
   return name === 'today'
     ? /^(?:UTC|[a-z]+\/[a-z].*)$/i.test(text)
     : name !== 'time' && parseDuration(text) !== undefined;

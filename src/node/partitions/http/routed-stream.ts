@@ -17,8 +17,8 @@ import { type Call, errorIn } from './call.js';
 import { holdForMerge, jsonIn, mergeResults, requestForPart } from './fan-out.js';
 import type { Forwarder } from './forwarder.js';
 import { PROBE_MS } from '../../service/service.js';
-import { isNews } from '../../../protocol/change-pages.js';
 import type { ChangePage } from '../../../protocol/changes.js';
+import { isNews } from '../../../protocol/news.js';
 
 const POLL_MS = 250;
 

@@ -5,8 +5,8 @@ import { type Field, parseField } from '../../collections/field.js';
 import type { Amount } from '../figures/amounts.js';
 import { isSameCurrency, type NoteKind, noteText, remedyWith } from '../notes.js';
 import type { Term } from '../terms.js';
-import { TEXT_FORMS, type TextForms, type TotalsOptions } from '../totals-request.js';
-import { DURATION, type Reading } from './reading.js';
+import type { TextForms, TotalsOptions } from '../totals-request.js';
+import { DURATION, type Reading, TEXT_FORMS } from './reading.js';
 import { currencyOf, readAmount } from './text-amounts.js';
 import { readTime, type Time } from './text-times.js';
 

@@ -16,3 +16,9 @@ export interface Reading<T> {
 export const DURATION = 'seconds';
 /** Longer texts are neither amounts nor times, and patterns need not be tried on them. */
 export const MAX_TEXT_LENGTH = 100;
+
+export const TEXT_FORMS: Readonly<Record<keyof TextForms, readonly string[]>> = {
+  decimal: ['point', 'comma'],
+  dates: ['dmy', 'mdy', 'ymd', 'serial'],
+  durations: ['m:ss', 'h:mm'],
+};
