@@ -16,7 +16,7 @@ export function readEverywhere<T>(world: World, key: string, read: (store: Store
   return world.running.flatMap((process) =>
     world.loop.inspect(process, () =>
       holdingsOf(process)
-        .filter(({ partition }) => partition === partitionOfKey(key, world.plan.partitions))
+        .filter(({ partition }) => partition === partitionOfKey(key, process.partitions?.count ?? 1))
         .map(({ node }) => ({ node: process.name, value: read(node.store) })),
     ),
   );
