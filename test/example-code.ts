@@ -1,8 +1,9 @@
 /** Runs the code of documentation pages inside the project, so that imports of the package find it by name. */
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 
 export const root: string = fileURLToPath(new URL('..', import.meta.url));
 
@@ -28,6 +29,16 @@ export function run(code: string): string {
   const { folder, file } = fileWith(code);
   try {
     return execFileSync(process.execPath, [file], { encoding: 'utf8' });
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
+
+/** Like `run`, but without blocking this process, which serves the example. */
+export async function runInBackground(code: string): Promise<string> {
+  const { folder, file } = fileWith(code);
+  try {
+    return (await promisify(execFile)(process.execPath, [file])).stdout;
   } finally {
     rmSync(folder, { recursive: true });
   }

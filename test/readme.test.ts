@@ -1,11 +1,11 @@
-import { execFile, spawn } from 'node:child_process';
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { createNode, type MerganserNode } from '../src/node/index.js';
 import { twoRegions } from './node/frontends/redis/regions.js';
-import { blocksOf, fileWith, root, run } from './example-code.js';
+import { blocksOf, root, run, runInBackground } from './example-code.js';
 
 function block(language: string, containing: string): string {
   const blocks = ['README.md', 'docs/start/tour.md'].flatMap((page) => blocksOf(page, language));
@@ -25,10 +25,10 @@ describe('the README with the start pages', () => {
     const here = (code: string): string =>
       code.replaceAll('ws://127.0.0.1:7400', urlOf(us)).replaceAll('ws://127.0.0.1:7401', urlOf(eu));
     try {
-      expect(await background(here(block('js', 'durable: 1')))).toBe(block('text', 'calls: 3'));
-      expect(await background(here(block('js', 'calls/last')))).toMatch(/calls: 4\n$/);
+      expect(await runInBackground(here(block('js', 'durable: 1')))).toBe(block('text', 'calls: 3'));
+      expect(await runInBackground(here(block('js', 'calls/last')))).toMatch(/calls: 4\n$/);
       expect(us.store.log('calls/last').last(1)[0]?.value).toEqual({ from: '+3612345678' });
-      expect(await background(here(block('js', 'shop/orders')))).toMatch(/orders: [1-4]\n.*latest: \[ '/s);
+      expect(await runInBackground(here(block('js', 'shop/orders')))).toMatch(/orders: [1-4]\n.*latest: \[ '/s);
     } finally {
       await Promise.all([us, eu].map((node) => node.close()));
     }
@@ -67,20 +67,4 @@ describe('the README with the start pages', () => {
 
 function urlOf(node: MerganserNode): string {
   return String(node.url).replace('http', 'ws');
-}
-
-/** Runs the code like `run`, but without blocking this process, which serves the example. */
-function background(code: string): Promise<string> {
-  const { folder, file } = fileWith(code);
-  const child = spawn(process.execPath, [file], { stdio: ['ignore', 'pipe', 'inherit'] });
-  let text = '';
-  child.stdout.setEncoding('utf8').on('data', (chunk: string) => (text += chunk));
-  return new Promise((resolve, reject) => {
-    child.once('error', reject);
-    child.once('close', (status) => {
-      rmSync(folder, { recursive: true });
-      if (status === 0) resolve(text);
-      else reject(new Error(`the example ended with ${status}`));
-    });
-  });
 }

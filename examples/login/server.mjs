@@ -1,5 +1,9 @@
 // A web application that logs its users in and out, and gives their pages short-lived tokens for Merganser.
 //   node examples/login/server.mjs ws://127.0.0.1:7400
+//   (umask 077 && merganser secret > merganser.secret)
+//   merganser start --secret-file merganser.secret \
+//     --jwks-url http://127.0.0.1:3000/jwks.json --jwt-issuer wallboard --jwt-audience merganser \
+//     --jwt-allow 'read:stats/*' --jwt-allow 'read,write:agents/{sub}/*' --jwt-allow 'read,join:online'
 import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';

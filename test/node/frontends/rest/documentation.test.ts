@@ -38,7 +38,10 @@ function documentation(): string {
     names.flatMap((name) => (name === undefined ? [] : [`\`${name}\``])).join(', ');
   const rows = TYPE_NAMES.flatMap((type) => {
     const { path, key, element } = RESOURCES[type];
-    const { reads, writes } = SCHEMA[type];
+    const { reads } = SCHEMA[type];
+    // Shares need a session. Only leased members have routes, in rest/leases.ts.
+    const writes = 'writesShares' in SCHEMA[type] ? {} : SCHEMA[type].writes;
+    const leased: Verbs = type === 'presence' ? { PUT: 'join', DELETE: 'leave' } : {};
     const row = (place: string, verbs: Verbs, isElement: boolean): string => {
       const others = (methods: object): string[] =>
         Object.entries(methods as Readonly<Record<string, Method>>)
@@ -54,7 +57,7 @@ function documentation(): string {
     };
     return [
       row(`/v1/${path}/KEY`, key, false),
-      ...(element === undefined ? [] : [row(`/v1/${path}/KEY/ELEMENT`, element, true)]),
+      ...(element === undefined ? [] : [row(`/v1/${path}/KEY/ELEMENT`, { ...element, ...leased }, true)]),
     ];
   });
   return ['| address | GET | PUT | DELETE | other reads | other writes |', '|---|---|---|---|---|---|', ...rows].join(

@@ -1,0 +1,77 @@
+/** Follows docs/start/wallboard.md with its own files and settings, on other ports. */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { build } from 'vite';
+import { expect, it } from 'vitest';
+import { blocksOf, fileWith } from '../example-code.js';
+import { atTheEnd } from '../node/nodes.js';
+import { browser, COMMAND, running } from './running.js';
+
+const PAGE = 'docs/start/wallboard.md';
+
+it('the wallboard of the guide passes its test, and goes on in the other region after a login', async () => {
+  const { folder: cwd } = fileWith('');
+  atTheEnd(() => rmSync(cwd, { recursive: true }));
+  const urls: string[] = [];
+  const commands = (text: string): string => blocksOf(PAGE, 'sh').find((code) => code.includes(text))!;
+  const shell = async (code: string, flags = ''): Promise<string> => {
+    const npx = `npx() { shift; "${process.execPath}" "${COMMAND}" "$@" ${flags}; }\n`;
+    return (await promisify(execFile)('sh', ['-ec', npx + code], { cwd })).stdout;
+  };
+  const save = (code: string): void => {
+    const here = code
+      .replaceAll(/ws:\/\/127.0.0.1:740(\d)/g, (_, region: string) => urls[Number(region)]!)
+      .replace("3000, '127.0.0.1'", "0, '127.0.0.1', function () { process.stdout.write(`${this.address().port}`); }");
+    writeFileSync(join(cwd, code.split(/\s/)[1]!), here);
+  };
+  const start = (file: string, env = {}) => {
+    const child = spawn(process.execPath, [file], { cwd, env, stdio: ['ignore', 'pipe', 'inherit'] });
+    atTheEnd(() => void child.kill());
+    return child;
+  };
+  const startRegion = async (region: string) => {
+    const flags = ['--config', join(cwd, 'merganser.toml'), '--data', join(cwd, region), '--listen', '127.0.0.1:0'];
+    const seed = urls[0]?.replace('http', 'ws') ?? 'none';
+    const node = await running(['start', '--region', region, '--node', region, '--join', seed, ...flags], 1);
+    atTheEnd(() => node.stop());
+    urls.push(node.urls[0]!);
+    await shell(`npx merganser ready --at ${node.urls[0]}`);
+    return node;
+  };
+
+  await shell(commands('umask'));
+  blocksOf(PAGE, 'toml').forEach(save);
+  const [us, eu] = [await startRegion('us'), await startRegion('eu')];
+  [...blocksOf(PAGE, 'js'), ...blocksOf(PAGE, 'jsx')].forEach(save);
+  expect(await shell(`"${process.execPath}" --test`)).toContain('pass 1');
+  const tokens = await shell(commands('token create').replace('node switch.mjs', 'echo $TOKEN'), `--at ${urls[0]}`);
+  start('switch.mjs', { TOKEN: tokens.trim().split('\n').at(-1) });
+  const rolldownOptions = {
+    input: join(cwd, 'page.jsx'),
+    output: { entryFileNames: 'page.js', codeSplitting: false },
+  };
+  await build({
+    root: cwd,
+    configFile: false,
+    logLevel: 'error',
+    build: { outDir: cwd, emptyOutDir: false, rolldownOptions },
+  });
+  const url = `http://127.0.0.1:${String(await once(start('app.mjs').stdout, 'data'))}/`;
+  expect((await fetch(`${url}token`)).status).toBe(401);
+
+  const chromium = await browser();
+  atTheEnd(() => chromium.stop());
+  const page = await chromium.context.newPage();
+  await page.route(`${url}**`, (route) => route.continue({ headers: { authorization: `Basic ${btoa('ann:demo')}` } }));
+  await page.goto(url);
+  const calls = async (): Promise<number> => Number.parseInt(await page.innerText('h1'), 10);
+  await expect.poll(calls).toBeGreaterThan(0);
+  await expect.poll(() => page.innerText('footer')).toMatch(/^1 online; connected/);
+  const [first, other] = (await page.innerText('footer')).endsWith('us') ? [us, 'eu'] : [eu, 'us'];
+  await first.stop();
+  await expect.poll(() => page.innerText('footer')).toBe(`1 online; connected ${other}`);
+  await expect.poll(calls).toBeGreaterThan(await calls());
+});
