@@ -113,6 +113,11 @@ export function hasServedSubscribers(node: MerganserNode): boolean {
   return node.parts.endpoints.service?.topics.areSent() !== false;
 }
 
+/** Whether a node shows a write that will be taken back. */
+export function hasDuplicates(node: MerganserNode): boolean {
+  return node.parts.engine.ids.hasDuplicates;
+}
+
 async function startAndAwaitReady(options: NodeOptions): Promise<MerganserNode> {
   const node = await startNode(resolveOptions(options));
   if (options.eager === true) return node;

@@ -8,7 +8,7 @@ import { checkKnown } from '../base/known-options.js';
 import type { ConnectOptions, Database } from '../client/index.js';
 import type { MerganserNode } from '../node/assembly/node.js';
 import type { NodeOptions } from '../node/assembly/node-options.js';
-import { hasLinkTo, hasServedSubscribers } from '../node/create-node.js';
+import { hasDuplicates, hasLinkTo, hasServedSubscribers } from '../node/create-node.js';
 import { performance } from '../node/runtime/real-time.js';
 import { Mesh } from './real/mesh.js';
 import { type ClientWrite, pause, TestClient } from './real/test-client.js';
@@ -18,6 +18,8 @@ const CONVERGE_MS = 30_000;
 const POLL_MS = 2;
 /** A subscriber with a long throttle, or one that does not read, is not awaited for longer. */
 const SUBSCRIBERS_MS = 2_500;
+/** A duplicate can wait three seconds for rights before it is taken back, and for ever for an absent region. */
+const DUPLICATES_MS = { allPresent: 10_000, someAbsent: 500 };
 /** Listeners may write and subscribe in turn. A program that writes all the time never becomes quiet. */
 const MAX_ROUNDS = 10;
 /** The cluster sets these itself, or cannot honour them in `kill` and `cut`. */
@@ -229,6 +231,9 @@ export class TestCluster<Region extends string = string> {
       return pair && `${pair[0].region} has no link to ${pair[1].region}`;
     });
     await Promise.all(pairs.map(([one, other]) => one.waitFor(other.store.token(), { timeoutMs: CONVERGE_MS })));
+    const { allPresent, someAbsent } = DUPLICATES_MS;
+    const deadline = performance.now() + (regions.length === this.regions.length ? allPresent : someAbsent);
+    while (nodes.some(hasDuplicates) && performance.now() < deadline) await pause(POLL_MS);
   }
 
   async close(): Promise<void> {

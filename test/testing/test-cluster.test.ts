@@ -154,3 +154,12 @@ it('refuses a cut that would cut nothing', async () => {
   const cluster = await aTestCluster({ regions: ['us', 'eu'] });
   for (const side of [[], ['us', 'eu'], 'mars']) expect(() => cluster.cut(side)).toThrow(/region/);
 });
+
+it('converged waits until duplicates are taken back', async () => {
+  const cluster = await aTestCluster({ regions: ['us', 'eu'], oneWayMs: 30 });
+  cluster.cut('eu');
+  for (const region of cluster.regions) await cluster.client(region).counter('calls').increment(1, { id: 'c1' });
+  cluster.heal();
+  await cluster.converged();
+  expect(await calls(cluster)).toEqual([1, 1]);
+});
