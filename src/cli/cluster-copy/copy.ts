@@ -146,7 +146,7 @@ async function compare(source: SourceCluster, at: string, { refused, keyCount }:
     'not copied or compared: objects, access tokens, functions, ids of writes, gauges, and members without a lease\n',
   );
   const hasRefusedKeys = reportKeys(refused, 'were not copied');
-  const [original = [], copied = []] = await Promise.all([
+  const [original, copied] = await Promise.all([
     supplementOf(source.address, { token: source.token }),
     supplementOf(at, {}),
   ]);
@@ -155,8 +155,13 @@ async function compare(source: SourceCluster, at: string, { refused, keyCount }:
     () => readExport(at, ''),
     keyCount,
   );
-  for (const [name, cause] of compareMembers(original.filter(isMember), copied.filter(isMember)))
-    differing.set(name, cause);
+  if (original === undefined || copied === undefined)
+    process.stdout.write(
+      'not compared with an earlier release: leased members, and the policies of empty collections, which may be missing\n',
+    );
+  else
+    for (const [name, cause] of compareMembers(original.filter(isMember), copied.filter(isMember)))
+      differing.set(name, cause);
   for (const key of refused.keys()) differing.delete(key);
   if (reportKeys(differing, 'differ') || hasRefusedKeys) process.exitCode = 1;
   else process.stdout.write(`apart from these, ${EQUAL}`);

@@ -156,3 +156,20 @@ it('a start completes a split that has ended after any of its renames', async ()
   const next = await aNode({ data, partitions: 4 });
   expect(KEYS.map((key) => next.storeOf(key).counter(key).value())).toEqual(KEYS.map(() => 1));
 });
+
+it('the policy of a collection with a hash tag goes only to the partition that gets its changes', async () => {
+  const whole = await aNode({ data: await aFolder() });
+  whole.store.collection('{a}calls').configure({ indexes: ['state'] });
+  const node = await split(whole, 4);
+  const stores = partitionsOf(node).admin.stores();
+  expect(stores.flatMap((store) => store.reservedNames('collection/'))).toEqual(['collection/{a}calls']);
+  expect(node.storeOf('a').collection('{a}calls').policy().indexes).toEqual([['state']]);
+});
+
+it('upgrade-check names a lease that would lapse during the restarts', async () => {
+  const node = await aNode({ data: await aFolder() });
+  node.store.lease('pbx', 200_000);
+  expect(JSON.stringify(await run(['upgrade-check', '--partitions', '4', '--at', urlOf(node)]))).toContain(
+    'would lapse',
+  );
+});

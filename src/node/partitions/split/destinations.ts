@@ -7,6 +7,8 @@
 import { assert } from '../../../base/assert.js';
 import { partitionOfKey } from '../../../base/hash-slot.js';
 import type { Engine } from '../../../store/engine.js';
+import { POLICY_PREFIX } from '../../../store/collections/policy.js';
+import { partitionsOfCollection } from '../../../protocol/partitions/scope.js';
 
 export const CLUSTER_STORE = -1;
 
@@ -26,6 +28,8 @@ export function divideCells(engine: Engine, stores: readonly number[], count: nu
   const divided = new Map(stores.map((store): [number, number[]] => [store, []]));
   const destinationsOf = (key: string): readonly number[] => {
     if (!key.startsWith('\u0000')) return [partitionOfKey(key, count)];
+    if (key.startsWith(POLICY_PREFIX))
+      return partitionsOfCollection(key.slice(POLICY_PREFIX.length), count).filter((one) => divided.has(one));
     const name = key.slice(1);
     const keys = OF_KEY.test(name) ? [name.replace(OF_KEY, '')] : engine.ids.keysOfRecord(key);
     const partitions = keys.map((one) => partitionOfKey(one, count));
