@@ -5,15 +5,16 @@
  * the heap has grown by 10%, and it counts the buffers as growth. With a small heap, that is a full collection every
  * few megabytes, which takes a third of the CPU time.
  *
- * So a small heap may double or triple between collections. This does not raise the worst-case memory use, because V8
- * itself chooses factors of up to four. A large heap keeps V8's default, because 10% of it is enough headroom.
+ * When objects are allocated quickly, V8 instead lets the heap grow fourfold, and that memory stays resident. So the
+ * heap gets a fixed headroom between collections, and a large heap a share of its size.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { exposeGc } from '../node/runtime/garbage-collector.js';
 
 const SMALL_HEAP_BYTES = 64 << 20;
-/** The value of `--heap-growing-percent` that lets V8 choose. */
-const AUTOMATIC = 0;
+const HEADROOM_BYTES = 16 << 20;
+const STREAMING_HEADROOM_BYTES = 128 << 20;
+const MIN_GROWTH_PERCENT = 20;
 const CHECK_MS = 1_000;
 
 /** Releases the garbage of loading the program, which an idle server would keep. A heap with data would take too long. */
@@ -24,13 +25,14 @@ export function compactHeapAfterStart(): void {
 }
 
 /** @param hasBackingStore streaming objects needs more headroom, which would cost other nodes memory */
-export function collectSmallHeapLessOften(hasBackingStore: boolean): void {
-  const growthPercent = hasBackingStore ? 200 : 100;
-  let percent = AUTOMATIC;
-  setInterval(() => {
-    const wanted = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES ? growthPercent : AUTOMATIC;
-    if (wanted === percent) return;
+export function limitHeapGrowth(hasBackingStore: boolean): void {
+  const [headroom, maxPercent] = hasBackingStore ? [STREAMING_HEADROOM_BYTES, 200] : [HEADROOM_BYTES, 100];
+  let percent: number | undefined;
+  const adjust = (): void => {
+    const tenths = Math.ceil((10 * headroom) / getHeapStatistics().used_heap_size);
+    const wanted = Math.min(maxPercent, Math.max(MIN_GROWTH_PERCENT, 10 * tenths));
+    if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`);
     percent = wanted;
-    setFlagsFromString(`--heap-growing-percent=${percent}`);
-  }, CHECK_MS).unref();
+  };
+  setInterval(adjust, CHECK_MS).unref();
 }

@@ -4,22 +4,19 @@ import { permitMoreInlining } from '../node/runtime/compiler.js';
 import { loadRoutesOnFirstUse } from '../node/frontends/admin/admin-requests.js';
 import type { NodeLog } from '../node/runtime/log.js';
 import type { MerganserNode } from '../node/assembly/node.js';
-import { collectSmallHeapLessOften } from './collector.js';
-import { lowerPriorityOfV8Threads, paceCompilation } from './v8-threads.js';
+import { limitHeapGrowth } from './collector.js';
 import type { ServerNode } from './server-node.js';
 import { raiseDialTimeout } from './dial-defaults.js';
 
 /** Errors: as `createNode`. */
 export async function startDedicated(server: ServerNode, log: NodeLog): Promise<MerganserNode> {
   permitMoreInlining();
-  lowerPriorityOfV8Threads();
-  paceCompilation();
   raiseDialTimeout();
   background.restBetweenSlices();
   loadRoutesOnFirstUse();
   const node = await server.start();
   // `uploads` has one entry for each bucket with a backing store.
-  collectSmallHeapLessOften(Object.keys(node.status().objects.uploads).length > 0);
+  limitHeapGrowth(Object.keys(node.status().objects.uploads).length > 0);
   // Log unhandled rejections instead of crashing. The node can safely continue: the store changes only in synchronous
   // steps, so a rejected promise cannot leave it half changed.
   process.on('unhandledRejection', (error) =>
