@@ -37,6 +37,23 @@ it('bytes in JSON take little more memory than their text', () => {
   expect(json).toHaveProperty('$bytes');
 });
 
+it('a full log takes less than a kilobyte of the heap', () => {
+  const [db, count] = [store(), 10_000];
+  const before = heapMegabytes();
+  for (let i = 0; i < 3 * count; i++) db.log(`l${i % count}`, { cap: 2 }).append(i);
+  expect(((heapMegabytes() - before) * 2 ** 20) / count).toBeLessThan(1000);
+  expect(db.log('l0').last(5)).toHaveLength(2);
+});
+
+it('a short log stays in one chunk while appends displace its entries', () => {
+  const db = store();
+  for (let i = 0; i < 200; i++) {
+    db.log('l', { cap: 10 }).append({ call: 1000 + i, outcome: 'answered' });
+    expect(db.replica.slots.chunks.count).toBe(1);
+  }
+  expect(db.log('l').last(20)).toMatchObject(Array.from({ length: 10 }, (_, i) => ({ value: { call: 1190 + i } })));
+});
+
 describe('a text that is kept', () => {
   const writers: Record<string, (db: Engine, text: string, i: number) => void> = {
     'in a register': (db, text, i) => db.register(`r${i}`).set(text),

@@ -266,6 +266,7 @@ export class Entries {
 
   /** Adds an entry whose id is above all others. */
   push(added: Entry, arrival: number = added.arrival): void {
+    if (this.#chunks.length === 1 && this.#skipped > 1 + this.#length / 8) this.#discardSkipped();
     const entry = this.#packed(added);
     const pool = this.#pool;
     const header = headerOf(entry, arrival);
@@ -329,6 +330,15 @@ export class Entries {
       const { source, position } = this.#readerOf(at);
       writeRange(w, source, position, position + this.#bytesOf(at));
     }
+  }
+
+  /** Lets a short log stay in one chunk, which removed entries would otherwise fill. */
+  #discardSkipped(): void {
+    const { edits } = this;
+    const { source, position } = this.#readerOf(0);
+    writeRange(rewritten, source, position, position + this.#bytesOf(0));
+    this.#replaceChunk(0);
+    this.edits = edits;
   }
 
   #addFilled(count: number, last: number, isFull: boolean): void {

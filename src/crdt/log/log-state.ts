@@ -23,7 +23,7 @@ import { isRetracted, NO_RETRACTIONS, type Retraction, withRetractions } from '.
 export interface Trim {
   below: Id;
   /** The writes that the trimming replica had seen: each actor's last dot on the log, including the trim's own. */
-  readonly dots: VersionVector;
+  dots: VersionVector;
 }
 
 /** Local to a replica. Only logs with many writers have it (idle-writers.ts). */
@@ -36,7 +36,7 @@ interface WriterHistory {
 
 export interface LogState {
   /** By actor: the cap (maximum number of entries) that its last write declared. Ignored once that write is cleared. */
-  readonly caps: number[];
+  caps: number[];
   /** The entries that no operation has removed. After concurrent appends, they can be more than the cap. */
   entries: Entries;
   /**
@@ -54,7 +54,7 @@ export interface LogState {
    * For each actor, the highest dot among its entries that a trim has removed at any replica. It is replicated with the
    * trims. Its only use is to tell a reader that follows the log whether it has missed entries.
    */
-  readonly droppedByCap: VersionVector;
+  droppedByCap: VersionVector;
   /** The sequence number of the entry that became visible last. It is local, and not replicated. */
   lastArrival: number;
   history: WriterHistory | undefined;
@@ -79,6 +79,23 @@ export function emptyLog(slots: Slots, caps: number[] = []): LogState {
 
 function releaseEntries(this: LogState): void {
   this.entries.clear();
+}
+
+/** V8 gives an array that has grown room for 16 more elements, and a copy none. */
+function shrunkToFit(vector: VersionVector, lengthBefore: number): VersionVector {
+  return vector.dots.length > lengthBefore ? vector.clone() : vector;
+}
+
+export function joinDropped(state: LogState, dropped: VersionVector): void {
+  const { length } = state.droppedByCap.dots;
+  state.droppedByCap.join(dropped);
+  state.droppedByCap = shrunkToFit(state.droppedByCap, length);
+}
+
+export function declareCap(state: LogState, actor: number, cap: number): void {
+  const grows = actor >= state.caps.length;
+  state.caps[actor] = cap;
+  if (grows) state.caps = state.caps.slice();
 }
 
 /** Added to a declared cap that `raiseCap` has set. */
@@ -113,7 +130,9 @@ export function capIn(slots: Slots, head: number, state: LogState): number {
 export function trimTo(slots: Slots, head: number, state: LogState, n: number): void {
   const { entries } = state;
   if (entries.length <= n) return;
+  const droppedActors = state.droppedByCap.dots.length;
   entries.keepNewest(n, state.droppedByCap);
+  state.droppedByCap = shrunkToFit(state.droppedByCap, droppedActors);
   const first = entries.first as Entry;
   const below = { time: first.time, actor: first.actor, n: first.n };
   const only = state.trims.length === 1 ? state.trims[0] : undefined;
@@ -122,7 +141,9 @@ export function trimTo(slots: Slots, head: number, state: LogState, n: number): 
   const isReused = only !== undefined && compareIds(slots, only.below, below) <= 0;
   const trim = isReused ? only : { below, dots: new VersionVector() };
   trim.below = below;
+  const trimmedActors = trim.dots.dots.length;
   joinDotsInto(slots, head, trim.dots);
+  trim.dots = shrunkToFit(trim.dots, trimmedActors);
   if (!isReused) addTrim(slots, state, trim);
   forgetTrimmedRetractions(slots, state);
 }
@@ -169,7 +190,7 @@ export function removeTrimmed(slots: Slots, { entries }: LogState, { below, dots
 function addTrim(slots: Slots, state: LogState, trim: Trim): void {
   const trims = [trim];
   for (const known of state.trims) if (!subsumes(slots, trim, known)) trims.push(known);
-  state.trims = trims;
+  state.trims = trims.length > 1 ? trims.slice() : trims;
 }
 
 function copyTrim({ below, dots }: Trim): Trim {

@@ -71,6 +71,8 @@ import {
   removeCleared,
   removeTrimmed,
   trimTo,
+  declareCap,
+  joinDropped,
 } from './log-state.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
@@ -127,7 +129,7 @@ export function append(
     state = emptyLog(slots);
     newHead = addObject(slots, newHead, state);
   }
-  state.caps[actor] = declared;
+  declareCap(state, actor, declared);
   state.lift = Math.max(state.lift, lift);
   // `arrival` numbers the entries in the order in which this replica got them.
   const entry = newEntry({ time: time + lift, actor, n: dot }, lift, state.lastArrival + 1, value);
@@ -141,7 +143,7 @@ export function append(
 /** Removes all but the newest `n` entries, without changing the cap. Requires 1 ≤ `n` < the size of the log. */
 export function keepNewest(slots: Slots, head: number, actor: number, dot: number, n: number): number {
   const state = cellObject<LogState>(slots, head) as LogState;
-  state.caps[actor] = declaredCap(slots, head, state);
+  declareCap(state, actor, declaredCap(slots, head, state));
   const newHead = recordWrite(slots, head, actor, dot);
   trimTo(slots, newHead, state, n);
   return newHead;
@@ -177,7 +179,7 @@ export function wouldExceed(slots: Slots, head: number, bytes: number, cap: numb
 
 /** Requires a log with entries, and a larger cap than its present one. */
 export function raiseCap(slots: Slots, head: number, actor: number, dot: number, cap: number): number {
-  (cellObject<LogState>(slots, head) as LogState).caps[actor] = RAISED + cap;
+  declareCap(cellObject<LogState>(slots, head) as LogState, actor, RAISED + cap);
   return recordWrite(slots, head, actor, dot);
 }
 
@@ -245,7 +247,7 @@ function merge(local: MergeSide, other: MergeSide): number {
   mine.lift = Math.max(mine.lift, theirs.lift);
   // A trim is obsolete once a clear has removed all entries that it covers.
   for (const trim of theirs.trims) if (!isObsolete(slots, head, trim)) applyTrim(slots, mine, trim);
-  mine.droppedByCap.join(theirs.droppedByCap);
+  joinDropped(mine, theirs.droppedByCap);
   if (theirs.retractions.length > 0) applyRetractions(slots, head, mine, theirs.retractions);
   // If the sender has a lower mark for any actor, it has missed a clear, and may have sent cleared entries. `caps` is
   // indexed by actor, and serves here only to list the actors.
@@ -259,7 +261,7 @@ function merge(local: MergeSide, other: MergeSide): number {
 /** For each actor, keeps the cap of its later write. */
 function mergeCaps(local: MergeSide, mine: LogState, other: MergeSide, theirs: LogState): void {
   theirs.caps.forEach((cap, actor) => {
-    if (lastDot(other, actor) > lastDot(local, actor) || mine.caps[actor] === undefined) mine.caps[actor] = cap;
+    if (lastDot(other, actor) > lastDot(local, actor) || mine.caps[actor] === undefined) declareCap(mine, actor, cap);
   });
 }
 

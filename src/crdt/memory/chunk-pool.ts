@@ -8,7 +8,7 @@
  * Chunks are reference-counted and copied on write, so a copy of a state costs one step per chunk. Bytes are only ever
  * appended. A chunk that is too long for a block has an immutable buffer, which even other pools share.
  *
- * Cost: 84 bytes per chunk. A chunk that still grows has up to twice the room that it needs.
+ * Cost: 84 bytes per chunk. A chunk that still grows has up to a quarter more room than it needs.
  */
 import { assert } from '../../base/assert.js';
 import { Reader } from '../../base/bytes.js';
@@ -184,9 +184,11 @@ export class ChunkPool {
   }
 }
 
-/** Growing chunks take blocks of few sizes, the powers of two, so that they reuse each other's. */
+/** Growing chunks take blocks of few sizes, four for each power of two, so that they reuse each other's. */
 function roomFor(length: number): number {
-  return (1 << (32 - Math.clz32(length + HEADER_BYTES - 1))) - HEADER_BYTES;
+  const last = length + HEADER_BYTES - 1;
+  const step = 1 << Math.max(4, 29 - Math.clz32(last));
+  return (last | (step - 1)) + 1 - HEADER_BYTES;
 }
 
 export function copyRange(source: Uint8Array, start: number, end: number, target: Uint8Array, to: number): void {

@@ -14,6 +14,7 @@ import { SumRun } from './sum-chunk.js';
 import { Sums } from './sums.js';
 import { NO_SETTINGS, type Settings } from './window-settings.js';
 import type { VersionVector } from '../version-vector.js';
+import { ActorMap } from './actor-map.js';
 
 /** Clearing a window writes a drop record with this `below`, which covers all buckets. */
 export const ALL_TIMES: number = Number.MAX_SAFE_INTEGER;
@@ -42,8 +43,7 @@ export interface Contribution {
 }
 
 export interface WindowState {
-  /** By actor. */
-  readonly contributions: Map<number, Contribution>;
+  readonly contributions: ActorMap<Contribution>;
   /**
    * Set in a received state that has all sums of its sender, and not only the changed ones. Only then can the merge
    * conclude from a missing sum that the sender has removed it.
@@ -62,7 +62,7 @@ const NO_DROPS: readonly Drop[] = [];
 const [received, accepted] = [new SumRun(), new SumRun()];
 
 export function emptyWindow(isWhole = false): WindowState {
-  return { contributions: new Map(), isWhole, emptiedAt: undefined, [RELEASE]: releaseSums };
+  return { contributions: new ActorMap(), isWhole, emptiedAt: undefined, [RELEASE]: releaseSums };
 }
 
 function releaseSums(this: WindowState): void {
