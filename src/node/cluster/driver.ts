@@ -331,7 +331,8 @@ export class Driver implements TransportEvents, GroupedDriver {
     const { replicator, isAwaited } = this.#options;
     const isRelaxed = !replicator.urgency.isUrgent && isAwaited?.() === false;
     let items: readonly ChannelItem[] | undefined;
-    this.#isMerging = isRelaxed;
+    const mayDelayAck = !replicator.urgency.isPeerUrgent;
+    this.#isMerging = mayDelayAck;
     this.#hasMerged = false;
     try {
       items = replicator.receive(link, bytes, this.now());
@@ -341,7 +342,8 @@ export class Driver implements TransportEvents, GroupedDriver {
     const kind = replicator.receivedKind;
     const isAck = kind === ACK;
     this.#carryOutOutputs();
-    if (isRelaxed && (isAck || (kind === FRAME && bytes.length <= ROUTINE_BYTES))) return this.#wakeAfterRoutine(isAck);
+    const isRoutine = isAck ? isRelaxed : mayDelayAck && kind === FRAME && bytes.length <= ROUTINE_BYTES;
+    if (isRoutine) return this.#wakeAfterRoutine(isAck);
     if ((this.#hasMerged as boolean) && !this.#mayIgnoreWrites()) this.wake();
     if (items !== undefined) return this.#options.onChannels?.(link, items);
     if (bytes[0] === RELAY) return this.#options.onRelay?.(link, bytes);
@@ -353,7 +355,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (this.#pauseForLinksMs() === 0) this.notifySoon();
   }
 
-  /** A short frame or an acknowledgement for which nobody waits. Several of them share a step, as in delayed ACKs. */
+  /** An acknowledgement that nobody awaits, or a short frame that needs one. Several share a step, as in delayed ACKs. */
   #wakeAfterRoutine(isAck: boolean): void {
     const { replicator, store } = this.#options;
     const isAckDue = !isAck && ++this.#framesSinceStep >= FRAMES_PER_ACK;

@@ -1,6 +1,7 @@
 /**
  * Tells peers whether a client of this node waits for replication: a subscriber, or a write that needs copies. While
- * nobody waits at either end, the driver sends fewer frames and delays acknowledgements (node/cluster/step-pace.ts).
+ * nobody waits at either end, the driver sends fewer frames (node/cluster/step-pace.ts). While nobody waits at a peer, it
+ * delays acknowledgements.
  *
  *   URGENCY   1 if a client waits, or else 0
  *
@@ -19,6 +20,8 @@ const HOLD_MS = 10_000;
 export class Urgency {
   /** Whether this node or a peer is urgent. */
   isUrgent = true;
+  /** Whether a peer is urgent, and so may wait for acknowledgements. */
+  isPeerUrgent = true;
   readonly #links: Links;
   readonly #states = new PerLink(() => ({ sent: true, received: true }));
   #awaitedAt = Number.NEGATIVE_INFINITY;
@@ -38,19 +41,21 @@ export class Urgency {
   update(isAwaited: boolean, now: number): void {
     if (isAwaited) this.#awaitedAt = now;
     const isUrgentHere = now - this.#awaitedAt < HOLD_MS;
-    this.isUrgent = isUrgentHere;
+    this.isPeerUrgent = false;
     for (const link of this.#links.all()) {
       const state = this.#states.of(link);
-      this.isUrgent ||= state.received;
+      this.isPeerUrgent ||= state.received;
       if (state.sent === isUrgentHere || link.member === undefined || link.protocol < ANNOUNCED_URGENCY) continue;
       state.sent = isUrgentHere;
       this.#links.send(link, Uint8Array.of(URGENCY, isUrgentHere ? 1 : 0));
     }
+    this.isUrgent = isUrgentHere || this.isPeerUrgent;
   }
 
   receive(link: Link, r: Reader): void {
     const isUrgent = r.byte() !== 0;
     this.#states.of(link).received = isUrgent;
     this.isUrgent ||= isUrgent;
+    this.isPeerUrgent ||= isUrgent;
   }
 }

@@ -28,34 +28,40 @@ it('a link is urgent until both ends say otherwise, and for a while after a wait
 });
 
 it.each([
-  ['plain', (frame: Uint8Array) => frame],
-  ['compressed', (frame: Uint8Array) => pack(frame, deflateRawSync, false)],
-])('a %s frame that nobody awaits is acknowledged late, without delaying a local write after it', (_, encode) => {
-  const lab = new Lab();
-  const [a, b] = [lab.start('a'), lab.start('b', { compression: new Deflation(false) })];
-  lab.link(a, b);
-  lab.run(100);
-  for (const node of [a, b, a]) {
-    node.replicator.urgency.update(false, 0);
+  ['plain', (frame: Uint8Array) => frame, false],
+  ['watched', (frame: Uint8Array) => frame, true],
+  ['compressed', (frame: Uint8Array) => pack(frame, deflateRawSync, false), false],
+])(
+  'a %s frame that no peer awaits is acknowledged late, without delaying a local write after it',
+  (_, encode, isWatched) => {
+    const lab = new Lab();
+    const [a, b] = [lab.start('a'), lab.start('b', { compression: new Deflation(false) })];
+    lab.link(a, b);
+    lab.run(100);
+    for (const node of [a, b, a]) {
+      node.replicator.urgency.update(isWatched && node === b, 0);
+      lab.run(20);
+    }
+    lab.hold(a, b, true);
+    a.store.increment('calls');
     lab.run(20);
-  }
-  lab.hold(a, b, true);
-  a.store.increment('calls');
-  lab.run(20);
-  const { store, replicator } = b;
-  const driver = new Driver({ store, replicator, flushMs: 12, isAwaited: () => false, finishStep() {} } as never);
-  const wake = vi.spyOn(driver, 'wake').mockReturnValue();
-  driver.start();
-  onTestFinished(() => driver.stop());
-  const frame = encode(lab.waiting(a, b).find(([kind]) => kind === FRAME)!);
-  const receive = () => driver.received(replicator.membership.members.get('a')!.linkId!, frame);
-  receive();
-  store.increment('calls');
-  expect([store.counter('calls').value(), wake.mock.calls]).toEqual([2, [[48], []]]);
-  vi.spyOn(replicator, 'hasDueFrame', 'get').mockReturnValue(false);
-  for (let i = 1; i < 64; i++) receive();
-  expect(wake.mock.calls.slice(-2)).toEqual([[48], [0]]);
-});
+    const { store, replicator } = b;
+    const driver = new Driver({ store, replicator, flushMs: 12, isAwaited: () => isWatched, finishStep() {} } as never);
+    const wake = vi.spyOn(driver, 'wake').mockReturnValue();
+    const notifySoon = vi.spyOn(driver, 'notifySoon');
+    driver.start();
+    onTestFinished(() => driver.stop());
+    const frame = encode(lab.waiting(a, b).find(([kind]) => kind === FRAME)!);
+    const receive = () => driver.received(replicator.membership.members.get('a')!.linkId!, frame);
+    receive();
+    expect(notifySoon).toHaveBeenCalledOnce();
+    store.increment('calls');
+    expect([store.counter('calls').value(), wake.mock.calls]).toEqual([2, [[48], []]]);
+    vi.spyOn(replicator, 'hasDueFrame', 'get').mockReturnValue(false);
+    for (let i = 1; i < 64; i++) receive();
+    expect(wake.mock.calls.slice(-2)).toEqual([[48], [0]]);
+  },
+);
 
 it('a subscriber of a Redis channel makes its node urgent', async () => {
   const update = vi.spyOn(Urgency.prototype, 'update');
