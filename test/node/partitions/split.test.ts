@@ -161,7 +161,7 @@ it('the policy of a collection with a hash tag goes only to the partition that g
   const whole = await aNode({ data: await aFolder() });
   whole.store.collection('{a}calls').configure({ indexes: ['state'] });
   const node = await split(whole, 4);
-  const stores = partitionsOf(node).admin.stores();
+  const stores = [...partitionsOf(node).copies()].map(({ parts }) => parts.engine);
   expect(stores.flatMap((store) => store.reservedNames('collection/'))).toEqual(['collection/{a}calls']);
   expect(node.storeOf('a').collection('{a}calls').policy().indexes).toEqual([['state']]);
 });
