@@ -39,10 +39,11 @@ export abstract class KeyWrites extends HandleSource {
   /**
    * Creates or renews a lease for members of presences, or ends it with 0. Resolves with whether it was valid before; if
    * not, it has no members. A transaction refuses it.
+   * @template Result keeps the result assignable to `Promise<void>`, its type in release 0.5
    */
-  lease(name: string, ttl: Duration, options?: WriteOptions): Promise<boolean> {
+  lease<Result extends boolean | void = boolean>(name: string, ttl: Duration, options?: WriteOptions): Promise<Result> {
     return this.#write(name, options, (calls, checked) =>
-      calls.send<boolean>(Op.store.lease, checked, ttl === 0 ? 0 : checkTtl(ttl)),
+      calls.send<Result>(Op.store.lease, checked, ttl === 0 ? 0 : checkTtl(ttl)),
     );
   }
 

@@ -31,7 +31,15 @@ function aProject(name, build) {
   const copy = (from, path) => cpSync(join(from, path), join(project, path), { recursive: true, force: false });
   for (const path of ['dist', 'package.json']) copy(build, path);
   // The harness of processes belongs to the tests.
-  for (const path of ['test', 'property-tests', 'examples', 'docs', 'vitest.config.ts', 'dist/testing/real'])
+  for (const path of [
+    'test',
+    'property-tests',
+    'examples',
+    'docs',
+    'README.md',
+    'vitest.config.ts',
+    'dist/testing/real',
+  ])
     copy(previous, path);
   rmSync(join(project, 'examples/call-centre/tsconfig.json'));
   symlinkSync('dist', join(project, 'src'));
@@ -83,6 +91,10 @@ for (const { file, from, to } of INTENDED_EDITS)
 
 it('the examples and the manual compile as before', async () => {
   writeFileSync(join(project, 'manual/wrong.ts'), "await db.counter('calls').value(1);");
+  writeFileSync(
+    join(project, 'manual/lease.ts'),
+    "export const renew = (): Promise<void> => db.lease('pbx', '1m');\nif (await db.lease('pbx', 0)) await renew();",
+  );
   const placeOf = (error) => error.split(': ')[0];
   const before = new Set((await typeErrorsIn(aProject('previous', previous))).map(placeOf));
   const added = (await typeErrorsIn(project)).filter((error) => !before.has(placeOf(error)));
@@ -113,6 +125,8 @@ it('the programs of the manual, and the tests that import only entries of the pa
     'run',
     '--mode',
     'built',
+    // Released tests cannot be mended, and one of them needs a replication within 100 ms.
+    '--retry=1',
     ...files,
     'test/types.test.ts',
     'test/tutorial.test.ts',

@@ -30,6 +30,7 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import * as bits from './bits.js';
 import { entriesOf, headerOf } from '../../crdt/register/register-writes.js';
+import { Engine } from '../../store/engine.js';
 
 export type RegisterOp =
   | {
@@ -293,7 +294,9 @@ function performExtended({ store, random, allows }: Scene, key: string): Registe
   const shown = store.register(key).get();
   // The model has no periods (`hasEndedBefore`), so increments that expire must not meet an initial write.
   if (shown === undefined && allows('expire') && allows('increment')) return undefined;
-  if (allows('assign') && random.chance(50) && (shown === undefined || bits.isString(shown as Value))) {
+  // The store of another build does not recognise this build's `EncodedValue`, so it only receives edits.
+  const mayEdit = allows('assign') && store instanceof Engine;
+  if (mayEdit && random.chance(50) && (shown === undefined || bits.isString(shown as Value))) {
     const op = bits.drawBits(random);
     const { value, ranges } = bits.editOf((shown as string | undefined) ?? '', op);
     if (!store.byteKeys.editBits(spanOf(key), value, ranges)) return undefined;

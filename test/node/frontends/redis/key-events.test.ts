@@ -105,7 +105,7 @@ it('expired fields have an event in each region, and the last of them deletes th
     ],
   ] as const) {
     // A write of the store itself has no event.
-    const time = Date.now() + 100;
+    const time = Date.now() + 1000;
     for (const field of fields) us!.store.map('h').expireAt(field, time);
     for (const subscriber of subscribers)
       for (const event of events) expect(await subscriber.reply()).toEqual(['message', '__keyspace@0__:h', event]);
