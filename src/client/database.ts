@@ -248,7 +248,7 @@ export class Database extends KeyWrites {
 
   /** The valid leases whose names begin with `prefix`, in order. */
   leases(prefix?: string, options?: CallOptions): Promise<LeaseStatus[]> {
-    return this.calls.read(Op.store.leases, options, prefix ?? '');
+    return this.calls.read(Op.store.leases, options, prefix === undefined ? '' : prefix);
   }
 
   /** The type of a key and its settings, such as `scale` and `keep`; undefined if there is no such key. */
