@@ -62,5 +62,6 @@ it.each([
   ['integers', false],
   ['integers and decimals', true],
 ])('counts each call once, with %s', (_, mayHaveDecimals) => {
+  expect.hasAssertions();
   for (const seed of seeds(40)) expectEachOnce(seed, mayHaveDecimals);
 });

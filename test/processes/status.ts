@@ -1,4 +1,5 @@
 /** Reads the status of regions over HTTP, and waits until they are linked, equal, or have compared their data. */
+// oxlint-disable-next-line no-restricted-imports -- It polls, and runs outside Vitest too.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster } from './cluster.js';
 
