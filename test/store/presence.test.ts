@@ -198,7 +198,8 @@ describe('the members of a node', () => {
     c.replicator.membership.evict('a', false, lab.now);
     lab.run(2000);
     expect([there(b), there(c), left(b), left(c)]).toEqual([['bea'], ['bea'], 1, 1]);
-    expect([b.store.dot, c.store.dot]).toEqual([2, 0]);
+    // The one write of `c` is the record of the eviction.
+    expect([b.store.dot, c.store.dot]).toEqual([2, 1]);
   });
 
   it('are removed even if they arrive much later', () => {
