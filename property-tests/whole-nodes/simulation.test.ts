@@ -29,7 +29,8 @@ const program = await Program.load();
 describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
   const trials: Trials = new Map();
 
-  it.each(seeds(extent(CAMPAIGN_SEEDS, 1_000)))('finds no fault with seed %i', async (seed) => {
+  // In seed 175, two of three regions restart without their data during a cut.
+  it.each([...new Set([...seeds(extent(CAMPAIGN_SEEDS, 1_000)), 175])])('finds no fault with seed %i', async (seed) => {
     expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, trials })).toBeUndefined();
   });
 

@@ -150,9 +150,9 @@ export class AutomaticFailover {
       return;
     }
     const outdated = rows.find(({ protocol }) => protocol < PRIMARY_LEASES);
-    // A region that has restarted without its folders during a cut must not take itself for the whole cluster.
+    // Regions that have restarted without their folders during a cut must not take themselves for the whole cluster.
     const mayBeCutOff =
-      regions.length === 1 && this.#host.endpoints.seeds().some((seed) => !seed.synced && !isRedundant(seed));
+      regions.length < MIN_REGIONS && this.#host.endpoints.seeds().some((seed) => !seed.synced && !isRedundant(seed));
     if (mayBeCutOff) regions.push('');
     if (outdated !== undefined) this.#inactivity = `${outdated.node} runs an earlier release`;
     else if (regions.length < MIN_REGIONS && !mayBeCutOff) this.#inactivity = `it needs ${MIN_REGIONS} regions`;
