@@ -4,6 +4,7 @@ import type { Bounded } from '../../src/store/handles/bounded.js';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
 import { Client, RedisConnection } from './clients.js';
 import { Program } from './environment/program.js';
+import { strike } from './faults.js';
 import { AMPLE_BYTES } from './plan.js';
 import { runNodeSeed } from './simulation.js';
 import { hasCode, type Process, type World } from './world.js';
@@ -63,13 +64,17 @@ class Shop {
 }
 
 /** Runs a story in which `eu` has paid in 1,000. Returns its failure. */
-async function failureOf(nodes: number, story: (shop: Shop) => Promise<void>): Promise<string | undefined> {
+async function failureOf(
+  nodes: number,
+  story: (shop: Shop) => Promise<void>,
+  hasDisks = true,
+): Promise<string | undefined> {
   const regions = ['eu', 'us', 'ap'].slice(0, nodes);
   const plan = {
     nodes,
     regions,
     partitions: 1,
-    hasDisks: true,
+    hasDisks,
     fsync: '1s',
     networkMs: 10,
     failoverAfterMs: 0,
@@ -196,4 +201,18 @@ const STORIES: [string, number, (shop: Shop) => Promise<void>][] = [
 
 it.each(STORIES)('%s', async (_, nodes, story) => {
   expect(await failureOf(nodes, story)).toBeUndefined();
+});
+
+async function evictLivingNode(shop: Shop): Promise<void> {
+  await shop.at(EU, (stock) => stock.decrement(7));
+  strike(shop.world, 'eviction', shop.process(EU), 5_000);
+  await shop.world.loop.pass(12_000);
+  await shop.at(EU, (stock) => stock.decrement(3));
+  await shop.world.loop.pass(60_000);
+  expect([...shop.world.evicted]).toEqual([EU]);
+  expect([await shop.lost(EU), await shop.lost(US), await shop.sellAll(US)]).toEqual([0, 0, 990]);
+}
+
+it.each([true, false])('an evicted node that returns frees its reserved amount; disks: %s', async (hasDisks) => {
+  expect(await failureOf(2, evictLivingNode, hasDisks)).toBeUndefined();
 });

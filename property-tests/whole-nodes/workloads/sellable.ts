@@ -40,9 +40,7 @@ class FrozenRights {
     const world = this.#world;
     // An evicted node may spend a quarter of its initial rights unseen. That stays frozen even if it returns.
     const reserves = world.evicted.size > 0 ? initial / 4 : 0;
-    // So does its reserved amount, because the eviction fences it before it can release that.
-    const freeShare = this.#freeShare / 2 ** world.evicted.size;
-    const most = Math.ceil((1 - freeShare) * allRights + reserves) + 2 * this.#lostUses;
+    const most = Math.ceil((1 - this.#freeShare) * allRights + reserves) + 2 * this.#lostUses;
     if (frozen > most)
       throw new CheckFailed(`frozen: ${frozen} of ${allRights} rights, but crashes explain only ${most}`);
     if (world.incidents.hasCrashSince(0) && most < allRights) world.noteTrial('frozen rights');

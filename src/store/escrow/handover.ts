@@ -12,7 +12,7 @@
  *
  * Cost: visits every cell.
  */
-import { bounded, boundsOf, rowsOf } from '../../crdt/bounded/bounded.js';
+import { bounded, boundsOf, isInherited, rowsOf } from '../../crdt/bounded/bounded.js';
 import { receivedRights } from '../../crdt/bounded/bounded-rights.js';
 import { type Bounds, SIDES } from '../../crdt/bounded/escrow.js';
 import type { CellWriter } from '../writes/cell-writer.js';
@@ -37,8 +37,17 @@ export class Handover {
    * Before a restart: lowers the limit in each counter to the amount already spent, so that no rights count as lost.
    */
   lowerAllLimits(): void {
-    this.#changeAllCounters((change) => {
-      for (const side of change.sides) change.publishLimit(side, change.position(side));
+    this.#changeAllCounters(lowerLimits);
+  }
+
+  /** Like `lowerAllLimits`, but takes no rights over: the heir of an evicted node may have taken them. */
+  lowerOwnLimits(): void {
+    const { slots, self } = this.#replica;
+    this.#forEachCounter((cell, head) => {
+      if (!rowsOf(slots, head).has(self) || isInherited(slots, head, self)) return;
+      const change = new RowChange(this.#replica, cell, boundsOf(slots, head) as Bounds);
+      lowerLimits(change);
+      change.commit(this.#writer);
     });
   }
 
@@ -96,12 +105,8 @@ export class Handover {
    * an uncommitted change of this node's row, in which the rights of the earlier actors are already taken over.
    */
   #visitCounters(visit: (change: RowChange) => void): void {
-    const { cells, slots, self } = this.#replica;
-    // Merge any pending large frame first, because the scan reads the cells directly.
-    this.#replica.finishMerging();
-    cells.forEach((cell) => {
-      if (cells.tag(cell) !== bounded.tag) return;
-      const head = cells.head(cell);
+    const { slots, self } = this.#replica;
+    this.#forEachCounter((cell, head) => {
       const previousActors = this.#previousActors.inCounter(head);
       // A gift can arrive before this node has written a row.
       const isInvolved =
@@ -114,4 +119,17 @@ export class Handover {
       visit(change);
     });
   }
+
+  #forEachCounter(visit: (cell: number, head: number) => void): void {
+    const { cells } = this.#replica;
+    // Merge any pending large frame first, because the scan reads the cells directly.
+    this.#replica.finishMerging();
+    cells.forEach((cell) => {
+      if (cells.tag(cell) === bounded.tag) visit(cell, cells.head(cell));
+    });
+  }
+}
+
+function lowerLimits(change: RowChange): void {
+  for (const side of change.sides) change.publishLimit(side, change.position(side));
 }

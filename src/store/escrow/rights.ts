@@ -382,6 +382,11 @@ export class Rights {
     this.#handover.lowerAllLimits();
   }
 
+  /** The last write of an evicted process. It frees the reserved amounts once the node rejoins with its data. */
+  prepareForEviction(): void {
+    if (this.#hasCounters && !this.#writer.isFenced) this.#handover.lowerOwnLimits();
+  }
+
   /** Whether this node has rights that it could give away. Cost: visits every cell. */
   hasUnused(): boolean {
     return this.#handover.hasUnusedRights();

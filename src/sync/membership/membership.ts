@@ -569,6 +569,7 @@ export class Membership {
   #stopAsEvicted(now: number): void {
     const { node, incarnation } = this.own;
     const message = `incarnation ${incarnation} of ${node} was evicted`;
+    this.#store.rights.prepareForEviction();
     this.#store.fence(new MerganserError('EVICTED', message));
     for (const link of this.#links.all()) this.#links.close(link, 'PEER_LEFT', message, now);
     this.#links.report('fenced', node, message);
