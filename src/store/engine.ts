@@ -138,7 +138,6 @@ export class Engine extends Store {
     access.ids = this.ids = new WriteIds(access, this.numbers);
     this.keyWatches = new KeyWatches(access);
     this.openTotals = openTotalsOf(access);
-    this.openTotals.router.changedKeys = () => this.feeds;
     this.publicStore = new Store(access);
     this.docCopies = new DocCopies(this.publicStore);
     ENGINES.set(this.publicStore, this);
@@ -660,6 +659,7 @@ export class Engine extends Store {
   /** Calls the watchers of keys and queries that changed since the last call. Errors: one that a watcher threw. */
   notifyWatchers(): void {
     try {
+      this.replica.changedKeys.catchUp();
       this.#feeds?.notify();
       this.#access.notifyWatchers();
     } finally {
@@ -673,7 +673,7 @@ export class Engine extends Store {
 
   /** Whether a watcher or a collection follows the changes. */
   get isObserved(): boolean {
-    return this.#access.hasWatchers || this.#feeds?.isInUse === true || catalogOf(this.#access).isInUse;
+    return this.#access.hasWatchers || this.replica.changedKeys.hasListeners || catalogOf(this.#access).isInUse;
   }
 
   /** Like `isObserved`, without the watchers of reserved keys, which every node has. */
@@ -686,7 +686,9 @@ export class Engine extends Store {
 
   /** Whether any user gets changes as they arrive. */
   get isFollowed(): boolean {
-    return this.forwarders > 0 || this.#feeds?.isInUse === true || this.isObservedByUsers;
+    return (
+      this.forwarders > 0 || this.#feeds?.isInUse === true || this.openTotals.router.isInUse || this.isObservedByUsers
+    );
   }
 
   /** Whether the watchers of keys were called for all writes so far. */

@@ -57,6 +57,7 @@ import { DocBackoff } from './yjs/doc-backoff.js';
 import { DocBuilds } from './yjs/doc-builds.js';
 import { DocMemory } from './yjs/doc-memory.js';
 import type { CellGroup } from './cells/cell-group.js';
+import { ChangedKeys } from './changes/changed-keys.js';
 import { Changes } from './changes/changes.js';
 import { Containers } from './indexes/containers.js';
 import { Ghosts } from './cells/ghosts.js';
@@ -217,8 +218,8 @@ export class Replica {
   readonly sessionShares: Map<string, number> = new Map();
   /** Called with the cell of each user key that becomes visible. Set by key-watches.ts. */
   onKeyCreated: ((cell: number) => void) | undefined;
-  /** Set while keys are followed by prefix. Called for changes that the feed may not list, such as an expiry. */
-  onHiddenChange: ((cell: number) => void) | undefined;
+  /** For followed prefixes, totals and background work. */
+  readonly changedKeys: ChangedKeys = new ChangedKeys(this);
   /** Called when a key is deleted, expires or is evicted. It must not use the store. */
   onKeyVanished: ((cell: number) => void) | undefined;
   /** The clock and the temporary memory of the running command. */
@@ -532,7 +533,7 @@ export class Replica {
     this.keyCounts.add(this.cells.tag(cell), this.cells.keyWord(cell, 0), isLive ? 1 : -1);
     this.caches?.note(cell, isLive);
     this.keyOrder.noteChange(cell);
-    this.onHiddenChange?.(cell);
+    this.changedKeys.report(cell);
     if (isLive) this.onKeyCreated?.(cell);
     else this.onKeyVanished?.(cell);
   }
@@ -555,10 +556,17 @@ export class Replica {
    * @param isLarge whether the frames become visible at once, but their cells are merged later (`overlay`)
    */
   apply(frames: readonly DecodedFrame[], isLarge?: boolean): void {
+    // A peer's removal of an expired key can arrive before this node has noticed the expiry, which would go unreported.
+    if (this.expiryIndex.mayOweReports && this.overlay === undefined)
+      for (const { cells } of frames) for (const cell of cells) this.#expireKeyIfDue(this.keyCellOf(cell));
     this.merger.apply(frames, isLarge);
     // Counter handles cache their scale until `scaleConflicts.changes` rises. The unmerged part of a large frame may
     // contain a new scale, so invalidate these caches. At 0, this replica has never seen a scale.
     if (this.overlay !== undefined && this.scaleConflicts.changes > 0) this.scaleConflicts.changes++;
+  }
+
+  #expireKeyIfDue(keyCell: number): void {
+    if (this.cells.hasFlag(keyCell, EXPIRES)) this.expiryIndex.expireIfDue(keyCell);
   }
 
   /**

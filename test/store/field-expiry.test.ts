@@ -63,3 +63,18 @@ it('expired fields are freed while a member is down', () => {
   lab.wait(10_000);
   expect([map.fields(), a.store.replica.cells.count]).toEqual([['kept'], count]);
 });
+
+it('an expiry is reported even if its removal arrives before this node has examined the key', () => {
+  const { lab, a, b } = pair();
+  const reported: string[] = [];
+  b.store.commands.onExpired = (key) => reported.push(key);
+  b.store.commands.onFieldExpired = (key) => reported.push(`a field of ${key}`);
+  a.store.map('map').assign({ kept: 1, brief: 2 });
+  a.store.map('map').expire('brief', 1000);
+  a.store.counter('counter').increment();
+  a.store.register('register').set(1);
+  for (const key of ['counter', 'register']) a.store.expire(key, 1000);
+  b.store.runBackgroundWork = (now) => b.store.replica.expiryIndex.updateClock(now);
+  lab.wait(5000);
+  expect(reported.toSorted()).toEqual(['a field of map', 'counter', 'register']);
+});

@@ -44,7 +44,7 @@ it('adds the numbers of all types exactly, and leaves other keys out', () => {
     ['p/gauge', 5],
     ['p/presence', 1],
   ]);
-  expect([totals.skipped, store.feeds.isInUse]).toEqual([1, false]);
+  expect([totals.skipped, store.replica.changedKeys.hasListeners]).toEqual([1, false]);
 });
 
 it('follows spans, midnight and expiry without a write', () => {
@@ -121,7 +121,7 @@ it.each([0, 2000])('is built in steps, and shows one moment under many writes, b
     else reads[1].return();
     for (let i = 0; i < 100; i++) store.increment(`p/${(pauses * 131 + i * 29) % 3000}`, i % 2 === 0 ? 1 : -1);
   }
-  expect([step.value, pauses > 15, store.feeds.isInUse]).toEqual([
+  expect([step.value, pauses > 15, store.replica.changedKeys.hasListeners]).toEqual([
     { count: 3000, sum: 3_000_000, top: [] },
     true,
     false,

@@ -9,7 +9,7 @@ import { bounded, boundsOf } from '../../crdt/bounded/bounded.js';
 import type { Bounds } from '../../crdt/bounded/escrow.js';
 import { Turn } from '../../system/turn.js';
 import type { Access } from '../../store/access.js';
-import { ChangedKeys } from '../../store/changes/changed-keys.js';
+import { KeyCollector } from '../../store/changes/key-collector.js';
 import { POLICY_PREFIX, type StoredPolicy } from '../../store/collections/policy.js';
 import { dataTypeOf } from '../../store/data-type.js';
 import type { Engine } from '../../store/engine.js';
@@ -32,7 +32,7 @@ const ROUND_PAUSE_MS = 100;
 /** Errors: those of `exportKeys`. */
 export async function* exportChanges(store: Engine): AsyncGenerator<Uint8Array, void, undefined> {
   const began = performance.now();
-  const changes = new ChangedKeys(store.replica, (key) => !key.startsWith('\u0000') || isPolicy(key));
+  const changes = new KeyCollector(store.replica, (key) => !key.startsWith('\u0000') || isPolicy(key));
   try {
     yield* exportKeys(store, '', { read: readChange });
     let policies = store.reservedNames(POLICY_PREFIX.slice(1)).map((name) => `\u0000${name}`);

@@ -36,7 +36,7 @@ import {
 import { MerganserError } from '../../base/error.js';
 import { checkKey } from '../../base/key.js';
 import { LATER, type Steps } from '../../base/steps.js';
-import { ChangedKeys } from '../../store/changes/changed-keys.js';
+import { KeyCollector } from '../../store/changes/key-collector.js';
 import type { Engine } from '../../store/engine.js';
 import type { BackedBucket } from '../buckets/backed-bucket.js';
 import type { StoredObject } from '../backing/whole-object.js';
@@ -124,7 +124,7 @@ export class BackedCollections {
   /** The keys passed to an explicit `save`. These documents are written even if they are unchanged. */
   readonly #forcedKeys = new Set<string>();
   /** Collects the keys of changed documents. Undefined while no collection has a bucket. */
-  #changes: ChangedKeys | undefined;
+  #changes: KeyCollector | undefined;
   /** Further documents for the next `queueUnsaved`: their saved record has changed, or their expiry is in doubt. */
   readonly #toExamine = new Set<string>();
   /** The deletion markers of this node's documents. They wait here until all members have received them. */
@@ -580,7 +580,7 @@ export class BackedCollections {
     }
     this.#buckets = buckets;
     if (buckets.size > 0)
-      this.#changes ??= new ChangedKeys(store.replica, (key) => this.#cachedBucketOf(key) !== undefined);
+      this.#changes ??= new KeyCollector(store.replica, (key) => this.#cachedBucketOf(key) !== undefined);
     else {
       this.#changes?.close();
       this.#changes = undefined;

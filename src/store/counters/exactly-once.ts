@@ -53,7 +53,7 @@ export function stateSum(
   const { cells, changes } = access.replica;
   const cell = cells.findKey(counterType.tag, counter.key);
   if (cell !== NO_CELL && cells.hasFlag(cell, WATCHED)) changes.touch(cell);
-  if (cell !== NO_CELL) access.replica.onHiddenChange?.(cell);
+  if (cell !== NO_CELL) access.replica.changedKeys.report(cell);
 }
 
 /** Runs `change` on the session entries of a counter, and treats it as a write to the counter itself. */

@@ -103,6 +103,11 @@ export class ExpiryIndex {
     return this.#hiddenCount > 0 || (!this.#deadlines.isEmpty && this.clock.now() >= this.#deadlines.earliest);
   }
 
+  /** Whether a listener may not have heard yet of a key or field that has expired. */
+  get mayOweReports(): boolean {
+    return (this.onExpired !== undefined || this.fields.onExpired !== undefined) && this.mayHideKeys;
+  }
+
   /**
    * Schedules a changed expiry cell, and sets the flags of its key.
    * @param time the expiry time, or NEVER

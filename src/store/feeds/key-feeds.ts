@@ -11,7 +11,7 @@ import { hashText } from '../../base/hash.js';
 import { FEED_RETENTION_MS, MAX_FEEDS } from '../../base/limits.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
-import { EXPIRED, INTERNAL, NO_CELL } from '../cells/cells.js';
+import { EXPIRED, INTERNAL } from '../cells/cells.js';
 import { dataTypeOf } from '../data-type.js';
 import { checkPage } from '../snapshots/snapshot.js';
 import { writeToken } from '../tokens/session-token.js';
@@ -73,10 +73,8 @@ export class KeyFeeds {
   readonly #unsealed = new Set<Feed>();
   /** The number of followed prefixes by their length. */
   readonly #prefixLengths = new Map<number, number>();
-  #tap: ((key: string, cell: number) => void) | undefined;
   #journalBytes = 0;
   #journals = 0;
-  #scannedUpTo = 0;
   #visibilityVersion = 0;
   #sweptAt = Number.NEGATIVE_INFINITY;
 
@@ -85,7 +83,7 @@ export class KeyFeeds {
   }
 
   get isInUse(): boolean {
-    return this.#feeds.size > 0 || this.#tap !== undefined;
+    return this.#feeds.size > 0;
   }
 
   /** The memory that `release` can free. */
@@ -104,18 +102,6 @@ export class KeyFeeds {
       journal.release();
       this.#journalBytes += journal.usedBytes;
     }
-  }
-
-  /** Sets the listener that gets the name of each changed key, without a journal. It must not use the store. */
-  tap(listener: ((key: string, cell: number) => void) | undefined): void {
-    this.#scan();
-    this.#tap = listener;
-    this.#followHiddenChanges();
-  }
-
-  /** Passes all changes so far to the tap. */
-  catchUp(): void {
-    this.#scan();
   }
 
   /** Calls `changed` after each step in which the next page may have changed. Errors: as `page`. */
@@ -264,11 +250,9 @@ export class KeyFeeds {
     const count = (this.#prefixLengths.get(length) ?? 0) + change;
     if (count === 0) this.#prefixLengths.delete(length);
     else this.#prefixLengths.set(length, count);
-    this.#followHiddenChanges();
-  }
-
-  #followHiddenChanges(): void {
-    this.#access.replica.onHiddenChange = this.isInUse ? this.#note : undefined;
+    const { changedKeys } = this.#access.replica;
+    if (!this.isInUse) changedKeys.remove(this.#note);
+    else if (change > 0) changedKeys.add(this.#note);
   }
 
   /** @param now milliseconds of a monotonic clock */
@@ -289,15 +273,8 @@ export class KeyFeeds {
 
   #scan(): void {
     const { replica } = this.#access;
-    const from = this.#scannedUpTo;
-    this.#scannedUpTo = replica.changes.seal();
     if (!this.isInUse) return;
-    let previous = NO_CELL;
-    replica.changes.scan(from, (cell) => {
-      replica.cells.records.packIfDue();
-      const key = replica.keyCellOf(cell);
-      if (key !== previous) this.#note((previous = key));
-    });
+    replica.changedKeys.catchUp();
     if (this.#visibilityVersion !== replica.actors.visibilityVersion) this.#noteVisibility();
     if (this.#unsealed.size === 0) return;
     const vv = replica.vv.clone();
@@ -321,7 +298,6 @@ export class KeyFeeds {
     const { cells } = this.#access.replica;
     if (cells.hasFlag(cell, INTERNAL)) return;
     const key = cells.name(cell);
-    this.#tap?.(key, cell);
     for (const length of this.#prefixLengths.keys()) {
       const feed = length <= key.length ? this.#feeds.get(key.slice(0, length)) : undefined;
       if (feed !== undefined) this.#noteKey(feed, key, cells.hasFlag(cell, EXPIRED));

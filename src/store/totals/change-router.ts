@@ -5,15 +5,10 @@
 import { finish } from '../../base/steps.js';
 import { map } from '../../crdt/containers/map.js';
 import type { Access } from '../access.js';
+import { INTERNAL } from '../cells/cells.js';
 import { Anchors } from '../collections/anchors.js';
 import { catalogOf } from '../collections/catalog.js';
 import type { Filter } from '../collections/query.js';
-
-/** The part of feeds/key-feeds.ts that reports changed keys. */
-export interface ChangedKeys {
-  tap(listener: ((key: string, cell: number) => void) | undefined): void;
-  catchUp(): void;
-}
 
 /** Gets a cell that may have changed, or been dropped. */
 type Listener = (cell: number) => void;
@@ -39,8 +34,6 @@ export function isSelective(filters: readonly Filter[] = []): boolean {
 }
 
 export class ChangeRouter {
-  /** Set by the engine. */
-  changedKeys: (() => ChangedKeys) | undefined;
   readonly #access: Access;
   readonly #byPrefix = new Map<string, Routes>();
   /** The number of prefixes of each length. */
@@ -51,13 +44,17 @@ export class ChangeRouter {
     this.#access = access;
   }
 
+  get isInUse(): boolean {
+    return this.#byPrefix.size > 0;
+  }
+
   /** The number of listeners that get every change of the prefix. */
   countUnconditional(prefix: string): number {
     return this.#byPrefix.get(prefix)?.unconditional.size ?? 0;
   }
 
   add(prefix: string, listener: Listener, filters: readonly Filter[] = []): Route {
-    this.changedKeys?.().tap(this.#note);
+    this.#access.replica.changedKeys.add(this.#note);
     const routes = this.#byPrefix.get(prefix) ?? this.#open(prefix);
     const { unconditional, anchors, holders } = routes;
     routes.size++;
@@ -79,8 +76,8 @@ export class ChangeRouter {
 
   /** Passes on all changes so far. No large frame may be unmerged. */
   catchUp(): void {
-    this.changedKeys?.().catchUp();
-    const { cells } = this.#access.replica;
+    const { cells, changedKeys } = this.#access.replica;
+    changedKeys.catchUp();
     for (const routes of this.#pending) {
       const { changed } = routes;
       routes.changed = new Map();
@@ -118,10 +115,13 @@ export class ChangeRouter {
     const others = (this.#lengths.get(prefix.length) as number) - 1;
     if (others === 0) this.#lengths.delete(prefix.length);
     else this.#lengths.set(prefix.length, others);
-    if (this.#byPrefix.size === 0) this.changedKeys?.().tap(undefined);
+    if (this.#byPrefix.size === 0) this.#access.replica.changedKeys.remove(this.#note);
   }
 
-  readonly #note = (key: string, cell: number): void => {
+  readonly #note = (cell: number): void => {
+    const { cells } = this.#access.replica;
+    if (cells.hasFlag(cell, INTERNAL)) return;
+    const key = cells.name(cell);
     for (const length of this.#lengths.keys()) {
       const routes = length <= key.length ? this.#byPrefix.get(key.slice(0, length)) : undefined;
       if (routes === undefined) continue;
