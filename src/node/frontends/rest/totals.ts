@@ -77,13 +77,19 @@ function isOption(parameters: Parameters, name: string): boolean {
   if (name === 'values') return text.startsWith('{');
   if (Object.hasOwn(TEXT_FORMS, name)) return TEXT_FORMS[name as keyof TextForms].includes(text);
   if (!['time', 'today', 'span', 'ago'].includes(name)) return true;
-  if (parameters.has('time') && (parameters.has('today') || parameters.has('span'))) return true;
+  if (hasPeriod(parameters)) return true;
   // Half of a period is a condition in release 0.5, which has no tables. In a table, it must be refused.
   const hasFigure = [...parameters].some(([key, value]) => key.startsWith(FIGURE_PREFIX) && FIGURE.test(value));
   if (!hasFigure && !isOption(parameters, 'values')) return false;
   return name === 'today'
     ? /^(?:UTC|[a-z]+\/[a-z].*)$/i.test(text)
     : name !== 'time' && parseDuration(text) !== undefined;
+}
+
+/** `time=09:30` and `today=true` name no field and no zone. */
+function hasPeriod(parameters: Parameters): boolean {
+  const isName = (name: string): boolean => !/^(?:\d[\d.:TZ+-]*|true|false|null|)$/.test(parameters.get(name) ?? '');
+  return isName('time') && (isName('today') || parameters.has('span'));
 }
 
 /** Reads `outcome=answered,wait:lte=20`. */
