@@ -65,6 +65,19 @@ it('a mark waits for an evicted node until that is declared off', () => {
   expect(eu.store.replica.cells.cellsOfKey('calls')).toHaveLength(0);
 });
 
+it('the last member keeps a mark for an hour, because a node that has left may be back', () => {
+  const { lab, us, eu } = twoRegions();
+  us.replicator.membership.announceLeaving(lab.now);
+  us.replicator.membership.announceClosed(lab.now);
+  lab.wait(2000);
+  lab.kill(us);
+  leave(eu);
+  lab.run(3_000_000, 2000);
+  expect(eu.store.replica.cells.cellsOfKey('calls')).toHaveLength(1);
+  lab.run(700_000, 2000);
+  expect(eu.store.replica.cells.cellsOfKey('calls')).toHaveLength(0);
+});
+
 it('no mark is written while a member runs an older release', () => {
   const { eu } = twoRegions(4);
   const { dot } = eu.store;

@@ -22,6 +22,8 @@ const TAKEOVER_MS = 30_000;
 const MAX_LEAVE_MARKS = 50_000;
 /** For so long, they also wait for an evicted node, which may return with its joins. */
 const EVICTED_WAIT_MS = 86_400_000;
+/** The same for the last member: a node that has left may serve again before it is heard of. */
+const LEFT_WAIT_MS = 3_600_000;
 const NO_GRANTS: readonly string[] = [];
 
 export class LeasedMembers implements LeaseIndex {
@@ -82,7 +84,16 @@ export class LeasedMembers implements LeaseIndex {
     const mayMissLease = (): boolean => !hasEndedSession && (cluster.unreachable().length > 0 || cluster.isCutOff());
     if (!this.leases.isInUse && !mayMissLease()) return false;
     if (this.#leaveMarks * (scope?.count ?? 1) * (hasEndedSession ? 2 : 1) >= MAX_LEAVE_MARKS) return false;
-    return cluster.otherRuns().length > 0 || this.#awaitsEvicted();
+    return cluster.otherRuns().length > 0 || this.#awaitsEvicted() || (!hasEndedSession && this.#haveOthersLeft());
+  }
+
+  #haveOthersLeft(): boolean {
+    const { actors, cluster } = this.#replica;
+    if (cluster.otherRuns().length > 0) return false;
+    for (let actor = actors.size - 1; actor >= 0; actor--)
+      if (cluster.departureOf(actor) === 'declared' && this.#evicted.stateOf(actors.get(actor).node) === undefined)
+        return true;
+    return false;
   }
 
   #awaitsEvicted(): boolean {
@@ -123,8 +134,9 @@ export class LeasedMembers implements LeaseIndex {
 
   *#removeLapsed(): Generator<void, void> {
     const { settledUpTo } = this.leases;
+    const waitMs = this.#haveOthersLeft() ? LEFT_WAIT_MS : 0;
     // With partitions, joins and renewals arrive in different stores.
-    const joinsUpTo = this.#awaitsEvicted() ? Number.NEGATIVE_INFINITY : settledTimeOf(this.#replica);
+    const joinsUpTo = this.#awaitsEvicted() ? Number.NEGATIVE_INFINITY : settledTimeOf(this.#replica) - waitMs;
     const isLapsed = (grant: string): boolean =>
       (this.#lapsedAt.get(grant) ?? Number.POSITIVE_INFINITY) < (isOfMarks(grant) ? joinsUpTo : settledUpTo);
     let examined = 0;
