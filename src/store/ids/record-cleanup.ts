@@ -8,8 +8,10 @@ import { answersFor } from './corrections.js';
 import type { Duplicates } from './duplicates.js';
 import type { IdRecord, RecordQueue, Records } from './records.js';
 
-/** The ids in a page, and the records that leave one queue in a step. */
+/** The ids in a page, and the records that leave one queue at a time. */
 const BATCH = 256;
+/** Steps become rarer under load, so one may have to remove as many records as were written since the last. */
+const MAX_BATCHES = 8;
 /** A page has a fixed cost, so receipts wait this long for others to share it. */
 const MAX_PAGE_WAIT_MS = 10_000;
 const PAGES_PER_STEP = 8;
@@ -29,6 +31,7 @@ export class RecordCleanup {
   readonly #records: Records;
   readonly #duplicates: Duplicates;
   readonly #limits: IdLimits;
+  #writesAtLastRun = 0;
 
   constructor(replica: Replica, records: Records, duplicates: Duplicates, limits: IdLimits) {
     this.#replica = replica;
@@ -44,9 +47,14 @@ export class RecordCleanup {
   /** Returns whether another call should follow at once. */
   run(): boolean {
     const stable = this.#replica.cluster.stable(this.#replica.vv);
-    let hasMore = false;
-    for (const queue of this.#records.queues.values()) if (this.#clean(queue, stable) === BATCH) hasMore = true;
-    this.#duplicates.update();
+    const batches = Math.min(MAX_BATCHES, 1 + Math.floor((this.#records.writes - this.#writesAtLastRun) / BATCH));
+    this.#writesAtLastRun = this.#records.writes;
+    let hasMore = true;
+    for (let batch = 0; batch < batches && hasMore; batch++) {
+      hasMore = false;
+      for (const queue of this.#records.queues.values()) if (this.#clean(queue, stable) === BATCH) hasMore = true;
+      this.#duplicates.update();
+    }
     return hasMore || this.#enforceBudget();
   }
 

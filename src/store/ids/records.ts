@@ -92,6 +92,8 @@ export class Records {
   /** Estimated memory: of all records, and of the pages among them. */
   bytes = 0;
   pageBytes = 0;
+  /** The number of records that this process has written. */
+  writes = 0;
   readonly #access: Access;
   readonly #byName = new Map<string, IdRecord>();
   readonly #bySubject = new Map(KINDS.map((kind) => [kind, new Map<string, readonly IdRecord[]>()]));
@@ -125,6 +127,7 @@ export class Records {
     this.#namePrefix ??= `\u0000${RECORD_PREFIX}${toBase64url(utf8(hashOf(node, incarnation, time))).slice(0, 10)}`;
     const stored: Stored = [KINDS.indexOf(kind), node, incarnation, time, subject, ...content];
     new Register(this.#access, this.#namePrefix + vv.get(self).toString(36)).set(stored);
+    this.writes++;
   }
 
   delete({ name }: IdRecord): void {

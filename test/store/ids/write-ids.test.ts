@@ -214,3 +214,13 @@ describe('taking back leaves the right value', () => {
     expect(healed((store) => store.counter('calls').value())).toBe(1);
   });
 });
+
+it('receipts shrink as fast as a busy node writes them', () => {
+  const { lab, a } = pair();
+  for (let step = 0; step < 12; step++) {
+    for (let i = 0; i < 800; i++) once(a, `${step}/${i}`, count);
+    lab.run(250, 250);
+  }
+  const { pageBytes, bytes } = a.store.ids;
+  expect(bytes - pageBytes).toBeLessThan(4 * 800 * 650);
+});
