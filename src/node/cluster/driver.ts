@@ -250,9 +250,8 @@ export class Driver implements TransportEvents, GroupedDriver {
 
   get #pauseMs(): number {
     const { replicator, store } = this.#options;
-    if (replicator.urgency.isUrgent) return this.#stepPace.pauseMs;
     // Clients that wait for rights poll, so `isAwaited` misses them.
-    return store.replica.countersToRebalance.size > 0 ? this.#stepPace.relaxedMs : this.#stepPace.unawaitedMs;
+    return this.#stepPace.pauseOfWrites(replicator.urgency, store.replica.countersToRebalance.size > 0);
   }
 
   /** Subscribers get the changes of a peer before the peer gets its acknowledgement. */

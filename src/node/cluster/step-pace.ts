@@ -6,6 +6,7 @@
  * writes, up to `flushMs`. While no client here or at a peer waits for replication (sync/replication/urgency.ts), a short
  * lag is not worth that cost: writes then wait for `unawaitedMs`, and acknowledgements for `ackDelayMs`.
  */
+import type { Urgency } from '../../sync/replication/urgency.js';
 import { pauseAfter } from './driver-group.js';
 
 /** Between these utilisations of the event loop, the pause grows from the shortest to the longest. */
@@ -40,7 +41,7 @@ export interface StepInterval {
 export class StepPace {
   /** The shortest time from the beginning of a step to the next one. */
   pauseMs = 0;
-  /** Like `pauseMs`, for a step that sends no writes. */
+  /** Like `pauseMs`, for a step that sends no writes, or that only the clients of a peer wait for. */
   relaxedMs = 0;
   /** Like `pauseMs`, while no client waits for replication. */
   unawaitedMs = 0;
@@ -53,6 +54,15 @@ export class StepPace {
   constructor(flushMs: number) {
     this.#flushMs = flushMs;
     this.ackDelayMs = Math.min(ACK_DELAY_MS, 4 * flushMs);
+  }
+
+  /**
+   * A peer's subscribers usually follow few of the keys, so they do not earn a frame for each write of a steady stream.
+   * Its durable writes wait only for acknowledgements, which keep `pauseMs`.
+   */
+  pauseOfWrites({ isUrgentHere, isPeerUrgent }: Urgency, movesRights: boolean): number {
+    if (isUrgentHere) return this.pauseMs;
+    return isPeerUrgent || movesRights ? this.relaxedMs : this.unawaitedMs;
   }
 
   /**

@@ -18,8 +18,7 @@ import { URGENCY } from '../wire/message.js';
 const HOLD_MS = 10_000;
 
 export class Urgency {
-  /** Whether this node or a peer is urgent. */
-  isUrgent = true;
+  isUrgentHere = true;
   /** Whether a peer is urgent, and so may wait for acknowledgements. */
   isPeerUrgent = true;
   readonly #links: Links;
@@ -28,6 +27,11 @@ export class Urgency {
 
   constructor(links: Links) {
     this.#links = links;
+  }
+
+  /** Whether this node or a peer is urgent. */
+  get isUrgent(): boolean {
+    return this.isUrgentHere || this.isPeerUrgent;
   }
 
   /** Returns whether the peers must learn of it through `update`. */
@@ -49,13 +53,12 @@ export class Urgency {
       state.sent = isUrgentHere;
       this.#links.send(link, Uint8Array.of(URGENCY, isUrgentHere ? 1 : 0));
     }
-    this.isUrgent = isUrgentHere || this.isPeerUrgent;
+    this.isUrgentHere = isUrgentHere;
   }
 
   receive(link: Link, r: Reader): void {
     const isUrgent = r.byte() !== 0;
     this.#states.of(link).received = isUrgent;
-    this.isUrgent ||= isUrgent;
     this.isPeerUrgent ||= isUrgent;
   }
 }

@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { StepPace } from '../../../src/node/cluster/step-pace.js';
+import { pair } from '../../sync/lab.js';
 import { aNode } from '../nodes.js';
 
 /** The pause after half a second in which the event loop was busy for the share `busy` of the time. */
@@ -37,6 +38,21 @@ describe('the pause between steps', () => {
       return pace.unawaitedMs;
     };
     expect([unawaited(12, 40), unawaited(25, 40), unawaited(12, 12_000), unawaited(2, 40)]).toEqual([12, 12, 5, 2]);
+  });
+
+  it('is shortest for the writes of the node at which a client waits', () => {
+    const { lab, a, b } = pair();
+    const pace = new StepPace(12);
+    underLoad(pace, 0.3, 40);
+    const pauses = (isAwaitedAtB: boolean) => {
+      for (const node of [a, b, a]) {
+        node.replicator.urgency.update(isAwaitedAtB && node === b, 0);
+        lab.run(20);
+      }
+      return [a, b].map(({ replicator }) => pace.pauseOfWrites(replicator.urgency, false));
+    };
+    expect(pauses(false)).toEqual([12, 12]);
+    expect(pauses(true)).toEqual([4, 0.75]);
   });
 
   it('stays short if a client waits, if frames are full, or if the limit is low', () => {
