@@ -75,6 +75,17 @@ describe.each(['1', '4'])('with --partitions %s, a node', (partitions) => {
     }
   });
 
+  it('gets a copy of the previous release, which fails for presences only if there are leases', async () => {
+    const [old, { url }] = [await aServer(PREVIOUS_PROGRAM), await aServer(PROGRAM)];
+    const db = await aPreviousClient(old.url);
+    const words = ['import', old.url, '--once', '--at', url];
+    await db.presence('viewers').join('supervisor');
+    expect(await run(words)).toMatchObject({ code: 0 });
+    await db.lease('pbx', '1h');
+    await db.presence('up').join('call', {}, { lease: 'pbx' });
+    expect(await run(words)).toMatchObject({ code: 1, err: expect.stringContaining('up: the source does not tell') });
+  });
+
   it('serves the SDK of the previous release', async () => {
     const { url } = await aServer(PROGRAM, '--data', await aFolder());
     const db = await aPreviousClient(url);

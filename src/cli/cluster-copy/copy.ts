@@ -13,7 +13,7 @@ import { DEFAULT_ADDRESS, readStatus, request, requestWhole } from '../request.j
 import { compareExports } from './comparison.js';
 import { CopyTarget, nameOfKey } from './copy-target.js';
 import type { StoredPolicy } from '../../store/collections/policy.js';
-import { compareMembers, copyLeases } from './leased-members.js';
+import { compareMembers, copyLeases, mayHaveLeases } from './leased-members.js';
 import type { LeasedMember, SupplementLine } from '../../node/storage/export-supplement.js';
 import type { LeaseStatus } from '../../store/shares/lease-ports.js';
 
@@ -95,7 +95,12 @@ async function copySupplement(source: SourceCluster, at: string, target: CopyTar
   const lines = await supplementOf(address, { token });
   if (lines === undefined) {
     if (!follows) await copyPolicies(source, target);
-    for (const key of target.presences)
+    const mayLoseMembers =
+      target.presences.size > 0 &&
+      (await read(source, '/v1/backup')
+        .then(mayHaveLeases)
+        .catch(() => true));
+    for (const key of mayLoseMembers ? target.presences : [])
       target.refused.set(nameOfKey(key), 'the source does not tell which members have leases; upgrade it');
     return target.finish();
   }
