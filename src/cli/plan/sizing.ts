@@ -53,7 +53,7 @@ const MAX_PUBLICATIONS = 10;
 /** A node receives at most this many ACKs per second for the figures of others. */
 const MAX_ACKS = 400;
 const FRAMES_PER_SECOND = 100;
-const USUAL_PARTITIONS = 64;
+export const USUAL_PARTITIONS = 16;
 /** With fewer copies per node, one copy more or less makes the shares uneven. */
 const COPIES_PER_NODE = 8;
 /** Larger clusters are not tested with real processes. */
