@@ -17,6 +17,7 @@ import { type Benchmark, type Figure, quantile } from './figure.js';
 import { openLoop } from './open-loop.js';
 import { chosenRows, optionOf, scaled } from './options.js';
 import { startRegion } from './peer.js';
+import { growth } from './day-growth.js';
 import { workWithIds } from './day-ids.js';
 
 const DAY = { accounts: 5000, cap: 100, minutes: 1440, watched: 0, hasDisk: false };
@@ -26,6 +27,8 @@ const ROWS: Readonly<Record<string, Shape>> = {
   memory: DAY,
   accounts: { ...DAY, accounts: 50_000, cap: 10, minutes: 60 },
   ids: DAY,
+  growth: DAY,
+  'growth-disk': { ...DAY, hasDisk: true },
 };
 const MINUTE_MS = 60_000;
 const CALLS_PER_SECOND = 1000;
@@ -190,11 +193,24 @@ async function measure(side: Side, row: string, shape: Shape): Promise<Result[]>
   }
 }
 
+function measureGrowth(shape: Shape): Promise<Figure[]> {
+  return growth(shape.hasDisk, CALLS_PER_SECOND, async (url) => {
+    const calls = await OURS.open({ url } as Server, shape);
+    const call = (account = randomInt(shape.accounts)): Promise<unknown> =>
+      Promise.all([calls.append(account), calls.add(account, Date.now()), calls.count(account)]);
+    return { call, close: () => calls.close() };
+  });
+}
+
 async function run(): Promise<Figure[]> {
   // Each process adds a listener for the exit of this one.
   process.setMaxListeners(0);
   const figures: Figure[] = [];
   for (const [row, shape] of chosenRows(ROWS)) {
+    if (row.startsWith('growth')) {
+      for (const figure of await measureGrowth(shape)) figures.push({ ...figure, name: `${row}: ${figure.name}` });
+      continue;
+    }
     const [ours, redis] = [await measure(OURS, row, shape), await measure(REDIS, row, shape)];
     for (const [i, [name, unit, value]] of ours.entries())
       figures.push({ name: `${row}: ${name}`, value, unit, rivals: { Redis: redis[i]![2] } });
