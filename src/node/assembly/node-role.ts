@@ -83,6 +83,7 @@ export class NodeRole implements Role {
       },
       relayEviction: (order) => this.shared.internalErrors.reportRejection(parts.endpoints.relayEviction(order)),
       fetchEvictions: (link) => this.shared.internalErrors.reportRejection(parts.endpoints.fetchEvictions(link)),
+      needsIdleSteps: () => this.#needsIdleSteps(),
       onChannels: (link, items) => parts.partitions?.received(link, items),
       onRelay: (link, message) => {
         try {
@@ -164,6 +165,17 @@ export class NodeRole implements Role {
 
   stop(): void {
     this.shared.access.unwatch();
+  }
+
+  #needsIdleSteps(): boolean {
+    const { engine, readiness, replicator, waits } = this.#parts;
+    return (
+      !readiness.isReady ||
+      waits.hasPending ||
+      engine.leaseSource.isInUse ||
+      this.#options.primaryRegion !== undefined ||
+      [...replicator.membership.members.others()].some(({ linkId }) => linkId === undefined)
+    );
   }
 
   /** The members from which this joining node expects data. Saved on disk, so that the wait survives a restart. */

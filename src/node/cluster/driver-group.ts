@@ -2,8 +2,9 @@
  * Schedules the drivers (driver.ts) of a node's copies of partitions together. With timers of their own, 64 drivers
  * would each take the share of time that is meant for a whole node, and send 64 small messages instead of one.
  *
- *   requested steps   run in one *round*, so their frames leave together. The pause follows from the round's duration
- *   idle steps        share one timer. A driver that *rests*, because nothing is due, skips most of them
+ *   requested steps   run in one *round*, so their frames leave together. The pause follows from the round's duration,
+ *                     and is longer while no client waits for replication
+ *   idle steps        share one timer with the node. A driver that *rests*, because nothing is due, skips most of them
  *   large work        shares one time budget per turn of the event loop. The drivers take turns, one slice each
  *   moves             pause between their slices while the node has clients to serve
  */
@@ -62,6 +63,9 @@ export interface GroupedDriver {
   readonly isMoving?: boolean;
 }
 
+/** @param mayRest whether all drivers rest, and the node has served no client since the last tick */
+type HostTick = (mayRest: boolean) => void;
+
 export class DriverGroup {
   readonly #flushMs: number;
   readonly #drivers = new Set<GroupedDriver>();
@@ -69,6 +73,7 @@ export class DriverGroup {
   /** The drivers with large work, in the order of their next slices. */
   readonly #working = new Set<GroupedDriver>();
   #idleTimer: NodeJS.Timeout | undefined;
+  #tickHost: HostTick | undefined;
   #ticks = 0;
   #measuredAt = 0;
   /** The moving average of the pauses between rounds. */
@@ -76,6 +81,9 @@ export class DriverGroup {
   #nextRoundAt = 0;
   /** When the next round would begin if no pause had been shortened. */
   #pausesEndAt = 0;
+  /** When the last requested round began, and the shortest pause after it that a driver has asked for. */
+  #lastRoundAt = Number.NEGATIVE_INFINITY;
+  #askedPauseMs = Number.POSITIVE_INFINITY;
   #cancelRound: (() => void) | undefined;
   #areSlicesScheduled = false;
   #leastMovePauseMs = MOVE_PAUSE.maxMs;
@@ -94,19 +102,26 @@ export class DriverGroup {
 
   add(driver: GroupedDriver): void {
     this.#drivers.add(driver);
-    this.#idleTimer ??= setInterval(() => this.#tick(), IDLE_MS).unref();
+    this.#updateIdleTimer();
   }
 
   remove(driver: GroupedDriver): void {
     for (const set of [this.#drivers, this.#requested, this.#working]) set.delete(driver);
-    if (this.#drivers.size > 0) return;
-    clearInterval(this.#idleTimer);
-    this.#idleTimer = undefined;
+    this.#updateIdleTimer();
     if (this.#requested.size === 0) this.#unscheduleRound();
   }
 
-  requestStep(driver: GroupedDriver): void {
+  /** Lets the driver of the node itself use the idle timer. It is in no round, whose pauses would delay its heartbeats. */
+  setHost(tick: HostTick | undefined): void {
+    this.#tickHost = tick;
+    this.#updateIdleTimer();
+  }
+
+  /** @param pauseMs the step may wait until this time has passed since the last round */
+  requestStep(driver: GroupedDriver, pauseMs = 0): void {
     this.#requested.add(driver);
+    if (pauseMs < this.#askedPauseMs) this.#unscheduleRound();
+    this.#askedPauseMs = Math.min(this.#askedPauseMs, pauseMs);
     this.#scheduleRound();
   }
 
@@ -122,21 +137,34 @@ export class DriverGroup {
     return true;
   }
 
+  #updateIdleTimer(): void {
+    if (this.#drivers.size > 0 || this.#tickHost !== undefined) {
+      this.#idleTimer ??= setInterval(() => this.#tick(), IDLE_MS).unref();
+    } else {
+      clearInterval(this.#idleTimer);
+      this.#idleTimer = undefined;
+    }
+  }
+
   #tick(): void {
     const interval = this.#pauseMs > IDLE_MS ? OVERLOADED_TICKS : 1;
+    let mayHostRest = !this.#hasClients(performance.now());
     this.#ticks++;
-    for (const driver of this.#drivers)
-      if (this.#ticks % (driver.pollRest() ? interval * RESTING_TICKS : interval) === 0) this.#requested.add(driver);
-    if (this.#requested.size === 0) return;
-    if (this.#cancelRound !== undefined) return;
+    for (const driver of this.#drivers) {
+      const rests = driver.pollRest();
+      mayHostRest &&= rests;
+      if (this.#ticks % (rests ? interval * RESTING_TICKS : interval) === 0) this.#requested.add(driver);
+    }
+    this.#tickHost?.(mayHostRest);
+    if (this.#requested.size === 0 || this.#cancelRound !== undefined) return;
     if (performance.now() < this.#nextRoundAt) this.#scheduleRound();
-    // An idle round causes no pause for collecting writes, which would delay the next one.
-    else this.#runRound(/* flushMs */ 0);
+    else this.#runRound(/* isIdle */ true);
   }
 
   #scheduleRound(): void {
     if (this.#cancelRound !== undefined || this.#requested.size === 0) return;
-    const wait = this.#nextRoundAt - performance.now();
+    const pauseMs = Number.isFinite(this.#askedPauseMs) ? this.#askedPauseMs : 0;
+    const wait = Math.max(this.#nextRoundAt, this.#lastRoundAt + pauseMs) - performance.now();
     if (wait > 0) {
       const timer = setTimeout(() => this.#runRound(), wait);
       this.#cancelRound = () => clearTimeout(timer);
@@ -151,8 +179,12 @@ export class DriverGroup {
     this.#cancelRound = undefined;
   }
 
-  #runRound(flushMs = this.#flushMs): void {
+  #runRound(isIdle = false): void {
     const began = performance.now();
+    // An idle round causes no pause for collecting writes, which would delay the next one.
+    const flushMs = isIdle ? 0 : this.#flushMs;
+    if (!isIdle) this.#lastRoundAt = began;
+    this.#askedPauseMs = Number.POSITIVE_INFINITY;
     try {
       this.#runSteps();
     } finally {

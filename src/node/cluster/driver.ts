@@ -86,12 +86,16 @@ export interface DriverOptions {
   readonly group?: DriverGroup | undefined;
   /** Whether a client waits for copies of its writes, or for another result of the next steps. */
   readonly isAwaited?: () => boolean;
-  /** Whether another part needs every idle step now. Only a group skips any. */
+  /** Whether another part needs every idle step now. Only nodes with partitions skip any. */
   readonly needsIdleSteps?: () => boolean;
 }
 
 /** A driver in a group rests after this many idle ticks without a change of its data. */
 const TICKS_BEFORE_REST = 20;
+/** The interval of the idle steps of a resting node with partitions. */
+const RESTING_HOST_MS = 3 * IDLE_MS;
+/** Limits the pause of a copy while no client waits for replication. */
+const UNAWAITED_COPY_MS = 25;
 const FIRST_SLICE_CELLS = 1000;
 /** A longer frame is worth a step of its own. */
 const ROUTINE_BYTES = 4096;
@@ -101,6 +105,8 @@ const FRAMES_PER_ACK = 64;
 const CHUNK_PAUSE_MS = CONFIRM_MS + 5;
 
 export class Driver implements TransportEvents, GroupedDriver {
+  /** The drivers of the node's copies of partitions. Must be set before `start`. */
+  copies: DriverGroup | undefined;
   readonly #options: DriverOptions;
   /** A requested step that runs in the next turn of the event loop. */
   #immediateStep: NodeJS.Immediate | undefined;
@@ -147,6 +153,8 @@ export class Driver implements TransportEvents, GroupedDriver {
   constructor(options: DriverOptions) {
     this.#options = options;
     this.#stepPace = new StepPace(options.flushMs);
+    // The group adapts to the load, so the pace of a copy is constant.
+    if (options.group !== undefined) this.#stepPace.unawaitedMs = Math.min(options.flushMs, UNAWAITED_COPY_MS);
   }
 
   start(): void {
@@ -155,9 +163,15 @@ export class Driver implements TransportEvents, GroupedDriver {
       else if (hasWork === true || !this.#mayIgnoreWrites()) this.wake();
     };
     if (this.#options.group !== undefined) return this.#options.group.add(this);
+    if (this.copies !== undefined) return this.copies.setHost((mayRest) => this.#tickWithCopies(mayRest));
     this.#idleTimer = setInterval(() => this.step(), IDLE_MS);
     // A timer must not keep the process alive; open sockets do.
     this.#idleTimer.unref();
+  }
+
+  #tickWithCopies(mayRest: boolean): void {
+    const intervalMs = this.pollRest() && mayRest ? RESTING_HOST_MS : IDLE_MS;
+    if (this.now() - this.#lastStepBeganAt >= intervalMs - IDLE_MS / 2) this.step();
   }
 
   /** Whether nothing waits for the writes to the copy of a partition, so that its idle steps are enough. */
@@ -181,6 +195,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     clearImmediate(this.#nextLargeWork);
     clearInterval(this.#idleTimer);
     this.#options.group?.remove(this);
+    this.copies?.setHost(undefined);
     background.delete(this.#cleanup);
   }
 
@@ -190,10 +205,21 @@ export class Driver implements TransportEvents, GroupedDriver {
    * changes.
    */
   step(): void {
-    const { store, replicator, isAwaited } = this.#options;
+    const { replicator, group } = this.#options;
     const dueAt = this.#delayedStep === undefined ? Number.POSITIVE_INFINITY : this.#delayedUntil;
     this.#cancelRequestedStep();
     if (this.#isStopped) return;
+    this.#framesSinceStep = 0;
+    // Sending the removals of the cleanup must not earn it longer slices.
+    runAsBackground(() => (group === undefined ? this.#sendAndPace(dueAt) : this.#sendChanges()));
+    this.#options.maintain?.();
+    this.#notify();
+    // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it.
+    if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
+  }
+
+  #sendAndPace(dueAt: number): void {
+    const { store, replicator, isAwaited } = this.#options;
     this.#idleTimer?.refresh();
     const began = performance.now();
     // The fake timers of an application's tests have no idle time.
@@ -204,25 +230,19 @@ export class Driver implements TransportEvents, GroupedDriver {
       writes: store.dot - this.#steppedDot,
     };
     this.#lastStepBeganAt = began;
-    this.#framesSinceStep = 0;
     this.#pausedAt = Math.min(began, dueAt);
     this.#steppedIdleMs = idleTime;
-    // Sending the removals of the cleanup must not earn it longer slices.
-    runAsBackground(() => this.#sendChanges());
+    this.#sendChanges();
     const tookMs = performance.now() - began;
     this.#stepPace.afterStep(tookMs, interval, isAwaited?.() === true, replicator.nearestRttMs);
     this.#steppedDot = store.dot;
     this.#linkPauseMs = pauseAfter(tookMs, this.#pauseForLinksMs());
-    this.#options.maintain?.();
-    this.#notify();
-    // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it.
-    if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
   }
 
   #sendChanges(): void {
-    const { store, replicator, journal, group, isAwaited } = this.#options;
+    const { store, replicator, journal, isAwaited } = this.#options;
     this.#runReportingErrors(() => store.runBackgroundWork(this.now(), NO_TIME));
-    if (group === undefined) replicator.urgency.update(store.isFollowed || isAwaited?.() !== false, this.now());
+    replicator.urgency.update(store.isFollowed || isAwaited?.() !== false, this.now());
     replicator.tick(this.now());
     if (this.#confirmer !== undefined) replicator.barriers.requestConfirmation(this.#confirmer);
     this.#confirmer = undefined;
@@ -240,7 +260,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (this.#immediateStep !== undefined || this.#isStopped) return;
     const dueAt = this.#pausedAt + Math.max(pauseMs, this.#linkPauseMs);
     if (this.#delayedStep !== undefined && this.#delayedUntil <= dueAt) return;
-    if (this.#options.group !== undefined) return this.#options.group.requestStep(this);
+    if (this.#options.group !== undefined) return this.#options.group.requestStep(this, pauseMs);
     this.#cancelRequestedStep();
     this.#delayedUntil = dueAt;
     const wait = dueAt - performance.now();
@@ -342,12 +362,12 @@ export class Driver implements TransportEvents, GroupedDriver {
     const isAck = kind === ACK;
     this.#carryOutOutputs();
     const isRoutine = isAck ? isRelaxed : mayDelayAck && kind === FRAME && bytes.length <= ROUTINE_BYTES;
-    if (isRoutine) return this.#wakeAfterRoutine(isAck);
+    if (isRoutine && !mayWait) return this.#wakeAfterRoutine(isAck);
     if ((this.#hasMerged as boolean) && !this.#mayIgnoreWrites()) this.wake();
     if (items !== undefined) return this.#options.onChannels?.(link, items);
     if (bytes[0] === RELAY) return this.#options.onRelay?.(link, bytes);
     if (mayWait) return;
-    if (kind === CHUNK) return this.wake(CHUNK_PAUSE_MS);
+    if (kind === CHUNK) return this.wake(this.#options.group === undefined ? CHUNK_PAUSE_MS : 0);
     this.wake(isAck ? this.#stepPace.relaxedMs : this.#stepPace.pauseMs);
     // An acknowledgement that nobody awaits is left to the next step.
     if (isAck && this.#options.isAwaited?.() === false) return;
@@ -475,7 +495,7 @@ export class Driver implements TransportEvents, GroupedDriver {
 
   requestAcks(): void {
     const { urgency } = this.#options.replicator;
-    if (this.#options.group === undefined && urgency.noteWait(this.now())) this.wake(0);
+    if (urgency.noteWait(this.now())) this.wake(0);
   }
 
   /** Whether every linked peer has acknowledged everything. */

@@ -119,6 +119,7 @@ export class Partitions {
       logOf: copyLogs(log),
       drivers: new DriverGroup(options.flushMs, () => host.turns.totalMs),
     };
+    host.driver.copies = this.#context.drivers;
   }
 
   /** Finds the copies in the data folder, and adds those of an evicted predecessor. Must be called before the node starts. */

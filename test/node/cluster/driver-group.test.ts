@@ -34,6 +34,30 @@ describe('a group of drivers', () => {
     expect(steps()).toEqual([1, 1, 1]);
   });
 
+  it('collects the steps that may wait, until one may not', () => {
+    const { group, drivers, steps } = aGroup();
+    for (const expected of [1, 1, 2, 2]) {
+      group.requestStep(drivers[0]!, 25);
+      vi.advanceTimersByTime(10);
+      expect(steps()[0]).toBe(expected);
+    }
+    group.requestStep(drivers[1]!);
+    vi.advanceTimersByTime(0);
+    expect(steps()).toEqual([3, 1, 0]);
+  });
+
+  it('shares its timer with the node, which may rest only with all drivers', () => {
+    const { group, drivers } = aGroup();
+    const rests: boolean[] = [];
+    group.setHost((mayRest) => rests.push(mayRest));
+    for (const driver of drivers) {
+      group.remove(driver);
+      vi.advanceTimersByTime(100);
+    }
+    group.setHost(undefined);
+    expect([rests, vi.getTimerCount()]).toEqual([[false, true, true], 0]);
+  });
+
   it('leaves most of the time to other work if its rounds are slow', () => {
     const { group, drivers } = aGroup();
     const timerNow = performance.now.bind(performance);
