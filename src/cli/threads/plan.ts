@@ -19,9 +19,9 @@ import {
 import { processLimit } from '../../node/memory/budgets.js';
 import { ControlGroups } from '../../node/runtime/control-groups.js';
 import { hostForOthers } from '../../node/runtime/reachability.js';
+import { THREAD_NUMBER, THREADS_FOLDER } from '../../node/storage/disk.js';
 import type { ListeningOptions, Settings } from '../settings/settings.js';
 
-const THREADS_FOLDER = 'threads';
 const MAX_PORT = 65_535;
 /** Limits of `auto`. Each thread has a link to every other node, and needs several partitions for an even share. */
 const AUTO = { maxThreads: 16, bytesPerThread: 256e6, partitionsPerThread: 4 };
@@ -61,7 +61,7 @@ export function usableCores(cgroup?: string): number {
 
 function threadsOnDisk(data: string | undefined): number[] {
   if (data === undefined || !existsSync(join(data, THREADS_FOLDER))) return [];
-  return readdirSync(join(data, THREADS_FOLDER)).flatMap((name) => (/^[1-9]\d{0,3}$/.test(name) ? [Number(name)] : []));
+  return readdirSync(join(data, THREADS_FOLDER)).flatMap((name) => (THREAD_NUMBER.test(name) ? [Number(name)] : []));
 }
 
 /** @param last the highest number of a thread */

@@ -7,9 +7,6 @@ import type { NodeParts } from './node-parts.js';
 import type { ResolvedOptions } from './node-options.js';
 import { recentSpreadKeys } from '../service/spread-transactions.js';
 
-/** Renewals do not cross between the layouts, so a lease must outlast the rolling restart. */
-const MIN_LEASE_MS = 300_000;
-
 /** Also names what clients do now, and could not do with partitions. */
 export function splitObstacles(
   parts: NodeParts,
@@ -30,11 +27,6 @@ export function splitObstacles(
     ?.map((key) => JSON.stringify(key));
   if (keys !== undefined)
     obstacles.push(`a recent transaction has used ${keys.join(' and ')}: give its keys a common hash tag`);
-  const lease = parts.engine.leases().find(({ ttl }) => ttl < MIN_LEASE_MS);
-  if (lease !== undefined)
-    obstacles.push(
-      `the lease ${JSON.stringify(lease.name)} would lapse at the nodes of the other layout: renew leases for an hour until the split is complete`,
-    );
   const redisClients = from === 1 ? (parts.endpoints.redis?.size ?? 0) : 0;
   if (redisClients > 0)
     obstacles.push(`${redisClients} Redis clients are connected: they will need their cluster mode`);

@@ -15,6 +15,7 @@ import { routeEditors } from './clients/editors.js';
 import { PartitionExit } from './partition-exit.js';
 import { Partitions } from './partitions.js';
 import type { PartitionsPort } from '../assembly/partition-ports.js';
+import { LeasePause } from './split/lease-pause.js';
 import { PartitionAdmin } from './status/partition-admin.js';
 import { WholeRegion } from './whole-region/whole-region.js';
 import type { Predecessor } from '../assembly/predecessor.js';
@@ -25,9 +26,11 @@ export class PartitionedNode implements PartitionsPort {
   readonly waits: EmbeddedWaits;
   readonly wholeRegion: WholeRegion;
   readonly #exit: PartitionExit;
+  readonly #leasePause: LeasePause | undefined;
   #hasShare = false;
 
-  private constructor(partitions: Partitions) {
+  private constructor(partitions: Partitions, leasePause: LeasePause | undefined) {
+    this.#leasePause = leasePause;
     this.partitions = partitions;
     this.admin = new PartitionAdmin(partitions);
     this.waits = new EmbeddedWaits(partitions);
@@ -43,7 +46,7 @@ export class PartitionedNode implements PartitionsPort {
   ): Promise<PartitionedNode> {
     const partitions = new Partitions(host, options, resources);
     await partitions.findCopies(carried);
-    return new PartitionedNode(partitions);
+    return new PartitionedNode(partitions, resources.folder && (await LeasePause.open(host, resources.folder)));
   }
 
   /** The node already routes requests while it waits, but an orchestrator must not stop the next node yet. */
@@ -114,6 +117,7 @@ export class PartitionedNode implements PartitionsPort {
     this.partitions.host.internalErrors.run(() => {
       this.partitions.step();
       this.admin.step();
+      this.#leasePause?.step(this.joiningReason === undefined);
     });
   }
 

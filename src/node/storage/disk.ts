@@ -13,6 +13,9 @@ import { rename } from '../../system/rename.js';
 
 /** The folder within a data folder that has the node's copies of partitions. */
 export const PARTITIONS_FOLDER = 'partitions';
+/** The folder within a data folder that has the data folders of further threads, and the form of their names. */
+export const THREADS_FOLDER = 'threads';
+export const THREAD_NUMBER: RegExp = /^[1-9]\d{0,3}$/;
 
 /** Gives an empty journal a share of the volume too. */
 const MIN_JOURNAL_WEIGHT = 16 << 10;

@@ -7,6 +7,8 @@ export interface LeaseStatus {
 }
 
 export interface LeaseSource {
+  /** No lease lapses after this time. Infinite, except during a split. */
+  pausedAt: number;
   /** The valid leases, by name. */
   list(prefix: string): LeaseStatus[];
   /** The name of the lease of each valid grant. */

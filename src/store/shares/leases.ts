@@ -42,6 +42,7 @@ interface Term {
 type StoredTerm = readonly [until: number, ...ids: string[]];
 
 export class Leases implements LeaseSource {
+  pausedAt: number = Number.POSITIVE_INFINITY;
   readonly #access: Access;
   /** By name: the concurrent values of the register. */
   readonly #terms = new Map<string, readonly Term[]>();
@@ -133,7 +134,7 @@ export class Leases implements LeaseSource {
   }
 
   get settledUpTo(): number {
-    return settledTimeOf(this.#access.replica);
+    return Math.min(settledTimeOf(this.#access.replica), this.pausedAt);
   }
 
   listen(changed: (grant: string) => void): () => void {
@@ -148,7 +149,7 @@ export class Leases implements LeaseSource {
 
   refresh(): void {
     if (this.#terms.size + this.#changedNames.size === 0) return;
-    const now = this.#access.replica.clock.wall;
+    const now = Math.min(this.#access.replica.clock.wall, this.pausedAt);
     for (const name of this.#changedNames) {
       const before = this.#terms.get(name) ?? [];
       const terms = this.#registerOf(name).values().map(decodeTerm);

@@ -141,9 +141,12 @@ it('a folder is refused without the flag, or with data that partitions cannot se
 
 it('a start completes a split that has ended after any of its renames', async () => {
   const data = await aFolder();
-  const node = await aNode({ data, partitions: 2 });
-  for (const key of KEYS) node.storeOf(key).counter(key).increment();
-  await node.close();
+  const folders = [data, `${data}/threads/1`];
+  for (const folder of folders) {
+    const node = await aNode({ data: folder, partitions: 2 });
+    for (const key of KEYS) node.storeOf(key).counter(key).increment();
+    await node.close();
+  }
   const rename = Reflect.get(Folder.prototype, 'rename');
   const spy = vi.spyOn(Folder.prototype, 'rename').mockImplementation(async function (this: Folder, from, to) {
     await rename.call(this, from, to);
@@ -153,8 +156,11 @@ it('a start completes a split that has ended after any of its renames', async ()
   await expect(aNode({ data, partitions: 4, repartition: true })).rejects.toThrow('killed');
   while (!(await readdir(data)).some((name) => name.startsWith('before-split')))
     await expect(aNode({ data, partitions: 4 })).rejects.toThrow('killed');
-  const next = await aNode({ data, partitions: 4 });
-  expect(KEYS.map((key) => next.storeOf(key).counter(key).value())).toEqual(KEYS.map(() => 1));
+  spy.mockRestore();
+  for (const folder of folders) {
+    const next = await aNode({ data: folder, partitions: 4 });
+    expect(KEYS.map((key) => next.storeOf(key).counter(key).value())).toEqual(KEYS.map(() => 1));
+  }
 });
 
 it('the policy of a collection with a hash tag goes only to the partition that gets its changes', async () => {
@@ -166,10 +172,36 @@ it('the policy of a collection with a hash tag goes only to the partition that g
   expect(node.storeOf('a').collection('{a}calls').policy().indexes).toEqual([['state']]);
 });
 
-it('upgrade-check names a lease that would lapse during the restarts', async () => {
-  const node = await aNode({ data: await aFolder() });
-  node.store.lease('pbx', 200_000);
-  expect(JSON.stringify(await run(['upgrade-check', '--partitions', '4', '--at', urlOf(node)]))).toContain(
-    'would lapse',
-  );
+it('a lease that was renewed in the other layout keeps its members, and can lapse after the split', async () => {
+  const old = await aNode({ region: 'us', data: await aFolder() });
+  const other = await aNode({ region: 'eu', data: await aFolder(), join: [urlOf(old)] });
+  old.store.lease('pbx', 600_000);
+  old.store.presence('up').join('call', {}, { lease: 'pbx' });
+  await other.fresh();
+  const eu = await split(other, 2, { join: [urlOf(old)] });
+  const { engine, driver } = eu.parts;
+  const [wall, now] = [vi.spyOn(engine.replica.clock, 'wall', 'get'), vi.spyOn(driver, 'now')];
+  const countAfter = (minutes: number): number => {
+    wall.mockReturnValue(Date.now() + minutes * 60_000);
+    return eu.storeOf('up').presence('up').count();
+  };
+  expect([countAfter(15), engine.lease('pbx', 600_000)]).toEqual([1, true]);
+  wall.mockReset();
+  await split(old, 2, { join: [urlOf(eu)] });
+  await expect.poll(() => eu.status().peers[0]?.state).toBe('live');
+  expect(countAfter(30)).toBe(1);
+  now.mockReturnValue(performance.now() + 31_000);
+  eu.parts.partitions?.step();
+  expect(countAfter(30)).toBe(0);
+  for (const spy of [wall, now]) spy.mockRestore();
+  await expect.poll(async () => (await readdir(eu.storage!.folder)).join()).not.toContain('leases-paused');
+});
+
+it('no folder is split if that of one thread is refused', async () => {
+  const data = await aFolder();
+  const folders = [data, `${data}/threads/1`, `${data}/threads/2`];
+  for (const [i, folder] of folders.entries()) await (await aNode({ data: folder, partitions: i < 2 ? 2 : 3 })).close();
+  const files = await readdir(data, { recursive: true });
+  await expect(aNode({ data, partitions: 4, repartition: true })).rejects.toThrow(/threads.2: 3 partitions/);
+  expect(await readdir(data, { recursive: true })).toEqual(files);
 });

@@ -55,8 +55,7 @@ export class Switch {
   constructor(world: World, levels: readonly Durable[]) {
     this.#world = world;
     this.#levels = levels;
-    this.#leaseMs =
-      world.plan.partitions === 1 && !world.plan.splits && world.random.chance(35) ? SHORT_LEASE_MS : LONG_LEASE_MS;
+    this.#leaseMs = world.plan.partitions === 1 && world.random.chance(35) ? SHORT_LEASE_MS : LONG_LEASE_MS;
     this.client = new Client(world, 'pbx');
     this.name = this.client.process.name;
   }

@@ -17,26 +17,32 @@ import { RecordReader } from '../../storage/records.js';
 import { CopyFolders } from '../copy-folders.js';
 import { CLUSTER_STORE, divideCells } from './destinations.js';
 import { obstaclesOfCount, obstaclesOfIds, obstaclesOfKeys } from '../../assembly/split-obstacles.js';
+import { LeasePause } from './lease-pause.js';
 import { OldStore } from './old-store.js';
 
 /** Does nothing if the folder is empty, or has the wanted layout. Errors: BAD_DATA_FOLDER. */
 export async function splitFolder(folder: Folder, options: ResolvedOptions): Promise<void> {
-  const header = await newestHeader(folder);
-  if (header === undefined) return;
-  const { cluster, partitions: from } = parseCluster(header.cluster);
   const { log, partitions: to } = options;
-  if (cluster !== options.cluster || from === to) return;
-  const aside = await replaceStores(folder, async (target) => {
-    try {
-      refuse(obstaclesOfCount(from, to));
-      log.info({ from, to }, 'splitting the data folder');
-      await new Split(folder, target, from, options).run();
-    } catch (error) {
-      const cause = `cannot split ${folder.path}: ${(error as Error).message}`;
-      throw new MerganserError('BAD_DATA_FOLDER', `${cause}. The folder still works with --partitions ${from}`);
-    }
+  const beganAt = Date.now();
+  const aside = await replaceStores(folder, async (source) => {
+    const header = await newestHeader(source);
+    if (header === undefined) return undefined;
+    const { cluster, partitions: from } = parseCluster(header.cluster);
+    if (cluster !== options.cluster || from === to) return undefined;
+    return async (target) => {
+      try {
+        refuse(obstaclesOfCount(from, to));
+        log.info({ from, to, folder: source.path }, 'splitting the data folder');
+        await new Split(source, target, from, options).run();
+        await LeasePause.record(target, beganAt);
+      } catch (error) {
+        const cause = `cannot split ${source.path}: ${(error as Error).message}`;
+        throw new MerganserError('BAD_DATA_FOLDER', `${cause}. The folder still works with --partitions ${from}`);
+      }
+    };
   });
-  log.info({ from, to, aside }, 'split the data folder; delete the old files once all nodes are split');
+  if (aside !== undefined)
+    log.info({ to, aside }, 'split the data folder; delete the old files once all nodes are split');
 }
 
 class Split {
