@@ -248,7 +248,9 @@ export class World implements Environment {
         if (how === 'close' || !hasCode(error)) throw error;
         this.say(`cannot leave: ${String(error)}`);
         handover.until = this.loop.now;
-        process.isEnding = node.exit.hasBegun;
+        const isEvicted = node.parts.replicator.membership.own.state === 'evicted';
+        process.isEnding = node.exit.hasBegun && !isEvicted;
+        if (isEvicted) return this.#rejoin(process);
         if (!process.isEnding) return;
         await node.close();
       }

@@ -374,6 +374,13 @@ export class NodeExit {
     const { admin, driver, endpoints, objects, partitions, replicator, waits } = this.#parts;
     this.checkOpen();
     partitions?.checkLeave(force);
+    // An eviction ends the waits for a handover. The copy of a partition leaves that to its node.
+    const isEvicted = (): boolean => this.#parts.host === undefined && replicator.membership.own.state === 'evicted';
+    const wasEvicted = isEvicted();
+    const failIfEvicted = (): void => {
+      if (!force && !wasEvicted && isEvicted())
+        this.#failLeave('it was evicted meanwhile, and must rejoin to pass its writes on: repeat the command then');
+    };
     admin.announceLeave();
     this.#activeLeaves++;
     this.#lateLeaveFailure = undefined;
@@ -381,6 +388,7 @@ export class NodeExit {
       await partitions.leave(timeoutMs, force).catch((error: Error) => this.#failLeave(error.message));
     // First pass: hand over as much as possible while still serving clients, so that a failure does not affect them.
     await this.#runLeavePass(timeoutMs, force, 'copyToOthers');
+    failIfEvicted();
     // A bucket has no successor if it has pending uploads that no remaining node could take over.
     if (!force && objects.bucketsWithoutSuccessor.length > 0) {
       const behind = await this.#uploadBacklog(driver.now() + timeoutMs);
@@ -402,6 +410,7 @@ export class NodeExit {
     let undeliveredSlices = 0;
     if (force) undeliveredSlices = await this.#handOverObjectsOrWarn({ timeoutMs, countsIfAlone: true });
     else await this.#runLeavePass(timeoutMs, force, 'handOver');
+    failIfEvicted();
     await waits.waitForPeers(timeoutMs);
     if (meet !== undefined) undeliveredSlices = await meet(undeliveredSlices).catch(failWithSibling);
     driver.changeMembership((membership, now) => membership.announceClosed(now));
