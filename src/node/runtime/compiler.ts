@@ -3,7 +3,7 @@
  * dedicated server process: applications that embed a node keep their own V8 settings.
  *
  * A Redis command passes through dozens of tiny methods. V8 inlines only 920 bytes of them into one function, and calls
- * the others, which takes about a quarter of the time of the command. A higher limit has a price: compiling takes
+ * the others, which takes about a tenth of the time of the command. A higher limit has a price: compiling takes
  * longer, and on a small machine its threads delay the event loop during the first seconds under load.
  */
 import { setFlagsFromString } from 'node:v8';
@@ -13,8 +13,6 @@ const FLAGS = [
   // Small functions are exempt from that limit. Otherwise the innermost ones, which run most often, remain calls.
   '--max-inlined-bytecode-size-small=200',
   '--max-inlined-bytecode-size-absolute=16000',
-  // The loops are short, so peeling them only adds code to compile.
-  '--no-turbo-loop-peeling',
 ];
 
 /** A few probes do not justify the compiler's memory, and no command is optimised this early. */
