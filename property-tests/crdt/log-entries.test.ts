@@ -10,6 +10,7 @@ import { Slots } from '../../src/crdt/memory/slots.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Random } from '../../src/testing/random.js';
 import { runs } from '../runs.js';
+import { forEachActor, NO_ACTORS } from '../../src/crdt/log/by-actor.js';
 
 const ACTORS = 3;
 
@@ -107,7 +108,7 @@ class ListAndArray {
   #removeOldest(count: number): void {
     const [found, expected] = [new VersionVector(), new VersionVector()];
     for (const { actor, n } of this.array.splice(0, count)) expected.raise(actor, n);
-    this.list.keepNewest(this.array.length, found);
+    forEachActor(this.list.keepNewest(this.array.length, NO_ACTORS), (actor, n) => found.set(actor, n));
     this.#same('the removed dots', found.equals(expected), true);
   }
 

@@ -16,9 +16,10 @@
 import { cellObject, objectInCell } from '../../src/crdt/memory/cell-object.js';
 import type { WindowState } from '../../src/crdt/window/window-state.js';
 import { editEntries } from '../../test/crdt/log-edits.js';
-import { capIn, type LogState } from '../../src/crdt/log/log-state.js';
+import { capIn, type LogState, declareCap, trimOf } from '../../src/crdt/log/log-state.js';
 import { SUBJECTS } from '../../src/testing/subjects.js';
 import { broken, type Merging, withMergeBug, type Mutant, NOTHING, withEncodingBug } from './mutant.js';
+import { NO_ACTORS, forEachActor, numberOf, raiseNumber } from '../../src/crdt/log/by-actor.js';
 
 const { log, window } = SUBJECTS;
 
@@ -43,7 +44,8 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
     subject: withEncodingBug(log, ({ slots, head, top }) => {
       const state = cellObject<LogState>(slots, head);
       // `top` is the sender's whole version vector, so each trim now also covers entries that it had not seen.
-      if (state !== undefined) state.trims = state.trims.map(({ below }) => ({ below, dots: top }));
+      const dots = top.dots.reduce((all, n, actor) => raiseNumber(all, actor, n), NO_ACTORS);
+      if (state !== undefined) state.trims = state.trims.map((trim) => trimOf(trim, dots));
     }),
   },
   'log: sends no trims': {
@@ -57,10 +59,13 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
     bug: 'of two caps of an actor, a merge keeps the larger one instead of the later one',
     subject: withMergeBug(log, (sides) => {
       const { mine } = bothStates<LogState>(sides);
-      const capsBefore = mine?.caps.slice();
+      const capsBefore = mine?.caps ?? NO_ACTORS;
       return (merged) => {
-        const caps = cellObject<LogState>(sides.slots, merged)?.caps ?? [];
-        capsBefore?.forEach((cap, actor) => (caps[actor] = Math.max(cap, caps[actor] ?? 0)));
+        const state = cellObject<LogState>(sides.slots, merged);
+        if (state !== undefined)
+          forEachActor(capsBefore, (actor, cap) =>
+            declareCap(state, actor, Math.max(cap, numberOf(state.caps, actor))),
+          );
         return merged;
       };
     }),

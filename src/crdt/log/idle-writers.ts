@@ -12,12 +12,13 @@ import { dotsOf, FEW_WRITERS, hasManyWriters } from '../merge/chain.js';
 import { hasWrites, type MergeSide } from '../merge/deletion-marks.js';
 import type { VersionVector } from '../version-vector.js';
 import type { LogState } from './log-state.js';
+import { numberOf } from './by-actor.js';
 
 /** Call it after `recordWrite`, in an append that is about to displace an entry. */
 export function retireIdleWriters(slots: Slots, head: number, state: LogState, actor: number): void {
   if (!hasManyWriters(slots, head)) return;
   const probed = state.history?.probe?.actor === actor ? state.history.probe.dots : undefined;
-  if (probed !== undefined && state.droppedByCap.get(actor) < probed.get(actor)) return;
+  if (probed !== undefined && numberOf(state.droppedByCap, actor) < probed.get(actor)) return;
   const dots = dotsOf(slots, head);
   const idle = probed === undefined ? [] : idleSlots(slots, head, state, probed);
   // Each retirement costs one delta with all slots.

@@ -17,7 +17,7 @@
  * stored (log-entry.ts). They share field names, and need no encoding. Files never have them.
  *
  * A *trim* tells other replicas which old entries an append has displaced. Example: a log with the cap 3 has entries
- * from 10:00, 10:01 and 10:02. The trim of the next append means "remove the entries before 10:01 (`below`) that the
+ * from 10:00, 10:01 and 10:02. The trim of the next append means "remove the entries before 10:01 (its id) that the
  * writer had seen (`dots`)".
  *
  * In memory, the marks are a linked list of slots that begins at `head`. Everything else is in one `LogState` object,
@@ -41,9 +41,21 @@ import { ChunkPool } from '../memory/chunk-pool.js';
 import { joinDotsInto } from '../merge/chain.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { VersionVector } from '../version-vector.js';
-import { RAISED, capIn, emptyLog, type LogState, type Trim } from './log-state.js';
+import { RAISED, capIn, emptyLog, type LogState, type Trim, trimOf } from './log-state.js';
 import { type Retraction, withRetractions } from './log-retractions.js';
 import { presentWriters } from './idle-writers.js';
+import {
+  type ByActor,
+  NO_ACTORS,
+  areCovered,
+  countActors,
+  everyActor,
+  filterActors,
+  forEachActor,
+  numberOf,
+  raiseNumber,
+  setNumber,
+} from './by-actor.js';
 
 /** The least size of an encoded trim: its id, and the number of its dots. */
 const MIN_TRIM_BYTES = 11;
@@ -69,7 +81,7 @@ export function write(
   const sendsStored =
     protocol >= SENT_CHUNKS &&
     entries.length >= MIN_STORED_ENTRIES &&
-    caps.every((_, actor) => (receiverHas?.get(actor) ?? 0) === 0);
+    everyActor(caps, (actor) => (receiverHas?.get(actor) ?? 0) === 0);
   if (!sendsStored) return writeEntries(entries.newerThan(receiverHas), lift, w, top);
   w.uint(entries.length);
   w.float(STORED);
@@ -98,16 +110,16 @@ function writeUpToEntries(
   const state = stored ?? emptyLog(slots);
   const { caps, lift, trims, droppedByCap } = state;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
-    if (hasWrites(slots, slot)) w.uint(caps[slots.actor(slot)] ?? MAX_LOG_CAP);
+    if (hasWrites(slots, slot)) w.uint(numberOf(caps, slots.actor(slot)) || MAX_LOG_CAP);
   w.uint(lift);
-  const lacking = trims.filter(({ dots }) => receiverHas === undefined || !receiverHas.covers(dots));
+  const lacking = trims.filter(({ dots }) => receiverHas === undefined || !areCovered(dots, receiverHas));
   const retractions = state.retractions.filter(({ actor, dot }) => dot > (receiverHas?.get(actor) ?? 0));
   w.uint(lacking.length + retractions.length);
   const isNeeded = (actor: number, dot: number): boolean =>
     dot > (listed?.has(actor) === false ? (receiverHas?.get(actor) ?? 0) : 0);
-  for (const { below, dots } of lacking) {
-    writeId(below, w, top);
-    writeDots(dots, w, top, isNeeded);
+  for (const trim of lacking) {
+    writeId(trim, w, top);
+    writeDots(trim.dots, w, top, isNeeded);
   }
   for (const { id, actor, dot } of retractions) {
     writeId(id, w, top);
@@ -129,14 +141,14 @@ function writeEntries(entries: readonly Entry[], lift: number, w: Writer, top: V
 }
 
 function writeDots(
-  dots: VersionVector,
+  dots: ByActor,
   w: Writer,
   top: VersionVector,
   isNeeded: (actor: number, dot: number) => boolean,
 ): void {
-  w.uint(dots.dots.reduce((count, dot, actor) => count + (isNeeded(actor, dot) ? 1 : 0), 0));
-  dots.dots.forEach((dot, actor) => {
-    if (!isNeeded(actor, dot)) return;
+  const needed = filterActors(dots, isNeeded);
+  w.uint(countActors(needed));
+  forEachActor(needed, (actor, dot) => {
     w.uint(actor);
     writeDot(w, actor, dot, top);
   });
@@ -148,7 +160,7 @@ function readRemovals(slots: Slots, state: LogState, r: Reader, context: WireCon
   for (let left = r.count(MIN_TRIM_BYTES); left > 0; left--) {
     const id = readId(r, context);
     const dots = readDots(r, context);
-    if (dots.dots.length > 0) trims.push({ below: id, dots });
+    if (countActors(dots) > 0) trims.push(trimOf(id, dots));
     else {
       const actor = context.actor(r.uint());
       retractions.push({ id, actor, dot: readDot(r, actor, context) });
@@ -156,14 +168,14 @@ function readRemovals(slots: Slots, state: LogState, r: Reader, context: WireCon
   }
   state.trims = trims;
   if (retractions.length > 0) state.retractions = withRetractions(slots, [], retractions);
-  if (trims.length > 0) state.droppedByCap.join(readDots(r, context));
+  if (trims.length > 0) state.droppedByCap = readDots(r, context);
 }
 
-function readDots(r: Reader, context: WireContext): VersionVector {
-  const dots = new VersionVector();
+function readDots(r: Reader, context: WireContext): ByActor {
+  let dots = NO_ACTORS;
   for (let left = r.count(MIN_DOT_BYTES); left > 0; left--) {
     const actor = context.actor(r.uint());
-    dots.raise(actor, readDot(r, actor, context));
+    dots = raiseNumber(dots, actor, readDot(r, actor, context));
   }
   return dots;
 }
@@ -233,17 +245,17 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
 }
 
 /** Returns the caps by actor. The message lists them without actors, in the order of its marks. */
-function readCaps(slots: Slots, head: number, r: Reader): number[] {
+function readCaps(slots: Slots, head: number, r: Reader): ByActor {
   const writers: number[] = [];
   // The decoded chain has the reverse order of the encoded one.
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
     if (hasWrites(slots, slot)) writers.push(slots.actor(slot));
-  const caps: number[] = [];
+  let caps = NO_ACTORS;
   for (const actor of writers.reverse()) {
     const cap = r.uint();
     if (cap === 0 || cap > RAISED + MAX_LOG_CAP)
       throw new MerganserError('MALFORMED_MESSAGE', `a log of ${cap} entries is out of range`);
-    caps[actor] = cap;
+    caps = setNumber(caps, actor, cap);
   }
   return caps;
 }

@@ -17,7 +17,7 @@
 import { assert } from '../../base/assert.js';
 import { Reader, Writer } from '../../base/bytes.js';
 import { MAX_BLOCK_BYTES } from '../memory/arena-segments.js';
-import { type ChunkPool, withChunk } from '../memory/chunk-pool.js';
+import type { ChunkPool } from '../memory/chunk-pool.js';
 import type { Slots } from '../memory/slots.js';
 import { VersionVector } from '../version-vector.js';
 import {
@@ -34,6 +34,28 @@ import {
   writeRange,
 } from './log-entry.js';
 import { NO_TEMPLATE, type Template, templateOf, writeTemplate } from './value-template.js';
+import {
+  chunkAt,
+  chunksIn,
+  countChunks,
+  lastChunk,
+  mapChunks,
+  NO_CHUNKS,
+  withChunk,
+  withChunksAt,
+  withLastChunk,
+} from '../memory/chunk-list.js';
+import {
+  type ByActor,
+  NO_ACTORS,
+  areCovered,
+  copyOf,
+  everyActor,
+  numberOf,
+  raiseNumber,
+  setNumber,
+  joinNumbers,
+} from './by-actor.js';
 
 /** The fields of a chunk: its number of entries, the offset of the last one, and whether it takes no more appends. */
 const COUNT = 0;
@@ -49,15 +71,14 @@ const UNPACKED_ENTRIES = 4;
 const SHORT_LOG_ENTRIES = 512;
 /** The largest number of chunks at the end that `#frontDots` leaves out. */
 const RECENT_CHUNKS = 16;
-const NO_CHUNKS: number[] = [];
 const NOTHING = new VersionVector();
 /** Scratch memory for the new content of a chunk. */
 const [rewritten, filled] = [new Writer(), new Writer()];
 
 /** Bounds of the dots in a chunk, by actor. */
 interface Summary {
-  readonly lowest: readonly number[];
-  readonly highest: VersionVector;
+  readonly lowest: ByActor;
+  readonly highest: ByActor;
 }
 
 export class Entries {
@@ -77,7 +98,7 @@ export class Entries {
   #skippedBytes = 0;
   /** Number of chunks at the front that `#frontDots` covers. The vector is immutable. */
   #frontChunks = 0;
-  #frontDots = NOTHING;
+  #frontDots = NO_ACTORS;
 
   constructor(pool: ChunkPool) {
     this.#pool = pool;
@@ -102,7 +123,7 @@ export class Entries {
   }
 
   get last(): Entry | undefined {
-    const chunk = this.#chunks.at(-1);
+    const chunk = lastChunk(this.#chunks);
     if (chunk === undefined) return undefined;
     const r = this.#pool.reader(chunk);
     r.position += this.#pool.field(chunk, LAST) | 0;
@@ -115,13 +136,13 @@ export class Entries {
   }
 
   get chunkCount(): number {
-    return this.#chunks.length;
+    return countChunks(this.#chunks);
   }
 
   /** An independent copy, which must be cleared unless its pool is discarded. */
   copy(pool: ChunkPool = this.#pool): Entries {
     const copy = new Entries(pool);
-    copy.#chunks = this.#chunks.map((chunk) => pool.copy(this.#pool, chunk));
+    copy.#chunks = mapChunks(this.#chunks, (chunk) => pool.copy(this.#pool, chunk));
     copy.#template = this.#template;
     copy.#length = this.#length;
     copy.#bytes = this.#bytes;
@@ -134,14 +155,14 @@ export class Entries {
   }
 
   clear(): void {
-    for (const chunk of this.#chunks) this.#pool.release(chunk);
+    for (const chunk of chunksIn(this.#chunks)) this.#pool.release(chunk);
     this.#chunks = NO_CHUNKS;
     this.#length = this.#bytes = this.#skipped = this.#skippedBytes = this.#frontChunks = 0;
   }
 
   /** The entries of one chunk that `covered` does not contain, ascending. */
   inChunk(at: number, covered: VersionVector = NOTHING, found: Entry[] = []): Entry[] {
-    if (this.#keepsSummary(at) && covered.covers(this.#summaryOf(at).highest)) return found;
+    if (this.#keepsSummary(at) && areCovered(this.#summaryOf(at).highest, covered)) return found;
     const r = this.#readerOf(at);
     for (let left = this.#countOf(at); left > 0; left--) {
       const start = r.position;
@@ -156,24 +177,25 @@ export class Entries {
   /** The number of chunks at the front that a reader can skip. */
   chunksKnownTo(covered: VersionVector): number {
     if (covered.dots.length === 0) return 0;
-    const { length } = this.#chunks;
+    const length = this.chunkCount;
     const frontEnd = length - Math.min(RECENT_CHUNKS, 2 + (length >>> 4));
-    if (this.#frontChunks < frontEnd) this.#frontDots = this.#frontDots.clone();
-    while (this.#frontChunks < frontEnd) this.#frontDots.join(this.#summaryOf(this.#frontChunks++).highest);
-    return covered.covers(this.#frontDots) ? this.#frontChunks : 0;
+    if (this.#frontChunks < frontEnd) this.#frontDots = this.#frontChunks === 0 ? NO_ACTORS : copyOf(this.#frontDots);
+    while (this.#frontChunks < frontEnd)
+      this.#frontDots = joinNumbers(this.#frontDots, this.#summaryOf(this.#frontChunks++).highest);
+    return areCovered(this.#frontDots, covered) ? this.#frontChunks : 0;
   }
 
   /** The entries that `covered` does not contain, ascending. */
   newerThan(covered: VersionVector = NOTHING): Entry[] {
     const newer: Entry[] = [];
-    for (let at = this.chunksKnownTo(covered); at < this.#chunks.length; at++) this.inChunk(at, covered, newer);
+    for (let at = this.chunksKnownTo(covered); at < this.chunkCount; at++) this.inChunk(at, covered, newer);
     return newer;
   }
 
   /** Reads the last `n` entries by their index among these, fastest in ascending order, until the list changes. */
   newest(n: number): (i: number) => Entry {
     // The present chunk and the index of its first entry; the index and offset of the next entry.
-    let at = this.#chunks.length;
+    let at = this.chunkCount;
     let first = n;
     let next = n;
     let offset = 0;
@@ -207,7 +229,7 @@ export class Entries {
   /** The index of the chunk in which an id belongs: the last chunk that begins at or before the id, or else 0. */
   chunkOf(slots: Slots, id: Id): number {
     let low = 0;
-    let high = this.#chunks.length - 1;
+    let high = this.chunkCount - 1;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
       if (compareIds(slots, this.#firstOf(middle), id) <= 0) low = middle;
@@ -225,8 +247,8 @@ export class Entries {
     const isRemoved = (entry: Entry): boolean => isBelow(entry) && entry.n <= lastDotOf(entry.actor);
     // The entries to remove are usually at the front, where no chunk needs to be rewritten.
     while (this.#length > 0 && isRemoved(this.#firstOf(0))) this.shift();
-    for (let at = 0; at < this.#chunks.length && isBelow(this.#firstOf(at));) {
-      const mayMatch = this.#summaryOf(at).lowest.some((dot, actor) => dot <= lastDotOf(actor));
+    for (let at = 0; at < this.chunkCount && isBelow(this.#firstOf(at));) {
+      const mayMatch = !everyActor(this.#summaryOf(at).lowest, (actor, dot) => dot > lastDotOf(actor));
       at += mayMatch ? this.#removeFromChunk(at, isRemoved) : 1;
     }
   }
@@ -236,19 +258,21 @@ export class Entries {
       this.#removeFromChunk(this.chunkOf(slots, id), ({ actor, n }) => actor === id.actor && n === id.n);
   }
 
-  /** Removes all but the last `n` entries. Records the dots of the removed entries in `removed`. */
-  keepNewest(n: number, removed: VersionVector): void {
+  /** Removes all but the last `n` entries. Returns `dropped`, raised to the dots of the removed entries. */
+  keepNewest(n: number, dropped: ByActor): ByActor {
+    let removed = dropped;
     while (this.#length > n) {
       if (this.#skipped > 0 || this.#countOf(0) === 1 || this.#length - this.#countOf(0) < n) {
         const first = this.shift();
-        removed.raise(first.actor, first.n);
+        removed = raiseNumber(removed, first.actor, first.n);
         continue;
       }
-      removed.join(this.#summaryOf(0).highest);
+      removed = joinNumbers(removed, this.#summaryOf(0).highest);
       this.#bytes -= this.bytesOfOldest(this.#countOf(0));
       this.#length -= this.#countOf(0);
       this.#removeFirstChunk();
     }
+    return removed;
   }
 
   /** Removes the first entry, and returns its id. The list must not be empty. */
@@ -266,13 +290,14 @@ export class Entries {
 
   /** Adds an entry whose id is above all others. */
   push(added: Entry, arrival: number = added.arrival): void {
-    if (this.#chunks.length === 1 && this.#skipped > 1 + this.#length / 8) this.#discardSkipped();
-    const entry = this.#packed(added);
+    if (this.chunkCount === 1 && this.#skipped > 1 + this.#length / 8) this.#discardSkipped();
+    if (this.#chooseTemplate(added) && this.chunkCount === 1) this.#packEarlier();
+    const entry = withTemplate(added, this.#template);
     const pool = this.#pool;
     const header = headerOf(entry, arrival);
     const length = header.length + entry.end - entry.start;
     this.#countAppend(entry);
-    const last = this.#chunks.at(-1);
+    const last = lastChunk(this.#chunks);
     const isOpen = last !== undefined && pool.field(last, IS_FULL) === 0;
     const offset = isOpen ? pool.lengthOf(last) : 0;
     const isFull = offset + length > this.#chunkBytes;
@@ -280,9 +305,8 @@ export class Entries {
     pool.write(chunk, offset, header.buffer, 0, header.length);
     pool.write(chunk, offset + header.length, entry.source, entry.start, entry.end);
     this.#describe(chunk, isOpen ? pool.field(chunk, COUNT) + 1 : 1, offset, isFull);
-    if (!isOpen) this.#chunks = withChunk(this.#chunks, chunk);
-    const at = this.#chunks.length - 1;
-    this.#chunks[at] = chunk;
+    this.#chunks = isOpen ? withLastChunk(this.#chunks, chunk) : withChunk(this.#chunks, chunk);
+    const at = this.chunkCount - 1;
     if (this.#frontChunks > at) this.#frontChunks = at;
     // Left to the first search, the summaries would take tens of milliseconds per million entries.
     if (isFull && this.#keepsSummary(at)) this.#summaryOf(at);
@@ -326,7 +350,7 @@ export class Entries {
   /** Writes the template, and all entries as they are stored. */
   writeStored(w: Writer): void {
     writeTemplate(w, this.#template);
-    for (let at = 0; at < this.#chunks.length; at++) {
+    for (let at = 0; at < this.chunkCount; at++) {
       const { source, position } = this.#readerOf(at);
       writeRange(w, source, position, position + this.#bytesOf(at));
     }
@@ -341,8 +365,20 @@ export class Entries {
     this.edits = edits;
   }
 
+  /** The entries from before the template would take half the memory of a short log. */
+  #packEarlier(): void {
+    const { edits } = this;
+    const r = this.#readerOf(0);
+    for (let left = this.#length; left > 0; left--) {
+      const entry = readEntry(r);
+      writeEntry(rewritten, withTemplate(entry, this.#template), entry.arrival);
+    }
+    this.#replaceChunk(0);
+    this.edits = edits;
+  }
+
   #addFilled(count: number, last: number, isFull: boolean): void {
-    const at = this.#chunks.length;
+    const at = this.chunkCount;
     const chunk = this.#pool.add(filled.length);
     this.#pool.write(chunk, 0, filled.buffer, 0, filled.length);
     filled.restart();
@@ -358,9 +394,15 @@ export class Entries {
     this.appends++;
   }
 
+  /** Returns whether the list has just got its template. */
+  #chooseTemplate(entry: Entry): boolean {
+    if (this.#template !== NO_TEMPLATE || this.#length < UNPACKED_ENTRIES) return false;
+    this.#template = entry.template || templateOf(entry.source, entry.start, entry.end);
+    return this.#template !== NO_TEMPLATE;
+  }
+
   #packed(entry: Entry): Entry {
-    if (this.#template === NO_TEMPLATE && this.#length >= UNPACKED_ENTRIES)
-      this.#template = entry.template || templateOf(entry.source, entry.start, entry.end);
+    this.#chooseTemplate(entry);
     return withTemplate(entry, this.#template);
   }
 
@@ -375,7 +417,7 @@ export class Entries {
    */
   #mergeIntoChunk(slots: Slots, more: readonly Entry[], from: number, base: number): number {
     const at = this.chunkOf(slots, more[from] as Entry);
-    const nextChunk = at + 1 < this.#chunks.length ? this.#firstOf(at + 1) : undefined;
+    const nextChunk = at + 1 < this.chunkCount ? this.#firstOf(at + 1) : undefined;
     const belongs = (id: Id): boolean =>
       nextChunk === undefined ? !this.#isAboveAll(slots, id) : compareIds(slots, id, nextChunk) < 0;
     const r = this.#readerOf(at);
@@ -420,8 +462,8 @@ export class Entries {
     const { buffer, length } = rewritten;
     rewritten.restart();
     const limit = this.#chunkBytes;
-    const isAtEnd = at === this.#chunks.length - 1;
-    const chunks: number[] = [];
+    const isAtEnd = at === this.chunkCount - 1;
+    let chunks = NO_CHUNKS;
     const r = new Reader(buffer);
     for (let start = 0, count = 1; start < length; count++) {
       const last = r.position;
@@ -432,21 +474,22 @@ export class Entries {
       const chunk = this.#pool.add(end - start);
       this.#pool.write(chunk, 0, buffer, start, end);
       this.#describe(chunk, count, last - start, isCut || !isAtEnd);
-      chunks.push(chunk);
+      chunks = withChunk(chunks, chunk);
       start = end;
       count = 0;
     }
-    this.#pool.release(this.#chunks[at] as number);
-    this.#chunks.splice(at, 1, ...chunks);
+    this.#pool.release(chunkAt(this.#chunks, at));
+    this.#chunks = withChunksAt(this.#chunks, at, chunks);
     if (at === 0) this.#skipped = this.#skippedBytes = 0;
     if (isAtEnd) this.#lastTime = this.last?.time ?? Number.NEGATIVE_INFINITY;
     this.#frontChunks = Math.min(this.#frontChunks, at);
     this.edits++;
-    return chunks.length;
+    return countChunks(chunks);
   }
 
   #removeFirstChunk(): void {
-    this.#pool.release(this.#chunks.shift() as number);
+    this.#pool.release(chunkAt(this.#chunks, 0));
+    this.#chunks = withChunksAt(this.#chunks, 0, NO_CHUNKS);
     this.#skipped = this.#skippedBytes = 0;
     this.#frontChunks = Math.max(0, this.#frontChunks - 1);
   }
@@ -464,7 +507,7 @@ export class Entries {
   }
 
   #readerOf(at: number): Reader {
-    const r = this.#pool.reader(this.#chunks[at] as number);
+    const r = this.#pool.reader(chunkAt(this.#chunks, at));
     if (at === 0) r.position += this.#skippedBytes;
     return r;
   }
@@ -474,20 +517,20 @@ export class Entries {
   }
 
   #countOf(at: number): number {
-    return (this.#pool.field(this.#chunks[at] as number, COUNT) | 0) - (at === 0 ? this.#skipped : 0);
+    return (this.#pool.field(chunkAt(this.#chunks, at), COUNT) | 0) - (at === 0 ? this.#skipped : 0);
   }
 
   #bytesOf(at: number): number {
-    return this.#pool.lengthOf(this.#chunks[at] as number) - (at === 0 ? this.#skippedBytes : 0);
+    return this.#pool.lengthOf(chunkAt(this.#chunks, at)) - (at === 0 ? this.#skippedBytes : 0);
   }
 
   #keepsSummary(at: number): boolean {
-    return this.#length > SHORT_LOG_ENTRIES && this.#pool.field(this.#chunks[at] as number, IS_FULL) === 1;
+    return this.#length > SHORT_LOG_ENTRIES && this.#pool.field(chunkAt(this.#chunks, at), IS_FULL) === 1;
   }
 
   /** It includes skipped entries, because copies of the list share it. */
   #summaryOf(at: number): Summary {
-    const chunk = this.#chunks[at] as number;
+    const chunk = chunkAt(this.#chunks, at);
     let summary = this.#pool.summaries.get(chunk) as Summary | undefined;
     if (summary !== undefined) return summary;
     summary = summarise(this.#pool.reader(chunk), this.#pool.field(chunk, COUNT));
@@ -509,16 +552,15 @@ function seek(slots: Slots, r: Reader, end: number, id: Id): boolean {
 }
 
 function summarise(r: Reader, count: number): Summary {
-  const lowest: number[] = [];
-  const highest = new VersionVector();
+  let lowest = NO_ACTORS;
+  let highest = NO_ACTORS;
   for (let left = count; left > 0; left--) {
     const end = readEnd(r);
     const actor = r.uint();
     const n = r.uint();
-    lowest[actor] = Math.min(n, lowest[actor] ?? n);
-    highest.raise(actor, n);
+    lowest = setNumber(lowest, actor, Math.min(n, numberOf(lowest, actor) || n));
+    highest = raiseNumber(highest, actor, n);
     r.position = end;
   }
-  // The copies have no spare capacity.
-  return { lowest: lowest.slice(), highest: highest.clone() };
+  return { lowest, highest };
 }

@@ -10,20 +10,31 @@
  * up to which a clear has removed that actor's entries (`markOf`).
  */
 import { MAX_LOG_CAP } from '../../base/limits.js';
-import { joinDotsInto } from '../merge/chain.js';
 import { hasWrites, markOf } from '../merge/deletion-marks.js';
 import { Entries } from './log-entries.js';
 import { compareIds, type Entry, type Id } from './log-entry.js';
 import { RELEASE } from '../memory/cell-object.js';
-import { NO_SLOT, type Slots } from '../memory/slots.js';
-import { VersionVector } from '../version-vector.js';
+import { NO_SLOT, type Slots, CELL } from '../memory/slots.js';
+import type { VersionVector } from '../version-vector.js';
 import { isRetracted, NO_RETRACTIONS, type Retraction, withRetractions } from './log-retractions.js';
+import {
+  type ByActor,
+  NO_ACTORS,
+  copyOf,
+  everyActor,
+  numberOf,
+  raiseNumber,
+  setNumber,
+  joinNumbers,
+} from './by-actor.js';
 
-/** Removes each entry that meets two conditions: it is below an id, and a version vector covers its dot. */
-export interface Trim {
-  below: Id;
+/** Removes each entry that meets two conditions: it is below the trim's id, and `dots` cover its dot. */
+export interface Trim extends Id {
+  time: number;
+  actor: number;
+  n: number;
   /** The writes that the trimming replica had seen: each actor's last dot on the log, including the trim's own. */
-  dots: VersionVector;
+  dots: ByActor;
 }
 
 /** Local to a replica. Only logs with many writers have it (idle-writers.ts). */
@@ -35,8 +46,8 @@ interface WriterHistory {
 }
 
 export interface LogState {
-  /** By actor: the cap (maximum number of entries) that its last write declared. Ignored once that write is cleared. */
-  caps: number[];
+  /** The cap that each actor's last write declared; ignored once that is cleared. Immutable, because logs share it. */
+  caps: ByActor;
   /** The entries that no operation has removed. After concurrent appends, they can be more than the cap. */
   entries: Entries;
   /**
@@ -54,7 +65,7 @@ export interface LogState {
    * For each actor, the highest dot among its entries that a trim has removed at any replica. It is replicated with the
    * trims. Its only use is to tell a reader that follows the log whether it has missed entries.
    */
-  droppedByCap: VersionVector;
+  droppedByCap: ByActor;
   /** The sequence number of the entry that became visible last. It is local, and not replicated. */
   lastArrival: number;
   history: WriterHistory | undefined;
@@ -63,14 +74,14 @@ export interface LogState {
 
 const NO_TRIMS: readonly Trim[] = [];
 
-export function emptyLog(slots: Slots, caps: number[] = []): LogState {
+export function emptyLog(slots: Slots, caps: ByActor = NO_ACTORS): LogState {
   return {
-    caps,
+    caps: shared(caps),
     entries: new Entries(slots.chunks),
     trims: NO_TRIMS,
     retractions: NO_RETRACTIONS,
     lift: 0,
-    droppedByCap: new VersionVector(),
+    droppedByCap: NO_ACTORS,
     lastArrival: 0,
     history: undefined,
     [RELEASE]: releaseEntries,
@@ -81,21 +92,17 @@ function releaseEntries(this: LogState): void {
   this.entries.clear();
 }
 
-/** V8 gives an array that has grown room for 16 more elements, and a copy none. */
-function shrunkToFit(vector: VersionVector, lengthBefore: number): VersionVector {
-  return vector.dots.length > lengthBefore ? vector.clone() : vector;
-}
+let lastCaps = NO_ACTORS;
 
-export function joinDropped(state: LogState, dropped: VersionVector): void {
-  const { length } = state.droppedByCap.dots;
-  state.droppedByCap.join(dropped);
-  state.droppedByCap = shrunkToFit(state.droppedByCap, length);
+/** Most logs have equal caps, which then take no memory. */
+function shared(caps: ByActor): ByActor {
+  if (caps.length === 0) return caps;
+  if (caps.length !== lastCaps.length || caps.some((n, i) => n !== lastCaps[i])) lastCaps = caps;
+  return lastCaps;
 }
 
 export function declareCap(state: LogState, actor: number, cap: number): void {
-  const grows = actor >= state.caps.length;
-  state.caps[actor] = cap;
-  if (grows) state.caps = state.caps.slice();
+  if (numberOf(state.caps, actor) !== cap) state.caps = shared(setNumber(copyOf(state.caps), actor, cap));
 }
 
 /** Added to a declared cap that `raiseCap` has set. */
@@ -106,8 +113,8 @@ export function declaredCap(slots: Slots, head: number, { caps }: LogState): num
   let smallest = MAX_LOG_CAP;
   let largest = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    const cap = hasWrites(slots, slot) ? caps[slots.actor(slot)] : undefined;
-    if (cap === undefined) continue;
+    const cap = hasWrites(slots, slot) ? numberOf(caps, slots.actor(slot)) : 0;
+    if (cap === 0) continue;
     smallest = Math.min(smallest, cap);
     largest = Math.max(largest, cap);
   }
@@ -130,28 +137,44 @@ export function capIn(slots: Slots, head: number, state: LogState): number {
 export function trimTo(slots: Slots, head: number, state: LogState, n: number): void {
   const { entries } = state;
   if (entries.length <= n) return;
-  const droppedActors = state.droppedByCap.dots.length;
-  entries.keepNewest(n, state.droppedByCap);
-  state.droppedByCap = shrunkToFit(state.droppedByCap, droppedActors);
-  const first = entries.first as Entry;
-  const below = { time: first.time, actor: first.actor, n: first.n };
+  state.droppedByCap = entries.keepNewest(n, state.droppedByCap);
+  const below = entries.first as Entry;
   const only = state.trims.length === 1 ? state.trims[0] : undefined;
   // Usually the log has a single trim, which the new trim subsumes. Update it in place, to save an allocation in each
   // append to a full log.
-  const isReused = only !== undefined && compareIds(slots, only.below, below) <= 0;
-  const trim = isReused ? only : { below, dots: new VersionVector() };
-  trim.below = below;
-  const trimmedActors = trim.dots.dots.length;
-  joinDotsInto(slots, head, trim.dots);
-  trim.dots = shrunkToFit(trim.dots, trimmedActors);
-  if (!isReused) addTrim(slots, state, trim);
+  if (only !== undefined && compareIds(slots, only, below) <= 0)
+    moveTrim(only, below, withDotsOf(slots, head, only.dots));
+  else addTrim(slots, state, trimOf(below, withDotsOf(slots, head, NO_ACTORS)));
   forgetTrimmedRetractions(slots, state);
+}
+
+function withDotsOf(slots: Slots, head: number, known: ByActor): ByActor {
+  let dots = known;
+  for (let slot = head; slot !== NO_SLOT;) {
+    const { actor, dot, next } = slots.load(slot);
+    if (actor !== CELL) dots = raiseNumber(dots, actor, dot);
+    slot = next;
+  }
+  return dots;
+}
+
+export function trimOf({ time, actor, n }: Id, dots: ByActor): Trim {
+  return { time, actor, n, dots };
+}
+
+function moveTrim(trim: Trim, { time, actor, n }: Id, dots: ByActor): void {
+  trim.time = time;
+  trim.actor = actor;
+  trim.n = n;
+  trim.dots = dots;
 }
 
 /** Applies a trim from another replica, and stores it so that it is forwarded to peers. */
 export function applyTrim(slots: Slots, state: LogState, trim: Trim): void {
   if (state.trims.some((known) => subsumes(slots, known, trim))) return;
-  addTrim(slots, state, copyTrim(trim));
+  const only = state.trims.length === 1 ? state.trims[0] : undefined;
+  if (only !== undefined && subsumes(slots, trim, only)) moveTrim(only, trim, joinNumbers(only.dots, trim.dots));
+  else addTrim(slots, state, copyTrim(trim));
   removeTrimmed(slots, state, trim);
   forgetTrimmedRetractions(slots, state);
 }
@@ -183,8 +206,8 @@ function forgetTrimmedRetractions(slots: Slots, state: LogState): void {
   if (count > 0) state.retractions = retractions.slice(count);
 }
 
-export function removeTrimmed(slots: Slots, { entries }: LogState, { below, dots }: Trim): void {
-  entries.removeUpTo(slots, below, (actor) => dots.get(actor));
+export function removeTrimmed(slots: Slots, { entries }: LogState, trim: Trim): void {
+  entries.removeUpTo(slots, trim, (actor) => numberOf(trim.dots, actor));
 }
 
 function addTrim(slots: Slots, state: LogState, trim: Trim): void {
@@ -193,23 +216,25 @@ function addTrim(slots: Slots, state: LogState, trim: Trim): void {
   state.trims = trims.length > 1 ? trims.slice() : trims;
 }
 
-function copyTrim({ below, dots }: Trim): Trim {
-  return { below, dots: dots.clone() };
+function copyTrim(trim: Trim): Trim {
+  return trimOf(trim, copyOf(trim.dots));
 }
 
 /** Whether a trim removes all entries that the other one removes. */
 function subsumes(slots: Slots, trim: Trim, other: Trim): boolean {
-  return trim.dots.covers(other.dots) && compareIds(slots, trim.below, other.below) >= 0;
+  return (
+    compareIds(slots, trim, other) >= 0 && everyActor(other.dots, (actor, dot) => dot <= numberOf(trim.dots, actor))
+  );
 }
 
 /** Whether a known trim removes this entry, for example an entry that arrives late. */
 function isTrimmed(slots: Slots, { trims }: LogState, entry: Id): boolean {
-  return trims.some(({ below, dots }) => entry.n <= dots.get(entry.actor) && compareIds(slots, entry, below) < 0);
+  return trims.some((trim) => entry.n <= numberOf(trim.dots, entry.actor) && compareIds(slots, entry, trim) < 0);
 }
 
 /** Whether a clear has removed all entries that the trim covers. */
 export function isObsolete(slots: Slots, head: number, { dots }: Trim): boolean {
-  return dots.dots.every((dot, actor) => dot === 0 || dot <= markOf(slots, head, actor));
+  return everyActor(dots, (actor, dot) => dot <= markOf(slots, head, actor));
 }
 
 /** Removes cleared entries and obsolete trims. An actor's entries are cleared up to the dot that `markOf` returns. */
@@ -223,9 +248,8 @@ export function removeCleared(slots: Slots, head: number, state: LogState): void
 export function copyState(state: LogState): LogState {
   return {
     ...state,
-    caps: state.caps.slice(),
     entries: state.entries.copy(),
     trims: state.trims.map(copyTrim),
-    droppedByCap: state.droppedByCap.clone(),
+    droppedByCap: copyOf(state.droppedByCap),
   };
 }

@@ -72,11 +72,11 @@ import {
   removeTrimmed,
   trimTo,
   declareCap,
-  joinDropped,
 } from './log-state.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
 import { noteMerge, presentWriters, retireIdleWriters } from './idle-writers.js';
+import { type ByActor, NO_ACTORS, everyActor, forEachActor, numberOf, joinNumbers } from './by-actor.js';
 
 export type { Entry };
 export { clear };
@@ -187,7 +187,7 @@ export function raiseCap(slots: Slots, head: number, actor: number, dot: number,
 export function isRaised(slots: Slots, head: number): boolean {
   const state = cellObject<LogState>(slots, head);
   // Each append asks, and few logs were ever raised.
-  if (state?.caps.some((cap) => cap !== undefined && cap > RAISED) !== true) return false;
+  if (state === undefined || everyActor(state.caps, (_, cap) => cap <= RAISED)) return false;
   return state.entries.length > 0 && declaredCap(slots, head, state) > RAISED;
 }
 
@@ -209,7 +209,7 @@ export function hasMissedEntries(slots: Slots, head: number, covered: VersionVec
   if (dropped === undefined) return false;
   for (let slot = head; slot !== NO_SLOT;) {
     const { actor, dot, value: mark, next } = slots.load(slot);
-    if (mark < dot && dropped.get(actor) > Math.max(mark, covered.get(actor))) return true;
+    if (mark < dot && numberOf(dropped, actor) > Math.max(mark, covered.get(actor))) return true;
     slot = next;
   }
   return false;
@@ -220,9 +220,9 @@ export function writersOf(slots: Slots, head: number, known: VersionVector): Rea
   return presentWriters(slots, head, cellObject<LogState>(slots, head), known);
 }
 
-/** By actor: the last dot among its entries that the cap has dropped. Returns a copy. */
-export function lastDropped(slots: Slots, head: number): readonly number[] {
-  return cellObject<LogState>(slots, head)?.droppedByCap.dots.slice() ?? [];
+/** By actor: the last dot among its entries that the cap has dropped. Valid until the log changes. */
+export function lastDropped(slots: Slots, head: number): ByActor {
+  return cellObject<LogState>(slots, head)?.droppedByCap ?? NO_ACTORS;
 }
 
 /** Merges the other state into the local one, in the order caps, clears, trims, entries. Returns the new head. */
@@ -241,18 +241,19 @@ function merge(local: MergeSide, other: MergeSide): number {
   if (mine !== undefined) noteMerge(slots, head, mine, other, wasCleared);
   if (theirs === undefined) return head;
   if (mine === undefined) {
-    mine = emptyLog(slots, theirs.caps.slice());
+    mine = emptyLog(slots, theirs.caps);
     head = addObject(slots, head, mine);
   }
   mine.lift = Math.max(mine.lift, theirs.lift);
   // A trim is obsolete once a clear has removed all entries that it covers.
   for (const trim of theirs.trims) if (!isObsolete(slots, head, trim)) applyTrim(slots, mine, trim);
-  joinDropped(mine, theirs.droppedByCap);
+  mine.droppedByCap = joinNumbers(mine.droppedByCap, theirs.droppedByCap);
   if (theirs.retractions.length > 0) applyRetractions(slots, head, mine, theirs.retractions);
-  // If the sender has a lower mark for any actor, it has missed a clear, and may have sent cleared entries. `caps` is
-  // indexed by actor, and serves here only to list the actors.
-  const senderMissedClear = theirs.caps.some(
-    (_, actor) => markOf(other.slots, other.head, actor) < markOf(slots, head, actor),
+  // If the sender has a lower mark for any actor, it has missed a clear, and may have sent cleared entries. `caps`
+  // serves here only to list the actors.
+  const senderMissedClear = !everyActor(
+    theirs.caps,
+    (actor) => markOf(other.slots, other.head, actor) >= markOf(slots, head, actor),
   );
   addEntries(slots, head, mine, theirs, senderMissedClear);
   return head;
@@ -260,8 +261,9 @@ function merge(local: MergeSide, other: MergeSide): number {
 
 /** For each actor, keeps the cap of its later write. */
 function mergeCaps(local: MergeSide, mine: LogState, other: MergeSide, theirs: LogState): void {
-  theirs.caps.forEach((cap, actor) => {
-    if (lastDot(other, actor) > lastDot(local, actor) || mine.caps[actor] === undefined) declareCap(mine, actor, cap);
+  if (mine.caps === theirs.caps) return;
+  forEachActor(theirs.caps, (actor, cap) => {
+    if (lastDot(other, actor) > lastDot(local, actor) || numberOf(mine.caps, actor) === 0) declareCap(mine, actor, cap);
   });
 }
 

@@ -195,10 +195,3 @@ export function copyRange(source: Uint8Array, start: number, end: number, target
   if (end - start > SHORT_BYTES) target.set(source.subarray(start, end), to);
   else for (let i = start, at = to; i < end; i++) target[at++] = source[i] as number;
 }
-
-/** Returns the list with one more chunk. A short list gets no spare capacity, which would exceed its content. */
-export function withChunk(chunks: number[], chunk: number): number[] {
-  if (chunks.length < 16) return chunks.toSpliced(chunks.length, 0, chunk);
-  chunks.push(chunk);
-  return chunks;
-}

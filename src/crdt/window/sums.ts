@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.js';
 import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { addExactly, type ExactSum } from '../../base/exact-sum.js';
-import { type ChunkPool, withChunk } from '../memory/chunk-pool.js';
+import type { ChunkPool } from '../memory/chunk-pool.js';
 import {
   appendSums,
   CHUNK_SUMS,
@@ -23,6 +23,18 @@ import {
   TOTAL,
   writeChunk,
 } from './sum-chunk.js';
+import {
+  chunkAt,
+  type ChunkList,
+  chunksIn,
+  countChunks,
+  lastChunk,
+  mapChunks,
+  NO_CHUNKS,
+  withChunk,
+  withChunksAt,
+  withLastChunk,
+} from '../memory/chunk-list.js';
 
 export interface Sum {
   /** The dot of the last addition to the bucket. */
@@ -30,7 +42,6 @@ export interface Sum {
   readonly n: number;
 }
 
-const NO_CHUNKS: number[] = [];
 /** Scratch memory. */
 const [stored, changed, single] = [new SumRun(), new SumRun(), new SumRun()];
 
@@ -64,18 +75,18 @@ export class Sums {
   }
 
   get runCount(): number {
-    return this.#size === 0 ? 0 : this.#chunks.length + 1;
+    return this.#size === 0 ? 0 : countChunks(this.#chunks) + 1;
   }
 
   readRun(at: number, into: SumRun): SumRun {
-    if (at === this.#chunks.length) return into.only(this.#start, this.#dot, this.#n);
-    return into.decode(this.#pool, this.#chunks[at] as number);
+    if (at === countChunks(this.#chunks)) return into.only(this.#start, this.#dot, this.#n);
+    return into.decode(this.#pool, chunkAt(this.#chunks, at));
   }
 
   /** Encodes the number of chunks, the chunks, and the start, dot and value of the newest sum. */
   writeStored(w: Writer): void {
-    w.uint(this.#chunks.length);
-    for (const chunk of this.#chunks) writeChunk(w, this.#pool, chunk);
+    w.uint(countChunks(this.#chunks));
+    for (const chunk of chunksIn(this.#chunks)) writeChunk(w, this.#pool, chunk);
     w.int(this.#start);
     w.uint(this.#dot);
     w.int(this.#n);
@@ -104,11 +115,10 @@ export class Sums {
 
   /** The first run from `from` on that has a later dot; `runCount` if there is none. */
   nextRunAfter(dot: number, from: number): number {
-    const chunks = this.#chunks;
+    const count = countChunks(this.#chunks);
     if (this.#chunksDot > dot)
-      for (let at = from; at < chunks.length; at++)
-        if (this.#pool.field(chunks[at] as number, MAX_DOT) > dot) return at;
-    return from <= chunks.length && this.#dot > dot ? chunks.length : this.runCount;
+      for (let at = from; at < count; at++) if (this.#pool.field(chunkAt(this.#chunks, at), MAX_DOT) > dot) return at;
+    return from <= count && this.#dot > dot ? count : this.runCount;
   }
 
   get(start: number): Sum | undefined {
@@ -136,7 +146,7 @@ export class Sums {
     const pool = this.#pool;
     let result = sum;
     for (let at = this.#runOf(from); at < this.runCount && this.#firstOf(at) < to; at++) {
-      const chunk = this.#chunks.at(at);
+      const chunk = at < countChunks(this.#chunks) ? chunkAt(this.#chunks, at) : undefined;
       const isInside = chunk !== undefined && pool.field(chunk, FIRST) >= from && pool.field(chunk, LAST) < to;
       if (isInside && !Number.isNaN(pool.field(chunk, TOTAL))) result = addExactly(result, pool.field(chunk, TOTAL));
       else this.#visitRun(at, from, to, (_, n) => void (result = addExactly(result, n)));
@@ -170,7 +180,7 @@ export class Sums {
 
   /** Deletes the sums that start before `below` and satisfy the test, which is called in ascending order. */
   delete(below: number, isDeleted: (start: number, dot: number) => boolean): void {
-    for (let at = 0; at < this.#chunks.length && this.#firstOf(at) < below;) {
+    for (let at = 0; at < countChunks(this.#chunks) && this.#firstOf(at) < below;) {
       const { starts, dots, length } = this.readRun(at, stored);
       changed.length = 0;
       for (let i = 0; i < length; i++)
@@ -181,7 +191,7 @@ export class Sums {
     }
     if (this.#size === 0 || this.#start >= below || !isDeleted(this.#start, this.#dot)) return;
     if (--this.#size === 0) return this.clear();
-    const last = this.#chunks.length - 1;
+    const last = countChunks(this.#chunks) - 1;
     this.readRun(last, stored).length--;
     this.#setNewest(stored, stored.length);
     this.#replaceChunk(last, stored);
@@ -190,7 +200,7 @@ export class Sums {
   /** An independent copy, which must be cleared unless its pool is discarded. */
   copy(pool: ChunkPool = this.#pool): Sums {
     const copy = new Sums(pool);
-    if (this.#chunks.length > 0) copy.#chunks = this.#chunks.map((chunk) => pool.copy(this.#pool, chunk));
+    copy.#chunks = mapChunks(this.#chunks, (chunk) => pool.copy(this.#pool, chunk));
     copy.#size = this.#size;
     copy.#chunksDot = this.#chunksDot;
     copy.#start = this.#start;
@@ -200,7 +210,7 @@ export class Sums {
   }
 
   clear(): void {
-    for (const chunk of this.#chunks) this.#pool.release(chunk);
+    for (const chunk of chunksIn(this.#chunks)) this.#pool.release(chunk);
     this.#chunks = NO_CHUNKS;
     this.#size = 0;
     this.#start = Number.NEGATIVE_INFINITY;
@@ -219,13 +229,13 @@ export class Sums {
   }
 
   #firstOf(at: number): number {
-    return at < this.#chunks.length ? this.#pool.field(this.#chunks[at] as number, FIRST) : this.#start;
+    return at < countChunks(this.#chunks) ? this.#pool.field(chunkAt(this.#chunks, at), FIRST) : this.#start;
   }
 
   /** The last run that begins at or before a time, or else 0. */
   #runOf(time: number): number {
     let low = 0;
-    let high = this.#chunks.length;
+    let high = countChunks(this.#chunks);
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
       if (this.#firstOf(middle) <= time) low = middle;
@@ -238,7 +248,7 @@ export class Sums {
   #putOlder(run: SumRun, from: number): number {
     const at = this.#runOf(run.starts[from] as number);
     const end = this.#firstOf(at + 1);
-    const length = at < this.#chunks.length ? this.readRun(at, stored).length : 0;
+    const length = at < countChunks(this.#chunks) ? this.readRun(at, stored).length : 0;
     let next = 0;
     let i = from;
     for (changed.length = 0; i < run.length && (run.starts[i] as number) < end; i++) {
@@ -258,26 +268,25 @@ export class Sums {
 
   /** Returns the number of chunks that take its place. */
   #replaceChunk(at: number, run: SumRun): number {
-    if (at < this.#chunks.length) this.#pool.release(this.#chunks[at] as number);
+    if (at < countChunks(this.#chunks)) this.#pool.release(chunkAt(this.#chunks, at));
     // An even split leaves room for further late additions.
     const middle = run.length > CHUNK_SUMS ? run.length >>> 1 : run.length;
-    const chunks = [...this.#append(NO_CHUNKS, run, 0, middle), ...this.#append(NO_CHUNKS, run, middle, run.length)];
-    if (this.#chunks === NO_CHUNKS) this.#chunks = chunks;
-    else this.#chunks.splice(at, 1, ...chunks);
-    return chunks.length;
+    let chunks = this.#append(NO_CHUNKS, run, 0, middle);
+    for (const chunk of chunksIn(this.#append(NO_CHUNKS, run, middle, run.length))) chunks = withChunk(chunks, chunk);
+    this.#chunks = withChunksAt(this.#chunks, at, chunks);
+    return countChunks(chunks);
   }
 
   /** Encodes the sums [from, to) at the end of a list of chunks, and returns the list. */
-  #append(list: number[], run: SumRun, from: number, to: number): number[] {
+  #append(list: ChunkList, run: SumRun, from: number, to: number): ChunkList {
     const pool = this.#pool;
     let chunks = list;
     for (let i = from; i < to;) {
-      const last = chunks.at(-1);
+      const last = lastChunk(chunks);
       const open = last !== undefined && hasRoomFor(pool, last, run.starts[i] as number) ? last : undefined;
       const countBefore = open === undefined ? 0 : pool.field(open, COUNT);
       const chunk = appendSums(pool, open, run, i, to);
-      if (open === undefined) chunks = withChunk(chunks, chunk);
-      else chunks[chunks.length - 1] = chunk;
+      chunks = open === undefined ? withChunk(chunks, chunk) : withLastChunk(chunks, chunk);
       i += (pool.field(chunk, COUNT) - countBefore) | 0;
       this.#chunksDot = Math.max(this.#chunksDot, pool.field(chunk, MAX_DOT));
     }

@@ -18,6 +18,7 @@ import type { TokenDot } from '../tokens/dot-codec.js';
 import { hashOfVanished, readCursor, writeCursor } from '../tokens/log-cursor.js';
 import { longWork } from '../../base/long-work.js';
 import { NO_CLUSTER } from '../cluster-view.js';
+import { type ByActor, forEachActor, numberOf } from '../../crdt/log/by-actor.js';
 
 export interface LogEntry<T> {
   /** Milliseconds since 1970. */
@@ -119,7 +120,7 @@ function witnessOf({ replica: { actors, self, vv } }: Access): TokenDot {
 function hashOfLoss(
   entries: readonly crdt.Entry[],
   covered: VersionVector,
-  dropped: readonly number[],
+  dropped: ByActor,
   actors: ActorTable,
 ): number | undefined {
   let hash: number | undefined;
@@ -127,9 +128,9 @@ function hashOfLoss(
   const add = (actor: number, n: number): void => {
     if (n > covered.get(actor)) hash = ((hash ?? 0) + mix(hashText(actors.get(actor).node) ^ mix(n))) >>> 0;
   };
-  dropped.forEach((n, actor) => add(actor, n));
+  forEachActor(dropped, add);
   if (hash === undefined) return undefined;
-  for (const { actor, n } of entries) if (n < (dropped[actor] ?? 0)) add(actor, n);
+  for (const { actor, n } of entries) if (n < numberOf(dropped, actor)) add(actor, n);
   return hash;
 }
 

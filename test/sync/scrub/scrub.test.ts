@@ -9,6 +9,7 @@ import type { Engine } from '../../../src/store/engine.js';
 import type { Member } from '../../../src/sync/membership/member.js';
 import { Corruption } from '../corruption.js';
 import { EPOCH_MS, Lab, type LabNode, pair } from '../lab.js';
+import { setNumber } from '../../../src/crdt/log/by-actor.js';
 
 interface World {
   readonly lab: Lab;
@@ -377,7 +378,7 @@ it('a repair ignores a log that names a write which does not exist', () => {
   lab.run(200);
   const bad = new Corruption(a.store);
   bad.change(bad.cell('log', 'k'), (state: LogState) => {
-    state.droppedByCap.set(a.store.replica.self, 1000);
+    state.droppedByCap = setNumber(state.droppedByCap, a.store.replica.self, 1000);
     return editEntries(state, (all) => all.slice(1));
   });
   expect(compare(lab, a, true).differing).toBe(1);
