@@ -31,7 +31,12 @@ it('reads and writes the chunks of a log in protocol 4', () => {
     const entry = { time: n * 1000, lift: 0, value: callOf(n), cap: 8 };
     written.head = append(written.slots, written.head, n & 1, n, entry);
   }
-  expect(hexOf(written)).toBe(LOG);
+  // Each value may be packed or plain. Release 0.5 left those from before the template plain.
+  const [plain, packed] = [
+    '1f0103000340a7700000000000760202746f77026e33077365636f6e64737d031f0004000440af400000000000760202746f77026e34077365636f6e64737d04',
+    '150103000340a7700000000000001302060133090103150004000440af400000000000001302060134090104',
+  ];
+  expect(hexOf(written)).toBe(LOG.replace(plain, packed));
 });
 
 it('reads and writes the chunks of a window in protocol 4', () => {

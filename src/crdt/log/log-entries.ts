@@ -72,6 +72,8 @@ const SHORT_LOG_ENTRIES = 512;
 /** The largest number of chunks at the end that `#frontDots` leaves out. */
 const RECENT_CHUNKS = 16;
 const NOTHING = new VersionVector();
+/** Logs with similar entries share a template. */
+const lastTemplates = new WeakMap<ChunkPool, Template>();
 /** Scratch memory for the new content of a chunk. */
 const [rewritten, filled] = [new Writer(), new Writer()];
 
@@ -88,7 +90,7 @@ export class Entries {
   edits = 0;
   readonly #pool: ChunkPool;
   #chunks = NO_CHUNKS;
-  /** Once set, it never changes. */
+  /** Once an entry uses it, it never changes. */
   #template: Template = NO_TEMPLATE;
   #length = 0;
   #bytes = 0;
@@ -290,7 +292,7 @@ export class Entries {
 
   /** Adds an entry whose id is above all others. */
   push(added: Entry, arrival: number = added.arrival): void {
-    if (this.chunkCount === 1 && this.#skipped > 1 + this.#length / 8) this.#discardSkipped();
+    if (this.chunkCount === 1 && this.#skipped > 0) this.#discardSkipped();
     if (this.#chooseTemplate(added) && this.chunkCount === 1) this.#packEarlier();
     const entry = withTemplate(added, this.#template);
     const pool = this.#pool;
@@ -358,21 +360,29 @@ export class Entries {
 
   /** Lets a short log stay in one chunk, which removed entries would otherwise fill. */
   #discardSkipped(): void {
-    const { edits } = this;
-    const { source, position } = this.#readerOf(0);
-    writeRange(rewritten, source, position, position + this.#bytesOf(0));
-    this.#replaceChunk(0);
-    this.edits = edits;
+    const pool = this.#pool;
+    const chunk = chunkAt(this.#chunks, 0);
+    if (!pool.tryDropFront(chunk, this.#skippedBytes)) return;
+    this.#describe(
+      chunk,
+      this.#length,
+      pool.field(chunk, LAST) - this.#skippedBytes,
+      pool.lengthOf(chunk) > this.#chunkBytes,
+    );
+    this.#skipped = this.#skippedBytes = 0;
   }
 
   /** The entries from before the template would take half the memory of a short log. */
   #packEarlier(): void {
     const { edits } = this;
     const r = this.#readerOf(0);
-    for (let left = this.#length; left > 0; left--) {
-      const entry = readEntry(r);
-      writeEntry(rewritten, withTemplate(entry, this.#template), entry.arrival);
-    }
+    const earlier = Array.from({ length: this.#length }, () => readEntry(r));
+    const shared = lastTemplates.get(this.#pool) ?? NO_TEMPLATE;
+    const isAsGood =
+      shared !== NO_TEMPLATE && packedBytes(earlier, shared) <= packedBytes(earlier, this.#template) + earlier.length;
+    if (isAsGood) this.#template = shared;
+    else lastTemplates.set(this.#pool, this.#template);
+    for (const entry of earlier) writeEntry(rewritten, withTemplate(entry, this.#template), entry.arrival);
     this.#replaceChunk(0);
     this.edits = edits;
   }
@@ -549,6 +559,15 @@ function seek(slots: Slots, r: Reader, end: number, id: Id): boolean {
     return order === 0;
   }
   return false;
+}
+
+function packedBytes(entries: readonly Entry[], template: Template): number {
+  let bytes = 0;
+  for (const entry of entries) {
+    const { start, end } = withTemplate(entry, template);
+    bytes += end - start;
+  }
+  return bytes;
 }
 
 function summarise(r: Reader, count: number): Summary {

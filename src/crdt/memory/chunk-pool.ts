@@ -5,8 +5,8 @@
  * and with a few *fields* that its data type defines. The arena knows the chunk as the owner of its block, so compaction
  * only updates the record. Chunks never move to disk.
  *
- * Chunks are reference-counted and copied on write, so a copy of a state costs one step per chunk. Bytes are only ever
- * appended. A chunk that is too long for a block has an immutable buffer, which even other pools share.
+ * Chunks are reference-counted and copied on write, so a copy of a state costs one step per chunk. Bytes are only added
+ * at the end. A chunk that is too long for a block has an immutable buffer, which even other pools share.
  *
  * Cost: 84 bytes per chunk. A chunk that still grows has up to a quarter more room than it needs.
  */
@@ -68,7 +68,7 @@ export class ChunkPool {
     return records[(chunk & SEGMENT_MASK) * RECORD_FIELDS + field] as number;
   }
 
-  /** Only for a chunk that `add` or `extend` has just returned. */
+  /** Only for a chunk whose bytes the caller has just added or removed. */
   setField(chunk: number, field: number, value: number): void {
     (this.#records[chunk >>> SEGMENT_BITS] as Float64Array)[(chunk & SEGMENT_MASK) * RECORD_FIELDS + field] = value;
   }
@@ -112,6 +112,17 @@ export class ChunkPool {
     } else if (this.summaries.size > 0) this.summaries.delete(chunk);
     this.setField(result, LENGTH, length);
     return result;
+  }
+
+  /** Removes the first bytes in place. Returns false, and changes nothing, if the chunk is shared or immutable. */
+  tryDropFront(chunk: number, count: number): boolean {
+    const reference = this.field(chunk, REFERENCE);
+    if (reference < 0 || this.field(chunk, USERS) > 1) return false;
+    const start = this.#arena.startOf(reference);
+    this.#arena.bufferOf(reference).copyWithin(start, start + count, start + this.lengthOf(chunk));
+    this.setField(chunk, LENGTH, this.lengthOf(chunk) - count);
+    if (this.summaries.size > 0) this.summaries.delete(chunk);
+    return true;
   }
 
   /** Sets bytes that `add` or `extend` has just added. */

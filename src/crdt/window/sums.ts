@@ -45,6 +45,11 @@ export interface Sum {
 /** Scratch memory. */
 const [stored, changed, single] = [new SumRun(), new SumRun(), new SumRun()];
 
+/** A number from a Float64Array would make V8 box this field in every object, for 16 bytes each. */
+function unboxed(n: number): number {
+  return (n | 0) === n ? n | 0 : n;
+}
+
 export class Sums {
   readonly #pool: ChunkPool;
   #chunks = NO_CHUNKS;
@@ -102,7 +107,7 @@ export class Sums {
       const chunk = readChunk(r, pool);
       this.#chunks = withChunk(this.#chunks, chunk);
       this.#size += pool.field(chunk, COUNT) | 0;
-      this.#chunksDot = Math.max(this.#chunksDot, pool.field(chunk, MAX_DOT));
+      this.#chunksDot = unboxed(Math.max(this.#chunksDot, pool.field(chunk, MAX_DOT)));
       ascends &&= pool.field(chunk, FIRST) > last;
       last = pool.field(chunk, LAST);
     }
@@ -158,8 +163,8 @@ export class Sums {
   put(start: number, dot: number, n: number): void {
     if (start !== this.#start) return this.putRun(single.only(start, dot, n));
     if (dot <= this.#dot) return;
-    this.#dot = dot;
-    this.#n = n;
+    this.#dot = unboxed(dot);
+    this.#n = unboxed(n);
   }
 
   /** Like `put` for each sum. */
@@ -218,8 +223,8 @@ export class Sums {
 
   #setNewest({ starts, dots, sums }: SumRun, i: number): void {
     this.#start = starts[i] as number;
-    this.#dot = dots[i] as number;
-    this.#n = sums[i] as number;
+    this.#dot = unboxed(dots[i] as number);
+    this.#n = unboxed(sums[i] as number);
   }
 
   #visitRun(at: number, from: number, to: number, visit: (start: number, n: number) => void): void {
@@ -288,7 +293,7 @@ export class Sums {
       const chunk = appendSums(pool, open, run, i, to);
       chunks = open === undefined ? withChunk(chunks, chunk) : withLastChunk(chunks, chunk);
       i += (pool.field(chunk, COUNT) - countBefore) | 0;
-      this.#chunksDot = Math.max(this.#chunksDot, pool.field(chunk, MAX_DOT));
+      this.#chunksDot = unboxed(Math.max(this.#chunksDot, pool.field(chunk, MAX_DOT)));
     }
     return chunks;
   }
