@@ -103,7 +103,7 @@ function boundedStates({
   otherHead,
 }: Merging): readonly [BoundedState, BoundedState] | undefined {
   const [mine, theirs] = [cellObject<BoundedState>(slots, head), cellObject<BoundedState>(otherSlots, otherHead)];
-  return mine === undefined || theirs === undefined ? undefined : [{ ...mine, rows: new Map(mine.rows) }, theirs];
+  return mine === undefined || theirs === undefined ? undefined : [{ ...mine, rows: mine.rows.copy() }, theirs];
 }
 
 /** Returns a bounded counter with a faulty merge: `change` computes the row of each actor that both sides have. */

@@ -48,13 +48,14 @@ export class EncodedFrame {
   /**
    * @param since the version vector of the receiver in the sender's actor numbers; without it, cells are sent whole
    * @param listed selects the sender's cells
+   * @param applied as `CellEncoder.applied`; with it, states can be brief
    */
   constructor(
     from: Engine,
     since?: VersionVector,
     full = false,
     listed: (cell: number) => boolean = () => true,
-    applied = since && new VersionVector(),
+    applied?: VersionVector,
   ) {
     const { cells, slots, vv, ghostFloor } = from.replica;
     this.#actors = actorsOf(from);
@@ -66,7 +67,9 @@ export class EncodedFrame {
       if (head === 0 || !listed(cell) || (since !== undefined && !hasDotsBeyond(slots, head, since))) return;
       const w = new Writer();
       const type = from.replica.type(cell);
-      type.write(slots, head, w, vv, type.causal ? applied : since);
+      const isBrief = since && applied && type.writeBrief?.(slots, head, w, vv, since, applied);
+      if (isBrief !== true)
+        type.write(slots, head, w, vv, type.causal && since ? (applied ?? new VersionVector()) : since);
       const path = [];
       for (let part = cell; part !== 0; part = cells.parent(part))
         path.unshift({ tag: cells.tag(part), name: cells.keyBytes(part).slice() });

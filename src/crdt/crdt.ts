@@ -221,4 +221,19 @@ export interface Crdt {
    * function if their `merge` always does more.
    */
   isSlotKept?(value: number): boolean;
+  /** @internal Whether the slot of a past writer may move into the tail (merge/tails.ts). */
+  readonly canSettle?: (slots: Slots, head: number, slot: number) => boolean;
+  /**
+   * @internal Like `write`, but omits past writers that releases before 0.6 need. Returns false, and writes nothing, if
+   * there are none. The result can only be merged into a replica, and not with other parts (`divide`).
+   * @param applied the part of `since` that the receiver has applied before the frame arrives
+   */
+  readonly writeBrief?: (
+    slots: Slots,
+    head: number,
+    w: Writer,
+    top: VersionVector,
+    since: VersionVector,
+    applied: VersionVector,
+  ) => boolean;
 }

@@ -378,6 +378,7 @@ export class Access {
     // Compaction moves encoded values, so it must run before `change` holds references to them.
     replica.slots.compact();
     if (this.guard.isActive) this.guard.beforeChange(cell);
+    replica.settle(cell);
     const head = replica.cells.head(cell);
     // Check the type at the first write to a cell, because `watch` creates empty cells without that check.
     if (head === NO_SLOT) this.#checkTypeIsKnown(replica.cells.tag(cell));

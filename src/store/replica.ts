@@ -83,6 +83,7 @@ import { VerifyingCells, VerifyingSlots } from './verification.js';
 import { countEntries, presence } from '../crdt/shares/presence.js';
 import type { SpoolPort } from './frames/spool.js';
 import type { Past } from './tokens/session-token.js';
+import { FEW_WRITERS, settle } from '../crdt/merge/tails.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -465,6 +466,12 @@ export class Replica {
     }
     if (!isLive && (flags & GHOST) === 0) this.ghosts.addIfGhost(cell);
     return createdKey;
+  }
+
+  /** @internal Moves the past writers of a cell that is about to change out of the way (crdt/merge/tails.ts). */
+  settle(cell: number): void {
+    if (this.actors.size > FEW_WRITERS || this.verifies)
+      settle(this.slots, this.cells.head(cell), this.type(cell), this.self, this.verifies);
   }
 
   #noteMovedSession(cell: number, head: number): void {

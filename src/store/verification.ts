@@ -55,6 +55,8 @@ export class VerifyingSlots extends Slots {
   override freePacked(head: number): void {
     for (let slot = head, next = head; slot !== NO_SLOT; slot = next) {
       next = this.next(slot);
+      this.tails.dissolve(slot);
+      this.link(slot, NO_SLOT);
       // A home slot keeps its number, and its next use unpacks it.
       if (slot >= HOME) this.remove(slot, slot);
       else this.#poisoned.add(slot);

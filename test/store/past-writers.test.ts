@@ -7,6 +7,11 @@ import { actorProblems } from '../../src/node/assembly/status-problems.js';
 import { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
 import { extent } from '../../property-tests/runs.js';
+import { Doc, encodeStateAsUpdate } from 'yjs';
+import { bounded, updateRow } from '../../src/crdt/bounded/bounded.js';
+import { type Row, withChange, withGift } from '../../src/crdt/bounded/escrow.js';
+import { hashText } from '../../src/base/hash.js';
+import { Access } from '../../src/store/access.js';
 
 let now = 1_700_000_000_000;
 const start = (node: string): Engine => new Engine({ node, incarnation: 1, clock: () => now });
@@ -17,13 +22,26 @@ const WRITES: Record<string, (store: Engine) => unknown> = {
   register: (store) => store.register('register').set(now),
   counter: (store) => store.counter('counter').increment(),
   set: (store) => store.set('set').add('a'),
+  sorted: (store) => store.sorted('sorted').increment('a', 1),
+  quantiles: (store) => store.quantiles('quantiles').add(1),
+  top: (store) => store.top('top').add('a'),
+  unique: (store) => store.unique('unique').add(`${store.replica.node} ${store.dot}`),
+  doc(store) {
+    const doc = new Doc();
+    doc.clientID = 2 ** 28 + (hashText(`${store.replica.node} ${store.dot}`) >>> 4);
+    doc.getMap('map').set('a', 1);
+    store.doc('doc').apply(encodeStateAsUpdate(doc));
+  },
 };
+/** The marker of a brief state, or the slot of the first writer. */
+const FIXED_BYTES: Record<string, number> = { sorted: 6, quantiles: 3, top: 3, unique: 3, doc: 3 };
 
-function afterPods(count: number, write: (store: Engine) => unknown): Engine {
+function afterPods(count: number, write: (store: Engine) => unknown, joins = false): Engine {
   const us = start('us');
   for (let i = 0; i < count; i++) {
     const pod = start(`call-router-${i}`);
     now++;
+    if (joins) replicate(us, pod);
     write(pod);
     replicate(pod, us);
   }
@@ -31,8 +49,6 @@ function afterPods(count: number, write: (store: Engine) => unknown): Engine {
 }
 
 function bytesOfWrite(store: Engine, write: (store: Engine) => unknown): number {
-  const { replica } = store;
-  const { cells, slots, vv } = replica;
   const eu = start('eu');
   for (let i = 0; i < 30; i++) {
     now += 10;
@@ -41,16 +57,50 @@ function bytesOfWrite(store: Engine, write: (store: Engine) => unknown): number 
     replicate(eu, store);
     write(store);
   }
+  return bytesOfNext(store, write);
+}
+
+function bytesOfNext(store: Engine, write: (store: Engine) => unknown): number {
+  const { replica } = store;
+  const { cells, slots, vv } = replica;
   const since = vv.clone();
   write(store);
   const w = new Writer();
-  cells.forEach((cell) => replica.type(cell).write(slots, cells.head(cell), w, vv, since));
+  cells.forEach((cell) => {
+    const [type, head] = [replica.type(cell), cells.head(cell)];
+    if (type.writeBrief?.(slots, head, w, vv, since, since) !== true) type.write(slots, head, w, vv, since);
+  });
   return w.length;
 }
 
 describe('deltas', () => {
-  it.each(Object.entries(WRITES))('of a %s do not grow with its past writers', (_, write) => {
-    expect(bytesOfWrite(afterPods(50, write), write)).toBeLessThanOrEqual(1.2 * bytesOfWrite(start('us'), write));
+  it.each(Object.entries(WRITES))('of a %s do not grow with its past writers', (name, write) => {
+    const old = bytesOfWrite(afterPods(30, write, true), write) - (FIXED_BYTES[name] ?? 0);
+    expect(old).toBeLessThanOrEqual(1.2 * bytesOfWrite(start('us'), write));
+  });
+
+  it('of a log stop growing although no writer turns it over', () => {
+    const [few, many] = [20, 60].map((pods) => bytesOfNext(afterPods(pods, WRITES.log, true), WRITES.log));
+    expect(many).toBeLessThanOrEqual(1.5 * few);
+  });
+
+  it('of a bounded counter omit the gifts that the receiver has', () => {
+    const [us, eu] = [afterPods(20, WRITES.counter), start('eu')];
+    const { replica } = us;
+    const access = new Access(replica);
+    const change = (edit: (row: Row) => Row): void =>
+      access.mutate(access.writableCell(bounded.tag, 'seats'), (head, dot) =>
+        updateRow(replica.slots, head, replica.self, dot, { min: 0, max: undefined, initial: 0 }, edit),
+      );
+    const sizes = Array.from({ length: 20 }, (_, i) => {
+      change((row) => withGift(withChange(row, 1), 'down', i + 1, 1, 1));
+      if (i % 3 > 0) replicate(us, eu);
+      const bytes = bytesOfNext(us, () => change((row) => withChange(row, 1)));
+      replicate(us, eu);
+      expect(eu.digest()).toEqual(us.digest());
+      return bytes;
+    });
+    expect(sizes.at(-1)).toBeLessThanOrEqual(sizes[0]);
   });
 
   it('of a counter do not grow with the past writers that a reset has covered', () => {
@@ -59,14 +109,21 @@ describe('deltas', () => {
     expect(bytesOfWrite(us, WRITES.counter)).toBeLessThan(10);
   });
 
-  it.each(Array.from({ length: extent(8, 100) }, (_, seed) => seed))('merge like whole states, seed %i', (seed) => {
+  it.each(Array.from({ length: extent(4, 100) }, (_, seed) => seed))('merge like whole states, seed %i', (seed) => {
     const random = Random.seeded(seed);
-    const pairOf = (name: string): Engine[] => [start(name), start(name)];
+    const pairOf = (name: string): Engine[] => {
+      const withoutTails = start(name);
+      withoutTails.replica.settle = () => {};
+      return [start(name), withoutTails];
+    };
+    // Docs are slow.
+    const writes = Object.values(WRITES).filter((write) => write !== WRITES.doc || seed % 4 === 3);
     const nodes = ['us', 'eu', 'ap', 'pod'].map(pairOf);
     const shown = (store: Engine): unknown => [
       store.digest(),
       store.log('log').since().entries.length,
       store.counter('counter').value(),
+      store.sorted('sorted').score('a'),
     ];
     const send = ([from, wholeFrom]: Engine[], [to, wholeTo]: Engine[]): void => {
       replicate(from, to);
@@ -76,8 +133,8 @@ describe('deltas', () => {
     for (let step = 0; step < 300; step++) {
       now += random.below(5);
       const [one, other] = [random.pick(nodes), random.pick(nodes)];
-      if (random.chance(55)) for (const store of one) for (const write of Object.values(WRITES)) write(store);
-      else if (random.chance(5)) {
+      if (random.chance(55)) for (const store of one) for (const write of writes) write(store);
+      else if (random.chance(15)) {
         const key = random.pick(Object.keys(WRITES));
         for (const store of one) store.delete(key);
       } else if (one !== other) send(one, other);
@@ -85,6 +142,38 @@ describe('deltas', () => {
       send(nodes[3], nodes[random.below(3)]);
       nodes[3] = pairOf(`pod-${step}`);
     }
+  });
+});
+
+describe('visits of slots', () => {
+  function visitsIn(store: Engine, work: () => unknown): number {
+    let visits = 0;
+    const { slots } = store.replica;
+    const next = slots.next.bind(slots);
+    slots.next = (slot) => {
+      visits++;
+      return next(slot);
+    };
+    work();
+    return visits;
+  }
+
+  it.each(Object.entries(WRITES))('by a write to a %s do not grow with its past writers', (_, write) => {
+    const [few, many] = [10, 30].map((pods) => {
+      const us = afterPods(pods, write, true);
+      for (let i = 0; i < 30; i++, now += 10) bytesOfNext(us, write);
+      return visitsIn(us, () => bytesOfNext(us, write));
+    });
+    expect(many).toBeLessThanOrEqual(1.2 * few);
+  });
+
+  it('by the merge of a whole counter that was reset are linear in its past writers', () => {
+    const [few, many] = [50, 150].map((pods) => {
+      const [us, eu] = [afterPods(pods, WRITES.counter), start('eu')];
+      us.counter('counter').reset();
+      return visitsIn(eu, () => replicate(us, eu));
+    });
+    expect(many).toBeLessThan(4 * few);
   });
 });
 

@@ -10,13 +10,14 @@
  * the *dot* (sequence number) of its last change. One more slot refers to an object with the bounds and the rows. A
  * deleted counter has no such object. In a message:
  *
- *   byte         flags: HAS_STATE, HAS_BOUNDS, HAS_MIN, HAS_MAX, IS_WIDENED
+ *   byte         flags: HAS_STATE, HAS_BOUNDS, HAS_MIN, HAS_MAX, IS_WIDENED, IS_BRIEF
  *   bounds       with HAS_BOUNDS: initial, [min,] [max]; with IS_WIDENED (protocol 4), again the present [min,] [max]
  *   generation   with HAS_STATE
  *   count        of the actors whose last change the receiver may lack, and for each of them:
  *     actor      its number, with a flag for whether a row follows
  *     dot        of its last change, as the distance below `top`, the sender's version vector
  *     row        see escrow-codec.ts. Absent if the actor's last change belongs to an earlier generation
+ *   count        with IS_BRIEF (protocol 5): of the rows that omit their gifts and takeovers, and then their actors
  */
 import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -25,10 +26,12 @@ import { generationOf, stateOf, stateWithoutRows } from './bounded-state.js';
 import { addObject } from '../memory/cell-object.js';
 import { checkNewInChain, readDot, writeActor, writeDot } from '../merge/chain-codec.js';
 import type { WireContext } from '../crdt.js';
-import { type Bounds, type Row, widened } from './escrow.js';
+import { type Bounds, type Row, widened, EMPTY_ROW } from './escrow.js';
 import { readRow, writeRow } from './escrow-codec.js';
 import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
+import { endOfChanges } from '../merge/tails.js';
+import { withTransfersOf } from './rows.js';
 
 /** The first byte of a counter that was never written. */
 const NO_STATE = 0;
@@ -37,6 +40,7 @@ const HAS_BOUNDS = 2;
 const HAS_MIN = 4;
 const HAS_MAX = 8;
 const IS_WIDENED = 16;
+const IS_BRIEF = 32;
 
 /** An actor takes at least its number and its dot. */
 const MIN_ACTOR_BYTES = 2;
@@ -49,10 +53,43 @@ export function write(
   top: VersionVector,
   since: VersionVector | undefined,
 ): void {
-  const state = stateOf(slots, head);
   if (head === NO_SLOT) w.byte(NO_STATE);
   else writeHeader(slots, head, w);
+  writeRows(slots, head, slotsChangedSince(slots, head, since), [], w, top);
+}
+
+/** The gifts and takeovers of a lasting node name all pods that it has met, but seldom change. */
+export function writeBrief(
+  slots: Slots,
+  head: number,
+  w: Writer,
+  top: VersionVector,
+  since: VersionVector,
+  applied: VersionVector,
+): boolean {
+  const dots = stateOf(slots, head)?.transfersDots;
+  if (dots === undefined) return false;
   const changed = slotsChangedSince(slots, head, since);
+  const brief = changed
+    .map((slot) => slots.actor(slot))
+    .filter((actor) => (dots.get(actor) ?? Number.POSITIVE_INFINITY) <= applied.get(actor));
+  if (brief.length === 0) return false;
+  writeHeader(slots, head, w, IS_BRIEF);
+  writeRows(slots, head, changed, brief, w, top);
+  w.uint(brief.length);
+  for (const actor of brief) w.uint(actor);
+  return true;
+}
+
+function writeRows(
+  slots: Slots,
+  head: number,
+  changed: readonly number[],
+  brief: readonly number[],
+  w: Writer,
+  top: VersionVector,
+): void {
+  const state = stateOf(slots, head);
   w.uint(changed.length);
   for (const slot of changed) {
     const actor = slots.actor(slot);
@@ -61,7 +98,7 @@ export function write(
     writeDot(w, actor, slots.dot(slot), top);
     if (row === undefined) continue;
     // A row contains maps from actors to rights. The callback encodes such a map, identifying the actors by number.
-    writeRow(row, w, (rightsByActor) => {
+    writeRow(brief.includes(actor) ? withTransfersOf(row, EMPTY_ROW) : row, w, (rightsByActor) => {
       for (const [other, rights] of rightsByActor) {
         w.uint(other);
         w.uint(rights);
@@ -72,7 +109,7 @@ export function write(
 
 function slotsChangedSince(slots: Slots, head: number, since: VersionVector | undefined): number[] {
   const changed: number[] = [];
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head, end = endOfChanges(slots, head, since); slot !== end; slot = slots.next(slot)) {
     const actor = slots.actor(slot);
     // The CELL slot belongs to no actor: it refers to the state object.
     if (actor === CELL) continue;
@@ -82,13 +119,13 @@ function slotsChangedSince(slots: Slots, head: number, since: VersionVector | un
 }
 
 /** Writes the flags, the bounds and the generation. */
-function writeHeader(slots: Slots, head: number, w: Writer): void {
+function writeHeader(slots: Slots, head: number, w: Writer, flags = 0): void {
   const bounds = stateOf(slots, head)?.bounds;
   if (bounds === undefined) w.byte(HAS_STATE);
   else {
     const { original } = bounds;
     const sides = (bounds.min === undefined ? 0 : HAS_MIN) | (bounds.max === undefined ? 0 : HAS_MAX);
-    w.byte(HAS_STATE | HAS_BOUNDS | sides | (original === undefined ? 0 : IS_WIDENED));
+    w.byte(HAS_STATE | HAS_BOUNDS | flags | sides | (original === undefined ? 0 : IS_WIDENED));
     w.int(bounds.initial);
     for (const n of [original?.min, original?.max, bounds.min, bounds.max]) if (n !== undefined) w.int(n);
   }
@@ -112,6 +149,8 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
     if (state === undefined) throw new MerganserError('MALFORMED_MESSAGE', 'a counter has no bounds');
     state.rows.set(actor, readRow(r, context));
   }
+  if (state !== undefined && (flags & IS_BRIEF) !== 0)
+    state.briefRows = new Set(Array.from({ length: r.count(1) }, () => context.actor(r.uint())));
   // The generation is stored in the slots of the actors, so a state without slots cannot tell to which generation its
   // bounds belong. Discard the bounds in that case: no actor has changed, so the receiver already has them.
   return state === undefined || head === NO_SLOT ? head : addObject(slots, head, state);

@@ -20,8 +20,8 @@
  * A counter is passed as `slots` and `head` (slots.ts). `side` selects the rights to decrement or to increment; all
  * fields but `parts` exist once per side.
  */
-import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
-import { type BoundedState, rowOf, rowsOf, stateOf } from './bounded-state.js';
+import { addExactly, clamp } from '../../base/exact-sum.js';
+import { type BoundedState, rowOf, stateOf } from './bounded-state.js';
 import {
   type Bounds,
   hasInitialRights,
@@ -31,9 +31,12 @@ import {
   type Row,
   type Side,
   withCrashLosses,
+  EMPTY_ROW,
+  isBounded,
 } from './escrow.js';
-import { ALL_PARTS, NO_PARTS, type PartSet, withoutParts } from './escrow-parts.js';
+import { ALL_PARTS, NO_PARTS, type PartSet } from './escrow-parts.js';
 import type { Slots } from '../memory/slots.js';
+import type { Ledger } from './ledger.js';
 
 /**
  * The total rights of an actor, spent or not: initial + received − given − lost, adjusted for takeovers.
@@ -52,9 +55,9 @@ export function rightsOf(
   const state = stateOf(slots, head);
   if (state === undefined) return 0;
   let rights = bookedRights(slots, state, actor, side, row);
-  for (const [giver, other] of state.rows) {
-    const gift = other[side].given.get(actor) ?? 0;
-    if (gift === 0 || !hasHeir(slots, state, giver, side)) continue;
+  for (const giver of ledgerOf(slots, state).transfersOf(actor, side).giversWithHeir) {
+    const other = state.rows.get(giver) as Row;
+    const gift = other[side].given.get(actor) as number;
     // An evicted node can return with an unsent gift of rights that its heir has taken. That part of the gift is void.
     const deficit = position(other, side) - bookedRights(slots, state, giver, side, other);
     rights -= Math.min(gift, Math.max(0, deficit));
@@ -62,22 +65,17 @@ export function rightsOf(
   return rights;
 }
 
-function hasHeir({ actors }: Slots, state: BoundedState, actor: number, side: Side): boolean {
-  for (const [taker, row] of state.rows)
-    if (row[side].takenOver.has(actor) && actors.get(taker).node !== actors.get(actor).node) return true;
-  return false;
+function ledgerOf({ actors }: Slots, { rows }: BoundedState): Ledger {
+  return rows.derived(actors).ledger;
 }
 
 function bookedRights(slots: Slots, state: BoundedState, actor: number, side: Side, row: Row): number {
   const account = row[side];
-  let sum: ExactSum = rightsInParts(state.bounds, side, partsOf(slots, state, actor));
-  for (const given of account.given.values()) sum = addExactly(sum, -given);
-  for (const takenOver of account.takenOver.values()) sum = addExactly(sum, takenOver);
-  for (const other of state.rows.values()) {
-    sum = addExactly(sum, other[side].given.get(actor) ?? 0);
-    // The rights that later actors of the same node have taken over from this one.
-    sum = addExactly(sum, -(other[side].takenOver.get(actor) ?? 0));
-  }
+  const ledger = ledgerOf(slots, state);
+  const sum = addExactly(
+    rightsInParts(state.bounds, side, ledger.partsOf(actor)),
+    ledger.transfersOf(actor, side).balance,
+  );
   const rights = clamp(addExactly(sum, -account.lost));
   // `lost` saturates at MAX_SAFE_INTEGER, so the true loss may be larger. In that case, assume that all unspent rights
   // are lost: the actor keeps only its `position`, the rights that it has already spent.
@@ -86,8 +84,8 @@ function bookedRights(slots: Slots, state: BoundedState, actor: number, side: Si
 
 /** All rights that other actors gave to this one, up to 2^53 − 1. */
 export function receivedRights(slots: Slots, head: number, actor: number, side: Side): number {
-  let sum = 0;
-  for (const row of rowsOf(slots, head).values()) sum += row[side].given.get(actor) ?? 0;
+  const state = stateOf(slots, head);
+  const sum = state === undefined ? 0 : ledgerOf(slots, state).transfersOf(actor, side).received;
   return Math.min(sum, Number.MAX_SAFE_INTEGER);
 }
 
@@ -138,38 +136,38 @@ export function inheritedRow(
   return withCrashLosses(rowOf(slots, head, actor), bounds, lostOn);
 }
 
-/** The actors with a row, and those that have only received rights. */
-export function participantsOf(slots: Slots, head: number): Set<number> {
-  const found = new Set<number>();
-  for (const [actor, row] of rowsOf(slots, head)) {
-    found.add(actor);
-    for (const side of SIDES) for (const receiver of row[side].given.keys()) found.add(receiver);
-  }
-  return found;
+/** The actors that may have unused or lost rights, or an open request. Some have no row, but have received rights. */
+export function holdersOf(slots: Slots, head: number): ReadonlySet<number> {
+  const state = stateOf(slots, head);
+  if (state === undefined) return new Set();
+  const { bounds, rows } = state;
+  const derived = rows.derived(slots.actors);
+  if (derived.holders !== undefined && areSameBounds(derived.holders.bounds, bounds)) return derived.holders.actors;
+  const holds = (actor: number, row: Row, side: Side): boolean =>
+    row[side].lost > 0 ||
+    row[side].requested > derived.ledger.transfersOf(actor, side).received ||
+    (isBounded(bounds, side) && bookedRights(slots, state, actor, side, row) > position(row, side));
+  const actors = new Set<number>();
+  for (const actor of derived.ledger.participants)
+    if (SIDES.some((side) => holds(actor, rows.get(actor) ?? EMPTY_ROW, side))) actors.add(actor);
+  derived.holders = { actors, bounds };
+  return actors;
+}
+
+function areSameBounds(a: Bounds | undefined, b: Bounds | undefined): boolean {
+  return (
+    a === b ||
+    (a?.min === b?.min && a?.max === b?.max && a?.initial === b?.initial && areSameBounds(a?.original, b?.original))
+  );
 }
 
 /** The parts of the initial rights that any actor has taken. */
 export function takenParts(slots: Slots, head: number): PartSet {
-  let parts = NO_PARTS;
-  for (const row of rowsOf(slots, head).values()) parts |= row.parts;
-  return parts;
+  const state = stateOf(slots, head);
+  return state === undefined ? NO_PARTS : ledgerOf(slots, state).takenParts;
 }
 
 /** Whether a counter with these bounds has initial rights that no actor has taken. */
 export function hasFreeParts(slots: Slots, head: number, bounds: Bounds): boolean {
   return hasInitialRights(bounds) && takenParts(slots, head) !== ALL_PARTS;
-}
-
-/**
- * The parts of the initial rights that belong to an actor. Two actors can have taken the same part only while their
- * clusters were separate. The part then belongs to the actor whose name comes first.
- */
-function partsOf(slots: Slots, state: BoundedState, actor: number): PartSet {
-  let parts = state.rows.get(actor)?.parts ?? NO_PARTS;
-  if (parts === NO_PARTS) return NO_PARTS;
-  for (const [other, row] of state.rows) {
-    const hasSamePart = other !== actor && (row.parts & parts) !== NO_PARTS;
-    if (hasSamePart && slots.actors.compare(other, actor) < 0) parts = withoutParts(parts, row.parts);
-  }
-  return parts;
 }

@@ -14,6 +14,8 @@ import { cellObject } from '../memory/cell-object.js';
 import { type Bounds, EMPTY_ROW, type Row } from './escrow.js';
 import type { PublishedLimits } from './published-limits.js';
 import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
+import { countTransfers, haveSameTransfers, Rows } from './rows.js';
+import { FEW_WRITERS } from '../merge/tails.js';
 
 const NO_ROWS: ReadonlyMap<number, Row> = new Map();
 
@@ -22,16 +24,28 @@ export interface BoundedState {
   /**
    * One row per actor: its net change of the counter, and its *rights*, which limit how far it may change the counter.
    */
-  readonly rows: Map<number, Row>;
+  readonly rows: Rows;
+  /** For actors with many gifts and takeovers: a dot since which these have not changed. Local to a replica. */
+  transfersDots: Map<number, number> | undefined;
+  /** Only in a received state: the actors whose rows lack their gifts and takeovers, because the receiver has them. */
+  briefRows?: ReadonlySet<number>;
   /**
    * The spending limits that this process has announced to other nodes in its own row; undefined until it first writes
-   * the row. This is the only field that is not replicated.
+   * the row. Local to a replica.
    */
   ownLimits: PublishedLimits | undefined;
 }
 
 export function stateWithoutRows(bounds: Bounds): BoundedState {
-  return { bounds, rows: new Map(), ownLimits: undefined };
+  return { bounds, rows: new Rows(), transfersDots: undefined, ownLimits: undefined };
+}
+
+/** @param dot of the write of this row */
+export function setRow(state: BoundedState, actor: number, dot: number, row: Row): void {
+  const before = state.rows.get(actor) ?? EMPTY_ROW;
+  if (countTransfers(row) <= FEW_WRITERS) state.transfersDots?.delete(actor);
+  else if (!haveSameTransfers(before, row)) (state.transfersDots ??= new Map()).set(actor, dot);
+  state.rows.set(actor, row);
 }
 
 export function generationOf(slots: Slots, head: number): number {
@@ -45,7 +59,9 @@ export function generationOf(slots: Slots, head: number): number {
  * because `generationOf` reads whichever slot comes first.
  */
 export function setGeneration(slots: Slots, head: number, generation: number): number {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+  const settled = slots.tailOf(head)?.first;
+  const end = settled !== undefined && slots.value(settled) === generation ? settled : NO_SLOT;
+  for (let slot = head; slot !== end; slot = slots.next(slot))
     if (slots.actor(slot) !== CELL) slots.setValue(slot, generation);
   return head;
 }
@@ -66,5 +82,10 @@ export function rowOf(slots: Slots, head: number, actor: number): Row {
 
 /** A copy that later changes of the state do not affect. Rows are immutable, so the copy shares them. */
 export function copyState(state: BoundedState): BoundedState {
-  return { ...state, rows: new Map(state.rows), ownLimits: state.ownLimits?.copy() };
+  return {
+    ...state,
+    rows: state.rows.copy(),
+    transfersDots: state.transfersDots && new Map(state.transfersDots),
+    ownLimits: state.ownLimits?.copy(),
+  };
 }

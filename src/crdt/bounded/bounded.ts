@@ -32,10 +32,10 @@
  * Cost: about 200 bytes of heap per row; an operation replaces a row.
  */
 import { MerganserError } from '../../base/error.js';
-import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
-import { canonical, read, write } from './bounded-codec.js';
+import { addExactly, clamp } from '../../base/exact-sum.js';
+import { canonical, read, write, writeBrief } from './bounded-codec.js';
 import { inheritedRow } from './bounded-rights.js';
-import { copyState, generationOf, rowsOf, setGeneration, stateOf, stateWithoutRows } from './bounded-state.js';
+import { copyState, generationOf, rowsOf, setGeneration, stateOf, stateWithoutRows, setRow } from './bounded-state.js';
 import { addObject, objectInCell, recordDot, removeObject } from '../memory/cell-object.js';
 import { mergeLatest } from '../merge/chain.js';
 import type { Crdt } from '../crdt.js';
@@ -43,6 +43,7 @@ import { type Bounds, EMPTY_ROW, position, type Row, type Side, joinBounds } fro
 import { type Limits, PublishedLimits } from './published-limits.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
+import { withTransfersOf } from './rows.js';
 
 export { rowOf, rowsOf } from './bounded-state.js';
 
@@ -54,10 +55,8 @@ const ZERO_LIMITS: Limits = { down: 0, up: 0 };
 export function value(slots: Slots, head: number, initial: number): number {
   const state = stateOf(slots, head);
   if (state === undefined) return initial;
-  let sum: ExactSum = state.bounds.initial;
-  for (const { net } of state.rows.values()) sum = addExactly(sum, net);
   // `clamp` converts the exact sum to a safe integer. It does not apply the counter's bounds.
-  return clamp(sum);
+  return clamp(addExactly(state.rows.net, state.bounds.initial));
 }
 
 /** How far all nodes together may still change the value on one side. */
@@ -128,7 +127,7 @@ export function updateRow(
   // `change` has succeeded, so the state may be modified from here on.
   const state = existing ?? stateWithoutRows(bounds);
   state.bounds = bounds;
-  state.rows.set(actor, after);
+  setRow(state, actor, dot, after);
   state.ownLimits ??= new PublishedLimits(stored === undefined ? firstLimits : limitsIn(before));
   state.ownLimits.extend(carried);
   state.ownLimits.publish(dot, limitsIn(after));
@@ -177,8 +176,11 @@ function mergeBoundsAndRows(slots: Slots, head: number, otherSlots: Slots, other
   const existing = stateOf(slots, head);
   const mine = existing ?? stateWithoutRows(theirs.bounds);
   mine.bounds = joinBounds(mine.bounds, theirs.bounds);
-  for (const [actor, row] of theirs.rows)
-    if (existing === undefined || isOtherRowNewer(actor, slots, head, otherSlots, otherHead)) mine.rows.set(actor, row);
+  for (const [actor, row] of theirs.rows) {
+    if (existing !== undefined && !isOtherRowNewer(actor, slots, head, otherSlots, otherHead)) continue;
+    const whole = theirs.briefRows?.has(actor) === true ? withTransfersOf(row, mine.rows.get(actor) ?? EMPTY_ROW) : row;
+    setRow(mine, actor, otherSlots.dot(otherSlots.find(otherHead, actor)), whole);
+  }
   return existing === undefined ? addObject(slots, head, mine) : head;
 }
 
@@ -197,7 +199,9 @@ export const bounded: Crdt = {
   isRebalanced: true,
   isLive: isUsed,
   merge,
+  canSettle: () => true,
   write,
+  writeBrief,
   read,
   canonical,
 };

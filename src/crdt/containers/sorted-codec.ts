@@ -18,12 +18,13 @@
 import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { actorsInOrder } from '../merge/chain.js';
-import { checkNewInChain, readDot, writeActor, writeDot } from '../merge/chain-codec.js';
+import { checkNewInChain, readDot, writeActor, writeDot, BRIEF, skipsBrief } from '../merge/chain-codec.js';
 import type { WireContext } from '../crdt.js';
 import { hasUnresetSum } from '../merge/resettable-sums.js';
-import { baseKindOf, isActorKind, NO_SLOT, type Slots } from '../memory/slots.js';
+import { baseKindOf, isActorKind, NO_SLOT, type Slots, CELL } from '../memory/slots.js';
 import { addedBy, isScore, MAX_SCORE, NO_SCORE, numberAt, timeAt } from './sorted-slots.js';
 import type { VersionVector } from '../version-vector.js';
+import { endOfChanges } from '../merge/tails.js';
 
 /** The actor has a BASE slot. */
 const HAS_BASE = 1;
@@ -40,8 +41,25 @@ const MIN_ACTOR_BYTES = 3;
 
 /** Encodes the state that starts at the slot `head`. */
 export function write(slots: Slots, head: number, w: Writer, top: VersionVector): void {
+  writeActors(slots, head, NO_SLOT, w, top);
+}
+
+/** Since protocol 5: BRIEF, and the active actors. A missing one then does not count as removed. */
+export function writeBrief(slots: Slots, head: number, w: Writer, top: VersionVector, since: VersionVector): boolean {
+  const end = endOfChanges(slots, head, since);
+  if (end === NO_SLOT) return false;
+  w.uint(BRIEF);
+  writeActors(slots, head, end, w, top);
+  return true;
+}
+
+export function isBrief(slots: Slots, head: number): boolean {
+  return head !== NO_SLOT && slots.actor(head) === CELL;
+}
+
+function writeActors(slots: Slots, head: number, end: number, w: Writer, top: VersionVector): void {
   let count = 0;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (isActorKind(slots.actor(slot))) count++;
+  for (let slot = head; slot !== end; slot = slots.next(slot)) if (isActorKind(slots.actor(slot))) count++;
   w.uint(count);
   for (let slot = head; count > 0;) {
     const { actor, dot, value: sum, next } = slots.load(slot);
@@ -115,6 +133,7 @@ function readNumber(r: Reader, isDouble: boolean): number {
 
 /** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
 export function read(slots: Slots, r: Reader, context: WireContext): number {
+  const omitsActors = skipsBrief(r);
   let head = NO_SLOT;
   for (let left = r.count(MIN_ACTOR_BYTES); left > 0; left--) {
     const actorAndFlags = r.uint();
@@ -137,7 +156,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
     }
     head = slots.push(head, actor, dot, sum);
   }
-  return head;
+  return omitsActors ? slots.push(head, CELL, /* dot */ 0, /* value */ 0) : head;
 }
 
 /** In the canonical form: the actor has additions that were not removed. */

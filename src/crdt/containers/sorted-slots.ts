@@ -26,6 +26,7 @@ import { actorsInOrder } from '../merge/chain.js';
 import { LARGE_SUM } from '../scalars/counter.js';
 import { hasUnresetSum } from '../merge/resettable-sums.js';
 import { actorOfKind, baseKindOf, isBaseKind, NO_SLOT, type Slots } from '../memory/slots.js';
+import { ofTail, dissolveTail } from '../merge/tails.js';
 
 /** Limit of an actor's sum, and of scores in protocol 1. Whole numbers are exact up to here. */
 export const MAX_SCORE: number = Number.MAX_SAFE_INTEGER;
@@ -79,7 +80,13 @@ function totalOfActors(slots: Slots, head: number): number {
   let sum = latestSetScore(slots, head);
   let isExact = addsExactly(sum);
   let terms = 0;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  const settled = ofTail(slots, head, additionsFrom);
+  if (settled !== undefined && settled.terms > 0) {
+    sum += settled.sum;
+    isExact &&= settled.isExact;
+    ({ terms } = settled);
+  }
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     // Skip BASE slots, and actors with no additions after the dot of their BASE slot.
     if (!hasUnresetSum(slots, head, slot)) continue;
     const added = addedBy(slots, head, slot);
@@ -115,14 +122,14 @@ function latestSetScore(slots: Slots, head: number): number {
 
 function latestScoreSlot(slots: Slots, head: number): number {
   let latest = NO_SLOT;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot))
     if (isScore(slots, slot) && (latest === NO_SLOT || isSetLater(slots, slot, latest))) latest = slot;
   return latest === NO_SLOT || timeAt(slots, latest) >= 0 ? latest : bestScoreSlot(slots, head);
 }
 
 function bestScoreSlot(slots: Slots, head: number): number {
   const scores: number[] = [];
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (isScore(slots, slot)) scores.push(slot);
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) if (isScore(slots, slot)) scores.push(slot);
   scores.sort((a, b) => (isSetLater(slots, a, b) ? 1 : -1));
   return scores.reduce((best, slot) => {
     const [time, before, after] = [timeAt(slots, slot), numberAt(slots, best), numberAt(slots, slot)];
@@ -161,8 +168,20 @@ export function timeAt(slots: Slots, base: number): number {
 /** Sets the actor's BASE slot. Returns the new head. */
 export function setBase(slots: Slots, head: number, actor: number, dot: number, number: number, time: number): number {
   const base = slots.find(head, baseKindOf(actor));
+  if (slots.tailOf(head)?.has(actor) === true) {
+    const isSame = base !== NO_SLOT && numberAt(slots, base) === number && timeAt(slots, base) === time;
+    if (!isSame) dissolveTail(slots, head);
+  }
   if (base === NO_SLOT) return slots.insert(head, baseKindOf(actor), dot, slots.pairs.add(number, time));
   slots.setDot(base, dot);
   slots.pairs.set(slots.value(base), number, time);
   return head;
+}
+
+/** The additions in the slots from `first` on that no removal has seen. */
+export function additionsFrom(slots: Slots, first: number): { sum: number; terms: number; isExact: boolean } {
+  const added: number[] = [];
+  for (let slot = first; slot !== NO_SLOT; slot = slots.next(slot))
+    if (hasUnresetSum(slots, first, slot)) added.push(addedBy(slots, first, slot));
+  return { sum: added.reduce((sum, n) => sum + n, 0), terms: added.length, isExact: added.every(addsExactly) };
 }

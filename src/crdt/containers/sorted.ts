@@ -36,7 +36,7 @@ import { cloneChain } from '../merge/chain.js';
 import type { Crdt } from '../crdt.js';
 import { dropRemoved, hasUnresetSum, type MergeBase, mergeSums, resetRemoved } from '../merge/resettable-sums.js';
 import { baseKindOf, isActorKind, isBaseKind, NO_SLOT, type Slots } from '../memory/slots.js';
-import { canonical, read, write } from './sorted-codec.js';
+import { canonical, read, write, writeBrief, isBrief } from './sorted-codec.js';
 import {
   hasLimitScore,
   INFINITE_MARK,
@@ -47,8 +47,10 @@ import {
   score,
   setBase,
   timeAt,
+  additionsFrom,
 } from './sorted-slots.js';
 import type { VersionVector } from '../version-vector.js';
+import { ofTail } from '../merge/tails.js';
 
 export { type Bound, boundedTime } from './sorted-slots.js';
 export { hasLimitScore, MAX_SCORE, score };
@@ -130,7 +132,8 @@ function replaceAll(slots: Slots, head: number, actor: number, dot: number, numb
 /** Cancels the scores and sums of all other actors: each BASE slot becomes a removal of that actor's present sum. */
 function removeOthers(slots: Slots, head: number, self: number): number {
   let newHead = head;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  const tail = ofTail(slots, head, additionsFrom)?.terms === 0 ? slots.tailOf(head) : undefined;
+  for (let slot = head, end = tail?.first ?? NO_SLOT; slot !== end; slot = slots.next(slot)) {
     const actor = slots.actor(slot);
     // `isActorKind` selects the sum slots.
     if (!isActorKind(actor) || actor === self) continue;
@@ -180,6 +183,7 @@ function merge(
   otherHead: number,
   otherContext: VersionVector,
 ): number {
+  if (isBrief(otherSlots, otherHead)) return mergeSums(slots, head, localContext, otherSlots, otherHead, mergeBase);
   const remaining = slots.mayDropSums
     ? dropRemoved(slots, head, otherSlots, otherHead, otherContext, (pair) => slots.pairs.drop(pair))
     : resetRemoved(slots, head, otherSlots, otherHead, otherContext, setRemoval);
@@ -230,7 +234,12 @@ export const sorted: Crdt = {
   // Merges with an empty state (NO_SLOT). Called when a peer sends all its cells, and this member is not among them.
   forget: (slots, head, otherContext) =>
     dropRemoved(slots, head, slots, NO_SLOT, otherContext, (pair) => slots.pairs.drop(pair)),
+  canSettle(slots, head, slot) {
+    const base = slots.find(head, baseKindOf(slots.actor(slot)));
+    return base === NO_SLOT || !isScore(slots, base);
+  },
   write,
+  writeBrief,
   read,
   canonical,
   clone,

@@ -23,11 +23,12 @@ import { MerganserError } from '../../base/error.js';
 import { addObject, cellObject } from '../memory/cell-object.js';
 import { readDot, writeDot } from '../merge/chain-codec.js';
 import type { StateParts, WireContext } from '../crdt.js';
-import { markOf, readMarks, writeMarks } from '../merge/deletion-marks.js';
+import { markOf, readMarks, writeMarks, presentWriters } from '../merge/deletion-marks.js';
 import type { Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
 import { repairUpdate } from './doc-checks.js';
 import { addUpdate, bytesOf, type DocLogs, type DocState, founderOf, type UpdateRange } from './doc-state.js';
+import { entriesFor } from '../merge/tails.js';
 
 /** The smallest encoded sizes, with which `Reader.count` refuses a count that cannot fit into the message. */
 const MIN_LOG_BYTES = 3;
@@ -41,8 +42,10 @@ export function write(
   top: VersionVector,
   since: VersionVector | undefined,
 ): void {
-  writeMarks(slots, head, w, top);
-  writeLogs(newerThan(cellObject<DocState>(slots, head) ?? new Map(), since), w, top);
+  const logs: DocLogs = cellObject<DocState>(slots, head) ?? new Map();
+  const listed = presentWriters(slots, head, since);
+  writeMarks(slots, head, w, top, listed);
+  writeLogs(newerThan(listed === undefined ? logs : entriesFor(logs, listed), since), w, top);
 }
 
 /** A copy of the state with only the updates that a replica covering `since` can lack. */

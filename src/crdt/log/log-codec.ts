@@ -4,7 +4,7 @@
  *   marks     the last dot of each actor, and up to which dot it was cleared (deletion-marks.ts)
  *   caps      the maximum length declared by each actor with uncleared writes. Without such actors, nothing follows
  *   lift      milliseconds added to the time of new entries, so that they sort after an entry from a wrong clock
- *   count     of the trims that the receiver lacks, and for each of them its id and its dots
+ *   count     of the trims that the receiver lacks, and for each of them its id and its dots. The last can be a probe
  *   dots      of the last entry of each actor that a trim has removed; omitted if the count above is 0
  *   count     of the entries that the receiver lacks, and for each of them, in ascending order:
  *     id      time, actor, and the dot as its distance below `top`, the sender's version vector
@@ -33,7 +33,7 @@ import { OLDEST_PROTOCOL, SENT_CHUNKS } from '../../base/protocol-version.js';
 import { addObject, cellObject } from '../memory/cell-object.js';
 import { readDot, writeActor, writeDot } from '../merge/chain-codec.js';
 import type { StateParts, WireContext } from '../crdt.js';
-import { hasWrites, isGhost, readMarks, writeLastWrites, writeMarks } from '../merge/deletion-marks.js';
+import { hasWrites, isGhost, readMarks, writeLastWrites, writeMarks, presentWriters } from '../merge/deletion-marks.js';
 import type { Entries } from './log-entries.js';
 import { compareIds, type Entry, type Id, ENTRY_OVERHEAD, sizeOf, writeValueOf } from './log-entry.js';
 import { EntryDecoder, MIN_ENTRY_BYTES, readId, STORED } from './entry-decoder.js';
@@ -41,9 +41,8 @@ import { ChunkPool } from '../memory/chunk-pool.js';
 import { joinDotsInto } from '../merge/chain.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { VersionVector } from '../version-vector.js';
-import { RAISED, capIn, emptyLog, type LogState, type Trim, trimOf } from './log-state.js';
+import { RAISED, capIn, emptyLog, type LogState, type Trim, trimOf, PROBE_TIME } from './log-state.js';
 import { type Retraction, withRetractions } from './log-retractions.js';
-import { presentWriters } from './idle-writers.js';
 import {
   type ByActor,
   NO_ACTORS,
@@ -104,15 +103,17 @@ function writeUpToEntries(
   receiverHas: VersionVector | undefined,
 ): LogState | undefined {
   const stored = cellObject<LogState>(slots, head);
-  const listed = presentWriters(slots, head, stored, receiverHas);
+  const listed = presentWriters(slots, head, receiverHas);
   writeMarks(slots, head, w, top, listed);
   if (isGhost(slots, head)) return undefined;
   const state = stored ?? emptyLog(slots);
   const { caps, lift, trims, droppedByCap } = state;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot))
     if (hasWrites(slots, slot)) w.uint(numberOf(caps, slots.actor(slot)) || MAX_LOG_CAP);
   w.uint(lift);
   const lacking = trims.filter(({ dots }) => receiverHas === undefined || !areCovered(dots, receiverHas));
+  const probe = state.probes?.shared;
+  if (probe !== undefined && probe.n > (receiverHas?.get(probe.actor) ?? 0)) lacking.push(probe);
   const retractions = state.retractions.filter(({ actor, dot }) => dot > (receiverHas?.get(actor) ?? 0));
   w.uint(lacking.length + retractions.length);
   const isNeeded = (actor: number, dot: number): boolean =>
@@ -166,9 +167,10 @@ function readRemovals(slots: Slots, state: LogState, r: Reader, context: WireCon
       retractions.push({ id, actor, dot: readDot(r, actor, context) });
     }
   }
-  state.trims = trims;
   if (retractions.length > 0) state.retractions = withRetractions(slots, [], retractions);
   if (trims.length > 0) state.droppedByCap = readDots(r, context);
+  if (trims.at(-1)?.time === PROBE_TIME) state.probes = { own: undefined, shared: trims.at(-1) };
+  state.trims = trims;
 }
 
 function readDots(r: Reader, context: WireContext): ByActor {

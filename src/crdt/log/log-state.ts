@@ -15,7 +15,6 @@ import { Entries } from './log-entries.js';
 import { compareIds, type Entry, type Id } from './log-entry.js';
 import { RELEASE } from '../memory/cell-object.js';
 import { NO_SLOT, type Slots, CELL } from '../memory/slots.js';
-import type { VersionVector } from '../version-vector.js';
 import { isRetracted, NO_RETRACTIONS, type Retraction, withRetractions } from './log-retractions.js';
 import {
   type ByActor,
@@ -26,6 +25,8 @@ import {
   raiseNumber,
   setNumber,
   joinNumbers,
+  countActors,
+  filterActors,
 } from './by-actor.js';
 
 /** Removes each entry that meets two conditions: it is below the trim's id, and `dots` cover its dot. */
@@ -37,13 +38,18 @@ export interface Trim extends Id {
   dots: ByActor;
 }
 
-/** Local to a replica. Only logs with many writers have it (idle-writers.ts). */
-interface WriterHistory {
-  /** The log's dots when a slot last became empty. They cover the write that emptied it. */
-  readonly emptiedAt: VersionVector;
-  /** The log's dots at an earlier append of `actor`. */
-  readonly probe?: { readonly actor: number; readonly dots: VersionVector } | undefined;
+/**
+ * Only logs with many writers have probes (idle-writers.ts). A probe is immutable, and has the form of a trim that removes
+ * nothing: PROBE_TIME, the dot of its append, and the writes that this had seen. So earlier releases accept it.
+ */
+interface Probes {
+  /** Local to a process. */
+  own: Trim | undefined;
+  /** Replicated and stored, for logs whose writers end before they have turned them over. */
+  shared: Trim | undefined;
 }
+
+export const PROBE_TIME: number = -Number.MAX_VALUE;
 
 export interface LogState {
   /** The cap that each actor's last write declared; ignored once that is cleared. Immutable, because logs share it. */
@@ -68,7 +74,7 @@ export interface LogState {
   droppedByCap: ByActor;
   /** The sequence number of the entry that became visible last. It is local, and not replicated. */
   lastArrival: number;
-  history: WriterHistory | undefined;
+  probes: Probes | undefined;
   readonly [RELEASE]: (this: LogState) => void;
 }
 
@@ -83,7 +89,7 @@ export function emptyLog(slots: Slots, caps: ByActor = NO_ACTORS): LogState {
     lift: 0,
     droppedByCap: NO_ACTORS,
     lastArrival: 0,
-    history: undefined,
+    probes: undefined,
     [RELEASE]: releaseEntries,
   };
 }
@@ -112,7 +118,7 @@ export const RAISED: number = MAX_LOG_CAP;
 export function declaredCap(slots: Slots, head: number, { caps }: LogState): number {
   let smallest = MAX_LOG_CAP;
   let largest = 0;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const cap = hasWrites(slots, slot) ? numberOf(caps, slots.actor(slot)) : 0;
     if (cap === 0) continue;
     smallest = Math.min(smallest, cap);
@@ -143,19 +149,22 @@ export function trimTo(slots: Slots, head: number, state: LogState, n: number): 
   // Usually the log has a single trim, which the new trim subsumes. Update it in place, to save an allocation in each
   // append to a full log.
   if (only !== undefined && compareIds(slots, only, below) <= 0)
-    moveTrim(only, below, withDotsOf(slots, head, only.dots));
-  else addTrim(slots, state, trimOf(below, withDotsOf(slots, head, NO_ACTORS)));
+    moveTrim(only, below, activeDots(slots, head, only.dots));
+  else addTrim(slots, head, state, trimOf(below, activeDots(slots, head, NO_ACTORS)));
   forgetTrimmedRetractions(slots, state);
 }
 
-function withDotsOf(slots: Slots, head: number, known: ByActor): ByActor {
-  let dots = known;
-  for (let slot = head; slot !== NO_SLOT;) {
-    const { actor, dot, next } = slots.load(slot);
-    if (actor !== CELL) dots = raiseNumber(dots, actor, dot);
-    slot = next;
+/** The last dots of the active actors; the others have no entries. @param reused earlier dots, which it may change */
+export function activeDots(slots: Slots, head: number, reused: ByActor): ByActor {
+  let dots = reused;
+  let count = 0;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
+    const { actor, dot } = slots.load(slot);
+    if (actor === CELL || dot === 0) continue;
+    dots = raiseNumber(dots, actor, dot);
+    count++;
   }
-  return dots;
+  return countActors(dots) > count ? activeDots(slots, head, NO_ACTORS) : dots;
 }
 
 export function trimOf({ time, actor, n }: Id, dots: ByActor): Trim {
@@ -170,11 +179,11 @@ function moveTrim(trim: Trim, { time, actor, n }: Id, dots: ByActor): void {
 }
 
 /** Applies a trim from another replica, and stores it so that it is forwarded to peers. */
-export function applyTrim(slots: Slots, state: LogState, trim: Trim): void {
+export function applyTrim(slots: Slots, head: number, state: LogState, trim: Trim): void {
   if (state.trims.some((known) => subsumes(slots, known, trim))) return;
   const only = state.trims.length === 1 ? state.trims[0] : undefined;
   if (only !== undefined && subsumes(slots, trim, only)) moveTrim(only, trim, joinNumbers(only.dots, trim.dots));
-  else addTrim(slots, state, copyTrim(trim));
+  else addTrim(slots, head, state, copyTrim(trim));
   removeTrimmed(slots, state, trim);
   forgetTrimmedRetractions(slots, state);
 }
@@ -190,6 +199,9 @@ export function applyRetractions(
   if (added.length === 0) return;
   state.retractions = withRetractions(slots, state.retractions, added);
   for (const { id } of added) state.entries.remove(slots, id);
+  // The cap would never drop a retracted probe.
+  const probe = state.probes?.shared;
+  if (added.some(({ id }) => id.actor === probe?.actor && id.n === probe.n)) state.probes = undefined;
 }
 
 /** Whether a known clear, trim or retraction covers the entry. */
@@ -210,9 +222,13 @@ export function removeTrimmed(slots: Slots, { entries }: LogState, trim: Trim): 
   entries.removeUpTo(slots, trim, (actor) => numberOf(trim.dots, actor));
 }
 
-function addTrim(slots: Slots, state: LogState, trim: Trim): void {
+function addTrim(slots: Slots, head: number, state: LogState, trim: Trim): void {
   const trims = [trim];
-  for (const known of state.trims) if (!subsumes(slots, trim, known)) trims.push(known);
+  // A trim omits settled actors, whose entries are cleared.
+  const isCovered = (actor: number, dot: number): boolean =>
+    dot <= numberOf(trim.dots, actor) || dot <= markOf(slots, head, actor);
+  for (const known of state.trims)
+    if (compareIds(slots, trim, known) < 0 || !everyActor(known.dots, isCovered)) trims.push(known);
   state.trims = trims.length > 1 ? trims.slice() : trims;
 }
 
@@ -242,6 +258,13 @@ export function removeCleared(slots: Slots, head: number, state: LogState): void
   state.entries.removeUpTo(slots, /* below */ undefined, (actor) => markOf(slots, head, actor));
   state.trims = state.trims.filter((trim) => !isObsolete(slots, head, trim));
   state.retractions = state.retractions.filter(({ id }) => id.n > markOf(slots, head, id.actor));
+  forgetClearedActors(slots, head, state);
+}
+
+export function forgetClearedActors(slots: Slots, head: number, state: LogState): void {
+  const isWriter = (actor: number): boolean => hasWrites(slots, slots.find(head, actor));
+  state.caps = shared(filterActors(state.caps, isWriter));
+  state.droppedByCap = filterActors(state.droppedByCap, isWriter);
 }
 
 /** A copy that later changes of the state do not affect. */
@@ -250,6 +273,7 @@ export function copyState(state: LogState): LogState {
     ...state,
     entries: state.entries.copy(),
     trims: state.trims.map(copyTrim),
+    probes: state.probes && { ...state.probes },
     droppedByCap: copyOf(state.droppedByCap),
   };
 }

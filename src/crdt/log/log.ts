@@ -53,6 +53,7 @@ import {
   recordWrite,
   type MergeSide,
   recordChange,
+  presentWriters,
 } from '../merge/deletion-marks.js';
 import { canonical, canonicalInSteps, canonicalVersion, divide, read, weigh, write } from './log-codec.js';
 import type { Entries } from './log-entries.js';
@@ -75,7 +76,7 @@ import {
 } from './log-state.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
-import { noteMerge, presentWriters, retireIdleWriters } from './idle-writers.js';
+import { mergeProbe, retireIdleWriters } from './idle-writers.js';
 import { type ByActor, NO_ACTORS, everyActor, forEachActor, numberOf, joinNumbers } from './by-actor.js';
 
 export type { Entry };
@@ -135,7 +136,7 @@ export function append(
   const entry = newEntry({ time: time + lift, actor, n: dot }, lift, state.lastArrival + 1, value);
   state.lastArrival = state.entries.addAll(slots, [entry], state.lastArrival);
   const kept = keepsHidden ? MAX_COPIES * cap : cap;
-  if (state.entries.length > kept) retireIdleWriters(slots, newHead, state, actor);
+  if (state.entries.length > kept) retireIdleWriters(slots, newHead, state, actor, dot);
   trimTo(slots, newHead, state, kept);
   return newHead;
 }
@@ -217,7 +218,7 @@ export function hasMissedEntries(slots: Slots, head: number, covered: VersionVec
 
 /** The actors of the log, without those that a replica with the writes `known` has retired. Undefined means all. */
 export function writersOf(slots: Slots, head: number, known: VersionVector): ReadonlySet<number> | undefined {
-  return presentWriters(slots, head, cellObject<LogState>(slots, head), known);
+  return presentWriters(slots, head, known);
 }
 
 /** By actor: the last dot among its entries that the cap has dropped. Valid until the log changes. */
@@ -238,7 +239,6 @@ function merge(local: MergeSide, other: MergeSide): number {
   let head = mergeMarks(local, other, 'seen writes', () => (wasCleared = true));
   if (isGhost(slots, head)) return head;
   if (mine !== undefined && wasCleared) removeCleared(slots, head, mine);
-  if (mine !== undefined) noteMerge(slots, head, mine, other, wasCleared);
   if (theirs === undefined) return head;
   if (mine === undefined) {
     mine = emptyLog(slots, theirs.caps);
@@ -246,7 +246,8 @@ function merge(local: MergeSide, other: MergeSide): number {
   }
   mine.lift = Math.max(mine.lift, theirs.lift);
   // A trim is obsolete once a clear has removed all entries that it covers.
-  for (const trim of theirs.trims) if (!isObsolete(slots, head, trim)) applyTrim(slots, mine, trim);
+  for (const trim of theirs.trims) if (!isObsolete(slots, head, trim)) applyTrim(slots, head, mine, trim);
+  mergeProbe(mine, theirs.probes?.shared);
   mine.droppedByCap = joinNumbers(mine.droppedByCap, theirs.droppedByCap);
   if (theirs.retractions.length > 0) applyRetractions(slots, head, mine, theirs.retractions);
   // If the sender has a lower mark for any actor, it has missed a clear, and may have sent cleared entries. `caps`

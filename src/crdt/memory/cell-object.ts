@@ -73,9 +73,10 @@ export function writeMods(
   if (listed === undefined)
     for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.actor(slot) !== CELL) count++;
   w.uint(count);
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; count > 0; slot = slots.next(slot)) {
     const actor = slots.actor(slot);
     if (actor === CELL || listed?.has(actor) === false) continue;
+    count--;
     w.uint(actor);
     writeDot(w, actor, slots.dot(slot), top);
     writeMore?.(slot);

@@ -56,6 +56,8 @@ import {
   wordIndex,
   RECORD_WORDS,
 } from './slot-layout.js';
+import { ChainIndex } from './chain-index.js';
+import { type Tail, TailTable } from './tail-table.js';
 
 /** The end of a chain, the head of an empty state, and the result of a search that finds no slot. */
 export const NO_SLOT: number = 0;
@@ -87,6 +89,8 @@ const FIRST_SEGMENT_BYTES = 64 * SLOT_BYTES;
 const KIND_BITS = 16;
 const KIND_MASK = 0xffff;
 const TWO_32 = 2 ** 32;
+/** A search that passes this many slots continues in the index. */
+const LONG_SEARCH = 24;
 
 /** The result of `soleBlock` if there is no reference to a block of the arena (byte-arena.ts). */
 export const NO_BLOCK: number = 0;
@@ -152,6 +156,9 @@ export class Slots {
   readonly chunks: ChunkPool;
   readonly objects: ObjectPool = new ObjectPool();
   readonly pairs: PairPool = new PairPool();
+  /** @internal */
+  readonly tails: TailTable = new TailTable();
+  readonly #index = new ChainIndex(this);
   /** A cache of the values that were written or read last, in decoded form. */
   readonly #recents = new RecentValues();
   /**
@@ -206,6 +213,7 @@ export class Slots {
    */
   pushHome(head: number, actor: number, dot: number, value: number): number {
     if (head === NO_SLOT || head !== this.home) return this.push(head, actor, dot, value);
+    this.#index.noteChange(head);
     const moved = this.#allocateSlot();
     this.#write(moved, this.actor(head), this.dot(head), this.value(head), this.next(head));
     this.#write(head, actor, dot, value, moved);
@@ -218,7 +226,7 @@ export class Slots {
    */
   insert(head: number, actor: number, dot: number, value: number): number {
     if (head === NO_SLOT) return this.push(NO_SLOT, actor, dot, value);
-    this.#setNext(head, this.push(this.next(head), actor, dot, value));
+    this.link(head, this.push(this.next(head), actor, dot, value));
     return head;
   }
 
@@ -251,6 +259,7 @@ export class Slots {
   }
 
   setValue(slot: number, value: number): void {
+    if (this.tails.has(slot) && value !== this.value(slot)) this.tails.dissolve(slot);
     this.#valuesOf(slot)[this.#at] = value;
   }
 
@@ -261,6 +270,7 @@ export class Slots {
   }
 
   setDot(slot: number, dot: number): void {
+    if (this.tails.has(slot) && dot !== this.dot(slot)) this.tails.dissolve(slot);
     const words = this.#wordsOf(slot);
     const at = this.#at;
     words[at + DOT] = dot | 0;
@@ -274,6 +284,34 @@ export class Slots {
 
   next(slot: number): number {
     return this.#wordsOf(slot)[this.#at + NEXT] as number;
+  }
+
+  /** @internal Like `next`, but ends before the tail (merge/tails.ts). */
+  nextActive(slot: number): number {
+    const next = this.next(slot);
+    return this.tails.has(next) ? NO_SLOT : next;
+  }
+
+  /** @internal */
+  tailOf(head: number): Tail | undefined {
+    if (this.tails.size === 0) return undefined;
+    for (let slot = head; slot !== NO_SLOT; slot = this.next(slot))
+      if (this.tails.has(slot)) return this.tails.of(slot);
+    return undefined;
+  }
+
+  /** @internal Exchanges the contents of two active slots of a chain. */
+  swap(a: number, b: number): void {
+    const [one, other] = [{ ...this.load(a) }, { ...this.load(b) }];
+    this.#index.clear();
+    this.#write(a, other.actor, other.dot, other.value, one.next);
+    this.#write(b, one.actor, one.dot, one.value, other.next);
+  }
+
+  /** @internal Reorders a chain. The caller keeps its tail at the end. */
+  link(slot: number, next: number): void {
+    this.#index.noteChange(slot);
+    this.#wordsOf(slot)[this.#at + NEXT] = next;
   }
 
   /**
@@ -365,17 +403,22 @@ export class Slots {
   /** The slot of an actor and kind (see `actor`) in a chain, or NO_SLOT. */
   find(head: number, actor: number): number {
     let slot = head;
-    while (slot !== NO_SLOT && this.actor(slot) !== actor) slot = this.next(slot);
+    for (let passed = 0; slot !== NO_SLOT && this.actor(slot) !== actor; passed++) {
+      if (this.tails.has(slot)) return this.tails.of(slot).find(actor);
+      if (passed === LONG_SEARCH) return this.#index.find(slot, actor);
+      slot = this.next(slot);
+    }
     return slot;
   }
 
   /** Removes one slot from its chain. Returns the new head. */
   remove(head: number, slot: number): number {
+    this.tails.dissolve(this.tailOf(head)?.first ?? NO_SLOT);
     const next = this.next(slot);
     if (slot !== head) {
       let previous = head;
       while (this.next(previous) !== slot) previous = this.next(previous);
-      this.#setNext(previous, next);
+      this.link(previous, next);
     }
     this.#freeSlot(slot);
     return slot === head ? next : head;
@@ -498,6 +541,8 @@ export class Slots {
   clear(): void {
     this.#firstNeverUsed = 1;
     this.#firstFree = NO_SLOT;
+    assert(this.tails.size === 0, 'only the states of cells have tails');
+    this.#index.clear();
     this.pairs.clear();
     this.objects.clear();
     this.arena.clear();
@@ -595,10 +640,6 @@ export class Slots {
     this.#valuesOf(slot)[this.#at] = value;
   }
 
-  #setNext(slot: number, next: number): void {
-    this.#wordsOf(slot)[this.#at + NEXT] = next;
-  }
-
   /** Allocates a slot from the pool. */
   #allocateSlot(): number {
     const free = this.#firstFree;
@@ -612,11 +653,12 @@ export class Slots {
 
   /** Marks a home slot as vacant, or puts a pool slot on the free list. */
   #freeSlot(slot: number): void {
+    this.tails.dissolve(slot);
     if (slot >= HOME) {
-      this.#setNext(slot, VACANT);
+      this.link(slot, VACANT);
       return;
     }
-    this.#setNext(slot, this.#firstFree);
+    this.link(slot, this.#firstFree);
     this.#firstFree = slot;
   }
 

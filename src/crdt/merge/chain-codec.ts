@@ -26,6 +26,7 @@ import { hasFlag, withFlag, withoutFlag } from '../../base/flagged-number.js';
 import type { WireContext } from '../crdt.js';
 import { actorOfKind, baseKindOf, CELL, isActorKind, isBaseKind, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
+import { endOfChanges } from './tails.js';
 
 /** `readChain` marks a whole state, as opposed to a delta, by prepending a slot of the kind CELL with this value. */
 export const IS_WHOLE = 1;
@@ -57,12 +58,14 @@ export function writeChain(
       return w.int(value);
     }
   }
-  const isWhole = since === undefined || mayLackReset(slots, head, top, since);
+  const known = endOfChanges(slots, head, since);
+  const isWhole = since === undefined || mayLackReset(slots, head, known, top, since);
+  const end = isWhole ? NO_SLOT : known;
   let count = 0;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+  for (let slot = head; slot !== end; slot = slots.next(slot))
     if (isWhole || hasChangedSince(slots, head, slot, top, since)) count++;
   w.uint(withFlag(count, isWhole));
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+  for (let slot = head; slot !== end; slot = slots.next(slot))
     if (isWhole || hasChangedSince(slots, head, slot, top, since)) writeSlot(slots, slot, w, top);
 }
 
@@ -83,8 +86,8 @@ export function writeSlot(slots: Slots, slot: number, w: Writer, top: VersionVec
  *   - After a reset, the counter's slots were garbage-collected. `us` then increments it with its dot 12, and gets a
  *     new BASE slot just below, at 11. A receiver with us:11 may still have the old slots, so the test uses `>=`.
  */
-function mayLackReset(slots: Slots, head: number, top: VersionVector, since: VersionVector): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+function mayLackReset(slots: Slots, head: number, end: number, top: VersionVector, since: VersionVector): boolean {
+  for (let slot = head; slot !== end; slot = slots.next(slot)) {
     const kind = slots.actor(slot);
     if (
       isBaseKind(kind) &&
@@ -140,6 +143,16 @@ export function isSentWhole(slots: Slots, head: number): boolean {
 /** Errors: MALFORMED_MESSAGE if the chain that is being decoded already has a slot of this actor and kind. */
 export function checkNewInChain(slots: Slots, head: number, kind: number): void {
   if (slots.find(head, kind) !== NO_SLOT) throw new MerganserError('MALFORMED_MESSAGE', 'duplicate actor in a cell');
+}
+
+/** Announces the output of `Crdt.writeBrief`, before a count of actors, which is never so large. */
+export const BRIEF: number = 2 ** 16;
+
+export function skipsBrief(r: Reader): boolean {
+  const start = r.position;
+  if (r.uint() === BRIEF) return true;
+  r.position = start;
+  return false;
 }
 
 /** Encodes a dot as its distance below the actor's entry in `top`, so that a recent dot takes few bytes. */

@@ -11,7 +11,9 @@ import { VersionVector } from '../version-vector.js';
 
 /** Whether the chain has a dot that `context` does not cover, and so must be sent to a replica with that context. */
 export function hasDotsBeyond(slots: Slots, head: number, context: VersionVector): boolean {
+  const tail = slots.tailOf(head);
   for (let slot = head; slot !== NO_SLOT;) {
+    if (slot === tail?.first && tail.isKnownTo(context)) return false;
     const { actor, dot, next } = slots.load(slot);
     if (isActorKind(actor) && dot > context.get(actor)) return true;
     slot = next;
@@ -42,16 +44,6 @@ export function dotsOf(slots: Slots, head: number): VersionVector {
   const dots = new VersionVector();
   joinDotsInto(slots, head, dots);
   return dots;
-}
-
-/** To list this many actors in each delta costs less than to track which of them it may omit. */
-export const FEW_WRITERS = 4;
-
-export function hasManyWriters(slots: Slots, head: number): boolean {
-  let count = 0;
-  for (let slot = head; slot !== NO_SLOT && count <= FEW_WRITERS; slot = slots.next(slot))
-    if (isActorKind(slots.actor(slot))) count++;
-  return count > FEW_WRITERS;
 }
 
 /**
@@ -111,10 +103,14 @@ function copySlot(slots: Slots, slot: number, to: Slots, next: number, valueFor?
 
 /** The actors of a chain, sorted by name. */
 export function actorsInOrder(slots: Slots, head: number): number[] {
+  return actorsFrom(slots, head).sort((a, b) => slots.actors.compare(a, b));
+}
+
+export function actorsFrom(slots: Slots, head: number): number[] {
   const actors: number[] = [];
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const actor = slots.actor(slot);
     if (isActorKind(actor)) actors.push(actor);
   }
-  return actors.sort((a, b) => slots.actors.compare(a, b));
+  return actors;
 }

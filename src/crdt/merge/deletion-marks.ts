@@ -16,7 +16,7 @@
  * A cell with only empty slots is therefore a *ghost*, a tombstone that may be dropped. Dropping it changes no later
  * merge, whichever replicas still have it, and whichever writes arrive late.
  *
- * Invariant: the mark is the `value` of the slot. Every message, even a delta, has all slots that are not empty.
+ * Invariant: the mark is the `value` of the slot. Even a delta has all slots that are not empty, unless it is brief.
  * Encoding: count, then for each slot its actor, the distance of its dot below `top` (the sender's version vector), and
  * the distance of its mark below the dot.
  * Source: causal contexts in place of tombstones (Almeida, Shoker, Baquero, JPDC 2018).
@@ -29,6 +29,7 @@ import { checkNewInChain, readDot, writeActor } from './chain-codec.js';
 import type { Crdt, WireContext } from '../crdt.js';
 import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
 import { VersionVector } from '../version-vector.js';
+import { activeActors, knownTail, ofTail } from './tails.js';
 
 /** An encoded slot takes at least one byte each for its actor, its dot and its mark. */
 const MIN_SLOT_BYTES = 3;
@@ -79,11 +80,28 @@ export function isGhost(slots: Slots, head: number): boolean {
   return true;
 }
 
+function hasEmptyTail(slots: Slots, head: number): boolean {
+  return ofTail(slots, head, isGhost) === true;
+}
+
+/** The actors that a delta must list, because an empty slot means the same as a missing one. Undefined means all. */
+export function presentWriters(
+  slots: Slots,
+  head: number,
+  since: VersionVector | undefined,
+): ReadonlySet<number> | undefined {
+  return hasEmptyTail(slots, head) && knownTail(slots, head, since) !== undefined
+    ? activeActors(slots, head)
+    : undefined;
+}
+
 /** The slots of one side of a merge, and the version vector of its replica. */
 export interface MergeSide {
   readonly slots: Slots;
   readonly head: number;
   readonly context: VersionVector;
+  /** Whether a missing slot tells nothing (`Crdt.writeBrief`). */
+  readonly isBrief?: boolean;
 }
 
 /**
@@ -105,13 +123,19 @@ export function mergeMarks(
     slots.setValue(slot, scope === 'whole run' ? lastDot : Math.min(mark, lastDot));
   };
   // First, apply the other side's deletions to the local writes.
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
-    if (!hasWrites(slots, slot)) continue;
+  const applyDeletion = (slot: number): void => {
+    if (!hasWrites(slots, slot)) return;
     const actor = slots.actor(slot);
     const theirMark = knownMark(other.slots, other.slots.find(other.head, actor), other.context.get(actor));
-    if (theirMark <= slots.value(slot)) continue;
+    if (theirMark <= slots.value(slot)) return;
     raiseMark(slot, theirMark);
     onDeleted(actor);
+  };
+  if (other.isBrief === true)
+    for (const actor of activeActors(other.slots, other.head)) applyDeletion(slots.find(head, actor));
+  else {
+    const end = (hasEmptyTail(slots, head) ? slots.tailOf(head)?.first : undefined) ?? NO_SLOT;
+    for (let slot = head; slot !== end; slot = slots.next(slot)) applyDeletion(slot);
   }
   // Then adopt the slots in which the other side has a later dot.
   let newHead = head;
@@ -191,10 +215,11 @@ export function writeLastWrites(slots: Slots, head: number, w: Writer): void {
 export function objectWithMarks<T>(
   copy: (object: T) => T,
   merge: (local: MergeSide, other: MergeSide) => number,
-): ReturnType<typeof objectInCell> & Pick<Crdt, 'hasGhosts' | 'merge'> {
+): ReturnType<typeof objectInCell> & Pick<Crdt, 'hasGhosts' | 'merge' | 'canSettle'> {
   return {
     ...objectInCell(copy),
     hasGhosts: true,
+    canSettle: (slots, _head, slot) => !hasWrites(slots, slot),
     isGhost,
     merge: (slots, head, context, otherSlots, otherHead, otherContext) =>
       merge({ slots, head, context }, { slots: otherSlots, head: otherHead, context: otherContext }),

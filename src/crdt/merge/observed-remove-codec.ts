@@ -27,6 +27,7 @@ import type { Crdt, WireContext } from '../crdt.js';
 import { cloneEntries, type EntryStorage, NUMBERS, OBJECTS, observedRemove, REMOVED } from './observed-remove.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
+import { endOfChanges } from './tails.js';
 
 /** An encoded slot has at least its actor and its dot. */
 const MIN_SLOT_BYTES = 2;
@@ -59,12 +60,17 @@ type CommonParts =
   | 'clone'
   | 'free';
 
+/** A tail has no entries, so searches for entries end before it. */
+const REMOVED_SETTLE: Pick<Crdt, 'canSettle'> = { canSettle: (slots, _head, slot) => slots.value(slot) === REMOVED };
+
 /** The `Crdt` functions for a type that stores a plain number in each slot. */
 export const STATE_WITH_NUMBERS: Pick<Crdt, CommonParts> = {
   ...observedRemove(NUMBERS),
+  ...REMOVED_SETTLE,
   write(slots, head, w, top, since) {
-    w.uint(withFlag(countSent(slots, head, since), /* isWhole */ true));
-    for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    const end = endOfChanges(slots, head, since);
+    w.uint(withFlag(countSent(slots, head, end, since), /* isWhole */ true));
+    for (let slot = head; slot !== end; slot = slots.next(slot))
       if (isSent(slots, slot, since)) writeSlot(slots, slot, w, top);
   },
   read: (slots, r, context) => readChain(slots, r, context, /* hasBases */ false),
@@ -93,9 +99,11 @@ export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
   const { storage } = codec;
   return {
     ...observedRemove(storage),
+    ...REMOVED_SETTLE,
     write(slots, head, w, top, since) {
-      w.uint(countSent(slots, head, since));
-      for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+      const end = endOfChanges(slots, head, since);
+      w.uint(countSent(slots, head, end, since));
+      for (let slot = head; slot !== end; slot = slots.next(slot)) {
         if (!isSent(slots, slot, since)) continue;
         const { actor, dot, value } = slots.load(slot);
         w.uint(withFlag(actor, value !== REMOVED));
@@ -122,9 +130,9 @@ function isSent(slots: Slots, slot: number, since: VersionVector | undefined): b
   return since === undefined || slots.value(slot) !== REMOVED || slots.dot(slot) > since.get(slots.actor(slot));
 }
 
-function countSent(slots: Slots, head: number, since: VersionVector | undefined): number {
+function countSent(slots: Slots, head: number, end: number, since: VersionVector | undefined): number {
   let count = 0;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (isSent(slots, slot, since)) count++;
+  for (let slot = head; slot !== end; slot = slots.next(slot)) if (isSent(slots, slot, since)) count++;
   return count;
 }
 

@@ -73,7 +73,7 @@ function copyEntry(slots: Slots, from: Slots, value: number, storage: EntryStora
 
 /** Whether any entry is live. */
 export function anyLive(slots: Slots, head: number): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (slots.value(slot) !== REMOVED && isActorKind(slots.actor(slot))) return true;
   }
   return false;
@@ -98,7 +98,7 @@ export function overwrite(
     if (previous !== REMOVED) storage.release(slots, previous);
     return head;
   }
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot))
     if (slots.actor(slot) !== CELL) removeEntry(slots, slot, storage);
   return replaceOwn(slots, head, actor, dot, value, storage);
 }
@@ -196,7 +196,7 @@ export function forgetDots(
   otherSlots: Slots = slots,
   otherHead: number = NO_SLOT,
 ): void {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const { actor, dot, value } = slots.load(slot);
     if (actor === CELL || value === REMOVED) continue;
     const isSeenThere = dot <= otherContext.get(actor);

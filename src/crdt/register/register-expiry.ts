@@ -35,7 +35,7 @@ import {
 } from './register-writes.js';
 import { NO_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
-import { type Storable } from '../../base/value.js';
+import type { Storable } from '../../base/value.js';
 
 /** The expiry time of a register that has only orphans. It is long past, so the store removes them. */
 export const ORPHANED: number = 1;
@@ -156,7 +156,7 @@ export function expiryTime(slots: Slots, head: number): number {
  * still exist elsewhere.
  */
 export function hasLastingTouch(slots: Slots, head: number): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot))
     if (touchOf(slots, slot) !== undefined && !headerOf(slots, slot).isCached) return true;
   return false;
 }
@@ -171,7 +171,7 @@ export function touchedInVain(
 ): number[] | undefined {
   if (!slots.mayHaveTouches) return undefined;
   let actors: number[] | undefined;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const actor = slots.actor(slot);
     const seen = otherContext.get(actor);
     if (slots.dot(slot) <= seen || runOf(slots, slot) !== undefined) continue;

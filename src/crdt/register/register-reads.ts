@@ -229,7 +229,7 @@ function onlyWrite(slots: Slots, head: number): number {
 /** The slow path of `onlyWrite`, which also handles several slots and cached writes. */
 function searchOnlyWrite(slots: Slots, head: number): number {
   let only = NO_SLOT;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (slots.value(slot) === REMOVED) continue;
     if (only !== NO_SLOT || !hasValue(slots, slot)) return NO_BLOCK;
     only = slot;
@@ -244,7 +244,7 @@ function searchOnlyWrite(slots: Slots, head: number): number {
 function concurrentWrites(slots: Slots, head: number): number[] {
   const writes: number[] = [];
   if (!showsValue(slots, head)) return writes;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (hasValue(slots, slot)) writes.push(slot);
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) if (hasValue(slots, slot)) writes.push(slot);
   writes.sort((a, b) => (isLater(slots, a, b) ? -1 : 1));
   const isPartOf = (slot: number, other: number): boolean => {
     const header = headerOf(slots, slot);

@@ -24,7 +24,7 @@ import { headerOf, runOf, storeWrite } from './register-writes.js';
 /** Like `overwrite`, but concurrent increments survive. @param stored the actor's new write, or REMOVED */
 export function takeAll(slots: Slots, head: number, actor: number, dot: number, stored: () => number): number {
   if (!hasRuns(slots, head)) return overwrite(slots, head, actor, dot, stored(), BYTES);
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const run = slots.actor(slot) === actor ? undefined : runOf(slots, slot);
     if (run === undefined) removeEntry(slots, slot, BYTES);
     else if (!isSpent(run)) {
@@ -38,7 +38,8 @@ export function takeAll(slots: Slots, head: number, actor: number, dot: number, 
 
 export function hasRuns(slots: Slots, head: number): boolean {
   if (!slots.mayHaveRuns) return false;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (runOf(slots, slot) !== undefined) return true;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot))
+    if (runOf(slots, slot) !== undefined) return true;
   return false;
 }
 
@@ -65,7 +66,7 @@ export function remaindersOf(
 ): Remainder[] | undefined {
   if (!slots.mayHaveRuns) return undefined;
   let remainders: Remainder[] | undefined;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const run = runOf(slots, slot);
     if (run === undefined) continue;
     const actor = slots.actor(slot);

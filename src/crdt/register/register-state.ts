@@ -69,14 +69,14 @@ function removeEntries(slots: Slots, head: number, actors: readonly number[] | u
 /** Whether the register has a value, and all its concurrent writes were made as cache entries. */
 function isEvictable(slots: Slots, head: number): boolean {
   if (!hasAnyValue(slots, head)) return false;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot))
     if (slots.value(slot) !== REMOVED && !headerOf(slots, slot).isCached) return false;
   return true;
 }
 
 /** Frees all values. Each slot keeps the time of its write, so the same write still wins. */
 function evict(slots: Slots, head: number): void {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (!hasEntry(slots, slot)) continue;
     const { time } = headerOf(slots, slot);
     slots.release(slots.value(slot));

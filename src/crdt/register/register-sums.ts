@@ -45,7 +45,7 @@ import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { type Counted, NO_VALUE, type Run, unlessEmpty } from './register-extension.js';
 import { withEdits } from './register-bits.js';
 import { addsUp, continuation, countsFor } from './register-lineage.js';
-import { type WriteHeader } from './register-codec.js';
+import type { WriteHeader } from './register-codec.js';
 import { FIXED_ONE, formatFixed, parseFixed } from '../../base/fixed-point.js';
 import { valueDotOf } from './register-expiry.js';
 import { takeAll } from './register-runs.js';
@@ -181,7 +181,7 @@ export function withSums(
   let sum: ExactSum = 0;
   let decimal: bigint | undefined;
 
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (!hasValue(slots, slot)) continue;
     const header = headerOf(slots, slot);
     if (!countsFor(slots, head, header, write)) continue;
@@ -205,7 +205,7 @@ export function withSums(
 /** The latest written number that counts for a write, and that no deletion has taken. */
 function heldNumber(slots: Slots, head: number, write: WriteHeader): number | string | undefined {
   let latest = NO_SLOT;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (!hasValue(slots, slot)) continue;
     const header = headerOf(slots, slot);
     if (!holdsWrite(header) || header.extension?.edits !== undefined || !countsFor(slots, head, header, write))
@@ -233,7 +233,7 @@ export function plusDecimal(written: number | string, sum: bigint): number | str
 
 /** Whether the value of a write may differ from the one that was written. */
 export function isIncremented(slots: Slots, head: number, write: WriteHeader): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (!hasValue(slots, slot)) continue;
     const { time, added, isCopy, extension } = headerOf(slots, slot);
     if (
@@ -286,7 +286,7 @@ export function overwriteDotOf(slots: Slots, head: number, actor: number): numbe
 export function hidesOtherIncrements(slots: Slots, head: number, actor: number): boolean {
   const shown = headerOf(slots, shownSlot(slots, head));
   let hidesAny = false;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (slots.actor(slot) === actor || !hasValue(slots, slot) || runOf(slots, slot) === undefined) continue;
     if (countsFor(slots, head, headerOf(slots, slot), shown)) return false;
     hidesAny = true;

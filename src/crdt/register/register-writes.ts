@@ -140,7 +140,7 @@ export function holdsWrite({ extension }: WriteHeader): boolean {
 /** Whether only increments remain of a write. They then count like those of an initial write of 0. */
 export function isTaken(slots: Slots, head: number, write: WriteHeader): boolean {
   if (holdsWrite(write)) return false;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const header = hasValue(slots, slot) ? headerOf(slots, slot) : undefined;
     if (header?.time === write.time && holdsWrite(header)) return false;
   }
@@ -169,7 +169,7 @@ export function touchOf(slots: Slots, slot: number): Touch | undefined {
 /** The slots with a value or a bare touch. */
 export function entriesOf(slots: Slots, head: number): number[] {
   const entries: number[] = [];
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (hasEntry(slots, slot)) entries.push(slot);
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) if (hasEntry(slots, slot)) entries.push(slot);
   return entries;
 }
 
@@ -261,7 +261,7 @@ export function readerOf(slots: Slots, slot: number): Reader {
 /** The slot of the write that wins, or NO_SLOT. */
 export function winnerOf(slots: Slots, head: number): number {
   let best = NO_SLOT;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (slots.value(slot) !== REMOVED && !isBare(slots, slot) && (best === NO_SLOT || isLater(slots, slot, best)))
       best = slot;
   }
@@ -282,12 +282,12 @@ export function showsValue(slots: Slots, head: number): boolean {
 }
 
 export function hasAnyValue(slots: Slots, head: number): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (hasValue(slots, slot)) return true;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) if (hasValue(slots, slot)) return true;
   return false;
 }
 
 export function isAnyEvicted(slots: Slots, head: number): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (isEvicted(slots.value(slot))) return true;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) if (isEvicted(slots.value(slot))) return true;
   return false;
 }
 

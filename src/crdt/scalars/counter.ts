@@ -37,6 +37,7 @@ import type { Crdt } from '../crdt.js';
 import { dropRemoved, hasUnresetSum, type MergeBase, mergeSums, resetRemoved } from '../merge/resettable-sums.js';
 import { baseKindOf, isBaseKind, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
+import { ofTail } from '../merge/tails.js';
 
 /**
  * While no sum or base exceeds this limit, the total is a safe integer, even with every actor that a replica can hold:
@@ -112,9 +113,9 @@ function setBase(slots: Slots, head: number, actor: number, dot: number, sum: nu
 
 /** The value of the counter. Concurrent increments can push it beyond the safe integers, so it is clamped. */
 export function value(slots: Slots, head: number): number {
-  let sum = 0;
-  let isExact = true;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  let sum = Number(ofTail(slots, head, exactSum) ?? 0);
+  let isExact = Number.isSafeInteger(sum);
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     sum += isBaseKind(slots.actor(slot)) ? -slots.value(slot) : slots.value(slot);
     isExact &&= Number.isSafeInteger(sum);
   }
@@ -213,6 +214,7 @@ export const counter: Crdt = {
   // Whether a received sum may be copied into an empty cell without `merge`. A large sum may not, because `merge` must
   // set `hasLargeSums`.
   isSlotKept: (sum) => Math.abs(sum) <= LARGE_SUM,
+  canSettle: () => true,
   isLive,
   isGhost: (slots, head) => !isLive(slots, head),
   merge,

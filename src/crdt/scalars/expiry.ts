@@ -60,7 +60,7 @@ export function isSet(slots: Slots, head: number): boolean {
 /** The slot with the latest time, or NO_SLOT. */
 export function latestSlot(slots: Slots, head: number): number {
   let latest = NO_SLOT;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     // A CELL slot holds data of the whole cell, and belongs to no actor.
     const hasTime = slots.actor(slot) !== CELL && slots.value(slot) !== REMOVED;
     if (hasTime && (latest === NO_SLOT || isLater(slots, slot, latest))) latest = slot;

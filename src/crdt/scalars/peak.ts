@@ -25,7 +25,7 @@ export function report(slots: Slots, head: number, actor: number, dot: number, n
 /** The highest report, or 0. */
 export function highest(slots: Slots, head: number): number {
   let max = 0;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot))
     if (slots.actor(slot) !== CELL) max = Math.max(max, slots.value(slot));
   return max;
 }

@@ -22,6 +22,7 @@ import { isSentWhole, readChain, writeActor, writeChain } from '../merge/chain-c
 import type { Crdt } from '../crdt.js';
 import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
+import { ofTail } from '../merge/tails.js';
 
 /** Sets this actor's share. Errors: COUNTER_OVERFLOW. */
 export function setShare(slots: Slots, head: number, actor: number, dot: number, share: number): number {
@@ -60,7 +61,12 @@ export function value(slots: Slots, head: number): number {
 
 /** Whether the key exists: some share is not zero, even a hidden or void one. */
 function isLive(slots: Slots, head: number): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.value(slot) !== 0) return true;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) if (slots.value(slot) !== 0) return true;
+  return ofTail(slots, head, hasShare) ?? false;
+}
+
+function hasShare(slots: Slots, first: number): boolean {
+  for (let slot = first; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.value(slot) !== 0) return true;
   return false;
 }
 
@@ -124,6 +130,7 @@ export const gauge: Crdt = {
   hasIndependentSlots: true,
   // Merging a single new slot into an empty cell only copies the slot, so the store may skip `merge`.
   isSlotKept: () => true,
+  canSettle: () => true,
   isLive,
   // A gauge with only zeros is a *ghost*: its cell is dropped once every member has seen the zeros.
   hasGhosts: true,

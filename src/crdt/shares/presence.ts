@@ -78,7 +78,7 @@ export function removeEnded(
   isRemoved: (slots: Slots, slot: number) => boolean = isEnded,
 ): number {
   const ownSessions = sessionsOf(slots, head, actor);
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (slots.value(slot) === REMOVED || !isRemoved(slots, slot)) continue;
     OBJECTS.release(slots, slots.value(slot));
     slots.setValue(slot, REMOVED);
@@ -171,7 +171,7 @@ export function lingers(slots: Slots, slot: number): boolean {
 
 /** Whether the member is visible in this replica's view. */
 function isPresent(slots: Slots, head: number): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot))
     if (isVisible(slots, slot) && !hasLeases(slots, slot)) return true;
   return metadataOf(slots, head) !== undefined;
 }
@@ -182,7 +182,7 @@ function isPresent(slots: Slots, head: number): boolean {
  */
 export function metadataOf(slots: Slots, head: number): { readonly actor: number; readonly meta: Value } | undefined {
   let best: { actor: number; meta: Value; time: number; isRunning: boolean } | undefined;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const [actor, isRunning] = [slots.actor(slot), isVisible(slots, slot)];
     if (slots.value(slot) === REMOVED) continue;
     for (let item: MemberSession | undefined = sessionsAt(slots, slot); item !== undefined; item = item.next) {
@@ -203,7 +203,7 @@ export function metadataOf(slots: Slots, head: number): { readonly actor: number
 
 /** The sessions in all slots, also hidden ones. */
 export function* allSessions(slots: Slots, head: number): Generator<MemberSession, void> {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (slots.value(slot) === REMOVED) continue;
     for (let item: MemberSession | undefined = sessionsAt(slots, slot); item !== undefined; item = item.next)
       yield item;
@@ -213,7 +213,7 @@ export function* allSessions(slots: Slots, head: number): Generator<MemberSessio
 /** The number of actors that have sessions, also hidden ones. */
 export function countEntries(slots: Slots, head: number): number {
   let count = 0;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.value(slot) !== REMOVED) count++;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) if (slots.value(slot) !== REMOVED) count++;
   return count;
 }
 
@@ -280,7 +280,7 @@ function readSessions(r: Reader): MemberSession {
 
 /** Leave marks alone do not make a key exist. */
 function isLive(slots: Slots, head: number): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     if (slots.value(slot) === REMOVED) continue;
     const { session, next } = sessionsAt(slots, slot);
     if (next !== undefined || !isLeaveMark(session)) return true;

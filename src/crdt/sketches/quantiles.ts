@@ -23,7 +23,7 @@ import type { Crdt } from '../crdt.js';
 import { Buckets, keyOf, keysAt, LARGEST, MAX_KEY, valueOf } from './ddsketch.js';
 import { recordWrite } from '../merge/deletion-marks.js';
 import { singleWriter } from '../merge/single-writer.js';
-import { addPart, ownersInOrder, partsOf, sketchType } from './sketch.js';
+import { addPart, ownersInOrder, partsOf, singleWriterSketch } from './sketch.js';
 import type { Slots } from '../memory/slots.js';
 import { nearestRank } from '../../base/nearest-rank.js';
 
@@ -163,4 +163,4 @@ export function histogram(slots: Slots, head: number): [value: number, times: nu
   return [[total.min, 1], ...between.map(([key, n]): [number, number] => [valueIn(key), n]), [total.max, 1]];
 }
 
-export const quantiles: Crdt = sketchType(/* tag */ 14, 'quantiles', partType);
+export const quantiles: Crdt = singleWriterSketch(/* tag */ 14, 'quantiles', partType);

@@ -17,18 +17,28 @@
  * A state is passed as `slots` and `head`: a linked list with each actor's last dot and mark. The parts are in a
  * `Sketch` object, which `addObject` attaches to the list and `cellObject` returns.
  *
- * Encoding: the marks, the number of parts that have changed, and for each of them its actor and its changes.
+ * Encoding: the marks, the number of parts that have changed, and for each of them its actor and its changes. Since
+ * protocol 5, BRIEF can precede marks that omit past writers with parts.
  * Source: an observed-remove set (Shapiro et al., SSS 2011) whose elements are the parts.
  */
 import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { addObject, cellObject } from '../memory/cell-object.js';
-import { joinDotsInto } from '../merge/chain.js';
-import { writeActor } from '../merge/chain-codec.js';
+import { dotsOf } from '../merge/chain.js';
+import { writeActor, BRIEF, skipsBrief } from '../merge/chain-codec.js';
 import type { Crdt, TypeName, WireContext } from '../crdt.js';
-import { markOf, mergeMarks, objectWithMarks, readMarks, type MergeSide, writeMarks } from '../merge/deletion-marks.js';
+import {
+  markOf,
+  mergeMarks,
+  objectWithMarks,
+  readMarks,
+  type MergeSide,
+  writeMarks,
+  presentWriters,
+} from '../merge/deletion-marks.js';
 import type { Slots } from '../memory/slots.js';
-import { VersionVector } from '../version-vector.js';
+import type { VersionVector } from '../version-vector.js';
+import { activeActors, knownTail, entriesFor } from '../merge/tails.js';
 
 /** How one type of sketch copies, merges and encodes its parts. `actor` is always the actor that began the part. */
 export interface PartType<P> {
@@ -46,9 +56,9 @@ export interface PartType<P> {
   write(part: P, actor: number, w: Writer, top: VersionVector, since: VersionVector | undefined): void;
   /**
    * Returns undefined for a part without content. Errors: MALFORMED_MESSAGE.
-   * @param lastDots for each actor, the dot of its last write to the sketch
+   * @param lastDots returns, for each actor, the dot of its last write to the sketch
    */
-  read(r: Reader, actor: number, context: WireContext, lastDots: VersionVector): P | undefined;
+  read(r: Reader, actor: number, context: WireContext, lastDots: () => VersionVector): P | undefined;
   /** Encodes equal parts as equal bytes, regardless of their history. */
   canonical(part: P, w: Writer): void;
 }
@@ -60,6 +70,8 @@ export interface Sketch<P> {
   readonly parts: Map<number, P>;
   /** Caches the estimate over all parts; only unique.ts fills it. Merges and the writes of unique.ts reset it. */
   cachedResult: number | undefined;
+  /** As in `MergeSide`; only in a received state. */
+  readonly isBrief?: true;
 }
 
 const NO_PARTS: Parts<never> = new Map<number, never>();
@@ -90,9 +102,12 @@ function merge<P>(local: MergeSide, other: MergeSide, type: PartType<P>): number
   const { slots } = local;
   const mine = cellObject<Sketch<P>>(slots, local.head);
   if (mine !== undefined) mine.cachedResult = undefined;
+  const isBrief = cellObject<Sketch<P>>(other.slots, other.head)?.isBrief === true;
   // Apply the other side's deletions. With 'whole run', a deletion also covers the actor's later writes to the same
   // part. The callback receives each actor that loses its local part.
-  let head = mergeMarks(local, other, 'whole run', (actor) => mine?.parts.delete(actor));
+  let head = mergeMarks(local, isBrief ? { ...other, isBrief } : other, 'whole run', (actor) =>
+    mine?.parts.delete(actor),
+  );
   for (const [actor, theirs] of partsOf<P>(other.slots, other.head)) {
     // Skip a received part if it was deleted (the mark is infinite), or if its actor has since begun a new part (the
     // merged mark differs from the sender's).
@@ -124,16 +139,16 @@ export function writeParts<P>(
 
 /** Decodes the marks and the parts. Returns the head of the new state. Errors: MALFORMED_MESSAGE. */
 function read<P>(slots: Slots, r: Reader, context: WireContext, type: PartType<P>): number {
+  const isBrief = skipsBrief(r);
   const head = readMarks(slots, r, context);
   const parts = new Map<number, P>();
   for (let left = r.count(type.minBytes); left > 0; left--) {
     const actor = context.actor(r.uint());
     if (parts.has(actor)) throw new MerganserError('MALFORMED_MESSAGE', 'duplicate actor in a cell');
-    const lastDots = new VersionVector();
-    joinDotsInto(slots, head, lastDots);
-    const part = type.read(r, actor, context, lastDots);
+    const part = type.read(r, actor, context, () => dotsOf(slots, head));
     if (part !== undefined) parts.set(actor, part);
   }
+  if (isBrief) return addObject(slots, head, { ...sketchOf(parts), isBrief });
   return parts.size === 0 ? head : addObject(slots, head, sketchOf(parts));
 }
 
@@ -149,7 +164,7 @@ export function sketchType<P>(tag: number, name: TypeName, type: PartType<P>): C
     name,
     isLive: (slots, head) => partsOf(slots, head).size > 0,
     write(slots, head, w, top, since) {
-      writeMarks(slots, head, w, top);
+      writeMarks(slots, head, w, top, presentWriters(slots, head, since));
       writeParts(partsOf<P>(slots, head), type, w, top, since);
     },
     read: (slots, r, context) => read(slots, r, context, type),
@@ -159,6 +174,22 @@ export function sketchType<P>(tag: number, name: TypeName, type: PartType<P>): C
         writeActor(slots, actor, w);
         type.canonical(parts.get(actor) as P, w);
       }
+    },
+  };
+}
+
+/** Like `sketchType`, for parts that only their own actors change. Those of past writers then settle with their slots. */
+export function singleWriterSketch<P>(tag: number, name: TypeName, type: PartType<P>): Crdt {
+  return {
+    ...sketchType(tag, name, type),
+    canSettle: () => true,
+    writeBrief(slots, head, w, top, since) {
+      if (knownTail(slots, head, since) === undefined) return false;
+      const listed = activeActors(slots, head);
+      w.uint(BRIEF);
+      writeMarks(slots, head, w, top, listed);
+      writeParts(entriesFor(partsOf<P>(slots, head), listed), type, w, top, since);
+      return true;
     },
   };
 }

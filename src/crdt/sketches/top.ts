@@ -23,10 +23,12 @@ import { LARGE_SUM } from '../scalars/counter.js';
 import type { Crdt, StateParts } from '../crdt.js';
 import { markOf, recordWrite, writeLastWrites, writeMarks } from '../merge/deletion-marks.js';
 import { singleWriter } from '../merge/single-writer.js';
-import { addPart, ownersInOrder, type Parts, partsOf, sketchType, writeParts } from './sketch.js';
+import { addPart, ownersInOrder, type Parts, partsOf, singleWriterSketch, writeParts } from './sketch.js';
 import type { Slots } from '../memory/slots.js';
 import { type Estimate, itemBytes, largestOf, Table, TRACKED_BYTES, type TrackedItem } from './space-saving.js';
 import type { VersionVector } from '../version-vector.js';
+import { activeActors, ofTail, entriesFor } from '../merge/tails.js';
+import { actorsFrom } from '../merge/chain.js';
 
 export { clear } from '../merge/deletion-marks.js';
 
@@ -102,11 +104,27 @@ function byName(a: Estimate, b: Estimate): number {
  * @param overhead the bytes per item in addition to its text; by default, the overhead in memory
  */
 function bytesOf(slots: Slots, head: number, overhead = TRACKED_BYTES): number {
-  let bytes = 0;
-  // `table.bytes` includes TRACKED_BYTES per item. Replace that overhead with the requested one.
-  for (const table of partsOf<Table>(slots, head).values())
-    bytes += table.bytes + table.size * (overhead - TRACKED_BYTES);
-  return bytes;
+  const tables = partsOf<Table>(slots, head);
+  const settled = ofTail(slots, head, sizeOfSettled);
+  const active = settled === undefined ? tables : entriesFor(tables, activeActors(slots, head));
+  // `bytes` includes TRACKED_BYTES per item. Replace that overhead with the requested one.
+  const { bytes, size } = sizeOfAll(active.values(), settled);
+  return bytes + size * (overhead - TRACKED_BYTES);
+}
+
+type Size = Pick<Table, 'bytes' | 'size'>;
+
+function sizeOfAll(tables: Iterable<Table>, others?: Size): Size {
+  const sum = { bytes: others?.bytes ?? 0, size: others?.size ?? 0 };
+  for (const { bytes, size } of tables) {
+    sum.bytes += bytes;
+    sum.size += size;
+  }
+  return sum;
+}
+
+function sizeOfSettled(slots: Slots, first: number, head: number): Size {
+  return sizeOfAll(entriesFor(partsOf<Table>(slots, head), actorsFrom(slots, first)).values());
 }
 
 /** The table of an actor at one moment. */
@@ -250,7 +268,7 @@ export function total(slots: Slots, head: number): number {
 }
 
 export const top: Crdt = {
-  ...sketchType(TAG, 'top', tableType),
+  ...singleWriterSketch(TAG, 'top', tableType),
   divide,
   canonicalInSteps,
   // The version of a key is computed from the dot of each actor's last write.

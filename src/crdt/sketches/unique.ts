@@ -101,7 +101,7 @@ const partType: PartType<UniquePart> = {
     const form = r.byte();
     // Whole registers arrive without dots, so their floor is `lastDots`: each actor's last write to the sketch.
     const part =
-      form === RECENT ? readRecent(r, context) : { registers: readWhole(form, r), recent: [], floor: lastDots };
+      form === RECENT ? readRecent(r, context) : { registers: readWhole(form, r), recent: [], floor: lastDots() };
     return part.registers.used === 0 ? undefined : part;
   },
   canonical: ({ registers }, w) => writeWhole(registers, w),

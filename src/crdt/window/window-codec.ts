@@ -48,6 +48,7 @@ import {
   type WindowState,
 } from './window-state.js';
 import { MAX_FORMER_WIDTHS, NO_SETTINGS, type Settings, settingsWith, type Width } from './window-settings.js';
+import { endOfChanges, entriesFor, FEW_WRITERS } from '../merge/tails.js';
 
 /**
  * The smallest encodings of a drop record (two numbers) and a sum (three). `Reader.count` checks counts against them.
@@ -75,8 +76,8 @@ export function write(
   writeMods(slots, head, w, top, listed);
   // Leave out actors without a slot, because `read` rejects their sums. An actor can lose its slot when damaged memory
   // is repaired (store/digests/repair.ts).
-  const isSent = (actor: number): boolean => listed?.has(actor) ?? slots.find(head, actor) !== NO_SLOT;
-  const contributions = state?.contributions;
+  const isSent = (actor: number): boolean => slots.find(head, actor) !== NO_SLOT;
+  const contributions = state && listed ? entriesFor(state.contributions, listed) : state?.contributions;
   let count = 0;
   for (const actor of contributions?.keys() ?? []) if (isSent(actor)) count++;
   w.uint(withFlag(count, since === undefined));
@@ -110,16 +111,17 @@ export function write(
 function changedActors(
   slots: Slots,
   head: number,
-  { contributions, emptiedAt }: WindowState,
+  { contributions }: WindowState,
   since: VersionVector,
 ): ReadonlySet<number> | undefined {
-  if (emptiedAt === undefined || !since.covers(emptiedAt)) return undefined;
+  const end = endOfChanges(slots, head, since);
+  if (end === NO_SLOT && contributions.size <= FEW_WRITERS) return undefined;
   const changed = new Set<number>();
-  for (let slot = head; slot !== NO_SLOT;) {
+  for (let slot = head; slot !== end;) {
     const { actor, dot, next } = slots.load(slot);
     const one = contributions.get(actor);
     // Other actors write drop records too, so the actor's own dot does not tell whether they are new.
-    if (dot > since.get(actor) || (one !== undefined && one.drops.length > 0 && one.sums.size > 0)) changed.add(actor);
+    if (dot > since.get(actor) || (one !== undefined && one.drops.length > 0)) changed.add(actor);
     slot = next;
   }
   return changed;

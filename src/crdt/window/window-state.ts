@@ -8,13 +8,14 @@
  * { below: 11:00, dot: 8 } drops the first sum, even if a stale replica resends it. If `us` adds to 10:00 with its
  * dot 9, that sum stays.
  */
-import { RELEASE } from '../memory/cell-object.js';
-import type { Slots } from '../memory/slots.js';
+import { RELEASE, cellObject } from '../memory/cell-object.js';
+import { type Slots, NO_SLOT } from '../memory/slots.js';
 import { SumRun } from './sum-chunk.js';
 import { Sums } from './sums.js';
 import { NO_SETTINGS, type Settings } from './window-settings.js';
-import type { VersionVector } from '../version-vector.js';
 import { ActorMap } from './actor-map.js';
+import { ofTail } from '../merge/tails.js';
+import { actorsFrom } from '../merge/chain.js';
 
 /** Clearing a window writes a drop record with this `below`, which covers all buckets. */
 export const ALL_TIMES: number = Number.MAX_SAFE_INTEGER;
@@ -49,11 +50,6 @@ export interface WindowState {
    * conclude from a missing sum that the sender has removed it.
    */
   readonly isWhole: boolean;
-  /**
-   * The window's dots when a contribution without sums last got a drop record. A replica that covers them has all these
-   * records. Local to a replica, and only in windows with many writers.
-   */
-  emptiedAt: VersionVector | undefined;
   readonly [RELEASE]: (this: WindowState) => void;
 }
 
@@ -62,18 +58,43 @@ const NO_DROPS: readonly Drop[] = [];
 const [received, accepted] = [new SumRun(), new SumRun()];
 
 export function emptyWindow(isWhole = false): WindowState {
-  return { contributions: new ActorMap(), isWhole, emptiedAt: undefined, [RELEASE]: releaseSums };
+  return { contributions: new ActorMap(), isWhole, [RELEASE]: releaseSums };
 }
 
 function releaseSums(this: WindowState): void {
   for (const { sums } of this.contributions.values()) sums.clear();
 }
 
+/** The active contributions, and enough settled ones to tell the window's settings and its oldest bucket. */
+export function representatives(slots: Slots, head: number): Iterable<Contribution> {
+  const contributions = cellObject<WindowState>(slots, head)?.contributions;
+  if (contributions === undefined) return [];
+  const found = ofTail(slots, head, oldestBySettings)?.slice();
+  if (found === undefined) return contributions.values();
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
+    const one = contributions.get(slots.actor(slot));
+    if (one !== undefined) found.push(one);
+  }
+  return found;
+}
+
+function oldestBySettings(slots: Slots, first: number, head: number): Contribution[] {
+  const { contributions } = cellObject<WindowState>(slots, head) as WindowState;
+  const oldest = new Map<string, Contribution>();
+  for (const actor of actorsFrom(slots, first)) {
+    const one = contributions.get(actor);
+    if (one === undefined || one.sums.size === 0) continue;
+    const kind = `${one.keep} ${one.settings.bucket} ${one.settings.isRaised}`;
+    if (one.sums.oldest < (oldest.get(kind)?.sums.oldest ?? Number.POSITIVE_INFINITY)) oldest.set(kind, one);
+  }
+  return [...oldest.values()];
+}
+
 /** How long the window keeps buckets: of the actors with sums, the longest raised time, or else the shortest. */
-export function keepIn({ contributions }: WindowState): number | undefined {
+export function keepIn(contributions: Iterable<Contribution>): number | undefined {
   let shortest: number | undefined;
   let raised: number | undefined;
-  for (const { keep, settings, sums } of contributions.values()) {
+  for (const { keep, settings, sums } of contributions) {
     if (sums.size === 0 || keep === UNDECLARED) continue;
     if (keep < (shortest ?? Infinity)) shortest = keep;
     if (settings.isRaised && keep > (raised ?? 0)) raised = keep;
@@ -150,9 +171,8 @@ export function contributionOf(slots: Slots, state: WindowState, actor: number):
 }
 
 /** A copy that later changes of the state do not affect. */
-export function copyState({ contributions, emptiedAt }: WindowState): WindowState {
+export function copyState({ contributions }: WindowState): WindowState {
   const copy = emptyWindow();
-  copy.emptiedAt = emptiedAt;
   for (const [actor, { keep, settings, drops, sums }] of contributions)
     copy.contributions.set(actor, { keep, settings, drops, sums: sums.copy() });
   return copy;

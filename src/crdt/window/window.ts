@@ -39,7 +39,7 @@ import { MerganserError } from '../../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
 import { DEFAULT_BUCKET_MS, DEFAULT_KEEP_MS, WINDOW_GRACE_MS } from '../../base/limits.js';
 import { addObject, cellObject, objectInCell, recordDot } from '../memory/cell-object.js';
-import { mergeLatest, dotsOf, FEW_WRITERS } from '../merge/chain.js';
+import { mergeLatest } from '../merge/chain.js';
 import type { Crdt } from '../crdt.js';
 import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
@@ -57,9 +57,10 @@ import {
   type WindowState,
   isDropped,
   type Contribution,
-  type Drop,
+  representatives,
 } from './window-state.js';
 import { nextSettings, NO_SETTINGS, widthsIn, type Width } from './window-settings.js';
+import { activate, dissolveTail } from '../merge/tails.js';
 
 /** An addition drops the buckets that start before these times: `own` for its actor, `others` for all other actors. */
 export interface ExpiryLimits {
@@ -86,12 +87,13 @@ export function expiryLimits(
   if (state === undefined) return NO_EXPIRY;
   const hasBucket = state.contributions.get(actor)?.sums.get(start) !== undefined;
   if (hasBucket) return NO_EXPIRY;
-  const keep = raisedKeep ?? keepIn(state) ?? DEFAULT_KEEP_MS;
+  const keep = raisedKeep ?? keepOf(slots, head) ?? DEFAULT_KEEP_MS;
   const { contributions } = state;
   const grace = Math.min(keep, WINDOW_GRACE_MS);
   // No witness can yield a higher limit than this. If no bucket is that old, skip the search for the witnesses.
-  const highestLimit = (writer: number): number => (writer === actor ? now - 2 * keep : now - keep - grace);
-  const hasOldBucket = [...contributions].some(([writer, { sums }]) => sums.oldest < highestLimit(writer));
+  const highestLimit = (one: Contribution): number =>
+    one === contributions.get(actor) ? now - 2 * keep : now - keep - grace;
+  const hasOldBucket = [...representatives(slots, head)].some((one) => one.sums.oldest < highestLimit(one));
   if (!hasOldBucket) return NO_EXPIRY;
   // Find the two witnesses (see the table in the header).
   let ownWitness = Number.NEGATIVE_INFINITY;
@@ -107,19 +109,10 @@ export function expiryLimits(
 function dropVisible(slots: Slots, head: number, state: WindowState, belowOf: (actor: number) => number): void {
   for (const [actor, contribution] of state.contributions) {
     const below = belowOf(actor);
-    if (contribution.sums.oldest < below) dropFrom(state, contribution, { below, dot: lastDot(slots, head, actor) });
+    if (contribution.sums.oldest >= below) continue;
+    applyDrop(contribution, { below, dot: lastDot(slots, head, actor) });
+    activate(slots, head, actor);
   }
-}
-
-function dropFrom(state: WindowState, contribution: Contribution, drop: Drop): void {
-  const before = contribution.drops;
-  applyDrop(contribution, drop);
-  if (contribution.drops !== before && contribution.sums.size === 0) state.emptiedAt = undefined;
-}
-
-/** Renews `emptiedAt` if a change has discarded it. The slots must have the dots of that change. */
-function noteEmptied(slots: Slots, head: number, state: WindowState): void {
-  if (state.contributions.size > FEW_WRITERS) state.emptiedAt ??= dotsOf(slots, head);
 }
 
 /** An addition to a bucket. */
@@ -163,7 +156,6 @@ export function add(
   contribution.keep = keep ?? UNDECLARED;
   contribution.settings = nextSettings(contribution.settings, contribution.sums, bucket, isRaised);
   contribution.sums.put(start, dot, sum);
-  noteEmptied(slots, newHead, state);
   return newHead;
 }
 
@@ -200,13 +192,11 @@ export function clear(slots: Slots, head: number, actor: number, dot: number): n
 
 /** How long the window keeps buckets, in milliseconds; undefined if it has no sums, or no writer has declared it. */
 export function keepOf(slots: Slots, head: number): number | undefined {
-  const state = cellObject<WindowState>(slots, head);
-  return state === undefined ? undefined : keepIn(state);
+  return keepIn(representatives(slots, head));
 }
 
 export function hasRaisedKeep(slots: Slots, head: number): boolean {
-  for (const { settings, sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? [])
-    if (settings.isRaised && sums.size > 0) return true;
+  for (const { settings, sums } of representatives(slots, head)) if (settings.isRaised && sums.size > 0) return true;
   return false;
 }
 
@@ -228,7 +218,7 @@ export function widthsOf(slots: Slots, head: number, from: number = Number.POSIT
 /** The width for an addition that names none: the default, unless that would coarsen the window. */
 export function impliedWidth(slots: Slots, head: number): number {
   let widest = 0;
-  for (const { settings, sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? [])
+  for (const { settings, sums } of representatives(slots, head))
     if (sums.size > 0 && settings.bucket > widest) widest = settings.bucket;
   return widest > 0 && DEFAULT_BUCKET_MS % widest === 0 ? widest : DEFAULT_BUCKET_MS;
 }
@@ -285,20 +275,27 @@ function merge(
   const mine = cellObject<WindowState>(slots, head) ?? emptyWindow();
   for (const [actor, { keep, settings, drops, sums }] of theirs.contributions) {
     const contribution = contributionOf(slots, mine, actor);
+    const before = slots.tailOf(head)?.has(actor) === true ? outlineOf(contribution) : undefined;
     // Take the received `keep`, unless this replica has a later write of the actor. This comparison must come before
     // `mergeLatest`, which merges the actors' last dots.
     const lead = contribution.sums.size === 0 ? 1 : lastDot(otherSlots, otherHead, actor) - lastDot(slots, head, actor);
     if (lead >= 0) contribution.keep = keep;
     // A sender omits the settings that the receiver has, and releases before 0.6 forward none.
     if (lead > 0 || (lead === 0 && settings !== NO_SETTINGS)) contribution.settings = settings;
-    for (const drop of drops) dropFrom(mine, contribution, drop);
+    for (const drop of drops) applyDrop(contribution, drop);
     mergeSums(slots, contribution, sums, localContext.get(actor));
+    if (before !== undefined && outlineOf(contribution).some((part, i) => part !== before[i]))
+      activate(slots, head, actor);
   }
   const newHead = mergeLatest(slots, head, localContext, otherSlots, otherHead);
-  noteEmptied(slots, newHead, mine);
   // If `mine` was created above, attach it to the cell. The CELL slot holds the reference to the state object.
   const needsObject = mine.contributions.size > 0 && slots.find(newHead, CELL) === NO_SLOT;
   return needsObject ? addObject(slots, newHead, mine) : newHead;
+}
+
+/** What a merge can change without a new dot of the actor. */
+function outlineOf({ drops, sums, keep, settings }: Contribution): unknown[] {
+  return sums.size === 0 ? [drops, 0] : [drops, sums.size, keep, settings.bucket, settings.isRaised];
 }
 
 function lastDot(slots: Slots, head: number, actor: number): number {
@@ -312,14 +309,13 @@ function lastDot(slots: Slots, head: number, actor: number): number {
 function deleteRemoved(slots: Slots, head: number, otherContext: VersionVector, theirs?: WindowState): void {
   const state = cellObject<WindowState>(slots, head);
   if (state === undefined) return;
-  state.emptiedAt = undefined;
+  dissolveTail(slots, head);
   for (const [actor, { sums }] of state.contributions)
     deleteMissing(sums, otherContext.get(actor), theirs?.contributions.get(actor)?.sums);
 }
 
 export function isLive(slots: Slots, head: number): boolean {
-  for (const { sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? [])
-    if (sums.size > 0) return true;
+  for (const { sums } of representatives(slots, head)) if (sums.size > 0) return true;
   return false;
 }
 
@@ -335,6 +331,11 @@ export const window: Crdt = {
   forget(slots, head, otherContext) {
     deleteRemoved(slots, head, otherContext);
     return head;
+  },
+  canSettle(slots, head, slot) {
+    const one = cellObject<WindowState>(slots, head)?.contributions.get(slots.actor(slot));
+    // An actor whose sums have begun to expire changes with each new bucket.
+    return one === undefined || one.sums.size === 0 || one.drops.length === 0;
   },
   merge,
   write,

@@ -8,7 +8,7 @@
  */
 import { SHARED_RIGHTS } from '../../base/protocol-version.js';
 import { boundsOf, rowOf } from '../../crdt/bounded/bounded.js';
-import { participantsOf, rightsOfEnded } from '../../crdt/bounded/bounded-rights.js';
+import { holdersOf, rightsOfEnded } from '../../crdt/bounded/bounded-rights.js';
 import { type Bounds, isBounded, position, type Side, SIDES } from '../../crdt/bounded/escrow.js';
 import type { Replica } from '../replica.js';
 import type { VersionGate } from '../writes/version-gate.js';
@@ -69,7 +69,7 @@ export class FormerMembers {
   inCounter(head: number): number[] {
     const { cluster, slots } = this.#replica;
     if (this.#actors.size === 0) return [];
-    return [...participantsOf(slots, head)].filter(
+    return [...holdersOf(slots, head)].filter(
       (actor) =>
         this.#actors.has(actor) &&
         cluster.departureOf(actor) !== undefined &&

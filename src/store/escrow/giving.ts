@@ -11,7 +11,7 @@
  * as its *actor*, the identity under which it writes. `slots` and `head` locate the counter's state in the replica.
  */
 import { rowOf, rowsOf } from '../../crdt/bounded/bounded.js';
-import { outstandingRights, rightsOf } from '../../crdt/bounded/bounded-rights.js';
+import { outstandingRights, rightsOf, holdersOf } from '../../crdt/bounded/bounded-rights.js';
 import { position, type Side } from '../../crdt/bounded/escrow.js';
 import type { Replica } from '../replica.js';
 import type { Demand } from './demand.js';
@@ -30,7 +30,7 @@ export function answerRequests(replica: Replica, change: RowChange, side: Side, 
   const { head } = change;
   const isStandby = !change.row.isUsed && change.row.parts === NO_PARTS && !demand.isActive;
   let areAllAnswered = true;
-  for (const [actor, row] of rowsOf(slots, head)) {
+  for (const actor of holdersOf(slots, head)) {
     // The rights that the actor has requested but not yet received.
     const outstanding = outstandingRights(slots, head, actor, side);
     if (outstanding <= 0 || !isOtherRunningActor(replica, actor, self)) {
@@ -38,7 +38,7 @@ export function answerRequests(replica: Replica, change: RowChange, side: Side, 
       continue;
     }
     // `requested` is a running total. A changed total counts as a new request, which restarts the wait.
-    const firstSeenAt = demand.noteRequest(actor, row[side].requested, now);
+    const firstSeenAt = demand.noteRequest(actor, rowOf(slots, head, actor)[side].requested, now);
     const isOwnTurn = now - firstSeenAt >= givingDelay(self, possibleGivers(replica, head, side, actor));
     const requester = {
       outstanding,

@@ -16,13 +16,7 @@
  * count as *lost* until an operator recovers them.
  */
 import { boundsOf, publishedLimits, rowOf, rowsOf, safeLimit, distanceToBound } from '../../crdt/bounded/bounded.js';
-import {
-  hasFreeParts,
-  participantsOf,
-  rightsOf,
-  rightsOfEnded,
-  takenParts,
-} from '../../crdt/bounded/bounded-rights.js';
+import { hasFreeParts, holdersOf, rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded/bounded-rights.js';
 import * as escrow from '../../crdt/bounded/escrow.js';
 import type { Bounds, Row, Side } from '../../crdt/bounded/escrow.js';
 import { NO_PARTS } from '../../crdt/bounded/escrow-parts.js';
@@ -102,7 +96,7 @@ export class OwnRights {
       [replica.self, ...servers.map((name) => actors.actorNamed(name) ?? -1)].some((actor) => !rows.has(actor))
     )
       return false;
-    for (const actor of participantsOf(slots, head)) {
+    for (const actor of holdersOf(slots, head)) {
       const unused = unusedRightsOf(replica, head, actor, side);
       if (actors.isHidden(actor)) isAnyAbsent ||= unused > 0;
       else reachable += unused;

@@ -12,7 +12,7 @@
  *
  * Cost: one look at each actor; while writes are missing, an occasional query to the other nodes.
  */
-import { participantsOf } from '../../crdt/bounded/bounded-rights.js';
+import { holdersOf } from '../../crdt/bounded/bounded-rights.js';
 import { lastWriterOf } from './doubt.js';
 import type { Replica } from '../replica.js';
 import type { EvictedNodes } from './evicted-nodes.js';
@@ -46,13 +46,13 @@ export class PreviousActors {
   }
 
   /**
-   * The earlier actors from which this node may take over rights in a counter: all that took part in it. The result is
+   * The earlier actors from which this node may take over rights in a counter: all that may have some. The result is
    * empty until the writes of all earlier actors are final.
    * @param head the state of the counter
    */
   inCounter(head: number): number[] {
     if (!this.#areFinal) return [];
-    return [...participantsOf(this.#replica.slots, head)].filter((actor) => this.#earlierActors.has(actor));
+    return [...holdersOf(this.#replica.slots, head)].filter((actor) => this.#earlierActors.has(actor));
   }
 
   /** Until the writes are final: the actor whose published limit in a counter this process may use up. */

@@ -34,7 +34,13 @@
  * from their owner. Steps 4 and 5 only divide unused rights, in amounts that rights-policy.ts chooses.
  */
 import { boundsOf, distanceToBound, publishedLimits, rowsOf } from '../../crdt/bounded/bounded.js';
-import { hasFreeParts, outstandingRights, receivedRights, rightsOfEnded } from '../../crdt/bounded/bounded-rights.js';
+import {
+  hasFreeParts,
+  outstandingRights,
+  receivedRights,
+  rightsOfEnded,
+  holdersOf,
+} from '../../crdt/bounded/bounded-rights.js';
 import { type Bounds, hasInitialRights, type Side, SIDES } from '../../crdt/bounded/escrow.js';
 import type { CellWriter } from '../writes/cell-writer.js';
 import type { Replica } from '../replica.js';
@@ -187,7 +193,7 @@ export class Rebalancer {
   /** Whether any actor has requested rights that it has not received yet. */
   #hasOpenRequest(head: number, ofRunning = false): boolean {
     const { actors, slots } = this.#replica;
-    for (const actor of rowsOf(slots, head).keys())
+    for (const actor of holdersOf(slots, head))
       if (
         !(ofRunning && actors.isHidden(actor)) &&
         SIDES.some((side) => outstandingRights(slots, head, actor, side) > 0)

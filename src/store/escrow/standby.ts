@@ -7,7 +7,7 @@
 import type { Actor } from '../../base/actor.js';
 import { SHARED_RIGHTS } from '../../base/protocol-version.js';
 import { distanceToBound } from '../../crdt/bounded/bounded.js';
-import { participantsOf, takenParts } from '../../crdt/bounded/bounded-rights.js';
+import { holdersOf, takenParts } from '../../crdt/bounded/bounded-rights.js';
 import { type Bounds, rightsInParts, type Side } from '../../crdt/bounded/escrow.js';
 import { ALL_PARTS, withoutParts } from '../../crdt/bounded/escrow-parts.js';
 import type { Replica } from '../replica.js';
@@ -67,7 +67,7 @@ export class Standby {
     const { head } = change;
     if (this.#regions.length === 0) return;
     const unusedOf = (actor: number): number => unusedRightsOf(replica, head, actor, side);
-    const running = [...participantsOf(slots, head)].filter((actor) => actor !== self && !actors.isHidden(actor));
+    const running = [...holdersOf(slots, head)].filter((actor) => actor !== self && !actors.isHidden(actor));
     if (running.some((actor) => (unusedOf(actor) - change.unused(side) || actors.compare(self, actor)) > 0)) return;
     const regions = this.#regions.length;
     // Initial rights that nobody has taken belong to the other nodes already.

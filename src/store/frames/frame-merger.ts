@@ -46,6 +46,7 @@ interface ReplicaParts extends ReplicaCore {
   readonly actors: ActorTable;
   readonly pager: Pager;
   keyCellOf(cell: number): number;
+  settle(cell: number): void;
   /** Earlier states of cells, for open snapshots. `save` must be called before a cell changes. */
   readonly beforeImages: BeforeImages;
   /** Bounded counters that have changed, so that their rights may have to be redistributed among the nodes. */
@@ -105,6 +106,7 @@ export class FrameMerger implements MergeTarget {
       this.overlay?.resolve(cell);
       // Open snapshots keep the state from before the merge.
       beforeImages.save(cell);
+      this.#replica.settle(cell);
       this.#mergeCell(cell, vv, frame, frame.heads[i] as number);
     }
     if (frame.removesOmitted) this.#sweepOmittedCells(frame);
@@ -136,6 +138,7 @@ export class FrameMerger implements MergeTarget {
         const context = contexts.get(cell) ?? defaultContext;
         this.overlay?.resolve(cell);
         beforeImages.save(cell);
+        if (frame === frames[0]) this.#replica.settle(cell);
         this.#mergeCell(cell, context, frame, frame.heads[i] as number);
         if (hasSuccessor && this.isCausal(cell)) contexts.set(cell, raised.raise(context));
       }

@@ -258,6 +258,7 @@ export class LiveDoc {
   *#replayLogs(logs: DocLogs, lastDotOf: (actor: number) => number): Steps<void> {
     for (const [actor, log] of logs) {
       const appliedDot = this.#progress.appliedDots.get(actor) ?? 0;
+      if ((log.at(-1)?.dot ?? 0) <= appliedDot) continue;
       const firstNew = log.findLastIndex((range) => range.dot <= appliedDot) + 1;
       for (const { dot, bytes } of log.slice(firstNew)) {
         if (dot > lastDotOf(actor)) break;

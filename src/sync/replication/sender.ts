@@ -120,7 +120,7 @@ export class Sender {
     const { confirmedDefinitions } = link.actors;
     const applied = base.clone();
     applied.meet(link.admittedMember.acknowledged);
-    const header = { epoch, seq, full, confirmedDefinitions, base, applied };
+    const header = { epoch, seq, full, confirmedDefinitions, base, applied, protocol: link.protocol };
     const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_FRACTION);
     // The frame has few cells but exceeds the byte limit, so send it as a bulk transfer after all.
     if (bytes === undefined) return this.#bulk.begin(link, stream, now);

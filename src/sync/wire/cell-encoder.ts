@@ -51,6 +51,8 @@ export class CellEncoder {
    * others, and its merge would then take their dots for known.
    */
   applied: VersionVector = NO_WRITES;
+  /** Whether the receiver can merge the output of `Crdt.writeBrief`. */
+  mayBeBrief = false;
   readonly #replica: Replica;
   readonly #w: Writer;
   /** The cells whose numbers the peer knows. */
@@ -95,7 +97,12 @@ export class CellEncoder {
       return true;
     }
     this.#writeHeader(cell, WITH_STATE);
-    type.write(slots, head, this.#w, vv, type.causal && since !== undefined ? this.applied : since, this.protocol);
+    const isBrief =
+      this.mayBeBrief &&
+      since !== undefined &&
+      type.writeBrief?.(slots, head, this.#w, vv, since, this.applied) === true;
+    if (!isBrief)
+      type.write(slots, head, this.#w, vv, type.causal && since !== undefined ? this.applied : since, this.protocol);
     // This message carries the removal, so the peer may drop the cell afterwards.
     if (!isLive && type.isGhost(slots, head)) this.#forgetDefinitions(cell);
     return true;
