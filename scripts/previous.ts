@@ -74,6 +74,14 @@ export async function releaseOf(build: string): Promise<Release> {
   ) as { PROTOCOL: number };
   // Earlier releases estimate other quantiles from the same state, and the model knows only the present ones.
   const types = CURRENT.types.filter((type) => protocol > 4 || type !== 'quantiles');
+  const store: Release['store'] = (options) => {
+    const engine = CURRENT.store(options);
+    const { slots } = engine.replica;
+    // The models apply some functions of this build to its slots, which have no tails before release 0.6.
+    if (protocol <= 4)
+      Object.assign(slots, { nextActive: (slot: number) => slots.next(slot), tailOf: () => undefined });
+    return engine;
+  };
   // A copy, because the simulator tells releases apart by their identity, and may itself run from this build.
-  return { ...CURRENT, protocol, types };
+  return { ...CURRENT, protocol, types, store };
 }
