@@ -39,7 +39,9 @@ async function startNodes(nodes: Region, count: number, partitions: number, root
     const seeds = nodes.slice(0, 1).map(({ port }) => `ws://127.0.0.1:${port}`);
     const disk = root === undefined ? [] : ['--data', mkdtempSync(join(root, 'data-'))];
     nodes.push(
-      await startRegion('us', seeds, ['--node', `us-${nodes.length}`, '--partitions', `${partitions}`, ...disk]),
+      await startRegion('us', seeds, ['--node', `us-${nodes.length}`, '--partitions', `${partitions}`, ...disk], {
+        advertises: true,
+      }),
     );
   }
   while ((await statusOf(nodes[0]!)).partitions?.isBalanced === false) await pause(200);

@@ -16,9 +16,11 @@ export interface Linked {
 export async function startRegion(
   region: string,
   join: readonly string[] = [],
-  flags: readonly string[] = [],
+  more: readonly string[] = [],
+  { advertises = false } = {},
 ): Promise<RegionProcess> {
   const port = await freePort(new Set());
+  const flags = advertises ? [...more, '--advertise', `127.0.0.1:${port}`] : more;
   const peer = new RegionProcess({ region, port, join, cluster: 'bench', flags }, (reason) => {
     console.error(reason.message);
     process.exit(1);
