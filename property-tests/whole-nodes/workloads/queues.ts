@@ -27,6 +27,8 @@ export const queues: Workload = async (world) => {
 
 interface Grant {
   readonly sentAt: number;
+  /** The region whose usual port has answered, or none for the global port. `MOVED` can lead out of a region. */
+  readonly region: string | undefined;
   /** Whether `WAIT` has confirmed it at all copies. */
   readonly isEverywhere: boolean;
 }
@@ -92,7 +94,11 @@ class Queue {
     const command = random.pick(['INCR {q}ids', 'INCR {q}ids', `SET ${lock} ${job} NX`, `SADD ${JOBS} ${job}`]);
     if (command.startsWith('SADD')) this.#jobs.expect(job);
     const [reply, confirmed] = await redis.send(command, ...(waits ? [`WAIT ${copies} 500`] : []));
-    const grant = { sentAt, isEverywhere: confirmed === copies };
+    const grant = {
+      sentAt,
+      region: this.isGlobal ? undefined : regionOf(redis.node),
+      isEverywhere: confirmed === copies,
+    };
     if (reply instanceof Error || random.chance(10)) redis.close();
     if (reply === undefined || reply instanceof Error) {
       if (plan.severity === 'cuts' && !this.isGlobal && ![...evicted].some((node) => this.#takesPart(node)))
@@ -108,7 +114,11 @@ class Queue {
   #noteGrant(name: string, grant: Grant): void {
     const world = this.#world;
     const earlier = this.#grants.get(name);
-    if (earlier !== undefined && !this.#mayRepeat({ ...earlier, sentAt: Math.min(earlier.sentAt, grant.sentAt) }))
+    if (
+      earlier !== undefined &&
+      earlier.region === grant.region &&
+      !this.#mayRepeat({ ...earlier, sentAt: Math.min(earlier.sentAt, grant.sentAt) })
+    )
       throw new CheckFailed(`granted: ${name} was given out twice`);
     if (earlier?.isEverywhere !== true) this.#grants.set(name, grant);
     if (world.faults.length === 0 || this.#mayRepeat(grant)) return;
