@@ -15,3 +15,21 @@ it('a gift that an evicted node had not sent does not count beside the rights of
   head = updateRow(slots, head, heir, 1, bounds, (row) => withTakeover(row, 'down', evicted, 750));
   expect([heir, receiver].map((actor) => rightsOf(slots, head, actor, 'down'))).toEqual([750, 250]);
 });
+
+it('a void gift is deducted only once, although the evicted node had two receivers', () => {
+  const store = new Engine({ node: 'us', incarnation: 1, clock: () => 0 });
+  const { actors, cells, self, slots } = store.replica;
+  const [evicted, heir] = ['eu', 'ap'].map((node) => actors.intern(node, 1));
+  const bounds = { min: 0, max: undefined, initial: 0 };
+  store.bounded('balance', { min: 0 }).increment(1);
+  const [cell] = cells.cellsOfKey('balance');
+  const write = (actor, dot, change) =>
+    cells.setHead(cell, updateRow(slots, cells.head(cell), actor, dot, bounds, change));
+  write(evicted, 1, (row) => withGift(withChange(row, 1000), 'down', heir, 200, 0));
+  write(evicted, 2, (row) => withGift(row, 'down', self, 600, -200));
+  write(heir, 1, (row) => withTakeover(row, 'down', evicted, 300));
+  const rights = () => [heir, self].map((actor) => rightsOf(slots, cells.head(cell), actor, 'down'));
+  expect(rights()).toEqual([400, 500]);
+  store.rights.rebalanceNow(cell);
+  expect(rights()).toEqual([500, 500]);
+});

@@ -56,17 +56,30 @@ export function rightsOf(
   if (state === undefined) return 0;
   let rights = bookedRights(slots, state, actor, side, row);
   for (const giver of ledgerOf(slots, state).transfersOf(actor, side).giversWithHeir) {
-    const other = state.rows.get(giver) as Row;
-    const gift = other[side].given.get(actor) as number;
+    const gift = (state.rows.get(giver) as Row)[side].given.get(actor) as number;
     // An evicted node can return with an unsent gift of rights that its heir has taken. That part of the gift is void.
-    const deficit = position(other, side) - bookedRights(slots, state, giver, side, other);
-    rights -= Math.min(gift, Math.max(0, deficit));
+    rights -= Math.min(gift, deficitOf(slots, state, giver, side));
   }
   return rights;
 }
 
 function ledgerOf({ actors }: Slots, { rows }: BoundedState): Ledger {
   return rows.derived(actors).ledger;
+}
+
+/** The deficits that void gifts to this actor and to others too, since the rows do not tell which gift was unsent. */
+export function sharedDeficits(slots: Slots, head: number, actor: number, side: Side): [giver: number, n: number][] {
+  const state = stateOf(slots, head);
+  if (state === undefined) return [];
+  return ledgerOf(slots, state)
+    .transfersOf(actor, side)
+    .giversWithHeir.filter((giver) => (state.rows.get(giver) as Row)[side].given.size > 1)
+    .map((giver) => [giver, deficitOf(slots, state, giver, side)]);
+}
+
+function deficitOf(slots: Slots, state: BoundedState, actor: number, side: Side): number {
+  const row = state.rows.get(actor) as Row;
+  return Math.max(0, position(row, side) - bookedRights(slots, state, actor, side, row));
 }
 
 function bookedRights(slots: Slots, state: BoundedState, actor: number, side: Side, row: Row): number {

@@ -129,6 +129,7 @@ export class Rebalancer {
     let hasOpenWork = false;
     for (const side of change.sides) {
       // Step 4: give rights to other nodes.
+      change.settleDeficits(side);
       const areRequestsAnswered = answerRequests(this.#replica, change, side, demands[side], now);
       if (!this.#hasOpenRequest(change.head, /* ofRunning */ true))
         this.#standby.supply(change, bounds, side, demands[side]);

@@ -15,7 +15,13 @@
  */
 import { addExactly, clamp } from '../../base/exact-sum.js';
 import { isInherited, rowOf, rowsOf, safeLimit, updateRow } from '../../crdt/bounded/bounded.js';
-import { inheritedRow, rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded/bounded-rights.js';
+import {
+  inheritedRow,
+  rightsOf,
+  rightsOfEnded,
+  sharedDeficits,
+  takenParts,
+} from '../../crdt/bounded/bounded-rights.js';
 import * as escrow from '../../crdt/bounded/escrow.js';
 import { type Bounds, type Row, type Side, SIDES } from '../../crdt/bounded/escrow.js';
 import { NO_PARTS } from '../../crdt/bounded/escrow-parts.js';
@@ -179,6 +185,15 @@ export class RowChange {
   give(side: Side, to: number, n: number): void {
     this.#row = escrow.withGift(this.#row, side, to, n, this.#rights[side]);
     this.#rights[side] -= n;
+  }
+
+  /** Pays the deficits of evicted givers, which would otherwise be deducted from each of their receivers. */
+  settleDeficits(side: Side): void {
+    const { self, slots } = this.#replica;
+    for (const [giver, deficit] of sharedDeficits(slots, this.head, self, side)) {
+      const n = Math.min(deficit, this.unused(side));
+      if (n > 0) this.give(side, giver, n);
+    }
   }
 
   /** Publishes the position that this node promises not to pass. */
