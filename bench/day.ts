@@ -64,7 +64,7 @@ const OURS: Side = {
     return { port: node.port, pid: node.pid!, url: node.url, stop: () => node.kill() };
   },
   async open({ url }, { cap }) {
-    const db = await connect(url!, { timeout: 120_000 });
+    const db = await connect(url!, { timeout: 120_000, connectTimeout: 120_000 });
     return {
       append: (account) => db.log(`last/${account}`, { cap }).append(aCall()),
       add: (account, at) => db.window(`rate/${account}`).add(randomInt(1, 21), { at }),
