@@ -38,8 +38,6 @@ import { EVERY_ACTOR } from '../replication/sent-changes.js';
 import { writeActors } from '../wire/actor-numbers.js';
 import { CellBitSet } from '../wire/cell-bit-set.js';
 import { encodeShortFrame } from '../wire/frame.js';
-import { requiredProtocol } from '../../store/writes/version-gate.js';
-import { OLDEST_PROTOCOL } from '../../base/protocol-version.js';
 
 const EMPTY = new Uint8Array(0);
 /** Replication begins a new *epoch* of frames after a refusal. The disk refuses nothing, so one epoch suffices. */
@@ -235,9 +233,7 @@ export class JournalWriter {
   /** Encodes all changes in one message. Returns undefined if that would be too long. */
   #encodeSingleFrame(): Uint8Array | undefined {
     const state = { definedCells: this.#definedCells, lastTop: this.#deltaReference, feedPosition: this.#feedPosition };
-    // The version matters only for past writers, and takes a few look-ups.
-    const protocol = this.#replica.slots.tails.size > 0 ? requiredProtocol(this.#replica) : OLDEST_PROTOCOL;
-    const header = { ...this.#framePosition, full: this.#isFullFrame, base: this.#top, applied: this.#top, protocol };
+    const header = { ...this.#framePosition, full: this.#isFullFrame, base: this.#top, applied: this.#top };
     // The encoder updates `state`: the defined cells, `lastTop` and the feed position.
     const bytes = encodeShortFrame(this.#replica, state, header, this.#frameBytes);
     if (bytes !== undefined) this.#completeFrame(state.feedPosition);
