@@ -79,6 +79,20 @@ describe('deltas', () => {
     expect(old).toBeLessThanOrEqual(1.2 * bytesOfWrite(start('us'), write));
   });
 
+  it('of a unique name all writers beside whole registers, which have no dots of their own', () => {
+    const us = afterPods(30, WRITES.unique, true);
+    const { cells, slots, vv } = us.replica;
+    const since = vv.clone();
+    for (let i = 0; i < 2000; i++) us.unique('unique').add(`${i}`);
+    const [cell] = cells.cellsOfKey('unique');
+    const [delta, whole] = [since, undefined].map((known) => {
+      const w = new Writer();
+      us.replica.type(cell).write(slots, cells.head(cell), w, vv, known);
+      return w.length;
+    });
+    expect(delta).toBe(whole);
+  });
+
   it('of a log stop growing although no writer turns it over', () => {
     const [few, many] = [20, 60].map((pods) => bytesOfNext(afterPods(pods, WRITES.log, true), WRITES.log));
     expect(many).toBeLessThanOrEqual(1.5 * few);

@@ -59,6 +59,8 @@ export interface PartType<P> {
    * @param lastDots returns, for each actor, the dot of its last write to the sketch
    */
   read(r: Reader, actor: number, context: WireContext, lastDots: () => VersionVector): P | undefined;
+  /** Whether `read` will call `lastDots`, so that the state must name its past writers too. */
+  readonly needsLastDots?: (part: P, since: VersionVector) => boolean;
   /** Encodes equal parts as equal bytes, regardless of their history. */
   canonical(part: P, w: Writer): void;
 }
@@ -164,8 +166,10 @@ export function sketchType<P>(tag: number, name: TypeName, type: PartType<P>): C
     name,
     isLive: (slots, head) => partsOf(slots, head).size > 0,
     write(slots, head, w, top, since) {
-      writeMarks(slots, head, w, top, presentWriters(slots, head, since));
-      writeParts(partsOf<P>(slots, head), type, w, top, since);
+      const parts = partsOf<P>(slots, head);
+      const needsAll = since !== undefined && [...parts.values()].some((part) => type.needsLastDots?.(part, since));
+      writeMarks(slots, head, w, top, needsAll ? undefined : presentWriters(slots, head, since));
+      writeParts(parts, type, w, top, since);
     },
     read: (slots, r, context) => read(slots, r, context, type),
     canonical(slots, head, w) {

@@ -104,6 +104,7 @@ const partType: PartType<UniquePart> = {
       form === RECENT ? readRecent(r, context) : { registers: readWhole(form, r), recent: [], floor: lastDots() };
     return part.registers.used === 0 ? undefined : part;
   },
+  needsLastDots: ({ floor }, since) => !since.covers(floor),
   canonical: ({ registers }, w) => writeWhole(registers, w),
 };
 
