@@ -25,6 +25,8 @@ interface Signal extends Period {
   readonly outcome: Outcome;
   /** Undefined if another switch has delivered that write too. */
   readonly witness: number | undefined;
+  /** Whether a node served meanwhile that has started empty, and has met no member. It writes no leave marks. */
+  readonly mayBeStranded: boolean;
 }
 
 interface Line extends Customer {
@@ -106,7 +108,8 @@ export class Switch {
       // At two nodes, their clocks decide which was earlier.
       const mayBeSwapped =
         leave.from - join.until < world.plan.skewMs && this.#mayHaveMoved({ from: join.from, until: leave.until });
-      return hasSurvived(leave, calls) && !mayBeSwapped ? false : undefined;
+      const mayBeUnmarked = leave.mayBeStranded && this.#mayHaveMoved({ from: join.from, until: leave.until });
+      return hasSurvived(leave, calls) && !mayBeSwapped && !mayBeUnmarked ? false : undefined;
     }
     // With partitions, a lease is not in the store of its members, so the witness does not speak for it.
     const mayLackLease = world.plan.partitions > 1 && world.lostPartitions.size > 0;
@@ -174,9 +177,16 @@ export class Switch {
 
   async #signal(what: string, write: Promise<unknown>, next: Promise<number | undefined>): Promise<Signal> {
     const { loop } = this.#world;
-    const from = loop.now;
+    const [from, wasStranded] = [loop.now, this.#isAnyNodeStranded()];
     const [outcome, witness] = await Promise.all([outcomeOf(this.#world, what, write), next]);
-    return { from, until: loop.now, outcome, witness };
+    return { from, until: loop.now, outcome, witness, mayBeStranded: wasStranded || this.#isAnyNodeStranded() };
+  }
+
+  #isAnyNodeStranded(): boolean {
+    return this.#world.running.some(({ isReady, node }) => {
+      const membership = isReady === true ? node?.parts.replicator.membership : undefined;
+      return membership !== undefined && membership.members.isEmpty && !membership.own.complete;
+    });
   }
 
   /** Returns the period in which the write could be executed. */
