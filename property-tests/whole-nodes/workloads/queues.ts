@@ -27,7 +27,7 @@ export const queues: Workload = async (world) => {
 
 interface Grant {
   readonly sentAt: number;
-  /** The region whose usual port has answered, or none for the global port. `MOVED` can lead out of a region. */
+  /** The region whose usual port has answered, or none for the global port. A redirection can leave a region. */
   readonly region: string | undefined;
   /** Whether `WAIT` has confirmed it at all copies. */
   readonly isEverywhere: boolean;
