@@ -96,7 +96,7 @@ class Queue {
     const [reply, confirmed] = await redis.send(command, ...(waits ? [`WAIT ${copies} 500`] : []));
     const grant = {
       sentAt,
-      region: this.isGlobal ? undefined : regionOf(redis.node),
+      region: this.isGlobal || reply === undefined ? undefined : regionOf(redis.node),
       isEverywhere: confirmed === copies,
     };
     if (reply instanceof Error || random.chance(10)) redis.close();
