@@ -34,10 +34,11 @@ function writeUnseen(from: Copy, to: Copy): () => void {
   return releaseOnce;
 }
 
-/** Lets all limited waits of a copy time out at once. */
-function withoutPatience({ parts: { waits } }: Copy): void {
+/** Lets all limited waits of a copy time out at once, until the returned function is called. */
+function withoutPatience({ parts: { waits } }: Copy): () => void {
   const waitUntil = waits.waitUntil.bind(waits);
   waits.waitUntil = (isDone, timeoutMs) => waitUntil(isDone, timeoutMs && 1);
+  return () => void (waits.waitUntil = waitUntil);
 }
 
 /** The last write before `a` stops executing requests does not reach `b`. */
@@ -80,7 +81,7 @@ it.each(['write', 'read'])('HTTP does not go back behind an earlier %s', async (
   const [from, to, forwarder] = [copyAt(a), copyAt(b), new Forwarder(partitionsOf(b))];
   const read = (): Promise<unknown> => forwarder.send(to.partition, READ).then(json);
   const release = writeUnseen(from, to);
-  withoutPatience(to);
+  const restorePatience = withoutPatience(to);
   if (earlier === 'write') forwarder.noteUse(to.partition, 'a');
   else {
     vi.spyOn(partitionsOf(b), 'local').mockReturnValueOnce(undefined);
@@ -91,6 +92,7 @@ it.each(['write', 'read'])('HTTP does not go back behind an earlier %s', async (
   from.service.stopExecuting();
   await expect(read()).rejects.toThrow(/b has not received the last writes.*repeat/);
   release();
+  restorePatience();
   expect(await read()).toBe(1);
 });
 
