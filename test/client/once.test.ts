@@ -165,3 +165,11 @@ describe('a write with an id', () => {
     expect([await take(), await take(), us.store.counter('hooks').value()]).toEqual([5, 5, 0]);
   });
 });
+
+it('an embedded program and a client know each other’s ids', async () => {
+  const node = await aNode();
+  const db = await aClient(urlOf(node));
+  const options = { id: 'Anruf ü 📞' };
+  expect(await db.counter('calls').increment(1, options)).toEqual(NEW);
+  expect(node.store.transaction((tx) => tx.counter('calls').increment(), options)).toMatchObject(KNOWN);
+});

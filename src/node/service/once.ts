@@ -1,4 +1,5 @@
 /** The ways in which a client's write counts once (store/ids/write-ids.ts). */
+import { hash } from 'node:crypto';
 import { checkWriteId } from '../../base/write-id.js';
 import { Op } from '../../protocol/methods.js';
 import type { Engine } from '../../store/engine.js';
@@ -32,5 +33,9 @@ export function onceById(store: Engine, permissions: Permissions, id: string): O
   checkWriteId(id);
   permissions.checkAny(['write', 'delete']);
   const { isAdmin, owner } = permissions;
-  return (keys, write) => store.ids.once(hashOfWrite(isAdmin ? '' : owner, id, keys), write);
+  return (keys, write) => store.ids.once(hashOfWrite(isAdmin ? '' : owner, id, keys, sha256), write);
+}
+
+function sha256(text: string): string {
+  return hash('sha256', text, 'binary');
 }

@@ -4,14 +4,27 @@ import { utf8 } from '../../base/text.js';
 
 export const HASH_LENGTH = 12;
 
+/** Returns one character for each byte. Servers have a faster function than the pure layers may import. */
+export type Sha256 = (text: string) => string;
+
+const portableSha256: Sha256 = (text) => String.fromCharCode(...digest(utf8(text)));
+
 export function hashOf(...parts: readonly (string | number)[]): string {
-  const bytes = digest(utf8(JSON.stringify(parts)));
-  const codes: number[] = [];
-  for (let i = 0; i < HASH_LENGTH; i++) codes.push((bytes[i] as number) & 0x7f);
-  return String.fromCharCode(...codes);
+  return shortened(portableSha256(JSON.stringify(parts)));
 }
 
 /** @param owner whose ids these are; empty for administrators and embedded programs */
-export function hashOfWrite(owner: string, id: string, keys: Iterable<string>): string {
-  return hashOf('write', owner, id, JSON.stringify([...new Set(keys)].sort()));
+export function hashOfWrite(
+  owner: string,
+  id: string,
+  keys: Iterable<string>,
+  sha256: Sha256 = portableSha256,
+): string {
+  return shortened(sha256(JSON.stringify(['write', owner, id, JSON.stringify([...new Set(keys)].sort())])));
+}
+
+function shortened(hash: string): string {
+  const codes: number[] = [];
+  for (let i = 0; i < HASH_LENGTH; i++) codes.push(hash.charCodeAt(i) & 0x7f);
+  return String.fromCharCode(...codes);
 }

@@ -14,7 +14,9 @@
  * Format: [kind, node, incarnation, time, subject, …content].
  */
 import { toBase64url } from '../../base/base64url.js';
+import { ANY_ARRAY, Reader } from '../../base/bytes.js';
 import { utf8 } from '../../base/text.js';
+import type { Slots } from '../../crdt/memory/slots.js';
 import * as registers from '../../crdt/register/register.js';
 import type { Access } from '../access.js';
 import { LIVE } from '../cells/cells.js';
@@ -27,6 +29,7 @@ const KINDS = ['receipt', 'repetition', 'debt', 'page', 'originals', 'take', 'co
 export type RecordKind = (typeof KINDS)[number];
 type Stored = readonly [kind: number, node: string, incarnation: number, time: number, subject: string, ...unknown[]];
 const HEADER_FIELDS = 5;
+const RECEIPT: number = KINDS.indexOf('receipt');
 
 export const RECORD_PREFIX = 'ids';
 /** The memory of a record besides its value, and of an id in the table. */
@@ -143,7 +146,7 @@ export class Records {
     return this.#changed.size > 0;
   }
 
-  /** @param changed gets each added record with its content, and each removed one without */
+  /** @param changed gets each added record with its content, which can be empty for a receipt, and each removed one without */
   update(changed: (record: IdRecord, content?: readonly unknown[]) => void): void {
     const { replica } = this.#access;
     const { cells, slots } = replica;
@@ -152,7 +155,7 @@ export class Records {
       replica.resolveTree(cell);
       const known = this.#byName.get(name);
       if (known !== undefined) changed(this.#remove(known));
-      const stored: unknown = cells.hasFlag(cell, LIVE) ? registers.value(slots, cells.head(cell)) : undefined;
+      const stored: unknown = cells.hasFlag(cell, LIVE) ? indexedPartOf(slots, cells.head(cell)) : undefined;
       if (isRecord(stored)) changed(this.#add(name, cells.head(cell), stored), stored.slice(HEADER_FIELDS));
     }
     this.#changed.clear();
@@ -191,6 +194,14 @@ export class Records {
     this.table.removePage(page);
     return record;
   }
+}
+
+/** Leaves the effects of a receipt encoded, since only a duplicate needs them. */
+function indexedPartOf(slots: Slots, head: number): unknown {
+  const span = registers.encodedValue(slots, head);
+  const r = span && new Reader(span.bytes.subarray(span.start, span.end));
+  const isReceipt = r?.byte() === ANY_ARRAY && r.uint() > HEADER_FIELDS && r.any() === RECEIPT;
+  return isReceipt ? [RECEIPT, r.any(), r.any(), r.any(), r.any(), NONE] : registers.value(slots, head);
 }
 
 /** A later release may add kinds. */
