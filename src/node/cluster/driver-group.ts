@@ -2,8 +2,7 @@
  * Schedules the drivers (driver.ts) of a node's copies of partitions together. With timers of their own, 64 drivers
  * would each take the share of time that is meant for a whole node, and send 64 small messages instead of one.
  *
- *   requested steps   run in one *round*, so their frames leave together. The pause follows from the round's duration,
- *                     and is longer while no client waits for replication
+ *   requested steps   run in one *round*, so their frames leave together. The pause follows from the round's duration
  *   idle steps        share one timer with the node. A driver that *rests*, because nothing is due, skips most of them
  *   large work        shares one time budget per turn of the event loop. The drivers take turns, one slice each
  *   moves             pause between their slices while the node has clients to serve
@@ -81,9 +80,6 @@ export class DriverGroup {
   #nextRoundAt = 0;
   /** When the next round would begin if no pause had been shortened. */
   #pausesEndAt = 0;
-  /** When the last requested round began, and the shortest pause after it that a driver has asked for. */
-  #lastRoundAt = Number.NEGATIVE_INFINITY;
-  #askedPauseMs = Number.POSITIVE_INFINITY;
   #cancelRound: (() => void) | undefined;
   #areSlicesScheduled = false;
   #leastMovePauseMs = MOVE_PAUSE.maxMs;
@@ -117,11 +113,8 @@ export class DriverGroup {
     this.#updateIdleTimer();
   }
 
-  /** @param pauseMs the step may wait until this time has passed since the last round */
-  requestStep(driver: GroupedDriver, pauseMs = 0): void {
+  requestStep(driver: GroupedDriver): void {
     this.#requested.add(driver);
-    if (pauseMs < this.#askedPauseMs) this.#unscheduleRound();
-    this.#askedPauseMs = Math.min(this.#askedPauseMs, pauseMs);
     this.#scheduleRound();
   }
 
@@ -158,13 +151,13 @@ export class DriverGroup {
     this.#tickHost?.(mayHostRest);
     if (this.#requested.size === 0 || this.#cancelRound !== undefined) return;
     if (performance.now() < this.#nextRoundAt) this.#scheduleRound();
-    else this.#runRound(/* isIdle */ true);
+    // An idle round causes no pause for collecting writes, which would delay the next one.
+    else this.#runRound(/* flushMs */ 0);
   }
 
   #scheduleRound(): void {
     if (this.#cancelRound !== undefined || this.#requested.size === 0) return;
-    const pauseMs = Number.isFinite(this.#askedPauseMs) ? this.#askedPauseMs : 0;
-    const wait = Math.max(this.#nextRoundAt, this.#lastRoundAt + pauseMs) - performance.now();
+    const wait = this.#nextRoundAt - performance.now();
     if (wait > 0) {
       const timer = setTimeout(() => this.#runRound(), wait);
       this.#cancelRound = () => clearTimeout(timer);
@@ -179,12 +172,8 @@ export class DriverGroup {
     this.#cancelRound = undefined;
   }
 
-  #runRound(isIdle = false): void {
+  #runRound(flushMs = this.#flushMs): void {
     const began = performance.now();
-    // An idle round causes no pause for collecting writes, which would delay the next one.
-    const flushMs = isIdle ? 0 : this.#flushMs;
-    if (!isIdle) this.#lastRoundAt = began;
-    this.#askedPauseMs = Number.POSITIVE_INFINITY;
     try {
       this.#runSteps();
     } finally {

@@ -94,8 +94,6 @@ export interface DriverOptions {
 const TICKS_BEFORE_REST = 20;
 /** The interval of the idle steps of a resting node with partitions. */
 const RESTING_HOST_MS = 3 * IDLE_MS;
-/** Limits the pause of a copy while no client waits for replication. */
-const UNAWAITED_COPY_MS = 25;
 const FIRST_SLICE_CELLS = 1000;
 /** A longer frame is worth a step of its own. */
 const ROUTINE_BYTES = 4096;
@@ -153,8 +151,6 @@ export class Driver implements TransportEvents, GroupedDriver {
   constructor(options: DriverOptions) {
     this.#options = options;
     this.#stepPace = new StepPace(options.flushMs);
-    // The group adapts to the load, so the pace of a copy is constant.
-    if (options.group !== undefined) this.#stepPace.unawaitedMs = Math.min(options.flushMs, UNAWAITED_COPY_MS);
   }
 
   start(): void {
@@ -240,9 +236,9 @@ export class Driver implements TransportEvents, GroupedDriver {
   }
 
   #sendChanges(): void {
-    const { store, replicator, journal, isAwaited } = this.#options;
+    const { store, replicator, journal, group, isAwaited } = this.#options;
     this.#runReportingErrors(() => store.runBackgroundWork(this.now(), NO_TIME));
-    replicator.urgency.update(store.isFollowed || isAwaited?.() !== false, this.now());
+    if (group === undefined) replicator.urgency.update(store.isFollowed || isAwaited?.() !== false, this.now());
     replicator.tick(this.now());
     if (this.#confirmer !== undefined) replicator.barriers.requestConfirmation(this.#confirmer);
     this.#confirmer = undefined;
@@ -260,7 +256,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (this.#immediateStep !== undefined || this.#isStopped) return;
     const dueAt = this.#pausedAt + Math.max(pauseMs, this.#linkPauseMs);
     if (this.#delayedStep !== undefined && this.#delayedUntil <= dueAt) return;
-    if (this.#options.group !== undefined) return this.#options.group.requestStep(this, pauseMs);
+    if (this.#options.group !== undefined) return this.#options.group.requestStep(this);
     this.#cancelRequestedStep();
     this.#delayedUntil = dueAt;
     const wait = dueAt - performance.now();
@@ -362,12 +358,12 @@ export class Driver implements TransportEvents, GroupedDriver {
     const isAck = kind === ACK;
     this.#carryOutOutputs();
     const isRoutine = isAck ? isRelaxed : mayDelayAck && kind === FRAME && bytes.length <= ROUTINE_BYTES;
-    if (isRoutine && !mayWait) return this.#wakeAfterRoutine(isAck);
+    if (isRoutine) return this.#wakeAfterRoutine(isAck);
     if ((this.#hasMerged as boolean) && !this.#mayIgnoreWrites()) this.wake();
     if (items !== undefined) return this.#options.onChannels?.(link, items);
     if (bytes[0] === RELAY) return this.#options.onRelay?.(link, bytes);
     if (mayWait) return;
-    if (kind === CHUNK) return this.wake(this.#options.group === undefined ? CHUNK_PAUSE_MS : 0);
+    if (kind === CHUNK) return this.wake(CHUNK_PAUSE_MS);
     this.wake(isAck ? this.#stepPace.relaxedMs : this.#stepPace.pauseMs);
     // An acknowledgement that nobody awaits is left to the next step.
     if (isAck && this.#options.isAwaited?.() === false) return;
@@ -495,7 +491,7 @@ export class Driver implements TransportEvents, GroupedDriver {
 
   requestAcks(): void {
     const { urgency } = this.#options.replicator;
-    if (urgency.noteWait(this.now())) this.wake(0);
+    if (this.#options.group === undefined && urgency.noteWait(this.now())) this.wake(0);
   }
 
   /** Whether every linked peer has acknowledged everything. */

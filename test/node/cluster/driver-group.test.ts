@@ -34,18 +34,6 @@ describe('a group of drivers', () => {
     expect(steps()).toEqual([1, 1, 1]);
   });
 
-  it('collects the steps that may wait, until one may not', () => {
-    const { group, drivers, steps } = aGroup();
-    for (const expected of [1, 1, 2, 2]) {
-      group.requestStep(drivers[0]!, 25);
-      vi.advanceTimersByTime(10);
-      expect(steps()[0]).toBe(expected);
-    }
-    group.requestStep(drivers[1]!);
-    vi.advanceTimersByTime(0);
-    expect(steps()).toEqual([3, 1, 0]);
-  });
-
   it('shares its timer with the node, which may rest only with all drivers', () => {
     const { group, drivers } = aGroup();
     const rests: boolean[] = [];
