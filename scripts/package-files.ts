@@ -1,8 +1,8 @@
 /**
  * The last step of the build. `dist` also has the compiler's separate modules, which only the bundler and the tests
- * read. `dist/.npmignore` therefore lists what is published: the bundles, and the declarations that an entry reaches.
+ * read. `.npmignore` files therefore limit the package to the bundles, and the declarations that an entry reaches.
  */
-import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import manifest from '../package.json' with { type: 'json' };
 
@@ -22,8 +22,20 @@ const published = [
   '/console/**',
   // The demo loads this module into its servers with `--import`.
   'rerouted-ports.js',
-  ...[manifest.bin.merganser, ...declarations].map((file) => file.slice('dist'.length)),
+  manifest.bin.merganser.slice('dist'.length),
+  '*.d.ts',
 ];
+
+/** npm matches each file with all rules above it, so one list for all folders would make packing take quadratic time. */
+function writeRules(folder: string, rules: string[] = []): void {
+  for (const entry of readdirSync(folder, { withFileTypes: true })) {
+    const path = `${folder}/${entry.name}`;
+    if (entry.isDirectory() && !published.includes(`${path.slice('dist'.length)}/**`)) writeRules(path);
+    else if (path.endsWith('.d.ts') && !declarations.has(path)) rules.push(`/${entry.name}`);
+  }
+  writeFileSync(`${folder}/.npmignore`, [...rules, ''].join('\n'));
+}
+
 // npx sets the mode only when it first links the command, not after a new build.
 chmodSync(manifest.bin.merganser, 0o755);
-writeFileSync('dist/.npmignore', ['*.*', ...published.map((pattern) => `!${pattern}`), ''].join('\n'));
+writeRules('dist', ['*.*', ...published.map((pattern) => `!${pattern}`)]);
