@@ -224,8 +224,8 @@ export interface Crdt {
   /** @internal Whether the slot of a past writer may move into the tail (merge/tails.ts). */
   readonly canSettle?: (slots: Slots, head: number, slot: number) => boolean;
   /**
-   * @internal Like `write`, but omits past writers that releases before 0.6 need. Returns false, and writes nothing, if
-   * there are none. The result can only be merged into a replica, and not with other parts (`divide`).
+   * @internal Like `write`, but omits what only releases before 0.6 need. If it returns false, it has written
+   * nothing. The result can only be merged into a replica, and not with other parts (`divide`).
    * @param applied the part of `since` that the receiver has applied before the frame arrives
    */
   readonly writeBrief?: (

@@ -6,10 +6,12 @@
  * the dots us:1 to us:5 and eu:1 to eu:3.
  *
  * Entries are indexed by the replica's small actor numbers; actors beyond the end of the array have 0. The array is
- * public because the hot path reads it.
+ * public because the hot path reads and raises it.
  */
 export class VersionVector {
   readonly dots: number[];
+  /** The last vector for which `coversFixed` was true, unless an entry was lowered since. */
+  #covered: VersionVector | undefined;
 
   constructor(dots: number[] = []) {
     this.dots = dots;
@@ -21,6 +23,7 @@ export class VersionVector {
 
   set(actor: number, n: number): void {
     while (this.dots.length <= actor) this.dots.push(0);
+    if (n < (this.dots[actor] as number)) this.#covered = undefined;
     // Unboxes a small integer. A single array of doubles would make V8 convert all vectors, and recompile their users.
     if ((n | 0) === n) this.dots[actor] = n | 0;
     else this.dots[actor] = n;
@@ -31,19 +34,41 @@ export class VersionVector {
     if (n > this.get(actor)) this.set(actor, n);
   }
 
+  /** @internal The first actor, starting at `from`, with a higher entry than in the other vector; NO_ACTOR if there is none. */
+  nextAhead({ dots: theirs }: VersionVector, from: number): number {
+    const { dots } = this;
+    const shared = Math.min(dots.length, theirs.length);
+    let i = from;
+    for (; i < shared; i++) if ((dots[i] as number) > (theirs[i] as number)) return i;
+    for (; i < dots.length; i++) if ((dots[i] as number) > 0) return i;
+    return NO_ACTOR;
+  }
+
   /** Sets each entry to the maximum of both vectors. */
   join(other: VersionVector): void {
-    for (let i = 0; i < other.dots.length; i++) this.raise(i, other.dots[i] as number);
+    for (let i = other.nextAhead(this, 0); i !== NO_ACTOR; i = other.nextAhead(this, i + 1)) this.set(i, other.get(i));
   }
 
   /** Whether this vector covers all dots that the other one covers. */
   covers(other: VersionVector): boolean {
-    for (let i = 0; i < other.dots.length; i++) if ((other.dots[i] as number) > this.get(i)) return false;
-    return true;
+    return other.nextAhead(this, 0) === NO_ACTOR;
+  }
+
+  /** @internal Like `covers`, and memoised, so `other` must never change. */
+  coversFixed(other: VersionVector): boolean {
+    if (this.#covered !== other && this.covers(other)) this.#covered = other;
+    return this.#covered === other;
+  }
+
+  /** @internal Takes the entries of the other vector, and keeps its own array. */
+  assign(other: VersionVector): void {
+    this.meet(other);
+    this.join(other);
   }
 
   /** Sets all entries to 0. */
   clear(): void {
+    this.#covered = undefined;
     this.dots.length = 0;
   }
 
@@ -64,6 +89,8 @@ export class VersionVector {
 
   /** Sets each entry to the minimum of both vectors, so that only the dots that both cover remain. */
   meet(other: VersionVector): void {
-    for (let i = 0; i < this.dots.length; i++) if (other.get(i) < this.get(i)) this.set(i, other.get(i));
+    for (let i = this.nextAhead(other, 0); i !== NO_ACTOR; i = this.nextAhead(other, i + 1)) this.set(i, other.get(i));
   }
 }
+
+export const NO_ACTOR = -1;

@@ -10,6 +10,7 @@ import { extent } from '../../property-tests/runs.js';
 import { Doc, encodeStateAsUpdate } from 'yjs';
 import { bounded, updateRow } from '../../src/crdt/bounded/bounded.js';
 import { type Row, withChange, withGift } from '../../src/crdt/bounded/escrow.js';
+import { allWidths } from '../../src/crdt/window/window.js';
 import { hashText } from '../../src/base/hash.js';
 import { Access } from '../../src/store/access.js';
 
@@ -91,6 +92,20 @@ describe('deltas', () => {
       return w.length;
     });
     expect(delta).toBe(whole);
+  });
+
+  it('of a window are shorter for a peer of this release, and still tell the width', () => {
+    const [us, eu] = [start('us'), start('eu')];
+    WRITES.window(us);
+    replicate(us, eu);
+    const { cells, slots, vv } = us.replica;
+    const [since, [cell], full] = [vv.clone(), cells.cellsOfKey('window'), new Writer()];
+    const brief = bytesOfNext(us, () => us.window('window', { bucket: 5, keep: 30 }).add(1));
+    us.replica.type(cell).write(slots, cells.head(cell), full, vv, since);
+    expect(brief).toBeLessThan(full.length);
+    replicate(us, eu);
+    const widths = allWidths(eu.replica.slots, eu.replica.cells.head(eu.replica.cells.cellsOfKey('window')[0]));
+    expect(widths.map(({ ms }) => ms)).toEqual([10, 5]);
   });
 
   it('of a log stop growing although no writer turns it over', () => {

@@ -4,7 +4,7 @@
  *
  * Cost: 20 bytes per slot of such a chain; once there is a tail, 4 bytes per slot of the pool.
  */
-import type { VersionVector } from '../version-vector.js';
+import { VersionVector } from '../version-vector.js';
 import { ObjectPool } from './object-pool.js';
 
 /** A slot at the time when the tail was formed. */
@@ -21,6 +21,8 @@ const ACTOR = 2;
 const FIELDS = 3;
 /** No slot and no tail has this number. */
 const NONE = 0;
+/** To check a shorter chain can cost less than to compare two version vectors. */
+const LONG_CHAIN = 32;
 
 export class Tail {
   /** The results of `ofTail`, by their functions. */
@@ -43,8 +45,12 @@ export class Tail {
     });
   }
 
+  get isLong(): boolean {
+    return this.#dots.length >= LONG_CHAIN;
+  }
+
   /** Whether `seen` covers all writes that the cell had when the tail was formed. No later write has changed the tail. */
-  isKnownTo({ dots: seen }: VersionVector): boolean {
+  isCoveredBy({ dots: seen }: VersionVector): boolean {
     const records = this.#records;
     const dots = this.#dots;
     for (let i = 0; i < dots.length; i++) {
@@ -91,6 +97,8 @@ export class TailTable {
   readonly #tails = new ObjectPool();
   /** By slot: the index of its tail. */
   #indexes = NO_INDEXES;
+  /** Covers all long tails, so that one comparison serves all cells of a frame. */
+  #upperBound = new VersionVector();
 
   has(slot: number): boolean {
     return slot < this.#indexes.length && this.#indexes[slot] !== NONE;
@@ -101,7 +109,16 @@ export class TailTable {
     return this.#tails.get(this.#indexes[slot] as number) as Tail;
   }
 
-  add(tail: Tail): void {
+  isKnownTo(tail: Tail, seen: VersionVector): boolean {
+    return (tail.isLong && seen.coversFixed(this.#upperBound)) || tail.isCoveredBy(seen);
+  }
+
+  add(settled: readonly SlotRecord[], active: readonly SlotRecord[]): void {
+    const tail = new Tail(settled, active);
+    if (tail.isLong) {
+      this.#upperBound = this.#upperBound.clone();
+      for (const { actor, dot } of [...settled, ...active]) this.#upperBound.raise(actor, dot);
+    }
     const index = this.#tails.add(tail);
     this.size++;
     tail.forEachSlot((slot) => {

@@ -13,7 +13,7 @@ import { VersionVector } from '../version-vector.js';
 export function hasDotsBeyond(slots: Slots, head: number, context: VersionVector): boolean {
   const tail = slots.tailOf(head);
   for (let slot = head; slot !== NO_SLOT;) {
-    if (slot === tail?.first && tail.isKnownTo(context)) return false;
+    if (slot === tail?.first && slots.tails.isKnownTo(tail, context)) return false;
     const { actor, dot, next } = slots.load(slot);
     if (isActorKind(actor) && dot > context.get(actor)) return true;
     slot = next;

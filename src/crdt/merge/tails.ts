@@ -5,12 +5,12 @@
  *
  * Invariants: a change of a settled slot, or the removal of any slot, dissolves the tail. A type that changes an actor's
  * content without its slot calls `activate`. The head, the home slot and the CELL slot are active.
- * Cost: O(N log N) to form a tail; a pass over an array to tell whether a receiver knows it.
+ * Cost: O(N log N) to form a tail; usually one pass per frame to tell whether its receiver knows the tails.
  */
 import { type Crdt, FIRST_REGISTERED_TAG } from '../crdt.js';
 import { HOME } from '../memory/slot-layout.js';
 import { actorOfKind, CELL, isActorKind, NO_SLOT, type Slots } from '../memory/slots.js';
-import { type SlotRecord, Tail } from '../memory/tail-table.js';
+import type { SlotRecord, Tail } from '../memory/tail-table.js';
 import type { VersionVector } from '../version-vector.js';
 
 /** To list this many actors in each delta costs less than to track which of them it may omit. */
@@ -61,7 +61,7 @@ function formTail(slots: Slots, head: number, past: ReadonlySet<number>): void {
   }
   dissolveTail(slots, head);
   [...active, ...settled].forEach(({ slot }, i, all) => slots.link(slot, all[i + 1]?.slot ?? NO_SLOT));
-  slots.tails.add(new Tail(settled, active));
+  slots.tails.add(settled, active);
 }
 
 export function dissolveTail(slots: Slots, head: number): void {
@@ -89,7 +89,7 @@ export function activate(slots: Slots, head: number, actor: number): void {
 /** The tail, if a replica with the writes `seen` has all writes that have changed it. */
 export function knownTail(slots: Slots, head: number, seen: VersionVector | undefined): Tail | undefined {
   const tail = seen && slots.tailOf(head);
-  return tail?.isKnownTo(seen as VersionVector) === true ? tail : undefined;
+  return tail !== undefined && slots.tails.isKnownTo(tail, seen as VersionVector) ? tail : undefined;
 }
 
 /** The slot from which on nothing is new to a replica with the writes `seen`; NO_SLOT for the end of the chain. */

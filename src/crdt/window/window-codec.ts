@@ -21,6 +21,7 @@
  * The settings (window-settings.ts) follow the drop records as further records with the dot 0, which drop nothing: first
  * one with `below` 0, then one for each negated number. Releases before 0.6 keep at most the first, because it covers the
  * others. So widths need no version gate, and an addition does not prevent a rollback. Digests omit them for that reason.
+ * A brief state lacks the first record, unless the width is unknown.
  *
  * A dot is encoded as its distance below `top`, the sender's version vector.
  */
@@ -71,6 +72,15 @@ export function write(
   since: VersionVector | undefined,
   protocol: number = OLDEST_PROTOCOL,
 ): void {
+  writeState(slots, head, w, top, since, protocol, /* isBrief */ false);
+}
+
+export function writeBrief(slots: Slots, head: number, w: Writer, top: VersionVector, since: VersionVector): boolean {
+  writeState(slots, head, w, top, since, OLDEST_PROTOCOL, /* isBrief */ true);
+  return true;
+}
+
+function writeState(slots: Slots, head: number, w: Writer, top: VersionVector, since: VersionVector | undefined, protocol: number, isBrief: boolean): void {
   const state = cellObject<WindowState>(slots, head);
   const listed = state && since && changedActors(slots, head, state, since);
   writeMods(slots, head, w, top, listed);
@@ -87,6 +97,7 @@ export function write(
     w.uint(keep);
     const sinceDot = since?.get(actor) ?? 0;
     const numbers = sums.size > 0 && slots.dot(slots.find(head, actor)) > sinceDot ? numbersOf(settings) : [];
+    if (isBrief && settings.bucket > 0) numbers.shift();
     w.uint(drops.length + numbers.length);
     for (const { below, dot } of drops) {
       writeDot(w, actor, dot, top);
@@ -188,6 +199,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
       const below = r.int();
       if (dot > 0) applyDrop(contribution, { below, dot });
       else if (below === 0 || (below < 0 && numbers.length > 0)) numbers.push(0 - below);
+      else if (below < 0 && below !== ALL_TIMES) numbers.push(0, 0 - below);
     }
     contribution.settings = settingsFrom(numbers);
     readSums(r, actor, contribution, context);

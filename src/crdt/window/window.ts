@@ -43,7 +43,7 @@ import { mergeLatest } from '../merge/chain.js';
 import type { Crdt } from '../crdt.js';
 import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
-import { canonical, canonicalInSteps, canonicalVersion, read, weigh, write } from './window-codec.js';
+import { canonical, canonicalInSteps, canonicalVersion, read, weigh, write, writeBrief } from './window-codec.js';
 import {
   ALL_TIMES,
   applyDrop,
@@ -339,6 +339,7 @@ export const window: Crdt = {
   },
   merge,
   write,
+  writeBrief,
   weigh,
   read,
   canonical,

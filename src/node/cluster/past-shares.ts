@@ -42,10 +42,9 @@ export class PastShares {
       );
       actors.nodes.limitLingering(self, Math.min(...runs));
     }
-    for (const [node, incarnation] of actors.nodes.presumedEnded) {
-      const member = members.get(node);
-      const isUp = member?.incarnation === incarnation && !member.down;
-      if (isUp && (member.wasConnected || now - this.#readyAt > DETECTION_MS)) actors.nodes.noteRunning(node);
+    for (const { node, incarnation, down, wasConnected } of members.others()) {
+      const isUp = actors.nodes.presumedEnded.get(node) === incarnation && !down;
+      if (isUp && (wasConnected || now - this.#readyAt > DETECTION_MS)) actors.nodes.noteRunning(node);
     }
     if (this.#mark === undefined || now - this.#markedAt < ALIVE_MARK_MS) return;
     this.#markedAt = now;

@@ -30,8 +30,7 @@ export class FeedCheckpoints {
   /** Records that the feed up to `position` contains no changes beyond `vv`. */
   note(position: number, vv: VersionVector): void {
     if (position === this.#positions.at(-1)) return;
-    this.#spare?.dots.fill(0);
-    this.#spare?.join(vv);
+    this.#spare?.assign(vv);
     this.#vectors.push(this.#spare ?? vv.clone());
     if (this.#positions.push(position) <= this.#limit) return;
     const index = indexToThin(this.#positions, position);

@@ -15,7 +15,7 @@
  * omitted change that the peer still lacks.
  */
 import { assert } from '../../base/assert.js';
-import { VersionVector } from '../../crdt/version-vector.js';
+import { NO_ACTOR, VersionVector } from '../../crdt/version-vector.js';
 import type { FeedCheckpoints } from './feed-checkpoints.js';
 
 /** Selects the actors whose changes a frame includes. */
@@ -46,12 +46,12 @@ export class SentChanges {
 
   /** Records that a frame with the changes of some actors was encoded at `top`. */
   noteSent(isIncluded: ActorFilter, top: VersionVector): void {
-    for (let actor = 0; actor < top.dots.length; actor++) {
+    for (let actor = top.nextAhead(this.#vv, 0); actor !== NO_ACTOR; actor = top.nextAhead(this.#vv, actor + 1)) {
       const dot = top.get(actor);
       if (isIncluded(actor)) {
         this.#vv.raise(actor, dot);
         this.#omitted.set(actor, 0);
-      } else if (dot > this.#vv.get(actor)) this.#omitted.set(actor, dot);
+      } else this.#omitted.set(actor, dot);
     }
   }
 
@@ -60,7 +60,8 @@ export class SentChanges {
    * answer each other with empty frames for ever (hole H10 in docs/internals/replication.md).
    */
   isMissingAny(isIncluded: ActorFilter, top: VersionVector): boolean {
-    return top.dots.some((dot, actor) => dot > this.#vv.get(actor) && isIncluded(actor));
+    for (let actor = top.nextAhead(this.#vv, 0); actor !== NO_ACTOR; actor = top.nextAhead(this.#vv, actor + 1)) if (isIncluded(actor)) return true;
+ return false;
   }
 
   /**
@@ -68,7 +69,10 @@ export class SentChanges {
    * already have. For an omitted actor it is the dot in `top`, so the peer must first get these changes elsewhere.
    */
   baseOf(isIncluded: ActorFilter, top: VersionVector): VersionVector {
-    return top.map((dot, actor) => (isIncluded(actor) ? Math.min(this.#vv.get(actor), dot) : dot));
+    const base = top.clone();
+    for (let actor = top.nextAhead(this.#vv, 0); actor !== NO_ACTOR; actor = top.nextAhead(this.#vv, actor + 1))
+      if (isIncluded(actor)) base.set(actor, this.#vv.get(actor));
+    return base;
   }
 
   /**
@@ -78,8 +82,7 @@ export class SentChanges {
    * time.
    */
   scanFrom(lastScan: number, isIncluded: ActorFilter, base: VersionVector, checkpoints: FeedCheckpoints): number {
-    const includesOmitted = this.#omitted.dots.some((dot, actor) => dot > this.#vv.get(actor) && isIncluded(actor));
-    if (!includesOmitted) return lastScan;
+    if (!this.isMissingAny(isIncluded, this.#omitted)) return lastScan;
     assert(
       base.dots.every((dot, actor) => dot <= this.#vv.get(actor) || !isIncluded(actor)),
       'the scan begins before the first omitted change that the peer lacks',

@@ -28,7 +28,7 @@ import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_DOT } from '../../base/limits.js';
 import type { Slots } from '../../crdt/memory/slots.js';
-import { VersionVector } from '../../crdt/version-vector.js';
+import { NO_ACTOR, VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
 import { checkOwnWrites } from '../replication/diverged-writes.js';
@@ -142,10 +142,9 @@ export function writeFrameStart(w: Writer, replica: Replica, lastTop: VersionVec
 /** Writes the entries that encode `top` (which is `vv`) and `base`, and raises `lastTop` to `vv`. */
 function writeEntries(w: Writer, vv: VersionVector, lastTop: VersionVector, { full, base }: FrameHeader): void {
   const changed: number[] = [];
-  for (let actor = 0; actor < vv.dots.length; actor++) {
-    const top = vv.get(actor);
-    if (top > lastTop.get(actor) || top > base.get(actor)) changed.push(actor);
-  }
+  const implied = lastTop.clone();
+  implied.meet(base);
+  for (let actor = vv.nextAhead(implied, 0); actor !== NO_ACTOR; actor = vv.nextAhead(implied, actor + 1)) changed.push(actor);
   w.uint(changed.length);
   for (const actor of changed) {
     const top = vv.get(actor);
