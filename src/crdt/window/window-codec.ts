@@ -80,7 +80,15 @@ export function writeBrief(slots: Slots, head: number, w: Writer, top: VersionVe
   return true;
 }
 
-function writeState(slots: Slots, head: number, w: Writer, top: VersionVector, since: VersionVector | undefined, protocol: number, isBrief: boolean): void {
+function writeState(
+  slots: Slots,
+  head: number,
+  w: Writer,
+  top: VersionVector,
+  since: VersionVector | undefined,
+  protocol: number,
+  isBrief: boolean,
+): void {
   const state = cellObject<WindowState>(slots, head);
   const listed = state && since && changedActors(slots, head, state, since);
   writeMods(slots, head, w, top, listed);

@@ -30,7 +30,7 @@ export class Duplicates {
   readonly #sessions = new Map<string, RepeatingSession>();
   readonly #sessionOf = new Map<IdRecord, RepeatingSession>();
   readonly #changedSessions = new Set<string>();
-  readonly #suspects = new Set<IdRecord>();
+  #suspects = new Set<IdRecord>();
 
   constructor(access: Access, records: Records, takes: Takes) {
     this.#takes = takes;
@@ -51,13 +51,13 @@ export class Duplicates {
     if (!this.#records.isStale && this.#changedSessions.size === 0) return;
     this.#records.update(this.#noteRecord);
     for (const session of this.#changedSessions) this.#compareWithOriginals(session);
-    this.#changedSessions.clear();
+    if (this.#changedSessions.size > 0) this.#changedSessions.clear();
     for (const record of this.#suspects) {
       if (!this.isDue(record)) continue;
       record.queue.due.add(record);
       this.hasNews = true;
     }
-    this.#suspects.clear();
+    this.#suspects = new Set();
   }
 
   /** Whether any node has still to take back a write. */

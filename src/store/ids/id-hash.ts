@@ -20,7 +20,7 @@ export function hashOfWrite(
   keys: Iterable<string>,
   sha256: Sha256 = portableSha256,
 ): string {
-  return shortened(sha256(JSON.stringify(['write', owner, id, JSON.stringify([...new Set(keys)].sort())])));
+  return shortened(sha256(JSON.stringify(['write', owner, id, [...new Set(keys)].sort()])));
 }
 
 function shortened(hash: string): string {

@@ -100,7 +100,9 @@ export class Records {
   readonly #access: Access;
   readonly #byName = new Map<string, IdRecord>();
   readonly #bySubject = new Map(KINDS.map((kind) => [kind, new Map<string, readonly IdRecord[]>()]));
-  readonly #changed = new Set<string>();
+  /** Replaced instead of cleared, which would leave a table in V8's old generation for each write. */
+  #changed = new Set<string>();
+  #lastQueue: RecordQueue | undefined;
   #namePrefix: string | undefined;
 
   constructor(access: Access) {
@@ -158,25 +160,32 @@ export class Records {
       const stored: unknown = cells.hasFlag(cell, LIVE) ? indexedPartOf(slots, cells.head(cell)) : undefined;
       if (isRecord(stored)) changed(this.#add(name, cells.head(cell), stored), stored.slice(HEADER_FIELDS));
     }
-    this.#changed.clear();
+    this.#changed = new Set();
   }
 
   #add(name: string, head: number, [code, node, incarnation, time, subject, first]: Stored): IdRecord {
     const { slots } = this.#access.replica;
     const kind = KINDS[code] as RecordKind;
-    const queueName = `${kind} ${node}@${incarnation}`;
-    let queue = this.queues.get(queueName);
-    if (queue === undefined) this.queues.set(queueName, (queue = new RecordQueue(kind, node, incarnation)));
+    const queue = this.#queueFor(kind, node, incarnation);
     const hashes = kind === 'page' ? (first as string) : '';
     const bytes = RECORD_BYTES + slots.valueBytes(head) + (TABLE_BYTES * hashes.length) / HASH_LENGTH;
     const page = kind === 'page' ? this.table.addPage(hashes) : 0;
     const record = { name, queue, subject, time, actor: slots.actor(head), dot: slots.dot(head), bytes, page };
     queue.add(record);
     this.#byName.set(name, record);
-    if (subject !== '') this.#bySubject.get(kind)?.set(subject, this.about(kind, subject).concat(record));
+    if (subject !== '') this.#bySubject.get(kind)?.set(subject, withRecord(this.about(kind, subject), record));
     this.bytes += bytes;
     if (kind === 'page') this.pageBytes += bytes;
     return record;
+  }
+
+  #queueFor(kind: RecordKind, node: string, incarnation: number): RecordQueue {
+    const last = this.#lastQueue;
+    if (last?.kind === kind && last.node === node && last.incarnation === incarnation && last.size > 0) return last;
+    const name = `${kind} ${node}@${incarnation}`;
+    this.#lastQueue = this.queues.get(name) ?? new RecordQueue(kind, node, incarnation);
+    this.queues.set(name, this.#lastQueue);
+    return this.#lastQueue;
   }
 
   #remove(record: IdRecord): IdRecord {
@@ -194,6 +203,10 @@ export class Records {
     this.table.removePage(page);
     return record;
   }
+}
+
+function withRecord(records: readonly IdRecord[], record: IdRecord): IdRecord[] {
+  return records.length === 0 ? [record] : [...records, record];
 }
 
 /** Leaves the effects of a receipt encoded, since only a duplicate needs them. */

@@ -60,8 +60,9 @@ export class SentChanges {
    * answer each other with empty frames for ever (hole H10 in docs/internals/replication.md).
    */
   isMissingAny(isIncluded: ActorFilter, top: VersionVector): boolean {
-    for (let actor = top.nextAhead(this.#vv, 0); actor !== NO_ACTOR; actor = top.nextAhead(this.#vv, actor + 1)) if (isIncluded(actor)) return true;
- return false;
+    for (let actor = top.nextAhead(this.#vv, 0); actor !== NO_ACTOR; actor = top.nextAhead(this.#vv, actor + 1))
+      if (isIncluded(actor)) return true;
+    return false;
   }
 
   /**

@@ -144,7 +144,8 @@ function writeEntries(w: Writer, vv: VersionVector, lastTop: VersionVector, { fu
   const changed: number[] = [];
   const implied = lastTop.clone();
   implied.meet(base);
-  for (let actor = vv.nextAhead(implied, 0); actor !== NO_ACTOR; actor = vv.nextAhead(implied, actor + 1)) changed.push(actor);
+  for (let actor = vv.nextAhead(implied, 0); actor !== NO_ACTOR; actor = vv.nextAhead(implied, actor + 1))
+    changed.push(actor);
   w.uint(changed.length);
   for (const actor of changed) {
     const top = vv.get(actor);
