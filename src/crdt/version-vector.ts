@@ -35,12 +35,13 @@ export class VersionVector {
   }
 
   /** @internal The first actor, starting at `from`, with a higher entry than in the other vector; NO_ACTOR if there is none. */
-  nextAhead({ dots: theirs }: VersionVector, from: number): number {
+  nextAhead(other: VersionVector, from: number): number {
+    const theirs = other.dots;
     const { dots } = this;
     const shared = Math.min(dots.length, theirs.length);
     let i = from;
     for (; i < shared; i++) if ((dots[i] as number) > (theirs[i] as number)) return i;
-    for (; i < dots.length; i++) if ((dots[i] as number) > 0) return i;
+    for (; i < dots.length; i++) if ((dots[i] as number) > other.get(i)) return i;
     return NO_ACTOR;
   }
 

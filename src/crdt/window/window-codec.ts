@@ -206,8 +206,8 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
       const dot = readDot(r, actor, context);
       const below = r.int();
       if (dot > 0) applyDrop(contribution, { below, dot });
-      else if (below === 0 || (below < 0 && numbers.length > 0)) numbers.push(0 - below);
-      else if (below < 0 && below !== ALL_TIMES) numbers.push(0, 0 - below);
+      else if (below < 0 && numbers.length === 0) numbers.push(0, 0 - below);
+      else if (below <= 0) numbers.push(0 - below);
     }
     contribution.settings = settingsFrom(numbers);
     readSums(r, actor, contribution, context);
