@@ -95,8 +95,8 @@ function projectOf(file: string, isBuilt: boolean): string {
 function projectsFor(mode: string): TestProjectInlineConfiguration[] {
   const isSuite = mode === 'regular' || mode === 'core' || mode in SUITES;
   const isBuilt = isSuite || mode === 'built';
-  // Simulations run at a low priority beside the other suites.
-  const timeoutMs = mode === 'sim' ? 3_600_000 : 120_000;
+  // The limit only ends a hang: a test can get a sixth of a core, and simulations run at a low priority.
+  const timeoutMs = mode === 'sim' ? 3_600_000 : 300_000;
   const files = FILES.filter((file) =>
     mode === 'core' ? CORE.some((start) => file.startsWith(start)) : !isSuite || suiteOf(file) === mode,
   ).map((file) => ({

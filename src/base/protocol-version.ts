@@ -51,7 +51,7 @@ export const SHARED_RIGHTS: number = 4;
 /** Raised retentions of windows (crdt/window/window-settings.ts). */
 export const RAISED_KEEP: number = 5;
 /**
- * Frames omit the past writers of scores, sketches and bounded counters (`Crdt.writeBrief`). Files never do: an older
- * release would take that for damage, and start without the later writes.
+ * Frames omit the past writers of scores, sketches and bounded counters, and a marker of windows (`Crdt.writeBrief`).
+ * Files never do: an older release would take that for damage, and start without the later writes.
  */
 export const BRIEF_STATES: number = 5;
