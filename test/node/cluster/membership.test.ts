@@ -131,8 +131,9 @@ describe('an evicted member', () => {
     await link.close();
     await vi.waitFor(() => expect([b.status().seeds[0]?.state, live(b)]).toEqual(['waiting', ['a']]));
     b.evict('a', { force: true });
-    await vi.waitFor(() => expect(server.node).not.toBe(a));
+    await vi.waitFor(() => expect(server.node ?? a).not.toBe(a));
     await server.node?.ready();
+    await vi.waitFor(() => expect(server.node?.members().some(({ linked }) => linked)).toBe(true));
     expect(server.node?.store.counter('calls').value()).toBe(1);
   });
 
