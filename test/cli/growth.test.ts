@@ -3,6 +3,7 @@ import { once } from 'node:events';
 
 import { expect, it } from 'vitest';
 import { aClient, aFolder } from '../node/nodes.js';
+import { freePort } from '../processes/free-port.js';
 import { aServerWith, run, type Server } from './run.js';
 
 const ACCOUNTS = 8;
@@ -24,6 +25,9 @@ it(
       node.slice(0, 2),
       '--data',
       await aFolder(),
+      // Another process could get a port of the system's choice during a restart.
+      '--listen',
+      `127.0.0.1:${await freePort(new Set())}`,
     ];
     const flags = [await flagsOf('us-1'), await flagsOf('eu-1')];
     const servers = [await aReadyServer(...flags[0]!)];
@@ -47,11 +51,11 @@ it(
     })();
     try {
       for (const partitions of ['4', '16'])
-        for (const [i, { child, url }] of servers.entries()) {
+        for (const [i, { child }] of servers.entries()) {
           child.kill('SIGTERM');
           await once(child, 'exit');
-          const place = ['--listen', new URL(url).host, '--join', urls[1 - i]!];
-          servers[i] = await aReadyServer(...flags[i]!, ...place, '--partitions', partitions, '--repartition');
+          const seed = ['--join', urls[1 - i]!];
+          servers[i] = await aReadyServer(...flags[i]!, ...seed, '--partitions', partitions, '--repartition');
         }
       servers.push(await aReadyServer(...(await flagsOf('us-2')), '--partitions', '16', '--join', urls[0]!));
     } finally {

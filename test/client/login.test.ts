@@ -142,7 +142,12 @@ it('keeps its session between two issuers with the same users', async () => {
 });
 
 it('notices a logout at the renewal, and a later login', async () => {
-  const { db, login } = await aPage({ exp: Date.now() / 1000 + 3 });
+  const { db, login } = await aPage({
+    // Counts from the signing, so that a slow start of the node does not use the time up.
+    get exp() {
+      return Date.now() / 1000 + 3;
+    },
+  });
   login.token = () => null;
   await expect.poll(() => db.status().state).toBe('signed-out');
   login.token = () => sign({ sub: 'bob' });
