@@ -34,25 +34,15 @@ export class VersionVector {
     if (n > this.get(actor)) this.set(actor, n);
   }
 
-  /** @internal The first actor, starting at `from`, with a higher entry than in the other vector; NO_ACTOR if there is none. */
-  nextAhead(other: VersionVector, from: number): number {
-    const theirs = other.dots;
-    const { dots } = this;
-    const shared = Math.min(dots.length, theirs.length);
-    let i = from;
-    for (; i < shared; i++) if ((dots[i] as number) > (theirs[i] as number)) return i;
-    for (; i < dots.length; i++) if ((dots[i] as number) > other.get(i)) return i;
-    return NO_ACTOR;
-  }
-
   /** Sets each entry to the maximum of both vectors. */
   join(other: VersionVector): void {
-    for (let i = other.nextAhead(this, 0); i !== NO_ACTOR; i = other.nextAhead(this, i + 1)) this.set(i, other.get(i));
+    for (let i = nextAhead(other, this, 0); i !== NO_ACTOR; i = nextAhead(other, this, i + 1))
+      this.set(i, other.get(i));
   }
 
   /** Whether this vector covers all dots that the other one covers. */
   covers(other: VersionVector): boolean {
-    return other.nextAhead(this, 0) === NO_ACTOR;
+    return nextAhead(other, this, 0) === NO_ACTOR;
   }
 
   /** @internal Like `covers`, and memoised, so `other` must never change. */
@@ -90,8 +80,19 @@ export class VersionVector {
 
   /** Sets each entry to the minimum of both vectors, so that only the dots that both cover remain. */
   meet(other: VersionVector): void {
-    for (let i = this.nextAhead(other, 0); i !== NO_ACTOR; i = this.nextAhead(other, i + 1)) this.set(i, other.get(i));
+    for (let i = nextAhead(this, other, 0); i !== NO_ACTOR; i = nextAhead(this, other, i + 1))
+      this.set(i, other.get(i));
   }
 }
 
 export const NO_ACTOR = -1;
+
+/** The first actor, starting at `from`, with a higher entry than in the other vector; NO_ACTOR if there is none. */
+export function nextAhead({ dots }: VersionVector, other: VersionVector, from: number): number {
+  const theirs = other.dots;
+  const shared = Math.min(dots.length, theirs.length);
+  let i = from;
+  for (; i < shared; i++) if ((dots[i] as number) > (theirs[i] as number)) return i;
+  for (; i < dots.length; i++) if ((dots[i] as number) > other.get(i)) return i;
+  return NO_ACTOR;
+}

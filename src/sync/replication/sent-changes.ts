@@ -15,7 +15,7 @@
  * omitted change that the peer still lacks.
  */
 import { assert } from '../../base/assert.js';
-import { NO_ACTOR, VersionVector } from '../../crdt/version-vector.js';
+import { nextAhead, NO_ACTOR, VersionVector } from '../../crdt/version-vector.js';
 import type { FeedCheckpoints } from './feed-checkpoints.js';
 
 /** Selects the actors whose changes a frame includes. */
@@ -46,7 +46,7 @@ export class SentChanges {
 
   /** Records that a frame with the changes of some actors was encoded at `top`. */
   noteSent(isIncluded: ActorFilter, top: VersionVector): void {
-    for (let actor = top.nextAhead(this.#vv, 0); actor !== NO_ACTOR; actor = top.nextAhead(this.#vv, actor + 1)) {
+    for (let actor = nextAhead(top, this.#vv, 0); actor !== NO_ACTOR; actor = nextAhead(top, this.#vv, actor + 1)) {
       const dot = top.get(actor);
       if (isIncluded(actor)) {
         this.#vv.raise(actor, dot);
@@ -60,7 +60,7 @@ export class SentChanges {
    * answer each other with empty frames for ever (hole H10 in docs/internals/replication.md).
    */
   isMissingAny(isIncluded: ActorFilter, top: VersionVector): boolean {
-    for (let actor = top.nextAhead(this.#vv, 0); actor !== NO_ACTOR; actor = top.nextAhead(this.#vv, actor + 1))
+    for (let actor = nextAhead(top, this.#vv, 0); actor !== NO_ACTOR; actor = nextAhead(top, this.#vv, actor + 1))
       if (isIncluded(actor)) return true;
     return false;
   }
@@ -71,7 +71,7 @@ export class SentChanges {
    */
   baseOf(isIncluded: ActorFilter, top: VersionVector): VersionVector {
     const base = top.clone();
-    for (let actor = top.nextAhead(this.#vv, 0); actor !== NO_ACTOR; actor = top.nextAhead(this.#vv, actor + 1))
+    for (let actor = nextAhead(top, this.#vv, 0); actor !== NO_ACTOR; actor = nextAhead(top, this.#vv, actor + 1))
       if (isIncluded(actor)) base.set(actor, this.#vv.get(actor));
     return base;
   }

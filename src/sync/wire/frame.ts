@@ -28,7 +28,7 @@ import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_DOT } from '../../base/limits.js';
 import type { Slots } from '../../crdt/memory/slots.js';
-import { NO_ACTOR, VersionVector } from '../../crdt/version-vector.js';
+import { nextAhead, NO_ACTOR, VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
 import { checkOwnWrites } from '../replication/diverged-writes.js';
@@ -144,7 +144,7 @@ function writeEntries(w: Writer, vv: VersionVector, lastTop: VersionVector, { fu
   const changed: number[] = [];
   const implied = lastTop.clone();
   implied.meet(base);
-  for (let actor = vv.nextAhead(implied, 0); actor !== NO_ACTOR; actor = vv.nextAhead(implied, actor + 1))
+  for (let actor = nextAhead(vv, implied, 0); actor !== NO_ACTOR; actor = nextAhead(vv, implied, actor + 1))
     changed.push(actor);
   w.uint(changed.length);
   for (const actor of changed) {
