@@ -20,7 +20,7 @@ import { aClient, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 const SEED = 77;
 
 describe('a chaos run', () => {
-  it('counts every write once although links break and a region is killed', { timeout: 120_000 }, async () => {
+  it('counts every write once although links break and a region is killed', async () => {
     const data = await mkdtemp(join(tmpdir(), 'merganser-'));
     atTheEnd(() => rm(data, { recursive: true }));
     const said: string[] = [];

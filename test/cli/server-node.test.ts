@@ -9,7 +9,7 @@ import { realTimers } from '../../src/node/runtime/timers.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { Journal } from '../../src/node/storage/journal.js';
 import { SliceSyncs } from '../../src/objects/slices/slice-syncs.js';
-import { aFolder, aNode, urlOf } from '../node/nodes.js';
+import { aNode, urlOf } from '../node/nodes.js';
 import { testFolder } from '../objects/an-object-store.js';
 
 /** Lets these operations of all folders fail. Returns a function that repairs them. */
@@ -154,7 +154,7 @@ describe('a server whose disk has failed', () => {
 });
 
 it('a reset keeps the old files aside and fetches the data anew, but is refused at the only node', async () => {
-  const data = await aFolder();
+  const data = await testFolder();
   const [server, a] = await aServer(data);
   const reset = async () => (await fetch(`${a.url}/v1/admin/reset`, { method: 'POST' })).status;
   a.store.register('order').set(1);
@@ -170,7 +170,7 @@ it.each([
   ['CLOCK_SKEW: the clocks are 90 s apart', true],
   ['DIVERGED_WRITES: a has lost writes', false],
 ])('a reset does not discard the only copy after %s (folder: %s)', async (problem, hasFolder) => {
-  const [, a] = await aServer(hasFolder ? await aFolder() : undefined);
+  const [, a] = await aServer(hasFolder ? await testFolder() : undefined);
   const status = { ...a.status(), problems: [problem] };
   vi.spyOn(a, 'status').mockReturnValue(status);
   expect((await fetch(`${a.url}/v1/admin/reset`, { method: 'POST' })).status).toBe(400);

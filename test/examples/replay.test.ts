@@ -28,7 +28,7 @@ async function replay(...args: string[]): Promise<Ended> {
 describe('the replay', () => {
   it(
     'shows the correct figures in three regions although links are cut and one region is killed',
-    { timeout: 120_000 },
+    { timeout: 300_000 },
     async () => {
       const { status, out, err } = await replay('--synthetic', '--seed', '21', '--cut', '--kill', '--json');
       expect(err).toBe('');

@@ -74,7 +74,7 @@ describe('nodes of the previous release and of the present build', () => {
     // The older node gets the widths of the others, and ignores them.
     expect(await clients[1]?.settings('w')).toMatchObject({ bucket: 60_000 });
     await expect(clients[1]?.window('w', { keep: '2d', raise: true }).add()).rejects.toThrow('upgrade or evict');
-  }, 120_000);
+  });
 
   it.each([LATEST, OLDEST])(
     'lose no write while a cluster of %s is upgraded under load',

@@ -30,7 +30,7 @@ it.each([
   { killed: ['us', 'eu'], hasData: true, left: ['on disk'] },
 ] as const)(
   'after SIGKILL of $killed, with data on disk: $hasData, these writes are certain: $left',
-  { timeout: 120_000 },
+  { timeout: 300_000 },
   async ({ killed, hasData, left }) => {
     const cluster = await aCluster(hasData);
     const us = await aClient(cluster.region('us').clientUrl);

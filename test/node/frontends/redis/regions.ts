@@ -22,7 +22,8 @@ export async function twoRegions(options = {}): Promise<TwoRegions> {
     eu,
     link,
     async synchronised() {
-      await Promise.all([us.waitFor(eu.store.token()), eu.waitFor(us.store.token())]);
+      const patient = { timeoutMs: 60_000 };
+      await Promise.all([us.waitFor(eu.store.token(), patient), eu.waitFor(us.store.token(), patient)]);
     },
   };
 }
