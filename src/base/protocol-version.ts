@@ -52,6 +52,6 @@ export const SHARED_RIGHTS: number = 4;
 export const RAISED_KEEP: number = 5;
 /**
  * Frames omit the past writers of scores, sketches and bounded counters, and a marker of windows (`Crdt.writeBrief`).
- * Files never do: an older release would take that for damage, and start without the later writes.
+ * Journals do so only in their format 2 (node/storage/journal-file.ts): an older release would take it for damage.
  */
 export const BRIEF_STATES: number = 5;

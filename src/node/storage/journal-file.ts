@@ -11,6 +11,8 @@ import { MerganserError } from '../../base/error.js';
 
 /** The number of the format. It rises when older releases can no longer read the files. */
 export const FORMAT = 1;
+/** Frames may omit past writers (`BRIEF_STATES`). Only data that already rules out a downgrade gets this format. */
+export const BRIEF_FORMAT = 2;
 
 export interface JournalHeader {
   /** The number of the format. */
@@ -58,8 +60,8 @@ export function decodeHeader(name: string, record: Uint8Array): JournalHeader | 
     return undefined;
   }
   if (typeof header?.merganser !== 'number') return undefined;
-  if (header.merganser > FORMAT) {
-    const message = `${name} has format ${header.merganser}; this release reads formats up to ${FORMAT}. Start a newer release`;
+  if (header.merganser > BRIEF_FORMAT) {
+    const message = `${name} has format ${header.merganser}; this release reads formats up to ${BRIEF_FORMAT}. Start a newer release`;
     throw new MerganserError('BAD_DATA_FOLDER', message);
   }
   return header as JournalHeader;

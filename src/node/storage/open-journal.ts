@@ -11,11 +11,13 @@
  */
 import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
+import { BRIEF_STATES } from '../../base/protocol-version.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
+import { requiredProtocol } from '../../store/writes/version-gate.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
 import type { Disk, DiskFile } from './disk.js';
-import { checkpointName, encodeHeader, FORMAT, journalName } from './journal-file.js';
+import { BRIEF_FORMAT, checkpointName, encodeHeader, FORMAT, journalName } from './journal-file.js';
 import { RUN_MS } from './journal-pace.js';
 import { HEADER_BYTES as RECORD_OVERHEAD_BYTES, RecordEncoder } from './records.js';
 import type { StoredFile } from './recovery.js';
@@ -70,13 +72,14 @@ export class OpenJournal {
     header: Uint8Array,
     replica: Replica,
     base: VersionVector | undefined,
+    protocol: number,
   ) {
     this.number = number;
     this.#file = file;
     this.#records = records;
     this.#headerChecksum = crc32(header);
     this.bytes = RECORD_OVERHEAD_BYTES + header.length;
-    this.writer = new JournalWriter(replica, base === undefined ? {} : { base });
+    this.writer = new JournalWriter(replica, base === undefined ? { protocol } : { base, protocol });
     this.written = base?.clone() ?? new VersionVector();
   }
 
@@ -96,8 +99,9 @@ export class OpenJournal {
     const name = base === undefined ? checkpointName(number) : journalName(number);
     const file = wrap(await disk.create(name));
     const records = new RecordEncoder();
+    const protocol = requiredProtocol(replica);
     const header = encodeHeader({
-      merganser: FORMAT,
+      merganser: protocol >= BRIEF_STATES ? BRIEF_FORMAT : FORMAT,
       cluster,
       node,
       incarnation,
@@ -114,7 +118,7 @@ export class OpenJournal {
       await ignoreErrors(disk.remove(name));
       throw error;
     }
-    return new OpenJournal(number, file, records, header, replica, base);
+    return new OpenJournal(number, file, records, header, replica, base, protocol);
   }
 
   /** False while the file's initial checkpoint is still being encoded; always true for a file without a checkpoint. */

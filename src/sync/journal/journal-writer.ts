@@ -30,6 +30,7 @@
  * Cost: one bit per cell, and per frame the same as one more peer.
  */
 import { assert } from '../../base/assert.js';
+import { OLDEST_PROTOCOL } from '../../base/protocol-version.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import { BulkSend, type FramePosition } from '../bulk/bulk-send.js';
@@ -62,6 +63,8 @@ export interface JournalWriterOptions {
   readonly isBackup?: boolean;
   /** Limits the checkpoint to these cells, of a replica that does not change. */
   readonly only?: Int32Array | undefined;
+  /** A version of the protocol that every reader of the journal supports. */
+  readonly protocol?: number;
 }
 
 /** Messages from the end of a large frame: encoded, but not yet returned by `next`. */
@@ -80,6 +83,7 @@ export class JournalWriter {
   readonly #frameBytes: number;
   readonly #isBackup: boolean;
   readonly #only: Int32Array | undefined;
+  readonly #protocol: number;
   /** The cells whose keys the journal contains, so that their numbers suffice. */
   #definedCells = new CellBitSet();
   /** The version vector that the journal reaches, together with earlier journals. */
@@ -124,6 +128,7 @@ export class JournalWriter {
       frameBytes = MAX_FRAME_BYTES,
       isBackup = false,
       only,
+      protocol = OLDEST_PROTOCOL,
     }: JournalWriterOptions = {},
   ) {
     this.#replica = replica;
@@ -132,6 +137,7 @@ export class JournalWriter {
     this.#frameBytes = frameBytes;
     this.#isBackup = isBackup;
     this.#only = only;
+    this.#protocol = protocol;
     this.#top = base?.clone() ?? new VersionVector();
     this.#isFullFrame = base === undefined;
     this.#recordedRemovals = this.#top;
@@ -233,7 +239,13 @@ export class JournalWriter {
   /** Encodes all changes in one message. Returns undefined if that would be too long. */
   #encodeSingleFrame(): Uint8Array | undefined {
     const state = { definedCells: this.#definedCells, lastTop: this.#deltaReference, feedPosition: this.#feedPosition };
-    const header = { ...this.#framePosition, full: this.#isFullFrame, base: this.#top, applied: this.#top };
+    const header = {
+      ...this.#framePosition,
+      full: this.#isFullFrame,
+      base: this.#top,
+      applied: this.#top,
+      protocol: this.#protocol,
+    };
     // The encoder updates `state`: the defined cells, `lastTop` and the feed position.
     const bytes = encodeShortFrame(this.#replica, state, header, this.#frameBytes);
     if (bytes !== undefined) this.#completeFrame(state.feedPosition);

@@ -15,6 +15,7 @@ import { LIVE, NO_CELL } from '../../store/cells/cells.js';
 import type { ReplicaOptions } from '../../store/replica.js';
 import { Engine } from '../../store/engine.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
+import { requiredProtocol } from '../../store/writes/version-gate.js';
 import { JournalWriter, type JournalWriterOptions } from '../../sync/journal/journal-writer.js';
 import type { ReplicatorOptions } from '../../sync/options.js';
 import { Replicator } from '../../sync/replicator.js';
@@ -73,7 +74,8 @@ export const CURRENT: Release = {
     return store;
   },
   replicator: (store, options) => new Replicator(store, options),
-  journalWriter: (store, options) => new JournalWriter(store.replica, options),
+  journalWriter: (store, options) =>
+    new JournalWriter(store.replica, { protocol: requiredProtocol(store.replica), ...options }),
   journalReader: (store) => new JournalReader(store.replica),
   types: TYPE_NAMES,
   shown(store, type, name) {

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, open, readdir, rm, truncate } from 'node:fs/promises';
+import { mkdtemp, open, readdir, readFile, rm, truncate } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -36,6 +36,36 @@ describe('a journal in a real folder', () => {
     await folder.close();
     return machine;
   }
+
+  it('omits past writers, in format 2, only once the data rules out a downgrade', async () => {
+    const add = ({ store }) => {
+      store.sorted('scores').increment('a', 1);
+      store.quantiles('waits').add(1);
+      store.top('callers').add('a');
+    };
+    async function writeTwice() {
+      const folder = await Folder.open(path);
+      const machine = await Machine.start(folder);
+      const files = [];
+      for (let i = 0; i < 2; i++) {
+        add(machine);
+        await machine.journal.save();
+        const names = (await readdir(path)).filter((name) => name.endsWith('.journal'));
+        files.push(await readFile(join(path, names.toSorted().at(-1)), 'latin1'));
+      }
+      await machine.journal.close();
+      await folder.close();
+      expect((await run(() => undefined)).store.digest()).toBe(machine.store.digest());
+      return { format: /"merganser":(\d)/.exec(files[1])[1], bytes: files[1].length - files[0].length };
+    }
+    for (let start = 0; start < 30; start++) await run(add);
+    const before = await writeTwice();
+    await run(({ store }) => store.window('rate', { keep: '2d', raise: true }).add(1));
+    const after = await writeTwice();
+    expect([before.format, after.format]).toEqual(['1', '2']);
+    expect(after.bytes).toBeGreaterThan(0);
+    expect(after.bytes).toBeLessThan(before.bytes / 2);
+  });
 
   it('keeps the data of a store over restarts', async () => {
     const digests: string[] = [];
