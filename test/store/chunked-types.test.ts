@@ -90,5 +90,7 @@ it.each(TYPES)('a slice of a comparison or digest reads only some of many %ss', 
     return [walk.done, exact.result];
   };
   expect(run(3)).toEqual([false, undefined]);
-  expect(run(30)).toEqual([true, db.digest()]);
+  expect(run(15)[0]).toBe(false);
+  expect(run(15)[1]).toBe(db.digest());
+  expect(run(100)[0]).toBe(true);
 });

@@ -33,6 +33,10 @@ export function hasNewerChanges({ cells, slots, vv }: Replica, cell: number, cut
 
 /** A step of a long digest counts as this many cells. */
 const CELLS_PER_STEP = 128;
+/** Entries, buckets and the like are encoded one by one, which takes longer than to copy a value of their length. */
+const ITEM_BYTES_PER_CELL = BYTES_PER_CELL / 4;
+/** Scratch memory. */
+const encodedPath = new Writer();
 
 /**
  * Visits all cells in *slices*: each call of `step` runs one slice, and writes continue between the calls. A slice can
@@ -91,7 +95,8 @@ abstract class CellWalk {
     const steps = cellDigestInSteps(this.replica, cell);
     if (steps === undefined) {
       const digest = cellDigest(this.replica, cell);
-      this.work += Math.floor(digest.bytes / BYTES_PER_CELL);
+      const hasItems = this.replica.type(cell).content === 'object per cell';
+      this.work += Math.floor(digest.bytes / (hasItems ? ITEM_BYTES_PER_CELL : BYTES_PER_CELL));
       use(digest);
     } else this.#longDigest = { steps, use };
   }
@@ -119,15 +124,15 @@ export class DigestWalk extends CellWalk {
   }
 
   bucketOf(cell: number): number {
-    const w = new Writer();
-    writePathOf(this.replica, cell, w);
-    return this.#hashToBucket(w.finish());
+    encodedPath.restart();
+    writePathOf(this.replica, cell, encodedPath);
+    return this.#hashToBucket(encodedPath);
   }
 
   bucketOfPath(path: CellPath): number {
-    const w = new Writer();
-    writePath(path, w);
-    return this.#hashToBucket(w.finish());
+    encodedPath.restart();
+    writePath(path, encodedPath);
+    return this.#hashToBucket(encodedPath);
   }
 
   isExcluded(bucket: number): boolean {
@@ -156,8 +161,8 @@ export class DigestWalk extends CellWalk {
     return count / (8 * this.excluded.length);
   }
 
-  #hashToBucket(name: Uint8Array): number {
-    return hashBytes(name, 0, name.length, this.#seed) >>> (32 - this.bits);
+  #hashToBucket({ buffer, length }: Writer): number {
+    return hashBytes(buffer, 0, length, this.#seed) >>> (32 - this.bits);
   }
 
   protected visit(cell: number): void {
