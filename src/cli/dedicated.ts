@@ -7,6 +7,7 @@ import type { MerganserNode } from '../node/assembly/node.js';
 import { limitHeapGrowth } from './collector.js';
 import type { ServerNode } from './server-node.js';
 import { raiseDialTimeout } from './dial-defaults.js';
+import { restrainThreadsOfLargeHeap } from './v8-threads.js';
 
 /** Errors: as `createNode`. */
 export async function startDedicated(server: ServerNode, log: NodeLog): Promise<MerganserNode> {
@@ -17,6 +18,7 @@ export async function startDedicated(server: ServerNode, log: NodeLog): Promise<
   const node = await server.start();
   // `uploads` has one entry for each bucket with a backing store.
   limitHeapGrowth(Object.keys(node.status().objects.uploads).length > 0);
+  restrainThreadsOfLargeHeap();
   // Log unhandled rejections instead of crashing. The node can safely continue: the store changes only in synchronous
   // steps, so a rejected promise cannot leave it half changed.
   process.on('unhandledRejection', (error) =>
