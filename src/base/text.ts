@@ -68,7 +68,10 @@ export function decodeShort(bytes: Uint8Array, start: number, end: number): stri
   let bits = 0;
   let i = start;
   for (; i + 3 < end; i += 4) {
-    const [a, b, c, d] = [bytes[i], bytes[i + 1], bytes[i + 2], bytes[i + 3]] as [number, number, number, number];
+    const a = bytes[i] as number;
+    const b = bytes[i + 1] as number;
+    const c = bytes[i + 2] as number;
+    const d = bytes[i + 3] as number;
     bits |= a | b | c | d;
     text += String.fromCharCode(a, b, c, d);
   }

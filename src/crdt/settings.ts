@@ -5,7 +5,8 @@
  */
 import { checkBoolean, checkWhole } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
-import { checkKnown } from '../base/known-options.js';
+import { IN_PAGE } from '../base/in-page.js';
+import { checkKnown, NO_OPTIONS } from '../base/known-options.js';
 import { MAX_BUCKETS, MAX_LOG_CAP, MAX_SCALE, MAX_TOP_ITEMS } from '../base/limits.js';
 import { type Bounds, initialRights } from './bounded/escrow.js';
 
@@ -42,8 +43,12 @@ export const RANGES: { readonly [Type in keyof OptionNames]: Readonly<Record<Opt
   top: { items: [1, MAX_TOP_ITEMS] },
 };
 
+/** The last frozen options that were valid, by type. The keys of a client usually share them (protocol/key-target.ts). */
+const lastValid = new Map<string, object>();
+
 /** Checks that each option is known and within its range, and returns `options`. Does not check combinations. */
 export function checkRanges<Type extends keyof OptionNames>(type: Type, options: Options<Type>): Options<Type> {
+  if (!IN_PAGE && options === (lastValid.get(type) ?? NO_OPTIONS)) return options;
   // If `type` has no entry in RANGES, it has no options, and `checkKnown` refuses every name.
   const ranges: Readonly<Record<string, Range>> = Object.hasOwn(RANGES, type) ? RANGES[type] : {};
   const raisable = RAISABLE[type];
@@ -54,6 +59,7 @@ export function checkRanges<Type extends keyof OptionNames>(type: Type, options:
     else if (checkBoolean(name, value) && (options as Record<string, unknown>)[raisable as string] === undefined)
       throw new MerganserError('BAD_ARGUMENT', `raise needs the new ${raisable}`);
   }
+  if (!IN_PAGE && Object.isFrozen(options)) lastValid.set(type, options);
   return options;
 }
 

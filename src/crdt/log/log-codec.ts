@@ -116,11 +116,9 @@ function writeUpToEntries(
   if (probe !== undefined && probe.n > (receiverHas?.get(probe.actor) ?? 0)) lacking.push(probe);
   const retractions = state.retractions.filter(({ actor, dot }) => dot > (receiverHas?.get(actor) ?? 0));
   w.uint(lacking.length + retractions.length);
-  const isNeeded = (actor: number, dot: number): boolean =>
-    dot > (listed?.has(actor) === false ? (receiverHas?.get(actor) ?? 0) : 0);
   for (const trim of lacking) {
     writeId(trim, w, top);
-    writeDots(trim.dots, w, top, isNeeded);
+    writeDots(neededDots(trim.dots, listed, receiverHas), w, top);
   }
   for (const { id, actor, dot } of retractions) {
     writeId(id, w, top);
@@ -128,7 +126,7 @@ function writeUpToEntries(
     w.uint(actor);
     writeDot(w, actor, dot, top);
   }
-  if (lacking.length > 0) writeDots(droppedByCap, w, top, isNeeded);
+  if (lacking.length > 0) writeDots(neededDots(droppedByCap, listed, receiverHas), w, top);
   return state;
 }
 
@@ -141,15 +139,19 @@ function writeEntries(entries: readonly Entry[], lift: number, w: Writer, top: V
   }
 }
 
-function writeDots(
+/** Omits the dots of unlisted actors that the receiver has. */
+function neededDots(
   dots: ByActor,
-  w: Writer,
-  top: VersionVector,
-  isNeeded: (actor: number, dot: number) => boolean,
-): void {
-  const needed = filterActors(dots, isNeeded);
-  w.uint(countActors(needed));
-  forEachActor(needed, (actor, dot) => {
+  listed: ReadonlySet<number> | undefined,
+  receiverHas: VersionVector | undefined,
+): ByActor {
+  if (listed === undefined || receiverHas === undefined) return dots;
+  return filterActors(dots, (actor, dot) => listed.has(actor) || dot > receiverHas.get(actor));
+}
+
+function writeDots(dots: ByActor, w: Writer, top: VersionVector): void {
+  w.uint(countActors(dots));
+  forEachActor(dots, (actor, dot) => {
     w.uint(actor);
     writeDot(w, actor, dot, top);
   });

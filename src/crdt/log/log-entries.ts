@@ -180,7 +180,9 @@ export class Entries {
   chunksKnownTo(covered: VersionVector): number {
     if (covered.dots.length === 0) return 0;
     const length = this.chunkCount;
-    const frontEnd = length - Math.min(RECENT_CHUNKS, 2 + (length >>> 4));
+    // A reader that lacks more than the last chunk of a short log can afford to scan it all.
+    const frontEnd =
+      length - (this.#length <= SHORT_LOG_ENTRIES && length > 2 ? 1 : Math.min(RECENT_CHUNKS, 2 + (length >>> 4)));
     if (this.#frontChunks < frontEnd) this.#frontDots = this.#frontChunks === 0 ? NO_ACTORS : copyOf(this.#frontDots);
     while (this.#frontChunks < frontEnd)
       this.#frontDots = joinNumbers(this.#frontDots, this.#summaryOf(this.#frontChunks++).highest);

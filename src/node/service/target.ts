@@ -16,7 +16,7 @@ import type { Access } from '../../store/access.js';
 import { dataTypeOf, type Share, type ShareOwner } from '../../store/data-type.js';
 import type { Engine } from '../../store/engine.js';
 import { typeOf } from '../../protocol/methods.js';
-import type { HandleOptions } from '../../protocol/key-target.js';
+import { type HandleOptions, isBuiltIn, type KeyTarget } from '../../protocol/key-target.js';
 import type { Operation } from '../../protocol/operands.js';
 
 export class Target {
@@ -128,16 +128,24 @@ const TARGET_BYTES = 300;
 const optionBytes = new WeakMap<HandleOptions, number>();
 
 /** Approximate memory of a target. */
-export function targetBytes({ key, options }: Target): number {
+export function targetBytes({ key, options }: KeyTarget): number {
   let bytes = optionBytes.get(options);
   // `decodedBytes` counts the overhead of the objects in the options, and the JSON length their content.
   if (bytes === undefined) optionBytes.set(options, (bytes = decodedBytes(options) + JSON.stringify(options).length));
   return TARGET_BYTES + key.length + bytes;
 }
 
-/** The targets of one connection, by number. */
+/**
+ * The targets of one connection, by number. A client with thousands of keys uses most definitions once, and replaces them
+ * so late that their objects would be tenured. So a `Target` is kept only if it is used after the next definition.
+ */
 export class Targets {
-  readonly #targets: Target[] = [];
+  readonly #types: TypeName[] = [];
+  readonly #keys: string[] = [];
+  readonly #options: HandleOptions[] = [];
+  readonly #targets: (Target | undefined)[] = [];
+  /** The number of the last definition, if its target can be made again. */
+  #transient: number | undefined;
   /** The memory of all targets. */
   bytes = 0;
 
@@ -145,17 +153,33 @@ export class Targets {
   define(number: number, type: TypeName, key: string, options: HandleOptions): void {
     if (number >= MAX_TARGETS || number > this.#targets.length)
       throw new MerganserError('MALFORMED_MESSAGE', `target ${number} is out of order`);
-    const previous = this.#targets[number];
+    if (number < this.#targets.length) this.bytes -= targetBytes(this.#definitionOf(number));
+    if (this.#transient !== undefined) this.#targets[this.#transient] = undefined;
     const target = new Target(type, key, options, /* isOfSdk */ true);
+    this.#types[number] = type;
+    this.#keys[number] = target.key;
+    this.#options[number] = options;
     this.#targets[number] = target;
-    this.bytes += targetBytes(target) - (previous === undefined ? 0 : targetBytes(previous));
+    // The handle of a custom type may change its options.
+    this.#transient = isBuiltIn(type) && target.key === key ? number : undefined;
+    this.bytes += targetBytes(target);
   }
 
   /** The target of an operation. Errors: MALFORMED_MESSAGE if it is not defined, or has another type. */
   of({ targetNumber, code }: Operation): Target {
-    const target = this.#targets[targetNumber];
-    if (target === undefined) throw new MerganserError('MALFORMED_MESSAGE', `target ${targetNumber} was not defined`);
+    const target = this.#targets[targetNumber] ?? this.#makeAgain(targetNumber);
     checkType(target, code);
     return target;
+  }
+
+  #makeAgain(number: number): Target {
+    const { type, key, options } = this.#definitionOf(number);
+    return (this.#targets[number] = new Target(type, key, options, /* isOfSdk */ true));
+  }
+
+  #definitionOf(number: number): KeyTarget {
+    const type = this.#types[number];
+    if (type === undefined) throw new MerganserError('MALFORMED_MESSAGE', `target ${number} was not defined`);
+    return { type, key: this.#keys[number] as string, options: this.#options[number] as HandleOptions };
   }
 }
