@@ -224,6 +224,11 @@ export interface Crdt {
   /** @internal Whether the slot of a past writer may move into the tail (merge/tails.ts). */
   readonly canSettle?: (slots: Slots, head: number, slot: number) => boolean;
   /**
+   * @internal For types whose settled actors have parts in the cell's object (merge/partial-copy.ts). Copies the parts of
+   * some actors into another object, by default a new one, and returns that.
+   */
+  readonly copyParts?: (from: never, actors: readonly number[], into?: never) => unknown;
+  /**
    * @internal Like `write`, but omits what only releases before 0.6 need. If it returns false, it has written
    * nothing. The result can only be merged into a replica, and not with other parts (`divide`).
    * @param applied the part of `since` that the receiver has applied before the frame arrives

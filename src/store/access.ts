@@ -356,7 +356,7 @@ export class Access {
     const isFirst = !cells.hasFlag(cell, LIVE) || slots.find(cells.head(cell), self) === NO_SLOT;
     // `hasDroppedSums`: this replica may have dropped a tombstone of the counter. A new sum must then override the old
     // reset that other replicas may still have, or they would subtract the reset amount from the new sum.
-    this.mutate(cell, (head, dot) => counters.increment(slots, head, self, dot, n, slots.hasDroppedSums));
+    this.mutateActive(cell, (head, dot) => counters.increment(slots, head, self, dot, n, slots.hasDroppedSums));
     this.effects?.note(EffectKind.counter, cell, n);
     if (isFirst) this.onFirstIncrement(cell);
   }
@@ -370,14 +370,20 @@ export class Access {
     this.endChange(cell, change(this.replica.cells.head(cell), dot), dot);
   }
 
+  /** @internal `mutate` for a change that leaves past writers as they are, so that a transaction need not save them. */
+  mutateActive(cell: number, change: (head: number, dot: number) => number): void {
+    const dot = this.beginChange(cell, /* sparesTail */ true);
+    this.endChange(cell, change(this.replica.cells.head(cell), dot), dot);
+  }
+
   /** The first half of `mutate`, for callers that avoid its callback. Returns the dot for the change. */
-  beginChange(cell: number): number {
+  beginChange(cell: number, sparesTail = false): number {
     const { replica } = this;
     if (replica.cells.longestName > SMALL_KEY_BYTES && replica.cells.head(cell) === NO_SLOT) admitNames(this, cell);
     assert(replica.overlay?.isUnresolved(cell) !== true, 'a cell is resolved before it is changed');
     // Compaction moves encoded values, so it must run before `change` holds references to them.
     replica.slots.compact();
-    if (this.guard.isActive) this.guard.beforeChange(cell);
+    if (this.guard.isActive) this.guard.beforeChange(cell, sparesTail);
     replica.settle(cell);
     const head = replica.cells.head(cell);
     // Check the type at the first write to a cell, because `watch` creates empty cells without that check.

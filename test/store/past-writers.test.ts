@@ -196,6 +196,15 @@ describe('visits of slots', () => {
     expect(many).toBeLessThanOrEqual(1.2 * few);
   });
 
+  it.each(Object.keys(WRITES).filter((name) => name !== 'doc'))('by a transaction with a %s do not either', (name) => {
+    const [few, many] = [10, 30].map((pods) => {
+      const us = afterPods(pods, WRITES[name], true);
+      for (let i = 0; i < 30; i++, now += 10) WRITES[name](us);
+      return visitsIn(us, () => us.transaction(() => void WRITES[name](us)));
+    });
+    expect(many).toBeLessThanOrEqual(1.2 * few);
+  });
+
   it('by the merge of a whole counter that was reset are linear in its past writers', () => {
     const [few, many] = [50, 150].map((pods) => {
       const [us, eu] = [afterPods(pods, WRITES.counter), start('eu')];
@@ -205,6 +214,46 @@ describe('visits of slots', () => {
     expect(many).toBeLessThan(4 * few);
   });
 });
+
+it.each(Array.from({ length: extent(4, 100) }, (_, seed) => seed))(
+  'a rollback restores past writers, seed %i',
+  (seed) => {
+    const random = Random.seeded(seed);
+    const names = Object.keys(WRITES).filter((name) => name !== 'doc');
+    const us = start('us');
+    const { cells, slots } = us.replica;
+    function state() {
+      const dots = [];
+      cells.forEach((cell) => {
+        for (let slot = cells.head(cell); slot !== 0; slot = slots.next(slot))
+          dots.push(`${cell} ${slots.actor(slot)} ${slots.dot(slot)}`);
+      });
+      return [us.digest(), dots.toSorted((a, b) => a.localeCompare(b))];
+    }
+    function change(store, times) {
+      for (let i = 0; i < times; i++) {
+        const name = random.pick(names);
+        if (random.chance(times > 10 ? 12 : 3)) store.delete(name);
+        else WRITES[name](store);
+      }
+    }
+    function fail() {
+      change(us, 25);
+      throw new Error('undone');
+    }
+    for (let step = 0; step < 40; step++) {
+      const pod = start(`pod-${step}`);
+      replicate(us, pod);
+      change(pod, 10);
+      replicate(pod, us);
+      if (step > 5) us.transaction(() => change(us, 5));
+      now += random.below(20);
+      const before = state();
+      expect(() => us.transaction(fail)).toThrow('undone');
+      expect(state()).toEqual(before);
+    }
+  },
+);
 
 it('a reader learns that it has missed the entries of past writers, however late it returns', () => {
   const us = start('us');

@@ -94,7 +94,7 @@ export function readMods(slots: Slots, r: Reader, context: WireContext): number 
   return head;
 }
 
-function cloneWithObject<T>(slots: Slots, head: number, copy: (object: T) => T): number {
+export function cloneWithObject<T>(slots: Slots, head: number, copy: (object: T) => T): number {
   return cloneChain(slots, head, (slot) => {
     const value = slots.value(slot);
     return slots.actor(slot) === CELL ? slots.objects.add(copy(slots.objects.get(value) as T)) : value;

@@ -484,7 +484,7 @@ export class Slots {
   /** Memory of the encoded values in a chain, in bytes. */
   valueBytes(head: number): number {
     let bytes = 0;
-    for (let slot = head; slot !== NO_SLOT; slot = this.next(slot)) {
+    for (let slot = head; slot !== NO_SLOT; slot = this.nextActive(slot)) {
       const value = this.value(slot);
       const reference = this.#recents.get(value)?.reference ?? value;
       if (hasStoredValue(reference)) bytes += this.arena.bytesOf(reference);

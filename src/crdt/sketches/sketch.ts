@@ -187,6 +187,10 @@ export function singleWriterSketch<P>(tag: number, name: TypeName, type: PartTyp
   return {
     ...sketchType(tag, name, type),
     canSettle: () => true,
+    copyParts(from: Sketch<P>, actors, into: Sketch<P> = sketchOf(new Map())) {
+      for (const [actor, part] of entriesFor(from.parts, actors)) into.parts.set(actor, type.copy(part));
+      return into;
+    },
     writeBrief(slots, head, w, top, since) {
       if (knownTail(slots, head, since) === undefined) return false;
       const listed = activeActors(slots, head);

@@ -65,11 +65,11 @@ function releaseSums(this: WindowState): void {
   for (const { sums } of this.contributions.values()) sums.clear();
 }
 
-/** The active contributions, and enough settled ones to tell the window's settings and its oldest bucket. */
+/** The active contributions, and enough settled ones to tell the window's settings, and its oldest and newest bucket. */
 export function representatives(slots: Slots, head: number): Iterable<Contribution> {
   const contributions = cellObject<WindowState>(slots, head)?.contributions;
   if (contributions === undefined) return [];
-  const found = ofTail(slots, head, oldestBySettings)?.slice();
+  const found = ofTail(slots, head, extremesOf)?.slice();
   if (found === undefined) return contributions.values();
   for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const one = contributions.get(slots.actor(slot));
@@ -78,16 +78,24 @@ export function representatives(slots: Slots, head: number): Iterable<Contributi
   return found;
 }
 
-function oldestBySettings(slots: Slots, first: number, head: number): Contribution[] {
+/** Whether a settled actor has a bucket that starts before this time. */
+export function hasSettledBefore(slots: Slots, head: number, time: number): boolean {
+  return ofTail(slots, head, extremesOf)?.some(({ sums }) => sums.oldest < time) === true;
+}
+
+/** The oldest contribution for each combination of settings, and the newest of all. */
+function extremesOf(slots: Slots, first: number, head: number): Contribution[] {
   const { contributions } = cellObject<WindowState>(slots, head) as WindowState;
   const oldest = new Map<string, Contribution>();
+  let newest: Contribution | undefined;
   for (const actor of actorsFrom(slots, first)) {
     const one = contributions.get(actor);
     if (one === undefined || one.sums.size === 0) continue;
     const kind = `${one.keep} ${one.settings.bucket} ${one.settings.isRaised}`;
     if (one.sums.oldest < (oldest.get(kind)?.sums.oldest ?? Number.POSITIVE_INFINITY)) oldest.set(kind, one);
+    if (newest === undefined || one.sums.newest > newest.sums.newest) newest = one;
   }
-  return [...oldest.values()];
+  return newest === undefined ? [] : [...oldest.values(), newest];
 }
 
 /** How long the window keeps buckets: of the actors with sums, the longest raised time, or else the shortest. */
@@ -170,10 +178,16 @@ export function contributionOf(slots: Slots, state: WindowState, actor: number):
   return contribution;
 }
 
-/** A copy that later changes of the state do not affect. */
-export function copyState({ contributions }: WindowState): WindowState {
-  const copy = emptyWindow();
-  for (const [actor, { keep, settings, drops, sums }] of contributions)
-    copy.contributions.set(actor, { keep, settings, drops, sums: sums.copy() });
-  return copy;
+/** A copy that later changes of the state do not affect; by default, of all actors. */
+export function copyState(
+  { contributions }: WindowState,
+  actors: Iterable<number> = contributions.keys(),
+  into: WindowState = emptyWindow(),
+): WindowState {
+  for (const actor of actors) {
+    const one = contributions.get(actor);
+    if (one === undefined) continue;
+    into.contributions.set(actor, { keep: one.keep, settings: one.settings, drops: one.drops, sums: one.sums.copy() });
+  }
+  return into;
 }

@@ -51,6 +51,7 @@ import {
   copyState,
   deleteMissing,
   emptyWindow,
+  hasSettledBefore,
   keepIn,
   mergeSums,
   UNDECLARED,
@@ -60,7 +61,7 @@ import {
   representatives,
 } from './window-state.js';
 import { nextSettings, NO_SETTINGS, widthsIn, type Width } from './window-settings.js';
-import { activate, dissolveTail } from '../merge/tails.js';
+import { activate, activeActors, dissolveTail, entriesFor } from '../merge/tails.js';
 
 /** An addition drops the buckets that start before these times: `own` for its actor, `others` for all other actors. */
 export interface ExpiryLimits {
@@ -96,19 +97,26 @@ export function expiryLimits(
   const hasOldBucket = [...representatives(slots, head)].some((one) => one.sums.oldest < highestLimit(one));
   if (!hasOldBucket) return NO_EXPIRY;
   // Find the two witnesses (see the table in the header).
-  let ownWitness = Number.NEGATIVE_INFINITY;
+  const own = contributions.get(actor);
+  const ownWitness = own?.sums.newestUpTo(now - keep) ?? Number.NEGATIVE_INFINITY;
   let othersWitness = Number.NEGATIVE_INFINITY;
-  for (const [writer, { sums }] of contributions) {
-    if (writer === actor) ownWitness = sums.newestUpTo(now - keep);
-    else othersWitness = Math.max(othersWitness, sums.newest);
-  }
+  for (const one of representatives(slots, head))
+    if (one !== own) othersWitness = Math.max(othersWitness, one.sums.newest);
   return { own: ownWitness - keep, others: Math.min(Math.floor(now), othersWitness) - keep - grace };
 }
 
-/** For each actor, drops the buckets that this replica has seen and that start before `belowOf(actor)`. */
-function dropVisible(slots: Slots, head: number, state: WindowState, belowOf: (actor: number) => number): void {
-  for (const [actor, contribution] of state.contributions) {
-    const below = belowOf(actor);
+/** Whether an addition with these limits leaves the buckets of other settled actors as they are. */
+export function sparesTail(slots: Slots, head: number, limits: ExpiryLimits): boolean {
+  return limits === NO_EXPIRY || !hasSettledBefore(slots, head, limits.others);
+}
+
+/** Drops the buckets that this replica has seen and that start before the limits. */
+function dropVisible(slots: Slots, head: number, state: WindowState, self: number, limits: ExpiryLimits): void {
+  const skipsTail = slots.tailOf(head)?.has(self) === false && sparesTail(slots, head, limits);
+  for (const [actor, contribution] of skipsTail
+    ? entriesFor(state.contributions, activeActors(slots, head))
+    : state.contributions) {
+    const below = actor === self ? limits.own : limits.others;
     if (contribution.sums.oldest >= below) continue;
     applyDrop(contribution, { below, dot: lastDot(slots, head, actor) });
     activate(slots, head, actor);
@@ -145,8 +153,7 @@ export function add(
   const sum = previousSum + n;
   if (!Number.isSafeInteger(sum))
     throw new MerganserError('COUNTER_OVERFLOW', 'the bucket would leave the safe integers');
-  if (state !== undefined && limits !== NO_EXPIRY)
-    dropVisible(slots, head, state, (writer) => (writer === actor ? limits.own : limits.others));
+  if (state !== undefined && limits !== NO_EXPIRY) dropVisible(slots, head, state, actor, limits);
   let newHead = recordDot(slots, head, actor, dot);
   if (state === undefined) {
     state = emptyWindow();
@@ -186,7 +193,7 @@ export function correct(
 export function clear(slots: Slots, head: number, actor: number, dot: number): number {
   const state = cellObject<WindowState>(slots, head);
   if (state === undefined) return head;
-  dropVisible(slots, head, state, () => ALL_TIMES);
+  dropVisible(slots, head, state, actor, { own: ALL_TIMES, others: ALL_TIMES });
   return recordDot(slots, head, actor, dot);
 }
 
@@ -337,6 +344,7 @@ export const window: Crdt = {
     // An actor whose sums have begun to expire changes with each new bucket.
     return one === undefined || one.sums.size === 0 || one.drops.length === 0;
   },
+  copyParts: copyState,
   merge,
   write,
   writeBrief,

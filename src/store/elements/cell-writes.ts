@@ -24,7 +24,7 @@ export interface Access extends CellWriter {
   readonly guard: WriteGuard;
   readonly gate: VersionGate;
   readonly effects: Effects | undefined;
-  beginChange(cell: number): number;
+  beginChange(cell: number, sparesTail?: boolean): number;
   endChange(cell: number, head: number, dot: number): void;
   endOverwrite(cell: number, head: number, dot: number): void;
   endRepetition(cell: number, head: number, dot: number): void;
@@ -46,14 +46,14 @@ const REMOVALS: Readonly<Record<number, typeof counters.reset>> = {
 /** Sets a field, or an item of a list or stream. @param time the timestamp that decides between concurrent writes */
 export function assignValue(access: Access, cell: number, value: Storable, time: number): void {
   const { cells, self, slots } = access.replica;
-  const dot = access.beginChange(cell);
+  const dot = access.beginChange(cell, /* sparesTail */ true);
   endAssignment(access, cell, registers.assign(slots, cells.head(cell), self, dot, time, value), dot);
 }
 
 /** Like `assignValue`, for a timestamp and a value that are encoded from `start` to `end`. */
 export function assignEncoded(access: Access, cell: number, bytes: Uint8Array, start: number, end: number): void {
   const { cells, self, slots } = access.replica;
-  const dot = access.beginChange(cell);
+  const dot = access.beginChange(cell, /* sparesTail */ true);
   endAssignment(access, cell, registers.assignEncoded(slots, cells.head(cell), self, dot, bytes, start, end), dot);
 }
 
@@ -82,7 +82,7 @@ export function enableFlag(access: Access, cell: number): void {
 export function addToSet(access: Access, cell: number): boolean {
   const { cells, self, slots } = access.replica;
   const isNew = !cells.hasFlag(cell, LIVE);
-  const dot = access.beginChange(cell);
+  const dot = access.beginChange(cell, /* sparesTail */ true);
   const head = sets.add(slots, cells.head(cell), self, dot);
   if (isNew) access.endChange(cell, head, dot);
   else access.endRepetition(cell, head, dot);
@@ -132,7 +132,7 @@ export function assignScore(
 /** Requires `sorted.canAdd`. */
 export function addToScore(access: Access, cell: number, n: number): void {
   const { cells, self, slots } = access.replica;
-  const dot = access.beginChange(cell);
+  const dot = access.beginChange(cell, /* sparesTail */ true);
   // With `hasDroppedSums`, other replicas may still have a tombstone that this one has dropped. The write then records
   // that this actor's sum begins again at zero.
   access.endChange(cell, sorted.add(slots, cells.head(cell), self, dot, n, slots.hasDroppedSums), dot);

@@ -18,7 +18,7 @@ export class Flag extends Handle {
   enable(options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.enable());
     const { slots, self } = this.access.replica;
-    this.access.mutate(this.writableCell(), (head, dot) => type.enable(slots, head, self, dot));
+    this.access.mutateActive(this.writableCell(), (head, dot) => type.enable(slots, head, self, dot));
   }
 
   /** Switches the flag off. A concurrent enable that this replica has not seen survives. Errors: TYPE_CONFLICT. */

@@ -92,7 +92,7 @@ export class Log<T = unknown> extends Handle {
       throw this.tooLarge('clear it, use several logs or a stream');
     const time = at ?? this.access.now();
     let lift = 0;
-    this.access.mutate(cell, (head, dot) => {
+    this.access.mutateActive(cell, (head, dot) => {
       // An entry from a clock that was far ahead would remain the newest for years. So if the log's latest time is more
       // than `maxAheadMs` ahead, new entries are stored with an offset, the *lift*, that places them after it.
       // `toLogEntry` subtracts the lift again. The tolerated lead depends on the source of the time:

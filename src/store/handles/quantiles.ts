@@ -37,7 +37,7 @@ export class Quantiles extends Handle {
     // write.
     if (n > LARGE_SUM) throw new MerganserError('COUNTER_OVERFLOW', `a region can count up to ${LARGE_SUM}`);
     const { slots, self } = this.access.replica;
-    this.access.mutate(this.writableCell(), (head, dot) => type.add(slots, head, self, dot, value, n));
+    this.access.mutateActive(this.writableCell(), (head, dot) => type.add(slots, head, self, dot, value, n));
   }
 
   /**

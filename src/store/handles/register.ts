@@ -43,7 +43,7 @@ export class Register<T = unknown> extends Handle {
     const cell = this.writableCell();
     const isCached = caches?.marksWrite(this.key, expiresAt !== NEVER) === true;
     if (isCached) caches.noteWrite(cell);
-    this.access.mutate(cell, (head, dot) =>
+    this.access.mutateActive(cell, (head, dot) =>
       registers.assign(slots, head, self, dot, clock.next(), storable, expiresAt, isCached),
     );
   }

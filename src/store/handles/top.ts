@@ -49,7 +49,7 @@ export class Top extends Handle {
     // The tables of all nodes share one cell, which has a size limit.
     if (crdt.wouldExceed(slots, cells.head(cell), self, text, this.#maxItems, this.maxCellBytes))
       throw this.tooLarge('clear it, track fewer or shorter items');
-    this.access.mutate(cell, (head, dot) => crdt.add(slots, head, self, dot, text, n, this.#maxItems));
+    this.access.mutateActive(cell, (head, dot) => crdt.add(slots, head, self, dot, text, n, this.#maxItems));
   }
 
   /**

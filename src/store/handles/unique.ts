@@ -30,7 +30,7 @@ export class Unique extends Handle {
     const { slots, cells, self } = this.access.replica;
     // Most elements raise no register (bucket) of the sketch. Skip the write for them, so that nothing is replicated.
     if (!type.wouldRaiseRegister(slots, cells.head(cell), text)) return;
-    this.access.mutate(cell, (head, dot) => type.add(slots, head, self, dot, text));
+    this.access.mutateActive(cell, (head, dot) => type.add(slots, head, self, dot, text));
   }
 
   /** The number of distinct elements, ± 0.8 % (one standard error). */

@@ -92,7 +92,7 @@ export class Window extends Handle {
     checkSafeInteger('n', n);
     // A new window renews its scale, which a cleanup in another region may be removing.
     const mustStoreScale = this.#scale !== undefined && (!this.#scale.confirm() || this.liveCell === NO_CELL);
-    const { slots, self } = this.access.replica;
+    const { cells, slots, self } = this.access.replica;
     const bucket = this.#bucketMs ?? crdt.impliedWidth(slots, this.head);
     const start = this.#bucketStartOf(at, bucket);
     const wasRaised = crdt.hasRaisedKeep(slots, this.head);
@@ -103,11 +103,11 @@ export class Window extends Handle {
     if (isRaised && !wasRaised) this.access.gate.use(RAISED_KEEP, 'raising the keep of a window');
     const now = this.access.replica.clock.wall;
     const cell = this.writableCell();
-    this.access.mutate(cell, (head, dot) => {
-      // Each write also drops the buckets that have become too old.
-      const limits = crdt.expiryLimits(slots, head, self, start, now, this.#raises ? keep : undefined);
-      return crdt.add(slots, head, self, dot, { start, n, keep, isRaised, bucket, limits });
-    });
+    // Each write also drops the buckets that have become too old.
+    const limits = crdt.expiryLimits(slots, cells.head(cell), self, start, now, this.#raises ? keep : undefined);
+    const dot = this.access.beginChange(cell, crdt.sparesTail(slots, cells.head(cell), limits));
+    const addition = { start, n, keep, isRaised, bucket, limits };
+    this.access.endChange(cell, crdt.add(slots, cells.head(cell), self, dot, addition), dot);
     this.access.effects?.note(EffectKind.window, cell, n, start);
     if (mustStoreScale) this.#scale.store(/* hadSum */ crdt.total(slots, this.head, -Infinity, Infinity) !== n);
   }

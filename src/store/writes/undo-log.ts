@@ -9,6 +9,7 @@
  * of a write. The state of a cell is a linked list of *slots*, and its *head* is the first slot.
  */
 import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { completeCopy, copyActive } from '../../crdt/merge/partial-copy.js';
 import { homeOf } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 import { MerganserError } from '../../base/error.js';
@@ -24,6 +25,8 @@ export class UndoLog {
   readonly #dotAtStart: number;
   /** Pairs of a cell and the first slot of the copy of its state; NO_SLOT if the state was empty. */
   readonly #saved: number[] = [];
+  /** By cell: the copies that still lack their past writers. */
+  #partial: Map<number, number> | undefined;
   #bytes = 0;
 
   constructor(replica: Replica) {
@@ -36,19 +39,39 @@ export class UndoLog {
     return this.#saved.length / 2;
   }
 
-  /** Must be called before the cell's state changes. Errors: OUT_OF_MEMORY. */
-  save(cell: number): void {
+  /**
+   * Must be called before the cell's state changes. Errors: OUT_OF_MEMORY.
+   * @param sparesTail whether the change leaves past writers as they are (crdt/merge/partial-copy.ts)
+   */
+  save(cell: number, sparesTail: boolean): void {
     const { cells, slots, self } = this.#replica;
     const head = cells.head(cell);
-    // A dot of the transaction shows that the cell was saved.
-    for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
-      if (slots.actor(slot) === self && slots.dot(slot) > this.#dotAtStart) return;
     const type = this.#replica.type(cell);
+    const partial = this.#partial?.get(cell);
+    if (partial !== undefined) {
+      if (!sparesTail) this.#complete(cell, partial);
+      return;
+    }
+    // A dot of the transaction shows that the cell was saved.
+    const own = slots.find(head, self);
+    if (own !== NO_SLOT && slots.dot(own) > this.#dotAtStart) return;
+    const isPartial = sparesTail && slots.tailOf(head)?.has(self) === false;
     this.#reserve(SAVED_BYTES + (type.content === 'bytes per slot' ? slots.valueBytes(head) : 0));
     // `clone` allocates from `slots.home` first, the slot within a cell's own record. Turn that off, because the copy
     // may outlive the state of that cell.
     slots.home = NO_SLOT;
-    this.#saved.push(cell, head === NO_SLOT ? NO_SLOT : type.clone(slots, head));
+    if (isPartial) {
+      const copy = copyActive(slots, head, type);
+      (this.#partial ??= new Map()).set(cell, copy);
+      this.#saved.push(cell, copy);
+    } else this.#saved.push(cell, head === NO_SLOT ? NO_SLOT : type.clone(slots, head));
+  }
+
+  #complete(cell: number, copy: number): void {
+    const { cells, slots, self } = this.#replica;
+    slots.home = NO_SLOT;
+    completeCopy(slots, copy, cells.head(cell), this.#replica.type(cell), self);
+    this.#partial?.delete(cell);
   }
 
   #reserve(bytes: number): void {
@@ -72,6 +95,7 @@ export class UndoLog {
    */
   rollback(): void {
     const { cells, changes, slots, vv, self } = this.#replica;
+    for (const [cell, copy] of this.#partial ?? []) this.#complete(cell, copy);
     // Latest first, so that the oldest saved value wins.
     while (this.#saved.length > 0) {
       const [cell, copy] = this.#saved.splice(-2) as [number, number];

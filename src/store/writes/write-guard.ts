@@ -218,9 +218,9 @@ export class WriteGuard {
   // Changes of cells.
 
   /** Saves the state of a cell that is about to change, for rollback and snapshots. Throws if the store is fenced. */
-  beforeChange(cell: number): void {
+  beforeChange(cell: number, sparesTail = false): void {
     this.checkWritable();
-    this.#undoLog?.save(cell);
+    this.#undoLog?.save(cell, sparesTail);
     if (this.#undoLog !== undefined && this.#undoLog.size > this.#maxChanges) {
       const limit = `a transaction can change ${this.#maxChanges} keys, elements and fields`;
       throw new MerganserError('BAD_ARGUMENT', `${limit}; divide it, or delete large keys by themselves`);
