@@ -55,3 +55,5 @@ export const RAISED_KEEP: number = 5;
  * Journals do so only in their format 2 (node/storage/journal-file.ts): an older release would take it for damage.
  */
 export const BRIEF_STATES: number = 5;
+/** Comparisons read logs and windows more slowly (store/digests/digest-walk.ts). An older peer would time out. */
+export const CHARGED_ITEMS: number = 5;

@@ -37,6 +37,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { MerganserError } from '../../base/error.js';
+import { CHARGED_ITEMS } from '../../base/protocol-version.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Digest } from '../../store/digests/digest.js';
 import { type CellList, DigestWalk, hasNewerChanges } from '../../store/digests/digest-walk.js';
@@ -170,8 +171,9 @@ export abstract class Comparison {
     assert(this.walk === undefined, 'a comparison has one cut');
     // The ghost floor covers all removals whose tombstones were dropped. Fail if one of them is newer than the cut: its
     // cell existed at the cut but has left no trace here, so it would be reported as lost.
-    if (cut.covers(this.replica.ghostFloor)) this.walk = new DigestWalk(this.replica, cut, seed, bits);
-    else this.abortBothSides('removals are forgotten too fast');
+    if (!cut.covers(this.replica.ghostFloor)) return this.abortBothSides('removals are forgotten too fast');
+    this.walk = new DigestWalk(this.replica, cut, seed, bits);
+    this.walk.chargesItems = this.link.protocol >= CHARGED_ITEMS;
   }
 
   /** Sets the `outcome`. */
