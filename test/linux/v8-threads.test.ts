@@ -23,7 +23,7 @@ it("a server leaves V8's threads their priority until its heap is large", async 
   expect(ofV8.length > 0 || Number.parseInt(process.versions.node, 10) < 24).toBe(true);
   const db = await connect(`ws://127.0.0.1:${options.port}`, { timeout: 120_000, connectTimeout: 60_000 });
   atTheEnd(() => db.close());
-  for (let keys = 0; keys < 200_000 && lowered().length < ofV8.length;)
-    await Promise.all(Array.from({ length: 2000 }, () => db.window(`rate/${keys++}`).add(1)));
+  for (let keys = 0; keys < 200_000 && lowered().length < ofV8.length; keys += 2000)
+    await Promise.all(Array.from({ length: 2000 }, (_, i) => db.window(`rate/${keys + i}`).add(1)));
   await expect.poll(lowered, { timeout: 60_000 }).toEqual(ofV8);
 });

@@ -11,7 +11,7 @@ import { MerganserError } from '../../base/error.js';
 
 /** The number of the format. It rises when older releases can no longer read the files. */
 export const FORMAT = 1;
-/** Frames may omit past writers (`BRIEF_STATES`). Only data that already rules out a downgrade gets this format. */
+/** Frames may omit past writers (`Crdt.writeBrief`). Only data that already rules out a downgrade gets this format. */
 export const BRIEF_FORMAT = 2;
 
 export interface JournalHeader {
