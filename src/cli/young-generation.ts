@@ -19,6 +19,8 @@ let growth: number | undefined;
 export function limitYoungGeneration(): void {
   // Earlier versions stop at 32 MB by themselves.
   if (hasSemiSpaceFlag() || Number.parseInt(process.versions.node, 10) < 24) return releaseYoungGeneration();
+  // So small a collection is over before the helper threads get a core.
+  setFlagsFromString('--no-parallel-scavenge');
   let collectedAt = Number.NEGATIVE_INFINITY;
   new PerformanceObserver(() => {
     const now = performance.now();
