@@ -142,6 +142,7 @@ async function startNode(
   const credentials = await Credentials.open(options, address);
   const listener = address && (await openListener(address, options, credentials));
   let folder: Folder | undefined;
+  let node: MerganserNode | undefined;
   try {
     if (options.data !== undefined) folder = await Folder.open(options.data);
     if (folder !== undefined) await prepareFolder(folder, options, listener);
@@ -161,7 +162,7 @@ async function startNode(
       timing,
       storage: { ...(await openObjectStorage(options)), ...(predecessor?.slices && { slices: predecessor.slices }) },
     };
-    const node = new MerganserNode(options, resources);
+    node = new MerganserNode(options, resources);
     if (options.partitions > 1) {
       const { PartitionedNode } = await import('./partitions/partitioned-node.js');
       node.parts.partitions = await PartitionedNode.open(node.parts, options, resources, predecessor?.copies);
@@ -169,6 +170,7 @@ async function startNode(
     await node.start(listener, predecessor);
     return node;
   } catch (error) {
+    await node?.exit.abortStart();
     await listener?.close();
     await folder?.close();
     throw error;

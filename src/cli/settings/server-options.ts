@@ -252,7 +252,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   },
   {
     name: 'accept-damage',
-    help: 'with --data, start although a file is damaged and no other node has the rest',
+    help: 'with --data, accept a damaged or lost journal although no other node has the rest',
     details: 'See [durability.md](../operate/durability.md#data-on-disk)',
     defaultText: 'false',
     read: ([text]) => ({ acceptDamage: isOn(text) }),

@@ -149,6 +149,17 @@ export class NodeExit {
     return this.#closing;
   }
 
+  /** Ends a node whose start has failed, so that it writes nothing once its folder is unlocked. */
+  async abortStart(): Promise<void> {
+    const { dataFolder, driver, gracePeriods, memory, readiness } = this.#parts;
+    driver.stop();
+    readiness.stop();
+    gracePeriods.stop();
+    this.stopObjects();
+    await dataFolder?.abandon();
+    memory.close();
+  }
+
   async #close(): Promise<void> {
     const { admin, dataFolder, departure, driver, engine, waits } = this.#parts;
     const requestedAt = driver.now();
@@ -239,7 +250,7 @@ export class NodeExit {
     memory.close();
     role.stop?.();
     await endpoints.closeAll();
-    for (const cancel of this.#parts.graceTimers) cancel();
+    this.#parts.gracePeriods.stop();
   }
 
   /**

@@ -12,6 +12,7 @@
  * Most other parts serve the methods of `MerganserNode`. The constructor creates the parts in the order of their
  * dependencies, the larger ones in the `#make…` methods. Parts that need each other are connected by callbacks, which
  * run only after the constructor has returned. `#finishStep` lists the parts that run after each step of the driver.
+ * No constructor arms a timer or writes a file: `MerganserNode.start` starts the parts once the data is loaded.
  *
  * The copy of a partition consists of the same parts. What differs between it and a node is in their *roles* (role.ts).
  *
@@ -69,6 +70,7 @@ import { describeTransfer } from '../cluster/transfer-progress.js';
 import { Waits } from '../cluster/waits.js';
 import { Primaries } from '../primary/primaries.js';
 import { PastShares } from '../cluster/past-shares.js';
+import { GracePeriods } from '../cluster/grace-periods.js';
 
 /** The name and the resources that `createNode` has chosen and opened for the node. */
 export interface NodeResources {
@@ -116,6 +118,7 @@ export class NodeParts {
   readonly digests: Digests;
   readonly backups: Backups;
   readonly pastShares: PastShares;
+  readonly gracePeriods: GracePeriods;
   /** Lists and evicts members, for operators. */
   readonly admin: ClusterAdmin;
   /** Delays the stop of the node until its data is safe. */
@@ -137,8 +140,6 @@ export class NodeParts {
 
   /** Whether the node has no listener and no seeds, so that it is the only member. `MerganserNode.join` clears it. */
   isAlone: boolean;
-  /** Cancel the timers that would keep the store of a closed node in memory, beside that of its successor. */
-  readonly graceTimers: Set<() => void> = new Set();
   /** Whether an operator has confirmed that the cluster is new. `MerganserNode.bootstrap` sets it. */
   isBootstrapped = false;
   /**
@@ -181,7 +182,8 @@ export class NodeParts {
     // Replication, and the connections to peers and clients.
     this.replicator = this.#makeReplicator(resources);
     this.driver = this.#makeDriver();
-    engine.keepSharesOfEndedNodes((end) => this.#afterGrace(end));
+    this.gracePeriods = new GracePeriods(realTimers, options.graceMs, () => this.driver.wake());
+    engine.keepSharesOfEndedNodes((end) => this.gracePeriods.add(end));
     this.endpoints = new Endpoints({
       ...role.shared,
       store: engine,
@@ -290,7 +292,7 @@ export class NodeParts {
       ...(timing && { downAfterMs: timing.downAfterMs }),
       compression: new Deflation(compress),
       memory: this.memory.limit,
-      ...(this.dataFolder && { disk: this.dataFolder.journal }),
+      ...(this.dataFolder && { disk: this.dataFolder }),
       ...ofRole,
     });
   }
@@ -344,8 +346,6 @@ export class NodeParts {
     return new Driver({
       store: this.engine,
       replicator: this.replicator,
-      journal: this.dataFolder?.journal,
-      memberFile: this.dataFolder?.members,
       flushMs,
       onEvent: (event) => {
         if (['down', 'evicted', 'left'].includes(event.event)) this.#objects?.noteLostNode();
@@ -383,6 +383,7 @@ export class NodeParts {
       ready: (missingSeeds) => {
         for (const { url, trouble } of missingSeeds) log.warn({ seed: url, trouble }, 'serving without a seed');
         log.info({ node, region, release: RELEASE }, 'ready');
+        this.gracePeriods.beginServing();
         this.role.beginServing?.();
         this.driver.changeMembership((_, now) => membership.announceServing(now));
       },
@@ -390,13 +391,12 @@ export class NodeParts {
     });
   }
 
-  #afterGrace(end: () => void): void {
-    const cancel = realTimers.after(this.#options.graceMs, () => {
-      this.graceTimers.delete(cancel);
-      end();
-      this.driver.wake();
-    });
-    this.graceTimers.add(cancel);
+  /** The incarnations of the serving members whose data this node has. */
+  #suppliers(): number[] {
+    const { membership } = this.replicator;
+    return [...membership.members.others()]
+      .filter(({ node }) => membership.hasServed(node) && this.driver.hasCaughtUpWith(node))
+      .map(({ incarnation }) => incarnation);
   }
 
   #documentCheck(): string | undefined {
@@ -439,7 +439,10 @@ export class NodeParts {
     // A node that became ready without data may still receive the data of an older member, a *late supplier*.
     if (this.readiness.isReady) this.readiness.noteLateSuppliers(now);
     else this.readiness.update();
-    if (this.readiness.isReady) this.pastShares.step(this.replicator.membership, now);
+    if (this.readiness.isReady) {
+      this.pastShares.step(this.replicator.membership, now);
+      this.dataFolder?.checkRefill(() => this.#suppliers());
+    }
     this.primaries.step();
     this.role.finishStep?.(now);
   }

@@ -255,6 +255,7 @@ export function partProblems(parts: NodeParts): string[] {
   const { access, admin, driver, endpoints, engine, connectionMemory, internalErrors, memory } = parts;
   return [
     ...endpoints.refusals(),
+    ...(parts.dataFolder?.problems() ?? []),
     ...memory.problems(),
     ...connectionMemory.problems(driver.now()),
     ...parts.transferMemory.problems(driver.now()),

@@ -31,6 +31,7 @@ import {
   setInterval,
   setTimeout,
 } from '../runtime/real-time.js';
+import { assert } from '../../base/assert.js';
 import { type HasTime, NO_TIME } from '../../base/steps.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Engine } from '../../store/engine.js';
@@ -54,15 +55,17 @@ import { ACK, CHUNK, FRAME, RELAY } from '../../sync/wire/message.js';
 
 export type ReplicatorEvent = Extract<Output, { readonly kind: 'event' }>;
 
+/** The files of a data folder that has been read. */
+interface DriverFiles {
+  readonly journal: Journal;
+  readonly members: MemberFile;
+}
+
 export interface DriverOptions {
   readonly store: Engine;
   readonly replicator: Replicator;
   /** The longest pause before a requested step, and so before a write is sent. 0 sends in the next turn. */
   readonly flushMs: number;
-  /** Writes changes to disk; undefined if the node keeps its data only in memory. */
-  readonly journal: Journal | undefined;
-  /** Saves the member table; undefined without a data folder. */
-  readonly memberFile: MemberFile | undefined;
   readonly transport: Transport;
   /** Receives the replicator's reports to the operator. */
   readonly onEvent: (event: ReplicatorEvent) => void;
@@ -139,7 +142,10 @@ export class Driver implements TransportEvents, GroupedDriver {
     run: (hasTime) => this.#cleanUp(hasTime),
     isOutrun: () => this.#options.store.hasExpiryBacklog || this.#options.replicator.hasGhostBacklog,
   };
-  #isStopped = false;
+  /** Also true before `start`, so that nothing is scheduled while the node loads. */
+  #isStopped = true;
+  #journal: Journal | undefined;
+  #memberFile: MemberFile | undefined;
   /** Set while `received` applies a message, after which it requests the step itself. */
   #isMerging = false;
   #hasMerged = false;
@@ -153,7 +159,12 @@ export class Driver implements TransportEvents, GroupedDriver {
     this.#stepPace = new StepPace(options.flushMs);
   }
 
-  start(): void {
+  /** Call it once the store is loaded. @param files undefined if the node keeps its data only in memory */
+  start(files?: DriverFiles): void {
+    assert(this.#isStopped, 'a driver starts once');
+    this.#isStopped = false;
+    this.#journal = files?.journal;
+    this.#memberFile = files?.members;
     this.#options.store.onDirty = (hasWork) => {
       if (hasWork !== true && this.#isMerging) this.#hasMerged = true;
       else if (hasWork === true || !this.#mayIgnoreWrites()) this.wake();
@@ -172,8 +183,8 @@ export class Driver implements TransportEvents, GroupedDriver {
 
   /** Whether nothing waits for the writes to the copy of a partition, so that its idle steps are enough. */
   #mayIgnoreWrites(): boolean {
-    const { group, journal, needsIdleSteps, replicator, store } = this.#options;
-    const isAlone = group !== undefined && journal === undefined && replicator.membership.members.isEmpty;
+    const { group, needsIdleSteps, replicator, store } = this.#options;
+    const isAlone = group !== undefined && this.#journal === undefined && replicator.membership.members.isEmpty;
     return isAlone && !store.isObserved && needsIdleSteps?.() !== true;
   }
 
@@ -236,14 +247,14 @@ export class Driver implements TransportEvents, GroupedDriver {
   }
 
   #sendChanges(): void {
-    const { store, replicator, journal, group, isAwaited } = this.#options;
+    const { store, replicator, group, isAwaited } = this.#options;
     this.#runReportingErrors(() => store.runBackgroundWork(this.now(), NO_TIME));
     if (group === undefined) replicator.urgency.update(store.isFollowed || isAwaited?.() !== false, this.now());
     replicator.tick(this.now());
     if (this.#confirmer !== undefined) replicator.barriers.requestConfirmation(this.#confirmer);
     this.#confirmer = undefined;
     this.#carryOutOutputs();
-    journal?.step();
+    this.#journal?.step();
   }
 
   /** The monotonic clock of the replicator, in milliseconds. */
@@ -474,19 +485,20 @@ export class Driver implements TransportEvents, GroupedDriver {
   }
 
   get hasDiskFailed(): boolean {
-    return this.#options.journal?.status.problem !== undefined;
+    return this.#journal?.status.problem !== undefined;
   }
 
   /** A function that tests whether this node's writes up to `dot` are on disk; undefined without a journal. */
   get isOnDisk(): ((dot: number) => boolean) | undefined {
-    const { journal, store } = this.#options;
+    const { store } = this.#options;
+    const journal = this.#journal;
     if (journal === undefined) return undefined;
     return (dot) => journal.synced.get(store.replica.self) >= dot;
   }
 
   /** Makes the disk sync as soon as possible. */
   requestSync(): void {
-    this.#options.journal?.requestSync();
+    this.#journal?.requestSync();
   }
 
   requestAcks(): void {
@@ -555,7 +567,8 @@ export class Driver implements TransportEvents, GroupedDriver {
 
   /** Drops a portion of the tombstones that watchers, the journal and the other members no longer need. */
   #dropGhosts(hasTime: HasTime): void {
-    const { journal, replicator } = this.#options;
+    const { replicator } = this.#options;
+    const journal = this.#journal;
     // `meet` lowers the vector in place, to the minimum of both vectors.
     if (journal !== undefined) this.#droppableUpTo.meet(journal.encodedRemovals);
     replicator.collectGhosts(this.now(), this.#droppableUpTo, hasTime);
@@ -652,7 +665,8 @@ export class Driver implements TransportEvents, GroupedDriver {
 
   /** Carries out the replicator's outputs, and schedules `#continueLargeWork` if large work is left. */
   #carryOutOutputs(): void {
-    const { memberFile, replicator } = this.#options;
+    const { replicator } = this.#options;
+    const memberFile = this.#memberFile;
     if (this.#hasLargeWork() && !this.#isStopped) this.#scheduleLargeWork();
     // Hold back all outputs while a change of the member table is not on disk. Otherwise this node could give part of a
     // bounded counter's quota to a new member, crash, and restart without knowing that member. `ensureSaved` starts the

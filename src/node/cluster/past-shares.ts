@@ -21,11 +21,11 @@ export class PastShares {
     this.#mark = mark;
   }
 
-  /** Call it after the data folder was read. */
-  async noteFolder(graceMs: number): Promise<void> {
+  /** Call it after the data folder was read. @param startedAt when reading began, since loading is no downtime */
+  async noteFolder(startedAt: number, graceMs: number): Promise<void> {
     const { actors, clock, vv } = this.#replica;
     const ranUntil = Math.max(toMilliseconds(clock.last), (await this.#mark?.load()) ?? 0);
-    if (clock.wall - ranUntil <= graceMs + ALIVE_MARK_MS) return;
+    if (startedAt - ranUntil <= graceMs + ALIVE_MARK_MS) return;
     vv.dots.forEach((writes, actor) => {
       if (writes > 0) actors.nodes.presumeEnded(actors.get(actor).node, actors.newestIssuer(actor).incarnation);
     });

@@ -117,9 +117,7 @@ export class Copy {
       copy.parts.driver.wake();
       return copy;
     } catch (error) {
-      copy?.parts.driver.stop();
-      copy?.parts.memory.close();
-      copy?.node.exit.stopObjects();
+      await copy?.node.exit.abortStart();
       await folder?.close();
       throw error;
     }

@@ -164,6 +164,8 @@ export class HeldPartition {
       if ((await dataFolder?.journal.save(/* needsFile */ true)) === false)
         throw new Error(`its disk does not accept the data: ${dataFolder?.status.problem}`);
       await this.#mark(copy);
+      // A copy without a journal gets here only by a transfer, or by a reset of its partition.
+      dataFolder?.acceptLoss();
       copy.isComplete = true;
       this.#enter('serving');
     } finally {

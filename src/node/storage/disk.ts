@@ -4,10 +4,12 @@
  */
 import { existsSync } from 'node:fs';
 import { mkdir, open, readdir, rm, stat, statfs, truncate, type FileHandle } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
+import { assert } from '../../base/assert.js';
 import { MerganserError } from '../../base/error.js';
 import { syncFolder } from '../../system/sync-folder.js';
 import { FolderLock, LOCK_NAME } from './folder-lock.js';
+import { numberOf } from './journal-file.js';
 import { PRIVATE_FILE, PRIVATE_FOLDER } from '../runtime/file-modes.js';
 import { rename } from '../../system/rename.js';
 
@@ -200,8 +202,11 @@ export class Folder implements Disk {
     };
   }
 
-  rename(from: string, to: string): Promise<void> {
-    return rename(join(this.path, from), join(this.path, to));
+  async rename(from: string, to: string): Promise<void> {
+    const target = join(this.path, to);
+    if (numberOf(basename(to)) !== undefined)
+      assert((await idOf(target)) === undefined, `no file is renamed over the journal ${to}`);
+    await rename(join(this.path, from), target);
   }
 
   remove(name: string): Promise<void> {

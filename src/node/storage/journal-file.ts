@@ -22,6 +22,8 @@ export interface JournalHeader {
   readonly incarnation: number;
   /** Whether the file begins with a checkpoint and needs no earlier file. */
   readonly checkpoint: boolean;
+  /** The checkpoint has all writes of the earlier files from this number on. Releases before 0.7 omit and ignore it. */
+  readonly replacesFrom?: number;
   /** Time of creation, ISO 8601. */
   readonly created: string;
   /** A random text that distinguishes the file from all others. */
@@ -36,6 +38,11 @@ export function journalName(number: number): string {
 
 export function checkpointName(number: number): string {
   return `${String(number).padStart(6, '0')}.checkpoint`;
+}
+
+/** The name of a journal that is kept for the operator, because it may have writes that the node lacks. */
+export function damagedName(number: number): string {
+  return journalName(number).replace('.journal', '.damaged');
 }
 
 /** The sequence number in the name of a `.journal` file; undefined for other names. */

@@ -25,12 +25,13 @@
  * shrunk to half of the files, the part of the checkpoint that has no room is buffered in memory. Once the checkpoint is
  * complete, that part takes the place of the newest changes in the old files. A crash in between loses those changes.
  */
+import { assert } from '../../base/assert.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { NodeLog } from '../runtime/log.js';
 import { BufferedFile, type BufferLimits } from './buffered-file.js';
 import type { Disk, DiskFile } from './disk.js';
-import { checkpointName, journalName } from './journal-file.js';
+import { checkpointName, damagedName, journalName } from './journal-file.js';
 import { ignoreErrors, OpenJournal } from './open-journal.js';
 import type { Recovered, StoredFile } from './recovery.js';
 
@@ -65,11 +66,15 @@ export class JournalFiles {
   #current: OpenJournal | undefined;
   #checkpoint: OpenJournal | undefined;
   /** Complete files that the next start needs besides the current one, oldest first. */
-  #older: StoredFile[] = [];
+  #older: StoredFile[];
+  /** The writes in those files. */
+  #olderWrites: VersionVector;
+  /** The replica has all data of the files from this number on. */
+  readonly #replacesFrom: number;
   /** The highest number of a file in the folder. */
-  #lastNumber = 0;
+  #lastNumber: number;
   /** Size of the last complete checkpoint. */
-  #checkpointBytes = 0;
+  #checkpointBytes: number;
   /**
    * The estimated memory of the ghosts that the replica has dropped since the last checkpoint began. The files still
    * contain them, so the next start would need this memory.
@@ -88,7 +93,12 @@ export class JournalFiles {
   /** Whether the old files were truncated. If another program takes the freed room, they must not shrink again. */
   #isTruncated = false;
 
-  constructor(replica: Replica, options: JournalFilesOptions) {
+  constructor({ replica, files, checkpointBytes, lastNumber, isAppendable }: Recovered, options: JournalFilesOptions) {
+    this.#older = [...files];
+    this.#olderWrites = replica.vv.clone();
+    this.#replacesFrom = isAppendable ? (files[0] as StoredFile).number : lastNumber + 1;
+    this.#lastNumber = lastNumber;
+    this.#checkpointBytes = checkpointBytes;
     this.#replica = replica;
     this.#options = options;
     replica.onDrop.add((dropped) => {
@@ -163,17 +173,11 @@ export class JournalFiles {
     return changedBytes > allowedBytes || this.#older.length >= MAX_FILES;
   }
 
-  /**
-   * Takes over the files that were read into the replica. Syncs the files and the folder, because the previous process
-   * may have crashed before it synced them. Errors: those of the disk.
-   */
-  async syncRecovered({ files, checkpointBytes, lastNumber }: Recovered): Promise<void> {
+  /** The previous process may have crashed before it synced its files. Errors: those of the disk. */
+  async syncRecovered(): Promise<void> {
     const { disk } = this.#options;
-    this.#older = [...files];
-    this.#lastNumber = lastNumber;
-    this.#checkpointBytes = checkpointBytes;
-    for (const { number } of files) await disk.syncFile(journalName(number));
-    if (files.length > 0) await disk.sync();
+    for (const { number } of this.#older) await disk.syncFile(journalName(number));
+    if (this.#older.length > 0) await disk.sync();
   }
 
   /** Opens the file for new changes. Call it after `syncRecovered`. Errors: those of the disk. */
@@ -271,10 +275,15 @@ export class JournalFiles {
    */
   async adopt(checkpoint: OpenJournal): Promise<void> {
     const { disk } = this.#options;
+    assert(
+      checkpoint.isComplete && checkpoint.written.covers(this.#current?.written ?? this.#olderWrites),
+      'a checkpoint has all writes of the journals that it replaces',
+    );
     if (this.#buffered !== undefined) await this.#flushBuffered(this.#buffered);
     await checkpoint.sync();
     await disk.rename(checkpointName(checkpoint.number), journalName(checkpoint.number));
     await disk.sync();
+    assert(checkpoint.unsyncedBytes === 0, 'journals are deleted only after their successor is synced');
     this.#removal = this.#remove(this.#current, this.#older);
     this.#current = checkpoint;
     this.#checkpoint = undefined;
@@ -295,7 +304,7 @@ export class JournalFiles {
     await Promise.all([ignoreErrors(current?.close()), this.#removal]);
     try {
       for (const { number, isDamaged } of replaced) {
-        if (isDamaged) await disk.rename(journalName(number), journalName(number).replace('.journal', '.damaged'));
+        if (isDamaged) await disk.rename(journalName(number), damagedName(number));
         else await disk.remove(journalName(number));
       }
     } catch (error) {
@@ -322,6 +331,7 @@ export class JournalFiles {
     for (const file of this.open) await ignoreErrors(file.close());
     // The synced part of the current file is intact, and is needed until the next checkpoint is complete.
     if (current !== undefined) this.#older.push(current.stored);
+    this.#olderWrites = current?.written ?? this.#olderWrites;
     if (checkpoint !== undefined) await ignoreErrors(this.#options.disk.remove(checkpointName(checkpoint.number)));
     this.#current = undefined;
     this.#checkpoint = undefined;
@@ -338,6 +348,7 @@ export class JournalFiles {
    * @param base the writes that the earlier files contain; omitted for a checkpoint, which needs no earlier file
    */
   #create(base?: VersionVector, wrap?: (file: DiskFile) => DiskFile): Promise<OpenJournal> {
-    return OpenJournal.create(this.#replica, this.#options, ++this.#lastNumber, base, wrap);
+    const place = { ...this.#options, replacesFrom: this.#replacesFrom };
+    return OpenJournal.create(this.#replica, place, ++this.#lastNumber, base, wrap);
   }
 }

@@ -12,7 +12,7 @@
  * (calls `fsync`) if necessary. Most groups take one run. A *large* group takes several, during which `writer.isBusy`
  * is true. Encoding takes CPU time from clients, so the journal pauses between runs; journal-pace.ts computes how long.
  *
- *   the node starts             `recover` reads the files
+ *   the node starts             `open` continues the files that recovery.ts has read
  *   data may have changed       `step` begins a run (`#run`) if there is work
  *   a client waits for disk     `requestSync` begins a run that syncs, without a pause
  *   the node stops              `save` runs until all changes are synced; `close` also closes the files
@@ -48,7 +48,7 @@ import type { FsyncPolicy } from '../runtime/fsync-policy.js';
 import { JournalFiles, type JournalFilesOptions } from './journal-files.js';
 import { budgetOfCheckpoint, JournalPace, PAUSE_MS } from './journal-pace.js';
 import { ignoreErrors, type OpenJournal } from './open-journal.js';
-import { type Recovered, Recovery } from './recovery.js';
+import type { Recovered } from './recovery.js';
 
 /** With the policy `1s`, the longest time from a write to its `fsync`. */
 const SYNC_MS = 1000;
@@ -72,8 +72,6 @@ export interface JournalOptions extends JournalFilesOptions {
   readonly now: () => number;
   /** Called when `synced` has advanced. The node then answers the clients that wait (cluster/durability.ts). */
   readonly onSynced: () => void;
-  /** Called regularly during recovery. Throws OUT_OF_MEMORY if the data does not fit. */
-  readonly checkMemory: () => void;
   /** By default `MIN_CHECKPOINT_BYTES`. */
   readonly checkpointBytes?: number;
 }
@@ -117,18 +115,17 @@ export class Journal implements DiskPort {
   #problem: string | undefined;
   #isClosed = false;
   /** Damage that was found at the start. */
-  #damage: string | undefined;
-  /** Reads the folder at the start; undefined afterwards. */
-  #recovery: Recovery | undefined;
+  readonly #damage: string | undefined;
   /** How often the journal has written all data again after a failure of the disk. */
   repairs = 0;
   /** Everything up to this version vector survives a loss of power. */
   synced: VersionVector = new VersionVector();
 
-  constructor(replica: Replica, options: JournalOptions) {
-    this.#replica = replica;
+  private constructor(recovered: Recovered, options: JournalOptions) {
+    this.#replica = recovered.replica;
+    this.#damage = recovered.damage;
     this.#options = options;
-    this.#files = new JournalFiles(replica, options);
+    this.#files = new JournalFiles(recovered, options);
     this.#pace = new JournalPace(options.now);
     this.#minCheckpointBytes = options.checkpointBytes ?? MIN_CHECKPOINT_BYTES;
   }
@@ -163,30 +160,24 @@ export class Journal implements DiskPort {
       checkpoint: this.#files.checkpoint?.writer.progress,
       problem: this.#problem ?? this.#hangProblem,
       damage: this.#damage,
-      read: this.#recovery?.progress ?? 1,
+      read: 1,
     };
   }
 
   /**
-   * Reads the folder into the replica, which must be empty. Call it once, before `step`. A disk that can be read but
-   * not written is no error here: the node continues in memory. Errors: BAD_DATA_FOLDER.
-   * @param acceptDamage if a file is damaged, whether to start with the data before the damage instead of failing
+   * The only way to a journal, so that none can write a half-read store. A disk that can be read but not written is no
+   * error here: the node continues in memory.
    */
-  async recover(acceptDamage: boolean): Promise<Recovered> {
-    this.#recovery = new Recovery(this.#replica, { ...this.#options, acceptDamage });
-    const recovered = await this.#recovery.run();
-    this.#recovery = undefined;
-    this.#damage = recovered.damage;
-    const vv = this.#replica.vv.clone();
+  static async open(recovered: Recovered, options: JournalOptions): Promise<Journal> {
+    const journal = new Journal(recovered, options);
     try {
-      // Sync the recovered files first, because the previous process may have crashed before it did.
-      await this.#files.syncRecovered(recovered);
-      this.synced = vv;
-      await this.#files.continueAfter(recovered);
+      await journal.#files.syncRecovered();
+      journal.synced = recovered.replica.vv.clone();
+      await journal.#files.continueAfter(recovered);
     } catch (error) {
-      await this.#handleFailure(error as Error);
+      await journal.#handleFailure(error as Error);
     }
-    return recovered;
+    return journal;
   }
 
   /** Begins a run if there is something to write, unless one is in progress. The driver calls this after writes. */
@@ -300,12 +291,17 @@ export class Journal implements DiskPort {
     const isSaved = await this.save();
     // The end mark lets the next start detect damage anywhere in the synced data.
     if (isSaved) await ignoreErrors(this.#files.current?.markEnd());
+    await this.abandon();
+    if (!isSaved) throw new MerganserError('DISK_FAILED', this.#problem ?? 'not all is written');
+  }
+
+  /** Closes the files without saving further changes. */
+  async abandon(): Promise<void> {
     this.#isClosed = true;
     this.#cancelSyncTimer?.();
     this.#cancelStepTimer?.();
     await this.#activeRun;
     await this.#files.close();
-    if (!isSaved) throw new MerganserError('DISK_FAILED', this.#problem ?? 'not all is written');
   }
 
   get #isBackingOff(): boolean {

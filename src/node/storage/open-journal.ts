@@ -90,7 +90,7 @@ export class OpenJournal {
    */
   static async create(
     replica: Replica,
-    { disk, cluster }: { readonly disk: Disk; readonly cluster: string },
+    { disk, cluster, replacesFrom }: { readonly disk: Disk; readonly cluster: string; readonly replacesFrom: number },
     number: number,
     base?: VersionVector,
     wrap: (file: DiskFile) => DiskFile = (file) => file,
@@ -106,6 +106,7 @@ export class OpenJournal {
       node,
       incarnation,
       checkpoint: base === undefined,
+      ...(base === undefined && { replacesFrom }),
       created: new Date(replica.clock.wall).toISOString(),
       id: randomUUID(),
     });

@@ -23,20 +23,24 @@ import { parseCluster } from '../../base/cluster-name.js';
 import { MerganserError } from '../../base/error.js';
 import type { Replica } from '../../store/replica.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
+import type { NodeLog } from '../runtime/log.js';
 import { CellPreallocation } from './cell-preallocation.js';
 import type { Disk, ReadableFile } from './disk.js';
-import { decodeHeader, journalName, numberOf } from './journal-file.js';
+import { damagedName, decodeHeader, journalName, numberOf } from './journal-file.js';
 import { RecordReader } from './records.js';
 import { findSyncedLength, isMark } from './sync-mark.js';
 
 /** Recovery yields to the event loop after working for this long. */
 const TURN_MS = 10;
+/** A long recovery logs its progress at this interval. */
+const LOG_MS = 10_000;
 /** Number of cells that are merged before the time and the memory are checked again. */
 const MERGED_TOGETHER = 100;
 
 export interface RecoveryOptions {
   readonly disk: Disk;
   readonly cluster: string;
+  readonly log: NodeLog;
   /** Monotonic time in milliseconds. */
   readonly now: () => number;
   /** Called before each message and between merge steps. Throws OUT_OF_MEMORY if the data does not fit. */
@@ -55,6 +59,8 @@ export interface StoredFile {
 
 /** The content of a folder. */
 export interface Recovered {
+  /** Has all readable data of the folder. */
+  readonly replica: Replica;
   /** The files that were read, oldest first. */
   readonly files: readonly StoredFile[];
   /** The size of the checkpoint, without the changes that follow it in its file; 0 if there is none. */
@@ -74,6 +80,7 @@ interface FoundFile {
   readonly number: number;
   readonly size: number;
   readonly isCheckpoint: boolean;
+  readonly replacesFrom: number | undefined;
   /** CRC-32 of the header; undefined if it is damaged. */
   readonly headerChecksum: number | undefined;
 }
@@ -87,7 +94,8 @@ interface Loaded extends Omit<StoredFile, 'isDamaged'> {
 export class Recovery {
   readonly #replica: Replica;
   readonly #options: RecoveryOptions;
-  #turnBegan: number;
+  #turnBegan = 0;
+  #loggedAt = 0;
   /** The number of bytes that were read, and the size of all files that must be read. */
   #readBytes = 0;
   #allBytes = 0;
@@ -96,7 +104,6 @@ export class Recovery {
   constructor(replica: Replica, options: RecoveryOptions) {
     this.#replica = replica;
     this.#options = options;
-    this.#turnBegan = options.now();
   }
 
   /** The part of the folder that was read, from 0 to 1. */
@@ -106,6 +113,7 @@ export class Recovery {
 
   /** Removes unfinished and outdated files, and reads the others. Errors: BAD_DATA_FOLDER. */
   async run(): Promise<Recovered> {
+    this.#turnBegan = this.#loggedAt = this.#options.now();
     try {
       return await this.#readFolder();
     } catch (error) {
@@ -129,9 +137,10 @@ export class Recovery {
     const firstDamaged = files.findIndex((file) => file.damage !== undefined);
     const damage = files[firstDamaged]?.damage;
     if (damage !== undefined && !this.#options.acceptDamage) throw refusal(damage);
-    await this.#removeUnneeded(names, outdated);
+    await this.#removeUnneeded(names, outdated, firstDamaged === 0 ? undefined : needed[0]?.replacesFrom);
     const torn = files.flatMap((file) => file.torn ?? []);
     return {
+      replica: this.#replica,
       files: files.map((file, i) => ({ ...file, isDamaged: damage !== undefined && i >= firstDamaged })),
       checkpointBytes: this.#checkpointBytes,
       lastNumber: numbers.at(-1) ?? 0,
@@ -141,14 +150,27 @@ export class Recovery {
     };
   }
 
-  /** Removes unfinished checkpoints and replaced files. Call it only when it is certain that the node will start. */
-  async #removeUnneeded(names: readonly string[], outdated: readonly FoundFile[]): Promise<void> {
-    const { disk } = this.#options;
+  /**
+   * Removes unfinished checkpoints and replaced files. Call it only when it is certain that the node will start.
+   * @param replacesFrom the first file for which an intact checkpoint vouches. Earlier ones are only renamed
+   */
+  async #removeUnneeded(
+    names: readonly string[],
+    outdated: readonly FoundFile[],
+    replacesFrom: number = Number.POSITIVE_INFINITY,
+  ): Promise<void> {
+    const { disk, log } = this.#options;
     try {
       for (const name of names) if (name.endsWith('.checkpoint')) await disk.remove(name);
       // Sync the folder first: the rename of the checkpoint that replaces these files may not be durable yet.
       if (outdated.length > 0) await disk.sync();
-      for (const { number } of outdated) await disk.remove(journalName(number));
+      for (const { number } of outdated) {
+        if (number >= replacesFrom) await disk.remove(journalName(number));
+        else {
+          await disk.rename(journalName(number), damagedName(number));
+          log.warn({ file: damagedName(number) }, 'set an earlier journal aside; delete it if no data is missing');
+        }
+      }
     } catch {
       // A disk that refuses writes does not prevent the start. The next start removes the files.
     }
@@ -165,7 +187,7 @@ export class Recovery {
       if (header !== undefined && header.cluster !== cluster)
         throw new MerganserError('BAD_DATA_FOLDER', `${name} ${describeOtherCluster(header.cluster, cluster)}`);
       const checksum = header && crc32(record);
-      return { number, size: file.size, isCheckpoint: header?.checkpoint === true, headerChecksum: checksum };
+      return { number, size: file.size, isCheckpoint: header?.checkpoint === true, replacesFrom: header?.replacesFrom, headerChecksum: checksum };
     } finally {
       await file.close();
     }
@@ -254,11 +276,19 @@ export class Recovery {
       if (this.#options.now() - this.#turnBegan >= TURN_MS) {
         await nextTurn();
         this.#turnBegan = this.#options.now();
+        this.#logIfDue(this.#turnBegan);
       }
       this.#options.checkMemory();
       if (!this.#replica.hasDeferredWork) return;
       this.#replica.runDeferredWork(MERGED_TOGETHER);
     }
+  }
+
+  #logIfDue(now: number): void {
+    if (now - this.#loggedAt < LOG_MS) return;
+    this.#loggedAt = now;
+    const progress = { percent: Math.floor(100 * this.progress), unmergedCells: this.#replica.unmergedCells };
+    this.#options.log.info(progress, 'reading the data folder');
   }
 }
 

@@ -8,6 +8,7 @@ import { MerganserError } from '../../base/error.js';
 import { type Disk, PARTITIONS_FOLDER } from './disk.js';
 import { numberOf } from './journal-file.js';
 import { MemberFile } from './member-file.js';
+import { LOST_JOURNAL_PREFIX } from './lost-journal.js';
 
 /** Up to release 0.5, an evicted node did the same. */
 const MARK = 'evicting';
@@ -18,6 +19,7 @@ async function setAside(disk: Disk): Promise<void> {
     const isJournal = numberOf(name) !== undefined;
     if (isJournal) await disk.rename(name, name.replace('.journal', '.evicted'));
     else if (name === PARTITIONS_FOLDER) await disk.rename(name, `${name}-${Date.now()}.evicted`);
+    else if (name.startsWith(LOST_JOURNAL_PREFIX)) await disk.remove(name);
   }
   await MemberFile.remove(disk);
   // Make these changes durable before removing the mark.

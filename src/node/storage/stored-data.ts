@@ -14,6 +14,11 @@ import { MemberFile, type SavedMembers } from './member-file.js';
 import type { StorageStatus } from './storage-status.js';
 import { readBootId, SpendingFile } from './spending-file.js';
 import { AliveMark } from './alive-mark.js';
+import { assert } from '../../base/assert.js';
+import type { DiskPort } from '../../sync/options.js';
+import { LostJournal } from './lost-journal.js';
+import { ignoreErrors } from './open-journal.js';
+import { Recovery } from './recovery.js';
 
 export interface StoredDataOptions {
   readonly folder: Folder;
@@ -33,49 +38,66 @@ export interface StoredDataOptions {
   readonly isAlone: () => boolean;
   /** Whether the node has addresses of other nodes, which may have the data that the disk has lost. */
   readonly hasSeeds: boolean;
-  /** Whether to start from a damaged journal even if no other node can supply the lost data. */
+  /** Whether to start from a damaged or lost journal even if no other node can supply the lost data. */
   readonly acceptDamage: boolean;
 }
 
-export class StoredData {
-  readonly journal: Journal;
+const UNREAD = { bytes: 0, checkpoint: undefined, problem: undefined, damage: undefined };
+
+export class StoredData implements DiskPort {
   readonly members: MemberFile;
   readonly aliveMark: AliveMark;
-  readonly #spending: SpendingFile;
   readonly #options: StoredDataOptions;
+  /** Set while the folder is being read. */
+  #recovery: Recovery | undefined;
+  #journal: Journal | undefined;
+  #spending: SpendingFile | undefined;
+  #loss: LostJournal | undefined;
+  #forgettingLoss: Promise<void> | undefined;
 
   constructor(options: StoredDataOptions) {
-    const { folder, store, cluster, fsync, log, onSynced, checkMemory, ghostBytes, isAlone } = options;
+    const { folder, store, log, isAlone } = options;
     this.#options = options;
     // Tell replication that the writes of this process survive a restart, under its current actor (writer id).
     store.replica.isActorOnDisk = true;
-    this.journal = new Journal(store.replica, {
-      disk: folder,
-      cluster,
-      fsync,
-      log,
-      timers: realTimers,
-      now: () => performance.now(),
-      onSynced,
-      checkMemory,
-      ghostBytes,
-      ...(options.checkpointBytes !== undefined && { checkpointBytes: options.checkpointBytes }),
-    });
     this.aliveMark = new AliveMark(folder);
     this.members = new MemberFile(folder, log, isAlone);
-    this.#spending = new SpendingFile(store.replica, {
-      folder: folder.path,
-      journal: this.journal,
-      syncs: fsync === 'always',
-      timers: realTimers,
-      bootId: readBootId(),
-    });
-    store.replica.spendingRecord = this.#spending;
+  }
+
+  get journal(): Journal {
+    assert(this.#journal !== undefined, 'the journal is used only after the folder was read');
+    return this.#journal;
+  }
+
+  isPending(dot: number): boolean {
+    return this.journal.isPending(dot);
+  }
+
+  requestSync(): void {
+    this.journal.requestSync();
   }
 
   get status(): StorageStatus {
     const { folder, fsync } = this.#options;
-    return { folder: folder.path, fsync, ...this.journal.status };
+    const status = this.#journal?.status ?? { ...UNREAD, read: this.#recovery?.progress ?? 0 };
+    return { folder: folder.path, fsync, ...status };
+  }
+
+  problems(): string[] {
+    return this.#loss === undefined ? [] : [`BAD_DATA_FOLDER: ${this.#loss.description}`];
+  }
+
+  /** Call it in each step of a ready node. @param suppliers as for `LostJournal.isRefilled` */
+  checkRefill(suppliers: () => readonly number[]): void {
+    if (this.#loss?.isRefilled(suppliers(), this.journal) !== true) return;
+    this.#options.log.info({}, 'the data folder is refilled');
+    this.acceptLoss();
+  }
+
+  /** Ends the report of a lost journal. */
+  acceptLoss(): void {
+    this.#forgettingLoss ??= this.#loss?.forget();
+    this.#loss = undefined;
   }
 
   /**
@@ -83,12 +105,29 @@ export class StoredData {
    * Errors: BAD_DATA_FOLDER, also for damaged data, unless another node may have it or the operator accepts the loss.
    */
   async read(): Promise<SavedMembers | undefined> {
-    const { folder, store, log, acceptDamage } = this.#options;
+    const { folder, store, fsync, log, acceptDamage } = this.#options;
     const began = performance.now();
     const members = await this.members.load();
     // Damage is tolerated if there are other nodes, because replication may bring the lost data back.
     const hasOthers = this.#options.hasSeeds || members?.rows.some((row) => !hasLeftOrWasEvicted(row)) === true;
-    const { torn, damage } = await this.journal.recover(acceptDamage || hasOthers);
+    const options = { ...this.#options, disk: folder, timers: realTimers, now: () => performance.now() };
+    this.#recovery = new Recovery(store.replica, { ...options, acceptDamage: acceptDamage || hasOthers });
+    const recovered = await this.#recovery.run();
+    const { files, torn, damage } = recovered;
+    this.#loss = await LostJournal.find(folder, store.replica, members);
+    if (this.#loss !== undefined) log.error({ code: 'BAD_DATA_FOLDER' }, this.#loss.description);
+    if (acceptDamage) this.acceptLoss();
+    const journal = (this.#journal = await Journal.open(recovered, options));
+    this.#recovery = undefined;
+    // Otherwise a crash could leave other files without a journal, which looks like a loss.
+    if (files.length === 0) await journal.save(/* needsFile */ true);
+    store.replica.spendingRecord = this.#spending = new SpendingFile(store.replica, {
+      folder: folder.path,
+      journal,
+      syncs: fsync === 'always',
+      timers: realTimers,
+      bootId: readBootId(),
+    });
     await this.#spending.load();
     const ms = Math.round(performance.now() - began);
     const { bytes } = this.journal.status;
@@ -107,10 +146,21 @@ export class StoredData {
       isSaved = false;
       log.error({ code: 'DISK_FAILED', error: String(error) }, 'the last writes are not on disk');
     });
-    await this.members.close();
-    await this.#spending.close(isSaved && !isEvicted);
-    await this.aliveMark.close();
+    await this.#closeOtherFiles(isSaved && !isEvicted);
     await folder.close();
     return isSaved;
+  }
+
+  /** After a failed start: closes the files without saving. The folder stays locked. */
+  async abandon(): Promise<void> {
+    await ignoreErrors(this.#journal?.abandon());
+    await this.#closeOtherFiles(/* isSaved */ false);
+  }
+
+  async #closeOtherFiles(isSaved: boolean): Promise<void> {
+    await this.members.close();
+    await this.#spending?.close(isSaved);
+    await this.aliveMark.close();
+    await this.#forgettingLoss;
   }
 }

@@ -31,8 +31,6 @@ function driverOf(db: Engine, onError: (error: unknown) => void = () => {}, flus
       region: 'r',
       wall: () => 1_700_000_000_000,
     }),
-    journal: undefined,
-    memberFile: undefined,
     flushMs,
     transport: { send: () => {}, close: () => {} },
     onEvent: () => {},

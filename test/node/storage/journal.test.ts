@@ -431,10 +431,10 @@ describe('reading a data folder', () => {
     const machine = new Machine(disk, { now: () => (now += 10) });
     const seen: number[] = [];
     const look = (): void => {
-      seen.push(machine.journal.status.read);
-      if (machine.journal.status.read < 1) setImmediate(look);
+      seen.push(machine.recovery.progress);
+      if (machine.recovery.progress < 1) setImmediate(look);
     };
-    const recovered = machine.journal.recover(true);
+    const recovered = machine.recovery.run();
     look();
     await recovered;
     expect(seen.some((share) => share > 0 && share < 1)).toBe(true);

@@ -112,7 +112,7 @@ describe('a damaged file', () => {
     await harm(place);
     const before = await readdir(path);
     const folder = await Folder.open(path);
-    await expect(new Machine(folder).journal.recover(false)).rejects.toMatchObject({
+    await expect(Machine.start(folder, { acceptDamage: false })).rejects.toMatchObject({
       code: 'BAD_DATA_FOLDER',
       message: expect.stringMatching(/^000001.journal is damaged after \d+ of \d+ bytes.*--accept-damage/),
     });

@@ -2,7 +2,7 @@
 import { silentLog } from '../../../src/node/runtime/log.js';
 import type { Disk } from '../../../src/node/storage/disk.js';
 import { Journal, type JournalOptions } from '../../../src/node/storage/journal.js';
-import type { Recovered } from '../../../src/node/storage/recovery.js';
+import { type Recovered, Recovery, type RecoveryOptions } from '../../../src/node/storage/recovery.js';
 import { Engine } from '../../../src/store/engine.js';
 
 let incarnation = 0;
@@ -10,10 +10,13 @@ let incarnation = 0;
 export class Machine {
   readonly store = new Engine({ node: 'own', incarnation: ++incarnation, clock: () => 1_700_000_000_000 });
   readonly #timers: (() => void)[] = [];
-  readonly journal: Journal;
+  readonly #options: JournalOptions & RecoveryOptions;
+  readonly recovery: Recovery;
+  journal!: Journal;
 
-  constructor(disk: Disk, options: Partial<JournalOptions> = {}) {
-    this.journal = new Journal(this.store.replica, {
+  constructor(disk: Disk, options: Partial<JournalOptions & RecoveryOptions> = {}) {
+    this.#options = {
+      acceptDamage: true,
       disk,
       cluster: 'c',
       fsync: 'always',
@@ -24,12 +27,14 @@ export class Machine {
       checkMemory: () => undefined,
       ghostBytes: Number.POSITIVE_INFINITY,
       ...options,
-    });
+    };
+    this.recovery = new Recovery(this.store.replica, this.#options);
   }
 
-  static async start(disk: Disk, options?: Partial<JournalOptions>): Promise<Machine & { readonly found: Recovered }> {
+  static async start(disk: Disk, options?: Partial<JournalOptions & RecoveryOptions>): Promise<Machine & { readonly found: Recovered }> {
     const machine = new Machine(disk, options);
-    const found = await machine.journal.recover(true);
+    const found = await machine.recovery.run();
+    machine.journal = await Journal.open(found, machine.#options);
     machine.store.replica.finishMerging();
     return Object.assign(machine, { found });
   }

@@ -17,12 +17,12 @@ const MAX_PAUSE_MS = 3_600_000;
 export class LeasePause {
   readonly #host: NodeParts;
   readonly #folder: Folder;
-  #incompleteAt: number;
+  #incompleteAt = 0;
+  #readyAt: number | undefined;
 
   private constructor(host: NodeParts, folder: Folder) {
     this.#host = host;
     this.#folder = folder;
-    this.#incompleteAt = host.driver.now();
   }
 
   static async record(folder: Folder, wall: number): Promise<void> {
@@ -45,7 +45,9 @@ export class LeasePause {
     if (pausedAt === Number.POSITIVE_INFINITY) return;
     const { members, savedMembers } = replicator.membership;
     const lacksMember = savedMembers.expected.length > 0 || [...members.others()].some(({ down }) => down);
+    if (isReady) this.#readyAt ??= driver.now();
     if (!isReady || lacksMember) this.#incompleteAt = driver.now();
+    if (this.#readyAt === undefined || driver.now() - this.#readyAt < GRACE_MS) return;
     if (driver.now() - this.#incompleteAt < GRACE_MS && engine.replica.clock.wall - pausedAt < MAX_PAUSE_MS) return;
     engine.leaseSource.pausedAt = Number.POSITIVE_INFINITY;
     void ignoreErrors(this.#folder.remove(LEASE_PAUSE_PREFIX + pausedAt).then(() => this.#folder.sync()));

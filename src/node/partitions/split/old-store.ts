@@ -12,6 +12,7 @@ import { MemberFile } from '../../storage/member-file.js';
 import { RecordEncoder } from '../../storage/records.js';
 import { Recovery } from '../../storage/recovery.js';
 import { copySpendingFiles } from '../../storage/spending-file.js';
+import { Turn } from '../../../system/turn.js';
 
 const MERGED_TOGETHER = 1000;
 
@@ -48,11 +49,13 @@ export class OldStore {
     await new Recovery(replica, {
       disk: this.#folder,
       cluster,
+      log: this.#options.log,
       now: () => performance.now(),
       checkMemory,
       acceptDamage: false,
     }).run();
-    while (replica.runDeferredWork(MERGED_TOGETHER)) checkMemory();
+    // Liveness probes must be answered meanwhile.
+    for (const turn = new Turn(); replica.runDeferredWork(MERGED_TOGETHER); checkMemory()) if (turn.isOver) await turn.next();
   }
 
   /** Writes a checkpoint with the whole version vector. @param cells all by default */
@@ -64,6 +67,7 @@ export class OldStore {
       cluster: qualifiedCluster(this.#options),
       incarnation: replica.incarnation,
       checkpoint: true,
+      replacesFrom: 1,
       id: randomUUID(),
     };
     const file = await target.create(journalName(1));

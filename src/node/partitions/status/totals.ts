@@ -91,9 +91,9 @@ export function totalStorage(own: StorageStatus, copies: readonly Copy[]): Stora
 
 /** The problems of the copies that the node does not notice by itself. */
 export function copyProblems(copies: readonly Copy[]): string[] {
-  return copies.flatMap(({ partition, parts: { engine, memory, replicator } }) => {
+  return copies.flatMap(({ partition, parts: { dataFolder, engine, memory, replicator } }) => {
     const { divergence } = replicator.membership;
     const diverged = divergence === undefined ? [] : [`DIVERGED_WRITES: in partition ${partition}, ${divergence}`];
-    return [...engine.problems(), ...memory.spillProblems(), ...diverged];
+    return [...engine.problems(), ...memory.spillProblems(), ...(dataFolder?.problems() ?? []), ...diverged];
   });
 }
