@@ -28,6 +28,6 @@ WORKDIR /data
 VOLUME /data
 EXPOSE 7400
 USER 1000:1000
-HEALTHCHECK --interval=10s --timeout=10s --start-period=1m CMD ["merganser", "ready", "--timeout", "0"]
+HEALTHCHECK --interval=10s --timeout=10s --start-period=6h CMD ["merganser", "ready", "--timeout", "0"]
 ENTRYPOINT ["merganser"]
 CMD ["start"]

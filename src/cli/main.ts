@@ -165,7 +165,7 @@ program
   .action(async (flags: ServiceFlags) => (await import('./service.js')).stop(flags));
 program
   .command('restart')
-  .description('restart the service, or start it after a stop; waits up to 15 minutes until the node serves')
+  .description('restart the service, or start it after a stop; waits up to six hours until the node serves')
   .option(...NAME)
   .action(async (flags: ServiceFlags) => (await import('./service.js')).restart(flags));
 program

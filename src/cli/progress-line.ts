@@ -23,6 +23,10 @@ export class ProgressLine {
     this.#out = out;
   }
 
+  get isVisible(): boolean {
+    return this.#out.isTTY;
+  }
+
   /** Shows the result of `read` several times a second, until the process ends. Undefined shows nothing. */
   follow(read: () => string | undefined): void {
     if (this.#out.isTTY) setInterval(() => this.show(read() ?? ''), REFRESH_MS).unref();

@@ -5,8 +5,8 @@ import { confirm } from './confirm.js';
 import { DEFAULT_ADDRESS, post, readStatus } from './request.js';
 import { table } from './table.js';
 import { serverOf } from './threads/plan.js';
+import { ANY_TIME, withProgress } from './long-request.js';
 
-const WORK_MS = 240_000;
 const RISK =
   'If the node used rights just before it crashed, repeat those operations after the recovery, or the rights can be used twice.';
 
@@ -35,7 +35,7 @@ export async function rights({
   const path = `/v1/admin/${recover ? 'recover' : 'rights'}`;
   const parts: FrozenRights[] = [];
   for (const address of [at, ...otherThreads.flatMap(({ addresses }) => addresses.slice(0, 1))])
-    parts.push(await post(address, path, { prefix }, WORK_MS));
+    parts.push(await withProgress(address, post(address, path, { prefix }, ANY_TIME)));
   const declaredOff = [...new Set(parts.flatMap((part) => part.declaredOff ?? []))];
   const elsewhere = declaredOff.length > 0 ? [] : [...new Set(parts.flatMap((part) => part.elsewhere ?? []))];
   const found = {

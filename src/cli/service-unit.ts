@@ -46,7 +46,7 @@ User=${escape(user)}
 WorkingDirectory=${escape(dirname(file))}
 ExecStart=${commandLine([...command, 'start', '--config', file])}
 # "systemctl restart" returns when the node serves, when its process has ended, or after this time.
-ExecStartPost=-${commandLine([...command, 'ready', '--config', file, '--timeout', '15m', '--quiet'])}
+ExecStartPost=-${commandLine([...command, 'ready', '--config', file, '--timeout', '6h', '--quiet'])}
 # "systemctl reload" reads the secret and the certificates again.
 ExecReload=kill -HUP $MAINPID
 Restart=on-failure

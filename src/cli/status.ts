@@ -10,15 +10,13 @@ import { MerganserError } from '../base/error.js';
 import type { DetailedStatus, NodeStatus } from '../node/cluster/status.js';
 import { DEFAULT_ADDRESS, UNREACHABLE, readStatus } from './request.js';
 import { describeNode } from './status-text.js';
+import { ANY_TIME, withProgress } from './long-request.js';
 
 export interface StatusFlags {
   readonly at?: readonly string[];
   readonly json?: boolean;
   readonly digest?: boolean;
 }
-
-/** The timeout for computing a digest, a hash of all data. An idle node hashes about a million keys per second. */
-const DIGEST_MS = 300_000;
 
 export async function status(flags: StatusFlags): Promise<void> {
   const urls = flags.at ?? [DEFAULT_ADDRESS];
@@ -47,7 +45,7 @@ export async function status(flags: StatusFlags): Promise<void> {
 async function readOrError(url: string, withDigest: boolean): Promise<DetailedStatus | MerganserError> {
   try {
     // Both answers include the node's version vector (`vv`), which `compare` needs.
-    if (withDigest) return await readStatus<DetailedStatus>(url, '?digest', DIGEST_MS);
+    if (withDigest) return await withProgress(url, readStatus<DetailedStatus>(url, '?digest', ANY_TIME));
     return await readStatus<DetailedStatus>(url, '?vv');
   } catch (error) {
     if (error instanceof MerganserError && UNREACHABLE.has(error.code)) return error;

@@ -6,6 +6,7 @@ import { APPEND_ONLY_REMEDY, beginsAppendOnlyLog, beginsRdb, standardInput, STDI
 import { bar, type ProgressLine } from './progress-line.js';
 import { requestStream, requestWhole } from './request.js';
 import { bytes } from './table.js';
+import { withProgress } from './long-request.js';
 
 /** The magic number of a compressed format, in hexadecimal → the program that decompresses it. */
 const DECOMPRESSORS: Readonly<Record<string, string>> = {
@@ -45,9 +46,11 @@ export async function upload<T>(
       throw error;
     }
     progress.show('all data is sent; waiting until the node has stored it');
+    withProgress(node, answer, progress).catch(() => undefined);
   };
+  const answer: Promise<unknown> = requestStream(node, path, sent()).then((body) => new Response(body).json());
   try {
-    return (await new Response(await requestStream(node, path, sent())).json()) as T;
+    return (await answer) as T;
   } catch (error) {
     // A read error also fails the request. Report the read error then, because it is the root cause.
     throw readError ?? error;

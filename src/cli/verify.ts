@@ -8,6 +8,7 @@ import type { Verification } from '../node/cluster/waits.js';
 import { DEFAULT_ADDRESS, post, readStatus } from './request.js';
 import { confirm } from './confirm.js';
 import { table } from './table.js';
+import { ANY_TIME, withProgress } from './long-request.js';
 
 export interface VerifyFlags {
   readonly at?: readonly string[];
@@ -16,8 +17,6 @@ export interface VerifyFlags {
   readonly yes?: boolean;
 }
 
-/** The request timeout. It exceeds the node's own one-minute limit for a comparison, so that the node answers first. */
-const VERIFY_MS = 70_000;
 const COLOURS = { equal: 'green', DIFFERENT: 'red', 'not comparable yet': 'yellow' } as const;
 
 const REPAIR_CONSEQUENCE =
@@ -35,7 +34,10 @@ export async function verify({
   for (const url of at) {
     try {
       const { node } = await readStatus(url);
-      results.push({ node, peers: await post<Verification[]>(url, '/v1/admin/verify', { repair }, VERIFY_MS) });
+      results.push({
+        node,
+        peers: await withProgress(url, post<Verification[]>(url, '/v1/admin/verify', { repair }, ANY_TIME)),
+      });
     } catch (error) {
       errors.push(error);
     }

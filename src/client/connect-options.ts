@@ -31,7 +31,7 @@ export interface ConnectOptions {
   readonly session?: string | undefined;
   /**
    * A call without an answer rejects with TIMEOUT after this many milliseconds. 10,000 by default, Infinity for never.
-   * Single calls can override it with their own `timeout`.
+   * Single calls can override it with their own `timeout`. The default does not end a read while the node works on it.
    */
   readonly timeout?: number;
   /**
@@ -95,7 +95,7 @@ const DEFAULTS = {
 type OptionalName = 'session' | 'signal' | 'token' | 'ca';
 /** The options with their defaults, and the state that all sessions of the client share. */
 export type Settings = Required<Omit<ConnectOptions, OptionalName>> &
-  Pick<ConnectOptions, OptionalName> & { readonly user: UserState };
+  Pick<ConnectOptions, OptionalName> & { readonly user: UserState; readonly isPatient?: boolean };
 
 /** Adds the defaults. Errors: BAD_ARGUMENT. */
 export function resolveConnectOptions(options: ConnectOptions): Settings {
@@ -103,6 +103,7 @@ export function resolveConnectOptions(options: ConnectOptions): Settings {
     ...DEFAULTS,
     ...withoutUndefined(checkKnown(options, DEFAULTS)),
     user: { listeners: new Set() },
+    isPatient: !options.timeout,
   };
   const { durable, session, signal, read, exactlyOnce, token, ca, maxQueued } = settings;
   for (const name of ['durableTimeout', 'timeout', 'recheck', 'connectTimeout', 'heartbeat'] as const)

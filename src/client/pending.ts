@@ -45,6 +45,8 @@ export class Call {
   calledAt = 0;
   /** How many milliseconds the call may take. */
   timeout: number = Number.POSITIVE_INFINITY;
+  /** Whether `timeout` counts from the node's last sign of progress. A timeout that the program has set does not. */
+  declare isPatient?: boolean | undefined;
   /** Whether the call was ever passed to a socket. */
   sent = false;
   /** Whether a write is still sent although it has timed out. */

@@ -27,7 +27,7 @@ import type { ExpiryOptions } from '../base/expiry-time.js';
 import { EXACTLY_ONCE_MS } from '../base/limits.js';
 import { errorOf, type NodeMessageHandler, type Welcome } from '../protocol/answer.js';
 import { CLIENT_PROTOCOL, encodeBye, encodeHello, encodeRenewal, levelOf } from '../protocol/request.js';
-import { ItemCode, Op } from '../protocol/methods.js';
+import { isWait, ItemCode, Op } from '../protocol/methods.js';
 import { operationOf } from '../protocol/operation-codec.js';
 import type { Operation } from '../protocol/operands.js';
 import { type CallOptions, type KeyWriteOptions, type SubscriptionSettings, type SendOptions } from './call-options.js';
@@ -61,7 +61,7 @@ type SessionState = 'waiting' | 'accepted' | 'paused';
 
 export type SessionOptions = Pick<
   Settings,
-  'session' | 'durable' | 'durableTimeout' | 'timeout' | 'maxQueued' | 'read' | 'exactlyOnce'
+  'session' | 'durable' | 'durableTimeout' | 'timeout' | 'maxQueued' | 'read' | 'exactlyOnce' | 'isPatient'
 > & { readonly user?: UserState };
 
 /** The callbacks through which a session reports to its owner (database.ts). */
@@ -108,6 +108,7 @@ export class Session implements NodeMessageHandler {
   /** The send queue. A call leaves it when it is sent, but stays in `#writes` or `#reads` until it is answered. */
   readonly #outbox = new Outbox(this.#writes, (item, error) => this.#refuseUnsent(item, error));
   #owesReceipt = false;
+  #awaitsPong = false;
   /** The socket, between `attach` and `detach`. */
   #channel: Channel | undefined;
   #state: SessionState = 'waiting';
@@ -291,7 +292,9 @@ export class Session implements NodeMessageHandler {
   read<T>(target: Target, operation: Operation, options: CallOptions | undefined): Promise<T> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
-    return this.#startCall(this.#reads.add('read', target, operation), options);
+    const read = this.#reads.add('read', target, operation);
+    read.isPatient = !options?.timeout && !isWait(operation) && this.#options.isPatient;
+    return this.#startCall(read, options);
   }
 
   /** Opens a subscription, and returns the function that ends it. The caller must have validated the options. */
@@ -556,6 +559,7 @@ export class Session implements NodeMessageHandler {
     if (!this.#isAccepted()) return;
     const batch = this.#outbox.newBatch();
     batch.ping();
+    this.#awaitsPong = true;
     this.#channel?.send(batch.finish());
   }
 
@@ -643,8 +647,13 @@ export class Session implements NodeMessageHandler {
     if (this.#isAccepted()) this.#sessionReads.lastToken = token;
   }
 
-  /** Nothing to do: the heartbeat notes every message. */
-  pong(): void {}
+  /** A node sends unsolicited pongs while it works on a long operation of this session. */
+  pong(): void {
+    if (!this.#awaitsPong)
+      for (const read of this.#reads.all())
+        if (read.isPatient && read.sent) read.calledAt = Math.floor(performance.now());
+    this.#awaitsPong = false;
+  }
 
   /** Nothing to do: dial.ts reads the greeting. */
   ready(): void {}

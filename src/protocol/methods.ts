@@ -298,3 +298,8 @@ export function entryOf(code: number): Entry {
   if (IN_PAGE || entry !== undefined) return entry as Entry;
   throw new MerganserError('MALFORMED_MESSAGE', `unknown operation ${code}`);
 }
+
+/** Whether a read waits for other nodes or a backing store, while later operations pass it. */
+export function isWait({ code }: { readonly code: number }): boolean {
+  return code === Op.store.waitFor || code === Op.store.fresh || code === Op.store.backing;
+}

@@ -222,7 +222,10 @@ it('settings keep their values, and ports, probes and the network policy follow 
     kubectl('--namespace', 'shop', 'get', kind, 'ports-merganser', '--output', `jsonpath=${path}`);
   expect(await read('networkpolicy', '{..port}, {..endPort}')).toBe('6380 7500 9000, 6381 7501 9001');
   expect(await read('service', '{..port}')).toBe('7400 6380 9000');
-  expect(await read('statefulset', '{..scheme} {..preStop.exec.command}')).toBe('HTTP HTTP ["sleep","5"]');
+  expect(await read('statefulset', '{..scheme} {..preStop.exec.command}')).toBe('HTTP HTTP HTTP ["sleep","5"]');
+  expect(await read('statefulset', '{..startupProbe.httpGet.path} {..startupProbe.failureThreshold}')).toBe(
+    '/readyz 10800',
+  );
 });
 
 it("takes the manual's rules for JWTs, with further mounts and variables", async () => {

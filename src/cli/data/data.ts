@@ -27,6 +27,7 @@ import { readEvents } from './event-reader.js';
 import { valueText } from './value-text.js';
 import { decodeFile } from '../../base/file-decoder.js';
 import type { ChangePage } from '../../protocol/changes.js';
+import { ANY_TIME, withProgress } from '../long-request.js';
 
 export interface DataFlags {
   readonly at?: string;
@@ -49,7 +50,7 @@ export interface DataFlags {
   readonly signal?: AbortSignal;
 }
 
-/** The request timeout. It exceeds the 30 seconds for which a node waits for other regions. */
+/** The timeout of a write. It exceeds the 30 seconds for which a node waits for other regions. */
 const TIMEOUT_MS = 40_000;
 /** The number of keys that one request lists. */
 const PAGE_KEYS = 1000;
@@ -271,6 +272,7 @@ export function send(
   const headers: Record<string, string> = {};
   if (json) headers['accept'] = 'application/json';
   if (body !== undefined) headers['content-type'] = 'application/json';
+  if (method === 'GET') return withProgress(at, requestWhole(at, path, { method, headers }, ANY_TIME));
   return requestWhole(at, path, { method, headers, ...(body !== undefined && { body }) }, TIMEOUT_MS);
 }
 

@@ -58,7 +58,7 @@ export function takeOver(call: Call): Options {
     ...operation.expiry,
     ...(typeof once === 'string' ? { id: once } : { repeats: once }),
     durable: durabilityOf(durable),
-    timeout: Math.max(1, Math.ceil(calledAt + timeout - performance.now())),
+    timeout: call.isPatient ? undefined : Math.max(1, Math.ceil(calledAt + timeout - performance.now())),
     signal: aborted.signal,
   };
 }

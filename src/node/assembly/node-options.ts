@@ -129,7 +129,8 @@ export interface NodeOptions extends JwtOptions {
   readonly spill?: SpillKind;
   /**
    * Whether to start even if a part of the data folder is unreadable. By default, a node with a damaged folder starts
-   * only if other nodes may have the lost data; otherwise it fails with BAD_DATA_FOLDER.
+   * only if other nodes may have the lost data; otherwise it fails with BAD_DATA_FOLDER. It also ends the report of a
+   * journal that is gone.
    */
   readonly acceptDamage?: boolean;
   /** Allows a data folder with fewer `partitions`, or none, to be split. That cannot be undone. */

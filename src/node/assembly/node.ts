@@ -75,10 +75,11 @@ import { type ChangesOptions, followStore } from './embedded-changes.js';
 import type { Predecessor } from './predecessor.js';
 import { exportSupplement } from '../storage/export-supplement.js';
 import { splitObstacles } from './split-obstacles.js';
+import { describeProgress } from './status-progress.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
-/** The timeout for writing restored or imported data to disk. Below the five-minute timeout of a client's `fetch`. */
+/** How long the disk may take none of the restored or imported data. */
 const DISK_MS = 240_000;
 
 export class MerganserNode {
@@ -464,6 +465,7 @@ export class MerganserNode {
       objects: this.#parts.objects.status,
       peers: [...this.#parts.peers(), ...this.#parts.unmetPeers()],
       members: admin.members(),
+      progress: describeProgress([this.#parts]),
       problems: partProblems(this.#parts),
     };
     return this.#parts.partitions?.admin.nodeStatus(source) ?? nodeStatus(engine, source);
@@ -646,9 +648,12 @@ export class MerganserNode {
       journal.requestSync();
       return false;
     };
-    await waits.waitUntil(pollAndRequestSync, DISK_MS);
+    for (let bytes = -1; !pollAndRequestSync() && bytes !== journal.status.bytes;) {
+      bytes = journal.status.bytes;
+      await waits.waitUntil(pollAndRequestSync, DISK_MS);
+    }
     if (journal.synced.covers(vv)) return;
-    const reason = journal.status.problem ?? `it has not confirmed everything within ${DISK_MS / 1000} s`;
+    const reason = journal.status.problem ?? `it has saved nothing for ${DISK_MS / 1000} s`;
     const state = `${this.name} has merged the data, but has it in memory only until its disk accepts it`;
     throw new MerganserError('DISK_FAILED', `${state}: ${reason}`);
   }

@@ -14,6 +14,7 @@ type Copied =
   | 'joining'
   | 'refused'
   | 'stopping'
+  | 'progress'
   | 'uptimeSeconds'
   | 'maxBandwidth'
   | 'storage'

@@ -14,6 +14,8 @@ const CELLS_PER_STEP = 2_000;
 const SLICE_MS = 5;
 
 export class Digests {
+  /** Of the running computation. */
+  cellsLeft = 0;
   readonly #store: Engine;
   #running: Promise<ExactDigest> | undefined;
   #isStopped = false;
@@ -40,6 +42,7 @@ export class Digests {
         await nextTurn();
         if (this.#isStopped) throw new MerganserError('SHUTTING_DOWN', 'the node stops');
         this.#runSlice(run);
+        this.cellsLeft = run.cellsLeft;
       } while (run.result === undefined);
     } finally {
       run.stop();

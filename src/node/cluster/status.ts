@@ -155,6 +155,8 @@ export interface NodeStatus {
   readonly healthy: boolean;
   /** The reasons why the node is not healthy. */
   readonly problems: readonly string[];
+  /** How far long totals, merges, digests and comparisons have come, while any runs. */
+  readonly progress?: string | undefined;
   readonly uptimeSeconds: number;
   /** Limit for sending on each link, in bytes per second; undefined if unlimited. */
   readonly maxBandwidth: number | undefined;

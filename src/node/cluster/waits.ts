@@ -75,9 +75,8 @@ export interface Verification {
   readonly mended: number;
 }
 
-/** Default timeouts: of most waits, and of `verify`. */
+/** The default timeout of most waits. */
 export const DEFAULT_WAIT_MS = 10_000;
-const DEFAULT_VERIFY_MS = 60_000;
 /** The interval at which `waitForToken` requests the members' version vectors while a write may be lost. */
 const BARRIER_INTERVAL_MS = 500;
 /** The number of different cells that a verification lists. */
@@ -252,7 +251,8 @@ export class Waits {
     const comparisons = this.#replication.compareAll(repair);
     const areOver = (): boolean => comparisons.every(({ outcome }) => outcome !== undefined);
     try {
-      await this.#wait(areOver, resolveAnyway, { timeoutMs: DEFAULT_VERIFY_MS, ...options });
+      // A comparison takes as long as the data requires, and ends by itself if the peer falls silent.
+      await this.#wait(areOver, resolveAnyway, { timeoutMs: MAX_TIMER_MS, ...options });
       return comparisons.map(verificationOf);
     } finally {
       this.#replication.withdrawComparisons(comparisons);

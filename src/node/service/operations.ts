@@ -12,7 +12,16 @@ import { NO_OPTIONS } from '../../base/known-options.js';
 import { MAX_TRANSACTION_CHANGES, MAX_UNIQUE_LOOKUPS } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
 import type { Register } from '../../store/handles/register.js';
-import { addsContent, checkMayExpire, isLeaseWrite, isShare, Op, typeOf, entryOf } from '../../protocol/methods.js';
+import {
+  isWait,
+  addsContent,
+  checkMayExpire,
+  isLeaseWrite,
+  isShare,
+  Op,
+  typeOf,
+  entryOf,
+} from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { commonPartition } from '../../protocol/partitions/scope.js';
@@ -27,7 +36,6 @@ import {
 } from './collections.js';
 import { checkType, Target } from './target.js';
 import { writeLease } from './leases.js';
-import { isWait } from './replication-waits.js';
 import { joinBytes } from '../../base/byte-array.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { totalLength } from '../../protocol/pieces.js';

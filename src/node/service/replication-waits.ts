@@ -45,11 +45,6 @@ const WAIT_BYTES = 6000;
 /** The maximum memory of a decoded token, per character of its encoded form. */
 const CHARACTER_BYTES = 25;
 
-/** Whether an operation waits for replication or a backing store. */
-export function isWait({ code }: Operation): boolean {
-  return code === Op.store.waitFor || code === Op.store.fresh || code === Op.store.backing;
-}
-
 export class ReplicationWaits {
   readonly #nodeWaits: NodeWaits;
   readonly #store: Engine;

@@ -29,7 +29,11 @@ export class LostJournal {
   }
 
   /** Returns the loss of this start or of an earlier one, if there is any. */
-  static async find(folder: Folder, replica: Replica, saved: SavedMembers | undefined): Promise<LostJournal | undefined> {
+  static async find(
+    folder: Folder,
+    replica: Replica,
+    saved: SavedMembers | undefined,
+  ): Promise<LostJournal | undefined> {
     const names = await folder.names();
     const mark = names.find((name) => name.startsWith(LOST_JOURNAL_PREFIX));
     if (mark !== undefined) return new LostJournal(folder, replica, Number(mark.slice(LOST_JOURNAL_PREFIX.length)));

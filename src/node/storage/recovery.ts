@@ -187,7 +187,13 @@ export class Recovery {
       if (header !== undefined && header.cluster !== cluster)
         throw new MerganserError('BAD_DATA_FOLDER', `${name} ${describeOtherCluster(header.cluster, cluster)}`);
       const checksum = header && crc32(record);
-      return { number, size: file.size, isCheckpoint: header?.checkpoint === true, replacesFrom: header?.replacesFrom, headerChecksum: checksum };
+      return {
+        number,
+        size: file.size,
+        isCheckpoint: header?.checkpoint === true,
+        replacesFrom: header?.replacesFrom,
+        headerChecksum: checksum,
+      };
     } finally {
       await file.close();
     }

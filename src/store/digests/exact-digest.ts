@@ -87,6 +87,11 @@ export class DigestRun {
     replica.onDrop.add(this.#removeDropped);
   }
 
+  /** The cells that the first pass has not read yet. */
+  get cellsLeft(): number {
+    return this.#firstPassEnd - this.#next;
+  }
+
   /**
    * Runs one slice, which reads about `maxCells` cells. Sets `result` when done. Does nothing while a large frame from
    * a peer is only partly merged, because the cells do not match the version vector until then.

@@ -30,6 +30,7 @@ export class OpenTotals implements TotalsHost {
   readonly access: Access;
   readonly router: ChangeRouter;
   readonly memory: TotalsMemory = new TotalsMemory();
+  scannedKeys = 0;
   readonly #byId = new Map<string, Shared>();
   /** Those whose readers must be notified. */
   readonly #changed = new Set<Shared>();

@@ -19,6 +19,8 @@ export interface TotalsHost {
   readonly access: Access;
   readonly router: ChangeRouter;
   readonly memory: TotalsMemory;
+  /** The keys that the running scans have read. */
+  scannedKeys: number;
 }
 
 const LATE_KEY_BYTES = 120;
@@ -48,6 +50,7 @@ class Scan {
   readonly #late = new Map<number, { readonly key: string; readonly tag: number }>();
   #paused: { readonly snapshot: SnapshotView; readonly route: Route } | undefined;
   #bytes = 0;
+  #keys = 0;
 
   constructor(host: TotalsHost, checked: CheckedTotals) {
     const span = checked.source.period?.at(host.access.replica.clock.wall);
@@ -69,6 +72,7 @@ class Scan {
       return this.#checked.answerOf(this.#tally, this.#reach);
     } finally {
       this.#host.memory.resize(this.#bytes, 0);
+      this.#host.scannedKeys -= this.#keys;
       this.#paused?.route.end();
       this.#paused?.snapshot.close();
     }
@@ -78,6 +82,8 @@ class Scan {
     const { access } = this.#host;
     const page = listing.nextPage();
     if (page === undefined) return false;
+    this.#keys += page.length;
+    this.#host.scannedKeys += page.length;
     access.replica.moment.run(() => {
       for (let i = 0; i < page.length; i++)
         if (!this.#late.has(page[i] as number)) this.#add(access, page[i] as number);

@@ -134,6 +134,11 @@ export class Scrub {
     return this.#running.some(({ comparison }) => comparison.isUrgent && comparison.hasWork);
   }
 
+  /** The cells that the running requested comparison has read here. */
+  get requestedWork(): number {
+    return this.#startedHere?.request === undefined ? 0 : this.#startedHere.comparison.work;
+  }
+
   /** The comparison result for a peer. */
   agreement(member: Member, now: number): Agreement {
     const verdict = this.#verdicts.get(member);

@@ -31,7 +31,10 @@ export class Machine {
     this.recovery = new Recovery(this.store.replica, this.#options);
   }
 
-  static async start(disk: Disk, options?: Partial<JournalOptions & RecoveryOptions>): Promise<Machine & { readonly found: Recovered }> {
+  static async start(
+    disk: Disk,
+    options?: Partial<JournalOptions & RecoveryOptions>,
+  ): Promise<Machine & { readonly found: Recovered }> {
     const machine = new Machine(disk, options);
     const found = await machine.recovery.run();
     machine.journal = await Journal.open(found, machine.#options);

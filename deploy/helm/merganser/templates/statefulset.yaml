@@ -87,6 +87,12 @@ spec:
               exec: { command: [sleep, {{ quote $delay }}] }
           {{- end }}
           # With TLS, the node accepts unencrypted connections only from its own pod. Probes do not check certificates.
+          # Loading, splitting or fetching the data may take six hours. Liveness counts only afterwards.
+          startupProbe:
+            httpGet: { path: /readyz, port: merganser, scheme: {{ $scheme }} }
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 10800
           readinessProbe:
             httpGet: { path: /readyz, port: merganser, scheme: {{ $scheme }} }
             periodSeconds: 2

@@ -17,7 +17,7 @@ import { isSteps, ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import type { PartSet } from '../../../crdt/bounded/escrow-parts.js';
 import type { HandleOptions } from '../../../protocol/key-target.js';
-import { Op } from '../../../protocol/methods.js';
+import { isWait, Op } from '../../../protocol/methods.js';
 import { blankOperation, type Operation } from '../../../protocol/operands.js';
 import type { ClientHello, ClientMessageHandler } from '../../../protocol/request.js';
 import type { Pieces } from '../../../protocol/pieces.js';
@@ -29,7 +29,7 @@ import { type Attempt, knownBytes, LONG_ANSWER_BYTES } from '../../memory/read-p
 import { declaresExistingPolicy, isCollectionRead, restorePolicy } from '../../service/collections.js';
 import { concernsSnapshots, performRead } from '../../service/operations.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
-import { isWait, ReplicationWaits } from '../../service/replication-waits.js';
+import { ReplicationWaits } from '../../service/replication-waits.js';
 import { CONSOLE_SESSION } from '../../service/activity.js';
 import type { ClientSession, SessionConnection } from '../../service/session.js';
 import type { FoundSession } from '../../service/sessions.js';

@@ -21,7 +21,7 @@ import { requestCatchUp } from './catch-up.js';
 /** How long a request waits for a copy that serves after its first attempts have failed, and the pause between attempts. */
 const MOVE_MS = 2000;
 const RETRY_MS = 20;
-/** How long a copy may take to answer. Longer than the wait of a durable write. */
+/** How long a copy may take to answer a write. Longer than the wait of a durable one. A read can scan for longer. */
 const ANSWER_MS = 60_000;
 /** How many attempts to catch up may time out. Together they outlast the link to a frozen node. */
 const CATCH_UP_ATTEMPTS = 4;
@@ -78,7 +78,7 @@ export class Forwarder {
     const lag = this.isUpToDate(partition, node) ? undefined : await this.#catchUp(partition, node);
     if (lag !== undefined) return lag;
     try {
-      const timeoutMs = isBackingUrl(message.path) ? undefined : ANSWER_MS;
+      const timeoutMs = isBackingUrl(message.path) || isRead(message) ? undefined : ANSWER_MS;
       const answer = await this.partitions.requests.send(node, { timeoutMs, ...message, partition });
       if (answer.headers[COPY_HEADER] === undefined) {
         // Any other answer than a problem document comes from a proxy, which may have passed the request on.

@@ -55,7 +55,8 @@ export class OldStore {
       acceptDamage: false,
     }).run();
     // Liveness probes must be answered meanwhile.
-    for (const turn = new Turn(); replica.runDeferredWork(MERGED_TOGETHER); checkMemory()) if (turn.isOver) await turn.next();
+    for (const turn = new Turn(); replica.runDeferredWork(MERGED_TOGETHER); checkMemory())
+      if (turn.isOver) await turn.next();
   }
 
   /** Writes a checkpoint with the whole version vector. @param cells all by default */

@@ -19,6 +19,7 @@ import type { PartitionAdminPort } from '../../assembly/partition-ports.js';
 import { type Figures, figuresOf, ownFigures, publishFigures } from './figures.js';
 import { copyProblems, totalClients, totalMembers, totalPeers, totalStorage } from './totals.js';
 import type { Engine } from '../../../store/engine.js';
+import { describeProgress } from '../../assembly/status-progress.js';
 
 /** The shortest interval between two publications of a node's figures. */
 const PUBLISH_MS = 1_000;
@@ -69,6 +70,7 @@ export class PartitionAdmin implements PartitionAdminPort {
       members: totalMembers(source.members, copies),
       clients: source.clients && totalClients(source.clients, copies),
       storage: source.storage && totalStorage(source.storage, copies),
+      progress: describeProgress(copies.map(({ parts }) => parts)),
       problems: [...new Set([...problemsOf(partitions, figures), ...source.problems, ...copyProblems(copies)])],
     };
     const engines = this.stores();
