@@ -1,10 +1,11 @@
 /** The server and the SDK of the previous release. */
 import { join } from 'node:path';
-import { buildOf, commandOf, PREVIOUS } from '../../scripts/previous.js';
+import { buildOf, commandOf, OLDEST, PREVIOUS } from '../../scripts/previous.js';
 import type { connect, Database } from '../../src/client/index.js';
 import { atTheEnd } from '../node/nodes.js';
 
 export const PREVIOUS_PROGRAM: string = commandOf(buildOf(PREVIOUS));
+export const OLDEST_PROGRAM: string = commandOf(buildOf(OLDEST));
 
 export async function aPreviousClient(url: string | readonly string[], release = PREVIOUS): Promise<Database> {
   const file = join(buildOf(release), 'dist/bundle/client.js');

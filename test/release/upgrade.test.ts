@@ -10,7 +10,7 @@ import { PROGRAM } from '../../src/node/assembly/server-process.js';
 import { waitUntilLinked, waitUntilEqual } from '../processes/status.js';
 import { aClient, atTheEnd } from '../node/nodes.js';
 import { RawClient } from '../node/frontends/redis/raw-client.js';
-import { aPreviousClient, PREVIOUS_PROGRAM as PREVIOUS } from './previous-build.js';
+import { aPreviousClient, OLDEST_PROGRAM, PREVIOUS_PROGRAM as PREVIOUS } from './previous-build.js';
 
 const REGIONS = ['a', 'b', 'c'] as const;
 type Region = (typeof REGIONS)[number];
@@ -38,7 +38,7 @@ async function everywhere<T>(cluster: Cluster<Region>, look: (db: Database) => P
 
 describe('nodes of the previous release and of the present build', () => {
   it('replicate every data type in both directions', async () => {
-    const cluster = await aCluster('beside', (region) => (region === 'a' ? PREVIOUS : PROGRAM));
+    const cluster = await aCluster('beside', (region) => ({ a: OLDEST_PROGRAM, b: PROGRAM, c: PREVIOUS })[region]);
     const clients = await Promise.all(REGIONS.map((region) => aClient(cluster.region(region).clientUrl)));
     const large = 'x'.repeat(100_000);
     for (const [at, db] of clients.entries()) {
