@@ -183,6 +183,8 @@ export class Writer {
 
   /** Writes a short non-ASCII string as UTF-8 by hand. The native encoder is five times slower for a name like José. */
   #shortUtf8(s: string): void {
+    // A page writes little, and its download counts more.
+    if (IN_PAGE) return this.bytes(utf8(s));
     const buffer = this.#roomFor(3 * s.length + 1);
     const start = this.#length + 1;
     let at = start;
