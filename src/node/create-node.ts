@@ -13,7 +13,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import type { TestTiming } from './runtime/wall-clock.js';
+import { SYSTEM_CLOCK, type TestTiming } from './runtime/wall-clock.js';
 import { NO_OPTIONS } from '../base/known-options.js';
 import { Credentials } from './access/credentials.js';
 import { defaultName, type ListenAddress } from './runtime/config.js';
@@ -136,6 +136,7 @@ async function startNode(
   predecessor?: Predecessor,
   timing?: TestTiming,
 ): Promise<MerganserNode> {
+  const startedAt = (timing?.clock ?? SYSTEM_CLOCK).now();
   warnOfEmptyPrefixes(options);
   checkSpill(options.spill);
   const address = addressOf(options.listen);
@@ -156,6 +157,7 @@ async function startNode(
       name,
       isTemporary: !hasStableName,
       previousIncarnation: saved === undefined ? 0 : incarnationIn(saved, name),
+      startedAt,
       listening,
       folder,
       credentials,

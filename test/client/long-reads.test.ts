@@ -42,8 +42,14 @@ it.each([1, 2])('a long total renews its deadline, and shows its progress, with 
   );
   await vi.waitFor(() => expect(write.mock.calls.join()).toMatch(/\d+ keys read for totals \(\d+ s\)/));
   const now = performance.now();
-  await expect.poll(() => watch.mock.lastCall![0].calledAt).toBeGreaterThan(now);
+  const [read] = watch.mock.lastCall!;
+  const writes = [];
+  await vi.waitFor(() => {
+    for (const key of 'abcd') writes.push(db.counter(key).increment(1, { timeout: Infinity }));
+    expect(read.calledAt).toBeGreaterThan(now + 400);
+  });
   finish();
+  await Promise.all(writes);
   expect([(await total).sum, node.status().progress]).toEqual([2000, undefined]);
 });
 
@@ -56,7 +62,11 @@ it.each([
 ])('%s times out after %i s', async (_, seconds, { call, client = {}, pings, code = Op.store.token }: any) => {
   vi.useFakeTimers();
   atTheEnd(() => void vi.useRealTimers());
-  const session = new Session(resolveConnectOptions(client), { welcomed() {}, flushSoon() {}, connectionProblem: () => '' } as never);
+  const session = new Session(resolveConnectOptions(client), {
+    welcomed() {},
+    flushSoon() {},
+    connectionProblem: () => '',
+  } as never);
   session.attach({ send() {}, buffered: 0 });
   session.welcome({ node: 'us-1', region: 'us', incarnation: 1, done: 0, isKnown: true, failures: [] });
   const began = Date.now();

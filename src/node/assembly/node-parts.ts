@@ -79,6 +79,8 @@ export interface NodeResources {
   readonly isTemporary: boolean;
   /** The number of the node's previous run, according to the data folder; 0 if there is none. */
   readonly previousIncarnation: number;
+  /** When the start began, by the wall clock. */
+  readonly startedAt: number;
   /** The address of the listener, if there is one. */
   readonly listening: ListenAddress | undefined;
   /** The data folder; undefined if the data is in memory only. */
@@ -176,7 +178,7 @@ export class NodeParts {
     this.transferMemory = role.shared.transferMemory;
     this.access = role.shared.access;
     this.dataFolder = folder && this.#makeStoredData(folder);
-    this.pastShares = new PastShares(engine.replica, this.dataFolder?.aliveMark);
+    this.pastShares = new PastShares(engine.replica, this.dataFolder?.aliveMark, resources.startedAt);
     this.backups = this.#makeBackups(credentials);
 
     // Replication, and the connections to peers and clients.
@@ -383,7 +385,8 @@ export class NodeParts {
       ready: (missingSeeds) => {
         for (const { url, trouble } of missingSeeds) log.warn({ seed: url, trouble }, 'serving without a seed');
         log.info({ node, region, release: RELEASE }, 'ready');
-        this.gracePeriods.beginServing();
+        // The copy of a partition serves later (partitions/partitions.ts).
+        if (this.host === undefined) this.gracePeriods.beginServing();
         this.role.beginServing?.();
         this.driver.changeMembership((_, now) => membership.announceServing(now));
       },

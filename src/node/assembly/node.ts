@@ -533,14 +533,13 @@ export class MerganserNode {
   async #readFolder(): Promise<void> {
     const { engine, memory, dataFolder } = this.#parts;
     if (dataFolder === undefined) return;
-    const startedAt = engine.replica.clock.wall;
     const saved = await dataFolder.read().catch((error: unknown) => {
       const isOutOfMemory = error instanceof MerganserError && error.code === 'OUT_OF_MEMORY';
       throw isOutOfMemory ? folderTooLarge(dataFolder.status.folder, memory.limit.use) : error;
     });
     if (this.#parts.role.hasObjectWork) this.#parts.objects.collections.noteFolder(engine.replica.clock.last + 1);
     // A cluster store has no shares of clients, and its presences are the reports of the nodes.
-    if (this.#parts.partitions === undefined) await this.#parts.pastShares.noteFolder(startedAt, this.#options.graceMs);
+    if (this.#parts.partitions === undefined) await this.#parts.pastShares.noteFolder(this.#options.graceMs);
     // A node that starts with intact data (`hasOwnData`) waits less for other members before it becomes ready.
     const isIntact = dataFolder.status.damage === undefined;
     this.#parts.hasOwnData = isIntact && engine.replica.vv.dots.some((writeCount) => writeCount > 0);

@@ -13,19 +13,22 @@ const DETECTION_MS = 15_000;
 export class PastShares {
   readonly #replica: Replica;
   readonly #mark: AliveMark | undefined;
+  readonly #startedAt: number;
   #readyAt: number | undefined;
   #markedAt = 0;
 
-  constructor(replica: Replica, mark: AliveMark | undefined) {
+  /** @param startedAt when the node's start began: splitting and loading do not make a folder old */
+  constructor(replica: Replica, mark: AliveMark | undefined, startedAt: number) {
+    this.#startedAt = startedAt;
     this.#replica = replica;
     this.#mark = mark;
   }
 
-  /** Call it after the data folder was read. @param startedAt when reading began, since loading is no downtime */
-  async noteFolder(startedAt: number, graceMs: number): Promise<void> {
+  /** Call it after the data folder was read. */
+  async noteFolder(graceMs: number): Promise<void> {
     const { actors, clock, vv } = this.#replica;
     const ranUntil = Math.max(toMilliseconds(clock.last), (await this.#mark?.load()) ?? 0);
-    if (startedAt - ranUntil <= graceMs + ALIVE_MARK_MS) return;
+    if (this.#startedAt - ranUntil <= graceMs + ALIVE_MARK_MS) return;
     vv.dots.forEach((writes, actor) => {
       if (writes > 0) actors.nodes.presumeEnded(actors.get(actor).node, actors.newestIssuer(actor).incarnation);
     });

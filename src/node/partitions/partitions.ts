@@ -268,6 +268,7 @@ export class Partitions {
       for (const listener of this.onChange) listener();
     } else if (this.room.isRetryDue && mayWrite && !this.#isClosing) this.#move();
     if (mayWrite && !this.#isClosing) this.#found();
+    this.#beginGracePeriods();
     this.owners.step();
     this.peers.update(this.map, now);
     // While the cluster refuses this process, no other copy would receive the writes of its clients.
@@ -276,6 +277,12 @@ export class Partitions {
     this.#wasRefused = isRefused;
     this.#checkedAt = now;
     this.#checkCopies(isRefused);
+  }
+
+  /** Behind a load balancer, clients return only once the last partition has loaded. */
+  #beginGracePeriods(): void {
+    for (const { state, failure } of this.held.values()) if (state === 'loading' && failure === undefined) return;
+    for (const { servingCopy } of this.held.values()) servingCopy?.parts.gracePeriods.beginServing();
   }
 
   #checkCopies(isRefused: boolean): void {

@@ -46,8 +46,9 @@ export class LostJournal {
   }
 
   get description(): string {
-    const remedy =
-      'Link a node that has the data, restore a backup or a copy of the folder, or accept the loss by starting once with --accept-damage';
+    const acceptance =
+      this.#replica.scope === undefined ? 'by starting once with --accept-damage' : 'with merganser partitions reset';
+    const remedy = `Link a node that has the data, restore a backup or a copy of the folder, or accept the loss ${acceptance}`;
     return `the journal of ${this.#folder.path} is gone, so this node has started without its data. ${remedy}`;
   }
 

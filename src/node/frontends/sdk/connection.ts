@@ -186,10 +186,12 @@ export class ClientConnection implements RequestConnection, OutletEvents {
     if (this.#isClosed) return;
     this.#gateway.checkSuspension();
     this.isActive = true;
-    this.#lastSignOfLifeAt = performance.now();
+    const arrivedAt = performance.now();
+    // A busy client must learn of the progress of its long read too.
+    if (this.#longOperation === undefined) this.#lastSignOfLifeAt = arrivedAt;
     const bytes = this.router === undefined ? received : this.#route(this.router, received);
     if (bytes === undefined) return this.#outlet.noteReceived(received.length);
-    const message = { bytes, isBinary, arrivedAt: this.#lastSignOfLifeAt };
+    const message = { bytes, isBinary, arrivedAt };
     // The goodbye of a channel must not wait, because the client closes the connection right after it.
     if (this.#sharedTurn === undefined || !isBye(bytes)) this.#pauseBeforeMessage(bytes.length);
     // A paused socket still delivers the messages that it has already read.

@@ -47,8 +47,8 @@ export class LeasePause {
     const lacksMember = savedMembers.expected.length > 0 || [...members.others()].some(({ down }) => down);
     if (isReady) this.#readyAt ??= driver.now();
     if (!isReady || lacksMember) this.#incompleteAt = driver.now();
-    if (this.#readyAt === undefined || driver.now() - this.#readyAt < GRACE_MS) return;
-    if (driver.now() - this.#incompleteAt < GRACE_MS && engine.replica.clock.wall - pausedAt < MAX_PAUSE_MS) return;
+    const servedMs = driver.now() - (this.#readyAt ?? driver.now());
+    if (driver.now() - this.#incompleteAt < GRACE_MS && servedMs < MAX_PAUSE_MS) return;
     engine.leaseSource.pausedAt = Number.POSITIVE_INFINITY;
     void ignoreErrors(this.#folder.remove(LEASE_PAUSE_PREFIX + pausedAt).then(() => this.#folder.sync()));
   }
