@@ -64,6 +64,7 @@ export async function outcomeOf(world: World, what: string, write: Promise<unkno
   } catch (error) {
     if (!hasCode(error)) throw error;
     world.say(`${what}: ${error.code}${error.mayBeDone ? ', may be done' : ''}`);
+    if (error.code === 'OUT_OF_MEMORY') world.noteTrial('write at a full node');
     return error.mayBeDone ? 'unknown' : 'refused';
   }
 }

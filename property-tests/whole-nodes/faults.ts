@@ -6,6 +6,10 @@ import { hasCode, type Process, regionOf, type World } from './world.js';
 const MAX_NODES = 6;
 /** A silent node counts as down by then. */
 const DOWN_MS = 9_000;
+/** A node notices by then that it is full. */
+const MEASURED_MS = 1_500;
+/** The usual size of a data folder. */
+const JOURNAL_BYTES = 20_000;
 
 type Fault = (world: World, victim: Process, ms: number) => void;
 
@@ -92,6 +96,22 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     world.loop.after(ms / 4, () => world.isHealed || FAULTS['clients cut']?.(world, victim, ms));
   },
   kill: (world, victim, ms) => kill(world, [victim], ms),
+  'killed in a start'(world, victim, ms) {
+    kill(world, [victim], 0);
+    const { diskMs, syncMs = 0, diskRate = Infinity } = world.plan;
+    world.loop.after(1 + world.random.below(20 * diskMs + 2 * syncMs + Math.ceil(JOURNAL_BYTES / diskRate)), () => {
+      const next = world.processes.get(victim.name);
+      if (next?.isAlive !== true || next.node !== undefined || world.isHealed) return;
+      kill(world, [next], ms);
+      world.noteTrial('killed in a start');
+    });
+  },
+  /** Fills a node at no cost of simulation, unlike the workload `filler`. */
+  ballast({ incidents, loop }, victim, ms) {
+    if (victim.isReady !== true) return;
+    victim.fullUntil = loop.now + ms + MEASURED_MS;
+    incidents.note('memory', [victim.name], ms + MEASURED_MS);
+  },
   'primary killed': (world, victim, ms) => kill(world, [world.primary ?? victim], ms),
   /** The node never returns. An operator evicts it at the end. */
   destroy(world, victim) {
@@ -162,7 +182,7 @@ export const FAULTS_BY_SEVERITY: Readonly<Record<Severity, readonly string[]>> =
   handovers: ['join', 'leave and return', 'stop', 'drain', 'failover'],
   crashes: ['kill', 'primary killed'],
   cuts: ['region cut', 'region cut', 'eviction'],
-  any: Object.keys(FAULTS),
+  any: [...Object.keys(FAULTS), 'ballast', 'ballast'],
 };
 
 /** For how long the cluster must not be healed after a fault, or it would not take place. */

@@ -12,8 +12,9 @@ export interface Period {
  *   cut        `nodes` do not reach `others`
  *   pause      a process does not run
  *   disk       a disk is full, broken or hung
+ *   memory     a ballast fills a node
  */
-type Kind = 'crash' | 'handover' | 'cut' | 'pause' | 'disk';
+type Kind = 'crash' | 'handover' | 'cut' | 'pause' | 'disk' | 'memory';
 
 export interface Incident extends Period {
   readonly kind: Kind;
@@ -27,6 +28,8 @@ const AFTERMATH_MS = 10_000;
 export class Incidents {
   /** Ascending by `from`. */
   readonly #all: Incident[] = [];
+  /** The calls that a slow disk has delayed. */
+  readonly #delays: (Period & { readonly node: string })[] = [];
   readonly #now: () => number;
 
   constructor(now: () => number) {
@@ -39,6 +42,10 @@ export class Incidents {
     return incident;
   }
 
+  noteDiskDelay(node: string, ms: number): void {
+    this.#delays.push({ node, from: this.#now(), until: this.#now() + ms });
+  }
+
   /** Those of some kinds that, with their aftermath, reach into the time from `from` until now. */
   since(from: number, ...kinds: readonly Kind[]): Incident[] {
     return this.#all.filter(({ kind, until }) => kinds.includes(kind) && until + AFTERMATH_MS >= from);
@@ -48,11 +55,14 @@ export class Incidents {
     return this.#all.some(({ kind, from }) => kind === 'crash' && from >= time);
   }
 
-  /** The latest time from which a node and its disk have worked for `ms`. */
+  /** The latest time from which a node and its disk have worked for `ms`, apart from the delays of a slow disk. */
   lastSmoothRun(node: string, ms: number): number {
+    const delays = this.#delays.filter((one) => one.node === node).sort((a, b) => b.until - a.until);
+    const startOf = (end: number): number =>
+      delays.reduce((start, { from, until }) => (from < end && until > start ? start - (until - from) : start), end - ms);
     let end = this.#now();
     for (const { kind, nodes, from, until } of this.since(0, 'pause', 'disk').toReversed())
-      if (nodes.includes(node) && until + (kind === 'disk' ? AFTERMATH_MS : 0) > end - ms) end = Math.min(end, from);
-    return end - ms;
+      if (nodes.includes(node) && until + (kind === 'disk' ? AFTERMATH_MS : 0) > startOf(end)) end = Math.min(end, from);
+    return startOf(end);
   }
 }

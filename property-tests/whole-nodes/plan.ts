@@ -1,6 +1,7 @@
 /** The settings of a world, which its seed draws. */
 import type { FsyncPolicy } from '../../src/node/runtime/fsync-policy.js';
 import type { Random } from '../../src/testing/random.js';
+import { DEFAULT_KNOBS, drawKnobs, type Knobs } from './knobs.js';
 
 /**
  * The faults of a world, and so the promises that hold in it. Except with `any`, the cluster settles after each fault.
@@ -15,7 +16,7 @@ export type Severity = 'handovers' | 'crashes' | 'cuts' | 'any';
 /** See finales/index.ts. */
 export type Finale = 'succession' | 'relay' | 'blackout' | 'presumed dead';
 
-export interface Plan {
+export interface Plan extends Knobs {
   readonly severity: Severity;
   /** 1 means none. */
   readonly partitions: number;
@@ -35,7 +36,11 @@ export interface Plan {
   readonly roomBytes: number;
   /** So many keys need a transfer in several steps. */
   readonly hasLargePartition: boolean;
-  /** If set, these workloads run, instead of a random choice. */
+  /** Whether the seed draws the knobs. */
+  readonly hasKnobs: boolean;
+  /** So many times, all nodes restart together before the checks. It needs disks. */
+  readonly restarts: number;
+  /** If set, these workloads run, instead of a random choice. Knobs, restarts and splits must then be asked for. */
   readonly workloads?: readonly string[];
   /** So many times, `partitions` grows during the faults (split.ts). It needs disks, and suits the workload `calls`. */
   readonly splits?: number;
@@ -51,8 +56,38 @@ export const AMPLE_BYTES = 7e8;
 /** With less, every transfer would fit into the last quarter of the smallest node. */
 export const SCARCE_BYTES = 40e6;
 
+/** No peer hides a loss. */
+export const LONE: Partial<Plan> = {
+  severity: 'any',
+  nodes: 1,
+  regions: ['eu'],
+  hasDisks: true,
+  restarts: 2,
+  faults: ['stop', 'stop', 'kill', 'kill', 'killed in a start', 'disk', 'pause', 'ballast', 'clients cut'],
+};
+export const SPLIT: Partial<Plan> = {
+  severity: 'any',
+  workloads: ['calls'],
+  hasDisks: true,
+  roomBytes: AMPLE_BYTES,
+  splits: 1,
+};
+
 /** @param fixed settings that the seed does not draw */
 export function drawPlan(random: Random, fixed: Partial<Plan>): Plan {
+  const isFree = fixed.workloads === undefined;
+  const kind = Object.keys(fixed).length > 0 ? fixed : { ...(random.chance(12) && LONE), ...(random.chance(5) && SPLIT) };
+  const cluster = drawCluster(random, kind);
+  const hasKnobs = fixed.hasKnobs ?? (isFree && random.chance(70));
+  return {
+    hasKnobs,
+    restarts: isFree && cluster.hasDisks && random.chance(20) ? 2 : 0,
+    ...(hasKnobs ? drawKnobs(random, cluster.roomBytes < AMPLE_BYTES ? 500 : 1) : DEFAULT_KNOBS),
+    ...cluster,
+  };
+}
+
+function drawCluster(random: Random, fixed: Partial<Plan>): Omit<Plan, keyof Knobs | 'hasKnobs' | 'restarts'> {
   const severity =
     fixed.severity ?? random.pick<Severity>(['handovers', 'handovers', 'crashes', 'cuts', 'any', 'any', 'any', 'any']);
   const partitions = fixed.partitions ?? random.pick([1, 1, 1, 1, 1, 1, 1, 2, 2, 4]);

@@ -8,6 +8,7 @@ import { countFault, type Statistics } from '../../src/testing/simulator/statist
 import type { Program } from './environment/program.js';
 import { FAULTS_BY_SEVERITY, leadOf, strike } from './faults.js';
 import { runFinale } from './finales/index.js';
+import { watchWork } from './long-work.js';
 import type { Plan } from './plan.js';
 import { addTrials, type Trials } from './promises.js';
 import { checkRecovery } from './recovery.js';
@@ -36,7 +37,7 @@ export async function runNodeSeed(
   statistics: Statistics,
   { program, lines, plan, trials = new Map(), scenario = runWorkloads }: NodeWorlds,
 ): Promise<Failure | undefined> {
-  const world = new World(program, seed, plan);
+  const world = new World(program, seed, scenario === runWorkloads ? plan : { workloads: [], ...plan });
   const { loop } = world;
   const fail = (error: unknown): void => void (world.failure ??= error);
   let isOver = false;
@@ -78,6 +79,7 @@ async function begin(world: World): Promise<void> {
 async function runWorkloads(world: World): Promise<void> {
   const { loop, loops } = world;
   loop.after(6 * PATIENCE_MS, () => (world.failure ??= new CheckFailed('answers: a workload waits without end')));
+  world.runIn(loop.operator, () => watchWork(world));
   const checks = await Promise.all(chooseWorkloads(world).map((workload) => workload(world)));
   const splitAll = async (): Promise<void> => {
     for (let left = world.plan.splits ?? 0; left > 0; left--) await split(world);
@@ -87,16 +89,27 @@ async function runWorkloads(world: World): Promise<void> {
   world.isHealed = true;
   world.network.cuts.clear();
   world.files.faults.clear();
+  for (const one of world.running) one.fullUntil = 0;
   await settle(world);
   await world.eventually('answers', () => (loops.running === 0 ? undefined : `${loops.running} clients still wait`));
   if (world.plan.faults === undefined && world.random.chance(20)) {
     strike(world, 'join', world.running[0]!, 0);
     await settle(world);
   }
+  await restartAll(world);
   await checkRecovery(world);
   await converge(world);
   await Promise.all(checks.map((check) => check()));
   await runFinale(world);
+}
+
+/** A start that damages its folder still has the data in memory, so only the next one shows the loss. */
+async function restartAll(world: World): Promise<void> {
+  for (let round = 1; round <= world.plan.restarts; round++) {
+    strike(world, 'all stopped', world.running[0]!, 0);
+    await settle(world);
+    if (round === 2) world.noteTrial(world.running.length === 1 ? 'lone node restarted twice' : 'all restarted twice');
+  }
 }
 
 async function attackInTurns(world: World): Promise<void> {

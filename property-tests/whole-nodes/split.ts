@@ -21,4 +21,5 @@ export async function split(world: World): Promise<void> {
     await loop.pass(random.below(random.pick([1_000, 12_000])));
   }
   cut.until = loop.now;
+  world.noteTrial('split');
 }

@@ -5,6 +5,8 @@ import type { MerganserNode } from '../../src/node/assembly/node.js';
 import type { NodeExit } from '../../src/node/assembly/node-exit.js';
 import type { NodeOptions } from '../../src/node/assembly/node-options.js';
 import type { NodeParts } from '../../src/node/assembly/node-parts.js';
+import type { TestTiming } from '../../src/node/runtime/wall-clock.js';
+import { DEFAULTS } from '../../src/sync/options.js';
 import { FULL } from '../../src/node/memory/memory-gauge.js';
 import { MIN_MEMORY } from '../../src/node/runtime/config.js';
 import type { PartitionedNode } from '../../src/node/partitions/partitioned-node.js';
@@ -17,6 +19,7 @@ import { GLOBAL_PORT, Network, PORT } from './environment/network.js';
 import type { Program } from './environment/program.js';
 import { EMPTY_BYTES, type Environment } from './environment/substitutes.js';
 import { Incidents, type Period } from './incidents.js';
+import { noteWork, tuneSpools } from './long-work.js';
 import { drawPlan, type Plan } from './plan.js';
 import type { Trial, Trials } from './promises.js';
 import { partitionOfKey } from '../../src/base/hash-slot.js';
@@ -37,6 +40,8 @@ export interface Process extends Owner {
   isReady?: boolean;
   /** Whether a `close` or `leave` is running. */
   isEnding?: boolean;
+  /** Until then, other memory of the process leaves its stores no room. */
+  fullUntil?: number;
 }
 
 /** The data of a node without partitions, or its copy of one. */
@@ -70,6 +75,10 @@ export class World implements Environment {
   readonly onFault = new Set<(kind: string) => void>();
   /** Called after an end that may lose the last writes of a process. */
   readonly onCrash = new Set<(process: Process, losesPower: boolean) => void>();
+  /** Called after an orderly end, if the data folder must have all that the process held. */
+  readonly onSaved = new Set<(process: Process) => void>();
+  /** Called in a process that has read its data folder, before it has heard from a peer. */
+  readonly onLoad = new Set<(process: Process) => void>();
   /** From each fault until the cluster has settled. */
   readonly unsettled: Period[] = [];
   readonly incidents = new Incidents(() => this.loop.now);
@@ -98,9 +107,18 @@ export class World implements Environment {
     this.program = program;
     this.random = random;
     this.plan = drawPlan(random, fixed);
-    this.network = new Network(this.loop, random, this.plan.networkMs);
-    this.files = new FileSystem(() => random.below(this.plan.diskMs));
+    this.network = new Network(this.loop, random, this.plan.networkMs, (from, to) =>
+      this.processes.has(from.name) && this.processes.has(to.name) ? (this.plan.linkRate ?? Infinity) : Infinity,
+    );
+    this.files = new FileSystem((work) => random.below(this.plan.diskMs) + this.#diskDelay(work));
     program.environment = this;
+  }
+
+  #diskDelay(work: number | 'sync'): number {
+    const { diskRate = Infinity, syncMs = 0 } = this.plan;
+    const ms = work === 'sync' ? syncMs && this.random.below(syncMs) : work / diskRate;
+    if (ms > 0) this.incidents.noteDiskDelay(this.loop.current.name, ms);
+    return ms;
   }
 
   get #maxMemory(): number {
@@ -108,7 +126,7 @@ export class World implements Environment {
   }
 
   memory(): ReturnType<Environment['memory']> {
-    const { node, partitions } = this.loop.current as Process;
+    const { fullUntil = 0, node, partitions } = this.loop.current as Process;
     // A ballast leaves only `roomBytes`, so that little data fills a node.
     let resident = FULL * this.#maxMemory - EMPTY_BYTES - this.plan.roomBytes;
     let records = 0;
@@ -117,6 +135,7 @@ export class World implements Environment {
       resident += bytes + merger.stagedBytes;
       records += cells.recordBytes;
     }
+    if (this.loop.now < fullUntil) resident = Math.max(resident, (FULL + 0.01) * this.#maxMemory - EMPTY_BYTES);
     return { resident, external: resident - records };
   }
 
@@ -188,6 +207,7 @@ export class World implements Environment {
   async #serve(process: Process, node: InternalNode): Promise<void> {
     const partitions = (node.parts.partitions as PartitionedNode | undefined)?.partitions;
     Object.assign(process, { node, partitions });
+    for (const listener of this.onLoad) listener(process);
     partitions?.onChange.add(() => {
       this.#noteMap(partitions);
       for (const listener of this.onMap) listener(process);
@@ -203,7 +223,10 @@ export class World implements Environment {
   /** A node cannot start while its disk fails. */
   async #createNode(name: string, isUnnamed: boolean): Promise<InternalNode> {
     while (this.files.faults.has(name)) await this.loop.pass(POLL_MS);
-    const node: object = await this.program.import('node/create-node.js').createNode(this.#optionsOf(name, isUnnamed));
+    const [from, hasData] = [this.loop.now, this.files.find(folderOf(name)) !== undefined];
+    const { startForTest } = this.program.import('node/create-node.js');
+    const node: object = await startForTest(this.#optionsOf(name, isUnnamed), this.#timing);
+    if (hasData) noteWork(this, 'load', from);
     return node as InternalNode;
   }
 
@@ -218,6 +241,7 @@ export class World implements Environment {
       const node: object = await startSuccessor(
         await closeForRejoin(evicted),
         this.#optionsOf(name, false, process.layout),
+ this.#timing,
       );
       process.isEnding = process.isReady = false;
       await this.#serve(process, node as InternalNode);
@@ -263,6 +287,8 @@ export class World implements Environment {
       if (!this.#mayFailToClose(name, handover.from, isLast)) {
         if (closeFailure !== undefined) throw new CheckFailed(`closes: ${name} reports: ${closeFailure.message}`);
         this.noteTrial('orderly end');
+        noteWork(this, 'stop', handover.from);
+        if (this.plan.hasDisks) for (const listener of this.onSaved) listener(process);
       }
       if (closeFailure !== undefined || (this.processes.has(name) && !this.plan.hasDisks && (isLast || knowsNobody)))
         this.#noteCrash(process, /* losesPower */ false);
@@ -281,7 +307,7 @@ export class World implements Environment {
   #mayFailToClose(name: string, since: number, isLast: boolean): boolean {
     const { incidents, plan } = this;
     if (plan.hasDisks) return incidents.since(since, 'disk').some(({ nodes }) => nodes.includes(name));
-    return isLast || this.faults.includes('full memory') || incidents.since(since, 'crash', 'cut', 'pause').length > 0;
+    return isLast || this.faults.includes('full memory') || incidents.since(since, 'crash', 'cut', 'pause', 'memory').length > 0;
   }
 
   #noteMap({ map }: Partitions): void {
@@ -310,8 +336,19 @@ export class World implements Environment {
     for (const listener of this.onCrash) listener(ended, losesPower);
   }
 
+  get #timing(): TestTiming {
+    const { checkpointBytes, replication } = this.plan;
+    return {
+      clock: { now: () => this.loop.wall, isSetByTest: () => false },
+      downAfterMs: DEFAULTS.downAfterMs,
+      replication,
+      storage: checkpointBytes === undefined ? {} : { checkpointBytes },
+      tuneSpools: (spools) => tuneSpools(this, spools),
+    };
+  }
+
   #optionsOf(name: string, isUnnamed: boolean, partitions = this.plan.partitions): NodeOptions {
-    const { copies, failoverAfterMs, fsync, hasDisks, regions, repairAfterMs } = this.plan;
+    const { copies, failoverAfterMs, fsync, graceMs, hasDisks, idRetentionMs, options, regions, repairAfterMs } = this.plan;
     (this.loop.current as Process).layout = partitions;
     const write: NodeLog['info'] = (context, message) => {
       if (message !== 'dialling again') this.say(`${message} ${JSON.stringify(context)}`);
@@ -331,7 +368,9 @@ export class World implements Environment {
       ...(partitions > 1 && this.faults.includes('split') && { repartition: true }),
       maxMemory: this.#maxMemory,
       compress: false,
-      eager: true,
+      graceMs,
+ idRetentionMs,
+ ...options,
       ended: ({ reason }) => reason === 'evicted' && this.#rejoin(this.loop.current),
       log: { debug: write, info: write, warn: write, error: write },
       ...(hasDisks && !isUnnamed && { data: folderOf(name), fsync }),

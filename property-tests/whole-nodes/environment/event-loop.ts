@@ -4,7 +4,9 @@
  * `current` is also right after an `await`.
  */
 
-const EPOCH_MS = 1_700_000_000_000;
+/** The day changes early in each world. */
+export const MIDNIGHT = Date.UTC(2023, 10, 15);
+const EPOCH_MS = MIDNIGHT - 8_000;
 /** The duration of a turn. Time must pass, or code that polls in every turn would never reach its timeout. */
 const TURN_MS = 1 / 16;
 

@@ -58,8 +58,11 @@ export interface DiskFault {
   readonly since: number;
 }
 
+/** The duration of a call that reads or writes so many bytes, or syncs. */
+type Latency = (work: number | 'sync') => number;
+
 export class FileSystem {
-  readonly latencyMs: () => number;
+  readonly latencyMs: Latency;
   /** By node. */
   readonly faults = new Map<string, DiskFault>();
   /** How often the machine of each node has lost its power. */
@@ -69,7 +72,7 @@ export class FileSystem {
   readonly #root = new Inode(0);
   #lastIno = 0;
 
-  constructor(latencyMs: () => number) {
+  constructor(latencyMs: Latency) {
     this.latencyMs = latencyMs;
   }
 

@@ -18,6 +18,10 @@ function faultOf({ files, loop }: Machine): DiskFault | undefined {
   return files.faults.get(loop.current.name);
 }
 
+function bytesIn(args: readonly unknown[]): number {
+  return args.flat().reduce((sum: number, one) => sum + (one instanceof Uint8Array ? one.length : 0), 0);
+}
+
 function statOf({ ino, bytes }: Inode): object {
   return { dev: 0, ino, birthtimeNs: 0, size: bytes.length };
 }
@@ -73,18 +77,18 @@ function systemCallsOf(simulated: () => Machine) {
 export function fsModulesOf(simulated: () => Machine): { fs: { promises: object }; timed: SyncFs } {
   const calls = systemCallsOf(simulated);
   const delayed =
-    (call: Call) =>
+    (call: Call, name: string) =>
     async (...args: never[]): Promise<unknown> => {
       const { files, loop } = simulated();
-      await loop.pass(files.latencyMs());
+      await loop.pass(files.latencyMs(name.endsWith('sync') ? 'sync' : name.startsWith('write') ? bytesIn(args) : 0));
       while (faultOf(simulated())?.kind === 'hung') await loop.pass(HUNG_POLL_MS);
       return call(...args);
     };
   const withCallback =
-    (call: Call): Call =>
+    (call: Call, name: string): Call =>
     (...args) => {
       const report = args.pop() as unknown as (error: unknown, result?: unknown) => void;
-      delayed(call)(...args).then((result) => report(null, result), report);
+      delayed(call, name)(...args).then((result) => report(null, result), report);
     };
   const withTimeLimit =
     (call: Call): Call =>
@@ -97,7 +101,11 @@ export function fsModulesOf(simulated: () => Machine): { fs: { promises: object 
     const fd = calls.open(path, flags);
     const handle = {
       stat: () => calls.fstat(fd),
-      read: (...args: [Uint8Array, number, number, number]) => ({ bytesRead: calls.read(fd, ...args) }),
+      async read(...args: [Uint8Array, number, number, number]) {
+        const bytesRead = calls.read(fd, ...args);
+        if (bytesRead > 0) await simulated().loop.pass(simulated().files.latencyMs(bytesRead));
+        return { bytesRead };
+      },
       writev: (pieces: Uint8Array[]) => ({ bytesWritten: calls.write(fd, Buffer.concat(pieces)) }),
       sync: () => calls.fsync(fd),
       datasync: () => calls.fdatasync(fd),
@@ -114,6 +122,6 @@ export function fsModulesOf(simulated: () => Machine): { fs: { promises: object 
   return { fs, timed: wrapAll(calls, withTimeLimit, 'Sync') as SyncFs };
 }
 
-function wrapAll(calls: Record<string, Call>, wrap: (call: Call) => Call, suffix = ''): object {
-  return Object.fromEntries(Object.entries(calls).map(([name, call]) => [name + suffix, wrap(call)]));
+function wrapAll(calls: Record<string, Call>, wrap: (call: Call, name: string) => Call, suffix = ''): object {
+  return Object.fromEntries(Object.entries(calls).map(([name, call]) => [name + suffix, wrap(call, name)]));
 }

@@ -14,6 +14,7 @@ const HANDSHAKE_MS = 5_000;
 export class Network {
   messages = 0;
   readonly loop: EventLoop;
+  readonly rateOf: (from: Owner, to: Owner) => number;
   readonly #random: Random;
   readonly #maxLatencyMs: number;
   /** Each cut separates two groups of processes. */
@@ -21,7 +22,8 @@ export class Network {
   readonly sockets = new Set<TcpSocket>();
   readonly #listeners = new Map<string, { owner: Owner; handlers: ListenerHandlers }>();
 
-  constructor(loop: EventLoop, random: Random, maxLatencyMs: number) {
+  constructor(loop: EventLoop, random: Random, maxLatencyMs: number, rateOf: Network['rateOf']) {
+    this.rateOf = rateOf;
     this.loop = loop;
     this.#random = random;
     this.#maxLatencyMs = maxLatencyMs;

@@ -9,6 +9,7 @@ import type { AnySocket } from '../../../src/client/platform.js';
 import type { EventLoop, Owner } from './event-loop.js';
 
 export const RESEND_MS = 200;
+const PROGRESS_MS = 200;
 const CLOSE_TIMEOUT_MS = 30_000;
 const [CONNECTING, OPEN, CLOSING, CLOSED] = [0, 1, 2, 3];
 const [NO_STATUS, ABNORMAL_CLOSURE] = [1005, 1006];
@@ -18,6 +19,8 @@ interface Medium {
   readonly sockets: Set<TcpSocket>;
   messages: number;
   latencyMs(): number;
+  /** In bytes per millisecond. */
+  rateOf(from: Owner, to: Owner): number;
   isCut(a: string, b: string): boolean;
 }
 
@@ -39,6 +42,8 @@ export class TcpSocket extends EventEmitter {
   /** The events that are on their way to this socket. */
   readonly #arriving: { at: number; run: () => void }[] = [];
   #isScheduled = false;
+  /** When the last byte so far will have left. */
+  #sentAt = 0;
 
   constructor(medium: Medium, owner: Owner) {
     super();
@@ -57,17 +62,18 @@ export class TcpSocket extends EventEmitter {
   }
 
   /** Runs an event at the other end, after all earlier ones. */
-  transmit(run: () => void): void {
+  transmit(run: () => void, bytes = 0): void {
     const { other } = this;
     if (other === undefined || this.destroyed) return;
     this.#medium.messages++;
-    other.#arriving.push({ at: this.#medium.loop.now + this.#medium.latencyMs(), run });
+    this.#sentAt = Math.max(this.#sentAt, this.#medium.loop.now) + bytes / this.#medium.rateOf(this.owner, other.owner);
+    other.#arriving.push({ at: this.#sentAt + this.#medium.latencyMs(), run });
     other.#schedule(0);
   }
 
   write(data: Uint8Array | string): boolean {
     const bytes = Buffer.from(data);
-    if (this.writable) this.transmit(() => this.other?.noteData(bytes));
+    if (this.writable) this.transmit(() => this.other?.noteData(bytes), bytes.length);
     return true;
   }
 
@@ -203,11 +209,18 @@ export class WebSocket extends EventEmitter implements AnySocket {
   }
 
   #sendFrame(kind: string, bytes: Buffer): void {
-    if (this.readyState === OPEN) this.tcp.transmit(() => this.#other.#receiveFrame(kind, bytes));
+    if (this.readyState !== OPEN) return;
+    // The receiver sees a long frame arrive, and so does not take a slow link for a silent one.
+    const partBytes = PROGRESS_MS * this.#medium.rateOf(this.tcp.owner, this.#other.tcp.owner);
+    let rest = bytes;
+    for (; rest.length > partBytes; rest = rest.subarray(partBytes)) this.tcp.write(rest.subarray(0, partBytes));
+    this.tcp.transmit(() => {
+      this.#other.tcp.noteData(rest);
+      this.#other.#receiveFrame(kind, bytes);
+    }, rest.length);
   }
 
   #receiveFrame(kind: string, bytes: Buffer): void {
-    this.tcp.noteData(bytes);
     if (kind === 'ping' && this.autoPong) this.pong(bytes);
     this.emit(kind, bytes, /* isBinary */ true);
     if (kind === 'message') this.onmessage?.({ data: bytes });

@@ -24,6 +24,8 @@ export interface Write {
   readonly holders: Set<string>;
   isOnDisk: boolean;
   mayBeLost: boolean;
+  /** Whether it may have been sent again after its id was forgotten. */
+  mayBeDoubled?: boolean;
 }
 
 export class Custody {
@@ -36,6 +38,8 @@ export class Custody {
   /** Since when each store has held each write. */
   readonly #held = new WeakMap<Store, { ids: readonly number[]; since: Map<number, number> }>();
   readonly #heldAtEnd = new WeakMap<Process, ReadonlyMap<number, number>>();
+  /** The writes that the data folder of each node must have. */
+  readonly #saved = new Map<string, readonly number[]>();
 
   /** @param read returns the id of each write in a store, as often as it counts there. The same array means no change */
   constructor(world: World, key: string, read: (store: Store) => readonly number[]) {
@@ -44,6 +48,8 @@ export class Custody {
 
     this.#read = read;
     world.onCrash.add((process) => this.#noteCrash(process));
+    world.onSaved.add((process) => this.#saved.set(process.name, [...this.#look(process).keys()]));
+    world.onLoad.add((process) => this.#checkLoaded(process));
     world.onFault.add(() => this.#lookEverywhere());
     world.onMap.add((process) => world.runIn(process, () => void this.#look(process)));
     world.runIn(world.loop.operator, async () => {
@@ -72,7 +78,7 @@ export class Custody {
   #findDoubled(): string | undefined {
     for (const { node, value: ids } of readEverywhere(this.#world, this.#key, this.#read)) {
       const sorted = ids.toSorted((a, b) => a - b);
-      const id = sorted.find((one, i) => one === sorted[i + 1]);
+      const id = sorted.find((one, i) => one === sorted[i + 1] && this.writes.get(one)?.mayBeDoubled !== true);
       if (id !== undefined) return `${this.#key} at ${node} counts write ${id} more than once`;
     }
     return undefined;
@@ -92,6 +98,16 @@ export class Custody {
     }
     this.#isOver = true;
     return copies[0]!.value;
+  }
+
+  /** Later, a peer would hide the loss. Copies of partitions are exempt, because they move. */
+  #checkLoaded(process: Process): void {
+    const saved = this.#saved.get(process.name);
+    if (saved === undefined || process.partitions !== undefined) return;
+    const held = this.#look(process);
+    const missing = saved.find((id) => !held.has(id));
+    if (missing !== undefined) this.#fail('lost', `the folder of ${process.name} no longer has write ${missing}`);
+    this.#world.noteTrial('read from the own disk');
   }
 
   #lookEverywhere(): void {
@@ -165,6 +181,8 @@ export class Custody {
       write.isOnDisk ||= since <= savedUntil;
       write.mayBeLost = !write.isOnDisk && !survivors.some((ids) => ids?.has(id));
     }
+    const saved = [...held].flatMap(([id, since]) => (since <= savedUntil ? id : []));
+    if (saved.length > 0) this.#saved.set(ended.name, saved);
     if ([...held.keys()].some((id) => !this.writes.get(id)!.mayBeLost)) world.noteTrial('kept in a crash');
   }
 

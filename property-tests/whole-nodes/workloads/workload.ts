@@ -46,8 +46,9 @@ export function describeDifference(shown: object, expected: object): string | un
 
 /** Makes a new copy of a hash tag's partition need a bulk transfer. Only that carries chunks as they are stored. */
 export function writeManyKeys(world: World, tag: string): Promise<void> {
+  const { sliceCells = DEFAULTS.sliceCells } = world.plan.replication;
   const [first] = readEverywhere(world, tag, (store) => store);
   return world.loop.call(world.processes.get(first!.node)!, () => {
-    for (let i = 0; i <= DEFAULTS.sliceCells; i++) first!.value.increment(`{${tag}}${i}`);
+    for (let i = 0; i <= sliceCells; i++) first!.value.increment(`{${tag}}${i}`);
   });
 }

@@ -167,6 +167,7 @@ export class NodeParts {
     const engine = makeEngine(options, resources);
     this.engine = engine;
     this.memory = this.#makeMemoryControl(folder);
+    if (engine.replica.spools !== undefined) resources.timing?.tuneSpools?.(engine.replica.spools);
     const role = host === undefined ? new NodeRole(this, options, credentials, storage) : new CopyRole(this, host);
     this.role = role;
     this.isSibling = role.isSibling;
@@ -177,7 +178,7 @@ export class NodeParts {
     this.connectionMemory = role.shared.connectionMemory;
     this.transferMemory = role.shared.transferMemory;
     this.access = role.shared.access;
-    this.dataFolder = folder && this.#makeStoredData(folder);
+    this.dataFolder = folder && this.#makeStoredData(folder, resources);
     this.pastShares = new PastShares(engine.replica, this.dataFolder?.aliveMark, resources.startedAt);
     this.backups = this.#makeBackups(credentials);
 
@@ -296,6 +297,7 @@ export class NodeParts {
       memory: this.memory.limit,
       ...(this.dataFolder && { disk: this.dataFolder }),
       ...ofRole,
+      ...timing?.replication,
     });
   }
 
@@ -311,7 +313,7 @@ export class NodeParts {
     });
   }
 
-  #makeStoredData(folder: Folder): StoredData {
+  #makeStoredData(folder: Folder, { timing }: NodeResources): StoredData {
     const { fsync, acceptDamage, maxMemory, log } = this.#options;
     return new StoredData({
       folder,
@@ -326,6 +328,7 @@ export class NodeParts {
       // The copies of partitions read their journals at the same time.
       ghostBytes: ghostBudget(maxMemory) / this.#options.partitions,
       ...this.role.storageOptions(),
+      ...timing?.storage,
     });
   }
 

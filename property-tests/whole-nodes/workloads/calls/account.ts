@@ -9,15 +9,21 @@ import type { Store } from '../../../../src/store/store.js';
 import { CheckFailed } from '../../../../src/testing/simulator/check-failed.js';
 import { holdingsOf, type Process, type World } from '../../world.js';
 import { Custody } from '../custody.js';
-import { describeDifference } from '../workload.js';
+import { describeDifference, readEverywhere } from '../workload.js';
+import { type CallDocument, COLLECTION, ESCALATION, sumOf } from './documents.js';
 
 export const RECORDS = { cap: 100_000 };
 export const RECENT = { cap: 12 };
 export const SECONDS = { bucket: 1_000 };
+export const EUROS = { scale: 2 };
+/** The `ttl` of a document that outlives its world. */
+export const TWO_DAYS_MS = 172_800_000;
 export const BALANCE = { min: 0 };
 /** A call is reported up to this late. So many buckets fill three chunks of a window. */
 export const LATE_SECONDS = 300;
 const STEP_MS = 20_000;
+/** The window `pace` keeps its buckets this long, by any clock. */
+const PACE_MS = 3_000;
 
 export interface Call {
   readonly id: number;
@@ -27,6 +33,8 @@ export interface Call {
   /** The change of the balance. */
   readonly paid: number;
   readonly by: string;
+  /** Of its document; 0 if it has none. */
+  readonly ttl: number;
 }
 
 export interface Figures {
@@ -42,6 +50,9 @@ type Name =
   | 'sum/seconds'
   | 'sum/balance'
   | 'sum/up'
+  | 'euros'
+  | 'pace'
+  | 'due'
   | 'records'
   | 'recent'
   | `last/${string}`;
@@ -50,7 +61,11 @@ export class Account {
   readonly name: string;
   readonly calls = new Map<number, Call>();
   readonly custody: Custody;
+  /** The updates of documents that do not expire, by the id of their call. */
+  readonly updates: Custody;
   readonly #world: World;
+  /** The earliest time at which each document may expire. */
+  readonly #expiries = new Map<number, number>();
   /** The arguments of `series` that cover all calls. */
   readonly #range: readonly [from: number, to: number, step: number];
   readonly #lastRead = new WeakMap<Store, { sign: unknown; ids: number[] }>();
@@ -61,20 +76,36 @@ export class Account {
     this.#world = world;
     this.#range = [from, from + 64 * STEP_MS, STEP_MS];
     this.custody = new Custody(world, this.key('records'), (store) => this.#idsIn(store));
+    this.updates = new Custody(world, `${COLLECTION}:{${name}}`, (store) =>
+      [...this.updates.writes.keys()].filter(
+        (id) => store.map(`${COLLECTION}:${this.documentId(id)}`).get('queue') === ESCALATION.queue,
+      ),
+    );
   }
 
   key(name: Name): string {
     return `${name}/{${this.name}}`;
   }
 
+  documentId(id: number): string {
+    return `{${this.name}}${id}`;
+  }
+
   bill(tx: Transaction, call: Call): void {
-    const { id, at, price, paid, by } = call;
+    const { id, at, price, paid, by, ttl } = call;
     this.calls.set(id, call);
     tx.counter(this.key('sum/count')).increment();
     tx.log(this.key('records'), RECORDS).append(call);
     tx.window(this.key('sum/seconds'), SECONDS).add(price, { at });
     tx.log(this.key('recent'), RECENT).append(id, { at });
     tx.register(this.key(`last/${by}`)).set(id);
+    tx.window(this.key('euros'), EUROS).add(price / 100, { at });
+    tx.window(this.key('pace'), { ...SECONDS, keep: PACE_MS + this.#world.plan.skewMs }).add(price, { at });
+    tx.counter(this.key('due')).increment(price);
+    if (ttl > 0) {
+      tx.collection<CallDocument>(COLLECTION).set(this.documentId(id), this.#documentOf(id), { ttl });
+      if (!this.#expiries.has(id)) this.#expiries.set(id, this.#world.loop.wall + ttl);
+    }
     // A refusal here must undo the writes above.
     if (paid < 0) tx.bounded(this.key('sum/balance'), BALANCE).decrement(-paid);
     if (paid > 0) tx.bounded(this.key('sum/balance'), BALANCE).increment(paid);
@@ -91,6 +122,54 @@ export class Account {
       figures.series[Math.floor((at - from) / step)]! += price;
     }
     return figures;
+  }
+
+  /** The prices in the buckets of a second that start in [from, to). */
+  revenueIn(ids: readonly number[], from: number, to: number): number {
+    const startsIn = ({ at }: Call): boolean => at - (at % SECONDS.bucket) >= from && at - (at % SECONDS.bucket) < to;
+    return sumOf(ids.map((id) => this.calls.get(id)!).map((call) => (startsIn(call) ? call.price : 0)));
+  }
+
+  #documentOf(id: number): CallDocument {
+    const { at, price } = this.calls.get(id)!;
+    const queue = price % 3 === 0 ? 'sales' : 'support';
+    return { at, caller: `${this.name}${id}`, queue, wait: price % 26, price: price / 100 };
+  }
+
+  /** Waits until each replica has exactly the documents that do not expire, and returns these. */
+  async checkDocuments(ids: readonly number[]): Promise<CallDocument[]> {
+    const world = this.#world;
+    const updated = await this.updates.checkFinal();
+    const lasting = ids.filter((id) => this.calls.get(id)!.ttl === TWO_DAYS_MS);
+    const expected = Object.fromEntries(
+      lasting.map((id) => [this.documentId(id), { ...this.#documentOf(id), ...(updated.includes(id) && ESCALATION) }]),
+    );
+    const compare = (store: Store): string | undefined => {
+      const calls = store.collection(COLLECTION);
+      const shown = calls.keys(`{${this.name}}`, { limit: RECORDS.cap }).map((id) => [id, calls.get(id)] as const);
+      return describeDifference(Object.fromEntries(shown), expected);
+    };
+    await world.eventually('documents', () => {
+      const wrong = readEverywhere(world, this.key('records'), compare).find(({ value }) => value !== undefined);
+      return wrong && `${wrong.node} ${wrong.value}`;
+    });
+    if (updated.length > 0) world.noteTrial('updated document');
+    if (ids.some((id) => this.#expiries.has(id) && !lasting.includes(id))) world.noteTrial('expired document');
+    return Object.values(expected);
+  }
+
+  /** Neither a bucket nor the document of a new call may have expired early. */
+  #checkExpiry(process: Process, store: Store, ids: readonly number[], known: ReadonlySet<number>): void {
+    const { loop, plan } = this.#world;
+    const now = loop.wall - process.skewMs;
+    const [pace, from, to] = [store.window(this.key('pace')), now - PACE_MS, this.#range[1]];
+    const difference = describeDifference({ pace: pace.sum(from, to) }, { pace: this.revenueIn(ids, from, to) });
+    if (difference !== undefined) throw new CheckFailed(`buckets: for ${this.name}, ${process.name} ${difference}`);
+    if (pace.sum(0, from) < this.revenueIn(ids, 0, from)) this.#world.noteTrial('expired bucket');
+    const missing = ids
+      .filter((id) => !known.has(id) && (this.#expiries.get(id) ?? 0) > now + plan.skewMs)
+      .find((id) => store.type(`${COLLECTION}:${this.documentId(id)}`) === undefined);
+    if (missing !== undefined) throw new CheckFailed(`documents: ${process.name} lacks ${this.documentId(missing)}`);
   }
 
   recentOf(ids: readonly number[]): number[] {
@@ -125,6 +204,7 @@ export class Account {
     this.#world.noteTrial('whole transaction');
     const difference = describeDifference(shown, this.figuresOf(ids));
     if (difference !== undefined) throw new CheckFailed(`torn: for ${this.name}, ${process.name} ${difference}`);
+    this.#checkExpiry(process, store, ids, known);
     return ids;
   }
 }

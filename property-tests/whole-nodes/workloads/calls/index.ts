@@ -6,6 +6,7 @@ import type { Durable } from '../custody.js';
 import { readEverywhere, type Workload, writeManyKeys } from '../workload.js';
 import { Account, type Call, LATE_SECONDS } from './account.js';
 import { Attempts } from './attempts.js';
+import { Cashier } from './cashier.js';
 import { type Customer, LONG_LEASE_MS, Switch } from './switch.js';
 import { type Truth, Wallboard } from './wallboard.js';
 
@@ -16,7 +17,7 @@ export const calls: Workload = async (world) => {
     attempts: new Attempts(world, name),
   }));
   const accounts = customers.map(({ account }) => account);
-  const levels: Durable[] = [plan.regions.length > 1 ? 1 : 'replica', ...(plan.hasDisks ? ['disk' as const] : [])];
+  const levels: Durable[] = [plan.regions.length > 1 ? 1 : plan.nodes > 1 ? 'replica' : 0, ...(plan.hasDisks ? ['disk' as const] : [])];
   const [first, second] = [new Switch(world, [0]), new Switch(world, random.chance(50) ? levels : [0, ...levels])];
   const switches = [first, second];
   [first.standby, second.standby] = [second, first];
@@ -35,6 +36,8 @@ export const calls: Workload = async (world) => {
   }
   await loop.pass(plan.hasDisks ? 1_500 : 500);
   for (const one of switches) one.run(customers);
+  const cashier = new Cashier(world, accounts[0]!);
+  await cashier.run();
   return async () => {
     const mayArriveTwice = (call: Call): boolean => switches.some((one) => one.mayHaveRepeated(call));
     const check = async (ended?: Switch): Promise<void> => {
@@ -43,6 +46,8 @@ export const calls: Workload = async (world) => {
     };
     await renewConcurrently(world, first.name);
     await check();
+    const { custody, calls: sent } = accounts[0]!;
+    await cashier.check((await custody.checkFinal()).map((id) => sent.get(id)!), mayArriveTwice);
     await second.client.run(() => second.db.lease(second.name, random.pick([0, 200])));
     await check(second);
   };
@@ -99,5 +104,5 @@ async function truthOf(world: World, customer: Customer, switches: readonly Swit
       throw new CheckFailed(`calls: ${key} is ${value}, instead of ${allowed.join(' or ')}`);
     return value;
   });
-  return { account, ids, members, last };
+  return { account, ids, members, last, documents: await account.checkDocuments(ids) };
 }

@@ -5,12 +5,11 @@ import { Client, type Outcome, outcomeOf } from '../../clients.js';
 import type { Period } from '../../incidents.js';
 import type { World } from '../../world.js';
 import type { Custody, Durable } from '../custody.js';
-import { type Account, type Call, LATE_SECONDS } from './account.js';
+import { type Account, type Call, LATE_SECONDS, TWO_DAYS_MS } from './account.js';
 import type { Attempts } from './attempts.js';
+import { COLLECTION, ESCALATION } from './documents.js';
 
 export const LONG_LEASE_MS = 3_600_000;
-/** Lapses at the other side of many cuts. */
-const SHORT_LEASE_MS = 4_500;
 
 /** The period of a write that two switches have sent, which has no place in the order of either. */
 const ANY_TIME: Period = { from: -1, until: Infinity };
@@ -57,7 +56,7 @@ export class Switch {
   constructor(world: World, levels: readonly Durable[]) {
     this.#world = world;
     this.#levels = levels;
-    this.#leaseMs = world.plan.partitions === 1 && world.random.chance(35) ? SHORT_LEASE_MS : LONG_LEASE_MS;
+    this.#leaseMs = world.plan.partitions === 1 && world.random.chance(35) ? world.plan.leaseMs : LONG_LEASE_MS;
     this.client = new Client(world, 'pbx');
     this.name = this.client.process.name;
   }
@@ -75,7 +74,7 @@ export class Switch {
     const { loop, random } = this.#world;
     this.#renewedAt = loop.now;
     this.client.repeat(
-      SHORT_LEASE_MS / 3,
+      Math.min(this.#leaseMs / 3, 1_500),
       () => this.#renew(this.#leaseMs),
       () => this.#renew(LONG_LEASE_MS),
     );
@@ -90,7 +89,9 @@ export class Switch {
     const { loop, random } = this.#world;
     const id = account.custody.writes.size;
     const at = (Math.floor(loop.wall / 1_000) - lateSeconds) * 1_000 + (id % 1_000);
-    const call = { id, at, price: random.between(1, 999), paid, by: this.name };
+    // Hundreds of documents in a long history would make its world slow.
+    const ttl = this.lines.length === 0 && id > 10 ? 0 : random.pick([TWO_DAYS_MS, TWO_DAYS_MS, 500, 3_000]);
+    const call = { id, at, price: random.between(1, 999), paid, by: this.name, ttl };
     const send: Send = (db, options) => db.transaction((tx) => account.bill(tx, call), { ...options, timeoutMs: 300 });
     this.#billed.set(call, await this.#write(`bill ${account.name}`, account.custody, id, durable, send));
     return id;
@@ -115,7 +116,7 @@ export class Switch {
     const mayLackLease = world.plan.partitions > 1 && world.lostPartitions.size > 0;
     // Another node may lack the last renewals, or have another time.
     const mayHaveLapsed =
-      this.#leaseMs === SHORT_LEASE_MS &&
+      this.#leaseMs < LONG_LEASE_MS &&
       (this.#mayHaveLapsedAt >= join.from || this.#mayHaveMoved({ from: join.from, until: Infinity }));
     return hasSurvived(join, attempts) && !mayLackLease && !mayHaveLapsed ? true : undefined;
   }
@@ -142,7 +143,7 @@ export class Switch {
     const sentAt = loop.now;
     const outcome = await outcomeOf(this.#world, `lease for ${ms} ms`, this.db.lease(this.name, ms));
     if (outcome !== 'done') this.#mayHaveLapsedAt = Infinity;
-    else if (loop.now - this.#renewedAt >= SHORT_LEASE_MS - 1 || this.#mayHaveLapsedAt === Infinity)
+    else if (loop.now - this.#renewedAt >= this.#leaseMs - 1 || this.#mayHaveLapsedAt === Infinity)
       this.#mayHaveLapsedAt = loop.now;
     this.#renewedAt = sentAt;
   }
@@ -173,6 +174,21 @@ export class Switch {
     const billed = this.bill(account, lateSeconds, random.chance(40) ? -random.between(1, 99) : 0, durable);
     const witness = billed.then((id) => (this.#billed.get(account.calls.get(id)!) === ANY_TIME ? undefined : id));
     line.leave = await this.#signal(`leave ${account.name} ${member}`, left, witness);
+    if (random.chance(40)) await this.#escalate(account, random.pick([...this.#billed.keys()].slice(-4)));
+  }
+
+  /** Updates the document of a call, unless a repetition of the call could overwrite that. */
+  async #escalate(account: Account, call: Call): Promise<void> {
+    const [world, { updates }, { id }] = [this.#world, account, call];
+    const isOver = this.#billed.get(call)!.until < Infinity && !this.mayHaveRepeated(call);
+    if (!isOver || account.calls.get(id) !== call || updates.writes.has(id)) return;
+    if (call.ttl === TWO_DAYS_MS) updates.expect(id);
+    const from = world.loop.now;
+    const updated = this.db.collection(COLLECTION).update(account.documentId(id), ESCALATION);
+    let outcome = await outcomeOf(world, `update ${account.name} ${id}`, updated);
+    if (outcome === 'done' && !(await updated))
+      outcome = this.#mayHaveMoved({ from, until: world.loop.now }) ? 'unknown' : 'refused';
+    if (call.ttl === TWO_DAYS_MS) updates.noteAnswer(id, outcome);
   }
 
   async #signal(what: string, write: Promise<unknown>, next: Promise<number | undefined>): Promise<Signal> {
@@ -193,7 +209,8 @@ export class Switch {
   async #write(what: string, custody: Custody, id: number, durable: Durable, send: Send): Promise<Period> {
     const world = this.#world;
     const period = { from: world.loop.now, until: Infinity };
-    const hasId = world.faults.length > 0 && world.random.chance(30);
+    const isRedelivered = world.faults.length > 0 && world.random.chance(30);
+    const hasId = isRedelivered || world.random.chance(40);
     const options = { durable, ...(hasId && { id: `${what} ${id}` }) };
     custody.expect(id);
     const deliver = async ({ db }: Switch): Promise<Outcome> => {
@@ -202,11 +219,13 @@ export class Switch {
       return outcome;
     };
     const { standby } = this;
-    const [outcome] = await Promise.all([deliver(this), hasId && standby.client.run(() => deliver(standby))]);
-    if (hasId) world.noteTrial('delivered again');
+    const [outcome] = await Promise.all([deliver(this), isRedelivered && standby.client.run(() => deliver(standby))]);
+    const mayBeForgotten = world.loop.now - period.from + world.plan.skewMs >= world.plan.idRetentionMs;
+    custody.writes.get(id)!.mayBeDoubled = mayBeForgotten && (isRedelivered || this.#mayHaveMoved(period));
+    if (isRedelivered) world.noteTrial('delivered again');
     else if (outcome !== 'unknown') period.until = world.loop.now;
     if (outcome === 'done' && this.#moves.some((at) => at >= period.from)) world.noteTrial('write in a move');
-    return hasId ? ANY_TIME : period;
+    return isRedelivered ? ANY_TIME : period;
   }
 
   /** With partitions, the SDK does not tell when it turns to another copy. */
