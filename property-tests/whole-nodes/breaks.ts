@@ -1,6 +1,6 @@
 /** Known bugs of whole nodes. The simulator edits them into the sources, to prove that its checks find them. */
 import type { Edit } from './environment/program.js';
-import type { Plan } from './plan.js';
+import { AMPLE_BYTES, LONE, type Plan } from './plan.js';
 
 interface NodeBreak {
   readonly bug: string;
@@ -17,6 +17,7 @@ const FOLDERS = 'node/partitions/copy-folders.ts';
 const PARTITIONS = 'node/partitions/partitions.ts';
 const MOVES: Partial<Plan> = { severity: 'any', partitions: 4, workloads: ['embedded'] };
 const CALM: Partial<Plan> = { severity: 'handovers', partitions: 1, faults: [], workloads: [] };
+const CALLS: Partial<Plan> = { ...CALM, regions: ['eu'], nodes: 1, skewMs: 0, faults: ['failover'], workloads: ['calls'] };
 
 export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
   'unconfirmed-drop': {
@@ -133,5 +134,63 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
       ['node/service/shares.ts', 'share.guard.onRollback(', 'void ('],
       ['store/handles/gauge.ts', /[\w.]+\.onRollback\(/g, 'void ('],
     ],
+  },
+  'write-while-loading': {
+    bug: 'if a node loads for longer than the grace period, it writes the half-read store over its first journal',
+    check: 'lost',
+    plan: { ...CALLS, ...LONE, roomBytes: AMPLE_BYTES, faults: [], graceMs: 200, diskRate: 10 },
+    edits: [
+      ['node/assembly/node-parts.ts', '...this.role.storageOptions(),', '$& graceMs: this.#options.graceMs,'],
+      [
+        'node/storage/stored-data.ts',
+        'const recovered = await this.#recovery.run();',
+        `const empty = { replica: store.replica, files: [], checkpointBytes: 0, lastNumber: 0, isAppendable: false };
+        const cancel = realTimers.after(options.graceMs, async () => (await Journal.open(empty, options)).step());
+        $& cancel();`,
+      ],
+      ['node/storage/disk.ts', '(await idOf(target)) === undefined', 'true'],
+    ],
+  },
+  'take-keeps': {
+    bug: '`take` leaves the amount in the counter',
+    check: 'taken',
+    plan: CALLS,
+    edits: [['store/handles/counter.ts', 'else this.reset();', '']],
+  },
+  'unordered-top': {
+    bug: 'keys with equal values are in the wrong order in `top`',
+    check: 'totals',
+    plan: CALLS,
+    edits: [['store/totals/group-sums.ts', 'compareKeys(key, other.key) < 0', 'compareKeys(key, other.key) > 0']],
+  },
+  'stale-row': {
+    bug: 'a row of a followed table keeps the documents that have left it',
+    check: 'tables',
+    plan: CALLS,
+    edits: [['store/totals/table.ts', 'this.#change(row, inputs, -1);', '']],
+  },
+  'endless-day': {
+    bug: 'a followed table of today does not begin again at midnight',
+    check: 'tables',
+    plan: CALLS,
+    edits: [['store/totals/totals-view.ts', 'this.#move(reach, span);', ';']],
+  },
+  'inclusive-end': {
+    bug: 'the sum of a window includes the bucket that starts at its end',
+    check: 'calls',
+    plan: CALLS,
+    edits: [['crdt/window/window.ts', 'sums.addTo(sum, from, to)', 'sums.addTo(sum, from, to + 1)']],
+  },
+  'early-drop': {
+    bug: 'a window drops buckets that are younger than `keep`',
+    check: 'buckets',
+    plan: CALLS,
+    edits: [['crdt/window/window.ts', 'own: ownWitness - keep', 'own: ownWitness + keep']],
+  },
+  'update-persists': {
+    bug: 'an update removes the expiry of a document',
+    check: 'documents',
+    plan: CALLS,
+    edits: [['store/collections/collection.ts', 'requested ?? this.#expiryToRewrite(key, ttl)', 'requested ?? Number.MAX_SAFE_INTEGER']],
   },
 };

@@ -1,7 +1,7 @@
 /** The promises that worlds put to the test. A campaign counts the trials of each, and fails if one has none. */
 
 /** The situations that put a promise to the test. One counts only if no excuse has applied. */
-const TRIALS = [
+export const TRIALS = [
   'durable',
   'kept in a crash',
   'blackout after a confirmation',

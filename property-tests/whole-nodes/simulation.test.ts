@@ -1,47 +1,42 @@
-/** Whole nodes keep their promises under faults, and the simulator finds the known bugs. */
+/** Whole nodes keep their promises under faults. */
 import { describe, expect, it } from 'vitest';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
 import { extent, seeds, SOAK } from '../runs.js';
-import { NODE_BREAKS } from './breaks.js';
+import { AIMED_PLANS } from './aimed-plans.js';
 import { Client } from './clients.js';
 import { Program } from './environment/program.js';
-import { SCARCE_BYTES, AMPLE_BYTES } from './plan.js';
-import { CAMPAIGN_SEEDS, describeTrials, type Trials, untried } from './promises.js';
+import { SPLIT } from './plan.js';
+import { TRIALS, type Trials } from './promises.js';
 import { runNodeSeed } from './simulation.js';
 import type { World } from './world.js';
 
 const WORLDS = { lines: 60 };
-/** Any change of a node's timing changes all worlds, so a bug has no fixed seed. */
-const MAX_SEEDS = 500;
-const QUICKLY_FOUND = [
-  'serve-unsupplied',
-  'every-copy-serves',
-  'dropped-goodbye',
-  'kept-share',
-  'last-dot-of-chunk',
-  'latest-renewal',
-  'one-read-quorum',
-  'presumed-heir',
-  'unsaved-confirmation',
-];
+/** Any change of a node's timing changes all worlds, so a trial has no fixed seed. */
+const MAX_SEEDS = 50;
 const program = await Program.load();
 
 describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
   const trials: Trials = new Map();
 
-  // In seed 175, two of three regions restart without their data during a cut.
-  it.each([...new Set([...seeds(extent(CAMPAIGN_SEEDS, 1_000)), 175])])('finds no fault with seed %i', async (seed) => {
+  it.each(seeds(extent(25, 1_000)))('finds no fault with seed %i', async (seed) => {
     expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, trials })).toBeUndefined();
   });
 
-  it.each(seeds(extent(4, 500)))('finds no fault in a split with seed %i', async (seed) => {
-    const plan = { workloads: ['calls'], severity: 'any', hasDisks: true, roomBytes: AMPLE_BYTES, splits: 1 } as const;
-    expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, plan })).toBeUndefined();
+  it.each(seeds(extent(2, 500)))('finds no fault in a split with seed %i', async (seed) => {
+    const plan = { ...SPLIT, hasKnobs: seed % 2 === 0 };
+    expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, plan, trials })).toBeUndefined();
   });
 
-  it('has put each promise to the test in these seeds', () => {
-    process.stdout.write(`put to the test: ${describeTrials(trials)}\n`);
-    expect(untried(trials)).toEqual([]);
+  it.each(seeds(extent(2, 50)))('finds no fault if regions restart empty during a cut, with seed %i', async (seed) => {
+    const plan = { ...AIMED_PLANS['crash with automatic failover'], severity: 'any', hasDisks: false, faults: ['halves', 'one left'] } as const;
+    expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, plan, trials })).toBeUndefined();
+  });
+
+  it.each(TRIALS)('has put to the test, in these seeds or further ones: %s', async (trial) => {
+    const worlds = { ...WORLDS, program, plan: AIMED_PLANS[trial] ?? {}, trials };
+    for (let seed = 1_001; seed <= 1_000 + MAX_SEEDS && !trials.has(trial); seed++)
+      expect(await runNodeSeed(seed, newStatistics(), worlds)).toBeUndefined();
+    expect(trials.get(trial)).toBeGreaterThan(0);
   });
 
   it.each(extent([2], [1, 2]))(
@@ -64,21 +59,6 @@ describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
       expect(running.map(({ node }) => node?.parts.engine.replica.verifies)).toEqual([true, true]);
     };
     expect(await runNodeSeed(1, newStatistics(), { ...WORLDS, program, plan: { nodes: 2 }, scenario })).toBeUndefined();
-  });
-
-  it('fills the memory of nodes with data, and frees it with deletions', async () => {
-    const plan = {
-      severity: 'any',
-      faults: ['reset'],
-      partitions: 1,
-      hasDisks: false,
-      roomBytes: SCARCE_BYTES,
-      workloads: ['filler'],
-    } as const;
-    const statistics = newStatistics();
-    for (let seed = 1; seed <= 10 && !statistics.faults.has('full memory'); seed++)
-      expect(await runNodeSeed(seed, statistics, { ...WORLDS, program, plan })).toBeUndefined();
-    expect([...statistics.faults.keys()]).toContain('full memory');
   });
 
   it.each(['full', 'broken', 'hung'] as const)('confirms no write on a %s disk, until it works again', async (kind) => {
@@ -116,13 +96,4 @@ describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
       expect([...statistics.faults.keys()]).toContain(`${attack} in a move`);
     },
   );
-
-  it.each(extent(QUICKLY_FOUND, Object.keys(NODE_BREAKS)))('finds the bug %s', async (name) => {
-    const { check: expected, edits, plan } = NODE_BREAKS[name]!;
-    const worlds = { ...WORLDS, plan, program: await Program.load(edits) };
-    let check: string | undefined;
-    for (let seed = 1; seed <= MAX_SEEDS && check !== expected; seed++)
-      check = (await runNodeSeed(seed, newStatistics(), worlds))?.check;
-    expect(check).toBe(expected);
-  });
 });

@@ -5,6 +5,7 @@
  * Each process has its own instance of every module with state. The other modules are shared, because V8 optimises
  * code poorly once its classes exist many times. `isolatesAll` shares nothing, and must give the same runs.
  */
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -29,6 +30,7 @@ interface Entries {
 
 /** Replaces a text in a file of src/, to reintroduce a bug. */
 export type Edit = readonly [file: string, from: string | RegExp, to: string];
+type Bugs = Readonly<Record<string, { readonly edits: readonly Edit[] }>>;
 type Exports = Record<string, unknown>;
 
 interface Module {
@@ -41,6 +43,9 @@ interface Module {
 }
 
 export class Program {
+  static #unedited: Promise<Program> | undefined;
+  /** The one of `withBugs` that the next worlds have. */
+  bug = '';
   /** The world that runs now. */
   environment!: Environment;
   readonly #modules: ReadonlyMap<string, Module>;
@@ -57,7 +62,13 @@ export class Program {
   }
 
   static async load(edits: readonly Edit[] = []): Promise<Program> {
-    return new Program(await compile(edits));
+    if (edits.length === 0) return (Program.#unedited ??= Program.withBugs({}));
+    return Object.assign(await Program.withBugs({ edited: { edits } }), { bug: 'edited' });
+  }
+
+  /** Compiling and optimising a program takes longer than finding a bug, so bugs share all that they do not edit. */
+  static async withBugs(bugs: Bugs): Promise<Program> {
+    return new Program(await compile(bugs));
   }
 
   /** The same program, without any shared module. */
@@ -101,7 +112,8 @@ export class Program {
     modules.set(module, (exports = Object.create({}) as Exports));
     this.#loading.push(module);
     try {
-      (module.run ??= this.#link(module))(exports);
+      const variant = this.#modules.get(variantOf(module.path, this.bug)) ?? module;
+      (variant.run ??= this.#link(variant))(exports);
     } finally {
       this.#loading.pop();
     }
@@ -118,30 +130,42 @@ export class Program {
   }
 }
 
-/** Translates each source file into a CommonJS module. */
-async function compile(edits: readonly Edit[]): Promise<Module[]> {
-  const unused = new Set(edits);
-  const withState = new Set<string>();
-  const transform = (source: string, id: string): string | undefined => {
-    const path = id.slice(SOURCES.length);
-    let text = source;
-    for (const edit of edits.filter(([file]) => file === path)) {
-      const edited = text.replace(edit[1], edit[2]);
-      if (edited !== text) unused.delete(edit);
-      text = edited;
+/** The path of a file as a bug has edited it. */
+function variantOf(path: string, bug: string): string {
+  return path.replace(/\.[jt]s$/, `--${bug}$&`);
+}
+
+/** The text of each variant, by its absolute path. */
+function applyEdits(bugs: Bugs): Map<string, string> {
+  const variants = new Map<string, string>();
+  for (const [bug, { edits }] of Object.entries(bugs))
+    for (const [file, from, to] of edits) {
+      const id = SOURCES + variantOf(file, bug);
+      const text = variants.get(id) ?? readFileSync(SOURCES + file, 'utf8');
+      variants.set(id, text.replace(from, to));
+      if (variants.get(id) === text) throw new Error(`src/${file} no longer contains ${from}: update the known bug`);
     }
-    if (!PURE_LAYERS.test(path) && STATE.test(text)) withState.add(path.replace(/ts$/, 'js'));
-    return text === source ? undefined : text;
+  return variants;
+}
+
+/** Translates each source file and each variant into a CommonJS module. */
+async function compile(bugs: Bugs): Promise<Module[]> {
+  const variants = applyEdits(bugs);
+  const withState = new Set(Object.values(bugs).flatMap(({ edits }) => edits.map(([file]) => file)));
+  const resolveId = (id: string): string | undefined => (variants.has(id) ? id : undefined);
+  const transform = (text: string, id: string): void => {
+    const path = id.slice(SOURCES.length);
+    if (!PURE_LAYERS.test(path) && STATE.test(text)) withState.add(path);
   };
   const result = await build({
     configFile: false,
     logLevel: 'error',
-    plugins: [{ name: 'edits', enforce: 'pre', transform }],
+    plugins: [{ name: 'edits', enforce: 'pre', transform, resolveId: { filter: { id: /--/ }, handler: resolveId }, load: { filter: { id: /--/ }, handler: (id) => variants.get(id) } }],
     build: {
       ssr: true,
       write: false,
       rolldownOptions: {
-        input: [`${SOURCES}node/create-node.ts`, `${SOURCES}client/index.ts`],
+        input: [`${SOURCES}node/create-node.ts`, `${SOURCES}client/index.ts`, ...variants.keys()],
         output: {
           format: 'cjs',
           preserveModules: true,
@@ -153,7 +177,6 @@ async function compile(edits: readonly Edit[]): Promise<Module[]> {
       },
     },
   });
-  for (const [file, from] of unused) throw new Error(`src/${file} no longer contains ${from}: update the known bug`);
   const { output } = result as unknown as { output: { fileName: string; code: string }[] };
-  return output.map(({ fileName: path, code }) => ({ path, code, hasState: withState.has(path) }));
+  return output.map(({ fileName: path, code }) => ({ path, code, hasState: withState.has(path.replace(/js$/, 'ts')) }));
 }

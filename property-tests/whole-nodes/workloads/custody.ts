@@ -9,6 +9,7 @@ import type { Engine } from '../../../src/store/engine.js';
 import type { Store } from '../../../src/store/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import type { Outcome } from '../clients.js';
+import type { Period } from '../incidents.js';
 import { hasCode, type Process, regionOf, type World } from '../world.js';
 import { readEverywhere } from './workload.js';
 
@@ -24,8 +25,8 @@ export interface Write {
   readonly holders: Set<string>;
   isOnDisk: boolean;
   mayBeLost: boolean;
-  /** Whether it may have been sent again after its id was forgotten. */
-  mayBeDoubled?: boolean;
+  /** Set if it may have been sent more than once: from the first time until the last answer. */
+  repeated?: Period;
 }
 
 export class Custody {
@@ -78,10 +79,18 @@ export class Custody {
   #findDoubled(): string | undefined {
     for (const { node, value: ids } of readEverywhere(this.#world, this.#key, this.#read)) {
       const sorted = ids.toSorted((a, b) => a - b);
-      const id = sorted.find((one, i) => one === sorted[i + 1] && this.writes.get(one)?.mayBeDoubled !== true);
+      const id = sorted.find((one, i) => one === sorted[i + 1] && !this.#mayBeForgotten(one));
       if (id !== undefined) return `${this.#key} at ${node} counts write ${id} more than once`;
     }
     return undefined;
+  }
+
+  /** Whether the id of a write may have ended before its executions met. Ids do not wait for an evicted node. */
+  #mayBeForgotten(id: number): boolean {
+    const { evicted, loop, plan } = this.#world;
+    const repeated = this.writes.get(id)?.repeated;
+    if (repeated === undefined) return false;
+    return (evicted.size > 0 ? loop.now : repeated.until) - repeated.from + plan.skewMs >= plan.idRetentionMs;
   }
 
   /** Call it once the replicas have converged. Returns the writes that count. */

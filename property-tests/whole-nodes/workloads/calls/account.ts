@@ -200,7 +200,9 @@ export class Account {
     const wrong = records.find((call) => !known.has(call.id) && !isDeepStrictEqual(call, this.calls.get(call.id)));
     if (wrong !== undefined) throw new CheckFailed(`calls: ${process.name} has the record ${JSON.stringify(wrong)}`);
     this.#lastRead.set(store, { sign, ids });
-    if (!isReady) return ids;
+    // An evicted node and its heir can both take a duplicate back, until one of them undoes that.
+    const mayBeOvercorrected = this.#world.evicted.size > 0 && (shown.count as number) < ids.length;
+    if (!isReady || mayBeOvercorrected) return ids;
     this.#world.noteTrial('whole transaction');
     const difference = describeDifference(shown, this.figuresOf(ids));
     if (difference !== undefined) throw new CheckFailed(`torn: for ${this.name}, ${process.name} ${difference}`);

@@ -220,8 +220,7 @@ export class Switch {
     };
     const { standby } = this;
     const [outcome] = await Promise.all([deliver(this), isRedelivered && standby.client.run(() => deliver(standby))]);
-    const mayBeForgotten = world.loop.now - period.from + world.plan.skewMs >= world.plan.idRetentionMs;
-    custody.writes.get(id)!.mayBeDoubled = mayBeForgotten && (isRedelivered || this.#mayHaveMoved(period));
+    if (isRedelivered || this.#mayHaveMoved(period)) custody.writes.get(id)!.repeated = { ...period, until: world.loop.now };
     if (isRedelivered) world.noteTrial('delivered again');
     else if (outcome !== 'unknown') period.until = world.loop.now;
     if (outcome === 'done' && this.#moves.some((at) => at >= period.from)) world.noteTrial('write in a move');
