@@ -12,6 +12,8 @@ import { addStatistics, newStatistics, type Statistics } from '../src/testing/si
 import { buildOf } from './previous.js';
 
 const WORKER = fileURLToPath(new URL('seed-worker.ts', import.meta.url));
+/** Each core has a worker, and rarely used code runs again in a later world. */
+const WORKER_FLAGS = ['--single-threaded-gc', '--min-semi-space-size=32', '--no-flush-bytecode'];
 
 /** The options that determine a world, together with its seed. */
 export interface Worlds {
@@ -70,7 +72,10 @@ export async function runSeeds(
   let next = first;
   let steps = 0;
   const processes = Array.from({ length: Math.min(workers, seeds) }, async () => {
-    const worker = fork(WORKER, [JSON.stringify({ ...worlds, previous })], { serialization: 'advanced' });
+    const worker = fork(WORKER, [JSON.stringify({ ...worlds, previous })], {
+      serialization: 'advanced',
+      execArgv: [...process.execArgv, ...WORKER_FLAGS],
+    });
     const died = once(worker, 'exit').then(([status, signal]) => {
       throw new Error(`a worker of the simulator ended with ${String(status ?? signal)}`);
     });

@@ -17,7 +17,14 @@ const FOLDERS = 'node/partitions/copy-folders.ts';
 const PARTITIONS = 'node/partitions/partitions.ts';
 const MOVES: Partial<Plan> = { severity: 'any', partitions: 4, workloads: ['embedded'] };
 const CALM: Partial<Plan> = { severity: 'handovers', partitions: 1, faults: [], workloads: [] };
-const CALLS: Partial<Plan> = { ...CALM, regions: ['eu'], nodes: 1, skewMs: 0, faults: ['failover'], workloads: ['calls'] };
+const CALLS: Partial<Plan> = {
+  ...CALM,
+  regions: ['eu'],
+  nodes: 1,
+  skewMs: 0,
+  faults: ['failover'],
+  workloads: ['calls'],
+};
 
 export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
   'unconfirmed-drop': {
@@ -191,6 +198,12 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     bug: 'an update removes the expiry of a document',
     check: 'documents',
     plan: CALLS,
-    edits: [['store/collections/collection.ts', 'requested ?? this.#expiryToRewrite(key, ttl)', 'requested ?? Number.MAX_SAFE_INTEGER']],
+    edits: [
+      [
+        'store/collections/collection.ts',
+        'requested ?? this.#expiryToRewrite(key, ttl)',
+        'requested ?? Number.MAX_SAFE_INTEGER',
+      ],
+    ],
   },
 };

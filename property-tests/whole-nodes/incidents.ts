@@ -59,10 +59,14 @@ export class Incidents {
   lastSmoothRun(node: string, ms: number): number {
     const delays = this.#delays.filter((one) => one.node === node).sort((a, b) => b.until - a.until);
     const startOf = (end: number): number =>
-      delays.reduce((start, { from, until }) => (from < end && until > start ? start - (until - from) : start), end - ms);
+      delays.reduce(
+        (start, { from, until }) => (from < end && until > start ? start - (until - from) : start),
+        end - ms,
+      );
     let end = this.#now();
     for (const { kind, nodes, from, until } of this.since(0, 'pause', 'disk').toReversed())
-      if (nodes.includes(node) && until + (kind === 'disk' ? AFTERMATH_MS : 0) > startOf(end)) end = Math.min(end, from);
+      if (nodes.includes(node) && until + (kind === 'disk' ? AFTERMATH_MS : 0) > startOf(end))
+        end = Math.min(end, from);
     return startOf(end);
   }
 }

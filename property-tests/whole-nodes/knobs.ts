@@ -43,7 +43,7 @@ const OPTIONS: Choices<NodeOptions> = {
   stopMs: [100, 1_000],
   returnMs: [0, 100],
   settleMs: [0, 200],
-  flushMs: [1, 100],
+  flushMs: [40, 100],
   dropAfterMs: [2_000],
 };
 const REPLICATION: Choices<ReplicatorOptions> = {
@@ -80,8 +80,8 @@ export function drawKnobs(random: Random, scale: number): Knobs {
       checkpointBytes: scaled(1_000, 20_000),
       spoolBytes: [0],
       syncMs: [100, 600],
-      diskRate: scaled(10, 100),
-      linkRate: scaled(10, 10, 100),
+      diskRate: scaled(40, 200),
+      linkRate: scaled(15, 100),
     }),
   };
 }

@@ -4,7 +4,11 @@ import type { World } from './world.js';
 
 const LOOK_MS = 200;
 
-export function noteWork(world: World, work: 'load' | 'checkpoint' | 'spool' | 'transfer' | 'stop', from: number): void {
+export function noteWork(
+  world: World,
+  work: 'load' | 'checkpoint' | 'spool' | 'transfer' | 'stop',
+  from: number,
+): void {
   const { graceMs, idRetentionMs, leaseMs } = world.plan;
   if (world.loop.now - from > Math.max(graceMs, idRetentionMs, leaseMs)) world.noteTrial(`long ${work}`);
 }

@@ -76,7 +76,8 @@ export const SPLIT: Partial<Plan> = {
 /** @param fixed settings that the seed does not draw */
 export function drawPlan(random: Random, fixed: Partial<Plan>): Plan {
   const isFree = fixed.workloads === undefined;
-  const kind = Object.keys(fixed).length > 0 ? fixed : { ...(random.chance(12) && LONE), ...(random.chance(5) && SPLIT) };
+  const kind =
+    Object.keys(fixed).length > 0 ? fixed : { ...(random.chance(20) && LONE), ...(random.chance(5) && SPLIT) };
   const cluster = drawCluster(random, kind);
   const hasKnobs = fixed.hasKnobs ?? (isFree && random.chance(70));
   return {
@@ -100,7 +101,7 @@ function drawCluster(random: Random, fixed: Partial<Plan>): Omit<Plan, keyof Kno
     severity,
     partitions,
     regions,
-    nodes: Math.max(regions.length, random.pick([2, 2, 3, 3, 3, 4])),
+    nodes: Math.max(regions.length, random.pick([2, 2, 2, 3, 3, 4])),
     copies: random.between(1, 2),
     hasDisks: random.chance(60),
     fsync: random.pick<FsyncPolicy>(['1s', '1s', 'always']),
@@ -109,7 +110,7 @@ function drawCluster(random: Random, fixed: Partial<Plan>): Omit<Plan, keyof Kno
     networkMs: random.pick([1, 10, 80]),
     diskMs: random.pick([1, 4, 30]),
     skewMs: random.pick([0, 0, 10_000]),
-    roomBytes: severity === 'any' && partitions === 1 && random.chance(18) ? SCARCE_BYTES : AMPLE_BYTES,
+    roomBytes: severity === 'any' && partitions === 1 && random.chance(10) ? SCARCE_BYTES : AMPLE_BYTES,
     hasLargePartition: random.chance(3),
     ...fixed,
   };

@@ -241,7 +241,7 @@ export class World implements Environment {
       const node: object = await startSuccessor(
         await closeForRejoin(evicted),
         this.#optionsOf(name, false, process.layout),
- this.#timing,
+        this.#timing,
       );
       process.isEnding = process.isReady = false;
       await this.#serve(process, node as InternalNode);
@@ -307,7 +307,11 @@ export class World implements Environment {
   #mayFailToClose(name: string, since: number, isLast: boolean): boolean {
     const { incidents, plan } = this;
     if (plan.hasDisks) return incidents.since(since, 'disk').some(({ nodes }) => nodes.includes(name));
-    return isLast || this.faults.includes('full memory') || incidents.since(since, 'crash', 'cut', 'pause', 'memory').length > 0;
+    return (
+      isLast ||
+      this.faults.includes('full memory') ||
+      incidents.since(since, 'crash', 'cut', 'pause', 'memory').length > 0
+    );
   }
 
   #noteMap({ map }: Partitions): void {
@@ -348,7 +352,8 @@ export class World implements Environment {
   }
 
   #optionsOf(name: string, isUnnamed: boolean, partitions = this.plan.partitions): NodeOptions {
-    const { copies, failoverAfterMs, fsync, graceMs, hasDisks, idRetentionMs, options, regions, repairAfterMs } = this.plan;
+    const { copies, failoverAfterMs, fsync, graceMs, hasDisks, idRetentionMs, options, regions, repairAfterMs } =
+      this.plan;
     (this.loop.current as Process).layout = partitions;
     const write: NodeLog['info'] = (context, message) => {
       if (message !== 'dialling again') this.say(`${message} ${JSON.stringify(context)}`);
@@ -369,8 +374,8 @@ export class World implements Environment {
       maxMemory: this.#maxMemory,
       compress: false,
       graceMs,
- idRetentionMs,
- ...options,
+      idRetentionMs,
+      ...options,
       ended: ({ reason }) => reason === 'evicted' && this.#rejoin(this.loop.current),
       log: { debug: write, info: write, warn: write, error: write },
       ...(hasDisks && !isUnnamed && { data: folderOf(name), fsync }),

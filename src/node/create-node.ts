@@ -48,7 +48,11 @@ export async function createNode(options: NodeOptions = NO_OPTIONS): Promise<Mer
 }
 
 /** Starts the next incarnation of a closed node, and does not wait until it is ready. Errors: as `createNode`. */
-export async function startSuccessor(predecessor: Predecessor, options: NodeOptions, timing?: TestTiming): Promise<MerganserNode> {
+export async function startSuccessor(
+  predecessor: Predecessor,
+  options: NodeOptions,
+  timing?: TestTiming,
+): Promise<MerganserNode> {
   // The name may have come from files that were set aside.
   const node = await keepAlive(startNode(resolveOptions({ ...options, node: predecessor.name }), predecessor, timing));
   predecessor.data?.close();

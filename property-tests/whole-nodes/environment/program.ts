@@ -160,7 +160,15 @@ async function compile(bugs: Bugs): Promise<Module[]> {
   const result = await build({
     configFile: false,
     logLevel: 'error',
-    plugins: [{ name: 'edits', enforce: 'pre', transform, resolveId: { filter: { id: /--/ }, handler: resolveId }, load: { filter: { id: /--/ }, handler: (id) => variants.get(id) } }],
+    plugins: [
+      {
+        name: 'edits',
+        enforce: 'pre',
+        transform,
+        resolveId: { filter: { id: /--/ }, handler: resolveId },
+        load: { filter: { id: /--/ }, handler: (id) => variants.get(id) },
+      },
+    ],
     build: {
       ssr: true,
       write: false,

@@ -17,7 +17,10 @@ export const calls: Workload = async (world) => {
     attempts: new Attempts(world, name),
   }));
   const accounts = customers.map(({ account }) => account);
-  const levels: Durable[] = [plan.regions.length > 1 ? 1 : plan.nodes > 1 ? 'replica' : 0, ...(plan.hasDisks ? ['disk' as const] : [])];
+  const levels: Durable[] = [
+    plan.regions.length > 1 ? 1 : plan.nodes > 1 ? 'replica' : 0,
+    ...(plan.hasDisks ? ['disk' as const] : []),
+  ];
   const [first, second] = [new Switch(world, [0]), new Switch(world, random.chance(50) ? levels : [0, ...levels])];
   const switches = [first, second];
   [first.standby, second.standby] = [second, first];
@@ -47,7 +50,10 @@ export const calls: Workload = async (world) => {
     await renewConcurrently(world, first.name);
     await check();
     const { custody, calls: sent } = accounts[0]!;
-    await cashier.check((await custody.checkFinal()).map((id) => sent.get(id)!), mayArriveTwice);
+    await cashier.check(
+      (await custody.checkFinal()).map((id) => sent.get(id)!),
+      mayArriveTwice,
+    );
     await second.client.run(() => second.db.lease(second.name, random.pick([0, 200])));
     await check(second);
   };

@@ -220,7 +220,8 @@ export class Switch {
     };
     const { standby } = this;
     const [outcome] = await Promise.all([deliver(this), isRedelivered && standby.client.run(() => deliver(standby))]);
-    if (isRedelivered || this.#mayHaveMoved(period)) custody.writes.get(id)!.repeated = { ...period, until: world.loop.now };
+    if (isRedelivered || this.#mayHaveMoved(period))
+      custody.writes.get(id)!.repeated = { ...period, until: world.loop.now };
     if (isRedelivered) world.noteTrial('delivered again');
     else if (outcome !== 'unknown') period.until = world.loop.now;
     if (outcome === 'done' && this.#moves.some((at) => at >= period.from)) world.noteTrial('write in a move');
