@@ -110,7 +110,7 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
   'latest-renewal': {
     bug: 'of concurrent renewals of a lease, the latest wins instead of the longest',
     check: 'presence',
-    plan: { severity: 'handovers', partitions: 1, workloads: ['calls'] },
+    plan: { severity: 'handovers', partitions: 1, regions: ['eu'], nodes: 2, workloads: ['calls'] },
     edits: [
       ['store/shares/leases.ts', 'this.#registerOf(name).values()', '[this.#registerOf(name).get()].filter(Boolean)'],
     ],
@@ -136,7 +136,7 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
   'kept-share': {
     bug: 'an undone transaction does not restore the share of its client',
     check: 'gauge',
-    plan: { severity: 'handovers', partitions: 1, workloads: ['gauges'] },
+    plan: { severity: 'handovers', partitions: 1, regions: ['eu'], nodes: 2, workloads: ['gauges'] },
     edits: [
       ['node/service/shares.ts', 'share.guard.onRollback(', 'void ('],
       ['store/handles/gauge.ts', /[\w.]+\.onRollback\(/g, 'void ('],

@@ -24,7 +24,10 @@ it.each(names)('finds the bug %s', { timeout: 3_600_000 * SOAK }, async (name) =
   const { check: expected, plan } = NODE_BREAKS[name]!;
   program.bug = name;
   let check: string | undefined;
-  for (let seed = 1; seed <= MAX_SEEDS && check !== expected; seed++)
-    check = (await runNodeSeed(seed, newStatistics(), { lines: 0, plan, program }))?.check;
+  let seed = 0;
+  while (seed < MAX_SEEDS && check !== expected)
+    check = (await runNodeSeed(++seed, newStatistics(), { lines: 0, plan, program }))?.check;
   expect(check).toBe(expected);
+  program.bug = '';
+  expect(await runNodeSeed(seed, newStatistics(), { lines: 60, plan, program })).toBeUndefined();
 });

@@ -105,6 +105,18 @@ describe('with automatic failover', () => {
     }),
   );
 
+  it('two regions that restart empty during a cut still wait for a majority', () =>
+    play(THREE, async (world) => {
+      world.network.cuts.add([['us-1', 'eu-2'], ['ap-3']]);
+      for (const name of ['us-1', 'eu-2']) {
+        world.kill(world.processes.get(name)!, /* losesPower */ false);
+        world.start(name);
+      }
+      await world.loop.pass(15_000);
+      world.network.cuts.add([['us-1'], ['eu-2']]);
+      expect(await incr(world, 'us-1')).not.toBeTypeOf('number');
+    }));
+
   it('an operator lets a minority serve', () =>
     play(THREE, async (world) => {
       await failOver(world, 'eu-2', 'eu', /* force */ false);

@@ -27,16 +27,6 @@ describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
     expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, plan, trials })).toBeUndefined();
   });
 
-  it.each(seeds(extent(2, 50)))('finds no fault if regions restart empty during a cut, with seed %i', async (seed) => {
-    const plan = {
-      ...AIMED_PLANS['crash with automatic failover'],
-      severity: 'any',
-      hasDisks: false,
-      faults: ['halves', 'one left'],
-    } as const;
-    expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, plan, trials })).toBeUndefined();
-  });
-
   it.each(TRIALS)('has put each promise to the test, in these seeds or further ones: %s', async (trial) => {
     const worlds = { ...WORLDS, program, plan: AIMED_PLANS[trial] ?? {}, trials };
     for (let seed = 1_001; seed <= 1_000 + MAX_SEEDS && !trials.has(trial); seed++)

@@ -21,6 +21,8 @@ const SOURCES = fileURLToPath(new URL('../../../src/', import.meta.url));
 const STATE = /^(export )?(let |const [a-z]|const .* = (new (Map|Set)\b.*\(\)|\[\]);)|^ +static [#\w ]+[:=]/m;
 /** Their variables are scratch buffers, which no step leaves in use. */
 const PURE_LAYERS = /^(base\/(?!long-work)|crdt|store|sync|protocol)/;
+/** The last one fills the others while it loads. A bug can edit a type, so with bugs each process has its own. */
+const REGISTRIES = ['crdt/registry.ts', 'store/data-type.ts', 'store/handle-source.ts'];
 
 interface Entries {
   'base/assert.js': typeof assertions;
@@ -78,6 +80,7 @@ export class Program {
 
   /** Imports a module into the running process. */
   import<Path extends keyof Entries>(path: Path): Entries[Path] {
+    if (path === 'node/create-node.js') this.#require('store/handle-source.js');
     return this.#require(path) as Entries[Path];
   }
 
@@ -152,6 +155,7 @@ function applyEdits(bugs: Bugs): Map<string, string> {
 async function compile(bugs: Bugs): Promise<Module[]> {
   const variants = applyEdits(bugs);
   const withState = new Set(Object.values(bugs).flatMap(({ edits }) => edits.map(([file]) => file)));
+  if (variants.size > 0) for (const path of REGISTRIES) withState.add(path);
   const resolveId = (id: string): string | undefined => (variants.has(id) ? id : undefined);
   const transform = (text: string, id: string): void => {
     const path = id.slice(SOURCES.length);
