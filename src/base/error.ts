@@ -164,8 +164,10 @@ export class MerganserError extends Error {
   readonly code: ErrorCode;
   /** For a client's write: true if its outcome is unknown. If false, the write was not done and can be repeated. */
   readonly mayBeDone: boolean;
+  /** What a write such as `take` has returned, if the node has executed it but not confirmed it. */
+  declare readonly result?: unknown;
 
-  constructor(code: ErrorCode, message: string, mayBeDone = false) {
+  constructor(code: ErrorCode, message: string, mayBeDone = false, result?: unknown) {
     // Double the depth of the stack trace for this error, so that it reaches the application's code. V8 records ten
     // calls by default, and a write passes through more than ten within the store. The browser build skips this.
     const limit: unknown = IN_PAGE ? undefined : Reflect.get(Error, 'stackTraceLimit');
@@ -174,6 +176,7 @@ export class MerganserError extends Error {
     if (!IN_PAGE && typeof limit === 'number') Reflect.set(Error, 'stackTraceLimit', limit);
     this.code = code;
     this.mayBeDone = mayBeDone;
+    if (IN_PAGE || result !== undefined) this.result = result;
   }
 
   /**
@@ -181,7 +184,7 @@ export class MerganserError extends Error {
    * in an event handler, or deeper than the calls that V8 records.
    */
   withNewStack(): MerganserError {
-    return new MerganserError(this.code, this.message, this.mayBeDone);
+    return new MerganserError(this.code, this.message, this.mayBeDone, this.result);
   }
 }
 

@@ -7,6 +7,7 @@
 import { MAX_TIMER_MS } from '../base/limits.js';
 import { ON_DISK, ON_REPLICA } from '../protocol/request.js';
 import { type Call, rejectAll } from './pending.js';
+import { Op } from '../protocol/methods.js';
 
 /** The shortest interval between two checks. */
 const MIN_CHECK_MS = 10;
@@ -53,6 +54,7 @@ export class CallTimeouts {
   #check(): void {
     const now = performance.now();
     const calls = this.#session.unanswered().filter(({ isCancelled }) => !isCancelled);
+    for (const call of calls) if (call.calledAt + call.timeout <= now && awaitsAmount(call)) call.calledAt = now;
     const overdue = calls.filter(({ calledAt, timeout }) => calledAt + timeout <= now);
     for (const call of overdue) if (this.#session.outlastsTimeout(call)) call.isKept = true;
     const isConnected = this.#session.isConnected();
@@ -67,6 +69,11 @@ export class CallTimeouts {
     this.#checkAt = Number.POSITIVE_INFINITY;
     for (const call of calls) if (!call.isCancelled) this.watch(call);
   }
+}
+
+/** A stalled node may still execute a take that it was sent. Giving up would then destroy the amount. */
+function awaitsAmount({ operation, sent, result }: Call): boolean {
+  return operation.code === Op.counter.take && sent && result === undefined;
 }
 
 /** Names the cause of a timeout, and whether the call may have had an effect. */

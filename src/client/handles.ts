@@ -51,7 +51,10 @@ import { refuseSecondOptions } from './second-options.js';
 import type { IdOption, WriteOutcome } from '../base/write-id.js';
 
 export class CounterHandle extends Handle {
-  /** Resolves with the value, and removes exactly that, as GETDEL does. Concurrent increments stay. */
+  /**
+   * Resolves with the value, and removes exactly that, as GETDEL does. Concurrent increments stay. Once sent, it times
+   * out only when the amount is known, which is then the `result` of the error.
+   */
   declare readonly take: (options?: WriteOptions) => Promise<number>;
 
   /** With an id, it counts once. */

@@ -2,7 +2,7 @@
  * The calls of a client that wait for an answer. A session has one table for its reads and one for its writes
  * (pending-writes.ts). Each table numbers its calls from 1.
  *
- * IN_PAGE is true in the browser build, which omits an optimisation to stay small.
+ * IN_PAGE is true in the browser build, which omits optimisations to stay small.
  *
  * Cost: one object and one promise per call.
  */
@@ -90,10 +90,12 @@ export function rejectAll(calls: readonly Call[], code: ErrorCode, message: (cal
   for (const [i, call] of calls.entries()) {
     if (call.isCancelled) continue;
     const text = message(call);
+    // The result of a write with an id only marks a duplicate.
+    const result = typeof call.once === 'string' ? undefined : call.result;
     // The third argument is `mayBeDone`: a node may have executed a write that was sent.
     const error = (): MerganserError =>
-      new MerganserError(code, text, call.kind === 'write' && (call.sent || call.isKept === true));
-    if (IN_PAGE || i < MAX_SEPARATE_ERRORS) call.reject(error);
+      new MerganserError(code, text, call.kind === 'write' && (call.sent || call.isKept === true), result);
+    if (IN_PAGE || i < MAX_SEPARATE_ERRORS || result !== undefined) call.reject(error);
     else {
       const rejection = shared.get(text) ?? Promise.reject(error());
       shared.set(text, rejection);
@@ -178,7 +180,8 @@ export class PendingCalls {
     if (call === undefined) return undefined;
     if (previous === undefined) this.#buckets[at] = call.next;
     else previous.next = call.next;
-    if (--this.#size < FEW_CALLS && this.#buckets.length > KEPT_BUCKETS) this.#resize(KEPT_BUCKETS);
+    this.#size--;
+    if (!IN_PAGE && this.#size < FEW_CALLS && this.#buckets.length > KEPT_BUCKETS) this.#resize(KEPT_BUCKETS);
     if (id === this.answered + 1) this.answered = id;
     return call;
   }

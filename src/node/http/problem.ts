@@ -67,14 +67,22 @@ export function problemEvent(code: ErrorCode, detail: string): string {
   return `event: problem\ndata: ${problemText(code, statusOf(code), detail)}\n`;
 }
 
-export function sendProblem(response: ServerResponse, code: ErrorCode, status: number, detail: string): void {
+/** @param resultJson the reply of a write that is done all the same */
+export function sendProblem(
+  response: ServerResponse,
+  code: ErrorCode,
+  status: number,
+  detail: string,
+  resultJson?: string,
+): void {
   // Report a transient error to an `EventSource` as an event in a 200 response. Browsers give up permanently after an
   // error status, but reconnect when a stream ends.
   if (status === 503 && response.req.headers.accept === EVENTS_TYPE) {
     response.writeHead(200, { 'content-type': EVENTS_TYPE, 'cache-control': 'no-store' });
     return void response.end(problemEvent(code, detail));
   }
-  const text = problemText(code, status, detail);
+  const plain = problemText(code, status, detail);
+  const text = resultJson === undefined ? plain : `{"result":${resultJson.trimEnd()},${plain.slice(1)}`;
   if (status === 503) response.setHeader('retry-after', RETRY_S);
   response.writeHead(status, {
     'content-type': 'application/problem+json',

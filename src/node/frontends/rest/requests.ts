@@ -384,9 +384,10 @@ export class DataRequests implements Frontend {
    * `waitForCopies` waits for the node's last write.
    */
   async #replyWhenDurable(exchange: Exchange, copies: Durability, reply: Reply): Promise<void> {
+    let body: Uint8Array | undefined;
     try {
       const { status, location, json } = reply;
-      const body = json === undefined ? undefined : joinBytes(finish(encodeJson(this.#host.connectionMemory, json)));
+      body = json === undefined ? undefined : joinBytes(finish(encodeJson(this.#host.connectionMemory, json)));
       // The length counts twice, because the result is held both as a value and as JSON during the wait.
       if (copies !== 0)
         await this.#waitWhileConnected(exchange, 2 * (body?.length ?? 0), (signal) =>
@@ -405,7 +406,9 @@ export class DataRequests implements Frontend {
       // The write has happened, so always report TIMEOUT. Any other code would imply that nothing was written, and many
       // clients automatically retry after a 503.
       const { message } = this.#host.service.internalErrors.report(error);
-      this.#retryOrFail(exchange, new MerganserError('TIMEOUT', `the write is done at this node, but ${message}`));
+      const detail = `the write is done at this node, but ${message}`;
+      if (exchange.response.headersSent) this.#retryOrFail(exchange, new MerganserError('TIMEOUT', detail));
+      else sendProblem(exchange.response, 'TIMEOUT', 504, detail, body && new TextDecoder().decode(body));
     }
   }
 }
