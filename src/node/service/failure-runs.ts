@@ -3,18 +3,27 @@
  * many writes in a row, so the write numbers are run-length encoded. Example: if the writes 4 to 9 were refused, the
  * run is `[4, 9, 'NOT_ALLOWED']`. The runs replicate with the session's record (result-window.ts), so that another node
  * can report the errors after a failover.
+ *
+ * Skipped duplicates are recorded in the same way, but never stop a client. Their oldest runs are dropped instead: if
+ * such an answer is lost, the client sees a plain success, as when two regions execute an id.
  */
+import { DUPLICATE } from '../../protocol/methods.js';
+
 export type FailureRun = readonly [from: number, to: number, code: string];
 
-/** A client with this many runs cannot write until it has acknowledged some. */
+/** A client with this many runs of refusals cannot write until it has acknowledged some. */
 const MAX_RUNS = 1024;
+/** The runs of duplicates that stay in memory, and in the record, which each batch rewrites. */
+const KEPT_DUPLICATES = 16_384;
+const STORED_DUPLICATES = 1000;
 
 export class FailureRuns {
   /** Sorted by write number, without overlaps. */
-  #runs: [from: number, to: number, code: string][];
+  #runs: [from: number, to: number, code: string][] = [];
+  #refusals = 0;
 
   constructor(runs: readonly FailureRun[] = []) {
-    this.#runs = runs.map(([from, to, code]) => [from, to, code]);
+    this.join(runs);
   }
 
   get isEmpty(): boolean {
@@ -22,12 +31,13 @@ export class FailureRuns {
   }
 
   get isFull(): boolean {
-    return this.#runs.length >= MAX_RUNS;
+    return this.#refusals >= MAX_RUNS;
   }
 
   /** Adds a refused write. Its number must be higher than all earlier ones. */
   add(number: number, code: string): void {
     this.#addRun(number, number, code);
+    if (this.#runs.length > 2 * KEPT_DUPLICATES) this.#runs = this.#withLastDuplicates(KEPT_DUPLICATES);
   }
 
   /**
@@ -38,6 +48,7 @@ export class FailureRuns {
     if (others.length === 0) return;
     const all = [...this.#runs, ...others].sort((a, b) => a[0] - b[0]);
     this.#runs = [];
+    this.#refusals = 0;
     for (const [from, to, code] of all) {
       const [, coveredUpTo = 0] = this.#runs.at(-1) ?? [];
       const firstNew = Math.max(from, coveredUpTo + 1);
@@ -47,7 +58,9 @@ export class FailureRuns {
 
   /** Removes the runs that end at or before `acked`, the last write whose answer the client has received. */
   forget(acked: number): void {
-    if (this.#runs.length > 0) this.#runs = this.#runs.filter(([, to]) => to > acked);
+    if (this.#runs.length === 0) return;
+    this.#runs = this.#runs.filter(([, to]) => to > acked);
+    this.#refusals = this.#runs.filter(([, , code]) => code !== DUPLICATE).length;
   }
 
   /** The error code of a write; undefined if it was not refused. */
@@ -55,15 +68,23 @@ export class FailureRuns {
     return this.#runs.find(([from, to]) => from <= number && number <= to)?.[2];
   }
 
-  /** A copy for storage. */
-  toRuns(): FailureRun[] {
-    return this.#runs.map(([from, to, code]) => [from, to, code]);
+  /** A copy, by default for storage. */
+  toRuns(maxDuplicates: number = STORED_DUPLICATES): FailureRun[] {
+    return this.#withLastDuplicates(maxDuplicates).map(([from, to, code]) => [from, to, code]);
+  }
+
+  #withLastDuplicates(count: number): [from: number, to: number, code: string][] {
+    let excess = this.#runs.length - this.#refusals - count;
+    return excess <= 0 ? this.#runs : this.#runs.filter(([, , code]) => code !== DUPLICATE || excess-- <= 0);
   }
 
   /** Appends a run, or extends the last run if the new one follows it directly and has the same code. */
   #addRun(from: number, to: number, code: string): void {
     const last = this.#runs.at(-1);
     if (last !== undefined && last[1] === from - 1 && last[2] === code) last[1] = to;
-    else this.#runs.push([from, to, code]);
+    else {
+      this.#runs.push([from, to, code]);
+      if (code !== DUPLICATE) this.#refusals++;
+    }
   }
 }

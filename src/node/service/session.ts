@@ -349,7 +349,7 @@ export class ClientSession {
 
   /** Failed writes whose errors the client may not have received. */
   unacknowledgedFailures(): FailedRun[] {
-    return this.failures.toRuns().map(([from, to, code]) => ({ from, to, code, message: describeCode(code) }));
+    return this.failures.toRuns(Infinity).map(([from, to, code]) => ({ from, to, code, message: describeCode(code) }));
   }
 
   /** Changes the session's share of a key, or sets its sum of a counter. Errors: those of the type. */
