@@ -16,6 +16,7 @@ import type { Replica } from '../replica.js';
 import type { CellWriter } from '../writes/cell-writer.js';
 import { MAX_MEMBERS } from '../../base/limits.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
+import type { Actor } from '../../base/actor.js';
 
 const DECLARATION = '\u0000evicted nodes that are off';
 export const EVICTION_RECORDS = '\u0000evicted nodes';
@@ -24,7 +25,12 @@ const RECORD_MS = 200;
 export type EvictedState = 'alone' | 'accompanied' | 'off';
 /** A hybrid timestamp, and the incarnation of each node. */
 type Declaration = readonly [time: number, nodes: readonly (readonly [string, number])[]];
-type EvictionRecord = readonly [node: string, incarnation: number, hadCompany: boolean];
+type StoredRecord = readonly [node: string, incarnation: number, hadCompany: boolean];
+
+interface EvictionRecord extends Actor {
+  /** Whether another evicted node may have run at the same time. */
+  readonly hadCompany: boolean;
+}
 
 export class EvictedNodes {
   /** Set for the copy of a partition. `isGone` tells whether an evicted copy has certainly ended. */
@@ -56,7 +62,7 @@ export class EvictedNodes {
   /** Whether this node was evicted with others that are still away. Only they may know what its last process has spent. */
   get awaitsOwnCompany(): boolean {
     return (
-      this.#records.some(([node, , hadCompany]) => hadCompany && node === this.#replica.node) && this.#isCompanyAway
+      this.#records.some(({ node, hadCompany }) => hadCompany && node === this.#replica.node) && this.#isCompanyAway
     );
   }
 
@@ -74,14 +80,14 @@ export class EvictedNodes {
     this.#recordedAt = now;
     const [before, suspects] = [this.#records, this.suspects];
     const isCompanyAway = this.#isCompanyAway;
-    const kept = before.filter((record) => this.#isAway(record) || (record[2] && isCompanyAway));
+    const kept = before.filter((record) => this.#isAway(record) || (record.hadCompany && isCompanyAway));
     const lacksRecord = (one: EvictedNode): boolean =>
       suspects.length > 1 ? !this.#hadCompany(one) : !before.some((record) => isRecordOf(record, one));
     const added = suspects
       .filter((one) => !one.temporary && lacksRecord(one))
-      .map(({ node, incarnation }): EvictionRecord => [node, incarnation, suspects.length > 1]);
+      .map(({ node, incarnation }): EvictionRecord => ({ node, incarnation, hadCompany: suspects.length > 1 }));
     if (added.length > 0 || kept.length < before.length)
-      this.#write(EVICTION_RECORDS, clock.next(), [...kept, ...added].slice(-2 * MAX_MEMBERS));
+      this.#write(EVICTION_RECORDS, clock.next(), [...kept, ...added].slice(-2 * MAX_MEMBERS).map(encodeRecord));
   }
 
   /** The hybrid timestamp of the last declaration; 0 if there is none. */
@@ -107,24 +113,24 @@ export class EvictedNodes {
   get #evicted(): readonly EvictedNode[] {
     const { cluster } = this.#replica;
     const forgotten = new Map<string, EvictedNode>();
-    for (const [node, incarnation] of this.#records)
+    for (const { node, incarnation } of this.#records)
       if (cluster.incarnationOf(node) === undefined) forgotten.set(node, { node, incarnation, temporary: false });
     return forgotten.size === 0 ? cluster.evicted() : [...cluster.evicted(), ...forgotten.values()];
   }
 
   get #isCompanyAway(): boolean {
-    const away = this.#records.filter((record) => record[2] && this.#isAway(record));
+    const away = this.#records.filter((record) => record.hadCompany && this.#isAway(record));
     const off = away.length === 0 ? [] : this.#namesOff;
-    return away.some(([node]) => !off.includes(node));
+    return away.some(({ node }) => !off.includes(node));
   }
 
-  #isAway([node, incarnation]: EvictionRecord): boolean {
+  #isAway({ node, incarnation }: EvictionRecord): boolean {
     const hasReturned = (this.#replica.cluster.incarnationOf(node) ?? 0) > incarnation;
     return !hasReturned && this.host?.isGone({ node, incarnation, temporary: false }) !== true;
   }
 
   #hadCompany(one: EvictedNode): boolean {
-    return this.#records.some((record) => isRecordOf(record, one) && record[2]);
+    return this.#records.some((record) => isRecordOf(record, one) && record.hadCompany);
   }
 
   get #records(): readonly EvictionRecord[] {
@@ -133,8 +139,11 @@ export class EvictedNodes {
     let dots = 0;
     for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) dots += slots.dot(slot);
     if (dots !== this.#decoded.dots) {
-      const all = (values(slots, head) as unknown as EvictionRecord[][]).flat();
-      this.#decoded = { dots, records: [...new Map(all.map((record) => [record.join(), record])).values()] };
+      const all = (values(slots, head) as unknown as StoredRecord[][]).flat();
+      this.#decoded = {
+        dots,
+        records: [...new Map(all.map((record) => [record.join(), record])).values()].map(decodeRecord),
+      };
     }
     return this.#decoded.records;
   }
@@ -151,7 +160,7 @@ export class EvictedNodes {
     return cells.head(cell);
   }
 
-  #write(key: string, time: number, content: Declaration | readonly EvictionRecord[]): void {
+  #write(key: string, time: number, content: Declaration | readonly StoredRecord[]): void {
     const { cells, self, slots } = this.#replica;
     const value = toStorable(content);
     const cell = this.#replica.findOrCreate(register.tag, cells.encode(key, NO_PARENT), NO_PARENT);
@@ -159,6 +168,14 @@ export class EvictedNodes {
   }
 }
 
-function isRecordOf([node, incarnation]: EvictionRecord, one: EvictedNode): boolean {
+function encodeRecord({ node, incarnation, hadCompany }: EvictionRecord): StoredRecord {
+  return [node, incarnation, hadCompany];
+}
+
+function decodeRecord([node, incarnation, hadCompany]: StoredRecord): EvictionRecord {
+  return { node, incarnation, hadCompany };
+}
+
+function isRecordOf({ node, incarnation }: EvictionRecord, one: EvictedNode): boolean {
   return node === one.node && incarnation === one.incarnation;
 }

@@ -47,6 +47,7 @@ import type { Replica } from '../replica.js';
 import {
   isAppliedFor,
   isFree,
+  isHeldBy,
   isOwnedBy,
   NO_HOLDER,
   type Ownership,
@@ -66,6 +67,7 @@ import {
 import { ensureBackedUp, lostUsesSince } from './doubt.js';
 import { type Bounds, initialRights, rightsInParts, type Side } from '../../crdt/bounded/escrow.js';
 import type { EvictedNodes } from './evicted-nodes.js';
+import { assert } from '../../base/assert.js';
 
 const CHECK_MS = 50;
 
@@ -290,7 +292,13 @@ export class InitialRights {
   }
 
   #writeIfChanged(current: readonly Ownership[], next: readonly Ownership[]): void {
-    if (next.some((part, i) => part !== current[i])) this.#write(next);
+    if (next.every((part, i) => part === current[i])) return;
+    for (const [i, part] of next.entries())
+      assert(
+        part === current[i] || isAppliedFor(part) || isHeldBy(current[i] as Ownership, this.#self),
+        'only its holder passes a part on',
+      );
+    this.#write(next);
   }
 
   #write(next: readonly Ownership[]): void {

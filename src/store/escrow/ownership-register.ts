@@ -20,6 +20,7 @@ import type { CellWriter } from '../writes/cell-writer.js';
 import { NO_CELL, NO_PARENT } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 import { areReservesIntact } from './doubt.js';
+import { assert } from '../../base/assert.js';
 
 /** The name of the register. */
 export const INITIAL_RIGHTS = '\u0000rights of new bounded counters';
@@ -108,6 +109,7 @@ export function hasLostNoReserve(replica: Replica, { node, incarnation }: Actor)
 
 /** Replaces the content of the register by the states of all parts, in order. */
 export function writeOwnerships(replica: Replica, writer: CellWriter, states: readonly Ownership[]): void {
+  assert(states.length === PARTS, 'each part has one state');
   // Group the parts by state: parts with the same state share one entry.
   const entriesByState = new Map<string, Entry>();
   states.map(encodeState).forEach((stored, i) => {
@@ -155,6 +157,7 @@ function entriesIn(value: unknown): Entry[] {
 }
 
 function encodeState({ version, appliedAt, usesReserve, crashedAt, node, incarnation }: Ownership): StoredState {
+  assert(!usesReserve || crashedAt === undefined, 'no reserve is used while an earlier one is in doubt');
   return [version, appliedAt ?? NO_TIME, usesReserve ? USES_RESERVE : (crashedAt ?? NO_TIME), node, incarnation];
 }
 

@@ -38,6 +38,7 @@ import {
   passOn,
 } from './ownership-register.js';
 import type { EvictedNodes } from './evicted-nodes.js';
+import { assert } from '../../base/assert.js';
 
 /** For this long after an owner's crash, clients are expected to recreate the counters that were lost with it. */
 export const RECENT_CRASH_MS = 600_000;
@@ -109,6 +110,7 @@ function decideApplication(part: Ownership, check: PartCheck): Ownership {
 
 /** The state with the holder as the owner. The owner uses reserves, unless a recent crash forbids that. */
 function stateAsOwner(part: Ownership, check: PartCheck): Ownership {
+  assert(isHeldBy(part, check.self), 'only its holder becomes the owner of a part');
   const owned = { ...part, version: part.version + 1, appliedAt: undefined };
   if (hasRecentCrash(part, check)) return { ...owned, usesReserve: false };
   return { ...owned, usesReserve: true, crashedAt: undefined };

@@ -30,6 +30,7 @@ import type { InitialRights } from './initial-rights.js';
 import type { Replica } from '../replica.js';
 import { unusedRights } from './rights-policy.js';
 import { lostUsesOf } from './doubt.js';
+import { assert } from '../../base/assert.js';
 
 export class RowChange {
   readonly #replica: Replica;
@@ -107,6 +108,7 @@ export class RowChange {
   /** Takes over the unspent rights of ended actors, and from those in `recovered` also the lost ones. */
   takeOver(actors: readonly number[], recovered: readonly number[] = []): void {
     const { self, slots } = this.#replica;
+    assert(!actors.includes(self) && new Set(actors).size === actors.length, 'no right is taken over twice');
     for (const side of this.sides) {
       if (isInherited(slots, this.head, self)) this.#loseOverdrafts(side, self, this.unused(side));
       for (const actor of actors) {
@@ -163,7 +165,9 @@ export class RowChange {
   /** Takes the parts of the counter's initial rights that this node owns and that no node has taken yet. */
   takeParts(initialRights: InitialRights): void {
     const key = this.#replica.cells.name(this.#cell);
-    const parts = initialRights.partsToTake(key, takenParts(this.#replica.slots, this.head));
+    const taken = takenParts(this.#replica.slots, this.head);
+    const parts = initialRights.partsToTake(key, taken);
+    assert((parts & (taken | this.#row.parts)) === NO_PARTS, 'a part is taken once per counter');
     if (parts === NO_PARTS) return;
     this.#row = escrow.withParts(this.#row, parts);
     for (const side of SIDES) {
@@ -183,6 +187,7 @@ export class RowChange {
 
   /** Transfers rights to another actor. */
   give(side: Side, to: number, n: number): void {
+    assert(n >= 0 && n <= this.unused(side), 'a node gives only rights that it has not spent');
     this.#row = escrow.withGift(this.#row, side, to, n, this.#rights[side]);
     this.#rights[side] -= n;
   }

@@ -14,6 +14,7 @@ import { hashOf } from './id-hash.js';
 import type { IdRecord, RecordQueue, Records } from './records.js';
 import type { TakeBack } from './take-back.js';
 import type { Takes } from './takes.js';
+import { assert } from '../../base/assert.js';
 
 const RECORDS_PER_STEP = 200;
 /** A duplicate waits this long for rights, to be taken back as a whole. Then only its bounded counters go on waiting. */
@@ -85,17 +86,19 @@ export class Corrections {
 
   #reverse(record: IdRecord, leavesDebt: boolean): void {
     const { records, takeBack } = this.#parts;
+    assert(['receipt', 'repetition', 'debt'].includes(record.queue.kind), 'only effects are taken back');
     const [effects] = records.contentOf<[Effect[]]>(record);
     const ofBounded = effects.filter(([kind]) => kind === EffectKind.bounded);
     if (leavesDebt && ofBounded.length > 0) records.write('debt', '', ofBounded);
     else for (const effect of ofBounded.toReversed()) takeBack.reverse(effect, record.actor);
-    for (const effect of effects) if (effect[0] !== EffectKind.bounded) takeBack.reverse(effect, record.actor);
+    for (const effect of effects.filter(([kind]) => kind !== EffectKind.bounded))
+      takeBack.reverse(effect, record.actor);
   }
 
   #subtractSurplus(take: IdRecord): void {
-    const { records, takes, takeBack } = this.#parts;
+    const { takes, takeBack } = this.#parts;
     const { surplus, settled } = takes.surplusOf(take);
     takeBack.subtractTaken(settled.key, settled.field, settled.until, BigInt(surplus) * FIXED_ONE);
-    records.write('take', take.subject, settled);
+    takes.write('take', settled);
   }
 }

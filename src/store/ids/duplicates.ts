@@ -10,6 +10,7 @@ import { HASH_LENGTH } from './id-hash.js';
 import { includesWrite, originalsOf, SESSION_PREFIX } from './originals.js';
 import { type IdRecord, RECORD_PREFIX, type Records } from './records.js';
 import type { Takes } from './takes.js';
+import { assert } from '../../base/assert.js';
 
 type Repetition = readonly [effects: readonly Effect[], session: string, write: number];
 
@@ -93,13 +94,13 @@ export class Duplicates {
     if (content === undefined) return this.#forget(record);
     const { subject, queue } = record;
     if (queue.kind === 'repetition') this.#noteRepetition(record, content as Repetition);
-    if (queue.kind === 'page') this.#notePage(content[0] as string);
+    if (queue.kind === 'page') this.#notePage(content as [string]);
     else if (queue.kind === 'originals') this.#changedSessions.add(subject);
     else if (queue.kind === 'debt' || queue.kind === 'take') this.#suspects.add(record);
     else this.#suspect(this.#records.about(queue.kind === 'conversion' ? 'take' : queue.kind, subject));
   };
 
-  #notePage(hashes: string): void {
+  #notePage([hashes]: readonly [string]): void {
     if (!this.#records.hasAny('receipt')) return;
     for (let i = 0; i < hashes.length; i += HASH_LENGTH)
       this.#suspect(this.#records.about('receipt', hashes.slice(i, i + HASH_LENGTH)));
@@ -139,6 +140,7 @@ export class Duplicates {
 }
 
 function isEarlier(a: IdRecord, b: IdRecord): boolean {
+  assert(a === b || a.name !== b.name, 'the executions of a write are totally ordered');
   return a.time === b.time ? a.name < b.name : a.time < b.time;
 }
 

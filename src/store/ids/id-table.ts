@@ -6,6 +6,7 @@
  * Cost: 21 to 36 bytes per id.
  */
 import { HASH_LENGTH } from './id-hash.js';
+import { assert } from '../../base/assert.js';
 
 const SHARDS = 128;
 /** Three words of the hash, and the number of the page; 0 marks a free entry. */
@@ -56,7 +57,9 @@ export class IdTable {
   }
 
   removePage(page: number): void {
-    this.#size -= this.#pages.get(page) ?? 0;
+    const size = this.#pages.get(page);
+    assert(size !== undefined, 'a page is removed once');
+    this.#size -= size;
     this.#pages.delete(page);
     if (this.#pages.size === 0) this.#shards = [];
     const shard = this.#shards[this.#nextToShrink++ % SHARDS];
@@ -93,6 +96,7 @@ function homeOf(entries: Int32Array, word: number): number {
 
 function insert(shard: Shard, a: number, b: number, c: number, page: number): void {
   const { entries } = shard;
+  assert((shard.used + 1) * WORDS < entries.length, 'a free entry ends each probe');
   let at = homeOf(entries, c);
   while (entries[at + PAGE] !== 0) at = (at + WORDS) % entries.length;
   entries[at] = a;

@@ -17,7 +17,7 @@ export interface Originals {
 }
 
 export function originalsOf(access: Access, records: Records, session: string): Originals[] {
-  const kept = records.about('originals', session).map((record) => records.contentOf<[Originals]>(record)[0]);
+  const kept = records.about('originals', session).flatMap((record) => records.contentOf<[Originals]>(record));
   return [...kept, ...new Register<Originals>(access, `\u0000${SESSION_PREFIX}${session}`).values()];
 }
 

@@ -7,6 +7,7 @@ import type { Replica } from '../replica.js';
 import { answersFor } from './corrections.js';
 import type { Duplicates } from './duplicates.js';
 import type { IdRecord, RecordQueue, Records } from './records.js';
+import { assert } from '../../base/assert.js';
 
 /** The ids in a page, and the records that leave one queue at a time. */
 const BATCH = 256;
@@ -89,6 +90,10 @@ export class RecordCleanup {
   }
 
   #shrink(receipts: readonly IdRecord[]): number {
+    for (const receipt of receipts) {
+      assert(receipt.queue.node === this.#replica.node, 'only its own node shrinks a receipt');
+      assert(!receipt.queue.due.has(receipt), 'a duplicate never enters a page');
+    }
     this.#records.write('page', '', receipts.map(({ subject }) => subject).join(''));
     return this.#remove(receipts);
   }

@@ -23,6 +23,7 @@ import { LIVE } from '../cells/cells.js';
 import { Register } from '../handles/register.js';
 import { HASH_LENGTH, hashOf } from './id-hash.js';
 import { IdTable } from './id-table.js';
+import { assert } from '../../base/assert.js';
 
 /** Their positions are stored. */
 const KINDS = ['receipt', 'repetition', 'debt', 'page', 'originals', 'take', 'conversion'] as const;
@@ -78,7 +79,8 @@ export class RecordQueue {
   }
 
   delete(record: IdRecord): void {
-    this.#records.delete(record);
+    const wasQueued = this.#records.delete(record);
+    assert(wasQueued, 'each indexed record is in its queue');
     this.due.delete(record);
   }
 
@@ -131,7 +133,9 @@ export class Records {
     const time = Math.floor(Math.max(clock.wall, expiryIndex.clock.now()));
     this.#namePrefix ??= `\u0000${RECORD_PREFIX}${toBase64url(utf8(hashOf(node, incarnation, time))).slice(0, 10)}`;
     const stored: Stored = [KINDS.indexOf(kind), node, incarnation, time, subject, ...content];
-    new Register(this.#access, this.#namePrefix + vv.get(self).toString(36)).set(stored);
+    const register = new Register(this.#access, this.#namePrefix + vv.get(self).toString(36));
+    if (this.#access.replica.verifies) assert(register.get() === undefined, 'a record is written once');
+    register.set(stored);
     this.writes++;
   }
 

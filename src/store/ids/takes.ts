@@ -18,12 +18,26 @@ import type { Access } from '../access.js';
 import { NO_CELL } from '../cells/cells.js';
 import { expiryTime } from '../expiry/key-expiry.js';
 import type { IdRecord, Records } from './records.js';
+import { assert } from '../../base/assert.js';
 
 /** An actor's cumulative sum at a dot. */
-type Position = readonly [dot: number, sum: number];
+interface Position {
+  readonly dot: number;
+  readonly sum: number;
+}
 
-/** The increments of one actor that were removed from the counter, and how much of its surplus is subtracted. */
-type Part = readonly [actor: string, from: Position, to: Position, subtracted: number];
+/** The increments of one actor that were removed from the counter. */
+interface Part {
+  readonly actor: string;
+  readonly from: Position;
+  readonly to: Position;
+  /** How much of its surplus is subtracted. */
+  readonly subtracted: number;
+}
+
+type StoredPosition = readonly [dot: number, sum: number];
+type StoredPart = readonly [actor: string, from: StoredPosition, to: StoredPosition, subtracted: number];
+type StoredRemoval = Omit<Removal, 'parts'> & { readonly parts: readonly StoredPart[] };
 
 /** The content of a take or a conversion. */
 export interface Removal {
@@ -51,6 +65,7 @@ export class Takes {
   /** Call it before the removal, with the index of the records up to date. */
   note(kind: 'take' | 'conversion', key: string, field: string | null): void {
     const [access, records] = [this.#access, this.#records];
+    assert(!records.isStale, 'a removal sees all earlier records');
     const hasReceipts = records.hasAny('receipt') || records.hasAny('repetition');
     if (!hasReceipts && access.replica.cluster.otherRuns().length === 0) return;
     const type = access.typeOf(key);
@@ -60,20 +75,18 @@ export class Takes {
     for (const earlier of kind === 'take' ? records.about(kind, subjectOf(key, field)) : []) {
       const { surplus, settled } = this.surplusOf(earlier);
       owed += surplus;
-      for (const [actor, from, to] of settled.parts)
-        if (!parts.some(([other]) => other === actor)) parts.push([actor, from, to, 0]);
+      for (const part of settled.parts)
+        if (!parts.some(({ actor }) => actor === part.actor)) parts.push({ ...part, subtracted: 0 });
       records.delete(earlier);
     }
     if (!hasReceipts && parts.length === 0) return;
     const until = expiryTime(access, type, key);
-    records.write(kind, subjectOf(key, field), {
-      key,
-      field,
-      until: until === NEVER ? null : until,
-      parts,
-      owed,
-      seen: this.#seen(),
-    });
+    this.write(kind, { key, field, until: until === NEVER ? null : until, parts, owed, seen: this.#seen() });
+  }
+
+  write(kind: 'take' | 'conversion', removal: Removal): void {
+    const stored: StoredRemoval = { ...removal, parts: removal.parts.map(encodePart) };
+    this.#records.write(kind, subjectOf(removal.key, removal.field), stored);
   }
 
   /** A take or conversion of the number that has seen the actor's write. */
@@ -103,25 +116,32 @@ export class Takes {
 
   /** The amount to subtract now, and the content of the take after that. */
   surplusOf(record: IdRecord): { readonly surplus: number; readonly settled: Removal } {
-    const [take] = this.#records.contentOf<[Removal]>(record);
+    assert(record.queue.kind === 'take', 'only a take has a surplus');
+    const take = this.#removalIn(record);
     const copied = this.#read('conversion', record.subject).flatMap(({ parts }) => parts);
     const head = copied.length === 0 ? NO_SLOT : this.#headOf(register.tag, take.key, take.field);
     const shown = countedParts(this.#access.replica.slots, head);
     let surplus = take.owed;
     const parts = take.parts.map((part): Part => {
-      const [actor, from, taken, subtracted] = part;
-      const [, dot, sum] = shown.get(actor) ?? [];
-      const [, start, end] = copied.find(([one, a, b]) => one === actor && b[0] === dot && b[1] - a[1] === sum) ?? [];
-      if (start === undefined || end === undefined) return part;
-      const twice = taken[0] > start[0] ? (taken[0] < end[0] ? taken : end)[1] - start[1] : 0;
-      surplus += twice - subtracted;
-      return [actor, from, taken, twice];
+      const [, dot, sum] = shown.get(part.actor) ?? [];
+      const copy = copied.find(
+        ({ actor, from, to }) => actor === part.actor && to.dot === dot && to.sum - from.sum === sum,
+      );
+      if (copy === undefined) return part;
+      const twice = takenOf(copy, part.to);
+      surplus += twice - part.subtracted;
+      return { ...part, subtracted: twice };
     });
     return { surplus, settled: { ...take, parts, owed: 0 } };
   }
 
   #read(kind: 'take' | 'conversion', subject: string): Removal[] {
-    return this.#records.about(kind, subject).map((record) => this.#records.contentOf<[Removal]>(record)[0]);
+    return this.#records.about(kind, subject).map((record) => this.#removalIn(record));
+  }
+
+  #removalIn(record: IdRecord): Removal {
+    const [stored] = this.#records.contentOf<[StoredRemoval]>(record);
+    return { ...stored, parts: stored.parts.map(decodePart) };
   }
 
   /** Also finds a tombstone, and a cell that one of another type hides. */
@@ -135,12 +155,28 @@ export class Takes {
 
   #partsOf(head: number): Part[] {
     const { slots } = this.#access.replica;
-    const positionOf = (slot: number): Position => (slot === NO_SLOT ? [0, 0] : [slots.dot(slot), slots.value(slot)]);
+    const positionOf = (slot: number): Position =>
+      slot === NO_SLOT ? { dot: 0, sum: 0 } : { dot: slots.dot(slot), sum: slots.value(slot) };
     return actorsInOrder(slots, head).map((actor) => {
       const [base, sum] = [slots.find(head, baseKindOf(actor)), slots.find(head, actor)];
-      return [this.#nameOf(actor), positionOf(base), positionOf(sum), 0];
+      return { actor: this.#nameOf(actor), from: positionOf(base), to: positionOf(sum), subtracted: 0 };
     });
   }
+}
+
+/** The amount of a copied part that takes up to this position have got too. */
+function takenOf({ from, to }: Part, taken: Position): number {
+  if (taken.dot <= from.dot) return 0;
+  return (taken.dot < to.dot ? taken : to).sum - from.sum;
+}
+
+function encodePart({ actor, from, to, subtracted }: Part): StoredPart {
+  return [actor, [from.dot, from.sum], [to.dot, to.sum], subtracted];
+}
+
+function decodePart([actor, from, to, subtracted]: StoredPart): Part {
+  const positionOf = ([dot, sum]: StoredPosition): Position => ({ dot, sum });
+  return { actor, from: positionOf(from), to: positionOf(to), subtracted };
 }
 
 function subjectOf(key: string, field: string | null): string {

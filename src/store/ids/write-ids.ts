@@ -22,6 +22,7 @@ import { RECORD_PREFIX, Records } from './records.js';
 import { TakeBack } from './take-back.js';
 import { Takes, type Removal } from './takes.js';
 import { startOrEvict } from '../cluster-view.js';
+import { assert } from '../../base/assert.js';
 
 const SWEEP_MS = 200;
 const FEATURE = 'a write with an id';
@@ -196,9 +197,9 @@ export class WriteIds {
     for (const queue of this.#records.queues.values()) {
       const [debt] = queue.kind === 'debt' ? queue.due : [];
       if (debt === undefined) continue;
-      const key = JSON.stringify(this.#records.contentOf<[Effect[]]>(debt)[0][0]?.[1]);
+      const [key] = this.keysOfRecord(debt.name);
       problems.push(
-        `${queue.size} duplicates at ${queue.node} still count in bounded counters, such as ${key}: they are taken back once the counters have room for that`,
+        `${queue.size} duplicates at ${queue.node} still count in bounded counters, such as ${JSON.stringify(key)}: they are taken back once the counters have room for that`,
       );
     }
     return problems;
@@ -215,6 +216,7 @@ export class WriteIds {
     effects: Effects = new Effects(this.#access.replica),
   ): void {
     const access = this.#access;
+    assert(access.effects === undefined, 'an effect belongs to one receipt');
     access.guard.atomically(() => {
       access.effects = effects;
       try {
