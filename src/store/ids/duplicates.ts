@@ -93,6 +93,7 @@ export class Duplicates {
   readonly #noteRecord = (record: IdRecord, content?: readonly unknown[]): void => {
     if (content === undefined) return this.#forget(record);
     const { subject, queue } = record;
+    if (queue.kind === 'clock') return;
     if (queue.kind === 'repetition') this.#noteRepetition(record, content as Repetition);
     if (queue.kind === 'page') this.#notePage(content as [string]);
     else if (queue.kind === 'originals') this.#changedSessions.add(subject);

@@ -8,6 +8,7 @@ import { answersFor } from './corrections.js';
 import type { Duplicates } from './duplicates.js';
 import type { IdRecord, RecordQueue, Records } from './records.js';
 import { assert } from '../../base/assert.js';
+import { QueueClocks } from './queue-clocks.js';
 
 /** The ids in a page, and the records that leave one queue at a time. */
 const BATCH = 256;
@@ -32,6 +33,7 @@ export class RecordCleanup {
   readonly #records: Records;
   readonly #duplicates: Duplicates;
   readonly #limits: IdLimits;
+  readonly #clocks: QueueClocks;
   #writesAtLastRun = 0;
 
   constructor(replica: Replica, records: Records, duplicates: Duplicates, limits: IdLimits) {
@@ -39,6 +41,7 @@ export class RecordCleanup {
     this.#records = records;
     this.#duplicates = duplicates;
     this.#limits = limits;
+    this.#clocks = new QueueClocks(records);
   }
 
   get #now(): number {
@@ -46,25 +49,29 @@ export class RecordCleanup {
   }
 
   /** Returns whether another call should follow at once. */
-  run(): boolean {
+  run(monotonic: number): boolean {
     const stable = this.#replica.cluster.stable(this.#replica.vv);
     const batches = Math.min(MAX_BATCHES, 1 + Math.floor((this.#records.writes - this.#writesAtLastRun) / BATCH));
     this.#writesAtLastRun = this.#records.writes;
     let hasMore = true;
     for (let batch = 0; batch < batches && hasMore; batch++) {
       hasMore = false;
-      for (const queue of this.#records.queues.values()) if (this.#clean(queue, stable) === BATCH) hasMore = true;
+      for (const queue of this.#records.queues.values())
+        if (this.#clean(queue, stable, monotonic) === BATCH) hasMore = true;
       this.#duplicates.update();
     }
     return hasMore || this.#enforceBudget();
   }
 
   /** Returns the number of removed records. */
-  #clean(queue: RecordQueue, stable: VersionVector): number {
+  #clean(queue: RecordQueue, stable: VersionVector, monotonic: number): number {
     const { kind, node } = queue;
     const { retentionMs } = this.#limits;
     if (kind === 'debt' || !this.#replica.cluster.isSelfOrHeirOf(node)) return 0;
-    const now = this.#now;
+    if (kind === 'clock')
+      return this.#remove([...queue.oldestFirst()].filter(({ subject }) => !this.#records.queues.has(subject)));
+    const hasOwnClock = kind === 'page' ? !this.#isOwn(queue) : kind === 'receipt' && node !== this.#replica.node;
+    const now = Math.min(this.#now, hasOwnClock ? this.#clocks.advance(queue, monotonic, retentionMs) : Infinity);
     const isStable = ({ actor, dot }: IdRecord): boolean => stable.get(actor) >= dot;
     const isOld = ({ time }: IdRecord): boolean => time + retentionMs <= now;
     if (kind === 'page') return this.#remove(this.#oldest(queue, isOld));
@@ -77,6 +84,10 @@ export class RecordCleanup {
     const waitedMs = Math.abs(now - (receipts[0]?.time ?? now));
     const isDue = receipts.length === BATCH || waitedMs > Math.min(MAX_PAGE_WAIT_MS, retentionMs / 4);
     return isDue && answersFor(this.#replica, queue) ? this.#shrink(receipts) : 0;
+  }
+
+  #isOwn({ node, incarnation }: RecordQueue): boolean {
+    return node === this.#replica.node && incarnation === this.#replica.incarnation;
   }
 
   /** The oldest records that no correction needs, up to the first that is not ready. */
@@ -110,18 +121,16 @@ export class RecordCleanup {
     if (bytes <= budget) return false;
     const dropsPages = pageBytes > bytes / 2;
     const [longest] = [...queues.values()].filter(({ kind }) => kind !== 'page').sort((a, b) => b.size - a.size);
-    const isOwn = ({ node, incarnation }: RecordQueue): boolean =>
-      node === this.#replica.node && incarnation === this.#replica.incarnation;
     const [oldest] = [...queues.values()]
       .filter((queue) => queue.kind === (dropsPages ? 'page' : longest?.kind))
-      .filter((queue) => dropsPages || isOwn(queue) || bytes > OVERDRAFT * budget)
+      .filter((queue) => dropsPages || this.#isOwn(queue) || bytes > OVERDRAFT * budget)
       .map((queue) => this.#oldest(queue, () => true))
       .filter((records) => records.length > 0)
       .sort(([a], [b]) => (a as IdRecord).time - (b as IdRecord).time);
     if (oldest === undefined) return false;
     const { queue, time } = oldest[0] as IdRecord;
     this.forced = { at: this.#now, ageMs: Math.max(0, this.#now - time) };
-    if (queue.kind === 'receipt' && isOwn(queue)) this.#shrink(oldest);
+    if (queue.kind === 'receipt' && this.#isOwn(queue)) this.#shrink(oldest);
     else this.#remove(dropsPages ? oldest.slice(0, PAGES_PER_STEP) : oldest);
     return true;
   }

@@ -10,6 +10,7 @@
  *   originals    session       writes that a node has executed at their first sending (originals.ts)
  *   take         key, field    a number was collected (takes.ts)
  *   conversion   key, field    a counter became a register (takes.ts)
+ *   clock        queue         how far the ids of another process have aged (queue-clocks.ts)
  *
  * Format: [kind, node, incarnation, time, subject, …content].
  */
@@ -26,7 +27,7 @@ import { IdTable } from './id-table.js';
 import { assert } from '../../base/assert.js';
 
 /** Their positions are stored. */
-const KINDS = ['receipt', 'repetition', 'debt', 'page', 'originals', 'take', 'conversion'] as const;
+const KINDS = ['receipt', 'repetition', 'debt', 'page', 'originals', 'take', 'conversion', 'clock'] as const;
 export type RecordKind = (typeof KINDS)[number];
 type Stored = readonly [kind: number, node: string, incarnation: number, time: number, subject: string, ...unknown[]];
 const HEADER_FIELDS = 5;
@@ -56,6 +57,8 @@ export class RecordQueue {
   readonly kind: RecordKind;
   readonly node: string;
   readonly incarnation: number;
+  /** The time of the latest record that it has had. */
+  latestTime = 0;
   /** The records for which something must be taken back. */
   readonly due: Set<IdRecord> = new Set();
   #records = new Set<IdRecord>();
@@ -68,6 +71,10 @@ export class RecordQueue {
     this.incarnation = incarnation;
   }
 
+  get name(): string {
+    return queueName(this.kind, this.node, this.incarnation);
+  }
+
   get size(): number {
     return this.#records.size;
   }
@@ -75,6 +82,7 @@ export class RecordQueue {
   add(record: IdRecord): void {
     this.#isSorted &&= record.dot > this.#lastDot;
     this.#lastDot = Math.max(this.#lastDot, record.dot);
+    this.latestTime = Math.max(this.latestTime, record.time);
     this.#records.add(record);
   }
 
@@ -186,7 +194,7 @@ export class Records {
   #queueFor(kind: RecordKind, node: string, incarnation: number): RecordQueue {
     const last = this.#lastQueue;
     if (last?.kind === kind && last.node === node && last.incarnation === incarnation && last.size > 0) return last;
-    const name = `${kind} ${node}@${incarnation}`;
+    const name = queueName(kind, node, incarnation);
     this.#lastQueue = this.queues.get(name) ?? new RecordQueue(kind, node, incarnation);
     this.queues.set(name, this.#lastQueue);
     return this.#lastQueue;
@@ -194,9 +202,9 @@ export class Records {
 
   #remove(record: IdRecord): IdRecord {
     const { name, queue, subject, bytes, page } = record;
-    const { kind, node, incarnation } = queue;
+    const { kind } = queue;
     queue.delete(record);
-    if (queue.size === 0) this.queues.delete(`${kind} ${node}@${incarnation}`);
+    if (queue.size === 0) this.queues.delete(queue.name);
     this.#byName.delete(name);
     const others = this.about(kind, subject).filter((other) => other !== record);
     if (others.length === 0) this.#bySubject.get(kind)?.delete(subject);
@@ -207,6 +215,10 @@ export class Records {
     this.table.removePage(page);
     return record;
   }
+}
+
+function queueName(kind: RecordKind, node: string, incarnation: number): string {
+  return `${kind} ${node}@${incarnation}`;
 }
 
 function withRecord(records: readonly IdRecord[], record: IdRecord): IdRecord[] {

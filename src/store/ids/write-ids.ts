@@ -70,7 +70,7 @@ export class WriteIds {
   keysOfRecord(name: string): string[] {
     this.#duplicates.update();
     const record = this.#records.named(name);
-    if (record === undefined || ['page', 'originals'].includes(record.queue.kind)) return [];
+    if (record === undefined || ['page', 'originals', 'clock'].includes(record.queue.kind)) return [];
     const [content] = this.#records.contentOf<[Effect[] | Removal]>(record);
     return Array.isArray(content) ? content.map(([, key]) => key) : [content.key];
   }
@@ -178,7 +178,7 @@ export class WriteIds {
     // Half a frame could show a page without the removal of its receipts.
     if (overlay !== undefined || !(cluster.isServing() || cluster.isEnding())) return;
     this.#duplicates.hasNews = false;
-    const hasMore = this.#corrections.run(now) || this.#cleanup.run();
+    const hasMore = this.#corrections.run(now) || this.#access.guard.withoutMemoryCheck(() => this.#cleanup.run(now));
     this.#nextSweepAt = hasMore ? now : now + SWEEP_MS;
     if (hasMore) changes.requestStep();
   }
