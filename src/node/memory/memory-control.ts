@@ -26,6 +26,7 @@ import { Spill } from './spill.js';
 import { reservedBytes, WorkingSet } from './working-set.js';
 import { Spools } from './spools.js';
 import { TotalsRoom } from './totals-room.js';
+import { IdRoom } from './id-room.js';
 
 /** `#releaseCopiesIfDue` can force a garbage collection, so it then pauses this many times as long. */
 const COPIES_PAUSE_FACTOR = 20;
@@ -64,6 +65,7 @@ export class MemoryControl {
   readonly #eviction: CacheEviction;
   readonly #workingSet: WorkingSet;
   readonly #totals: TotalsRoom;
+  readonly #idRoom: IdRoom;
   /** False if the application or other processes had used up the memory before the node read any data. */
   readonly #hadRoomAtStart: boolean;
   /** The time before which `#releaseCopiesIfDue` does nothing. */
@@ -129,7 +131,8 @@ export class MemoryControl {
     this.#installMemoryChecks();
     this.#documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
     this.#divideCaches();
-    this.#limitIds(idBudget(maxBytes));
+    this.#idRoom = host ? host.#idRoom : this.#newIdRoom(idBudget(maxBytes));
+    engine.ids.limits.budgetBytes = () => this.#idBudget();
     this.#limitSnapshots(maxBytes);
     if (host === undefined) return;
     const { beforeImages, snapshotCopies } = host.#engine.replica;
@@ -233,11 +236,21 @@ export class MemoryControl {
     snapshotCopies.releaseOf((owner) => beforeImages.open.some((images) => images === owner));
   }
 
+  #newIdRoom(maxBytes: number): IdRoom {
+    return new IdRoom(
+      { use: () => this.limit.use, idBytes: () => this.#idBytes, releasableBytes: () => this.releasableBytes },
+      maxBytes,
+    );
+  }
+
+  get #idBytes(): number {
+    return sumOver(this.#engines, ({ ids }) => ids.bytes);
+  }
+
   /** A store may exceed its equal share by what the others leave unused. */
-  #limitIds(budget: number): void {
-    const { ids } = this.#engine;
-    ids.limits.budgetBytes = () =>
-      Math.max(budget / this.#engines.size, budget + ids.bytes - sumOver(this.#engines, (one) => one.ids.bytes));
+  #idBudget(): number {
+    const budget = this.#idRoom.budgetAt(performance.now());
+    return Math.max(budget / this.#engines.size, budget + this.#engine.ids.bytes - this.#idBytes);
   }
 
   #divideCaches(): void {

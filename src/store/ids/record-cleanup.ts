@@ -16,7 +16,10 @@ const BATCH = 256;
 const MAX_BATCHES = 8;
 /** A page has a fixed cost, so receipts wait this long for others to share it. */
 const MAX_PAGE_WAIT_MS = 10_000;
-const PAGES_PER_STEP = 8;
+/** Pages wait this long for a member that has returned. With the writers of a foreign backup, none becomes stable. */
+const REUNION_MS = 3_600_000;
+/** A page holds an id in far less memory than a receipt, so pages go only if they take more than this share. */
+const SHARE_OF_PAGES = 3 / 4;
 /** Beyond this multiple of its budget, a node no longer waits for the writers of receipts to shrink them. */
 const OVERDRAFT = 1.25;
 
@@ -29,12 +32,16 @@ export interface IdLimits {
 export class RecordCleanup {
   /** When a lack of memory last removed evidence, and how old that was. */
   forced: { readonly at: number; readonly ageMs: number } | undefined;
+  /** When it last made receipts shrink before all members had them. */
+  shrunkAt: number = Number.NEGATIVE_INFINITY;
   readonly #replica: Replica;
   readonly #records: Records;
   readonly #duplicates: Duplicates;
   readonly #limits: IdLimits;
   readonly #clocks: QueueClocks;
   #writesAtLastRun = 0;
+  /** When a member was last away, by the monotonic clock. */
+  #apartAt = Number.NEGATIVE_INFINITY;
 
   constructor(replica: Replica, records: Records, duplicates: Duplicates, limits: IdLimits) {
     this.#replica = replica;
@@ -50,7 +57,9 @@ export class RecordCleanup {
 
   /** Returns whether another call should follow at once. */
   run(monotonic: number): boolean {
-    const stable = this.#replica.cluster.stable(this.#replica.vv);
+    const { cluster, vv } = this.#replica;
+    const stable = cluster.stable(vv);
+    if (cluster.unreachable().length + cluster.absent().length > 0) this.#apartAt = monotonic;
     const batches = Math.min(MAX_BATCHES, 1 + Math.floor((this.#records.writes - this.#writesAtLastRun) / BATCH));
     this.#writesAtLastRun = this.#records.writes;
     let hasMore = true;
@@ -60,7 +69,7 @@ export class RecordCleanup {
         if (this.#clean(queue, stable, monotonic) === BATCH) hasMore = true;
       this.#duplicates.update();
     }
-    return hasMore || this.#enforceBudget();
+    return hasMore || this.#enforceBudget(stable);
   }
 
   /** Returns the number of removed records. */
@@ -74,7 +83,12 @@ export class RecordCleanup {
     const now = Math.min(this.#now, hasOwnClock ? this.#clocks.advance(queue, monotonic, retentionMs) : Infinity);
     const isStable = ({ actor, dot }: IdRecord): boolean => stable.get(actor) >= dot;
     const isOld = ({ time }: IdRecord): boolean => time + retentionMs <= now;
-    if (kind === 'page') return this.#remove(this.#oldest(queue, isOld));
+    if (kind === 'page') {
+      // A page that was made in an outage must still meet the receipts of the other side.
+      const hasMet = (page: IdRecord): boolean =>
+        monotonic - this.#apartAt > REUNION_MS || (isStable(page) && !this.#duplicates.areAnyDue);
+      return this.#remove(this.#oldest(queue, (page) => isOld(page) && hasMet(page)));
+    }
     if (kind === 'take' || kind === 'conversion')
       return this.#duplicates.areAnyDue ? 0 : this.#remove(this.#oldest(queue, isStable));
     // A page beats every receipt, so an heir makes none: the evicted writer may have taken its write back.
@@ -105,7 +119,15 @@ export class RecordCleanup {
       assert(receipt.queue.node === this.#replica.node, 'only its own node shrinks a receipt');
       assert(!receipt.queue.due.has(receipt), 'a duplicate never enters a page');
     }
-    this.#records.write('page', '', receipts.map(({ subject }) => subject).join(''));
+    for (let i = 0; i < receipts.length; i += BATCH)
+      this.#records.write(
+        'page',
+        '',
+        receipts
+          .slice(i, i + BATCH)
+          .map(({ subject }) => subject)
+          .join(''),
+      );
     return this.#remove(receipts);
   }
 
@@ -114,24 +136,56 @@ export class RecordCleanup {
     return records.length;
   }
 
-  /** Removes the oldest records of the kind that takes most memory. Returns whether it has removed any. */
-  #enforceBudget(): boolean {
+  /** Returns whether it has freed any memory. */
+  #enforceBudget(stable: VersionVector): boolean {
     const { bytes, pageBytes, queues } = this.#records;
     const budget = this.#limits.budgetBytes();
     if (bytes <= budget) return false;
-    const dropsPages = pageBytes > bytes / 2;
-    const [longest] = [...queues.values()].filter(({ kind }) => kind !== 'page').sort((a, b) => b.size - a.size);
-    const [oldest] = [...queues.values()]
-      .filter((queue) => queue.kind === (dropsPages ? 'page' : longest?.kind))
-      .filter((queue) => dropsPages || this.#isOwn(queue) || bytes > OVERDRAFT * budget)
-      .map((queue) => this.#oldest(queue, () => true))
-      .filter((records) => records.length > 0)
+    if (pageBytes > SHARE_OF_PAGES * bytes) return this.#forget(this.#pagesToForget(stable, bytes - budget));
+    const longestFirst = [...queues.values()].filter(({ kind }) => kind !== 'page').sort((a, b) => b.size - a.size);
+    for (const queue of longestFirst) {
+      if (queue.kind !== longestFirst[0]?.kind || (!this.#isOwn(queue) && bytes <= OVERDRAFT * budget)) continue;
+      const records = this.#middle(queue, bytes - budget, BATCH);
+      if (records.length === 0) continue;
+      if (queue.kind !== 'receipt' || !this.#isOwn(queue)) return this.#forget(records);
+      if (records.some(({ actor, dot }) => stable.get(actor) < dot)) this.shrunkAt = this.#now;
+      return this.#shrink(records) > 0;
+    }
+    return false;
+  }
+
+  /** The oldest pages that all members have, or else some from the middle of the outage. */
+  #pagesToForget(stable: VersionVector, excessBytes: number): IdRecord[] {
+    const queues = [...this.#records.queues.values()].filter(({ kind }) => kind === 'page');
+    const [oldest] = queues
+      .map((queue) => this.#oldest(queue, ({ actor, dot }) => stable.get(actor) >= dot))
+      .filter((pages) => pages.length > 0)
       .sort(([a], [b]) => (a as IdRecord).time - (b as IdRecord).time);
-    if (oldest === undefined) return false;
-    const { queue, time } = oldest[0] as IdRecord;
-    this.forced = { at: this.#now, ageMs: Math.max(0, this.#now - time) };
-    if (queue.kind === 'receipt' && this.#isOwn(queue)) this.#shrink(oldest);
-    else this.#remove(dropsPages ? oldest.slice(0, PAGES_PER_STEP) : oldest);
-    return true;
+    let freed = 0;
+    if (oldest !== undefined) return oldest.filter(({ bytes }) => (freed += bytes) - bytes < excessBytes);
+    return this.#middle(
+      queues.reduce((a, b) => (b.size > a.size ? b : a)),
+      excessBytes,
+      1,
+    );
+  }
+
+  /** Both ends of a queue go last: two regions execute a write as an outage begins, and the latest are delivered again. */
+  #middle(queue: RecordQueue, excessBytes: number, least: number): IdRecord[] {
+    const [first] = queue.oldestFirst();
+    assert(first !== undefined, 'an empty queue is removed');
+    // Reaching the middle takes time, so a long queue gives more at once.
+    const count = Math.min(MAX_BATCHES * BATCH, Math.max(least, queue.size >> 6, excessBytes / first.bytes));
+    let toSkip = Math.floor((queue.size - count) / 2);
+    const found: IdRecord[] = [];
+    for (const record of queue.oldestFirst())
+      if (toSkip-- <= 0 && !this.#duplicates.isNeeded(record) && found.push(record) >= count) break;
+    return found;
+  }
+
+  #forget(records: readonly IdRecord[]): boolean {
+    const latest = records.at(-1);
+    if (latest !== undefined) this.forced = { at: this.#now, ageMs: Math.max(0, this.#now - latest.time) };
+    return this.#remove(records) > 0;
   }
 }

@@ -184,11 +184,15 @@ export class WriteIds {
   }
 
   problems(): string[] {
-    const { forced } = this.#cleanup;
+    const { forced, shrunkAt } = this.#cleanup;
     const problems: string[] = [];
     if (forced !== undefined && this.#access.replica.clock.wall - forced.at < this.limits.retentionMs)
       problems.push(
         `memory is short for the ids of writes: some were forgotten after ${Math.round(forced.ageMs / 1000)} s, so a later duplicate can count twice; raise --max-memory, or lower --id-retention`,
+      );
+    else if (this.#access.replica.clock.wall - shrunkAt < this.limits.retentionMs)
+      problems.push(
+        'memory is short for the ids of writes: if an absent member has executed the same ones and is short too, they can count twice; raise --max-memory, or lower --id-retention',
       );
     if (this.#access.isFenced) return problems;
     this.#duplicates.update();

@@ -75,7 +75,8 @@ describe('a known id', () => {
     expect(a.store.problems()).toEqual([]);
     lab.run(1000);
     expect(a.store.ids.bytes).toBeLessThanOrEqual(200_000);
-    expect([once(a, 0, count), once(a, 7999, count)]).toEqual([false, true]);
+    const known = Array.from({ length: 8000 }, (_, id) => once(a, id, count));
+    expect([known[0], known.includes(false), known[7999]]).toEqual([true, true, true]);
     expect(a.store.problems().join()).toContain('--id-retention');
   });
 
