@@ -81,6 +81,7 @@ import { WriteIds } from './ids/write-ids.js';
 import { checkConditions } from './writes/key-version.js';
 import { checkVersions, type Versions } from '../base/transaction-conditions.js';
 import { PastWriters } from './tokens/past-writers.js';
+import { KeptResets } from './counters/kept-resets.js';
 
 /** The first character of reserved keys, which applications cannot use. */
 const RESERVED = '\u0000';
@@ -107,6 +108,7 @@ export class Engine extends Store {
   readonly numbers: Numbers;
   /** @internal */
   readonly ids: WriteIds;
+  readonly keptResets: KeptResets;
   readonly eviction: KeyEviction;
   /** Detects writes to keys, for the Redis command WATCH. */
   readonly keyWatches: KeyWatches;
@@ -131,6 +133,7 @@ export class Engine extends Store {
     this.#access = access;
     this.replica = access.replica;
     this.rights = access.rights;
+    this.keptResets = new KeptResets(this.replica, this.rights.evicted);
     this.byteKeys = new ByteKeys(access);
     this.commands = new CommandApi(this.replica);
     this.eviction = new KeyEviction(access, this.byteKeys);
@@ -582,6 +585,7 @@ export class Engine extends Store {
     (now) => this.#leasedMembers.run(now),
     (now) => this.#feeds?.closeUnused(now),
     () => this.#scaleCleanup.run(),
+    () => this.keptResets.run(),
     () => this.eviction.flushes.run(),
     (now) => this.#pastWriters.run(now),
     (now, hasTime) => this.removeExpiredKeys(now, hasTime),
@@ -721,7 +725,7 @@ export class Engine extends Store {
     const { problem } = this.rights;
     const { clock } = this.replica.expiryIndex;
     const problems = problem === undefined ? [] : [problem];
-    problems.push(...this.ids.problems(), ...catalogOf(this.#access).problems());
+    problems.push(...this.ids.problems(), ...this.keptResets.problems(), ...catalogOf(this.#access).problems());
     const seconds = Math.round(clock.offset / 1000);
     // The wall clock has jumped by `offset`, and another node still reports the time from before the jump.
     if (clock.isContradicted && seconds !== 0) {

@@ -145,7 +145,13 @@ export class Replicator {
     const mayReuseActor = (): boolean => settings.mayReuseActor() && !store.rights.evicted.awaitsOwnCompany;
     this.actorReuse = new ActorReuse(replica, { ...settings, mayReuseActor }, links, membership, this.barriers);
     this.inquiries = new Inquiries(replica, membership, links, settings.heartbeatMs);
-    this.#ghostCollection = new GhostCollection(replica, membership, this.inquiries.exposures, settings);
+    this.#ghostCollection = new GhostCollection(
+      replica,
+      membership,
+      this.inquiries.exposures,
+      store.keptResets,
+      settings,
+    );
 
     // Callbacks through which the store, a lower layer, reaches replication.
     this.#clusterView = new MemberClusterView(replica, membership, this.barriers, this.inquiries, settings.disk);

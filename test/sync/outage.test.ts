@@ -249,21 +249,28 @@ describe('a lone survivor', () => {
 });
 
 describe('a former member', () => {
-  it.each(['left', 'was evicted'])('that %s holds nothing back after all nodes have restarted', (how) => {
-    const { lab, a, b, c } = mesh(3, NOT_BOOTSTRAPPED);
-    c.store.increment('hits', 1, { ttl: 5000 });
-    lab.wait(500);
-    if (how === 'left') c.replicator.membership.announceClosed(lab.now);
-    else a.replicator.membership.evict('c', true, lab.now);
-    lab.wait(500);
-    lab.kill(c);
-    const [a2, b2] = [restart(lab, a), restart(lab, b)];
-    lab.link(a2, b2);
-    serve(lab, a2, b2);
-    churn(lab, a2, b2);
-    const records = how === 'left' ? 0 : 1;
-    expect([a2, b2].map(cellsOf)).toEqual([records, records]);
-  });
+  it.each(['left', 'was evicted'])(
+    'that %s holds back at most its own counters after all nodes have restarted',
+    (how) => {
+      const { lab, a, b, c } = mesh(3, NOT_BOOTSTRAPPED);
+      c.store.increment('hits', 1, { ttl: 5000 });
+      lab.wait(500);
+      if (how === 'left') c.replicator.membership.announceClosed(lab.now);
+      else a.replicator.membership.evict('c', true, lab.now);
+      lab.wait(500);
+      lab.kill(c);
+      const [a2, b2] = [restart(lab, a), restart(lab, b)];
+      lab.link(a2, b2);
+      serve(lab, a2, b2);
+      churn(lab, a2, b2);
+      // The record of the eviction, and the tombstone of its counter.
+      const kept = how === 'left' ? 0 : 2;
+      expect([a2, b2].map(cellsOf)).toEqual([kept, kept]);
+      a2.store.rights.evicted.declareOff();
+      lab.wait(3000);
+      expect([a2, b2].map(({ store }) => store.replica.ghosts.count)).toEqual([0, 0]);
+    },
+  );
 });
 
 describe('a member that returns', () => {

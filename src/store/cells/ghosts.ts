@@ -54,6 +54,8 @@ export interface Exemptions {
   readonly absence?: { readonly exposed: VersionVector; readonly seenByPresent: VersionVector } | undefined;
   /** The argument of `isResetKnownToWriters`. The ghost of a sum that passes that test need not be stable. */
   readonly settled?: ReadonlyMap<number, VersionVector> | undefined;
+  /** The reverse: whether the ghost of a sum stays although no member needs it (counters/kept-resets.ts). */
+  readonly isKept?: ((head: number) => boolean) | undefined;
 }
 
 /** About this much of a name fits into its record. */
@@ -121,7 +123,12 @@ export class Ghosts {
       overlay?.resolve(cell);
       // A cell that was written again or is now watched leaves the queue. A ghost that is still needed is requeued.
       if (!this.#isUnwatchedGhost(cell)) cells.setFlag(cell, GHOST, false);
-      else if (this.#isObsolete(cell, seen, stable, exemptions) && !this.isReferenced(cell)) dropped.add(cell);
+      else if (
+        this.#isObsolete(cell, seen, stable, exemptions) &&
+        !this.isReferenced(cell) &&
+        !this.#isKept(cell, exemptions)
+      )
+        dropped.add(cell);
       else this.#enqueue(cell);
     }
     if (dropped.size > 0) this.#drop(dropped);
@@ -165,12 +172,21 @@ export class Ghosts {
     return replica.beforeImages.isReferenced(cell) || replica.merger.isArriving(cell) || replica.isInTransfer(cell);
   }
 
+  #isSum(cell: number): boolean {
+    const { cells, slots } = this.#replica;
+    const type = this.#replica.type(cell);
+    return type.cumulative === true || (type.tag === register.tag && hasRuns(slots, cells.head(cell)));
+  }
+
+  #isKept(cell: number, { isKept }: Exemptions): boolean {
+    return isKept !== undefined && this.#isSum(cell) && isKept(this.#replica.cells.head(cell));
+  }
+
   /** Whether the ghost waits for no member any more. */
   #isObsolete(cell: number, seen: VersionVector, stable: VersionVector, { absence, settled }: Exemptions): boolean {
     const { cells, slots } = this.#replica;
     const head = cells.head(cell);
-    const type = this.#replica.type(cell);
-    if (type.cumulative === true || (type.tag === register.tag && hasRuns(slots, head))) {
+    if (this.#isSum(cell)) {
       if (!hasDotsBeyond(slots, head, stable)) return true;
       if (settled === undefined || !isResetKnownToWriters(slots, head, settled)) return false;
     }

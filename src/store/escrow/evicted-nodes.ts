@@ -53,6 +53,13 @@ export class EvictedNodes {
     return evicted.filter((one) => !off.includes(one.node) && this.host?.isGone(one) !== true);
   }
 
+  /** The servers of which an evicted node may still bring unknown writes: itself, and its company. */
+  get awaited(): string[] {
+    const servers = this.suspects.filter(({ temporary }) => !temporary);
+    const company = servers.length === 0 ? [] : this.#records.filter(({ hadCompany }) => hadCompany);
+    return [...new Set([...servers, ...company].map(({ node }) => node))].sort();
+  }
+
   /** Whether any suspect is accompanied. */
   get haveCompany(): boolean {
     const { suspects } = this;

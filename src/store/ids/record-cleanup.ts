@@ -1,6 +1,7 @@
 /**
  * Shrinks receipts to pages of hashes, and removes the records that have served (records.ts). A record stays until it
- * is causally stable, so duplicates from a cut of any length meet, unless memory runs short.
+ * is causally stable, so duplicates from a cut of any length meet, unless memory runs short. An evicted server may
+ * return too, so the pages from before its eviction and the takes since then wait for it.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../replica.js';
@@ -9,6 +10,8 @@ import type { Duplicates } from './duplicates.js';
 import type { IdRecord, RecordQueue, Records } from './records.js';
 import { assert } from '../../base/assert.js';
 import { QueueClocks } from './queue-clocks.js';
+import type { Access } from '../access.js';
+import type { EvictedNodes } from '../escrow/evicted-nodes.js';
 
 /** The ids in a page, and the records that leave one queue at a time. */
 const BATCH = 256;
@@ -18,6 +21,8 @@ const MAX_BATCHES = 8;
 const MAX_PAGE_WAIT_MS = 10_000;
 /** Pages wait this long for a member that has returned. With the writers of a foreign backup, none becomes stable. */
 const REUNION_MS = 3_600_000;
+/** The receipts of an outage are pages this long after the eviction that ends it. */
+const SHRINK_AFTER_EVICTION_MS = 60_000;
 /** A page holds an id in far less memory than a receipt, so pages go only if they take more than this share. */
 const SHARE_OF_PAGES = 3 / 4;
 /** Beyond this multiple of its budget, a node no longer waits for the writers of receipts to shrink them. */
@@ -39,12 +44,16 @@ export class RecordCleanup {
   readonly #duplicates: Duplicates;
   readonly #limits: IdLimits;
   readonly #clocks: QueueClocks;
+  readonly #evicted: EvictedNodes;
+  /** Since when this process has awaited each evicted server. */
+  #awaitedSince = new Map<string, number>();
   #writesAtLastRun = 0;
   /** When a member was last away, by the monotonic clock. */
   #apartAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica, records: Records, duplicates: Duplicates, limits: IdLimits) {
+  constructor({ replica, rights }: Access, records: Records, duplicates: Duplicates, limits: IdLimits) {
     this.#replica = replica;
+    this.#evicted = rights.evicted;
     this.#records = records;
     this.#duplicates = duplicates;
     this.#limits = limits;
@@ -59,7 +68,10 @@ export class RecordCleanup {
   run(monotonic: number): boolean {
     const { cluster, vv } = this.#replica;
     const stable = cluster.stable(vv);
-    if (cluster.unreachable().length + cluster.absent().length > 0) this.#apartAt = monotonic;
+    this.#awaitedSince = new Map(
+      this.#evicted.awaited.map((node) => [node, this.#awaitedSince.get(node) ?? this.#now]),
+    );
+    if (cluster.unreachable().length + cluster.absent().length + this.#awaitedSince.size > 0) this.#apartAt = monotonic;
     const batches = Math.min(MAX_BATCHES, 1 + Math.floor((this.#records.writes - this.#writesAtLastRun) / BATCH));
     this.#writesAtLastRun = this.#records.writes;
     let hasMore = true;
@@ -87,10 +99,12 @@ export class RecordCleanup {
       // A page that was made in an outage must still meet the receipts of the other side.
       const hasMet = (page: IdRecord): boolean =>
         monotonic - this.#apartAt > REUNION_MS || (isStable(page) && !this.#duplicates.areAnyDue);
-      return this.#remove(this.#oldest(queue, (page) => isOld(page) && hasMet(page)));
+      return this.#remove(this.#oldest(queue, (page) => isOld(page) && hasMet(page), this.#keptUpTo));
     }
     if (kind === 'take' || kind === 'conversion')
-      return this.#duplicates.areAnyDue ? 0 : this.#remove(this.#oldest(queue, isStable));
+      return this.#duplicates.areAnyDue || this.#awaitedSince.size > 0
+        ? 0
+        : this.#remove(this.#oldest(queue, isStable));
     // A page beats every receipt, so an heir makes none: the evicted writer may have taken its write back.
     if (kind !== 'receipt' || node !== this.#replica.node)
       return this.#remove(this.#oldest(queue, (record) => isOld(record) && isStable(record)));
@@ -104,10 +118,16 @@ export class RecordCleanup {
     return node === this.#replica.node && incarnation === this.#replica.incarnation;
   }
 
-  /** The oldest records that no correction needs, up to the first that is not ready. */
-  #oldest(queue: RecordQueue, isReady: (record: IdRecord) => boolean): IdRecord[] {
+  /** The time of the last page that waits for an evicted server. */
+  get #keptUpTo(): number {
+    return Math.max(...this.#awaitedSince.values()) + SHRINK_AFTER_EVICTION_MS;
+  }
+
+  /** The oldest records after the time `after` that no correction needs, up to the first that is not ready. */
+  #oldest(queue: RecordQueue, isReady: (record: IdRecord) => boolean, after = Number.NEGATIVE_INFINITY): IdRecord[] {
     const found: IdRecord[] = [];
     for (const record of queue.oldestFirst()) {
+      if (record.time <= after) continue;
       if (found.length === BATCH || !isReady(record)) break;
       if (!this.#duplicates.isNeeded(record)) found.push(record);
     }

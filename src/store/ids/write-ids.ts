@@ -47,7 +47,7 @@ export class WriteIds {
     const takeBack = new TakeBack(access, takes, numbers);
     const once = (hash: string, work: () => void): boolean => this.#once(hash, work);
     this.#corrections = new Corrections({ access, records, duplicates, takes, takeBack, once });
-    this.#cleanup = new RecordCleanup(access.replica, records, duplicates, this.limits);
+    this.#cleanup = new RecordCleanup(access, records, duplicates, this.limits);
   }
 
   /** False while a member runs an older release. */
@@ -195,6 +195,11 @@ export class WriteIds {
         'memory is short for the ids of writes: if an absent member has executed the same ones and is short too, they can count twice; raise --max-memory, or lower --id-retention',
       );
     if (this.#access.isFenced) return problems;
+    const awaited = problems.length > 0 ? this.#access.rights.evicted.awaited : [];
+    if (awaited.length > 0)
+      problems.push(
+        `ids and takes are kept for the evicted ${awaited.join(', ')}: once they are off, run merganser rights --recover`,
+      );
     this.#duplicates.update();
     const absent = this.#duplicates.areAnyDue ? this.#access.replica.cluster.absent() : [];
     if (absent.length > 0) problems.push(`some writes count twice, and wait to be taken back: ${startOrEvict(absent)}`);

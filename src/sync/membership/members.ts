@@ -259,7 +259,9 @@ export class Members {
   stableVector(vv: VersionVector, ownName: string): VersionVector {
     if (!this.knowsAllWriters(ownName)) return new VersionVector();
     const stable = vv.clone();
-    for (const { node, incarnation, acknowledged } of this.#current.values()) {
+    for (const { node, incarnation, acknowledged, brought } of this.#current.values()) {
+      // A node that returns brings writes of its earlier process, which are as concurrent as its own.
+      if (!vv.covers(brought)) return new VersionVector();
       const actor = this.#actors.actorOfIncarnation(node, incarnation);
       // If the member has reported writes of its own that have not arrived here, they may be concurrent with any write.
       if (actor !== undefined && acknowledged.get(actor) > vv.get(actor)) return new VersionVector();

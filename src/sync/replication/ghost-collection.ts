@@ -17,7 +17,8 @@
  *
  * The ghost of a *sum* (a counter or score) always waits for the nodes that have written to it. A node that has not
  * seen a reset still sends its old sum, and only the ghost records how much of that sum must be subtracted. If such a
- * writer has ended, the ghost waits for all members, because any of them may have its last sum.
+ * writer has ended, the ghost waits for all members, because any of them may have its last sum. It waits for an
+ * evicted writer too, unless memory stays full.
  *
  * Once per heartbeat, a *round* inspects all ghosts, spread over several calls of `collect`.
  */
@@ -30,6 +31,7 @@ import { isAcknowledging, isLinked, type Member } from '../membership/member.js'
 import type { Membership } from '../membership/membership.js';
 import type { Exposures } from './exposures.js';
 import { settle } from './member-progress.js';
+import type { KeptResets } from '../../store/counters/kept-resets.js';
 
 /** A call inspects at most this many ghosts. Dropping them takes 25 ms, with ten million keys. */
 const MAX_PER_CALL = 2048;
@@ -71,6 +73,7 @@ export class GhostCollection {
   readonly #replica: Replica;
   readonly #membership: Membership;
   readonly #exposures: Exposures;
+  readonly #keptResets: KeptResets;
   readonly #options: GhostCollectionOptions;
   /** When the present round of inspections began. */
   #roundStartedAt = 0;
@@ -85,13 +88,23 @@ export class GhostCollection {
    * not so. Updated at the start of each round.
    */
   #fullOfGhostsSince = Number.POSITIVE_INFINITY;
+  /** Since when memory has been full, of whatever. */
+  #fullSince = Number.POSITIVE_INFINITY;
+  #awaitsEvicted = false;
   /** When a ghost was last dropped. */
   #droppedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica, membership: Membership, exposures: Exposures, options: GhostCollectionOptions) {
+  constructor(
+    replica: Replica,
+    membership: Membership,
+    exposures: Exposures,
+    keptResets: KeptResets,
+    options: GhostCollectionOptions,
+  ) {
     this.#replica = replica;
     this.#membership = membership;
     this.#exposures = exposures;
+    this.#keptResets = keptResets;
     this.#options = options;
   }
 
@@ -106,6 +119,7 @@ export class GhostCollection {
    */
   collect(now: number, journaled: VersionVector, hasTime: HasTime): void {
     const { ghosts } = this.#replica;
+    this.#fullSince = this.#options.memory.isFull ? Math.min(this.#fullSince, now) : Number.POSITIVE_INFINITY;
     const newCount = ghosts.count - this.#previousCount;
     this.#inspect(now, journaled, (inspected) => inspected < newCount || hasTime());
     this.#previousCount = ghosts.count;
@@ -123,6 +137,7 @@ export class GhostCollection {
     const affords = (oldPerMs: number): boolean =>
       this.#oldCount <= oldPerMs * elapsedMs + OLD_PER_NEW * (count - this.#oldCount);
     if (affords(OLD_PER_MS) || this.#options.memory.isFull) return true;
+    if (this.#awaitsEvicted) return false;
     return this.#exposures.absent().length === 0 && (this.#droppedAt >= this.#roundStartedAt || affords(HELD_PER_MS));
   }
 
@@ -175,7 +190,9 @@ export class GhostCollection {
       exposed,
       seenByPresent: this.#seenBy(journaled, (one) => !one.down && isAwaited(one)),
     };
-    const exemptions = { absence, settled: this.#settledByActor() };
+    const isKept = this.#keptResets.filter(needsMemory && now - this.#fullSince >= PATIENCE_HEARTBEATS * heartbeatMs);
+    this.#awaitsEvicted = isKept !== undefined;
+    const exemptions = { absence, isKept, settled: this.#settledByActor() };
     let inspected = 0;
     do {
       if (replica.ghosts.collect(seen, stable, PORTION, exemptions) > 0) this.#droppedAt = now;
