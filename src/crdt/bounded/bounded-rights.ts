@@ -77,6 +77,22 @@ export function sharedDeficits(slots: Slots, head: number, actor: number, side: 
     .map((giver) => [giver, deficitOf(slots, state, giver, side)]);
 }
 
+/** What actors have spent or given beyond their rights, because their parts have fallen to one of the winners. */
+export function deficitsInParts(
+  slots: Slots,
+  head: number,
+  side: Side,
+  isWinner: (actor: number) => boolean,
+): { readonly actor: number; readonly deficit: number }[] {
+  const state = stateOf(slots, head);
+  if (state === undefined) return [];
+  const losers = ledgerOf(slots, state).rivals.flatMap(({ winner, loser }) => (isWinner(winner) ? loser : []));
+  return [...new Set(losers)].map((actor) => ({
+    actor,
+    deficit: deficitOf(slots, state, actor, side) - rowOf(slots, head, actor)[side].lost,
+  }));
+}
+
 function deficitOf(slots: Slots, state: BoundedState, actor: number, side: Side): number {
   const row = state.rows.get(actor) as Row;
   return Math.max(0, position(row, side) - bookedRights(slots, state, actor, side, row));

@@ -21,14 +21,18 @@ export class Ledger {
   /** The actors with a row, and then those that have only received rights. */
   readonly participants: Set<number>;
   readonly takenParts: PartSet = NO_PARTS;
+  /** The pairs of actors that have taken the same part. */
+  readonly rivals: { readonly winner: number; readonly loser: number }[] = [];
   readonly #parts = new Map<number, PartSet>();
   readonly #transfers: Record<Side, Map<number, Transfers>> = { down: new Map(), up: new Map() };
 
   constructor(rows: ReadonlyMap<number, Row>, actors: ActorTable) {
     this.participants = new Set(rows.keys());
-    // Two actors can have taken the same part only while their clusters were separate. The first name then owns it.
+    // Two actors can have taken the same part only if one was evicted, or in separate clusters. The first name then owns it.
     const takers = [...rows].filter(([, { parts }]) => parts !== NO_PARTS).sort(([a], [b]) => actors.compare(a, b));
     for (const [actor, { parts }] of takers) {
+      for (const [winner, won] of this.#parts)
+        if ((won & parts) !== NO_PARTS) this.rivals.push({ winner, loser: actor });
       this.#parts.set(actor, withoutParts(parts, this.takenParts));
       this.takenParts |= parts;
     }

@@ -8,15 +8,13 @@
  * The member table forgets a row after a while, or when a new process takes the name. So a second register has a *record*
  * of each evicted server, until it and its company return. With partitions, one declaration in the cluster store covers all copies.
  */
-import { toStorable } from '../../base/value.js';
-import { assign, register, values } from '../../crdt/register/register.js';
-import { NO_CELL, NO_PARENT } from '../cells/cells.js';
 import type { EvictedNode } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
 import type { CellWriter } from '../writes/cell-writer.js';
 import { MAX_MEMBERS } from '../../base/limits.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Actor } from '../../base/actor.js';
+import { headOfReserved, readReserved, writeReserved } from './reserved-values.js';
 
 const DECLARATION = '\u0000evicted nodes that are off';
 export const EVICTION_RECORDS = '\u0000evicted nodes';
@@ -82,7 +80,7 @@ export class EvictedNodes {
 
   /** Brings the records up to date. @param now of a monotonic clock */
   record(now: number): void {
-    const { clock, cluster } = this.#replica;
+    const { cluster } = this.#replica;
     if (now - this.#recordedAt < RECORD_MS || !cluster.isServing()) return;
     this.#recordedAt = now;
     const [before, suspects] = [this.#records, this.suspects];
@@ -94,7 +92,7 @@ export class EvictedNodes {
       .filter((one) => !one.temporary && lacksRecord(one))
       .map(({ node, incarnation }): EvictionRecord => ({ node, incarnation, hadCompany: suspects.length > 1 }));
     if (added.length > 0 || kept.length < before.length)
-      this.#write(EVICTION_RECORDS, clock.next(), [...kept, ...added].slice(-2 * MAX_MEMBERS).map(encodeRecord));
+      this.#write(EVICTION_RECORDS, [...kept, ...added].slice(-2 * MAX_MEMBERS).map(encodeRecord));
   }
 
   /** The hybrid timestamp of the last declaration; 0 if there is none. */
@@ -107,7 +105,7 @@ export class EvictedNodes {
     const names = this.suspects.map(({ node }) => node);
     if (names.length === 0) return [];
     const time = this.#replica.clock.next();
-    this.#write(DECLARATION, time, [time, this.#evicted.map(({ node, incarnation }) => [node, incarnation])]);
+    this.#write(DECLARATION, [time, this.#evicted.map(({ node, incarnation }) => [node, incarnation])]);
     return names;
   }
 
@@ -142,11 +140,11 @@ export class EvictedNodes {
 
   get #records(): readonly EvictionRecord[] {
     const { slots } = this.#replica;
-    const head = this.#headOf(EVICTION_RECORDS);
+    const head = headOfReserved(this.#replica, EVICTION_RECORDS);
     let dots = 0;
     for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) dots += slots.dot(slot);
     if (dots !== this.#decoded.dots) {
-      const all = (values(slots, head) as unknown as StoredRecord[][]).flat();
+      const all = readReserved<StoredRecord[]>(this.#replica, EVICTION_RECORDS).flat();
       this.#decoded = {
         dots,
         records: [...new Map(all.map((record) => [record.join(), record])).values()].map(decodeRecord),
@@ -156,22 +154,11 @@ export class EvictedNodes {
   }
 
   get #declarations(): Declaration[] {
-    return values(this.#replica.slots, this.#headOf(DECLARATION)) as unknown as Declaration[];
+    return readReserved(this.#replica, DECLARATION);
   }
 
-  #headOf(key: string): number {
-    const { cells, overlay } = this.#replica;
-    const cell = cells.findKey(register.tag, key);
-    if (cell === NO_CELL) return NO_SLOT;
-    overlay?.resolve(cell);
-    return cells.head(cell);
-  }
-
-  #write(key: string, time: number, content: Declaration | readonly StoredRecord[]): void {
-    const { cells, self, slots } = this.#replica;
-    const value = toStorable(content);
-    const cell = this.#replica.findOrCreate(register.tag, cells.encode(key, NO_PARENT), NO_PARENT);
-    this.#writer.mutate(cell, (head, dot) => assign(slots, head, self, dot, time, value));
+  #write(key: string, content: Declaration | readonly StoredRecord[]): void {
+    writeReserved(this.#replica, this.#writer, key, content);
   }
 }
 

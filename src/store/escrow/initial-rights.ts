@@ -68,11 +68,13 @@ import { ensureBackedUp, lostUsesSince } from './doubt.js';
 import { type Bounds, initialRights, rightsInParts, type Side } from '../../crdt/bounded/escrow.js';
 import type { EvictedNodes } from './evicted-nodes.js';
 import { assert } from '../../base/assert.js';
+import { EvictedReserves, type Reserve } from './evicted-reserves.js';
 
 const CHECK_MS = 50;
 
 export class InitialRights {
   isWithholding = false;
+  readonly evictedReserves: EvictedReserves;
   readonly #evicted: EvictedNodes;
   readonly #replica: Replica;
   readonly #writer: CellWriter;
@@ -100,6 +102,7 @@ export class InitialRights {
     this.#evicted = evicted;
     this.#replica = replica;
     this.#writer = writer;
+    this.evictedReserves = new EvictedReserves(replica, writer, evicted);
   }
 
   /** From now on, applies for parts without an owner, because counters with initial rights exist or are expected. */
@@ -160,15 +163,24 @@ export class InitialRights {
    * How many rights in these parts count as lost, because earlier owners may have spent them before they crashed.
    */
   lostIn(key: string, head: number, parts: PartSet, bounds: Bounds, side: Side): number {
-    const total = initialRights(bounds.original ?? bounds, side);
     let lost = lostUsesSince(this.#replica, key, head, side).overdrawn;
-    // Parts with the same `crashedAt` had the same owner, so their reserve is computed together.
-    for (const time of new Set(this.#ownerships.map(({ crashedAt }) => crashedAt))) {
-      if (time === undefined) continue;
-      const partsOfCrashedOwner = partsWhere(this.#ownerships, ({ crashedAt }) => crashedAt === time);
-      lost += reserveOf(rightsIn(parts & partsInCounter(key, partsOfCrashedOwner), total));
-    }
+    for (const { rights } of this.lostReservesIn(key, parts, bounds, side)) lost += rights;
     return Math.min(lost, rightsInParts(bounds, side, parts));
+  }
+
+  lostReservesIn(key: string, parts: PartSet, bounds: Bounds, side: Side): Reserve[] {
+    const total = initialRights(bounds.original ?? bounds, side);
+    // Parts with the same `crashedAt` had the same owner, so their reserve is computed together.
+    return [...new Set(this.#ownerships.map(({ crashedAt }) => crashedAt))].flatMap((crashedAt) => {
+      if (crashedAt === undefined || this.evictedReserves.refuted.includes(crashedAt)) return [];
+      const partsOfCrashedOwner = partsWhere(this.#ownerships, (part) => part.crashedAt === crashedAt);
+      return { crashedAt, side, rights: reserveOf(rightsIn(parts & partsInCounter(key, partsOfCrashedOwner), total)) };
+    });
+  }
+
+  /** The last write of an evicted process. */
+  prepareForEviction(): void {
+    if (this.#ownerships !== UNASSIGNED) this.evictedReserves.noteIntact(this.#replica.incarnation);
   }
 
   /**
@@ -192,6 +204,7 @@ export class InitialRights {
       if (this.#replica.scope !== undefined && cluster.isServing()) this.#becomeKnown(current);
       return false;
     }
+    this.evictedReserves.update();
     const next = this.#nextStates(current, now);
     this.#writeIfChanged(current, next);
     if (!isEnding && current !== UNASSIGNED) this.#becomeKnown(next);
@@ -257,10 +270,16 @@ export class InitialRights {
     return mayRun || this.isWithholding;
   }
 
-  /** The `crashedAt` of the crashes that matter no more: known here for RECENT_CRASH_MS, or settled by an operator. */
+  /** The `crashedAt` of the crashes that matter no more: known here for RECENT_CRASH_MS, refuted, or settled by an operator. */
   #oldCrashes(now: number, mayOwnerRun: boolean): number[] {
     return [...this.#crashesSeenAt]
-      .filter(([time, seenAt]) => !mayOwnerRun && (now - seenAt >= RECENT_CRASH_MS || time <= this.#evicted.declaredAt))
+      .filter(
+        ([time, seenAt]) =>
+          !mayOwnerRun &&
+          (now - seenAt >= RECENT_CRASH_MS ||
+            time <= this.#evicted.declaredAt ||
+            this.evictedReserves.refuted.includes(time)),
+      )
       .map(([crashedAt]) => crashedAt);
   }
 
@@ -279,6 +298,10 @@ export class InitialRights {
       lastWriteDot: this.#lastWriteDot,
     };
     const advanced = this.#recordRestartOnce(current, check.time).map((part) => nextState(part, check));
+    this.evictedReserves.noteCrash(
+      check.time,
+      current.filter((_, i) => advanced[i]?.crashedAt === check.time),
+    );
     if (!isEnding) return distributeParts(advanced, check.self, replica.cluster.servers());
     const receiver = this.#reachableMember();
     return receiver === undefined ? advanced : advanced.map((part) => stateAfterHandover(part, check.self, receiver));

@@ -163,6 +163,13 @@ export class OwnRights {
     return sum;
   }
 
+  /** Call it before an operator recovers rights, which must not thaw as well. */
+  noteRecovery(cell: number, side: Side): void {
+    const { cells, self } = this.#replica;
+    const ended = this.#lostByActor(cells.head(cell), side).map(([actor]) => actor);
+    for (const actor of [self, ...ended]) this.#initialRights.evictedReserves.forget(cell, actor, side);
+  }
+
   /**
    * Returns `row`, this node's account in the counter, with `n` lost rights made usable again. The losses of the
    * present actor are recovered first, then those of earlier actors.

@@ -112,7 +112,13 @@ export class Rebalancer {
     if (stored === undefined && !hasInitialRights(bounds)) return NO_RIGHTS_YET;
     const change = new RowChange(this.#replica, cell, bounds);
     // Step 1: take over the rights of ended actors.
-    change.takeOver(this.#endedActors(head), this.#formerMembers.toRecover(head));
+    const [ended, recovered] = [this.#endedActors(head), this.#formerMembers.toRecover(head)];
+    change.takeOver(ended, recovered);
+    change.thawReserves(
+      this.#initialRights.evictedReserves,
+      ended.filter((actor) => !recovered.includes(actor)),
+    );
+    change.settleParts(ended);
     change.carryLimit(this.#previousActors.leaverOfLimit(cell));
     return this.#runSteps(change, bounds, demands, now);
   }

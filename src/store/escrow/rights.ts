@@ -231,7 +231,9 @@ export class Rights {
     if (continuesAsEarlierActor || mayTakeOverOldRights) this.#nextCellToScan = FIRST_CELL;
     this.#continueScan();
     const wasWithholding = this.#initialRights.isWithholding;
+    const { refuted } = this.#initialRights.evictedReserves;
     const hasGainedParts = this.#initialRights.update(this.#now);
+    if (refuted !== this.#initialRights.evictedReserves.refuted) this.#nextCellToScan = FIRST_CELL;
     if (wasWithholding && !this.#initialRights.isWithholding) this.#nextCellToScan = FIRST_CELL;
     if (hasGainedParts) for (const cell of this.#unsettled.keys()) this.rebalanceSoon(cell);
   }
@@ -384,7 +386,9 @@ export class Rights {
 
   /** The last write of an evicted process. It frees the reserved amounts once the node rejoins with its data. */
   prepareForEviction(): void {
-    if (this.#hasCounters && !this.#writer.isFenced) this.#handover.lowerOwnLimits();
+    if (this.#writer.isFenced) return;
+    if (this.#hasCounters) this.#handover.lowerOwnLimits();
+    this.#initialRights.prepareForEviction();
   }
 
   /** Whether this node has rights that it could give away. Cost: visits every cell. */

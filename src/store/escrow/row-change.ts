@@ -16,6 +16,7 @@
 import { addExactly, clamp } from '../../base/exact-sum.js';
 import { isInherited, rowOf, rowsOf, safeLimit, updateRow } from '../../crdt/bounded/bounded.js';
 import {
+  deficitsInParts,
   inheritedRow,
   rightsOf,
   rightsOfEnded,
@@ -31,6 +32,7 @@ import type { Replica } from '../replica.js';
 import { unusedRights } from './rights-policy.js';
 import { lostUsesOf } from './doubt.js';
 import { assert } from '../../base/assert.js';
+import type { EvictedReserves } from './evicted-reserves.js';
 
 export class RowChange {
   readonly #replica: Replica;
@@ -176,8 +178,37 @@ export class RowChange {
       const lost = initialRights.lostIn(key, this.head, parts, this.#bounds, side);
       this.#row = escrow.withLoss(this.#row, side, lost);
       this.#gain(side, escrow.rightsInParts(this.#bounds, side, parts) - lost);
+      initialRights.evictedReserves.freeze(this.#cell, initialRights.lostReservesIn(key, parts, this.#bounds, side));
       this.#firstLimits[side] = initialRights.reserveIn(key, this.head, parts, this.#bounds, side);
     }
+  }
+
+  /** Recovers the reserves that this node or these ended actors have frozen for evicted nodes. The caller must commit. */
+  thawReserves(reserves: EvictedReserves, ended: readonly number[]): void {
+    const { self, slots } = this.#replica;
+    for (const actor of [self, ...ended]) {
+      const lostOn = (side: Side): number =>
+        actor === self ? this.#row[side].lost : rightsOfEnded(slots, this.head, actor, side).lost;
+      if (this.sides.every((side) => lostOn(side) === 0)) continue;
+      for (const { side, rights } of reserves.thaw(this.#cell, actor)) {
+        const n = Math.min(rights, lostOn(side));
+        if (n === 0) continue;
+        this.#row =
+          actor === self ? escrow.withRecovered(this.#row, side, n) : escrow.withTakeover(this.#row, side, actor, n);
+        this.#gain(side, n);
+      }
+    }
+  }
+
+  /** Pays for what others have spent of parts that have fallen to this node, or to these ended actors. */
+  settleParts(ended: readonly number[]): void {
+    const { actors, node, self, slots } = this.#replica;
+    const isOwn = (actor: number): boolean => actors.get(actor).node === node || ended.includes(actor);
+    for (const side of this.sides)
+      for (const { actor, deficit } of deficitsInParts(slots, this.head, side, isOwn)) {
+        const n = Math.min(deficit, this.unused(side));
+        if (n > 0 && actor !== self) this.give(side, actor, n);
+      }
   }
 
   /** Adds `n` rights. The total saturates at the largest safe integer. */

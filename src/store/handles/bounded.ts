@@ -290,7 +290,8 @@ export class Bounded extends Handle {
     const head = this.#headOf(cell);
     const lost = rights.own.lost(head, side);
     if (n > lost) throw this.#abortWith(cell, 'INSUFFICIENT_RIGHTS', `only ${lost} rights of this node were lost`);
-    this.#updateRow(cell, bounds, (row) => rights.own.withRecovered(head, row, side, n));
+    rights.own.noteRecovery(cell, side);
+    this.#updateRow(cell, bounds, (row) => rights.own.withRecovered(this.#headOf(cell), row, side, n));
     rights.rebalanceSoon(cell);
   }
 
