@@ -134,10 +134,10 @@ describe('a write with an id', () => {
     const { us, eu, link, synchronised } = await twoRegions();
     await synchronised();
     link.cut();
-    const post = (node, body) =>
+    const post = (node, body, id = 'c1') =>
       fetch(`${urlOf(node)}/v1/counters/hooks`, {
         method: 'POST',
-        headers: { 'idempotency-key': 'c1' },
+        headers: { 'idempotency-key': id },
         body: JSON.stringify(body),
       });
     for (const node of [us, eu]) {
@@ -161,7 +161,7 @@ describe('a write with an id', () => {
       store.map('by').get('ann'),
     ];
     await expect.poll(() => read(us)).toEqual([1, 0.25, 5, 2]);
-    const take = async () => (await post(us, { take: true })).json();
+    const take = async () => (await post(us, { take: true }, 'invoice')).json();
     expect([await take(), await take(), us.store.counter('hooks').value()]).toEqual([5, 5, 0]);
   });
 });

@@ -81,7 +81,8 @@ export function isOwnPage(origin: string, host: string | undefined): boolean {
 const PERMITTED_HEADERS =
   'authorization, cache-control, content-type, idempotency-key, if-match, if-none-match, last-event-id';
 /** The response headers that a cross-origin page may read, besides the CORS-safelisted ones. */
-const EXPOSED_HEADERS = 'accept-ranges, allow, content-range, etag, link, location, merganser-unreachable, retry-after';
+const EXPOSED_HEADERS =
+  'accept-ranges, allow, content-range, etag, idempotent-replayed, link, location, merganser-unreachable, retry-after';
 /** How long browsers cache the answer to a preflight request, in seconds. */
 const PREFLIGHT_CACHE_SECONDS = 7200;
 

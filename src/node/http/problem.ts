@@ -22,6 +22,7 @@ const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
   MESSAGE_TOO_LARGE: 413,
   BAD_RANGE: 416,
   WRONG_NODE: 421,
+  ID_REUSED: 422,
   INTERNAL_ERROR: 500,
   DISK_FAILED: 503,
   DUPLICATE_NODE: 503,

@@ -32,8 +32,12 @@ export function canBeTakenBack(code: number): boolean {
 export function onceById(store: Engine, permissions: Permissions, id: string): Once {
   checkWriteId(id);
   permissions.checkAny(['write', 'delete']);
-  const { isAdmin, owner } = permissions;
-  return (keys, write) => store.ids.once(hashOfWrite(isAdmin ? '' : owner, id, keys, sha256), write);
+  return (keys, write) => store.ids.once(hashOfId(permissions, id, keys), write);
+}
+
+/** The identity of a write, in all front ends. */
+export function hashOfId({ isAdmin, owner }: Permissions, id: string, keys: readonly string[]): string {
+  return hashOfWrite(isAdmin ? '' : owner, id, keys, sha256);
 }
 
 function sha256(text: string): string {

@@ -175,11 +175,18 @@ export function performOnce(store: Engine, target: Target, operation: Operation,
   if (isDocumentWrite(code)) return writeDocumentOnce(store, target, { ...operation }, once);
   if (isShare(code) || isStoreMethod(operation) || target.type === 'doc' || code === Op.counter.take)
     throw new MerganserError('BAD_ARGUMENT', `${entryOf(code).name} of a ${target.type} takes no id`);
-  const { takes = '' } = entryOf(code).method;
+  const keys = keysOfId(target, operation);
+  return once(keys, () => performWithinLimits(store, [{ target, operation }], 'refuse')) ? undefined : SKIPPED;
+}
+
+/** What the id of a single write refers to: its key, and its field or member. */
+export function keysOfId(target: Target, operation: Operation): string[] {
+  if (isStoreMethod(operation)) return [target.name];
+  const { takes = '' } = entryOf(operation.code).method;
   const keys = [target.name];
   if (takes.startsWith('named')) keys.push(`\u0000field ${operation.name}`);
   if (takes.endsWith('element')) keys.push(`\u0000element ${operation.value as string}`);
-  return once(keys, () => performWithinLimits(store, [{ target, operation }], 'refuse')) ? undefined : SKIPPED;
+  return keys;
 }
 
 function* writeDocumentOnce(store: Engine, target: Target, operation: Operation, once: Once): Steps<unknown> {

@@ -8,7 +8,7 @@ import type { Access } from '../access.js';
 import type { Effect } from './effects.js';
 import { HASH_LENGTH } from './id-hash.js';
 import { includesWrite, originalsOf, SESSION_PREFIX } from './originals.js';
-import { type IdRecord, RECORD_PREFIX, type Records } from './records.js';
+import { type IdRecord, RECORD_PREFIX, type Records, subjectsOf } from './records.js';
 import type { Takes } from './takes.js';
 import { assert } from '../../base/assert.js';
 
@@ -68,12 +68,12 @@ export class Duplicates {
   }
 
   isDue(record: IdRecord): boolean {
-    const { subject, queue } = record;
+    const { queue } = record;
     if (queue.kind === 'debt') return true;
     if (queue.kind === 'take') return this.#takes.surplusOf(record).surplus !== 0;
-    if (this.#records.about(queue.kind, subject).some((other) => isEarlier(other, record))) return true;
+    if (this.#records.rivalsOf(record).some((other) => isEarlier(other, record))) return true;
     const session = this.#sessionOf.get(record);
-    if (session === undefined) return this.#records.table.has(subject);
+    if (session === undefined) return subjectsOf(record).some((hash) => this.#records.table.has(hash));
     return this.hasOriginal(session.id, session.writes.get(record) as number);
   }
 
@@ -87,7 +87,7 @@ export class Duplicates {
     if (queue.due.has(record)) return true;
     if (queue.kind === 'originals') return this.#sessions.has(subject);
     if (queue.kind === 'take' || queue.kind === 'conversion') return this.areAnyDue;
-    return this.#records.about(queue.kind, subject).length > 1;
+    return queue.kind !== 'page' && this.#records.rivalsOf(record).length > 1;
   }
 
   readonly #noteRecord = (record: IdRecord, content?: readonly unknown[]): void => {
@@ -98,7 +98,10 @@ export class Duplicates {
     if (queue.kind === 'page') this.#notePage(content as [string]);
     else if (queue.kind === 'originals') this.#changedSessions.add(subject);
     else if (queue.kind === 'debt' || queue.kind === 'take') this.#suspects.add(record);
-    else this.#suspect(this.#records.about(queue.kind === 'conversion' ? 'take' : queue.kind, subject));
+    else
+      this.#suspect(
+        queue.kind === 'conversion' ? this.#records.about('take', subject) : this.#records.rivalsOf(record),
+      );
   };
 
   #notePage([hashes]: readonly [string]): void {

@@ -7,7 +7,7 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../replica.js';
 import { answersFor } from './corrections.js';
 import type { Duplicates } from './duplicates.js';
-import type { IdRecord, RecordQueue, Records } from './records.js';
+import { type IdRecord, type RecordQueue, type Records, subjectsOf } from './records.js';
 import { assert } from '../../base/assert.js';
 import { QueueClocks } from './queue-clocks.js';
 import type { Access } from '../access.js';
@@ -145,7 +145,7 @@ export class RecordCleanup {
         '',
         receipts
           .slice(i, i + BATCH)
-          .map(({ subject }) => subject)
+          .flatMap(subjectsOf)
           .join(''),
       );
     return this.#remove(receipts);

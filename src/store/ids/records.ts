@@ -3,10 +3,11 @@
  * writes once, so it travels with its transaction to peers, journals and backups.
  *
  *   kind         subject       content
- *   receipt      id's hash     the effects of a write with an id
+ *   receipt      id's hash     the effects of a write with an id; perhaps a second hash, its *alias*
  *   repetition   id's hash     the same, for a write that a client has sent before; then its session and number
  *   debt                       the effects of a duplicate on bounded counters, which wait for rights
  *   page                       the hashes of receipts that no duplicate can meet any more
+ *   page         id's hash     the hashes of one write that cannot be taken back, and its result
  *   originals    session       writes that a node has executed at their first sending (originals.ts)
  *   take         key, field    a number was collected (takes.ts)
  *   conversion   key, field    a counter became a register (takes.ts)
@@ -43,6 +44,8 @@ export interface IdRecord {
   readonly name: string;
   readonly queue: RecordQueue;
   readonly subject: string;
+  /** A second subject. */
+  readonly alias: string | undefined;
   /** Milliseconds since 1970. */
   readonly time: number;
   readonly actor: number;
@@ -123,6 +126,12 @@ export class Records {
     return this.#bySubject.get(kind)?.get(subject) ?? NONE;
   }
 
+  /** The records of the same kind that share a subject with this one, including itself. */
+  rivalsOf({ queue: { kind }, subject, alias }: IdRecord): readonly IdRecord[] {
+    const rivals = this.about(kind, subject);
+    return alias === undefined ? rivals : [...new Set([...rivals, ...this.about(kind, alias)])];
+  }
+
   named(name: string): IdRecord | undefined {
     return this.#byName.get(name);
   }
@@ -175,17 +184,19 @@ export class Records {
     this.#changed = new Set();
   }
 
-  #add(name: string, head: number, [code, node, incarnation, time, subject, first]: Stored): IdRecord {
+  #add(name: string, head: number, [code, node, incarnation, time, subject, first, second]: Stored): IdRecord {
     const { slots } = this.#access.replica;
     const kind = KINDS[code] as RecordKind;
     const queue = this.#queueFor(kind, node, incarnation);
     const hashes = kind === 'page' ? (first as string) : '';
     const bytes = RECORD_BYTES + slots.valueBytes(head) + (TABLE_BYTES * hashes.length) / HASH_LENGTH;
     const page = kind === 'page' ? this.table.addPage(hashes) : 0;
-    const record = { name, queue, subject, time, actor: slots.actor(head), dot: slots.dot(head), bytes, page };
+    const alias = kind === 'receipt' && typeof second === 'string' ? second : undefined;
+    const record = { name, queue, subject, alias, time, actor: slots.actor(head), dot: slots.dot(head), bytes, page };
     queue.add(record);
     this.#byName.set(name, record);
-    if (subject !== '') this.#bySubject.get(kind)?.set(subject, withRecord(this.about(kind, subject), record));
+    for (const one of subjectsOf(record))
+      this.#bySubject.get(kind)?.set(one, withRecord(this.about(kind, one), record));
     this.bytes += bytes;
     if (kind === 'page') this.pageBytes += bytes;
     return record;
@@ -201,20 +212,27 @@ export class Records {
   }
 
   #remove(record: IdRecord): IdRecord {
-    const { name, queue, subject, bytes, page } = record;
+    const { name, queue, bytes, page } = record;
     const { kind } = queue;
     queue.delete(record);
     if (queue.size === 0) this.queues.delete(queue.name);
     this.#byName.delete(name);
-    const others = this.about(kind, subject).filter((other) => other !== record);
-    if (others.length === 0) this.#bySubject.get(kind)?.delete(subject);
-    else this.#bySubject.get(kind)?.set(subject, others);
+    for (const subject of subjectsOf(record)) {
+      const others = this.about(kind, subject).filter((other) => other !== record);
+      if (others.length === 0) this.#bySubject.get(kind)?.delete(subject);
+      else this.#bySubject.get(kind)?.set(subject, others);
+    }
     this.bytes -= bytes;
     if (kind !== 'page') return record;
     this.pageBytes -= bytes;
     this.table.removePage(page);
     return record;
   }
+}
+
+export function subjectsOf({ subject, alias }: IdRecord): string[] {
+  if (subject === '') return [];
+  return alias === undefined ? [subject] : [subject, alias];
 }
 
 function queueName(kind: RecordKind, node: string, incarnation: number): string {
@@ -225,11 +243,11 @@ function withRecord(records: readonly IdRecord[], record: IdRecord): IdRecord[] 
   return records.length === 0 ? [record] : [...records, record];
 }
 
-/** Leaves the effects of a receipt encoded, since only a duplicate needs them. */
+/** Leaves the effects of a receipt without an alias encoded, since only a duplicate needs them. */
 function indexedPartOf(slots: Slots, head: number): unknown {
   const span = registers.encodedValue(slots, head);
   const r = span && new Reader(span.bytes.subarray(span.start, span.end));
-  const isReceipt = r?.byte() === ANY_ARRAY && r.uint() > HEADER_FIELDS && r.any() === RECEIPT;
+  const isReceipt = r?.byte() === ANY_ARRAY && r.uint() === HEADER_FIELDS + 1 && r.any() === RECEIPT;
   return isReceipt ? [RECEIPT, r.any(), r.any(), r.any(), r.any(), NONE] : registers.value(slots, head);
 }
 

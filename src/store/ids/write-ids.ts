@@ -15,7 +15,7 @@ import type { Numbers } from '../strings/numbers.js';
 import { Corrections } from './corrections.js';
 import { Duplicates } from './duplicates.js';
 import { type Effect, Effects } from './effects.js';
-import { hashOf, hashOfWrite } from './id-hash.js';
+import { HASH_LENGTH, hashOf, hashOfWrite } from './id-hash.js';
 import type { Originals } from './originals.js';
 import { type IdLimits, RecordCleanup } from './record-cleanup.js';
 import { RECORD_PREFIX, Records } from './records.js';
@@ -87,14 +87,34 @@ export class WriteIds {
   }
 
   /** Runs `work` as a transaction, or returns false if the id is known. Errors: those of `work`; UNSUPPORTED_VERSION. */
-  once(hash: string, work: () => void): boolean {
+  once(hash: string, work: () => void, alias?: string): boolean {
     this.#access.gate.use(WRITE_IDS, FEATURE);
-    return this.#once(hash, work);
+    return this.#once(hash, work, alias);
   }
 
-  #once(hash: string, work: () => void): boolean {
-    if (this.knows(hash)) return false;
-    this.#record(work, (effects) => this.#records.write('receipt', hash, effects));
+  /** Makes the hashes of a write known that cannot be taken back. Call it in the step that ends the write. */
+  remember(hash: string, alias: string, result?: unknown): void {
+    assert(hash.length === HASH_LENGTH && alias.length === HASH_LENGTH, 'a page consists of whole hashes');
+    this.#access.guard.withoutMemoryCheck(() => {
+      if (!this.#access.gate.tryUse(WRITE_IDS)) return;
+      if (result === undefined) this.#records.write('receipt', hash, [], alias);
+      else this.#records.write('page', hash, hash + alias, result);
+    });
+  }
+
+  /** The result that `remember` got, for as long as the hash is known. */
+  resultOf(hash: string): unknown {
+    this.#catchUp();
+    const [page] = this.#records.about('page', hash);
+    const [, result] = page === undefined ? [] : this.#records.contentOf<[hashes: string, result: unknown]>(page);
+    return result;
+  }
+
+  #once(hash: string, work: () => void, alias?: string): boolean {
+    if (this.knows(hash) || (alias !== undefined && this.knows(alias))) return false;
+    this.#record(work, (effects) =>
+      this.#records.write('receipt', hash, effects, ...(alias === undefined ? [] : [alias])),
+    );
     return true;
   }
 

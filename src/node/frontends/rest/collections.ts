@@ -36,7 +36,7 @@ import { type Address, type Parameters, refuseParameters, takeSwitch } from '../
 import { withoutInfiniteLimit } from '../../../base/query-options.js';
 import { operandIn, scalarsIn } from '../../../protocol/condition-text.js';
 import { toSentQuery } from '../../../protocol/query-codec.js';
-import { type Command, expiryIn, parameterOf, READ_PARAMETERS, WRITE_PARAMETERS } from './command.js';
+import { type Command, type NewId, expiryIn, parameterOf, READ_PARAMETERS, WRITE_PARAMETERS } from './command.js';
 import { type PageOptions, readPlace } from './pages.js';
 import { MethodRefused, type Verb } from './resources.js';
 
@@ -114,15 +114,14 @@ function readDocument(name: string, id: string, parameters: Parameters): Command
 }
 
 /** Translates a PUT, POST, PATCH or DELETE. Errors: as `readCollection`; those of the document or the policy. */
-export function writeCollection(verb: Verb, address: Address, body: unknown, store: Engine): Command {
+export function writeCollection(verb: Verb, address: Address, body: unknown, newId: NewId): Command {
   const { key = '', element, parameters } = address;
   const name = checkCollectionName(key);
   if (element !== undefined) return writeDocument(verb, name, element, parameters, body);
   if (verb === 'POST' && consumeMethod(parameters, 'take')) return takeDocument(name, parameters, body);
   if (verb === 'POST') {
-    const id = store.collection(name).newId();
-    const path = `/v1/collections/${encodeURIComponent(name)}/${id}`;
-    return { ...writeDocument('PUT', name, id, parameters, body), created: { id, path } };
+    const id = newId(name);
+    return { ...writeDocument('PUT', name, id, parameters, body), created: { collection: name, id } };
   }
   if (verb !== 'PUT' || !consumeMethod(parameters, 'policy'))
     throw new MethodRefused(verb, ['GET', 'POST'], 'send a document with POST to add it, or a policy with PUT ?policy');

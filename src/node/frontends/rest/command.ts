@@ -61,8 +61,18 @@ export interface Command {
   /** For a query whose result is a page of documents. */
   readonly page?: PageOptions;
   /** The document that a write creates under a new id. */
-  readonly created?: { readonly id: string; readonly path: string };
+  readonly created?: NewDocument;
+  /** The writes of a transaction. */
+  readonly parts?: readonly Command[];
 }
+
+export interface NewDocument {
+  readonly collection: string;
+  readonly id: string;
+}
+
+/** Chooses the id of a new document. */
+export type NewId = (collection: string) => string;
 
 /** The parameters of every write, and those of every read, besides the settings of the type. */
 export const WRITE_PARAMETERS: readonly string[] = ['ttl', 'expireAt', 'durable'];

@@ -42,7 +42,7 @@ import { readBody } from './request-body.js';
 import { type RequestTurns, turnsOf } from './request-turns.js';
 import { MethodRefused } from './resources.js';
 import { JSON_TYPE, send, ValueAnswers } from './value-answers.js';
-import { REPLAY_HEADER, type Reply, WriteRequest } from './write-request.js';
+import { REPLAY_HEADER, WriteRequest } from './write-request.js';
 import type { Service } from '../../service/service.js';
 import { RightsRetry } from '../../cluster/rights-retry.js';
 import { RefusedLogin } from '../../service/login.js';
@@ -55,6 +55,7 @@ import { NotLoaded } from '../../service/caller.js';
 import { keysLoadedFor } from './document-loads.js';
 import { LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
 import { withoutStack } from '../../../base/shared-error.js';
+import { REPLAYED_HEADER, type Reply } from './reply.js';
 
 export interface DataHost {
   /** The services that all client protocols share: the store, access control and scheduling. */
@@ -386,6 +387,7 @@ export class DataRequests implements Frontend {
   async #replyWhenDurable(exchange: Exchange, copies: Durability, reply: Reply): Promise<void> {
     let body: Uint8Array | undefined;
     try {
+      if (reply.isReplayed === true) exchange.response.setHeader(REPLAYED_HEADER, 'true');
       const { status, location, json } = reply;
       body = json === undefined ? undefined : joinBytes(finish(encodeJson(this.#host.connectionMemory, json)));
       // The length counts twice, because the result is held both as a value and as JSON during the wait.

@@ -9,8 +9,8 @@
  * Parsing and writing may take long. They then return a generator (`Steps`), which the caller runs with pauses. The
  * caller also waits for the requested durability (`copies`) before it sends the reply.
  *
- * A client that received no answer can repeat a request with the same `Idempotency-Key`. It is the id of a write that
- * can be taken back (store/ids). Any other write, such as one whose reply has content, is treated
+ * A client that received no answer can repeat a request with the same `Idempotency-Key`. It is the id of the write
+ * (request-id.ts). A write that cannot be taken back, such as one whose reply has content, is also treated
  * like the session of an SDK client with a single write (service/sessions.ts). A session records which of its writes
  * are done, and their results. That record replicates together with the change, so other nodes know it as well, and it
  * is deleted after the time for which results are kept.
@@ -47,16 +47,10 @@ import { keysLoadedFor } from './document-loads.js';
 import { totalLength } from '../../../protocol/pieces.js';
 import { encodeJson } from './json-answer.js';
 import { canBeTakenBack, type Once, SKIPPED } from '../../service/once.js';
-import { hashOf } from '../../../store/ids/id-hash.js';
+import { documentPrefix } from '../../../base/collection-name.js';
+import { createdReply, DONE, replayed, type Reply } from './reply.js';
+import { RequestId, takesId } from './request-id.js';
 
-/** The answer to a write. */
-export interface Reply {
-  readonly status: 200 | 201 | 204;
-  readonly location?: string;
-  readonly json?: unknown;
-}
-
-const DONE: Reply = { status: 204 };
 /** The number of the only write in the session of a request. */
 const ONLY_WRITE = 1;
 /**
@@ -78,6 +72,8 @@ export class WriteRequest {
   readonly #body: Buffer;
   /** The parsed URL: the resource, the key, and the query parameters. */
   readonly #address: Address;
+  /** Set if the request has an `Idempotency-Key` that serves as an id. */
+  #id: RequestId | undefined;
 
   /** Errors: BAD_ARGUMENT. */
   constructor(service: Service, request: IncomingMessage, permissions: Permissions, body: Buffer) {
@@ -114,35 +110,45 @@ export class WriteRequest {
   #executeIdempotently(idempotencyKey: string, body: unknown): Steps<Reply> | Reply {
     const { sessions } = this.#service;
     const { session, isCurrent: wasServedHere } = sessions.find(this.#sessionIdOf(idempotencyKey));
-    const { ids } = this.#service.store;
-    if (ids.knows(hashOf(session.id))) {
-      if (this.copies !== 0) ids.adopt();
-      return DONE;
+    const { store } = this.#service;
+    const id = new RequestId(store, this.#permissions, this.#address, idempotencyKey, session.id);
+    const first = id.firstReply();
+    if (first !== undefined) {
+      if (this.copies !== 0) store.ids.adopt();
+      return replayed(first);
     }
     // `done` is the number of the session's last executed write.
     if (session.done >= ONLY_WRITE) {
       // This is a retry of a completed write. Only replies with content are saved, so no result means DONE.
       const result = session.results.get(ONLY_WRITE, this.#permissions);
       if (this.copies !== 0 && !wasServedHere) this.#adopt(session);
-      return result === undefined ? DONE : (new EncodedValue(result).decode() as Reply);
+      return replayed(result === undefined ? DONE : (new EncodedValue(result).decode() as Reply));
     }
     if (session.connection !== undefined)
       throw new MerganserError('NOT_READY', 'the first request with this Idempotency-Key is still being executed');
     if (this.#request.headers[REPLAY_HEADER] !== undefined) return DONE;
+    if (store.ids.isAvailable && this.#permissions.allowsAny(['write', 'delete'])) this.#id = id;
     return this.#execute(body, session);
   }
 
   /** Runs after all checks, because a refused request must not leave a session in the store. */
   #writeInSession(command: Command, session: ClientSession): Steps<Reply> | Reply {
     const { sessions } = this.#service;
+    this.#id?.checkUnused(command);
     // Store the session before the write. If storing failed after the write, a retry would execute the write twice.
     session.ensureStored();
     sessions.attach(session, IN_FLIGHT);
     const detach = (): void => sessions.detach(session, IN_FLIGHT);
+    // Must run in the same turn as the write, so that both replicate together.
+    const saveDone = (reply: Reply): void => {
+      session.done = ONLY_WRITE;
+      session.save();
+      this.#id?.remember(command, reply);
+    };
     try {
       const reply = this.#writeAbortably(command, session);
-      if (isSteps(reply)) return finishSession(reply, session, detach);
-      saveDone(session);
+      if (isSteps(reply)) return finishSession(reply, saveDone, detach);
+      saveDone(reply);
       detach();
       return reply;
     } catch (error) {
@@ -188,6 +194,7 @@ export class WriteRequest {
    * Applies a command. Between two steps, a long write is aborted with:
    *   - SHUTTING_DOWN if the node stops
    *   - NOT_READY if another node has executed the same request meanwhile (`hasMoved`)
+   *   - ID_REUSED if another request has used its id meanwhile
    */
   #writeAbortably(command: Command, session?: ClientSession, once?: Once): Steps<Reply> | Reply {
     const reply = this.#applyToStore(command, session, once);
@@ -196,6 +203,7 @@ export class WriteRequest {
       this.#checkServing();
       if (session?.hasMoved(ONLY_WRITE) === true)
         throw new MerganserError('NOT_READY', 'another node has executed this request; repeat it to get the result');
+      if (session !== undefined) this.#id?.checkUnused(command);
       return step();
     });
   }
@@ -220,12 +228,15 @@ export class WriteRequest {
       result =
         once === undefined ? performWrite(store, target, operation) : performOnce(store, target, operation, once);
     const toReply = (value: unknown): Reply => {
-      if (value === SKIPPED) store.ids.adopt();
+      if (value === SKIPPED) {
+        store.ids.adopt();
+        return replayed(DONE);
+      }
       if (value === false && operation.code === Op.store.updateDocument)
         throw new MerganserError('NOT_FOUND', `nothing exists at ${this.#request.url}`);
       // `created` is set if the request adds a document under a generated id. A retry must receive the same id.
       if (created === undefined) return DONE;
-      const reply: Reply = { status: 201, location: created.path, json: { id: created.id } };
+      const reply = createdReply(created);
       session?.results.keep(ONLY_WRITE, reply);
       return reply;
     };
@@ -284,16 +295,32 @@ export class WriteRequest {
       // A share of a gauge or presence ends with its client's session, so a single request cannot write one.
       if (isShare(operation.code)) throw noSession(target.type);
       if (session === undefined) return this.#writeAbortably(command);
-      const { ids } = this.#service.store;
-      const mayHaveId = ids.isAvailable && this.#permissions.allowsAny(['write', 'delete']);
-      if (!mayHaveId || !canBeTakenBack(operation.code) || command.created !== undefined)
+      if (!takesId(command)) this.#id = undefined;
+      const id = this.#id;
+      if (id === undefined || !canBeTakenBack(operation.code) || command.created !== undefined)
         return this.#writeInSession(command, session);
-      return this.#writeAbortably(command, undefined, (_, write) => ids.once(hashOf(session.id), write));
+      return this.#writeAbortably(command, undefined, (_, write) => id.once(command, write));
     };
     const address = this.#request.socket.remoteAddress ?? '';
     const loaded = keysLoadedFor(this.#service, this.#request);
     const caller = { permissions: this.#permissions, address, loaded, perform };
     return this.#service.execute(caller, target, operation, this.#body.length);
+  }
+
+  #requireDocument(key: string): void {
+    const loaded = keysLoadedFor(this.#service, this.#request);
+    this.#service.requireDocuments(key, { code: Op.store.version, value: key }, loaded);
+  }
+
+  /** An `Idempotency-Key` that is used again after its retention must not replace its earlier document. */
+  #newId(collection: string): string {
+    const { store } = this.#service;
+    const id = this.#id?.nextDocumentId(collection);
+    if (id === undefined) return store.collection(collection).newId();
+    const key = documentPrefix(collection) + id;
+    this.#permissions.check('write', key);
+    this.#requireDocument(key);
+    return store.type(key) === undefined ? id : store.collection(collection).newId();
   }
 
   /** Builds the command from the method, the URL, the parsed body, and the headers `If-Match` and `If-None-Match`. */
@@ -302,19 +329,19 @@ export class WriteRequest {
     const { store } = this.#service;
     const versions = store.commands.newVersionReader();
     const read = (key: string): string => {
-      const loaded = keysLoadedFor(this.#service, this.#request);
-      this.#service.requireDocuments(key, { code: Op.store.version, value: key }, loaded);
+      this.#requireDocument(key);
       return versions.read(key);
     };
+    const newId = (collection: string): string => this.#newId(collection);
     const context = { versions: { read }, permissions: this.#permissions };
     const address = this.#address;
     if (address.resource === 'transaction' && method === 'POST') {
       checkKnown<object>(Object.fromEntries(address.parameters), { durable: true }, 'parameter');
       if (address.key !== undefined) throw new MerganserError('NOT_FOUND', 'the path is /v1/transaction');
       refuseConditions(headers, 'a whole transaction; give its requests ifMatch or ifNoneMatch');
-      return transactionCommand(store, context, value);
+      return transactionCommand(newId, context, value);
     }
-    const command = translateWrite(store, method as Verb, address, value);
+    const command = translateWrite(newId, method as Verb, address, value);
     const { code } = command.operation;
     const changesFields = code === Op.store.updateDocument || (code === Op.store.take && value !== undefined);
     // JSON Merge Patch would merge nested objects, but an update replaces each field as a whole.
@@ -330,20 +357,14 @@ function* mapResult(steps: Steps<unknown>, toReply: (result: unknown) => Reply):
 }
 
 /** Runs a long write to its end, and marks it as done. Detaches the session even if the write fails. */
-function* finishSession(steps: Steps<Reply>, session: ClientSession, detach: () => void): Steps<Reply> {
+function* finishSession(steps: Steps<Reply>, saveDone: (reply: Reply) => void, detach: () => void): Steps<Reply> {
   try {
     const reply = yield* steps;
-    saveDone(session);
+    saveDone(reply);
     return reply;
   } finally {
     detach();
   }
-}
-
-/** Saves that the write was executed. Must run in the same turn as the write, so that both replicate together. */
-function saveDone(session: ClientSession): void {
-  session.done = ONLY_WRITE;
-  session.save();
 }
 
 /**

@@ -25,6 +25,7 @@ import { mergeChangePages, splitCursor } from '../../../protocol/partitions/comp
 import { totalsMerger } from '../../../protocol/partitions/merge-totals.js';
 import type { PartialTotals } from '../../../store/totals/tally.js';
 import { readTotals } from '../../frontends/rest/totals.js';
+import { REPLAYED_HEADER } from '../../frontends/rest/reply.js';
 
 /** The number of partitions that a request asks at a time, unless each of them waits for other regions. */
 const CONCURRENCY = 8;
@@ -112,7 +113,7 @@ export class FanOut {
       const replies = await this.#ask(call, { ...message, headers: { ...message.headers, [REPLAY_HEADER]: '1' } });
       const taken = replies.find((reply) => reply !== undefined);
       if (taken === undefined) await this.#takeFirst(call, address);
-      else send(response, `${stringify(taken)}\n`, JSON_TYPE, []);
+      else send(response, `${stringify(taken)}\n`, JSON_TYPE, [REPLAYED_HEADER, 'true']);
     } finally {
       this.#taking.delete(id);
     }

@@ -38,15 +38,15 @@ describe('a request that is repeated with its Idempotency-Key', () => {
     expect(us.store.counter('orders').value()).toBe(1);
   });
 
-  it('is another request if its type, key, element or a parameter differs', async () => {
+  it('is another write if its key or element differs, and refused if only its type or a parameter does', async () => {
     const [us, , toUs] = await twoRegions();
-    for (const address of ['a/x', 'a/y', 'b/x', 'a/x?ttl=600000'])
+    for (const address of ['a/x', 'a/y', 'b/x'])
       expect((await toUs(`PUT /v1/maps/${address}`, '1', once)).status).toBe(204);
     expect([us.store.map('a').get('x'), us.store.map('a').get('y'), us.store.map('b').get('x')]).toEqual([1, 1, 1]);
-    expect(us.store.ttl('a')).toBeLessThanOrEqual(600_000);
+    expect((await toUs('PUT /v1/maps/a/x?ttl=600000', '1', once)).status).toBe(422);
 
     expect((await toUs('PUT /v1/registers/c', 'true', once)).status).toBe(204);
-    expect((await toUs('PUT /v1/flags/c', 'true', once)).json).toMatchObject({ code: 'TYPE_CONFLICT' });
+    expect((await toUs('PUT /v1/flags/c', 'true', once)).json).toMatchObject({ code: 'ID_REUSED' });
   });
 
   it('counts once, also at another node', async () => {
@@ -58,9 +58,9 @@ describe('a request that is repeated with its Idempotency-Key', () => {
     expect((await toEu(line, '{"increment": 1}', once)).status).toBe(204);
     expect(eu.store.counter('orders').value()).toBe(1);
 
-    expect((await toUs(line, '{"increment": 5}', once)).status).toBe(204);
+    expect((await toUs(line, '{"increment": 5}', once)).status).toBe(422);
     expect((await toUs(line, '{"increment": 1}', { 'idempotency-key': 'order 8' })).status).toBe(204);
-    expect(us.store.counter('orders').value()).toBe(7);
+    expect(us.store.counter('orders').value()).toBe(2);
   });
 
   it('returns no document to a later token of the same name that may not read it', async () => {

@@ -1,0 +1,112 @@
+/** An Idempotency-Key is the id of a write, as in the SDK and for Redis. */
+import { createHash } from 'node:crypto';
+import { expect, it } from 'vitest';
+import { hashOf } from '../../../../src/store/ids/id-hash.js';
+import { aClient, aNode, urlOf } from '../../nodes.js';
+import { aRegion } from '../../partitions/region.js';
+import { RawClient } from '../redis/raw-client.js';
+import { twoRegions } from '../redis/regions.js';
+import { httpTo } from './http.js';
+
+const TOP_UP = ['POST /v1/counters/credit', '{"increment":500}'] as const;
+const ADD = ['POST /v1/collections/calls', '{"seconds":7}'] as const;
+
+async function send(node, line, body, id = 'event') {
+  const { status, headers, json } = await httpTo(urlOf(node))(line, body, { 'idempotency-key': id });
+  return { status, json, location: headers.location, replayed: headers['idempotent-replayed'] };
+}
+
+const payment = (receivedAt) =>
+  JSON.stringify([
+    { method: 'POST', path: '/v1/counters/credit', body: { increment: 500 } },
+    { method: 'POST', path: '/v1/collections/calls', body: { receivedAt } },
+  ]);
+
+/** As the node does long before it forgets an id. */
+function endSessions({ parts: { engine } }) {
+  const { cells } = engine.replica;
+  cells.forEach((cell) => {
+    if (cells.name(cell).startsWith('\0session/http/')) engine.reservedRegister(cells.name(cell).slice(1)).delete();
+  });
+}
+
+it.each([
+  [...TOP_UP, '{"increment": 500}'],
+  [...ADD, '{"seconds":8}'],
+  ['POST /v1/transaction', payment(1), payment(2)],
+  ['POST /v1/counters/credit', '{"take":true}', '{"take": true}'],
+  ['PUT /v1/registers/plan', '1', '2'],
+])('%s is replayed, and refused with another body (%#)', async (line, body, other) => {
+  const { us, eu, synchronised } = await twoRegions();
+  us.store.counter('credit').increment(3);
+  const first = await send(us, line, body);
+  endSessions(us);
+  await synchronised();
+  const read = ({ store }) => [
+    store.counter('credit').value(),
+    store.register('plan').get(),
+    store.collection('calls').keys(),
+  ];
+  expect([first.status < 300, first.replayed]).toEqual([true, undefined]);
+  const before = read(eu);
+  expect(await send(eu, line, body)).toEqual({ ...first, replayed: 'true' });
+  expect(await send(eu, line, other)).toMatchObject({ status: 422, json: { code: 'ID_REUSED' } });
+  expect(read(eu)).toEqual(before);
+});
+
+it('the SDK, Redis and HTTP know the ids of each other, also in pages', async () => {
+  const node = await aNode();
+  const [db, redis] = [await aClient(urlOf(node)), await RawClient.open(urlOf(node))];
+  await send(node, ...TOP_UP, '"a"');
+  await db.counter('credit').increment(500, { id: 'b' });
+  await Promise.all(Array.from({ length: 256 }, (_, id) => db.counter('other').increment(1, { id })));
+  await expect.poll(() => node.parts.engine.ids.pageBytes).toBeGreaterThan(0);
+  await db.counter('credit').increment(500, { id: 'a' });
+  for (const line of ['MULTI', 'MG.ONCE a', 'INCRBY credit 500', 'EXEC']) await redis.call(...line.split(' '));
+  expect([(await send(node, ...TOP_UP, '"a"')).status, (await send(node, ...TOP_UP, 'b')).status]).toEqual([204, 422]);
+  expect(node.store.counter('credit').value()).toBe(1000);
+});
+
+it('regions that are cut apart make one document, and count different bodies once', async () => {
+  const { us, eu, link, synchronised } = await twoRegions();
+  await synchronised();
+  link.cut();
+  expect(await send(us, ...ADD)).toEqual(await send(eu, ...ADD));
+  for (const [i, node] of [us, eu].entries()) await send(node, 'POST /v1/transaction', payment(i), 'payment');
+  link.heal();
+  await synchronised();
+  await expect.poll(() => us.store.counter('credit').value()).toBe(500);
+  expect(us.store.collection('calls').keys()).toHaveLength(2);
+});
+
+it('a key that is used again after its retention replaces no document', async () => {
+  const node = await aNode();
+  const { ids } = node.parts.engine;
+  await send(node, ...ADD);
+  ids.limits.retentionMs = 1;
+  await expect.poll(() => ids.pageBytes + ids.bytes).toBe(0);
+  ids.limits.retentionMs = 3_600_000;
+  const second = await send(node, ADD[0], '{"seconds":8}');
+  expect(await send(node, ADD[0], '{"seconds":8}')).toEqual({ ...second, replayed: 'true' });
+  expect(node.store.collection('calls').keys()).toHaveLength(2);
+});
+
+it('with partitions, a new document is replayed', async () => {
+  const [node] = await aRegion(['a']);
+  for (const id of ['1', '2', '3', '4']) {
+    const first = await send(node, ...ADD, id);
+    expect(await send(node, ...ADD, id)).toEqual({ ...first, status: 201, replayed: 'true' });
+  }
+});
+
+it('the hashes of release 0.6 are recognised, and still written', async () => {
+  const node = await aNode();
+  const { ids } = node.parts.engine;
+  const formerHash = (id) => {
+    const request = JSON.stringify([id, 'POST', { resource: 'counters', key: 'credit' }, [], 'anyone']) + TOP_UP[1];
+    return hashOf(`http/${createHash('sha256').update(request).digest('base64url')}`);
+  };
+  ids.once(formerHash('old'), () => undefined);
+  for (const id of ['old', 'new']) await send(node, ...TOP_UP, id);
+  expect([node.store.counter('credit').value(), ids.knows(formerHash('new'))]).toEqual([500, true]);
+});
