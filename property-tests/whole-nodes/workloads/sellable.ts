@@ -4,9 +4,11 @@ import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { Client, outcomeOf } from '../clients.js';
 import { noteSoldOut, watchForgetfulCrashes } from './stock.js';
 import { readEverywhere, type Workload } from './workload.js';
-import { settle } from '../settling.js';
-import type { World } from '../world.js';
+import { converge, settle } from '../settling.js';
+import { holdingsOf, type World } from '../world.js';
 import { SAVED_MS } from './custody.js';
+import { finish } from '../../../src/base/steps.js';
+import type { Database } from '../../../src/client/index.js';
 
 const KEY = 'balance';
 const CREDIT = 50;
@@ -36,11 +38,9 @@ class FrozenRights {
     return spending.finally(() => (use.answeredAt = this.#world.loop.now));
   }
 
-  check(frozen: number, allRights: number, initial: number): void {
+  check(frozen: number, allRights: number): void {
     const world = this.#world;
-    // An evicted node may spend a quarter of its initial rights unseen. That stays frozen even if it returns.
-    const reserves = world.evicted.size > 0 ? initial / 4 : 0;
-    const most = Math.ceil((1 - this.#freeShare) * allRights + reserves) + 2 * this.#lostUses;
+    const most = Math.ceil((1 - this.#freeShare) * allRights) + 2 * this.#lostUses;
     if (frozen > most)
       throw new CheckFailed(`frozen: ${frozen} of ${allRights} rights, but crashes explain only ${most}`);
     if (world.incidents.hasCrashSince(0) && most < allRights) world.noteTrial('frozen rights');
@@ -48,9 +48,27 @@ class FrozenRights {
   }
 }
 
-/** Then all their rights are frozen. The operator leaves them so, because a recovery also frees the lost uses. */
+/** Then all their rights are frozen. `recoverAndSell` checks them later. */
 function wereSeveralEvicted({ loop, running: [first] }: World): boolean {
   return loop.inspect(first!, () => first!.node!.parts.engine.rights.evicted.haveCompany);
+}
+
+/** After `merganser rights --recover` at each node, exactly the rest can be sold. It frees lost uses too, so it comes last. */
+async function recoverAndSell(world: World, client: Client, balance: ReturnType<Database['bounded']>): Promise<void> {
+  await converge(world);
+  let left = (await client.run(() => balance.value())) + CREDIT;
+  await world.eventually('sellable', async () => {
+    for (const process of world.running)
+      await world.loop.call(process, () => {
+        const { frozenRights } = world.program.import('node/cluster/frozen-rights.js');
+        const stores = holdingsOf(process).map(({ parts }) => parts.engine);
+        finish(frozenRights(process.node!.parts.engine, stores, '', /* recovers */ true));
+      });
+    const n = Math.max(1, Math.ceil(left / 1.1));
+    const outcome = await client.run(() => outcomeOf(world, `spend ${n}`, balance.decrement(n, { timeoutMs: 1_000 })));
+    if (outcome === 'done' && (left -= n) < 0) throw new CheckFailed(`oversold: by ${-left} after a recovery`);
+    return left <= 0 && outcome !== 'done' ? undefined : `${left} cannot be spent after a recovery`;
+  });
 }
 
 export const sellable: Workload = async (world) => {
@@ -99,6 +117,7 @@ export const sellable: Workload = async (world) => {
     const balance = (await client.connect({}, random.pick(world.running).name)).bounded(KEY, limits);
     credit = CREDIT;
     await client.run(() => balance.lowerMin(-CREDIT));
+    if (!mayRepeatRights()) world.lastChecks.push(() => recoverAndSell(world, client, balance));
     let most = Infinity;
     await world.eventually('sellable', async () => {
       // The operator evicts a destroyed node once it counts as down.
@@ -120,7 +139,6 @@ export const sellable: Workload = async (world) => {
         frozen.check(
           doubts.reduce((sum, one) => sum + one),
           paidIn + credit,
-          limits.initial,
         );
       return isOver ? undefined : `${left} cannot be spent beside the doubt of ${doubts.join(' + ')}`;
     });
