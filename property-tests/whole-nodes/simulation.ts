@@ -100,6 +100,7 @@ async function runWorkloads(world: World): Promise<void> {
   await checkRecovery(world);
   await converge(world);
   await Promise.all(checks.map((check) => check()));
+  for (const check of world.lastChecks) await check();
   await runFinale(world);
 }
 

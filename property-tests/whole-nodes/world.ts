@@ -84,6 +84,8 @@ export class World implements Environment {
   readonly incidents = new Incidents(() => this.loop.now);
   /** How often each promise was put to the test. */
   readonly trials: Trials = new Map();
+  /** Checks that would disturb those of other workloads, and so follow them. */
+  readonly lastChecks: (() => Promise<void>)[] = [];
   /** The faults so far. */
   readonly faults: string[] = [];
   /** The partitions whose last copy a crash has taken. */

@@ -13,6 +13,7 @@ import { compileFunction } from 'node:vm';
 import { build } from 'vite';
 import type * as assertions from '../../../src/base/assert.js';
 import type * as sdk from '../../../src/client/index.js';
+import type * as rights from '../../../src/node/cluster/frozen-rights.js';
 import type * as nodes from '../../../src/node/create-node.js';
 import { type Environment, globalsOf, substitutesOf } from './substitutes.js';
 
@@ -27,6 +28,7 @@ const REGISTRIES = ['crdt/registry.ts', 'store/data-type.ts', 'store/handle-sour
 interface Entries {
   'base/assert.js': typeof assertions;
   'client/index.js': typeof sdk;
+  'node/cluster/frozen-rights.js': typeof rights;
   'node/create-node.js': typeof nodes;
 }
 

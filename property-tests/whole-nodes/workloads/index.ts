@@ -1,6 +1,7 @@
 /** The workloads. Each has its own clients and keys, and checks one promise. */
 import { AMPLE_BYTES } from '../plan.js';
 import type { World } from '../world.js';
+import { billing } from './billing.js';
 import { calls } from './calls/index.js';
 import { embedded } from './embedded.js';
 import { filler } from './filler.js';
@@ -14,6 +15,7 @@ import type { Workload } from './workload.js';
 
 const WORKLOADS: Readonly<Record<string, Workload>> = {
   calls,
+  billing,
   embedded,
   totals,
   live,
