@@ -69,6 +69,7 @@ import { RegisterFields } from './elements/register-fields.js';
 import type { Replica } from './replica.js';
 import { Rights } from './escrow/rights.js';
 import { cellOfType, examineName, hasExpired, type NamedCells, shownKey } from './cells/same-name.js';
+import { rowOfReserved } from './reserved-names.js';
 import { VersionGate } from './writes/version-gate.js';
 import { type ChangedElements, Watch } from './changes/watch.js';
 import { WriteGuard } from './writes/write-guard.js';
@@ -161,6 +162,8 @@ export class Access {
     const cell = cells.find(tag, length, NO_PARENT);
     if (cell !== NO_CELL && this.isUsable(cell)) return cell;
     checkNewKey(tag, key);
+    if (this.replica.verifies && isReservedName(key))
+      assert(rowOfReserved(key) !== undefined, 'a reserved key has a row in reserved-names.ts');
     this.replica.scope?.check(key);
     this.#checkTypeIsKnown(tag);
     // `mutate` will add the default expiry after the write. Check now that the store has room for that cell too.

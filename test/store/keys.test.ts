@@ -30,7 +30,7 @@ describe('a listing of reserved keys', () => {
       const db = store();
       const [reserved, keys] = [new Set<string>(), new Set<string>()];
       for (let step = 0; step < 300; step++) {
-        const name = `${random.below(2)}/${random.below(40)}`;
+        const name = `doc/${random.below(2)}/${random.below(40)}`;
         const isReserved = random.below(2) === 0;
         const register = isReserved ? db.reservedRegister(name) : db.register(name);
         const live = isReserved ? reserved : keys;
@@ -42,10 +42,10 @@ describe('a listing of reserved keys', () => {
         if (random.below(20) === 0) forget(db);
         if (random.below(10) !== 0) continue;
         expect(db.keys()).toEqual([...keys].toSorted(bytewise));
-        const expected = [...reserved].filter((key) => key.startsWith('1/')).toSorted(bytewise);
-        expect(finish(db.reservedNamesInSteps('1/', '', 99))).toEqual(expected);
-        expect(finish(db.reservedNamesInSteps('1/', '1/2', 2))).toEqual(
-          expected.filter((key) => bytewise(key, '1/2') > 0).slice(0, 2),
+        const expected = [...reserved].filter((key) => key.startsWith('doc/1/')).toSorted(bytewise);
+        expect(finish(db.reservedNamesInSteps('doc/1/', '', 99))).toEqual(expected);
+        expect(finish(db.reservedNamesInSteps('doc/1/', 'doc/1/2', 2))).toEqual(
+          expected.filter((key) => bytewise(key, 'doc/1/2') > 0).slice(0, 2),
         );
       }
     }
@@ -54,12 +54,12 @@ describe('a listing of reserved keys', () => {
   it('reports the names of changed keys that begin with given characters', () => {
     const db = store();
     const names: string[] = [];
-    db.watchReservedNames('one', (name) => names.push(name));
-    db.reservedRegister('one/a').set(1);
-    db.reservedRegister('two/a').set(1);
-    db.register('one/b').set(1);
-    db.reservedRegister('one/a').delete();
-    expect(new Set(names)).toEqual(new Set(['one/a']));
+    db.watchReservedNames('doc', (name) => names.push(name));
+    db.reservedRegister('doc/a').set(1);
+    db.reservedRegister('token/a').set(1);
+    db.register('doc/b').set(1);
+    db.reservedRegister('doc/a').delete();
+    expect(new Set(names)).toEqual(new Set(['doc/a']));
     expect(names.length).toBeGreaterThan(1);
   });
 });

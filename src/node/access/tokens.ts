@@ -21,6 +21,7 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_NAME_BYTES } from '../../base/limits.js';
 import { INTERNAL, LIVE } from '../../store/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
+import { RESERVED } from '../../store/reserved-names.js';
 import { checkName } from '../runtime/config.js';
 import { checkRules, Permissions } from './permissions.js';
 import { type ClusterSecret, constantTimeEqual } from './secret.js';
@@ -39,7 +40,7 @@ import { TokenSignatures } from './token-signatures.js';
 import { hashOf, TEXT_PREFIX } from './token-text.js';
 
 /** A token's record is stored in a register under a reserved (hidden) key: this prefix plus the token's name. */
-const KEY_PREFIX = 'token/';
+const KEY_PREFIX = RESERVED.token.prefix;
 /** Longer texts cannot be tokens. */
 const MAX_CHARACTERS = MAX_NAME_BYTES + 64;
 

@@ -34,6 +34,7 @@ import type { ObjectStore } from '../../objects/object-store.js';
 import type { AnyDocument } from '../../store/collections/collection.js';
 import type { ExactDigest } from '../../store/digests/exact-digest.js';
 import type { ImportSummary } from '../../store/export/key-import.js';
+import { RESERVED } from '../../store/reserved-names.js';
 import type { Store, Synchronous } from '../../store/store.js';
 import { auditCall } from '../runtime/audit.js';
 import type { LeaveOptions, MemberStatus } from '../cluster/cluster.js';
@@ -586,7 +587,7 @@ export class MerganserNode {
       digest: () => this.digest(),
       history: () => this.#parts.role.shared.history.report(),
       vv: () => engine.vv(),
-      columnOrder: (collection) => engine.reservedRegister(`columns/${collection}`),
+      columnOrder: (collection) => engine.reservedRegister(RESERVED.columns.prefix + collection),
       verify: (repair) => (region ?? waits).verify(repair, {}),
       bootstrap: () => this.#bootstrap(),
       frozenRights: (prefix, recovers) =>

@@ -9,10 +9,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isPlainObject } from '../../base/argument.js';
 import type { Engine } from '../../store/engine.js';
+import { RESERVED } from '../../store/reserved-names.js';
 import { COPY_STATES, type CopyState, type Ending, ENDINGS } from '../../sync/partitions/partition-map.js';
 import { nextIncarnation } from '../runtime/incarnation.js';
 
-const PREFIX = 'partitions/';
+const PREFIX = RESERVED.reports.prefix;
 const NODE_PREFIX = `${PREFIX}node/`;
 /** The states are stored as a text with the first letter of each. This character stands for no copy. */
 const NO_COPY = '-';

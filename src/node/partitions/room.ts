@@ -5,11 +5,12 @@
  * Each node publishes the rough sizes of its copies in the cluster store, under `sizes/NAME`. They are apart from its
  * report, so that growing data does not rebuild the maps.
  */
+import { RESERVED } from '../../store/reserved-names.js';
 import type { PartitionMap } from '../../sync/partitions/partition-map.js';
 import type { NodeParts } from '../assembly/node-parts.js';
 import type { HeldPartition } from './held-partition.js';
 
-const PREFIX = 'sizes/';
+const PREFIX = RESERVED.sizes.prefix;
 /** A size is published again after it has changed by this share, and by this many bytes. */
 const CHANGE = { share: 0.1, bytes: 500_000 };
 /** A fetch may fill this share of the memory; the higher one if the partition would otherwise be lost. */

@@ -6,11 +6,12 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Engine } from '../../store/engine.js';
+import { RESERVED } from '../../store/reserved-names.js';
 
-const ORDER = 'redis/failover';
-const RELEASE = 'redis/released/';
+const ORDER = RESERVED.redisFailover.prefix;
+const RELEASE = RESERVED.redisReleased.prefix;
 /** The id of the last forced order whose region has had a majority since. */
-const MAJORITY = 'redis/majority';
+const MAJORITY = RESERVED.redisMajority.prefix;
 
 interface Order {
   readonly id: string;

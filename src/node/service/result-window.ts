@@ -15,6 +15,7 @@ import { INTERNAL, LIVE } from '../../store/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
 import type { PreviousCopy } from '../../store/handles/moved-shares.js';
 import { SUMS_PREFIX } from '../../store/counters/session-entries.js';
+import { RESERVED } from '../../store/reserved-names.js';
 import type { FailureRun } from './failure-runs.js';
 import { SESSION_PREFIX } from '../../store/ids/originals.js';
 
@@ -68,7 +69,7 @@ export interface LocalSessions {
 
 export { SESSION_PREFIX };
 /** Prefix of the reserved names of the parts of results. */
-const PART_PREFIX = 'result/';
+const PART_PREFIX = RESERVED.result.prefix;
 
 /** A window is kept this long beyond `until`, to tolerate clock skew. */
 const MARGIN_MS = 3_600_000;

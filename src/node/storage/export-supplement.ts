@@ -1,6 +1,7 @@
 /** What a copy between clusters needs besides an export: bounds, leased members, policies, and what it cannot carry. */
 import { POLICY_PREFIX } from '../../store/collections/policy.js';
 import type { Engine } from '../../store/engine.js';
+import { RESERVED_NAMES } from '../../store/reserved-names.js';
 import { type ChangeLine, readChange } from './export-changes.js';
 import { exportKeys } from './export.js';
 import { allSessions, isRevoked, presence } from '../../crdt/shares/presence.js';
@@ -23,11 +24,6 @@ export interface LeasedMember {
 export type SupplementLine = ChangeLine | LeasedMember | { readonly omitted: string; readonly remedy: string };
 type Download = AsyncGenerator<Uint8Array, void, undefined>;
 
-const OMITTED = [
-  ['obj/object/', 'objects', 'copy them with an S3 client'],
-  ['redis/libraries', 'Redis functions', 'load them at the target'],
-] as const;
-
 /** Also for a cluster store. Errors: those of `exportKeys`. */
 export async function* exportSupplement(store: Engine): Download {
   const presences: string[] = [];
@@ -46,8 +42,8 @@ export async function* exportSupplement(store: Engine): Download {
   const policies = await turn.run(store.reservedNamesInSteps(POLICY_PREFIX.slice(1), '', Infinity));
   const collections = policies.map((name) => name.slice(POLICY_PREFIX.length - 1));
   yield linesOf(collections.map((collection) => ({ collection, policy: store.collection(collection).policy() })));
-  for (const [prefix, omitted, remedy] of OMITTED)
-    if ((await turn.run(store.reservedNamesInSteps(prefix, '', 1))).length > 0) yield linesOf([{ omitted, remedy }]);
+  for (const { prefix, loss } of RESERVED_NAMES)
+    if (loss && (await turn.run(store.reservedNamesInSteps(prefix, '', 1))).length > 0) yield linesOf([loss]);
 }
 
 function linesOf(lines: readonly SupplementLine[]): Uint8Array {

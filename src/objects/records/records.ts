@@ -28,6 +28,7 @@ import { HybridClock } from '../../base/hlc.js';
 import { MAX_OBJECT_KEY_BYTES } from '../../base/limits.js';
 import { fitsInBytes, isWellFormed } from '../../base/text.js';
 import type { Engine } from '../../store/engine.js';
+import { RESERVED } from '../../store/reserved-names.js';
 import type { Synchronous } from '../../store/store.js';
 import type { Register } from '../../store/handles/register.js';
 import type { ObjectInfo, Part, StoredHeaders, Upload } from '../object-store.js';
@@ -36,7 +37,7 @@ import type { Blob } from '../slices/slice.js';
 import { Turn } from '../../system/turn.js';
 
 /** The beginning of the names of all records. */
-const ROOT = 'obj';
+const ROOT = RESERVED.objectRecords.prefix.slice(0, -1);
 /** The number of names that are read from the index at once. */
 const NAMES_PER_PAGE = 500;
 /**

@@ -11,11 +11,12 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
 import { KeyCursor } from '../cells/key-cursor.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 import { vectorOf, writeToken } from '../tokens/session-token.js';
 import { utf8 } from '../../base/text.js';
 
 /** The reserved register of each database has this name, and then its number. */
-const FLUSHED = '\u0000flushed/';
+const FLUSHED = reservedKey(RESERVED.flushed);
 const KEYS_PER_STEP = 2000;
 
 export class CacheFlushes {

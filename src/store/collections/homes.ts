@@ -37,13 +37,14 @@ import { isReservedName, LIVE } from '../cells/cells.js';
 import { readOwnerships } from '../escrow/ownership-register.js';
 import { Register } from '../handles/register.js';
 import { hashBytes } from '../indexes/key-index.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 import { partHash } from './key-parts.js';
 import { VainSearches } from './vain-searches.js';
 import { Waiters } from './waiters.js';
 
 /** The names of the reserved registers: one for each document that was passed on, and one for each requesting node. */
-const HOME_PREFIX = '\u0000collection home/';
-const REQUEST_PREFIX = '\u0000collection request/';
+const HOME_PREFIX = reservedKey(RESERVED.home);
+const REQUEST_PREFIX = reservedKey(RESERVED.homeRequest);
 /** The name of a document's register contains two hashes of its key, in base 36: `partHash`, and one with this seed. */
 const SECOND_SEED = 0x6d65;
 const RADIX = 36;

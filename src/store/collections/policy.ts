@@ -31,11 +31,12 @@ import { checkTtl } from '../../base/expiry-time.js';
 import { checkKnown } from '../../base/known-options.js';
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 import { parseField } from './field.js';
 import type { Duration } from '../../base/units.js';
 
 /** Reserved keys of policies begin with this. */
-export const POLICY_PREFIX = '\u0000collection/';
+export const POLICY_PREFIX: string = reservedKey(RESERVED.policy);
 /** The number of indexes is limited, because each new document must be added to all indexes of its collection. */
 const MAX_INDEXES = 64;
 /** The maximum number of fields in one index. */

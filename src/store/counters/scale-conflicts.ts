@@ -12,9 +12,10 @@
 import * as register from '../../crdt/register/register.js';
 import type { Slots } from '../../crdt/memory/slots.js';
 import type { Cells } from '../cells/cells.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 import { ScaleWarnings } from './scale-warnings.js';
 
-const PREFIX = '\u0000scale/';
+const PREFIX = reservedKey(RESERVED.scale);
 /** The first four bytes of the prefix as a little-endian word, for a comparison without creating a string. */
 const PREFIX_WORD = 0x61637300;
 

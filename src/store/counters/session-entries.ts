@@ -15,6 +15,7 @@
  */
 import * as registers from '../../crdt/register/register.js';
 import type { Slots } from '../../crdt/memory/slots.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 
 export interface SessionEntry {
   /** The sequence number of the session's last write to the counter, and the sum of its increments up to that write. */
@@ -67,8 +68,8 @@ export class SessionTotal {
 }
 
 /** The entries of a counter are the fields of a reserved map, which is named with this prefix and the counter's key. */
-export const SUMS_PREFIX = 'sums/';
-const RESERVED_PREFIX = `\u0000${SUMS_PREFIX}`;
+export const SUMS_PREFIX: string = RESERVED.sums.prefix;
+const RESERVED_PREFIX = reservedKey(RESERVED.sums);
 
 /** The name of the map with the entries of a counter. */
 export function sumsName(counter: string): string {

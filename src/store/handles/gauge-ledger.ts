@@ -17,6 +17,7 @@ import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 import { Presence } from './presence.js';
 import { MerganserError } from '../../base/error.js';
 
@@ -33,7 +34,7 @@ export function areLedgersComplete({ cluster }: Replica): boolean {
 }
 
 export function ledgerName(key: string): string {
-  return `\u0000ledger/${key}`;
+  return reservedKey(RESERVED.gaugeLedger, key);
 }
 
 export class GaugeLedger extends Presence {

@@ -8,6 +8,7 @@
 import type { Actor } from '../../base/actor.js';
 import type { Access } from '../access.js';
 import type { Share } from '../data-type.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 import { Presence } from './presence.js';
 
 /** The copy of a partition that clients have left. */
@@ -15,7 +16,7 @@ export type PreviousCopy = readonly [node: string, incarnation: number];
 type Note = readonly [...PreviousCopy, amount: number];
 
 export function movedSharesName(key: string): string {
-  return `\u0000moved/${key}`;
+  return reservedKey(RESERVED.movedShares, key);
 }
 
 /** The part of a gauge that two copies count. */

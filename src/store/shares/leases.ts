@@ -21,11 +21,12 @@ import { MAX_LEASE_MS, MAX_LEASE_NAME, MAX_LEASES } from '../../base/limits.js';
 import { LEASES } from '../../base/protocol-version.js';
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 import type { LeaseSource, LeaseStatus } from './lease-ports.js';
 import type { Replica } from '../replica.js';
 import { checkWellFormed } from '../../base/element.js';
 
-export const LEASE_PREFIX = 'lease ';
+export const LEASE_PREFIX: string = RESERVED.lease.prefix;
 /** Covers the differences between clocks, before anything of a lapsed lease is removed. */
 const MARGIN_MS = 10_000;
 /** Precedes the id of a grant in its tombstone. A lease keeps the last few of these. */
@@ -206,7 +207,7 @@ export class Leases implements LeaseSource {
   }
 
   #registerOf(name: string): Register<StoredTerm> {
-    return new Register<StoredTerm>(this.#access, `\u0000${LEASE_PREFIX}${name}`);
+    return new Register<StoredTerm>(this.#access, reservedKey(RESERVED.lease, name));
   }
 }
 

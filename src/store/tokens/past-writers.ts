@@ -7,9 +7,10 @@ import { utf8 } from '../../base/text.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 import { vectorOf, writeToken } from './session-token.js';
 
-const NAME = '\u0000past-writers';
+const NAME = reservedKey(RESERVED.pastWriters);
 /** The most ended actors that a token lists for long. */
 const MAX_LISTED = 32;
 const CHECK_INTERVAL_MS = 1000;

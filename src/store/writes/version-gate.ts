@@ -12,6 +12,7 @@ import { MerganserError } from '../../base/error.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { OLDEST_PROTOCOL, PROTOCOL } from '../../base/protocol-version.js';
 import * as registers from '../../crdt/register/register.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 import type { CellWriter } from './cell-writer.js';
 import { LIVE } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
@@ -23,7 +24,7 @@ interface Access extends CellWriter {
 
 export const MARKS: readonly string[] = Array.from(
   { length: PROTOCOL + 1 },
-  (_, version) => `\u0000protocol ${version}`,
+  (_, version) => reservedKey(RESERVED.protocol, String(version)),
 );
 
 /** The oldest protocol version that can handle the data of this replica. */

@@ -31,7 +31,7 @@ async function aSmallHolder(otherBytes: number, ...args: Parameters<typeof aHold
   };
   partitionsOf(node).host.memory.limit.staysBelow(1, 0, true);
   // The stores still allow as many unchecked writes as fit into the real memory.
-  for (const engine of enginesOf(node)) for (let i = 0; i < 1000; i++) engine.reservedRegister('test').set(i);
+  for (const engine of enginesOf(node)) for (let i = 0; i < 1000; i++) engine.reservedRegister('columns/test').set(i);
   return node;
 }
 

@@ -156,7 +156,7 @@ describe('a comparison', () => {
 
   it('names an element of a reserved key of the greatest length', () => {
     const { lab, a, b, bad } = world();
-    const name = 'k'.repeat(MAX_RESERVED_KEY_BYTES - 1);
+    const name = 'doc/'.padEnd(MAX_RESERVED_KEY_BYTES - 1, 'k');
     a.store.reservedPresence(name).join('x', 'here');
     lab.run(100);
     bad.setValue(bad.cell('presence', `\0${name}`, 'x'), 'a', 0);

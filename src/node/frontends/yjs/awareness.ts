@@ -32,11 +32,12 @@ import type { Steps } from '../../../base/steps.js';
 import type { PresenceShare } from '../../../store/handles/presence-share.js';
 import type { Member, Presence } from '../../../store/handles/presence.js';
 import type { Engine } from '../../../store/engine.js';
+import { RESERVED } from '../../../store/reserved-names.js';
 import type { Timers } from '../../runtime/timers.js';
 import { type ClientState, decodeStatesInSteps, encodeStates, isPauseAfter, REMOVED } from './awareness-codec.js';
 
 /** The presence of a doc is an internal key, named by this prefix and the doc's key. */
-const PREFIX = 'doc/';
+const PREFIX = RESERVED.awareness.prefix;
 /** Maximum number of clients per doc that are shared with other nodes. */
 const MAX_SHARED = 1000;
 /** Maximum number of presence members that are read. They include this node's own members. */

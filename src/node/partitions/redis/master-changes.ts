@@ -16,13 +16,14 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { assert } from '../../../base/assert.js';
 import type { VersionVector } from '../../../crdt/version-vector.js';
+import { RESERVED } from '../../../store/reserved-names.js';
 import type { Member } from '../../../sync/membership/member.js';
 import type { MapNode } from '../../../sync/partitions/partition-map.js';
 import type { Partitions } from '../partitions.js';
 import type { Keyspace } from '../../frontends/redis/keys/keyspace.js';
 
 /** Its members are nodes. Their metadata has one character for each partition, which is `1` for a claim. */
-const CLAIMS = 'redis/claims';
+const CLAIMS = RESERVED.redisClaims.prefix;
 const MAX_POLL_MS = 50;
 const MAX_PAUSE_MS = 3000;
 

@@ -12,6 +12,7 @@ import { MerganserError } from '../../../base/error.js';
 import type { Engine } from '../../../store/engine.js';
 import { GaugeShare } from '../../../store/handles/gauge.js';
 import { PresenceShare } from '../../../store/handles/presence-share.js';
+import { RESERVED } from '../../../store/reserved-names.js';
 import { ownShares } from '../../../store/shares/own-shares.js';
 import type { PartitionMap } from '../../../sync/partitions/partition-map.js';
 import type { Shares } from '../../service/shares.js';
@@ -19,7 +20,7 @@ import type { NodeParts } from '../../assembly/node-parts.js';
 import type { ShareOwners } from './share-owners.js';
 import { isShareRecord, type ShareContent, StandIn } from './stand-in.js';
 
-const PREFIX = 'kept/';
+const PREFIX = RESERVED.keptShares.prefix;
 const RECORDS_PER_STEP = 300;
 /** The pause after a failure, such as a conflict of types. */
 const RETRY_MS = 10_000;

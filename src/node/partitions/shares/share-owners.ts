@@ -3,8 +3,9 @@
  * program for one key. Its node lists it in a presence of the cluster store, which it can change without any copy.
  */
 import type { Engine } from '../../../store/engine.js';
+import { RESERVED } from '../../../store/reserved-names.js';
 
-const OWNERS = 'shares/owners';
+const OWNERS = RESERVED.shareOwners.prefix;
 
 /** The run of the node at which owners live. */
 export interface Origin {

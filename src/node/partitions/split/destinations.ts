@@ -6,18 +6,12 @@
  */
 import { assert } from '../../../base/assert.js';
 import { partitionOfKey } from '../../../base/hash-slot.js';
+import { isReservedName } from '../../../store/cells/cells.js';
 import type { Engine } from '../../../store/engine.js';
-import { POLICY_PREFIX } from '../../../store/collections/policy.js';
 import { partitionsOfCollection } from '../../../protocol/partitions/scope.js';
+import { reservedKey, rowOfReserved } from '../../../store/reserved-names.js';
 
 export const CLUSTER_STORE = -1;
-
-/** These reserved names end with the key that they describe. */
-const OF_KEY = /^(?:scale|sums|ledger|moved|doc|obj\/saved\/[^/]*)\//;
-const OF_CLUSTER = /^(?:token\/|lease |obj\/|columns\/|redis\/|evicted nodes)/;
-const OF_PARTITIONS = /^(?:session\/|result\/|ids|collection|flushed\/|rights of)/;
-/** The shares of Redis connections and embedding programs, which end with the restart of their node. */
-const OF_ENDED_OWNERS = 'kept/';
 
 /**
  * Returns the cells of each new store.
@@ -26,17 +20,34 @@ const OF_ENDED_OWNERS = 'kept/';
 export function divideCells(engine: Engine, stores: readonly number[], count: number): Map<number, number[]> {
   const { replica } = engine;
   const divided = new Map(stores.map((store): [number, number[]] => [store, []]));
+  const partitions = stores.filter((store) => store !== CLUSTER_STORE);
+  const partitionsOf = (keys: readonly string[]): number[] =>
+    [...new Set(keys.map((key) => partitionOfKey(key, count)))].filter((one) => divided.has(one));
   const destinationsOf = (key: string): readonly number[] => {
-    if (!key.startsWith('\u0000')) return [partitionOfKey(key, count)];
-    if (key.startsWith(POLICY_PREFIX))
-      return partitionsOfCollection(key.slice(POLICY_PREFIX.length), count).filter((one) => divided.has(one));
-    const name = key.slice(1);
-    const keys = OF_KEY.test(name) ? [name.replace(OF_KEY, '')] : engine.ids.keysOfRecord(key);
-    const partitions = keys.map((one) => partitionOfKey(one, count));
-    if (keys.length > 0) return [...new Set(partitions)].filter((partition) => divided.has(partition));
-    if (name.startsWith(OF_ENDED_OWNERS)) return [];
-    if (OF_CLUSTER.test(name) && divided.has(CLUSTER_STORE)) return [CLUSTER_STORE];
-    return OF_PARTITIONS.test(name) ? stores.filter((store) => store !== CLUSTER_STORE) : stores;
+    if (!isReservedName(key)) return [partitionOfKey(key, count)];
+    const row = rowOfReserved(key);
+    if (row === undefined) return stores;
+    const rest = key.slice(reservedKey(row).length);
+    switch (row.split) {
+      case 'key':
+        return partitionsOf([rest]);
+      case 'bucket/key':
+        return partitionsOf([rest.slice(rest.indexOf('/') + 1)]);
+      case 'collection':
+        return partitionsOfCollection(rest, count).filter((one) => divided.has(one));
+      case 'content': {
+        const keys = engine.ids.keysOfRecord(key);
+        return keys.length > 0 ? partitionsOf(keys) : partitions;
+      }
+      case 'partitions':
+        return partitions;
+      case 'cluster':
+        return divided.has(CLUSTER_STORE) ? [CLUSTER_STORE] : stores;
+      case 'all':
+        return stores;
+      case 'none':
+        return [];
+    }
   };
   let last = { keyCell: -1, destinations: stores };
   replica.cells.forEach((cell) => {

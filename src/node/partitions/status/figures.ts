@@ -5,11 +5,12 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isPlainObject } from '../../../base/argument.js';
+import { RESERVED } from '../../../store/reserved-names.js';
 import { hasLeftOrWasEvicted } from '../../../sync/membership/member-table.js';
 import type { Copy } from '../copy.js';
 import type { Partitions } from '../partitions.js';
 
-const PREFIX = 'figures/';
+const PREFIX = RESERVED.figures.prefix;
 
 export interface Figures {
   readonly incarnation: number;

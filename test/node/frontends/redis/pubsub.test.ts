@@ -440,7 +440,7 @@ it('SUBSCRIBE omits the old messages in a large frame that is not merged yet', a
 it('the first SUBSCRIBE indexes the reserved keys in steps', async () => {
   const node = await aNode();
   const engine = engineOf(node.store);
-  for (let n = 0; n < 100; n++) engine.reservedRegister(`many/${n}`).set(n);
+  for (let n = 0; n < 100; n++) engine.reservedRegister(`columns/${n}`).set(n);
   const indexed = vi.spyOn(engine.replica.orderTrees, 'update');
   const names = engine.reservedNames.bind(engine);
   let indexedAtOnce: number | undefined;

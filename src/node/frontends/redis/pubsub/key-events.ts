@@ -12,6 +12,7 @@
  *
  * Cost: nothing while the setting is empty; otherwise two lookups per key of a command that writes.
  */
+import { RESERVED } from '../../../../store/reserved-names.js';
 import { queueMicrotask } from '../../../runtime/real-time.js';
 import { databaseOf, withoutMark } from '../../../../base/databases.js';
 import type { Engine } from '../../../../store/engine.js';
@@ -24,7 +25,7 @@ import { bytesOf } from '../strings/stored-text.js';
 import { redisTypeOf } from '../keys/types.js';
 
 /** The reserved (hidden) key that stores the setting. It replicates to all nodes like other data. */
-const SETTING = 'redis/notify-keyspace-events';
+const SETTING = RESERVED.redisEvents.prefix;
 const VALID_SETTING = /^[KEg$lshzxetdmnA]*$/;
 /** The letters in the order in which Redis shows them. */
 const LETTER_ORDER = 'Ag$lshzxetdKEmn';

@@ -19,14 +19,15 @@ import type { Actor } from '../../../../base/actor.js';
 import type { Engine } from '../../../../store/engine.js';
 import type { ReservedLog } from '../../../../store/handles/log.js';
 import type { Presence } from '../../../../store/handles/presence.js';
+import { RESERVED } from '../../../../store/reserved-names.js';
 import type { Timers } from '../../../runtime/timers.js';
 import type { Text } from '../strings/stored-text.js';
 
-const SUBSCRIBERS = 'redis/subscribers';
-const LOGS = 'redis/messages/';
-const REMOVALS = 'redis/removals/';
-const GAPS = 'redis/gaps/';
-const RECEIPTS = 'redis/receipts/';
+const SUBSCRIBERS = RESERVED.redisSubscribers.prefix;
+const LOGS = RESERVED.redisMessages.prefix;
+const REMOVALS = RESERVED.redisRemovals.prefix;
+const GAPS = RESERVED.redisGaps.prefix;
+const RECEIPTS = RESERVED.redisReceipts.prefix;
 /** The largest capacity that a log can have. It is not meant to be reached: the outbox trims its log by bytes. */
 const MAX_MESSAGES = 1_000_000;
 const IDLE_MS = 60_000;
@@ -102,7 +103,7 @@ export class MessageLogs {
 
   /** The nodes whose logs have or had entries. */
   publishers(): string[] {
-    const names = this.store.reservedNames('redis/');
+    const names = this.store.reservedNames(RESERVED.redis.prefix);
     const nodesOf = (prefix: string): string[] =>
       names.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length));
     return [...new Set([LOGS, REMOVALS].flatMap(nodesOf))];

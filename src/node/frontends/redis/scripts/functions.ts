@@ -9,6 +9,7 @@
  */
 import { SMALL_VALUE_BYTES } from '../../../../base/limits.js';
 import type { Engine } from '../../../../store/engine.js';
+import { RESERVED } from '../../../../store/reserved-names.js';
 import { unpooled } from '../../../runtime/unpooled.js';
 import { RedisError } from '../resp/redis-error.js';
 import { bytesOf, storedValueOf, type Text } from '../strings/stored-text.js';
@@ -16,7 +17,7 @@ import { sha1 } from './interpreter.js';
 import type { Scripts } from './scripts.js';
 
 /** The reserved name of the map. */
-const LIBRARIES = 'redis/libraries';
+const LIBRARIES = RESERVED.redisLibraries.prefix;
 /** Precedes the name of a library in its field, because a map refuses the field `__proto__`. */
 const FIELD_PREFIX = 'name=';
 /** The pseudo credential under which `#load` runs libraries, so that they run in an interpreter that no client uses. */

@@ -4,6 +4,7 @@
  */
 import type { EvictionScope } from '../../../../store/caches/caches.js';
 import type { Engine } from '../../../../store/engine.js';
+import { RESERVED } from '../../../../store/reserved-names.js';
 import type { EvictionPolicy } from '../../../memory/eviction-policy.js';
 
 export interface MemoryOptions {
@@ -62,6 +63,6 @@ export class MemorySettings {
   }
 
   #keyOf(name: Name): string {
-    return `redis/settings/${this.#options.region}/${name}`;
+    return `${RESERVED.redisSettings.prefix}${this.#options.region}/${name}`;
   }
 }
