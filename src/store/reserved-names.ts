@@ -44,13 +44,13 @@ export const RESERVED = {
   gaugeLedger: { prefix: 'ledger/', split: 'key', backup: 'live', export: 'omitted' },
   movedShares: { prefix: 'moved/', split: 'key', backup: 'live', export: 'omitted' },
   awareness: { prefix: 'doc/', split: 'key', backup: 'live', export: 'omitted' },
-  
+
   // Collections and caches.
   policy: { prefix: 'collection/', split: 'collection', backup: 'merged', export: 'copied' },
   home: { prefix: 'collection home/', split: 'partitions', backup: 'merged', export: 'omitted' },
   homeRequest: { prefix: 'collection request/', split: 'partitions', backup: 'merged', export: 'omitted' },
   flushed: { prefix: 'flushed/', split: 'partitions', backup: 'merged', export: 'omitted' },
-  
+
   // Writes that count once, and rights.
   session: { prefix: 'session/', split: 'partitions', backup: 'merged', export: 'omitted' },
   result: { prefix: 'result/', split: 'partitions', backup: 'merged', export: 'omitted' },
@@ -58,14 +58,14 @@ export const RESERVED = {
   initialRights: { prefix: 'rights of new bounded counters', split: 'partitions', backup: 'merged', export: 'omitted' },
   evictions: { prefix: 'evicted nodes', split: 'cluster', backup: 'merged', export: 'omitted' },
   evictedAreOff: { prefix: 'evicted nodes that are off', split: 'cluster', backup: 'merged', export: 'omitted' },
-  
+
   // The cluster.
   token: { prefix: 'token/', split: 'cluster', backup: 'merged', export: 'omitted' },
   lease: { prefix: 'lease ', split: 'cluster', backup: 'merged', export: 'copied' },
   columns: { prefix: 'columns/', split: 'cluster', backup: 'merged', export: 'omitted' },
   protocol: { prefix: 'protocol ', split: 'all', backup: 'merged', export: 'omitted' },
   pastWriters: { prefix: 'past-writers', split: 'all', backup: 'merged', export: 'omitted' },
-  
+
   // Partitions.
   reports: { prefix: 'partitions/', split: 'all', backup: 'ignored', export: 'omitted' },
   sizes: { prefix: 'sizes/', split: 'all', backup: 'merged', export: 'omitted' },
@@ -73,12 +73,18 @@ export const RESERVED = {
   shareOwners: { prefix: 'shares/owners', split: 'all', backup: 'live', export: 'omitted' },
   /** Their owners, Redis connections and embedding programs, end with the restart that a split needs. */
   keptShares: { prefix: 'kept/', split: 'none', backup: 'merged', export: 'omitted' },
-  
+
   // Objects. objects/records/records.ts lists the kinds of records.
   objectRecords: { prefix: 'obj/', split: 'cluster', backup: 'merged', export: 'omitted' },
   savedDocument: { prefix: 'obj/saved/', split: 'bucket/key', backup: 'merged', export: 'omitted' },
-  object: { prefix: 'obj/object/', split: 'cluster', backup: 'merged', export: 'omitted', loss: { omitted: 'objects', remedy: 'copy them with an S3 client' } },
-  
+  object: {
+    prefix: 'obj/object/',
+    split: 'cluster',
+    backup: 'merged',
+    export: 'omitted',
+    loss: { omitted: 'objects', remedy: 'copy them with an S3 client' },
+  },
+
   // Redis.
   redis: { prefix: 'redis/', split: 'cluster', backup: 'merged', export: 'omitted' },
   redisSettings: { prefix: 'redis/settings/', split: 'cluster', backup: 'merged', export: 'omitted' },
@@ -93,7 +99,13 @@ export const RESERVED = {
   redisFailover: { prefix: 'redis/failover', split: 'cluster', backup: 'merged', export: 'omitted' },
   redisReleased: { prefix: 'redis/released/', split: 'cluster', backup: 'merged', export: 'omitted' },
   redisMajority: { prefix: 'redis/majority', split: 'cluster', backup: 'merged', export: 'omitted' },
-  redisLibraries: { prefix: 'redis/libraries', split: 'cluster', backup: 'merged', export: 'omitted', loss: { omitted: 'Redis functions', remedy: 'load them at the target' } },
+  redisLibraries: {
+    prefix: 'redis/libraries',
+    split: 'cluster',
+    backup: 'merged',
+    export: 'omitted',
+    loss: { omitted: 'Redis functions', remedy: 'load them at the target' },
+  },
 } as const;
 
 export const RESERVED_NAMES: readonly ReservedName[] = Object.values(RESERVED);

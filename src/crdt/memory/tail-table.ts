@@ -4,6 +4,7 @@
  *
  * Cost: 20 bytes per slot of such a chain; once there is a tail, 4 bytes per slot of the pool.
  */
+import { assert } from '../../base/assert.js';
 import { VersionVector } from '../version-vector.js';
 import { ObjectPool } from './object-pool.js';
 
@@ -33,6 +34,7 @@ export class Tail {
   readonly #dots: Float64Array;
 
   constructor(settled: readonly SlotRecord[], active: readonly SlotRecord[]) {
+    assert(settled.length > 0, 'a tail has a slot');
     const all = [...settled, ...active.map((record) => ({ ...record, slot: NONE }))].sort((a, b) => a.kind - b.kind);
     this.first = (settled[0] as SlotRecord).slot;
     this.#records = new Int32Array(FIELDS * all.length);
@@ -63,6 +65,11 @@ export class Tail {
   find(kind: number): number {
     const at = this.#positionOf(kind);
     return this.#records[at + KIND] === kind ? (this.#records[at + SLOT] as number) : NONE;
+  }
+
+  /** The dot that the slot of this kind had when the tail was formed. */
+  dotOf(kind: number): number {
+    return this.#dots[this.#positionOf(kind) / FIELDS] as number;
   }
 
   has(kind: number): boolean {
@@ -106,6 +113,7 @@ export class TailTable {
 
   /** The tail of a slot that has one. */
   of(slot: number): Tail {
+    assert(this.has(slot), 'only a settled slot has a tail');
     return this.#tails.get(this.#indexes[slot] as number) as Tail;
   }
 
@@ -114,6 +122,7 @@ export class TailTable {
   }
 
   add(settled: readonly SlotRecord[], active: readonly SlotRecord[]): void {
+    assert(!settled.some(({ slot }) => this.has(slot)), 'a slot is in one tail at most');
     const tail = new Tail(settled, active);
     if (tail.isLong) {
       this.#upperBound = this.#upperBound.clone();
@@ -133,7 +142,9 @@ export class TailTable {
 
   /** Takes a slot out of a tail that has further ones. */
   delete(slot: number, kind: number): void {
-    this.of(slot).delete(kind);
+    const tail = this.of(slot);
+    assert(tail.find(kind) === slot, 'a slot leaves its tail under its own kind');
+    tail.delete(kind);
     this.#indexes[slot] = NONE;
   }
 

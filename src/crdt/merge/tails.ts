@@ -7,6 +7,7 @@
  * content without its slot calls `activate`. The head, the home slot and the CELL slot are active.
  * Cost: O(N log N) to form a tail; usually one pass per frame to tell whether its receiver knows the tails.
  */
+import { assert } from '../../base/assert.js';
 import { type Crdt, FIRST_REGISTERED_TAG } from '../crdt.js';
 import { HOME } from '../memory/slot-layout.js';
 import { actorOfKind, CELL, isActorKind, NO_SLOT, type Slots } from '../memory/slots.js';
@@ -59,9 +60,29 @@ function formTail(slots: Slots, head: number, past: ReadonlySet<number>): void {
     (slots.tails.has(slot) || past.has(actor) ? settled : active).push({ slot, kind, actor, dot });
     slot = next;
   }
+  assert(active[0]?.slot === head, 'the head is active');
+  assert(
+    settled.every(({ slot, kind }) => slot < HOME && kind !== CELL),
+    'the home slot and the CELL slot are active',
+  );
   dissolveTail(slots, head);
   [...active, ...settled].forEach(({ slot }, i, all) => slots.link(slot, all[i + 1]?.slot ?? NO_SLOT));
   slots.tails.add(settled, active);
+}
+
+/** Compares a tail with its chain. It visits every slot, so only the verifying mode calls it. */
+export function verifyTail(slots: Slots, head: number): void {
+  const tail = slots.tailOf(head);
+  if (tail === undefined) return;
+  assert(tail.first !== head, 'the head is active');
+  let unvisited = 0;
+  tail.forEachSlot(() => unvisited++);
+  for (let slot = tail.first; slot !== NO_SLOT; slot = slots.next(slot), unvisited--) {
+    const kind = slots.actor(slot);
+    assert(tail.find(kind) === slot && slots.tails.of(slot) === tail, 'only settled slots follow a settled one');
+    assert(tail.dotOf(kind) === slots.dot(slot), 'a change of a settled slot dissolves the tail');
+  }
+  assert(unvisited === 0, 'the removal of a slot dissolves the tail');
 }
 
 export function dissolveTail(slots: Slots, head: number): void {

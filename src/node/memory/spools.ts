@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { statfsSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
+import { assert } from '../../base/assert.js';
 import type { SpoolFile, SpoolPort } from '../../store/frames/spool.js';
 import { type MemoryLimit, NEARLY_FULL } from './memory-limit.js';
 import { DiskSpillFile } from './spill-file.js';
@@ -88,10 +89,11 @@ export function openSpoolFile(dataFolder: string | undefined, onFailure?: (probl
       return isWritten;
     },
     read(position, length) {
-      const [first, second = first] = parts as [Part, Part?];
+      const [first, second] = parts as [Part, Part?];
+      const [part, offset] = position < first.length ? [first, position] : [second, position - first.length];
+      assert(part !== undefined && offset + length <= part.length, 'a read lies within what one file has taken');
       const bytes = new Uint8Array(length);
-      if (position < first.length) first.file.read(bytes, position);
-      else second.file.read(bytes, position - first.length);
+      part.file.read(bytes, offset);
       return bytes;
     },
     close() {

@@ -5,6 +5,7 @@
  * Invariant: listing a state twice, or out of order, has no effect.
  * Cost: nine bytes of memory per listed cell.
  */
+import { assert } from '../../base/assert.js';
 import { Reader } from '../../base/bytes.js';
 import type { Crdt, WireContext } from '../../crdt/crdt.js';
 import type { Slots } from '../../crdt/memory/slots.js';
@@ -58,6 +59,7 @@ export class Spool {
   readonly #parts = new Map<number, Set<number>>();
   #block: { readonly position: number; readonly bytes: Uint8Array } = { position: 0, bytes: new Uint8Array(0) };
   #length = 0;
+  #isClosed = false;
 
   constructor(file: SpoolFile, known: VersionVector) {
     this.#file = file;
@@ -65,6 +67,8 @@ export class Spool {
   }
 
   append(bytes: Uint8Array, context: WireContext): void {
+    assert(!this.#isClosed, 'a closed spool takes no chunk');
+    assert(bytes.length > 0, 'each chunk has a position of its own');
     this.hasDiskFailed ||= !this.#file.append(bytes);
     const kept = this.hasDiskFailed ? bytes.slice() : undefined;
     this.chunks.push({ position: this.#length, length: bytes.length, context, bytes: kept });
@@ -72,11 +76,15 @@ export class Spool {
   }
 
   bytesOf({ position, length, bytes }: SpooledChunk): Uint8Array {
+    assert(!this.#isClosed, 'a closed spool is not read');
     return bytes ?? this.#file.read(position, length);
   }
 
   /** Notes where a state of the cell lies. */
   list(cell: number, type: Crdt, position: number, length: number): void {
+    const chunk = this.#chunkAt(position);
+    assert(position > chunk.position, 'a state follows the number of its cell');
+    assert(position + length <= chunk.position + chunk.length, 'a state lies within one chunk');
     const place = position * LENGTH_CLASSES + (32 - Math.clz32(length));
     const previous = this.#placeOf(cell);
     if (previous !== NO_PLACE && type.divide !== undefined)
@@ -89,6 +97,7 @@ export class Spool {
   }
 
   unlist(cell: number): void {
+    assert(this.has(cell), 'a state leaves the spool once');
     this.#segmentOf(cell).places[cell % SEGMENT_CELLS] = NO_PLACE;
     this.#parts.delete(cell);
   }
@@ -98,11 +107,14 @@ export class Spool {
   }
 
   noteGrowth(cell: number): void {
+    assert(this.has(cell), 'only a listed state grows');
     this.#segmentOf(cell).grows[cell % SEGMENT_CELLS] = 1;
   }
 
   /** Decodes the parts of a cell's state in order, and yields their heads. Errors: DISK_FAILED. */
   *decode(cell: number, type: Crdt, slots: Slots): Generator<number, void> {
+    assert(!this.#isClosed, 'a closed spool is not read');
+    assert(this.has(cell), 'only a listed state is decoded');
     for (const place of [...(this.#parts.get(cell) ?? [this.#placeOf(cell)])].sort((a, b) => a - b)) {
       const position = Math.floor(place / LENGTH_CLASSES);
       const chunk = this.#chunkAt(position);
@@ -113,6 +125,7 @@ export class Spool {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#file.close();
   }
 

@@ -22,9 +22,8 @@ interface Access extends CellWriter {
   writableCell(tag: number, key: string): number;
 }
 
-export const MARKS: readonly string[] = Array.from(
-  { length: PROTOCOL + 1 },
-  (_, version) => reservedKey(RESERVED.protocol, String(version)),
+export const MARKS: readonly string[] = Array.from({ length: PROTOCOL + 1 }, (_, version) =>
+  reservedKey(RESERVED.protocol, String(version)),
 );
 
 /** The oldest protocol version that can handle the data of this replica. */

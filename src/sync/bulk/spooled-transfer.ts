@@ -13,6 +13,7 @@
  * Invariant: no data changes before the step in which the whole frame becomes visible.
  * Cost: each state is decoded three times. A cramped frame blocks the node for some seconds per million cells.
  */
+import { assert } from '../../base/assert.js';
 import { finish, type Steps } from '../../base/steps.js';
 import type { WireContext } from '../../crdt/crdt.js';
 import { checkCapacity } from '../../store/cells/capacity.js';
@@ -45,9 +46,11 @@ export class SpooledTransfer {
   /** The number of leading chunks whose cells all exist. */
   #listedChunks = 0;
   #isCramped = false;
+  #isFinished = false;
   #missingCells = 0;
 
   constructor(replica: Replica, area: StagingArea, port: SpoolPort, expectedCells: number) {
+    assert(area.spool === undefined, 'a transfer has one spool');
     this.#replica = replica;
     this.#area = area;
     this.#port = port;
@@ -101,10 +104,12 @@ export class SpooledTransfer {
     // A cell that another writer has created since the survey must not count as omitted.
     finish(this.#scan('existing'));
     this.#spool.known = this.#replica.vv.clone();
+    this.#isFinished = true;
   }
 
   /** The first part of applying the frame. */
   makeRoom(frame: DecodedFrame): void {
+    assert(this.#isFinished, 'no data changes before the whole frame is validated');
     if (!this.#isCramped) return;
     try {
       finish(this.#replica.merger.freeAhead(frame, this.#area));
@@ -118,6 +123,7 @@ export class SpooledTransfer {
   /** Passes over the chunks that are not listed completely. Returns the index at which it has stopped. */
   *#scan(wanted: ScannedCells, mayContinue = (): boolean => true, survey?: Survey): Steps<number> {
     const scan = new SpoolScan(this.#replica, this.#area, wanted, survey);
+    assert(this.#numbers.length === this.#spool.chunks.length, 'each chunk has the numbers of its link');
     let i = this.#listedChunks;
     for (; i < this.#numbers.length && mayContinue(); i++) {
       scan.read(this.#spool, this.#spool.chunks[i] as SpooledChunk, this.#numbers[i] as CellNumbers);

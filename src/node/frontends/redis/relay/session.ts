@@ -76,7 +76,8 @@ export function restoreSession({ client, server }: Context, session: Session): v
 
 /** Waits follow this node's last write. By causal order, a new one also covers the client's at previous primaries. */
 export function coverMovedWrites(client: Client, { keyspace: { store } }: Context['server']): void {
-  if (client.hasWritesElsewhere) store.withoutMemoryCheck(() => store.reservedRegister(RESERVED.redisWait.prefix).set(store.dot));
+  if (client.hasWritesElsewhere)
+    store.withoutMemoryCheck(() => store.reservedRegister(RESERVED.redisWait.prefix).set(store.dot));
   client.hasWritesElsewhere = false;
 }
 
