@@ -83,7 +83,7 @@ import { VerifyingCells, VerifyingSlots } from './verification.js';
 import { countEntries, presence } from '../crdt/shares/presence.js';
 import type { SpoolPort } from './frames/spool.js';
 import type { Past } from './tokens/session-token.js';
-import { FEW_WRITERS, settle, verifyTail } from '../crdt/merge/tails.js';
+import { FEW_WRITERS, settle } from '../crdt/merge/tails.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -470,7 +470,6 @@ export class Replica {
 
   /** @internal Moves the past writers of a cell that is about to change out of the way (crdt/merge/tails.ts). */
   settle(cell: number): void {
-    if (this.verifies) verifyTail(this.slots, this.cells.head(cell));
     if (this.actors.size > FEW_WRITERS || this.verifies)
       settle(this.slots, this.cells.head(cell), this.type(cell), this.self, this.verifies);
   }

@@ -27,13 +27,13 @@ export function isPastWriter({ actors }: Slots, actor: number): boolean {
 /**
  * Moves past writers into the tail. Call it before a change, so that peers already know the new tail. The state must
  * have the dot of each write that it reflects, which it may not between frames that are applied together.
- * @param isEager whether a single past writer gets a tail, so that tests meet tails everywhere
+ * @param verifies for tests: a single past writer gets a tail, and a tail is checked before it grows
  */
-export function settle(slots: Slots, head: number, type: Crdt, self: number, isEager: boolean): void {
+export function settle(slots: Slots, head: number, type: Crdt, self: number, verifies: boolean): void {
   const { canSettle } = type;
   if (canSettle === undefined || type.tag >= FIRST_REGISTERED_TAG) return;
   const usual = type.content === 'object per cell' ? FEW_WRITERS : MANY_WRITERS;
-  const least = isEager || slots.tailOf(head) !== undefined ? 1 : usual;
+  const least = verifies || slots.tailOf(head) !== undefined ? 1 : usual;
   let count = 0;
   let home = head;
   for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot), count++) if (slot >= HOME) home = slot;
@@ -49,7 +49,9 @@ export function settle(slots: Slots, head: number, type: Crdt, self: number, isE
     const stays = !isActorKind(actor) || actor === self || actor === atHead || actor === atHome;
     if (!stays && canSettle(slots, head, slot) && isPastWriter(slots, actor)) (past ??= new Set()).add(actor);
   }
-  if (past !== undefined && past.size >= least) formTail(slots, head, past);
+  if (past === undefined || past.size < least) return;
+  if (verifies) verifyTail(slots, head);
+  formTail(slots, head, past);
 }
 
 function formTail(slots: Slots, head: number, past: ReadonlySet<number>): void {
