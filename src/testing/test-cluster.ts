@@ -18,8 +18,8 @@ const CONVERGE_MS = 30_000;
 const POLL_MS = 2;
 /** A subscriber with a long throttle, or one that does not read, is not awaited for longer. */
 const SUBSCRIBERS_MS = 2_500;
-/** A duplicate can wait three seconds for rights before it is taken back, and for ever for an absent region. */
-const DUPLICATES_MS = { allPresent: 10_000, someAbsent: 500 };
+/** While a region is absent, a duplicate is not awaited for longer, because it may be that region's to take back. */
+const DUPLICATES_MS = 500;
 /** Listeners may write and subscribe in turn. A program that writes all the time never becomes quiet. */
 const MAX_ROUNDS = 10;
 /** The cluster sets these itself, or cannot honour them in `kill` and `cut`. */
@@ -211,11 +211,11 @@ export class TestCluster<Region extends string = string> {
     let deadline: number | undefined;
     for (let [round, events] = [0, -1]; round < MAX_ROUNDS && events !== countEvents(); round++) {
       events = countEvents();
-      await Promise.all(clients.map((client) => client.roundTrip()));
+      await this.#roundTrips(clients);
       await this.replicated(names);
       deadline ??= performance.now() + SUBSCRIBERS_MS;
       while (!isServed() && performance.now() < deadline) await pause(POLL_MS);
-      await Promise.all(clients.filter(({ db }) => db.status().subscriptions > 0).map((client) => client.roundTrip()));
+      await this.#roundTrips(clients.filter(({ db }) => db.status().subscriptions > 0));
     }
   }
 
@@ -231,9 +231,10 @@ export class TestCluster<Region extends string = string> {
       return pair && `${pair[0].region} has no link to ${pair[1].region}`;
     });
     await Promise.all(pairs.map(([one, other]) => one.waitFor(other.store.token(), { timeoutMs: CONVERGE_MS })));
-    const { allPresent, someAbsent } = DUPLICATES_MS;
-    const deadline = performance.now() + (regions.length === this.regions.length ? allPresent : someAbsent);
-    while (nodes.some(hasDuplicates) && performance.now() < deadline) await pause(POLL_MS);
+    const excusedAt = regions.length === this.regions.length ? Infinity : performance.now() + DUPLICATES_MS;
+    await this.#waitFor(() =>
+      performance.now() < excusedAt ? nodes.find(hasDuplicates)?.region.concat(' counts a write twice') : undefined,
+    );
   }
 
   async close(): Promise<void> {
@@ -263,6 +264,15 @@ export class TestCluster<Region extends string = string> {
     for (const name of this.#mesh.names)
       if (this.#cuts.has(name) || dead.includes(name)) this.#mesh.link(name).cut();
       else this.#mesh.link(name).heal();
+  }
+
+  async #roundTrips(clients: readonly TestClient[]): Promise<void> {
+    await Promise.all(clients.map((client) => client.roundTrip()));
+    const late = clients.filter(({ isReconnecting }) => isReconnecting);
+    await this.#waitFor(() =>
+      late.find((one) => one.isReconnecting)?.region.concat(' has a client without a connection'),
+    );
+    await Promise.all(late.map((client) => client.roundTrip()));
   }
 
   async #waitFor(obstacle: () => string | undefined): Promise<void> {

@@ -15,7 +15,7 @@ export interface Finished {
   readonly err: string;
 }
 
-/** Runs a command to its end, in the given working directory. */
+/** Runs a command to its end, in the given working directory. Rejects if a signal ends it, or it cannot start. */
 export function run(args: readonly string[], env: Record<string, string> = {}, cwd?: string): Promise<Finished> {
   return execute([process.execPath, COMMAND, ...args], env, cwd);
 }
@@ -45,10 +45,17 @@ function execute(
   env: Record<string, string>,
   cwd: string | undefined,
 ): Promise<Finished> {
-  return new Promise((resolve) => {
-    execFile(program, args, { env: { ...process.env, NO_COLOR: '1', ...PATIENT, ...env }, cwd }, (error, out, err) => {
-      resolve({ code: typeof error?.code === 'number' ? error.code : 0, out, err });
-    });
+  return new Promise((resolve, reject) => {
+    execFile(
+      program,
+      args,
+      { env: { ...process.env, NO_COLOR: '1', ...PATIENT, ...env }, cwd, maxBuffer: Infinity },
+      (error, out, err) => {
+        const code = error === null ? 0 : error.code;
+        if (typeof code === 'number') resolve({ code, out, err });
+        else reject(new Error(`the command has no exit status: ${error?.signal ?? code}\n${err}`, { cause: error }));
+      },
+    );
   });
 }
 

@@ -25,11 +25,13 @@ export class TestClient {
   /** Until when a throttle may hold a value back, by `performance.now()`. */
   throttledUntil = 0;
   readonly #holdsReads: boolean;
+  readonly #hasTokenFunction: boolean;
 
   constructor(region: string, url: string, options: ConnectOptions, carry: (write: ClientWrite) => Promise<unknown>) {
     this.db = new Database([url], options);
     this.region = region;
     this.#holdsReads = options.read === 'session';
+    this.#hasTokenFunction = typeof options.token === 'function';
     const { sink } = this.db['calls'];
     const [write, subscribe] = [sink.write.bind(sink), sink.subscribe.bind(sink)];
     sink.write = (target, operation, given: KeyWriteOptions | undefined): Promise<never> => {
@@ -56,6 +58,11 @@ export class TestClient {
       this.events++;
       return subscribe(target, operation, received, settings);
     };
+  }
+
+  /** Whether a connection is due. With a token function, a refused client tries for ever, which a test may intend. */
+  get isReconnecting(): boolean {
+    return this.events > 0 && !this.#hasTokenFunction && this.db.status().state === 'connecting';
   }
 
   /** Waits until the node has executed the client's earlier calls, and the client has handled what the node had sent. */
