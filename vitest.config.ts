@@ -4,6 +4,7 @@
  *   none             all files, against the sources
  *   built            all files, against the build
  *   regular, long…   one suite (test/suites.ts), against the build
+ *   core, runtime    a part of the regular suite
  *
  * Against the build, imports of `src/` lead to `dist/`, which Node.js loads by itself. That takes much less time than
  * modules that Vitest transforms.
@@ -15,7 +16,8 @@ import { dirname, join, relative, resolve, sep } from 'node:path';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { SOAK } from './property-tests/runs.js';
-import { CORE, suiteOf, SUITES } from './test/suites.js';
+import { SlowestFiles } from './scripts/slowest-files.js';
+import { CORE, RUNTIME, suiteOf, SUITES } from './test/suites.js';
 
 /**
  * Files that take long, especially for their size: Vitest would start the smallest files last. They start first, so that
@@ -57,7 +59,11 @@ const FILES = ['test', 'property-tests']
   )
   .filter((file) => file.endsWith('.test.ts'));
 
-const stale = [...Object.values(SUITES), CORE].flat().filter((start) => !FILES.some((file) => file.startsWith(start)));
+const SELECTIONS: typeof SUITES = { core: CORE, runtime: RUNTIME };
+
+const stale = Object.values({ ...SUITES, ...SELECTIONS })
+  .flat()
+  .filter((start) => !FILES.some((file) => file.startsWith(start)));
 if (stale.length > 0) throw new Error(`test/suites.ts names tests that do not exist: ${stale.join(', ')}`);
 
 /** Redirects imports of `src/` to `dist/`. The console is built as one bundle, so its modules have no files there. */
@@ -93,12 +99,12 @@ function projectOf(file: string, isBuilt: boolean): string {
 }
 
 function projectsFor(mode: string): TestProjectInlineConfiguration[] {
-  const isSuite = mode === 'regular' || mode === 'core' || mode in SUITES;
+  const isSuite = mode === 'regular' || mode in SELECTIONS || mode in SUITES;
   const isBuilt = isSuite || mode === 'built';
   // The limit only ends a hang: a test can get a sixth of a core, and simulations run at a low priority.
   const timeoutMs = mode === 'sim' ? 3_600_000 : 300_000;
-  const files = FILES.filter((file) =>
-    mode === 'core' ? CORE.some((start) => file.startsWith(start)) : !isSuite || suiteOf(file) === mode,
+  const files = FILES.filter(
+    (file) => SELECTIONS[mode]?.some((start) => file.startsWith(start)) ?? (!isSuite || suiteOf(file) === mode),
   ).map((file) => ({
     file,
     project: projectOf(file, isBuilt),
@@ -134,7 +140,7 @@ function projectsFor(mode: string): TestProjectInlineConfiguration[] {
 export default defineConfig(({ mode }) => ({
   test: {
     allowOnly: false,
-    setupFiles: ['test/patient-waits.ts', 'test/verifying.ts'],
+    setupFiles: ['test/patient-waits.ts', 'test/verifying.ts', 'test/late-optimisation.ts'],
     // As in test/patient-waits.ts.
     expect: { poll: { timeout: 60_000 } },
     pool: 'forks',
@@ -142,7 +148,7 @@ export default defineConfig(({ mode }) => ({
     maxWorkers: 4,
     sequence: { sequencer: LongestFirst },
     coverage: { provider: 'v8', include: ['src/**/*.ts'] },
-    reporters: ['default', 'json'],
+    reporters: [new SlowestFiles(), 'minimal', 'json'],
     // For scripts/tally.ts.
     outputFile: `.cache/reports/${mode}.json`,
     projects: projectsFor(mode),

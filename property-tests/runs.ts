@@ -1,7 +1,7 @@
 /**
- * Decides how many cases a test runs, and which ones. Three environment variables change that:
+ * Decides how many cases a test runs, and which ones. Four environment variables change that:
  *
- * - `FULL=1` selects the full extent of each test that has two, as in the nightly run.
+ * - `THOROUGH=1` selects the extent of `.ci/run`, and `FULL=1` that of `npm run release-check`.
  * - `SOAK=30` runs thirty times as many cases, to find rare bugs. Time limits grow by the same factor.
  * - `SEED=n` sets the seed of fast-check, or the first seed of a test that numbers its cases. A failure prints its seed.
  *
@@ -18,14 +18,16 @@ function wholeNumber(name: string, min: number): number | undefined {
 
 export const SOAK = wholeNumber('SOAK', 1) ?? 1;
 const SEED = wholeNumber('SEED', -(2 ** 31));
+const IS_THOROUGH = wholeNumber('THOROUGH', 1) !== undefined;
 const IS_FULL = wholeNumber('FULL', 1) !== undefined;
 
 /**
- * Chooses how often, or at which size, a test repeats its check: `regular` in `npm test`, `full` in the nightly run,
- * which finds the files by calls of this function. The regular extent must still detect each known bug.
+ * Chooses how often, or at which size, a test repeats its check: `quick` in `npm test`, `full` before a release, and
+ * `thorough` in CI, where the test must still detect each known bug.
  */
-export function extent<T>(regular: T, full: T): T {
-  return IS_FULL ? full : regular;
+export function extent<T>(quick: T, full: T, thorough: T = quick): T {
+  if (IS_FULL) return full;
+  return IS_THOROUGH ? thorough : quick;
 }
 
 /** Returns the settings of fast-check for a property that usually runs `count` times. */

@@ -3,8 +3,10 @@ import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import { buildOf, PREVIOUS } from '../../scripts/previous.js';
 import { root } from '../example-code.js';
+import { hasChanged } from './changed-tests.js';
 import { INTENDED, INTENDED_EDITS } from './intended-differences.js';
 
 const previous = buildOf(PREVIOUS);
@@ -116,8 +118,15 @@ it('the programs of the manual, and the tests that import only entries of the pa
     [...readFileSync(join(previous, file), 'utf8').matchAll(/^import (?!type)[^;]*from '[./]*src\/(.*)';$/gm)].every(
       ([, path]) => ENTRY.test(path),
     );
-  const files = filesIn('test', '.test.ts').filter(
+  const candidates = filesIn('test', '.test.ts').filter(
     (file) => USERS_TESTS.test(file) && !OF_ENGINE.test(file) && suiteOf(file) === 'regular' && isPublic(file),
+  );
+  const all = [...candidates, 'test/types.test.ts', 'test/tutorial.test.ts'];
+  const hasIntended = (file) => INTENDED.some(({ test }) => readFileSync(join(previous, file), 'utf8').includes(test));
+  // An unchanged test has already run as a present one. One file always runs, because no filter would select all.
+  const files = extent(
+    all.filter((file, i) => i === 0 || hasIntended(file) || hasChanged(previous, file)),
+    all,
   );
   const { output } = await run(
     project,
@@ -128,15 +137,14 @@ it('the programs of the manual, and the tests that import only entries of the pa
     // Released tests cannot be mended, and one of them needs a replication within 100 ms.
     '--retry=1',
     ...files,
-    'test/types.test.ts',
-    'test/tutorial.test.ts',
     '-t',
-    `^(?!.*(?:${INTENDED.map(({ test }) => test.replaceAll(/[^\w ]/g, '.')).join('|')}))`,
+    `^${INTENDED.map(({ test }) => `(?!.*${test.replaceAll(/[^\w ]/g, '.')})`).join('')}`,
   );
   const { testResults, numPendingTests, numPassedTests } = JSON.parse(
     readFileSync(join(project, '.cache/reports/built.json'), 'utf8'),
   );
   const failed = testResults.filter(({ status }) => status === 'failed').map(({ name }) => relative(project, name));
   expect(failed.length === 0 ? '' : `${failed.join()}\n${output.slice(-20_000)}`).toBe('');
-  expect([numPendingTests, numPassedTests > 100]).toEqual([INTENDED.length, true]);
+  expect(testResults.map(({ name }) => relative(project, name))).toEqual(expect.arrayContaining(files));
+  expect([numPendingTests, numPassedTests > extent(0, 100)]).toEqual([INTENDED.length, true]);
 }, 900_000);
