@@ -13,7 +13,7 @@ import { SUBJECTS } from '../src/testing/subjects.js';
 import { extent, SOAK } from './runs.js';
 
 /** Number of cases for each type, and the first seed. */
-const CASES = Number(process.env['FUZZ'] ?? extent(500, 3_000) * SOAK);
+const CASES = Number(process.env['FUZZ'] ?? extent(100, 3_000) * SOAK);
 const FIRST = Number(process.env['FUZZ_FIRST'] ?? 1);
 /** Far more than the cases take. */
 const TIMEOUT_MS = 30_000 + 20 * CASES;

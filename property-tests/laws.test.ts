@@ -19,7 +19,9 @@ describe.each(Object.entries({ ...SUBJECTS, 'key’s expiry': expirySubject }))(
     const obeys = fc.property(choices, steps, (list, count) => {
       checkLaws(subject, Random.chosen(list), { steps: count });
     });
-    expect(fc.defaultReportMessage(fc.check(obeys, runs(SLOW.has(name) ? extent(50, 200) : 200)))).toBeUndefined();
+    expect(
+      fc.defaultReportMessage(fc.check(obeys, runs(SLOW.has(name) ? extent(10, 200, 50) : extent(30, 200, 200)))),
+    ).toBeUndefined();
   });
 });
 

@@ -5,7 +5,7 @@ import { refersTo, type Relocate } from '../../src/crdt/memory/relocation.js';
 import { SpilledBytes } from '../../src/crdt/memory/spilled-bytes.js';
 import { Random } from '../../src/testing/random.js';
 import { MemoryFile } from '../../test/crdt/memory-file.js';
-import { seeds } from '../runs.js';
+import { extent, seeds } from '../runs.js';
 
 /** An arena whose owners each have one string. */
 class Owners {
@@ -63,7 +63,7 @@ class Owners {
 }
 
 describe('an arena with a disk', () => {
-  it.each(seeds(3))(
+  it.each(seeds(extent(1, 3)))(
     'returns each string unchanged, in memory or on disk, also while the disk is full (seed %i)',
     (seed) => {
       const random = Random.seeded(seed);
@@ -105,7 +105,7 @@ describe('an arena with a disk', () => {
 });
 
 describe('the arena of encoded values', () => {
-  it.each(seeds(3))('returns each string unchanged after any writes and removals (seed %i)', (seed) => {
+  it.each(seeds(extent(1, 3)))('returns each string unchanged after any writes and removals (seed %i)', (seed) => {
     const random = Random.seeded(seed);
     const owners = new Owners();
     for (let phase = 0; phase < 8; phase++) {

@@ -9,7 +9,7 @@ import { detached } from '../../test/crdt/log-edits.js';
 import { Slots } from '../../src/crdt/memory/slots.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Random } from '../../src/testing/random.js';
-import { runs } from '../runs.js';
+import { extent, runs } from '../runs.js';
 import { forEachActor, NO_ACTORS } from '../../src/crdt/log/by-actor.js';
 
 const ACTORS = 3;
@@ -170,7 +170,7 @@ test('the chunked entries of a log equal a sorted array, and later changes do no
       both.copiesStay();
       expect(both.wrong).toEqual([]);
     }),
-    runs(40),
+    runs(extent(5, 40)),
   );
 });
 

@@ -9,7 +9,7 @@ import { Slots } from '../../src/crdt/memory/slots.js';
 import { add, NO_EXPIRY, total, window } from '../../src/crdt/window/window.js';
 import { Random } from '../../src/testing/random.js';
 import { Cell } from '../../test/crdt/bytes.js';
-import { seeds } from '../runs.js';
+import { extent, seeds } from '../runs.js';
 
 const LAST_DOT = 1000;
 
@@ -51,7 +51,7 @@ describe.each([
   const shown = (cell: Cell) => [cell.canonical(), type === window && total(cell.slots, cell.head, -1e15, 1e15)];
 
   it('equals the original, also after further writes', () => {
-    for (const seed of seeds(40)) {
+    for (const seed of seeds(extent(8, 40))) {
       const end = 20 + ((seed * 37) % 600);
       const original = written(aCell(), seed, 1, end);
       const stored = original.bytes(undefined, SENT_CHUNKS);
@@ -77,7 +77,7 @@ describe.each([
 
   it('is refused after damage, or else can be saved and read again', () => {
     const refusals = new Set<string>();
-    for (const seed of seeds(3000)) {
+    for (const seed of seeds(extent(400, 3000))) {
       const random = Random.seeded(seed);
       const bytes = written(aCell(), seed % 20, 1, 16).bytes(undefined, SENT_CHUNKS);
       bytes[random.below(bytes.length)] = random.pick([0, 1, 64, 127, 128, 255, random.below(256)]);

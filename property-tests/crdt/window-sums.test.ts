@@ -6,7 +6,7 @@ import { SumRun } from '../../src/crdt/window/sum-chunk.js';
 import { type Sum, Sums } from '../../src/crdt/window/sums.js';
 import { deleteMissing } from '../../src/crdt/window/window-state.js';
 import { Random } from '../../src/testing/random.js';
-import { runs } from '../runs.js';
+import { extent, runs } from '../runs.js';
 
 const MAX = Number.MAX_SAFE_INTEGER;
 type Model = Map<number, Sum>;
@@ -76,5 +76,5 @@ function play(seed: number) {
 }
 
 test('the chunked sums of a window equal a map, copies stay, and all chunks are released', () => {
-  fc.assert(fc.property(fc.nat(), play), runs(40));
+  fc.assert(fc.property(fc.nat(), play), runs(extent(10, 40)));
 });

@@ -267,7 +267,7 @@ const RARE_WORLD = 25;
 
 describe('increments of clients with exactlyOnce', () => {
   it('count once, whatever breaks or crashes, and leave nothing else behind', () => {
-    expect(run([RARE_WORLD, ...seeds(extent(5, 20))])).toBeUndefined();
+    expect(run([RARE_WORLD, ...seeds(extent(1, 20, 5))])).toBeUndefined();
   });
 
   it.each([

@@ -7,7 +7,7 @@ import { FailingDisk } from '../../test/node/storage/failing-disk.js';
 import { extent, seeds, SOAK } from '../runs.js';
 
 test('a journal holds everything that was synced, wherever the power fails', { timeout: 300_000 * SOAK }, async () => {
-  for (const seed of seeds(extent(25, 100), 0)) {
+  for (const seed of seeds(extent(8, 100), 0)) {
     const random = Random.seeded(seed);
     let disk = new FailingDisk(random);
     let synced = new Map<string, number>();

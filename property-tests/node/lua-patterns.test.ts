@@ -5,7 +5,7 @@ import { Lua as OriginalLua } from 'wasmoon-lua5.1';
 import { Interpreter, sha1 } from '../../src/node/frontends/redis/scripts/interpreter.js';
 import { compileLua } from '../../src/node/frontends/redis/scripts/lua-module.js';
 import { silentLog } from '../../src/node/runtime/log.js';
-import { runs } from '../runs.js';
+import { extent, runs } from '../runs.js';
 import { spanOf } from '../../src/base/span.js';
 
 /** Uses all functions for patterns, and returns their results as a text. */
@@ -48,6 +48,6 @@ it('all functions for patterns return what those of the original Lua return', as
       interpreter.clean();
       expect(found.toString()).toBe(original.doStringSync(script));
     }),
-    runs(2000),
+    runs(extent(300, 2000)),
   );
 });

@@ -16,8 +16,9 @@ import { operationOf } from '../../src/protocol/operation-codec.js';
 import { toSentQuery } from '../../src/protocol/query-codec.js';
 import { ValueEncoder } from '../../src/protocol/value-encoder.js';
 import { Engine } from '../../src/store/engine.js';
+import { expectEqual } from '../../test/expect-equal.js';
 import { ManualTimers } from '../../test/node/manual-timers.js';
-import { seeds } from '../runs.js';
+import { extent, seeds } from '../runs.js';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -231,7 +232,7 @@ class Receiver {
   }
 }
 
-it.each(seeds(6))('a subscriber shows what a read returns, seed %i', (seed) => {
+it.each(seeds(extent(1, 6)))('a subscriber shows what a read returns, seed %i', (seed) => {
   // Otherwise a busy machine would make topics hold changes back.
   vi.spyOn(performance, 'now').mockReturnValue(0);
   let bits = seed * 2_654_435_761 + 1;
@@ -275,7 +276,7 @@ it.each(seeds(6))('a subscriber shows what a read returns, seed %i', (seed) => {
         } catch (error) {
           expected = error.code;
         }
-        expect([where, inOrder(operation, receiver.values.get(id))]).toEqual([where, inOrder(operation, expected)]);
+        expectEqual([where, inOrder(operation, receiver.values.get(id))], [where, inOrder(operation, expected)]);
       }
     }
   }

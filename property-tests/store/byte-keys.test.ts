@@ -5,7 +5,7 @@ import { decodeSpan, type Span } from '../../src/base/span.js';
 import { fromUtf8, utf8 } from '../../src/base/text.js';
 import { NO_CELL } from '../../src/store/cells/cells.js';
 import { Engine } from '../../src/store/engine.js';
-import { runs } from '../runs.js';
+import { extent, runs } from '../runs.js';
 
 const START = 1_700_000_000_000;
 const LONG = 'x'.repeat(2000);
@@ -128,7 +128,7 @@ test('access by bytes has the same results as handles, and leaves the same state
       expect(bytes.store.isCached('a')).toBe(handles.store.isCached('a'));
       quick += bytes.quick;
     }),
-    runs(120),
+    runs(extent(40, 120)),
   );
   expect(quick).toBeGreaterThan(0);
 });

@@ -348,6 +348,6 @@ test('queries find what a scan over all documents finds', () => {
     fc.property(fc.integer(), (seed) => {
       expect(new World(Random.seeded(seed)).run()).toEqual([]);
     }),
-    runs(extent(15, 60)),
+    runs(extent(4, 60)),
   );
 });

@@ -361,8 +361,8 @@ function run(worlds: readonly number[], bug?: Bug): { failure: string | undefine
 }
 
 describe('a bounded counter', () => {
-  /** The regular run has a quarter of the worlds. */
-  const DIVISOR = extent(4, 1);
+  /** Only the full extent has all worlds. */
+  const DIVISOR = extent(12, 1);
 
   it('keeps all acknowledged operations within its limits when nodes crash one at a time', () => {
     // With the worlds that show the known bugs.

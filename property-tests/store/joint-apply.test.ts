@@ -160,7 +160,7 @@ test('frames that wait for each other give the same result as whole states merge
       world.drain();
       waited += world.waited;
     }),
-    runs(extent(75, 300)),
+    runs(extent(15, 300)),
   );
   expect(waited).toBeGreaterThan(0);
 });

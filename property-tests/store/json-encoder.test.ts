@@ -8,7 +8,7 @@ import { toValue } from '../../src/base/value.js';
 import { parseJsonInSteps } from '../../src/base/json/json-encoder.js';
 import { jsonPieces } from '../../src/base/json/json-text.js';
 import { BYTES, fromJson, OBJECT, toJson } from '../../src/base/json/json-value.js';
-import { runs } from '../runs.js';
+import { extent, runs } from '../runs.js';
 
 const SPACES = ['', ' ', '\n', '\t\r '];
 
@@ -76,6 +76,6 @@ test('a damaged JSON text is refused if JSON.parse refuses it', () => {
       const expected = resultOf(() => toValue(fromJson(JSON.parse(damaged))));
       expect(resultOf(() => finish(parseJsonInSteps(damaged)).decode())).toEqual(expected);
     }),
-    runs(3000),
+    runs(extent(500, 3000)),
   );
 });

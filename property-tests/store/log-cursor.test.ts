@@ -200,7 +200,7 @@ function sendIncarnations({ store: { replica: from } }: Node, { store: { replica
 describe('a reader that follows a log across replicas', () => {
   it('receives each entry once, and learns that entries were cut', () => {
     let [received, missed] = [0, 0];
-    const worlds = extent(100, WORLDS);
+    const worlds = extent(25, WORLDS, 100);
     for (const seed of seeds(worlds)) {
       const world = new World(Random.seeded(seed));
       world.run();

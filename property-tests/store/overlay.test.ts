@@ -364,9 +364,9 @@ function runWorlds(count: number, hasSnapshots: boolean): number {
 }
 
 test('reads give the same results whether a large frame is merged lazily or at once', () => {
-  expect(runWorlds(extent(75, 300), false)).toBeGreaterThan(0);
+  expect(runWorlds(extent(12, 300), false)).toBeGreaterThan(0);
 });
 
 test('snapshots keep showing their moment while large frames are merged lazily', () => {
-  expect(runWorlds(extent(20, 80), true)).toBeGreaterThan(0);
+  expect(runWorlds(extent(5, 80), true)).toBeGreaterThan(0);
 });

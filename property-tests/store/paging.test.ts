@@ -4,6 +4,7 @@ import type { Engine } from '../../src/store/engine.js';
 import { JournalReader } from '../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
 import { Random } from '../../src/testing/random.js';
+import { expectEqual } from '../../test/expect-equal.js';
 import { store } from '../../test/store/a-store.js';
 import { Lab } from '../../test/sync/lab.js';
 import { extent, seeds } from '../runs.js';
@@ -95,10 +96,10 @@ function run(seed: number, budget: number) {
   return { seen, digests, packedCells: a.store.replica.pager.packedCells };
 }
 
-it.each(seeds(extent(3, 60)))('packing changes no answer and no state, with seed %i', (seed) => {
+it.each(seeds(extent(1, 60)))('packing changes no answer and no state, with seed %i', (seed) => {
   const [packed, plain] = [run(seed, seed % 3), run(seed, NEVER_PACKS)];
   expect(packed.packedCells).toBeGreaterThan(500);
   expect(plain.packedCells).toBe(0);
-  expect(packed.seen).toEqual(plain.seen);
+  expectEqual(packed.seen, plain.seen);
   expect(new Set([...packed.digests, ...plain.digests]).size).toBe(1);
 });

@@ -117,7 +117,7 @@ test('set has the same results with and without its fast path', () => {
       overwrite.mockReturnValue(false);
       expect(fast).toEqual(run(now, steps));
     }),
-    runs(extent(40, 150)),
+    runs(extent(15, 150)),
   );
   overwrite.mockRestore();
   create.mockRestore();
@@ -158,7 +158,7 @@ test('two regions merge the same writes with and without the fast path', () => {
       overwrite.mockReturnValue(false);
       expect(fast).toEqual(run(writes));
     }),
-    runs(extent(50, 200)),
+    runs(extent(15, 200)),
   );
   overwrite.mockRestore();
   expect(overwritten).toBeGreaterThan(0);

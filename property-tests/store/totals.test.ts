@@ -4,7 +4,7 @@ import { finish } from '../../src/base/steps.js';
 import { totalsMerger } from '../../src/protocol/partitions/merge-totals.js';
 import { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
-import { seeds } from '../runs.js';
+import { extent, seeds } from '../runs.js';
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const ZONE = 'Europe/Berlin';
@@ -82,7 +82,7 @@ const TOTALS: [object, object, (now, today) => (call) => boolean, ((call) => str
   ],
 ];
 
-it.each(seeds(4))('seed %i', (seed) => {
+it.each(seeds(extent(2, 4)))('seed %i', (seed) => {
   const random = Random.seeded(seed);
   // The clocks change in the next night.
   let now = Date.parse('2026-03-28T12:00Z');
@@ -119,7 +119,7 @@ it.each(seeds(4))('seed %i', (seed) => {
       for (let i = random.below(6); i > 0; i--) write();
     }
   };
-  for (let round = 0; round < 16; round++) {
+  for (let round = 0; round < extent(6, 16); round++) {
     now += MINUTE * random.between(-30, 360);
     for (const [i, [, , counts, keyOf]] of TOTALS.entries()) {
       const truth = () => tableOf([...calls.values()].filter(counts(now, dayOf(now))), keyOf);

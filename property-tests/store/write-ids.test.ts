@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { FIXED_ONE } from '../../src/base/fixed-point.js';
 import { Random } from '../../src/testing/random.js';
 import { Lab } from '../../test/sync/lab.js';
-import { seeds } from '../runs.js';
+import { extent, seeds } from '../runs.js';
 
 function book(store, id, mayHaveDecimals) {
   const amount = mayHaveDecimals && id % 5 === 0 ? 0.5 : id + 1;
@@ -63,5 +63,5 @@ it.each([
   ['integers and decimals', true],
 ])('counts each call once, with %s', (_, mayHaveDecimals) => {
   expect.hasAssertions();
-  for (const seed of seeds(40)) expectEachOnce(seed, mayHaveDecimals);
+  for (const seed of seeds(extent(5, 40))) expectEachOnce(seed, mayHaveDecimals);
 });

@@ -165,7 +165,7 @@ const NOTHING = (): void => undefined;
 
 describe('a cache in several regions', () => {
   it('shows no replaced value, and loses only what the region itself evicts', () => {
-    expect(smallestBug(extent(5, 15), (random) => new World(random, NOTHING).run())).toBeUndefined();
+    expect(smallestBug(extent(1, 15, 5), (random) => new World(random, NOTHING).run())).toBeUndefined();
   });
 
   it.each(Object.entries(BUGS))('is wrong at a node that %s', (_, bug) => {

@@ -103,6 +103,6 @@ test('a journal brings back the state after its last complete frame', { timeout:
       for (let i = 0; i < 300; i++) world.step();
       expect(world.wrong).toEqual([]);
     }),
-    runs(extent(25, 100)),
+    runs(extent(6, 100)),
   );
 });

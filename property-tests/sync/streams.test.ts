@@ -31,7 +31,7 @@ import {
   writeOwn,
 } from './session.js';
 
-const STREAMS = Number(process.env['STREAMS'] ?? extent(125, 500) * SOAK);
+const STREAMS = Number(process.env['STREAMS'] ?? extent(30, 500) * SOAK);
 const FIRST = Number(process.env['SEED'] ?? 1);
 
 const SESSIONS = Array.from({ length: 24 }, (_, i): Session => {

@@ -8,6 +8,7 @@ import { bytesPerKey, planFor, trafficOfCopy, trafficOfLinks } from '../../src/c
 import { bytes } from '../../src/cli/table.js';
 import { Engine } from '../../src/store/engine.js';
 import { place } from '../../src/sync/partitions/placement.js';
+import { itAtSize } from '../at-size.js';
 import { run } from './run.js';
 
 describe('merganser plan', () => {
@@ -60,7 +61,7 @@ describe('merganser plan', () => {
     expect(crash).toMatchObject({ fullest: 9, copies: 2, fewestCopies: 1 });
   });
 
-  it('agrees with the traffic of a real node in a large cluster', async () => {
+  itAtSize('agrees with the traffic of a real node in a large cluster', async () => {
     const { steady, change, nodesUp } = await simulateNode(
       { regions: 2, nodesPerRegion: 60, partitions: 64, copies: 2 },
       2,
@@ -71,7 +72,7 @@ describe('merganser plan', () => {
     expect((change.sent - steady.sent) / 120).toBeLessThan(1000);
   });
 
-  it.each([
+  itAtSize.each([
     { type: 'log', entries: '300' },
     { type: 'window', buckets: '3000' },
   ])('agrees with the memory of %o', (flags) => {

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
+import { extent } from '../../property-tests/runs.js';
 import { finish } from '../../src/base/steps.js';
 import { type Change, type Collection, createClient, type Database } from '../../src/client/index.js';
 import { NO_PARTS, PARTS } from '../../src/crdt/bounded/escrow-parts.js';
@@ -13,6 +14,7 @@ import { engineOf } from '../../src/store/engine.js';
 import { Rights } from '../../src/store/escrow/rights.js';
 import { forgetExpired } from '../../src/node/service/result-window.js';
 import { TurnShare } from '../../src/node/runtime/turn-share.js';
+import { itAtSize } from '../at-size.js';
 import { aToken, SECRET } from '../node/access/credentials.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { operation, RawClient } from '../node/raw-client.js';
@@ -314,7 +316,7 @@ describe('a collection of the SDK', () => {
     await expect(calls.count(query)).rejects.toThrow('at most 64 conditions');
   });
 
-  it('reports for each of many changes whether the document existed', async () => {
+  itAtSize('reports for each of many changes whether the document existed', async () => {
     const calls = callsOf(await aClient(urlOf(await aNode())));
     const ids = Array.from({ length: 2500 }, (_, i) => `${i}`);
     await Promise.all(ids.filter((_, i) => i % 2 === 0).map((id) => calls.set(id, { state: 'up', at: 1 })));
@@ -395,7 +397,7 @@ describe('take through the SDK', () => {
     const nodes = await aCluster('us', 'eu', 'ap');
     const clients = await Promise.all([...nodes, ...nodes].map((node) => aClient(urlOf(node))));
     const [first, ...others] = clients.map(callsOf) as [Collection<Call>, ...Collection<Call>[]];
-    const ids = Array.from({ length: 60 }, (_, i) => `c${i}`);
+    const ids = Array.from({ length: extent(18, 60) }, (_, i) => `c${i}`);
     await Promise.all(ids.map((id, at) => first.set(id, { state: 'queued', at }, { durable: 2 })));
     const taken: string[] = [];
     const takeAll = async (calls: Collection<Call>, i: number): Promise<void> => {
@@ -610,7 +612,7 @@ describe('a schema of the SDK', () => {
   });
 });
 
-it('`take` through the SDK waits until the documents of a large store are listed', async () => {
+itAtSize('`take` through the SDK waits until the documents of a large store are listed', async () => {
   const node = await aNode();
   for (let i = 0; i < 40_000; i++) node.store.counter(`${i}`).increment();
   node.store.map('calls:c1').set('state', 'queued');

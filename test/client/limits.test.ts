@@ -5,6 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, createClient, type Database, type MerganserError } from '../../src/client/index.js';
 import { createNode, type MerganserNode } from '../../src/node/index.js';
+import { itAtSize } from '../at-size.js';
 import { nextTurn } from '../next-turn.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
@@ -148,7 +149,7 @@ describe('a call without an answer', () => {
     expect(getEventListeners(signal, 'abort')).toHaveLength(0);
   });
 
-  it('does not slow down the failure of a hundred thousand others', async () => {
+  itAtSize('does not slow down the failure of a hundred thousand others', async () => {
     const { wire, db } = await behindAWire({ timeout: 200 });
     wire.refusing = true;
     wire.cut();

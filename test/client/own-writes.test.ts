@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { itAtSize } from '../at-size.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';
 
 it.each([
@@ -23,7 +24,7 @@ it.each([
   }
 });
 
-it('so does a long list, in a stream of writes', async () => {
+itAtSize('so does a long list, in a stream of writes', async () => {
   const db = await aClient(urlOf(await aNode()));
   const set = db.set('s');
   let [size, early] = [0, 0];

@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import type { Database, Member } from '../../src/client/index.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { aClient, aCluster, aNode, urlOf } from '../node/nodes.js';
@@ -40,8 +41,9 @@ describe("a client's members of a presence", () => {
   });
 
   it('can be subscribed to, by count and by name', async () => {
-    const [us, eu] = await aCluster('us', 'eu');
-    const [one, two] = [await aClient(urlOf(us!)), await aClient(urlOf(eu!))];
+    const us = await aNode({ region: 'us', graceMs: 500 });
+    const eu = await aNode({ region: 'eu', graceMs: 500, join: [urlOf(us)] });
+    const [one, two] = [await aClient(urlOf(us)), await aClient(urlOf(eu))];
     const counts: number[] = [];
     const pages: Member[][] = [];
     one.presence('room').subscribeCount((count) => counts.push(count));
@@ -50,7 +52,7 @@ describe("a client's members of a presence", () => {
     await vi.waitFor(() => expect(counts.at(-1)).toBe(1));
     await Promise.all(['bea', 'cy', 'dan'].map((member) => two.presence('room').join(member)));
     await vi.waitFor(() => expect(pages.at(-1)?.map(({ member }) => member)).toEqual(['bea', 'cy']));
-    await eu!.close();
+    await eu.close();
     await vi.waitFor(() => expect([counts.at(-1), pages.at(-1)]).toEqual([0, []]));
   });
 
@@ -86,7 +88,8 @@ describe("a client's members of a presence", () => {
     // Without a heartbeat, because the client must not leave the silent node before it stops.
     const db = await aClientAt(wire.url, urlOf(eu!), { durable: 1, heartbeat: Number.POSITIVE_INFINITY });
     const room = db.presence('room');
-    await Promise.all(Array.from({ length: 3000 }, (_, i) => room.join(`m${i}`, { i, text: 'x'.repeat(100) })));
+    const count = extent(300, 3000, 3000);
+    await Promise.all(Array.from({ length: count }, (_, i) => room.join(`m${i}`, { i, text: 'x'.repeat(100) })));
     await room.leave('m7');
     await room.join('m8', 'again');
     wire.deaf = true;
@@ -96,7 +99,7 @@ describe("a client's members of a presence", () => {
     await us!.close();
     await Promise.all(underWay);
     expect(db.status().connected?.region).toBe('eu');
-    expect(await room.count()).toBe(2999);
+    expect(await room.count()).toBe(count - 1);
     expect([await room.get('m8'), await room.has('m7'), await room.has('m9'), await room.has('last')]).toEqual([
       'again',
       false,

@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { itAtSize } from '../at-size.js';
 import { aClient, aCluster, urlOf } from '../node/nodes.js';
 
 it('sketches can be written in one region and watched in another', async () => {
@@ -49,7 +50,7 @@ it('sketches refuse invalid values', async () => {
   expect(() => db.top('t', { items: 1e6 })).toThrow(expect.objectContaining(refused));
 });
 
-it('a read of too many quantiles fails alone', async () => {
+itAtSize('a read of too many quantiles fails alone', async () => {
   const [node] = await aCluster('us');
   const waits = (await aClient(urlOf(node!))).quantiles('waits');
   const shares = Array.from({ length: 600_000 }, () => 0.1);

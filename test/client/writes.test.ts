@@ -1,4 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
+import { itAtSize } from '../at-size.js';
 import { aClient, aCluster, aFolder, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 import { finish } from '../../src/base/steps.js';
@@ -136,7 +138,7 @@ describe('a write through the client', () => {
     expect(await db.counter('c').value()).toBe(10);
   });
 
-  it('succeeds with any number of keys', async () => {
+  itAtSize('succeeds with any number of keys', async () => {
     const node = await aNode();
     const db = await aClient(urlOf(node));
     const total = 70_000;
@@ -291,12 +293,13 @@ describe('a write whose connection breaks', () => {
     const wire = await Wire.to(urlOf(node));
     const db = await aClient(wire.url);
     await db.counter('c').increment();
-    wire.breakAfter(200_000);
-    const writes = Array.from({ length: 200_000 }, (_, i) => db.counter(i % 2 === 0 ? 'c' : 'd').increment());
+    const count = extent(10_000, 200_000);
+    wire.breakAfter(count);
+    const writes = Array.from({ length: count }, (_, i) => db.counter(i % 2 === 0 ? 'c' : 'd').increment());
     await Promise.all(writes);
     expect(wire.connections).toBe(1);
-    expect(node.store.counter('c').value()).toBe(100_001);
-    expect(node.store.counter('d').value()).toBe(100_000);
+    expect(node.store.counter('c').value()).toBe(count / 2 + 1);
+    expect(node.store.counter('d').value()).toBe(count / 2);
   });
 
   it('is reported as refused after the reconnect', async () => {

@@ -2,9 +2,11 @@
 import { spawnSync } from 'node:child_process';
 import * as encoding from 'lib0/encoding';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import { finish } from '../../src/base/steps.js';
 import { checkUpdate, scanInSteps } from '../../src/crdt/doc/doc-checks.js';
 import { Random } from '../../src/testing/random.js';
+import { itAtSize } from '../at-size.js';
 
 const [TEXT, EMBED] = [4, 5];
 
@@ -26,7 +28,7 @@ function succeeds(work: () => unknown): boolean {
   }
 }
 
-it('a stored update is checked although an embedded object in it exceeds the heap', () => {
+itAtSize('a stored update is checked although an embedded object in it exceeds the heap', () => {
   const input = updateOf(EMBED, `[${'{},'.repeat(1e6)}0]`);
   const program = `
     import { buffer } from 'node:stream/consumers';
@@ -40,7 +42,7 @@ it('accepts exactly the embedded texts that JSON.parse accepts', () => {
   const random = Random.seeded(1);
   const samples = ['{"a":[1,{}],"":null}', ' [true, false,[ ]]\n', '-10.25e+30', '0', String.raw`"é\n\u00aF\\\""`];
   const insertions = ['', ...'{}[],:"\\/ \t\r\n\f\0\u007f\ufeff019-+.eEubgtx'.split('')];
-  for (let round = 0; round < 5000; round++) {
+  for (let round = 0; round < extent(1000, 5000); round++) {
     let json = samples[round % samples.length]!;
     for (let edits = 1 + random.below(2); edits > 0; edits--) {
       const at = random.below(json.length + 1);

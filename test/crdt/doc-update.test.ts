@@ -5,6 +5,7 @@ import { finish } from '../../src/base/steps.js';
 import { decodeUpdate, decodeUpdateInSteps, repairUpdate, scanInSteps } from '../../src/crdt/doc/doc-checks.js';
 import { encodeInSteps } from '../../src/crdt/doc/doc-encoder.js';
 import { type DecodedUpdate, decodeInSteps } from '../../src/crdt/doc/doc-update.js';
+import { itAtSize } from '../at-size.js';
 
 /** Returns a document with every kind of content, by two clients, with deletions. */
 function aDocument(): Y.Doc {
@@ -94,7 +95,7 @@ describe('an update that is handled in steps', () => {
     expect(contentOf(step.value)).toEqual(contentOf(Y.decodeUpdate(update)));
   });
 
-  it('can contain any number of deletions', () => {
+  itAtSize('can contain any number of deletions', () => {
     const doc = aDocument();
     const map = doc.getMap('long');
     doc.transact(() => {

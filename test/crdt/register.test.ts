@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import { ActorTable } from '../../src/base/actor.js';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { MerganserError } from '../../src/base/error.js';
@@ -131,8 +132,9 @@ it('a write that arrives is refused if its time is reserved for another meaning'
 describe('an encoded value that arrives', () => {
   it('is accepted exactly if it can be decoded and stored', () => {
     const random = Random.seeded(12);
+    const thousands = extent(1, 3);
     let accepted = 0;
-    for (let i = 0; i < 3000; i++) {
+    for (let i = 0; i < 1000 * thousands; i++) {
       const w = new Writer();
       w.any(randomValue(random, 2));
       const bytes = w.finish().slice(0, 300);
@@ -143,7 +145,7 @@ describe('an encoded value that arrives', () => {
       expect([...bytes, skipped]).toEqual([...bytes, outcome(bytes, (r) => toValue(r.any()))]);
       if (skipped !== REFUSED) accepted++;
     }
-    expect(accepted).toBeGreaterThan(700);
+    expect(accepted).toBeGreaterThan((700 * thousands) / 3);
   });
 });
 

@@ -3,6 +3,7 @@ import { Writer } from '../../src/base/bytes.js';
 import { MAX_SPARSE, entryOf, Registers } from '../../src/crdt/sketches/hyperloglog.js';
 import { add, clear, count, wouldRaiseRegister, unique } from '../../src/crdt/sketches/unique.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
+import { itAtSize } from '../at-size.js';
 import { Cell } from './bytes.js';
 
 function cell(): Cell {
@@ -15,7 +16,7 @@ function addTo(to: Cell, from: number, many: number, actor = 0): Cell {
 }
 
 describe('the registers', () => {
-  it('estimate within 2.5 % at every size', () => {
+  itAtSize('estimate within 2.5 % at every size', () => {
     const registers = new Registers();
     let next = 10;
     for (let n = 1; n <= 300_000; n++) {

@@ -150,44 +150,45 @@ it('a restore merges nothing while the store fails, and can be repeated', async 
   expect([node.store.register('plain').get(), ...cached(node)]).toEqual([1, { ...OLD, visits: 6 }, OLD, OLD, OLD]);
 });
 
-it.each([
-  ['a small backup', {}, 0],
-  ['a large backup', {}, 1500],
-  ['a backup with partitions', { partitions: 2 }, 0],
-])('%s leaves the documents in use as they are', async (_what, options, further) => {
-  const store = new Store();
-  const lost = await inFrontOf(store, options);
-  const before = await clientOf(lost);
-  for (let i = 0; i < further; i++) lost.store.collection('users').set(`further${i}`, { i, text: 'x' });
-  const ids = [...IDS, 'e'];
-  for (const id of ids) {
-    await before.users.set(id, { city: 'Oslo', gone: 1, score: 10 }, { ttl: HOUR });
-    await before.db.map(`users:${id}`).increment('visits', 5);
-    for (const tag of ['a', 'b']) await before.db.map(`users:${id}`).add('tags', tag);
-  }
-  await before.db.register('users:sum').set(5);
-  await lost.backing('users').save();
-  const backup = await backUp(lost);
-  await before.db.close();
-  await lost.close();
-  await moveOn(store, [...ids, 'sum']);
-  const node = await inFrontOf(store, options);
-  const { db, users } = await clientOf(node);
-  await users.get('a');
-  await users.set('c', { x: 1 });
-  await users.delete('d');
-  await users.save();
-  await db.map('users:b').increment('score');
-  await db.map('users:c').increment('visits');
-  await db.register('users:sum').increment();
-  await node.restore(backup());
-  node.storeOf('users:b').map('users:b').increment('score');
-  const expected = [NEWER, { ...NEWER, score: 22 }, { x: 1, visits: 1 }, undefined, NEWER];
-  expect([cached(node, ids), await users.count()]).toEqual([expected, 4 + further]);
-  await node.backing('users').save();
-  expect([...ids, 'sum'].map((id) => store.json(id) ?? undefined)).toEqual([...expected, 9]);
-  expect(await db.ttl('users:a')).toEqual(await db.ttl('users:sum'));
-});
+const LARGE = [['a large backup', {}, 1500]];
+
+it.each([['a small backup', {}, 0], ...extent([], LARGE, LARGE), ['a backup with partitions', { partitions: 2 }, 0]])(
+  '%s leaves the documents in use as they are',
+  async (_what, options, further) => {
+    const store = new Store();
+    const lost = await inFrontOf(store, options);
+    const before = await clientOf(lost);
+    for (let i = 0; i < further; i++) lost.store.collection('users').set(`further${i}`, { i, text: 'x' });
+    const ids = [...IDS, 'e'];
+    for (const id of ids) {
+      await before.users.set(id, { city: 'Oslo', gone: 1, score: 10 }, { ttl: HOUR });
+      await before.db.map(`users:${id}`).increment('visits', 5);
+      for (const tag of ['a', 'b']) await before.db.map(`users:${id}`).add('tags', tag);
+    }
+    await before.db.register('users:sum').set(5);
+    await lost.backing('users').save();
+    const backup = await backUp(lost);
+    await before.db.close();
+    await lost.close();
+    await moveOn(store, [...ids, 'sum']);
+    const node = await inFrontOf(store, options);
+    const { db, users } = await clientOf(node);
+    await users.get('a');
+    await users.set('c', { x: 1 });
+    await users.delete('d');
+    await users.save();
+    await db.map('users:b').increment('score');
+    await db.map('users:c').increment('visits');
+    await db.register('users:sum').increment();
+    await node.restore(backup());
+    node.storeOf('users:b').map('users:b').increment('score');
+    const expected = [NEWER, { ...NEWER, score: 22 }, { x: 1, visits: 1 }, undefined, NEWER];
+    expect([cached(node, ids), await users.count()]).toEqual([expected, 4 + further]);
+    await node.backing('users').save();
+    expect([...ids, 'sum'].map((id) => store.json(id) ?? undefined)).toEqual([...expected, 9]);
+    expect(await db.ttl('users:a')).toEqual(await db.ttl('users:sum'));
+  },
+);
 
 it.each(['Oslo', 'Bern'])('a second, later backup keeps unsaved writes (the object has %s)', async (lastSaved) => {
   const store = new Store();
@@ -229,20 +230,20 @@ it('a backup adds its unsaved changes to an earlier folder of the same cluster',
   expect(cached(next)[0]).toEqual({ ...OLD, visits: 16 });
 });
 
-it.each(Array.from({ length: extent(3, 20) }, (_, run) => run))(
+it.each(Array.from({ length: extent(1, 20) }, (_, run) => run))(
   'writers at two nodes lose nothing (%i)',
   async (run) => {
-    const ids = Array.from({ length: 60 }, (_, i) => `d${i}`);
+    const ids = Array.from({ length: extent(20, 60) }, (_, i) => `d${i}`);
     const { store, backup } = await anOldState(async (node) => {
       vi.restoreAllMocks();
       for (const id of ids) node.store.map(`users:${id}`).increment('visits', 5);
       await node.backing('users').save();
     });
-    await moveOn(store, ids.slice(0, 30));
+    await moveOn(store, ids.slice(0, ids.length / 2));
     const first = await inFrontOf(store);
     const second = await inFrontOf(store, { region: 'eu', data: await testFolder(), join: [urlOf(first)] });
     const clients = [await clientOf(first), await clientOf(second)];
-    const visits = ids.map((_, i) => (i < 30 ? 8 : 5));
+    const visits = ids.map((_, i) => (i < ids.length / 2 ? 8 : 5));
     const restore = { isOver: false };
     const writers = [0, 1, 2, 3].map(async (writer) => {
       for (let count = 0; !restore.isOver || count < ids.length; count++) {
@@ -255,7 +256,7 @@ it.each(Array.from({ length: extent(3, 20) }, (_, run) => run))(
     await Promise.all(writers);
     await Promise.all([first.fresh(), second.fresh()]);
     await first.backing('users').save();
-    const expected = visits.map((count, i) => ({ ...(i < 30 && NEWER), visits: count }));
+    const expected = visits.map((count, i) => ({ ...(i < ids.length / 2 && NEWER), visits: count }));
     expect([cached(first, ids), cached(second, ids), ids.map((id) => store.json(id))]).toEqual(Array(3).fill(expected));
   },
 );

@@ -5,6 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../src/node/index.js';
 import { Backpressure } from '../../src/objects/buckets/backpressure.js';
+import { itAtSize } from '../at-size.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';
 import { inFrontOf, Store, uploaded } from './a-backing-store.js';
 import { plain, testFolder } from './an-object-store.js';
@@ -104,7 +105,7 @@ it('save() of a whole collection outlasts the timeout of other calls', async () 
   expect(store.json('a')).toEqual({ n: 1 });
 });
 
-it.each(['known', 'unknown'])('a blob of %s length can be larger than the cache', async (length) => {
+itAtSize.each(['known', 'unknown'])('a blob of %s length can be larger than the cache', async (length) => {
   const folder = `${await testFolder()}/blobs`;
   const node = await aNode({ objects: [pathToFileURL(folder).href], objectsMemory: 9 << 20 });
   const bytes = randomBytes(21 << 20);

@@ -4,6 +4,7 @@ import { MAX_KEY_BYTES } from '../../src/base/limits.js';
 import { finish } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
+import { itAtSize } from '../at-size.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
 
@@ -148,7 +149,7 @@ describe('a bounded counter on a single node', () => {
   });
 });
 
-it('a restarted node searches for its counters in steps, after it has merged its data', () => {
+itAtSize('a restarted node searches for its counters in steps, after it has merged its data', () => {
   const before = store();
   before.bounded('first', { min: 0 }).increment();
   const db = new Engine({ node: 'a', incarnation: 2, clock: Date.now });

@@ -1,6 +1,7 @@
 /** Tests which values a replica may evict from keys that an operator has declared as caches. */
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/store/engine.js';
+import { itAtSize } from '../at-size.js';
 import { Lab, type LabNode } from '../sync/lab.js';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { store } from './a-store.js';
@@ -147,7 +148,7 @@ describe('a cache in two regions', () => {
     expect(a.store.digest()).toBe(b.store.digest());
   });
 
-  it('takes no memory for evicted keys, however many there were', () => {
+  itAtSize('takes no memory for evicted keys, however many there were', () => {
     const { lab, a, b } = linked();
     for (let round = 0; round < 10; round++) {
       for (let i = 0; i < 1000; i++) a.store.register(`cache:${round}/${i}`).set('x');

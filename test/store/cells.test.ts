@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
 import { Cells, CONTESTED, LIVE } from '../../src/store/cells/cells.js';
 import { childName } from '../../src/store/cells/child-name.js';
+import { itAtSize } from '../at-size.js';
 
 const COUNTER = 1;
 const REGISTER = 3;
@@ -23,20 +24,23 @@ describe('cells', () => {
     expect(find(cells, 'calls:agent:')).toBe(0);
   });
 
-  it.each([40, 300, 4000])('release the memory of dropped names of %i bytes, and keep the other names', (length) => {
-    const cells = new Cells();
-    const parent = make(cells, 'set');
-    const names = Array.from({ length: Math.min(20_000, 4e6 / length) }, (_, i) => `${i}`.padStart(length, 'x'));
-    const made = names.map((name) => make(cells, name, COUNTER, parent));
-    const before = cells.bytes;
-    // Each twentieth name stays, so no segment becomes empty by itself.
-    for (const [i, cell] of made.entries()) if (i % 20 !== 0) cells.drop(cell);
-    expect(before - cells.bytes).toBeGreaterThan(0.8 * names.length * (length - 24));
-    const kept = names.filter((_, i) => i % 20 === 0);
-    expect(kept.map((name) => cells.name(find(cells, name, COUNTER, parent)))).toEqual(kept);
-  });
+  itAtSize.each([40, 300, 4000])(
+    'release the memory of dropped names of %i bytes, and keep the other names',
+    (length) => {
+      const cells = new Cells();
+      const parent = make(cells, 'set');
+      const names = Array.from({ length: Math.min(20_000, 4e6 / length) }, (_, i) => `${i}`.padStart(length, 'x'));
+      const made = names.map((name) => make(cells, name, COUNTER, parent));
+      const before = cells.bytes;
+      // Each twentieth name stays, so no segment becomes empty by itself.
+      for (const [i, cell] of made.entries()) if (i % 20 !== 0) cells.drop(cell);
+      expect(before - cells.bytes).toBeGreaterThan(0.8 * names.length * (length - 24));
+      const kept = names.filter((_, i) => i % 20 === 0);
+      expect(kept.map((name) => cells.name(find(cells, name, COUNTER, parent)))).toEqual(kept);
+    },
+  );
 
-  it('release the records of dropped cells, and reuse every number once', () => {
+  itAtSize('release the records of dropped cells, and reuse every number once', () => {
     const cells = new Cells();
     const made = Array.from({ length: 100_000 }, (_, i) => make(cells, `old ${i}`));
     const before = cells.recordBytes;

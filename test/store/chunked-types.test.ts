@@ -7,6 +7,7 @@ import { DigestWalk } from '../../src/store/digests/digest-walk.js';
 import { cellDigest, cellDigestInSteps } from '../../src/store/digests/digest.js';
 import { DigestRun } from '../../src/store/digests/exact-digest.js';
 import { Engine } from '../../src/store/engine.js';
+import { itAtSize } from '../at-size.js';
 
 const NOW = 1_700_000_000_000;
 const store = (node = 'a') => new Engine({ node, incarnation: 1, clock: () => NOW });
@@ -20,7 +21,7 @@ const FILL = {
 };
 const TYPES = ['log', 'window'] as const;
 
-it.each([
+itAtSize.each([
   ['log', 25],
   ['window', 4],
 ] as const)('an item of a %s counts as data, with less than %i bytes', (type, limit) => {
@@ -70,7 +71,7 @@ it.each(TYPES)('a deleted %s leaves no chunk in any region, also after transacti
   expect([us, eu].map((db) => db.replica.slots.chunks.count)).toEqual([0, 0]);
 });
 
-it.each(TYPES)('the digest of a large %s takes steps, and ignores writes between them', (type) => {
+itAtSize.each(TYPES)('the digest of a large %s takes steps, and ignores writes between them', (type) => {
   const db = store();
   FILL[type](db, 'k', 10_000);
   const [cell] = db.replica.cells.cellsOfKey('k');

@@ -1,8 +1,10 @@
 import { expect, it, vi } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import { Containers } from '../../src/store/indexes/containers.js';
 import { MAX_VERSIONED_ELEMENTS } from '../../src/base/limits.js';
 import { versionOf } from '../../src/store/writes/key-version.js';
 import { Random } from '../../src/testing/random.js';
+import { itAtSize } from '../at-size.js';
 import { store } from './a-store.js';
 
 function ascending(a: number, b: number): number {
@@ -58,7 +60,7 @@ it('keeps the order and the counts of a container while it grows, shrinks, and i
   const live = new Set<number>();
   let listed: number[] = [];
   let isLarge = false;
-  for (let i = 0; i < 20_000; i++) {
+  for (let i = 0; i < extent(6000, 20_000); i++) {
     const element = random.between(2, Math.floor(i / 2000) % 2 === 0 ? 100 : 6);
     const other = listed[random.below(listed.length + 1)] ?? element;
     if (!listed.includes(element) && random.chance(Math.floor(i / 1000) % 2 === 0 ? 90 : 10)) {
@@ -80,7 +82,7 @@ it('keeps the order and the counts of a container while it grows, shrinks, and i
   }
 });
 
-it('has all live elements among few candidates, however many are removed', () => {
+itAtSize('has all live elements among few candidates, however many are removed', () => {
   const random = Random.seeded(13);
   const live = new Set<number>();
   const listed = new Set<number>();

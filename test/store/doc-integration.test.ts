@@ -5,6 +5,7 @@ import { finish } from '../../src/base/steps.js';
 import { DocIntegration } from '../../src/store/yjs/doc-integration.js';
 import { sortUpdate } from '../../src/store/yjs/doc-sorted-update.js';
 import { Random } from '../../src/testing/random.js';
+import { itAtSize } from '../at-size.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
 import { tangledUpdate } from './tangled-update.js';
@@ -105,7 +106,7 @@ it('the operations of a large update are sorted in steps', () => {
   expect([...sortUpdate(Y.decodeUpdate(tangledUpdate(1000)))].length).toBeGreaterThan(20);
 });
 
-it('accepts a whole document in which many editors have set the same fields concurrently', () => {
+itAtSize('accepts a whole document in which many editors have set the same fields concurrently', () => {
   const random = Random.seeded(5);
   const expected = new Y.Doc();
   for (let i = 0; i < 900; i++) {
@@ -169,22 +170,25 @@ it('a copy with the waiting operations is complete once the missing ones arrive'
   }
 });
 
-it('accepts in steps a whole document in which 1,200 editors have inserted before different first letters', () => {
-  const author = new Y.Doc();
-  author.clientID = 1;
-  const inParts = store().doc('page');
-  author.on('update', (update: Uint8Array) => inParts.apply(update));
-  for (let i = 0; i < 1200; i++) {
-    author.getText('body').insert(0, 'x');
-    const encoder = new Y.UpdateEncoderV1();
-    // One client, one operation, the client's number, its clock.
-    for (const n of [1, 1, 2 + i, 0]) encoder.writeLen(n);
-    const [id, next] = [Y.createID(2 + i, 0), Y.createID(1, i)];
-    new Y.Item(id, null, null, null, next, null, null, new Y.ContentString(`${i}`)).write(encoder, 0);
-    encoder.writeLen(/* deletions */ 0);
-    inParts.apply(encoder.toUint8Array());
-  }
-  const whole = store().doc('page');
-  finish(whole.applyInSteps(inParts.update()));
-  expect(whole.toJSON()).toEqual(inParts.toJSON());
-});
+itAtSize(
+  'accepts in steps a whole document in which 1,200 editors have inserted before different first letters',
+  () => {
+    const author = new Y.Doc();
+    author.clientID = 1;
+    const inParts = store().doc('page');
+    author.on('update', (update: Uint8Array) => inParts.apply(update));
+    for (let i = 0; i < 1200; i++) {
+      author.getText('body').insert(0, 'x');
+      const encoder = new Y.UpdateEncoderV1();
+      // One client, one operation, the client's number, its clock.
+      for (const n of [1, 1, 2 + i, 0]) encoder.writeLen(n);
+      const [id, next] = [Y.createID(2 + i, 0), Y.createID(1, i)];
+      new Y.Item(id, null, null, null, next, null, null, new Y.ContentString(`${i}`)).write(encoder, 0);
+      encoder.writeLen(/* deletions */ 0);
+      inParts.apply(encoder.toUint8Array());
+    }
+    const whole = store().doc('page');
+    finish(whole.applyInSteps(inParts.update()));
+    expect(whole.toJSON()).toEqual(inParts.toJSON());
+  },
+);

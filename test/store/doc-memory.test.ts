@@ -5,6 +5,7 @@ import { MerganserError } from '../../src/base/error.js';
 import { finish, LATER, type Steps } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
 import { Doc } from '../../src/store/handles/doc.js';
+import { itAtSize } from '../at-size.js';
 
 const TOO_LARGE = expect.objectContaining({ code: 'VALUE_TOO_LARGE' }) as Error;
 
@@ -52,7 +53,7 @@ it('counts the values of earlier updates, unless they were replaced', () => {
   }).toThrow(TOO_LARGE);
 });
 
-it.each<[string, (doc: Y.Doc, i: number) => void]>([
+itAtSize.each<[string, (doc: Y.Doc, i: number) => void]>([
   ['text', (doc) => doc.getText('t').insert(0, 'é漢'.repeat(2000))],
   ['bytes', (doc) => doc.getArray('a').push([new Uint8Array(10_000)])],
   ['strings', (doc) => doc.getArray('a').push(['漢'.repeat(3000)])],
@@ -93,7 +94,7 @@ function scatteredDeletions(editor: Y.Doc, count: number, from = 0): Uint8Array 
   return updateOf(() => arrays(count).forEach((_, i) => editor.getText('t').delete(from + i, 1)), editor);
 }
 
-it.each([1500, 3000])('refuses %i scattered deletions, which would take a document beyond the limit', (count) => {
+itAtSize.each([1500, 3000])('refuses %i scattered deletions, which would take a document beyond the limit', (count) => {
   const doc = docsOfAMegabyte()('notes');
   const update = scatteredDeletions(editorOfText(doc, 6000), count);
   expect(() => finish(doc.applyInSteps(update))).toThrow(TOO_LARGE);

@@ -6,6 +6,7 @@ import { Access } from '../../src/store/access.js';
 import { Doc } from '../../src/store/handles/doc.js';
 import { Engine } from '../../src/store/engine.js';
 import { replicate } from '../../property-tests/store/exchange.js';
+import { itAtSize } from '../at-size.js';
 
 function docOf(node: string): { store: Engine; doc: Doc; access: Access } {
   const store = new Engine({ node, incarnation: 1, clock: () => 1_700_000_000_000 });
@@ -222,7 +223,7 @@ describe('a document', () => {
     expect(told.map((update) => update !== undefined)).toEqual([true, false, true]);
   });
 
-  it('stores ten thousand keystrokes in about the same space as Yjs', () => {
+  itAtSize('stores ten thousand keystrokes in about the same space as Yjs', () => {
     const { doc } = docOf('a');
     for (let i = 0; i < 10_000; i++) doc.transact((page) => page.getText('t').insert(i, 'x'));
     const reference = new Y.Doc();

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import { EvictionOrder } from '../../src/store/caches/eviction-order.js';
 import { Random } from '../../src/testing/random.js';
 
@@ -61,7 +62,7 @@ describe('the order of eviction', () => {
     const order = new EvictionOrder((entry) => entry);
     const expected = new Set<number>();
     const wrong: number[] = [];
-    for (let i = 0; i < 20_000; i++) {
+    for (let i = 0; i < extent(4000, 20_000); i++) {
       const entry = random.between(1, 40_000);
       if (random.chance(30)) order.noteUse(entry);
       if (random.chance(50) && !expected.has(entry)) {

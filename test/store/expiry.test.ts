@@ -1,4 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import { MerganserError } from '../../src/base/error.js';
 import type { BuiltIn } from '../../src/crdt/schema.js';
 import { finish, forEachInSteps, listAll, type Steps } from '../../src/base/steps.js';
@@ -6,6 +7,7 @@ import { Access } from '../../src/store/access.js';
 import { Engine } from '../../src/store/engine.js';
 import { readPlainKey } from '../../src/store/export/plain-key.js';
 import { replicate } from '../../property-tests/store/exchange.js';
+import { itAtSize } from '../at-size.js';
 import { code } from '../error-code.js';
 
 const START = 1_700_000_000_000;
@@ -315,33 +317,37 @@ describe('an expiry', () => {
 
   it('holds a large container hidden while it is removed in steps', () => {
     const { db, pass } = timed();
-    for (let i = 0; i < 200_000; i++) db.set('s').add(`${i}`);
+    const size = extent(30_000, 200_000);
+    for (let i = 0; i < size; i++) db.set('s').add(`${i}`);
     db.expire('s', 50);
     pass(200);
     expect([db.set('s').size(), db.size]).toEqual([0, 0]);
     // A few steps of the driver remove a few thousand elements.
     expect(db.replica.containers.live(db.replica.cells.find(4, db.replica.cells.encode('s', 0), 0))).toBeGreaterThan(
-      190_000,
+      size - 10_000,
     );
     db.set('s').add('new');
     pass(1000);
     expect([db.set('s').values(), db.ttl('s')]).toEqual([['new'], Infinity]);
   });
 
-  it('far away leaves nothing behind if the key is deleted, and its cell is used for one that expires soon', () => {
-    const { db, pass } = timed();
-    const { expiryIndex, ghosts, vv } = db.replica;
-    const bytes = Array.from({ length: 20 }, (_, round) => {
-      for (let i = 0; i < 1000; i++) db.register(`session ${round} ${i}`).set(i, { ttl: 720 * HOUR });
-      for (let i = 0; i < 1000; i++) db.delete(`session ${round} ${i}`);
-      ghosts.collect(vv, vv);
-      for (let i = 0; i < 1000; i++) db.register(`lock ${round} ${i}`).set(i, { ttl: 10 });
-      pass(300);
-      ghosts.collect(vv, vv);
-      return expiryIndex.bytes;
-    });
-    expect(Math.max(...bytes) - (bytes[0] as number)).toBeLessThan(10_000);
-  });
+  itAtSize(
+    'far away leaves nothing behind if the key is deleted, and its cell is used for one that expires soon',
+    () => {
+      const { db, pass } = timed();
+      const { expiryIndex, ghosts, vv } = db.replica;
+      const bytes = Array.from({ length: 20 }, (_, round) => {
+        for (let i = 0; i < 1000; i++) db.register(`session ${round} ${i}`).set(i, { ttl: 720 * HOUR });
+        for (let i = 0; i < 1000; i++) db.delete(`session ${round} ${i}`);
+        ghosts.collect(vv, vv);
+        for (let i = 0; i < 1000; i++) db.register(`lock ${round} ${i}`).set(i, { ttl: 10 });
+        pass(300);
+        ghosts.collect(vv, vv);
+        return expiryIndex.bytes;
+      });
+      expect(Math.max(...bytes) - (bytes[0] as number)).toBeLessThan(10_000);
+    },
+  );
 
   it('of many sets removes a bounded number of elements per step', () => {
     const { db, pass } = timed();
@@ -369,13 +375,16 @@ describe('an expiry', () => {
     expect(db.replica.ghosts.count).toBeGreaterThanOrEqual(10_000);
   });
 
-  it('of a million keys takes a few dozen bytes per key, and their removal a bounded number of keys per step', () => {
-    const { db, pass } = timed();
-    for (let i = 0; i < 20_000; i++) db.register(`session:${i}`).set(i, { ttl: MINUTE + i });
-    expect(db.replica.expiryIndex.bytes / 20_000).toBeLessThan(16);
-    pass(2 * MINUTE);
-    expect([db.size, db.replica.ghosts.count]).toEqual([0, 20_000]);
-  });
+  itAtSize(
+    'of a million keys takes a few dozen bytes per key, and their removal a bounded number of keys per step',
+    () => {
+      const { db, pass } = timed();
+      for (let i = 0; i < 20_000; i++) db.register(`session:${i}`).set(i, { ttl: MINUTE + i });
+      expect(db.replica.expiryIndex.bytes / 20_000).toBeLessThan(16);
+      pass(2 * MINUTE);
+      expect([db.size, db.replica.ghosts.count]).toEqual([0, 20_000]);
+    },
+  );
 });
 
 describe('a clock that is set', () => {

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import { finish } from '../../src/base/steps.js';
 import type { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
@@ -26,7 +27,7 @@ function forget({ replica }: Engine): void {
 describe('a listing of reserved keys', () => {
   it('contains exactly the existing ones with the prefix, whatever happens to the keys of users', () => {
     const random = Random.seeded(11);
-    for (let round = 0; round < 20; round++) {
+    for (let round = 0; round < extent(5, 20); round++) {
       const db = store();
       const [reserved, keys] = [new Set<string>(), new Set<string>()];
       for (let step = 0; step < 300; step++) {

@@ -6,6 +6,7 @@ import * as Y from 'yjs';
 import { logs } from '../../src/crdt/doc/doc.js';
 import type { Engine } from '../../src/store/engine.js';
 import { toJson } from '../../src/base/json/json-value.js';
+import { itAtSize } from '../at-size.js';
 import { pair } from '../sync/lab.js';
 import { store } from './a-store.js';
 
@@ -37,7 +38,7 @@ it('bytes in JSON take little more memory than their text', () => {
   expect(json).toHaveProperty('$bytes');
 });
 
-it('a full log takes less than a kilobyte of the heap', () => {
+itAtSize('a full log takes less than a kilobyte of the heap', () => {
   const [db, count] = [store(), 10_000];
   const before = heapMegabytes();
   for (let i = 0; i < 3 * count; i++) db.log(`l${i % count}`, { cap: 2 }).append(i);

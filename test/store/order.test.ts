@@ -1,8 +1,10 @@
 import { deepStrictEqual } from 'node:assert';
 import { expect, it } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import { Cells } from '../../src/store/cells/cells.js';
 import { Random } from '../../src/testing/random.js';
 import { OrderTrees } from '../../src/store/indexes/order-trees.js';
+import { itAtSize } from '../at-size.js';
 
 interface Entry {
   readonly cell: number;
@@ -81,9 +83,14 @@ class World {
 }
 
 it.each([
-  ['few scores', 3],
   ['some', 700],
-  ['many', 1_000_000],
+  ...extent(
+    [],
+    [
+      ['few scores', 3],
+      ['many', 1_000_000],
+    ],
+  ),
 ])('keeps members in order while they come, change and go: %s', (_name, scores) => {
   const random = Random.seeded(scores);
   const world = new World();
@@ -100,10 +107,15 @@ it.each([
   expect([world.orders.treeOf(PARENT), world.orders.bytes]).toEqual([undefined, 256 << 10]);
 });
 
-it.each([
-  ['rising', (i: number) => i],
-  ['falling', (i: number) => -i],
-  ['without a pattern', (i: number) => (i * 7919) % 10_007],
+itAtSize.each([
+  ...extent(
+    [],
+    [
+      ['rising', (i: number) => i],
+      ['falling', (i: number) => -i],
+      ['without a pattern', (i: number) => (i * 7919) % 10_007],
+    ],
+  ),
   ['often equal', (i: number) => (i * 7919) % 97],
 ])('keeps so many in order that leaves have floors above them, which go again: %s', (_name, scoreOf) => {
   const random = Random.seeded(5);

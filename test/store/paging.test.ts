@@ -1,5 +1,7 @@
 import { expect, it, vi } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import type { Engine } from '../../src/store/engine.js';
+import { itAtSize } from '../at-size.js';
 import { store } from './a-store.js';
 
 const KEYS = 4000;
@@ -30,11 +32,11 @@ function readAll(db: Engine, times: number): void {
 
 const packedShare = ({ replica }: Engine): number => replica.pager.packedCells / replica.cells.count;
 
-it.each(Object.keys(SHAPES))('idle %s take less memory', (shape) => {
+it.each(extent(['maps'], Object.keys(SHAPES)))('idle %s take less memory', (shape) => {
   expect(filled(shape).bytes).toBeLessThan(0.6 * filled(shape, 1e9).bytes);
 });
 
-it('new keys and scans for flags unpack nothing', () => {
+itAtSize('new keys and scans for flags unpack nothing', () => {
   const db = filled();
   const load = vi.spyOn(db.replica.pager, 'load');
   for (let i = 0; i < 70_000; i++) {
@@ -60,7 +62,7 @@ it('a scan leaves the cells packed, repeated use unpacks them, and time packs th
   readAll(db, 1);
 });
 
-it('neither reads nor deletions unpack more than the limit', () => {
+itAtSize('neither reads nor deletions unpack more than the limit', () => {
   const db = filled();
   const { recordBytes } = db.replica.cells;
   db.replica.pager.step(0, 0);

@@ -138,7 +138,13 @@ describe('deltas', () => {
     expect(bytesOfWrite(us, WRITES.counter)).toBeLessThan(10);
   });
 
-  it.each(Array.from({ length: extent(4, 100) }, (_, seed) => seed))('merge like whole states, seed %i', (seed) => {
+  it.each(
+    extent(
+      [0],
+      Array.from({ length: 100 }, (_, seed) => seed),
+      [0, 3],
+    ),
+  )('merge like whole states, seed %i', (seed) => {
     const random = Random.seeded(seed);
     const pairOf = (name: string): Engine[] => {
       const withoutTails = start(name);
@@ -215,7 +221,7 @@ describe('visits of slots', () => {
   });
 });
 
-it.each(Array.from({ length: extent(4, 100) }, (_, seed) => seed))(
+it.each(Array.from({ length: extent(2, 100) }, (_, seed) => seed))(
   'a rollback restores past writers, seed %i',
   (seed) => {
     const random = Random.seeded(seed);

@@ -4,6 +4,7 @@ import { MerganserError } from '../../src/base/error.js';
 import { finish } from '../../src/base/steps.js';
 import { SpilledBytes } from '../../src/crdt/memory/spilled-bytes.js';
 import type { Engine } from '../../src/store/engine.js';
+import { itAtSize } from '../at-size.js';
 import { MemoryFile } from '../crdt/memory-file.js';
 import { store } from './a-store.js';
 
@@ -48,13 +49,13 @@ function mostlyDeleted(beforeDeleting: (file: MemoryFile) => void): Engine {
   return db;
 }
 
-it('compacts a file with values of keys that were dropped', () => {
+itAtSize('compacts a file with values of keys that were dropped', () => {
   const db = mostlyDeleted(() => undefined);
   for (let i = 0; i < 1000; i++) db.register('other').set(i);
   expect(db.register('k0').get()).toHaveLength(6000);
 });
 
-it('accepts writes while the file cannot be read', () => {
+itAtSize('accepts writes while the file cannot be read', () => {
   const db = mostlyDeleted((file) =>
     vi.spyOn(file, 'read').mockImplementation(() => {
       throw new MerganserError('DISK_FAILED', 'input/output error');
@@ -64,7 +65,7 @@ it('accepts writes while the file cannot be read', () => {
   expect(db.register('other').get()).toBe(999);
 });
 
-it('passes over a document on disk that is too large for the answer to a take', () => {
+itAtSize('passes over a document on disk that is too large for the answer to a take', () => {
   const { db, spill } = withDisk();
   const jobs = db.collection('jobs');
   jobs.set('large', { at: 0 });

@@ -3,6 +3,7 @@ import { finish } from '../../src/base/steps.js';
 import { MAX_TOTALS_OF_PREFIX } from '../../src/base/limits.js';
 import { Engine } from '../../src/store/engine.js';
 import { DocumentTerms } from '../../src/store/totals/document-terms.js';
+import { itAtSize } from '../at-size.js';
 
 function aStore() {
   const clock = { now: Date.parse('2030-01-01T22:59:00Z') };
@@ -181,7 +182,7 @@ function spyOnReads() {
   return reads;
 }
 
-it('5,000 agents follow their own totals, and a write reaches only those that it concerns', () => {
+itAtSize('5,000 agents follow their own totals, and a write reaches only those that it concerns', () => {
   const { store, pass } = aStore();
   const calls = store.collection('calls', { indexes: ['agent'] });
   calls.set('1', { state: 'up', agent: 7 });

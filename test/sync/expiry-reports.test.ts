@@ -76,10 +76,10 @@ describe('an expiry', () => {
     write(a, MINUTE);
     lab.run(1000);
     for (const key of ['r', 'm']) b.store.expire(key, 5 * MINUTE);
-    lab.run(2 * MINUTE);
+    lab.wait(2 * MINUTE);
     expect(a.store.keys()).toEqual(['m', 'r']);
     for (const key of ['r', 'm']) a.store.persist(key);
-    lab.run(10 * MINUTE);
+    lab.wait(10 * MINUTE);
     expect(b.store.keys()).toEqual(['m', 'r']);
   });
 

@@ -1,7 +1,7 @@
 /** A reader of a prefix that changes between nodes. */
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { runs } from '../../property-tests/runs.js';
+import { extent, runs } from '../../property-tests/runs.js';
 import { finish } from '../../src/base/steps.js';
 import { pair } from './lab.js';
 
@@ -111,7 +111,7 @@ it('ends with the state of the nodes, whatever the order of writes, expiries, de
     const { changes } = finish(a.store.feeds.page('p/'));
     expect(shown(reader.keys)).toEqual(shown(changes.map(({ key, value }) => [key, value])));
   });
-  fc.assert(property, runs(100));
+  fc.assert(property, runs(extent(30, 100)));
 });
 
 it('begins again with the cursor of another prefix or of release 0.4', () => {

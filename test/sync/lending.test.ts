@@ -1,5 +1,6 @@
 /** Tests how rights move between regions in the background: before they are needed, from the richest reachable region, and as rarely as possible. */
 import { describe, expect, it } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import * as type from '../../src/crdt/bounded/bounded.js';
 import type { Bounded } from '../../src/store/handles/bounded.js';
 import { QUIET_AFTER_MS } from '../../src/store/escrow/rights-policy.js';
@@ -73,7 +74,7 @@ describe.each(['in one region', 'across regions'])('%s', (place) => {
       const { lab, nodes } = regions({ us: 0, eu: areRegions ? 30_000 : 1_000_000 });
       const us = accountAt(nodes[0] as LabNode);
       const refusedAt: number[] = [];
-      for (let turn = 0; turn < 1000; turn++) {
+      for (let turn = 0; turn < extent(250, 1000, 1000); turn++) {
         if (!attempt(() => us.decrement(10))) refusedAt.push(turn);
         lab.run(20);
       }
@@ -196,11 +197,16 @@ describe.each(['in one region', 'across regions'])('%s', (place) => {
     // The nodes take turns. Each requests more than exists, and returns its rights a little later.
     it.each([
       ['us', 0, 'eu', 100],
-      ['us', 50, 'eu', 50],
-      ['us', 10, 'eu', 30],
-      ['eu', 0, 'us', 100],
-      ['eu', 50, 'us', 50],
       ['eu', 10, 'us', 30],
+      ...extent(
+        [],
+        [
+          ['us', 50, 'eu', 50],
+          ['us', 10, 'eu', 30],
+          ['eu', 0, 'us', 100],
+          ['eu', 50, 'us', 50],
+        ],
+      ),
     ])('are divided between two regions and do not move back and forth (%s %i, %s %i)', (one, here, other, there) => {
       const { lab, nodes } = regions({ [one]: here, [other]: there });
       const [us, eu] = nodes as [LabNode, LabNode];
@@ -246,7 +252,7 @@ describe.each(['in one region', 'across regions'])('%s', (place) => {
         lab.run(100);
       }
       const before = dots(nodes);
-      lab.run(60_000);
+      lab.wait(60_000);
       expect(dots(nodes) - before).toBeLessThan(150);
     });
 
@@ -261,9 +267,9 @@ describe.each(['in one region', 'across regions'])('%s', (place) => {
           );
         lab.run(50);
       }
-      lab.run(QUIET_AFTER_MS);
+      lab.wait(QUIET_AFTER_MS);
       const before = dots(nodes);
-      lab.run(60_000);
+      lab.wait(60_000);
       expect(dots(nodes)).toBe(before);
     });
 
@@ -273,9 +279,9 @@ describe.each(['in one region', 'across regions'])('%s', (place) => {
         for (const node of nodes) attempt(() => accountAt(node).decrement());
         lab.run(50);
       }
-      lab.run(60_000);
+      lab.wait(60_000);
       const before = dots(nodes);
-      lab.run(60_000);
+      lab.wait(60_000);
       expect(dots(nodes)).toBe(before);
     });
   });
@@ -295,12 +301,15 @@ describe('the share of other regions', () => {
     expect(dots(nodes)).toBe(before);
   });
 
-  it.each([100, 20_000])('returns in time to a region that alone pays every %i ms', (ms) => {
-    const { lab, nodes } = linkedNodes({ us: 700, eu: 0, ap: 0 }, true);
-    let refusals = 0;
-    for (let paid = 0; paid < 90 && refusals < 100; lab.run(ms, Math.max(10, ms / 50)))
-      if (attempt(() => accountAt(nodes[0] as LabNode).decrement(7))) paid++;
-      else refusals++;
-    expect(refusals).toBeLessThanOrEqual(2);
-  });
+  it.each(extent([100], [100, 20_000], [100, 20_000]))(
+    'returns in time to a region that alone pays every %i ms',
+    (ms) => {
+      const { lab, nodes } = linkedNodes({ us: 700, eu: 0, ap: 0 }, true);
+      let refusals = 0;
+      for (let paid = 0; paid < 90 && refusals < 100; lab.run(ms, Math.max(10, ms / 50)))
+        if (attempt(() => accountAt(nodes[0] as LabNode).decrement(7))) paid++;
+        else refusals++;
+      expect(refusals).toBeLessThanOrEqual(2);
+    },
+  );
 });

@@ -10,6 +10,7 @@ import { ReceiveStream } from '../../src/sync/replication/receive-stream.js';
 import { ActorNumbers } from '../../src/sync/wire/actor-numbers.js';
 import * as wire from '../../src/sync/wire/message.js';
 import { writeFragment } from '../../src/sync/wire/fragment-message.js';
+import { itAtSize } from '../at-size.js';
 import { EPOCH_MS, Lab } from './lab.js';
 import {
   LINK,
@@ -295,7 +296,7 @@ describe('fragments and chunks', () => {
     scene.checkReplication();
   });
 
-  it('of repeatedly restarted frames use no more memory than the last one', () => {
+  itAtSize('of repeatedly restarted frames use no more memory than the last one', () => {
     const scene = new Scene();
     scene.receive(hello());
     const { victim, lab } = scene;
@@ -311,7 +312,7 @@ describe('fragments and chunks', () => {
     scene.checkReplication();
   });
 
-  it('without an end are limited', () => {
+  itAtSize('without an end are limited', () => {
     const scene = new Scene();
     const before = scene.state;
     scene.receive(hello(), begin);

@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { extent } from '../../property-tests/runs.js';
 import { HELLO, FRAME, FRAGMENT, NACK, writeGoodbye, writeNack } from '../../src/sync/wire/message.js';
 import { writeFragment } from '../../src/sync/wire/fragment-message.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
@@ -223,7 +224,7 @@ describe('three nodes', () => {
     for (const [i, node] of nodes.entries()) lab.link(node, nodes[(i + 1) % 3] as LabNode);
     lab.run(500);
     const random = Random.seeded(1);
-    for (let i = 0; i < 3000; i++) {
+    for (let i = 0; i < extent(600, 3000, 3000); i++) {
       const [free, agent] = [random.pick(nodes).store.set(`skill ${random.below(50)}`), `agent ${random.below(20)}`];
       if (free.has(agent)) free.delete(agent);
       else free.add(agent);

@@ -7,6 +7,7 @@ import { Redis } from 'ioredis';
 import { exportJWK, exportSPKI, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from 'jose';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { extent } from '../../../property-tests/runs.js';
 import { connect, type ConnectOptions } from '../../../src/client/index.js';
 import { ClaimRules } from '../../../src/node/access/claim-rules.js';
 import type { MerganserNode, NodeOptions } from '../../../src/node/index.js';
@@ -224,15 +225,16 @@ describe('JWTs', () => {
 describe('renewal', () => {
   it.each([1, 4])('keeps the connection, with %i partitions', async (partitions) => {
     const { issuer, node } = await aSetting({ partitions });
+    const tokens = extent(3, 4);
     let made = 0;
-    const db = await aClient(node, () => issuer.sign({}, ++made < 4 ? 4 : 600));
+    const db = await aClient(node, () => issuer.sign({}, ++made < tokens ? 4 : 600));
     const events: unknown[] = [];
     db.on('disconnected', (event) => events.push(event));
     db.on('error', (error) => events.push(error));
     let shown: unknown;
     db.counter('stats/calls').subscribe((calls) => (shown = calls));
     await db.presence('online').join('ann');
-    await expect.poll(() => made).toBe(4);
+    await expect.poll(() => made).toBe(tokens);
     await (await aClient(node, await issuer.sign({ role: 'boss' }))).counter('stats/calls').increment();
     await expect.poll(() => shown).toBe(1);
     await db.register('agents/ann/state').set('free');

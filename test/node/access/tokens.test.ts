@@ -44,16 +44,12 @@ describe('a client of a node with a secret', () => {
     const url = urlOf(node);
     const token = await aToken(node, 'web', ['read,write:*']);
     await expect(connect(url)).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
-    for (const wrong of [
-      '',
-      'x',
-      `${token}x`,
-      token.slice(0, -1),
-      token.replace('web', 'app'),
-      'mgt_',
-      'é'.repeat(100),
-    ])
-      await expect(connect(url, { token: wrong })).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
+    const wrongs = ['', 'x', `${token}x`, token.slice(0, -1), token.replace('web', 'app'), 'mgt_', 'é'.repeat(100)];
+    await Promise.all(
+      wrongs.map((wrong) =>
+        expect(connect(url, { token: wrong })).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' }),
+      ),
+    );
     const db = await aClient(url, { token });
     await db.counter('calls').increment();
     expect(node.store.counter('calls').value()).toBe(1);

@@ -8,6 +8,7 @@ import type { DecodedFrame } from '../../../src/store/frames/decoded-frame.js';
 import { BulkSend } from '../../../src/sync/bulk/bulk-send.js';
 import { Replicator } from '../../../src/sync/replicator.js';
 import { Random } from '../../../src/testing/random.js';
+import { itAtSize } from '../../at-size.js';
 import { store } from '../../store/a-store.js';
 import { testIdentity } from '../../../src/testing/identity.js';
 import { Engine } from '../../../src/store/engine.js';
@@ -106,7 +107,7 @@ describe('a driver', () => {
     expect((times[39] as number) - (times[29] as number)).toBeLessThan(10 * 20);
   });
 
-  it('completes bulk transfers although each turn adds more keys than a slice sends', async () => {
+  itAtSize('completes bulk transfers although each turn adds more keys than a slice sends', async () => {
     const [eu] = (await aCluster('eu', 'us')) as [MerganserNode];
     const loop = new TimedLoop(20);
     const encodeChunk = Reflect.get(BulkSend.prototype, 'encodeChunk');
@@ -156,7 +157,7 @@ describe('a driver', () => {
     expect(db.replica.ghosts.count).toBe(0);
   });
 
-  it('inspects ghosts that must stay less often the more there are', async () => {
+  itAtSize('inspects ghosts that must stay less often the more there are', async () => {
     const db = store();
     const driver = driverOf(db);
     db.replica.backups.add(() => true);
@@ -190,7 +191,7 @@ describe('a driver', () => {
     expect(db.replica.ghosts.count).toBeLessThan(5000);
   });
 
-  it.each([
+  itAtSize.each([
     ['deletes', undefined],
     ['lets expire', { ttl: 1 }],
   ])('keeps up with an application that %s more keys in each turn than a step removes', async (_, options) => {

@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { extent } from '../../../property-tests/runs.js';
 import { ServerNode } from '../../../src/cli/server-node.js';
 import { readSettings } from '../../../src/cli/settings/settings.js';
 import { createNode, DelayedLink, type MerganserNode, type NodeEnd } from '../../../src/node/index.js';
@@ -221,14 +222,15 @@ it('a node stays healthy after the seed through which it joined has left', async
 describe('nodes with generated names', () => {
   it('leave for good when they are closed', async () => {
     const us = await aNode({ region: 'us', node: 'us' });
+    const together = extent(3, 8);
     for (let round = 0; round < 3; round++) {
       const options = { region: 'app', join: [urlOf(us)] };
-      const nodes = await Promise.all(Array.from({ length: 8 }, () => createNode(options)));
+      const nodes = await Promise.all(Array.from({ length: together }, () => createNode(options)));
       for (const node of nodes) node.store.counter('calls').increment();
       await Promise.all(nodes.map((node) => node.close()));
     }
     const states = (): string[] => us.members().map(({ state }) => state);
     await vi.waitFor(() => expect(new Set(states())).toEqual(new Set(['alive', 'closed'])));
-    expect([states().length, us.store.counter('calls').value()]).toEqual([25, 24]);
+    expect([states().length, us.store.counter('calls').value()]).toEqual([3 * together + 1, 3 * together]);
   }, 120_000);
 });

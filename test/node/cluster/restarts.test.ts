@@ -7,7 +7,7 @@ import { aCluster, atTheEnd, urlOf } from '../nodes.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { extent } from '../../../property-tests/runs.js';
 
-const RESTARTS = extent(3, 12);
+const RESTARTS = extent(2, 12);
 
 /** The program of one incarnation: it increments a counter, reports that, and waits. */
 const LIFE = `

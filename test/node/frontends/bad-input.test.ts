@@ -8,6 +8,7 @@ import { type NodeMessageHandler, readNodeMessage } from '../../../src/protocol/
 import { BatchWriter, CLIENT_PROTOCOL, encodeHello } from '../../../src/protocol/request.js';
 import { Op } from '../../../src/protocol/methods.js';
 import { blankOperation } from '../../../src/protocol/operands.js';
+import { itAtSize } from '../../at-size.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 
 const HELLO = encodeHello({ version: CLIENT_PROTOCOL, session: 'a-session-of-length', acked: 0, isResumed: false });
@@ -115,7 +116,7 @@ describe('a client is disconnected with a code if it sends', () => {
     }
   });
 
-  it('a message over the limit', async () => {
+  itAtSize('a message over the limit', async () => {
     const node = await aRobustNode();
     expect(await say(node, HELLO, new Uint8Array(MAX_CLIENT_MESSAGE_BYTES + 1))).toEqual({
       code: 'MESSAGE_TOO_LARGE',

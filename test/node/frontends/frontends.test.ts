@@ -5,7 +5,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { FailedAttempts } from '../../../src/node/access/failed-attempts.js';
 import { realTimers } from '../../../src/node/runtime/timers.js';
-import { aClosedNode, administer, ask, aToken } from '../access/credentials.js';
+import { aServerWith } from '../../cli/run.js';
+import { aClosedNode, administer, ask, aToken, SECRET } from '../access/credentials.js';
 import { aClient, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient } from './redis/raw-client.js';
 import { anS3Client, keysOf } from './s3/clients.js';
@@ -86,6 +87,15 @@ function penalise(ms) {
   atTheEnd(() => spy.mockRestore());
   return spy;
 }
+
+it('the process of a server serves every front end', async () => {
+  const { url } = await aServerWith({ MERGANSER_SECRET: SECRET });
+  const server = { url: url.includes('://') ? url : `http://${url}`, status: () => ({ ready: true }) };
+  const user = await aUser(server);
+  // Yjs comes first, because it leaves the key `k` without a type.
+  for (const { use } of new Set([FRONTENDS.yjs, ...Object.values(FRONTENDS)])) await use(server, user);
+  expect(await (await aClient(server.url, { token: user.token })).counter('k').value()).toBe(3);
+});
 
 describe.each(Object.entries(FRONTENDS))('the login of %s', (_, { use }) => {
   it('accepts a token until it is revoked, and then counts the failure and delays the refusal', async () => {

@@ -5,10 +5,11 @@ import { WebSocket } from 'ws';
 import { LongMessagePace } from '../../../src/node/runtime/private-apis/ws.js';
 import { silentLog } from '../../../src/node/runtime/log.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
+import { itAtSize } from '../../at-size.js';
 import { nextTurn } from '../../next-turn.js';
 import { aNode, urlOf } from '../nodes.js';
 
-it.each(['/doc/notes', '/client'])('long messages to %s arrive in small portions per turn', async (path) => {
+itAtSize.each(['/doc/notes', '/client'])('long messages to %s arrive in small portions per turn', async (path) => {
   const url = urlOf(await aNode());
   const sockets = Array.from({ length: 8 }, () => new WebSocket(url + path));
   onTestFinished(() => sockets.forEach((socket) => socket.terminate()));

@@ -4,6 +4,7 @@ import type { NodeLog } from '../../../src/node/runtime/log.js';
 import { MemoryControl } from '../../../src/node/memory/memory-control.js';
 import { exportKeys, importKeys } from '../../../src/node/storage/export.js';
 import type { Engine } from '../../../src/store/engine.js';
+import { itAtSize } from '../../at-size.js';
 import { store } from '../../store/a-store.js';
 import { finish } from '../../../src/base/steps.js';
 
@@ -50,7 +51,7 @@ it('an import does not parse a line that does not fit', async () => {
   expect(parse.mock.calls.some(([text]) => text === line)).toBe(false);
 });
 
-it('a node without room releases a large view, builds no other, and still reads totals', () => {
+itAtSize('a node without room releases a large view, builds no other, and still reads totals', () => {
   const db = store();
   for (let i = 0; i < 8000; i++) db.increment(`p/${i}`);
   const [large, small, late] = ['p/', 'p/77', 'p'].map((prefix) =>

@@ -3,6 +3,7 @@ import { LATER, type Steps } from '../../../src/base/steps.js';
 import { readEvents } from '../../../src/cli/data/event-reader.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { type Attempt, ReadPace } from '../../../src/node/memory/read-pace.js';
+import { itAtSize } from '../../at-size.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient } from '../frontends/redis/raw-client.js';
 
@@ -167,7 +168,7 @@ it.each(Object.entries(READS))(
   },
 );
 
-it.each(['a find of the SDK', 'an HTTP query', 'an event stream', 'HGETALL'])(
+itAtSize.each(['a find of the SDK', 'an HTTP query', 'an event stream', 'HGETALL'])(
   'the answer to %s takes room until it is sent',
   async (kind) => {
     atTheEnd(() => void vi.restoreAllMocks());

@@ -13,6 +13,7 @@ import {
   OPEN,
 } from '../../../src/protocol/partitions/frames.js';
 import { BatchWriter, CLIENT_PROTOCOL, encodeBye, encodeHello } from '../../../src/protocol/request.js';
+import { itAtSize } from '../../at-size.js';
 import { aToken, SECRET } from '../access/credentials.js';
 import { aClient, atTheEnd, urlOf } from '../nodes.js';
 import { aHolder, aKeyAt, aRegion, PARTITIONS, partitionsOf } from './region.js';
@@ -87,7 +88,7 @@ it('gives a client one short message in a full turn, not one for each channel, a
   expect(countOf(a, 'sessions')).toBe(0);
 });
 
-it('stops executing the requests of a channel whose short answers pile up, until they have left', async () => {
+itAtSize('stops executing the requests of a channel whose short answers pile up, until they have left', async () => {
   const [a] = await aRegion(['a']);
   const gateway = partitionsOf(a).host.endpoints.gateway!;
   const accept = vi.spyOn(gateway, 'accept');

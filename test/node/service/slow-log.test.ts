@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { SlowLog } from '../../../src/node/service/slow-log.js';
 import { Op } from '../../../src/protocol/methods.js';
+import { itAtSize } from '../../at-size.js';
 import { aClosedNode, administer, ask, aToken } from '../access/credentials.js';
 import { aClient, aNode, urlOf } from '../nodes.js';
 
@@ -44,7 +45,7 @@ it('lists each command once, also one that takes several turns, without values, 
   expect(await ask(`${urlOf(node)}/v1/admin/slowlog`, { headers: { authorization } })).toMatchObject({ status: 403 });
 });
 
-it('lists a short command that removes a large key', async () => {
+itAtSize('lists a short command that removes a large key', async () => {
   const node = await aNode({ slowMs: 2 });
   const db = await aClient(urlOf(node));
   for (const key of ['cleared', 'deleted']) for (let i = 0; i < 30_000; i++) node.store.map(key).set(`field ${i}`, i);

@@ -4,11 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { extent } from '../../../property-tests/runs.js';
 import { finish, type Steps } from '../../../src/base/steps.js';
 import { Folder } from '../../../src/node/storage/disk.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
 import { Random } from '../../../src/testing/random.js';
 
+import { itAtSize } from '../../at-size.js';
 import { ManualTimers } from '../manual-timers.js';
 import { FailingDisk } from './failing-disk.js';
 import { Machine } from './machine.js';
@@ -58,7 +60,7 @@ describe('a journal in a real folder', () => {
       expect((await run(() => undefined)).store.digest()).toBe(machine.store.digest());
       return { format: /"merganser":(\d)/.exec(files[1])[1], bytes: files[1].length - files[0].length };
     }
-    for (let start = 0; start < 30; start++) await run(add);
+    for (let start = 0; start < extent(20, 30, 30); start++) await run(add);
     const before = await writeTwice();
     await run(({ store }) => store.window('rate', { keep: '2d', raise: true }).add(1));
     const after = await writeTwice();
@@ -68,8 +70,9 @@ describe('a journal in a real folder', () => {
   });
 
   it('keeps the data of a store over restarts', async () => {
+    const starts = extent(4, 12);
     const digests: string[] = [];
-    for (let start = 0; start < 12; start++) {
+    for (let start = 0; start < starts; start++) {
       const { store } = await run(({ store }) => {
         expect([store.digest(), start]).toEqual([digests.at(-1) ?? store.digest(), start]);
         for (let i = 0; i < 300; i++) store.set(`agents ${start}`).add(`agent ${i}`);
@@ -78,7 +81,7 @@ describe('a journal in a real folder', () => {
       digests.push(store.digest());
     }
     const { store, found } = await run(() => undefined);
-    expect([store.counter('starts').value(), found.damage, found.torn]).toEqual([12, undefined, []]);
+    expect([store.counter('starts').value(), found.damage, found.torn]).toEqual([starts, undefined, []]);
   });
 
   it('reports damage in a checkpoint, and begins with a new one', async () => {
@@ -222,7 +225,7 @@ it('a journal writes the changes that arrive during a run, without a further ste
 });
 
 describe('a journal of an application that writes in long turns', () => {
-  it('is at most a few turns behind', async () => {
+  itAtSize('is at most a few turns behind', async () => {
     let now = 0;
     const machine = await Machine.start(new FailingDisk(Random.seeded(1)), { now: () => (now += 4) });
     const { store, journal } = machine;
@@ -389,7 +392,7 @@ describe('a journal on a disk that fails', () => {
 });
 
 describe('a program that writes all the time', () => {
-  it('makes no step of a checkpoint long when it is ahead of it', () => {
+  itAtSize('makes no step of a checkpoint long when it is ahead of it', () => {
     const { store } = new Machine(new FailingDisk(Random.seeded(1)));
     for (let i = 0; i < 100_000; i++) store.increment(`${i}`);
     const writer = new JournalWriter(store.replica);

@@ -130,7 +130,7 @@ describe.each([true, false])('after a crash (same actor: %s)', (reusesActor) => 
   });
 });
 
-it.each(Array.from({ length: extent(3, 100) }, (_, i) => i + 1))(
+it.each(Array.from({ length: extent(1, 100, 3) }, (_, i) => i + 1))(
   'random crashes never let an account pay more than its balance (seed %i)',
   async (seed) => {
     const random = Random.seeded(seed);

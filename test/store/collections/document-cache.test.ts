@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Collection } from '../../../src/store/collections/collection.js';
+import { itAtSize } from '../../at-size.js';
 import { store } from '../a-store.js';
 
 interface Page {
@@ -26,7 +27,7 @@ function countCached(collection: Collection<Page>, count: number): number {
 }
 
 describe('the cache of documents', () => {
-  it('holds 20,000 small documents', () => {
+  itAtSize('holds 20,000 small documents', () => {
     expect(countCached(pages(20_000), 20_000)).toBe(20_000);
   });
 

@@ -6,6 +6,7 @@ import { listIds } from '../../../src/store/collections/ids.js';
 import type { CollectionPolicy } from '../../../src/store/collections/policy.js';
 import { MAX_SKIPPED } from '../../../src/store/collections/skipped-documents.js';
 import { compareValues } from '../../../src/store/collections/value-order.js';
+import { itAtSize } from '../../at-size.js';
 import { store } from '../a-store.js';
 
 /** Values of all kinds, many of them equal, in their order. */
@@ -124,7 +125,7 @@ describe('a page of a large collection', () => {
     return items;
   }
 
-  it('is refused if no index has its order', () => {
+  itAtSize('is refused if no index has its order', () => {
     const items = large({ indexes: ['half'] });
     const query = { order: 'rank', limit: 2, after: null };
     expect(() => items.find(query)).toThrow("declare the index 'rank'");

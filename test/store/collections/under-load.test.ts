@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { listInSteps, type Steps } from '../../../src/base/steps.js';
 import type { Collection } from '../../../src/store/collections/collection.js';
 import type { Engine } from '../../../src/store/engine.js';
+import { itAtSize } from '../../at-size.js';
 import { store } from '../a-store.js';
 
 /** Calls `between` in each pause. Returns 'starved' if the steps have not ended after 500 pauses. */
@@ -72,7 +73,7 @@ describe('a node with many keys', () => {
     expect(count).toBe(name === 'calls' ? 1 : 0);
   });
 
-  it('keeps a live query up to date while many keys are created in each turn', () => {
+  itAtSize('keeps a live query up to date while many keys are created in each turn', () => {
     const db = store();
     const calls = db.collection('calls');
     let reported = 0;

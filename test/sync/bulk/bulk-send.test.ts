@@ -5,6 +5,7 @@ import { Reader, Writer } from '../../../src/base/bytes.js';
 import { readChunkStart, readResume, writeBegin, writeResume } from '../../../src/sync/bulk/bulk-message.js';
 import { BEGIN, CHUNK, COMMIT, FRAGMENT, FRAME, NACK, RESUME } from '../../../src/sync/wire/message.js';
 import { ActorNumbers } from '../../../src/sync/wire/actor-numbers.js';
+import { itAtSize } from '../../at-size.js';
 import { Lab, type LabNode } from '../lab.js';
 import { connect } from '../liar.js';
 
@@ -323,7 +324,7 @@ describe('a long log', () => {
     expect([same(a, b), count(lab, FRAGMENT)]).toEqual([true, 0]);
   });
 
-  it('is sent once and over many steps, although it and many others change all the time', () => {
+  itAtSize('is sent once and over many steps, although it and many others change all the time', () => {
     const logs = 12;
     const { lab, a, b, append } = withLogs(logs);
     for (let step = 0; b.store.size === 0; step++) {

@@ -7,6 +7,7 @@ import { window } from '../../../src/crdt/window/window.js';
 import { canonical } from '../../../src/store/digests/repair-join.js';
 import { BulkSend } from '../../../src/sync/bulk/bulk-send.js';
 import { CellBitSet } from '../../../src/sync/wire/cell-bit-set.js';
+import { itAtSize } from '../../at-size.js';
 import { EPOCH_MS, Lab } from '../lab.js';
 
 function aDay(accounts: number) {
@@ -31,7 +32,7 @@ it('the last step is short, and a log that has changed meanwhile is not sent who
   expect(send(Infinity)).toBeLessThan(200);
 });
 
-it('a node that joins during writes gets all of them', () => {
+itAtSize('a node that joins during writes gets all of them', () => {
   const { lab, a } = aDay(100);
   const b = lab.start('b');
   let calls = 0;

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { Engine } from '../../../src/store/engine.js';
 import { JournalReader } from '../../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
+import { itAtSize } from '../../at-size.js';
 import { EPOCH_MS, Lab } from '../lab.js';
 
 /** Returns all messages that the journal has to write now. */
@@ -45,7 +46,7 @@ it.each([0, 50])('keeps an element removed that a peer removed during an absence
   expect([restarted.set('agents').size(), restarted.digest()]).toEqual([0, store.digest()]);
 });
 
-it('writes long logs in parts, although they are few cells and change meanwhile', () => {
+itAtSize('writes long logs in parts, although they are few cells and change meanwhile', () => {
   const store = new Engine({ node: 'us', incarnation: 1, clock: () => EPOCH_MS });
   const append = (bytes: number): void => {
     for (let i = 0; i < 12; i++) store.log(`log${i}`, { cap: 1000 }).append(new Uint8Array(bytes));

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { MAX_MEMBERS } from '../../../src/base/limits.js';
 import type { ReplicatorOptions } from '../../../src/sync/options.js';
 import { writeTable } from '../../../src/sync/membership/table-message.js';
+import { itAtSize } from '../../at-size.js';
 import { Lab, type LabNode } from '../lab.js';
 import { connect, LINK, row, table } from '../liar.js';
 
@@ -59,15 +60,19 @@ class Cluster {
 }
 
 describe('a cluster', () => {
-  it('takes any number of members one after the other', () => {
-    const cluster = new Cluster();
-    const { a, b, lab } = cluster;
-    for (let i = 0; i < MAX_MEMBERS + 100; i++) cluster.leave(cluster.join(`n${i}`));
-    lab.run(1000);
-    expect(a.replicator.membership.table.size).toBeLessThanOrEqual(2 + 2 * KEPT + 1);
-    expect(states(a).sort()).toEqual(states(b).sort());
-    expect(a.replicator.membership.table.hash).toBe(b.replicator.membership.table.hash);
-  }, 120_000);
+  itAtSize(
+    'takes any number of members one after the other',
+    () => {
+      const cluster = new Cluster();
+      const { a, b, lab } = cluster;
+      for (let i = 0; i < MAX_MEMBERS + 100; i++) cluster.leave(cluster.join(`n${i}`));
+      lab.run(1000);
+      expect(a.replicator.membership.table.size).toBeLessThanOrEqual(2 + 2 * KEPT + 1);
+      expect(states(a).sort()).toEqual(states(b).sort());
+      expect(a.replicator.membership.table.hash).toBe(b.replicator.membership.table.hash);
+    },
+    120_000,
+  );
 
   it.each(['evict', 'leave'] as const)(
     'forgets nothing while a member is away, and goes on once it has ended: %s',
@@ -84,7 +89,7 @@ describe('a cluster', () => {
     },
   );
 
-  it('admits a node although more than MAX_MEMBERS have left while a member is away', () => {
+  itAtSize('admits a node although more than MAX_MEMBERS have left while a member is away', () => {
     const cluster = new Cluster();
     const { a, b, lab } = cluster;
     // `b` accepts this many rows only from a member that is no newcomer, such as its seed.

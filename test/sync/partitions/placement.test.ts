@@ -1,7 +1,7 @@
 /** The placement of partitions is even, spreads copies over machines, and changes little. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { runs } from '../../../property-tests/runs.js';
+import { extent, runs } from '../../../property-tests/runs.js';
 import { type Candidate, place } from '../../../src/sync/partitions/placement.js';
 
 const equalNodes = (count: number, prefix: string): Candidate[] =>
@@ -22,7 +22,7 @@ describe('placement', () => {
       expect(new Set(sizes)).toEqual(new Set([wanted]));
       expect(place(nodes.toReversed(), count, copies)).toEqual(placement);
     });
-    fc.assert(property, runs(1000));
+    fc.assert(property, runs(extent(200, 1000)));
   });
 
   it.each([1, 2, 3])('gives equal nodes the same share of %i copies, but for one partition', (copies) => {

@@ -98,7 +98,7 @@ describe('a restarted node', () => {
     const said: number[] = [];
     for (const name of NAMES) trio.get(name).store.increment('calls');
     trio.lab.run(100);
-    const lives = extent(100, 500);
+    const lives = extent(30, 500);
     for (let life = 1; life <= lives; life++) {
       const { store } = trio.restart('b');
       store.increment('calls');

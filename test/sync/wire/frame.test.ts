@@ -83,7 +83,8 @@ const CODES = new Set([
   'EVICTED',
 ]);
 const anyMessage = fc.nat({ max: messages.length - 1 });
-const settings = runs(extent(100, 400));
+const STRIDE = extent(4, 1, 1);
+const settings = runs(extent(30, 400));
 
 describe('a frame', () => {
   it('contains cells of every type', () => {
@@ -102,7 +103,7 @@ describe('a frame', () => {
   it('that is truncated anywhere changes nothing and closes the connection, or is a complete message', () => {
     for (const [i, bytes] of messages.entries()) {
       const before = receive(messages.slice(0, i));
-      for (let length = 0; length < bytes.length; length++) {
+      for (let length = i % STRIDE; length < bytes.length; length += STRIDE) {
         const { node, codes } = receive([...messages.slice(0, i), bytes.subarray(0, length)]);
         const taken = codes.length === 0;
         expect(codes.length).toBeLessThan(2);

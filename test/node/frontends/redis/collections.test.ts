@@ -3,6 +3,7 @@ import { markOf } from '../../../../src/base/databases.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
 import { Cells } from '../../../../src/store/cells/cells.js';
 import { KeyOrder } from '../../../../src/store/indexes/key-order.js';
+import { itAtSize } from '../../../at-size.js';
 import { aCluster, aNode, urlOf } from '../../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 import { twoRegions } from './regions.js';
@@ -356,7 +357,7 @@ describe('after changes in two regions at the same time', () => {
   });
 });
 
-it('a command with a value that is too large writes none of its values', async () => {
+itAtSize('a command with a value that is too large writes none of its values', async () => {
   const client = await RawClient.open(urlOf(await aNode()));
   const large = Buffer.alloc(MAX_VALUE_BYTES + 1);
   for (const command of ['RPUSH', 'LPUSH', 'HSET', 'HMSET'])

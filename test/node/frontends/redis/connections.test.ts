@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { Redis } from 'ioredis';
 import { describe, expect, it, vi } from 'vitest';
+import { extent } from '../../../../property-tests/runs.js';
 import { realTimers } from '../../../../src/node/runtime/timers.js';
 import { freePort } from '../../../processes/free-port.js';
 import { aClosedNode, administer, aToken } from '../../access/credentials.js';
@@ -68,9 +69,10 @@ describe('a Redis client', () => {
   });
 
   it('receives the replies of many requests in their order', async () => {
+    const count = extent(3000, 20_000, 20_000);
     const client = await RawClient.open(urlOf(await aNode()));
-    client.send(Buffer.concat(Array.from({ length: 20_000 }, () => requestOf(['INCR', 'n']))));
-    for (let n = 1; n <= 20_000; n++) expect(await client.reply()).toBe(n);
+    client.send(Buffer.concat(Array.from({ length: count }, () => requestOf(['INCR', 'n']))));
+    for (let n = 1; n <= count; n++) expect(await client.reply()).toBe(n);
   });
 
   it('receives no replies that it has turned off, also from a command that waits', async () => {

@@ -6,6 +6,7 @@ import { registersIn, stringOf } from '../../../../src/node/frontends/redis/dump
 import { scoreOf } from '../../../../src/node/frontends/redis/dump/payload-reader.js';
 import { contentIn, payloadOf } from '../../../../src/node/frontends/redis/dump/payload.js';
 import type { StreamContent } from '../../../../src/node/frontends/redis/dump/stream-payload.js';
+import { itAtSize } from '../../../at-size.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { RawClient } from './raw-client.js';
 
@@ -109,7 +110,7 @@ it('a damaged payload is refused', async () => {
   expect(await client.call('EXISTS', 'k')).toBe(0);
 });
 
-it('a stream with more pending entries than a function can have arguments is serialized', () => {
+itAtSize('a stream with more pending entries than a function can have arguments is serialized', () => {
   const pending = Array.from({ length: 40_000 }, (_, i) => ({ id: `${i + 1}-0`, deliveredAt: 5, deliveries: 1 }));
   const groups = [
     { name: Buffer.from('g'), after: '0-0', consumers: [{ name: Buffer.from('c'), seenAt: 5, pending }] },

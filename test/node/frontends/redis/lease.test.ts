@@ -1,5 +1,6 @@
 /** The leases of the primary region, among simulated regions whose links delay, break and heal. */
 import { expect, it } from 'vitest';
+import { extent } from '../../../../property-tests/runs.js';
 import { Random } from '../../../../src/testing/random.js';
 import { Lease } from '../../../../src/node/primary/lease.js';
 import type { LeaseReport } from '../../../../src/node/primary/relay-message.js';
@@ -66,12 +67,13 @@ function simulate(seed: number, names: readonly string[]) {
 it.each([[['us', 'eu', 'ap']], [['us', 'eu', 'ap', 'sa']], [['us', 'eu', 'ap', 'sa', 'af']]])(
   'one of %j serves at most, and one in the end',
   (names) => {
+    const worlds = extent(4, 15);
     let failovers = 0;
-    for (let seed = 1; seed <= 15; seed++) {
+    for (let seed = 1; seed <= worlds; seed++) {
       const seen = simulate(seed, names);
       expect(seen, `seed ${seed}`).toMatchObject({ mostServing: 1, servingAtEnd: 1 });
       failovers += seen.failovers;
     }
-    expect(failovers).toBeGreaterThan(15);
+    expect(failovers).toBeGreaterThan(worlds);
   },
 );

@@ -1,9 +1,10 @@
 import { expect, it } from 'vitest';
+import { itAtSize } from '../../../at-size.js';
 import { aClient, aNode, urlOf } from '../../nodes.js';
 import { RawClient } from './raw-client.js';
 import { twoRegions } from './regions.js';
 
-it('a large job moves from a list into a sorted set with a long binary key, in all regions', async () => {
+itAtSize('a large job moves from a list into a sorted set with a long binary key, in all regions', async () => {
   const { us, eu, synchronised } = await twoRegions();
   const [a, b] = await Promise.all([RawClient.open(urlOf(us)), RawClient.open(urlOf(eu))]);
   const [key, job] = [Buffer.alloc(64 << 10, 0xff), 'j'.repeat(2 << 20)];
@@ -28,7 +29,7 @@ it('a score is any double, in a copy, in another region, in the SDK and over HTT
   expect(await (await fetch(`${urlOf(eu)}/v1/sorted/z/last`)).json()).toBe('Infinity');
 });
 
-it('the SDK and HTTP take large keys and values', async () => {
+itAtSize('the SDK and HTTP take large keys and values', async () => {
   const url = urlOf(await aNode());
   const [key, value] = ['ä'.repeat(32 << 10), 'v'.repeat(5 << 20)];
   const register = (await aClient(url)).register<string>(key);

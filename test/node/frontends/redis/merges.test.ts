@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { extent } from '../../../../property-tests/runs.js';
 import { urlOf } from '../../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';
 import { twoRegions } from './regions.js';
@@ -92,7 +93,7 @@ it('one region collects exactly what both have added, however their messages cro
   const { us, eu, link, synchronised } = await twoRegions();
   const [collector, other] = [await RawClient.open(urlOf(us)), await RawClient.open(urlOf(eu))];
   const random = Random.seeded(1);
-  const keys = Array.from({ length: 40 }, (_, i) => `k${i}`);
+  const keys = Array.from({ length: extent(10, 40, 40) }, (_, i) => `k${i}`);
   const owed = keys.map(() => 10);
   for (const key of keys) await random.pick([collector, other]).call('SET', key, '10');
   for (let round = 0; round < 4; round++) {

@@ -21,6 +21,7 @@ import { realTimers } from '../../../../src/node/runtime/timers.js';
 import { Engine, engineOf } from '../../../../src/store/engine.js';
 import type { Log } from '../../../../src/store/handles/log.js';
 import { Random } from '../../../../src/testing/random.js';
+import { itAtSize } from '../../../at-size.js';
 import { store } from '../../../store/a-store.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../../nodes.js';
@@ -277,7 +278,7 @@ it('a pop succeeds and notifies its own node although the notification cannot re
   expect(await local.reply()).toEqual(['pmessage', '__key*', `__keyspace@0__:${key}`, 'lpop']);
 });
 
-it('a burst of one script reaches other regions completely, although they publish as well', async () => {
+itAtSize('a burst of one script reaches other regions completely, although they publish as well', async () => {
   const { us, eu, subscriber, publisher } = await acrossRegions();
   const [remote, remotePublisher] = [await RawClient.open(urlOf(us)), await RawClient.open(urlOf(eu))];
   await remote.call('SUBSCRIBE', 'sport');

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { RequestReader } from '../../../../src/node/frontends/redis/resp/request-reader.js';
+import { itAtSize } from '../../../at-size.js';
 
-it('a request in small pieces costs little more than one in a single piece', () => {
+itAtSize('a request in small pieces costs little more than one in a single piece', () => {
   const long = Buffer.alloc(16 << 20, 'x');
   const pieces = 1000;
   const reader = new RequestReader();

@@ -3,6 +3,7 @@ import { beforeEach, expect, it, vi } from 'vitest';
 import { MerganserError } from '../../../../src/base/error.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
 import { engineOf } from '../../../../src/store/engine.js';
+import { itAtSize } from '../../../at-size.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 
@@ -62,7 +63,7 @@ function enforceBudget(): void {
   for (let i = 1; i <= 2; i++) connectionMemory.check(performance.now() + 1000 * i);
 }
 
-it.each([
+itAtSize.each([
   ['a transaction', ['MULTI', 'LRANGE events 0 -1', 'DEL events'], 'EXEC'],
   ['a pop', [], 'LPOP events 24'],
   ['a blocked pop', [], 'BLMPOP 0 1 later LEFT COUNT 24'],

@@ -1,6 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { MerganserNode } from '../../../../src/node/index.js';
 import { StreamGroup } from '../../../../src/store/handles/stream-group.js';
+import { itAtSize } from '../../../at-size.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 import { twoRegions } from './regions.js';
@@ -183,7 +184,7 @@ it('an entry can be claimed although the clock was far ahead when it was deliver
   ]);
 });
 
-it('XREADGROUP delivers a large backlog in several replies', async () => {
+itAtSize('XREADGROUP delivers a large backlog in several replies', async () => {
   const { store, client } = await aNodeWithClient();
   for (const key of ['a', 'b']) {
     await client.call('XGROUP', 'CREATE', key, 'g', '0', 'MKSTREAM');

@@ -4,6 +4,7 @@ import { DirectSocket } from '../../../../src/node/runtime/private-apis/node/dir
 import { Scripts } from '../../../../src/node/frontends/redis/scripts/scripts.js';
 import { SCRIPT_TIME, TimeLimit } from '../../../../src/node/frontends/redis/scripts/time-limit.js';
 import { engineOf } from '../../../../src/store/engine.js';
+import { itAtSize } from '../../../at-size.js';
 import { aCluster, aNode, urlOf } from '../../nodes.js';
 import { RawClient, requestOf } from './raw-client.js';
 
@@ -209,7 +210,7 @@ it('a command that would wait for other clients does not wait in EXEC', async ()
   expect(await client!.call('EXEC')).toEqual([null]);
 });
 
-it('a transaction that would fill the memory is refused, and so is EXEC', async () => {
+itAtSize('a transaction that would fill the memory is refused, and so is EXEC', async () => {
   const pings = Buffer.concat(Array.from({ length: 120_000 }, () => requestOf(['PING'])));
   expect(await client!.call('MULTI')).toBe('OK');
   client!.send(pings);

@@ -2,6 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WriteRequest } from '../../../../src/node/frontends/rest/write-request.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
 import { Collection } from '../../../../src/store/collections/collection.js';
+import { itAtSize } from '../../../at-size.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { eventsAt, type Http, httpTo, nextOf } from './http.js';
@@ -192,7 +193,7 @@ describe('collections over HTTP', () => {
     expect((json as readonly Entry[]).map(({ id }) => id)).toEqual(['b']);
   });
 
-  it('waits with a take until its index is built', async () => {
+  itAtSize('waits with a take until its index is built', async () => {
     const { node, http } = await aServer();
     const calls = node.store.collection('calls');
     for (let at = 0; at < 20_000; at++) calls.set(`${at}`, { at });

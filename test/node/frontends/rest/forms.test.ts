@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../../src/node/index.js';
+import { itAtSize } from '../../../at-size.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { type Http, httpTo, rawAnswer } from './http.js';
 import { MAX_BODY_BYTES } from '../../../../src/node/frontends/rest/request-body.js';
@@ -137,7 +138,7 @@ it('bodies are accepted as other programs write them, or refused', async () => {
   }
 });
 
-it('a connection stays usable after a body that is too large', async () => {
+itAtSize('a connection stays usable after a body that is too large', async () => {
   const { node } = await aServer();
   const [size, text] = [MAX_BODY_BYTES + 1, 'x'.repeat(MAX_BODY_BYTES + 1)];
   const bodies = [

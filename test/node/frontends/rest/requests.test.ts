@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { silentLog } from '../../../../src/node/runtime/log.js';
 import { DelayedLink, type MerganserNode } from '../../../../src/node/index.js';
 import { Waits } from '../../../../src/node/cluster/waits.js';
+import { itAtSize } from '../../../at-size.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../../nodes.js';
 import { type Answer, type Http, httpTo } from './http.js';
@@ -181,7 +182,7 @@ describe('data over HTTP', () => {
     ]);
   });
 
-  it('refuses a body that is too large, declared or not, and keeps serving', async () => {
+  itAtSize('refuses a body that is too large, declared or not, and keeps serving', async () => {
     const { http } = await aServer();
     const large = Buffer.alloc(MAX_BODY_BYTES + 1, 0x20);
     expect((await http('PUT /v1/registers/a', large)).status).toBe(413);

@@ -1,11 +1,12 @@
 /** A document that the SDK takes is delivered, or stays. */
 import { expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { itAtSize } from '../../../at-size.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../../nodes.js';
 
 const MEGABYTE = 'x'.repeat(1 << 20);
 
-it.each([
+itAtSize.each([
   ['at once', false],
   ['after a reconnect', true],
 ])('a taken document that exceeds the budget for connections arrives %s', async (_, reconnects) => {

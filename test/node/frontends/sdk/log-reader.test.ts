@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Database, LogPage } from '../../../../src/client/index.js';
 import { SubscriptionTable } from '../../../../src/client/subscriptions.js';
+import { itAtSize } from '../../../at-size.js';
 import { Cluster } from '../../../processes/cluster.js';
 import { waitUntilLinked, waitUntilEqual } from '../../../processes/status.js';
 import { aClientAt, Wire } from '../../../client/wire.js';
@@ -67,7 +68,7 @@ describe('a reader of a log', () => {
     expect(limit.mock.calls.map(([, limits]) => limits)).toMatchObject([options, { ...options, timeout: undefined }]);
   });
 
-  it('receives a large backlog in pages, also over HTTP', async () => {
+  itAtSize('receives a large backlog in pages, also over HTTP', async () => {
     const [us] = await aCluster('us');
     const log = us!.store.log('calls', { cap: 1000 });
     for (let i = 0; i < 17; i++) log.append('x'.repeat(1_000_000));

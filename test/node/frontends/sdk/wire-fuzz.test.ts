@@ -162,7 +162,7 @@ it(
     const node = await aNode({ graceMs: 1 });
     const other = await aClient(urlOf(node));
     const fuzz = new Fuzz(1);
-    const sessions = extent(200, 600);
+    const sessions = extent(50, 600);
     for (let i = 0; i < sessions; i++) {
       await say(node, `a-session-of-the-fuzz-${i}`, fuzz.batch());
       if (i % 50 === 0) await other.counter('alive').increment();

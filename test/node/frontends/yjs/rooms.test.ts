@@ -4,6 +4,7 @@ import { WebSocket } from 'ws';
 import * as Y from 'yjs';
 import { describe, expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../../src/node/index.js';
+import { itAtSize } from '../../../at-size.js';
 import { tangledUpdate } from '../../../store/tangled-update.js';
 import { pauseWhen } from '../sdk/pauses.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../../nodes.js';
@@ -192,7 +193,7 @@ describe('an edited document', () => {
     expect(isClosed()).toBe(false);
   });
 
-  it('refuses an update that would take too long, and disconnects only its sender', async () => {
+  itAtSize('refuses an update that would take too long, and disconnects only its sender', async () => {
     const node = await aNode();
     const [ann, eve] = [anEditor(node, 'page'), anEditor(node, 'page')];
     ann.doc.getText('body').insert(0, 'Hello');
