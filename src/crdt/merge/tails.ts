@@ -79,10 +79,11 @@ export function verifyTail(slots: Slots, head: number): void {
   assert(tail.first !== head, 'the head is active');
   let unvisited = 0;
   tail.forEachSlot(() => unvisited++);
-  for (let slot = tail.first; slot !== NO_SLOT; slot = slots.next(slot), unvisited--) {
-    const kind = slots.actor(slot);
+  for (let slot = tail.first; slot !== NO_SLOT; unvisited--) {
+    const { actor: kind, dot, next } = slots.load(slot);
     assert(tail.find(kind) === slot && slots.tails.of(slot) === tail, 'only settled slots follow a settled one');
-    assert(tail.dotOf(kind) === slots.dot(slot), 'a change of a settled slot dissolves the tail');
+    assert(tail.dotOf(kind) === dot, 'a change of a settled slot dissolves the tail');
+    slot = next;
   }
   assert(unvisited === 0, 'the removal of a slot dissolves the tail');
 }
