@@ -5,7 +5,6 @@ import { type NodeMessageHandler, readNodeMessage } from '../../src/protocol/ans
 import { BatchWriter, CLIENT_PROTOCOL, encodeHello } from '../../src/protocol/request.js';
 import { Op } from '../../src/protocol/methods.js';
 import { blankOperation } from '../../src/protocol/operands.js';
-import { itAtSize } from '../at-size.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { Wire } from './wire.js';
 
@@ -122,7 +121,7 @@ describe('a subscription', () => {
 });
 
 describe('a subscriber that does not read', () => {
-  itAtSize('needs no queue: it receives the newest value later, and delays no other client', async () => {
+  it('needs no queue: it receives the newest value later, and delays no other client', async () => {
     const node = await aNode();
     const socket = new WebSocket(`${urlOf(node).replace('http', 'ws')}/client`);
     atTheEnd(() => socket.terminate());

@@ -293,7 +293,7 @@ describe('a write whose connection breaks', () => {
     const wire = await Wire.to(urlOf(node));
     const db = await aClient(wire.url);
     await db.counter('c').increment();
-    const count = extent(10_000, 200_000);
+    const count = extent(1000, 200_000, 10_000);
     wire.breakAfter(count);
     const writes = Array.from({ length: count }, (_, i) => db.counter(i % 2 === 0 ? 'c' : 'd').increment());
     await Promise.all(writes);

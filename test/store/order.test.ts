@@ -1,6 +1,5 @@
 import { deepStrictEqual } from 'node:assert';
 import { expect, it } from 'vitest';
-import { extent } from '../../property-tests/runs.js';
 import { Cells } from '../../src/store/cells/cells.js';
 import { Random } from '../../src/testing/random.js';
 import { OrderTrees } from '../../src/store/indexes/order-trees.js';
@@ -83,14 +82,9 @@ class World {
 }
 
 it.each([
+  ['few scores', 3],
   ['some', 700],
-  ...extent(
-    [],
-    [
-      ['few scores', 3],
-      ['many', 1_000_000],
-    ],
-  ),
+  ['many', 1_000_000],
 ])('keeps members in order while they come, change and go: %s', (_name, scores) => {
   const random = Random.seeded(scores);
   const world = new World();
@@ -108,14 +102,9 @@ it.each([
 });
 
 itAtSize.each([
-  ...extent(
-    [],
-    [
-      ['rising', (i: number) => i],
-      ['falling', (i: number) => -i],
-      ['without a pattern', (i: number) => (i * 7919) % 10_007],
-    ],
-  ),
+  ['rising', (i: number) => i],
+  ['falling', (i: number) => -i],
+  ['without a pattern', (i: number) => (i * 7919) % 10_007],
   ['often equal', (i: number) => (i * 7919) % 97],
 ])('keeps so many in order that leaves have floors above them, which go again: %s', (_name, scoreOf) => {
   const random = Random.seeded(5);

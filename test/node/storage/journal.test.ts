@@ -392,7 +392,7 @@ describe('a journal on a disk that fails', () => {
 });
 
 describe('a program that writes all the time', () => {
-  itAtSize('makes no step of a checkpoint long when it is ahead of it', () => {
+  it('makes no step of a checkpoint long when it is ahead of it', () => {
     const { store } = new Machine(new FailingDisk(Random.seeded(1)));
     for (let i = 0; i < 100_000; i++) store.increment(`${i}`);
     const writer = new JournalWriter(store.replica);
