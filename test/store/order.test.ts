@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { Cells } from '../../src/store/cells/cells.js';
 import { Random } from '../../src/testing/random.js';
 import { OrderTrees } from '../../src/store/indexes/order-trees.js';
+import { itAtSize } from '../at-size.js';
 
 interface Entry {
   readonly cell: number;
@@ -100,7 +101,7 @@ it.each([
   expect([world.orders.treeOf(PARENT), world.orders.bytes]).toEqual([undefined, 256 << 10]);
 });
 
-it.each([
+itAtSize.each([
   ['rising', (i: number) => i],
   ['falling', (i: number) => -i],
   ['without a pattern', (i: number) => (i * 7919) % 10_007],

@@ -7,6 +7,7 @@
  * content without its slot calls `activate`. The head, the home slot and the CELL slot are active.
  * Cost: O(N log N) to form a tail; usually one pass per frame to tell whether its receiver knows the tails.
  */
+import { assert } from '../../base/assert.js';
 import { type Crdt, FIRST_REGISTERED_TAG } from '../crdt.js';
 import { HOME } from '../memory/slot-layout.js';
 import { actorOfKind, CELL, isActorKind, NO_SLOT, type Slots } from '../memory/slots.js';
@@ -26,13 +27,13 @@ export function isPastWriter({ actors }: Slots, actor: number): boolean {
 /**
  * Moves past writers into the tail. Call it before a change, so that peers already know the new tail. The state must
  * have the dot of each write that it reflects, which it may not between frames that are applied together.
- * @param isEager whether a single past writer gets a tail, so that tests meet tails everywhere
+ * @param verifies for tests: a single past writer gets a tail, and a tail is checked before it grows
  */
-export function settle(slots: Slots, head: number, type: Crdt, self: number, isEager: boolean): void {
+export function settle(slots: Slots, head: number, type: Crdt, self: number, verifies: boolean): void {
   const { canSettle } = type;
   if (canSettle === undefined || type.tag >= FIRST_REGISTERED_TAG) return;
   const usual = type.content === 'object per cell' ? FEW_WRITERS : MANY_WRITERS;
-  const least = isEager || slots.tailOf(head) !== undefined ? 1 : usual;
+  const least = verifies || slots.tailOf(head) !== undefined ? 1 : usual;
   let count = 0;
   let home = head;
   for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot), count++) if (slot >= HOME) home = slot;
@@ -48,7 +49,9 @@ export function settle(slots: Slots, head: number, type: Crdt, self: number, isE
     const stays = !isActorKind(actor) || actor === self || actor === atHead || actor === atHome;
     if (!stays && canSettle(slots, head, slot) && isPastWriter(slots, actor)) (past ??= new Set()).add(actor);
   }
-  if (past !== undefined && past.size >= least) formTail(slots, head, past);
+  if (past === undefined || past.size < least) return;
+  if (verifies) verifyTail(slots, head);
+  formTail(slots, head, past);
 }
 
 function formTail(slots: Slots, head: number, past: ReadonlySet<number>): void {
@@ -59,9 +62,30 @@ function formTail(slots: Slots, head: number, past: ReadonlySet<number>): void {
     (slots.tails.has(slot) || past.has(actor) ? settled : active).push({ slot, kind, actor, dot });
     slot = next;
   }
+  assert(active[0]?.slot === head, 'the head is active');
+  assert(
+    settled.every(({ slot, kind }) => slot < HOME && kind !== CELL),
+    'the home slot and the CELL slot are active',
+  );
   dissolveTail(slots, head);
   [...active, ...settled].forEach(({ slot }, i, all) => slots.link(slot, all[i + 1]?.slot ?? NO_SLOT));
   slots.tails.add(settled, active);
+}
+
+/** Compares a tail with its chain. It visits every slot, so only the verifying mode calls it. */
+export function verifyTail(slots: Slots, head: number): void {
+  const tail = slots.tailOf(head);
+  if (tail === undefined) return;
+  assert(tail.first !== head, 'the head is active');
+  let unvisited = 0;
+  tail.forEachSlot(() => unvisited++);
+  for (let slot = tail.first; slot !== NO_SLOT; unvisited--) {
+    const { actor: kind, dot, next } = slots.load(slot);
+    assert(tail.find(kind) === slot && slots.tails.of(slot) === tail, 'only settled slots follow a settled one');
+    assert(tail.dotOf(kind) === dot, 'a change of a settled slot dissolves the tail');
+    slot = next;
+  }
+  assert(unvisited === 0, 'the removal of a slot dissolves the tail');
 }
 
 export function dissolveTail(slots: Slots, head: number): void {

@@ -21,6 +21,7 @@ import { realTimers } from '../../../../src/node/runtime/timers.js';
 import { Engine, engineOf } from '../../../../src/store/engine.js';
 import type { Log } from '../../../../src/store/handles/log.js';
 import { Random } from '../../../../src/testing/random.js';
+import { itAtSize } from '../../../at-size.js';
 import { store } from '../../../store/a-store.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../../nodes.js';
@@ -277,7 +278,7 @@ it('a pop succeeds and notifies its own node although the notification cannot re
   expect(await local.reply()).toEqual(['pmessage', '__key*', `__keyspace@0__:${key}`, 'lpop']);
 });
 
-it('a burst of one script reaches other regions completely, although they publish as well', async () => {
+itAtSize('a burst of one script reaches other regions completely, although they publish as well', async () => {
   const { us, eu, subscriber, publisher } = await acrossRegions();
   const [remote, remotePublisher] = [await RawClient.open(urlOf(us)), await RawClient.open(urlOf(eu))];
   await remote.call('SUBSCRIBE', 'sport');
@@ -440,7 +441,7 @@ it('SUBSCRIBE omits the old messages in a large frame that is not merged yet', a
 it('the first SUBSCRIBE indexes the reserved keys in steps', async () => {
   const node = await aNode();
   const engine = engineOf(node.store);
-  for (let n = 0; n < 100; n++) engine.reservedRegister(`many/${n}`).set(n);
+  for (let n = 0; n < 100; n++) engine.reservedRegister(`columns/${n}`).set(n);
   const indexed = vi.spyOn(engine.replica.orderTrees, 'update');
   const names = engine.reservedNames.bind(engine);
   let indexedAtOnce: number | undefined;
