@@ -40,7 +40,8 @@ export const gauges: Workload = async (world) => {
     });
   }
   await world.eventually('gauge', () => findWrong(world, 'present', 101));
-  if (plan.severity === 'handovers')
+  // A share ends if its client takes longer than the grace period to move.
+  if (plan.severity === 'handovers' && plan.graceMs >= DEFAULT_GRACE_MS)
     new Client(world, 'wallboard').repeat(100, async () => {
       const wrong = findWrong(world, 'present', 101);
       if (world.wasUnsettled({ from: world.loop.now, until: Infinity })) world.noteTrial('gauge in a handover');
