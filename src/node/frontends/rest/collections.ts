@@ -36,7 +36,7 @@ import { type Address, type Parameters, refuseParameters, takeSwitch } from '../
 import { withoutInfiniteLimit } from '../../../base/query-options.js';
 import { operandIn, scalarsIn } from '../../../protocol/condition-text.js';
 import { toSentQuery } from '../../../protocol/query-codec.js';
-import { type Command, type NewId, expiryIn, parameterOf, READ_PARAMETERS, WRITE_PARAMETERS } from './command.js';
+import { type Command, expiryIn, parameterOf, READ_PARAMETERS, WRITE_PARAMETERS } from './command.js';
 import { type PageOptions, readPlace } from './pages.js';
 import { MethodRefused, type Verb } from './resources.js';
 
@@ -114,13 +114,13 @@ function readDocument(name: string, id: string, parameters: Parameters): Command
 }
 
 /** Translates a PUT, POST, PATCH or DELETE. Errors: as `readCollection`; those of the document or the policy. */
-export function writeCollection(verb: Verb, address: Address, body: unknown, newId: NewId): Command {
+export function writeCollection(verb: Verb, address: Address, body: unknown, store: Engine): Command {
   const { key = '', element, parameters } = address;
   const name = checkCollectionName(key);
   if (element !== undefined) return writeDocument(verb, name, element, parameters, body);
   if (verb === 'POST' && consumeMethod(parameters, 'take')) return takeDocument(name, parameters, body);
   if (verb === 'POST') {
-    const id = newId(name);
+    const id = store.collection(name).newId();
     return { ...writeDocument('PUT', name, id, parameters, body), created: { collection: name, id } };
   }
   if (verb !== 'PUT' || !consumeMethod(parameters, 'policy'))

@@ -71,9 +71,6 @@ export interface NewDocument {
   readonly id: string;
 }
 
-/** Chooses the id of a new document. */
-export type NewId = (collection: string) => string;
-
 /** The parameters of every write, and those of every read, besides the settings of the type. */
 export const WRITE_PARAMETERS: readonly string[] = ['ttl', 'expireAt', 'durable'];
 export const READ_PARAMETERS: readonly string[] = ['watch'];

@@ -4,7 +4,6 @@
  * identity alone is refused. Release 0.6 knows only fingerprints.
  */
 import { isUtf8 } from 'node:buffer';
-import { hash } from 'node:crypto';
 import { documentPrefix } from '../../../base/collection-name.js';
 import { MerganserError } from '../../../base/error.js';
 import { Op } from '../../../protocol/methods.js';
@@ -15,9 +14,7 @@ import type { Address } from '../../http/address.js';
 import { hashOfId } from '../../service/once.js';
 import { keysOfId } from '../../service/operations.js';
 import type { Command } from './command.js';
-import { createdReply, DONE, type Reply } from './reply.js';
-
-const DOCUMENT_ID_CHARACTERS = 24;
+import { DONE, type Reply } from './reply.js';
 
 /** As in the SDK, these take no id: a call joins and leaves under one name, and a taken document has no key in advance. */
 export function takesId({ target, operation: { code } }: Command): boolean {
@@ -32,7 +29,6 @@ export class RequestId {
   readonly #fingerprint: string;
   /** For a reply with content, because release 0.6 answers each fingerprint that it knows with 204. */
   readonly #fingerprintOfContent: string;
-  #newDocuments = 0;
   #identity: string | undefined;
 
   /** @param session the id of the session that equal requests share */
@@ -51,8 +47,7 @@ export class RequestId {
   firstReply(): Reply | undefined {
     const { ids } = this.#store;
     if (ids.knows(this.#fingerprint)) return DONE;
-    if (!ids.knows(this.#fingerprintOfContent)) return undefined;
-    return (ids.resultOf(this.#fingerprintOfContent) as Reply | undefined) ?? this.#usualReply();
+    return ids.resultOf(this.#fingerprintOfContent) as Reply | undefined;
   }
 
   /** Errors: ID_REUSED. */
@@ -71,31 +66,12 @@ export class RequestId {
     return ids.once(this.#fingerprint, write, this.#identityOf(command));
   }
 
-  /** Records any other write. A reply that can be derived is not stored. */
+  /** Records any other write. */
   remember(command: Command, reply: Reply): void {
     const { ids } = this.#store;
     const identity = this.#identityOf(command);
     if (reply === DONE) return ids.remember(this.#fingerprint, identity);
-    ids.remember(
-      this.#fingerprintOfContent,
-      identity,
-      reply.location === this.#usualReply().location ? undefined : reply,
-    );
-  }
-
-  /** The id of the request's next new document. All regions choose the same, so their documents merge. */
-  nextDocumentId(collection: string): string {
-    const id = this.#documentId(collection, this.#newDocuments++);
-    return this.#store.replica.scope?.chooseId(documentPrefix(collection), (n) => (n === 0 ? id : `${id}${n}`)) ?? id;
-  }
-
-  #documentId(collection: string, index: number): string {
-    return hash('sha256', hashOfId(this.#permissions, this.#id, [collection]) + index).slice(0, DOCUMENT_ID_CHARACTERS);
-  }
-
-  #usualReply(): Reply {
-    const { key: collection = '' } = this.#address;
-    return createdReply({ collection, id: this.#documentId(collection, 0) });
+    ids.remember(this.#fingerprintOfContent, identity, reply);
   }
 
   #identityOf(command: Command): string {

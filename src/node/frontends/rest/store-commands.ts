@@ -24,7 +24,7 @@ import type { Engine } from '../../../store/engine.js';
 import { Target } from '../../service/target.js';
 import { type Address, addressIn, isDataUrl, refuseParameters } from '../../http/address.js';
 import { readCollection, writeCollection } from './collections.js';
-import { type Command, type NewId, parameterOf, readCommand, writeCommand } from './command.js';
+import { type Command, parameterOf, readCommand, writeCommand } from './command.js';
 import { type ConditionContext, preconditionOf } from './preconditions.js';
 import { leaseCommand, readLeases } from './leases.js';
 import { isVerb, type Verb } from './resources.js';
@@ -100,7 +100,7 @@ function refuseElement(element: string | undefined): void {
 }
 
 /** Translates the body of a POST to `/v1/transaction`. Errors: BAD_ARGUMENT, VERSION_CHANGED, those of the writes. */
-export function transactionCommand(newId: NewId, context: ConditionContext, body: unknown): Command {
+export function transactionCommand(store: Engine, context: ConditionContext, body: unknown): Command {
   const conditions: VersionCondition[] = [];
   const commands: Command[] = [];
   const requests = checkArray(TRANSACTION_FORM, openValue(body) as readonly unknown[]);
@@ -108,7 +108,7 @@ export function transactionCommand(newId: NewId, context: ConditionContext, body
     throw new MerganserError('BAD_ARGUMENT', `a transaction has at most ${MAX_TRANSACTION_WRITES} requests`);
   for (const [i, request] of requests.entries()) {
     try {
-      const { write, condition } = translateTransactionPart(newId, context, openValue(request));
+      const { write, condition } = translateTransactionPart(store, context, openValue(request));
       if (condition !== undefined) conditions.push(condition);
       if (write !== undefined) commands.push(write);
     } catch (error) {
@@ -121,7 +121,7 @@ export function transactionCommand(newId: NewId, context: ConditionContext, body
 
 /** Translates one request of a transaction. A GET reads nothing; it only adds a condition on the version of its key. */
 function translateTransactionPart(
-  newId: NewId,
+  store: Engine,
   context: ConditionContext,
   request: unknown,
 ): { readonly write: Command | undefined; readonly condition: VersionCondition | undefined } {
@@ -140,7 +140,7 @@ function translateTransactionPart(
   const isConditionOnly = method === 'GET' && (ifMatch ?? ifNoneMatch) !== undefined;
   if (!isVerb(method) && !isConditionOnly)
     throw wrongArgument('method must be PUT, POST, PATCH or DELETE, or GET with ifMatch or ifNoneMatch', method);
-  const write = isVerb(method) ? translateWrite(newId, method, address, body) : undefined;
+  const write = isVerb(method) ? translateWrite(store, method, address, body) : undefined;
   return { write, condition: preconditionOf(context, write ?? translateRead(address), headers) };
 }
 
@@ -156,9 +156,9 @@ export function translateRead(address: Address): Command {
 }
 
 /** Translates a write by the first part of its path. Errors: BAD_ARGUMENT, and those of the operands. */
-export function translateWrite(newId: NewId, verb: Verb, address: Address, body: unknown): Command {
+export function translateWrite(store: Engine, verb: Verb, address: Address, body: unknown): Command {
   if (address.resource === 'keys') return translateKeyWrite(verb, address, body);
-  if (address.resource === 'collections') return writeCollection(verb, address, body, newId);
+  if (address.resource === 'collections') return writeCollection(verb, address, body, store);
   return leaseCommand(verb, address, body) ?? writeCommand(verb, address, body);
 }
 

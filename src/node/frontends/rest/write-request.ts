@@ -47,7 +47,6 @@ import { keysLoadedFor } from './document-loads.js';
 import { totalLength } from '../../../protocol/pieces.js';
 import { encodeJson } from './json-answer.js';
 import { canBeTakenBack, type Once, SKIPPED } from '../../service/once.js';
-import { documentPrefix } from '../../../base/collection-name.js';
 import { createdReply, DONE, replayed, type Reply } from './reply.js';
 import { RequestId, takesId } from './request-id.js';
 
@@ -307,41 +306,25 @@ export class WriteRequest {
     return this.#service.execute(caller, target, operation, this.#body.length);
   }
 
-  #requireDocument(key: string): void {
-    const loaded = keysLoadedFor(this.#service, this.#request);
-    this.#service.requireDocuments(key, { code: Op.store.version, value: key }, loaded);
-  }
-
-  /** An `Idempotency-Key` that is used again after its retention must not replace its earlier document. */
-  #newId(collection: string): string {
-    const { store } = this.#service;
-    const id = this.#id?.nextDocumentId(collection);
-    if (id === undefined) return store.collection(collection).newId();
-    const key = documentPrefix(collection) + id;
-    this.#permissions.check('write', key);
-    this.#requireDocument(key);
-    return store.type(key) === undefined ? id : store.collection(collection).newId();
-  }
-
   /** Builds the command from the method, the URL, the parsed body, and the headers `If-Match` and `If-None-Match`. */
   #translate(value: unknown): Command {
     const { method = '', headers } = this.#request;
     const { store } = this.#service;
     const versions = store.commands.newVersionReader();
     const read = (key: string): string => {
-      this.#requireDocument(key);
+      const loaded = keysLoadedFor(this.#service, this.#request);
+      this.#service.requireDocuments(key, { code: Op.store.version, value: key }, loaded);
       return versions.read(key);
     };
-    const newId = (collection: string): string => this.#newId(collection);
     const context = { versions: { read }, permissions: this.#permissions };
     const address = this.#address;
     if (address.resource === 'transaction' && method === 'POST') {
       checkKnown<object>(Object.fromEntries(address.parameters), { durable: true }, 'parameter');
       if (address.key !== undefined) throw new MerganserError('NOT_FOUND', 'the path is /v1/transaction');
       refuseConditions(headers, 'a whole transaction; give its requests ifMatch or ifNoneMatch');
-      return transactionCommand(newId, context, value);
+      return transactionCommand(store, context, value);
     }
-    const command = translateWrite(newId, method as Verb, address, value);
+    const command = translateWrite(store, method as Verb, address, value);
     const { code } = command.operation;
     const changesFields = code === Op.store.updateDocument || (code === Op.store.take && value !== undefined);
     // JSON Merge Patch would merge nested objects, but an update replaces each field as a whole.

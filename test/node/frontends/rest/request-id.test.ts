@@ -67,16 +67,46 @@ it('the SDK, Redis and HTTP know the ids of each other, also in pages', async ()
   expect(node.store.counter('credit').value()).toBe(1000);
 });
 
-it('regions that are cut apart make one document, and count different bodies once', async () => {
+it('regions that are cut apart count different bodies once', async () => {
   const { us, eu, link, synchronised } = await twoRegions();
   await synchronised();
   link.cut();
-  expect(await send(us, ...ADD)).toEqual(await send(eu, ...ADD));
   for (const [i, node] of [us, eu].entries()) await send(node, 'POST /v1/transaction', payment(i), 'payment');
   link.heal();
   await synchronised();
   await expect.poll(() => us.store.counter('credit').value()).toBe(500);
+});
+
+it('transactions with one key on different accounts each keep their document', async () => {
+  const { us, eu, link, synchronised } = await twoRegions();
+  await synchronised();
+  link.cut();
+  await send(us, 'POST /v1/transaction', payment(1));
+  await send(eu, 'POST /v1/transaction', payment(2).replace('credit', 'other'));
+  link.heal();
+  await synchronised();
   expect(us.store.collection('calls').keys()).toHaveLength(2);
+});
+
+it('the ids of new documents ascend', async () => {
+  const node = await aNode();
+  const ids: string[] = [];
+  for (const key of 'abcdefgh') ids.push((await send(node, ...ADD, key)).json.id);
+  expect(ids).toEqual(ids.toSorted());
+});
+
+it('one key serves for writes to different keys, documents and members', async () => {
+  const node = await aNode();
+  for (const [line, body] of [
+    ['PUT /v1/collections/calls/', '{"n":1}'],
+    ['PATCH /v1/collections/calls/', '{"n":2}'],
+    ['DELETE /v1/collections/calls/'],
+    ['POST /v1/collections/', '{}'],
+    ['PUT /v1/sets/agents/'],
+    ['DELETE /v1/sets/agents/'],
+    ['DELETE /v1/keys/'],
+  ])
+    for (const name of 'ab') expect((await send(node, line + name, body, line)).status, line).toBeLessThan(300);
 });
 
 it('a key that is used again after its retention replaces no document', async () => {
