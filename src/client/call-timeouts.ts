@@ -11,6 +11,8 @@ import { Op } from '../protocol/methods.js';
 
 /** The shortest interval between two checks. */
 const MIN_CHECK_MS = 10;
+/** A stalled node may still execute a take that it was sent. Giving up at once would then destroy the amount. */
+const TAKE_GRACE_MS = 30_000;
 
 /** The functions of the session that its timeouts use. */
 export interface TimedSession {
@@ -54,7 +56,15 @@ export class CallTimeouts {
   #check(): void {
     const now = performance.now();
     const calls = this.#session.unanswered().filter(({ isCancelled }) => !isCancelled);
-    for (const call of calls) if (call.calledAt + call.timeout <= now && awaitsAmount(call)) call.calledAt = now;
+    for (const call of calls)
+      if (
+        call.calledAt + call.timeout <= now &&
+        call.operation.code === Op.counter.take &&
+        call.sent &&
+        call.result === undefined &&
+        now < (call.deadline ??= now + TAKE_GRACE_MS)
+      )
+        call.calledAt = now;
     const overdue = calls.filter(({ calledAt, timeout }) => calledAt + timeout <= now);
     for (const call of overdue) if (this.#session.outlastsTimeout(call)) call.isKept = true;
     const isConnected = this.#session.isConnected();
@@ -69,11 +79,6 @@ export class CallTimeouts {
     this.#checkAt = Number.POSITIVE_INFINITY;
     for (const call of calls) if (!call.isCancelled) this.watch(call);
   }
-}
-
-/** A stalled node may still execute a take that it was sent. Giving up would then destroy the amount. */
-function awaitsAmount({ operation, sent, result }: Call): boolean {
-  return operation.code === Op.counter.take && sent && result === undefined;
 }
 
 /** Names the cause of a timeout, and whether the call may have had an effect. */

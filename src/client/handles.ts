@@ -52,8 +52,8 @@ import type { IdOption, WriteOutcome } from '../base/write-id.js';
 
 export class CounterHandle extends Handle {
   /**
-   * Resolves with the value, and removes exactly that, as GETDEL does. Concurrent increments stay. Once sent, it times
-   * out only when the amount is known, which is then the `result` of the error.
+   * Resolves with the value, and removes exactly that, as GETDEL does. Concurrent increments stay. Once sent, its timeout
+   * is renewed for 30 seconds while the amount is unknown. An error has a known amount as its `result`.
    */
   declare readonly take: (options?: WriteOptions) => Promise<number>;
 

@@ -153,6 +153,8 @@ export class PendingWrites extends PendingCalls {
     // Handle the failures first. Otherwise `#noteExecuted` would add the refused writes to the records.
     for (const { from, to, code, message } of failures)
       for (let id = Math.max(from, this.answeredUpTo + 1); id <= to; id += 1) this.writeFailed(id, code, message);
+    // This node lacks these writes, so their results are void: it would give the amount of a take again.
+    for (const write of this.all()) if (write.id > done) write.result = undefined;
     const message = 'the connection to the node is lost; the write may be done';
     this.drop('DISCONNECTED', message, (write) => write.id > done && this.#isUnsafeToResend(write, isOtherProcess));
     this.#noteExecuted(done);

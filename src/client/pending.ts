@@ -47,6 +47,8 @@ export class Call {
   timeout: number = Number.POSITIVE_INFINITY;
   /** Whether `timeout` counts from the node's last sign of progress. A timeout that the program has set does not. */
   declare isPatient?: boolean | undefined;
+  /** Until when an overdue take waits for its amount. */
+  declare deadline?: number;
   /** Whether the call was ever passed to a socket. */
   sent = false;
   /** Whether a write is still sent although it has timed out. */

@@ -504,8 +504,6 @@ export class Session implements NodeMessageHandler {
     this.#nodeProcess = process;
     const executed = this.#writes.all().filter(({ id }) => id <= done);
     const missing = this.#writes.all().filter(({ id }) => id > done);
-    // Discard results from the previous connection, because a resent write can return a different result, or none.
-    for (const write of missing) write.result = undefined;
     const reads = [...this.#subscriptions.all(), ...this.#reads.all()];
     // Another node, or a restarted one, may lack data that the session has seen. `resume` decides whether reads wait.
     this.#sessionReads.resume(isOtherProcess, reads);

@@ -1,5 +1,5 @@
 /** What a take has removed reaches its caller, also after a timeout. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { twoRegions } from '../node/frontends/redis/regions.js';
 import { httpTo } from '../node/frontends/rest/http.js';
 import { aClient, aCluster, aNode, urlOf } from '../node/nodes.js';
@@ -53,4 +53,34 @@ it('over HTTP, the amount is in the problem document', async () => {
   await expect.poll(() => us.store.counter('unbilled').value()).toBe(0);
   await us.close();
   expect((await answer).json).toMatchObject({ code: 'TIMEOUT', result: 1234 });
+});
+
+it('a take ends although its node never answers', async () => {
+  const wire = await Wire.to(urlOf(await aNode()));
+  const unbilled = (await aClient(wire.url)).counter('unbilled');
+  wire.deaf = true;
+  const failure = unbilled.take({ timeout: 20 }).catch((error) => error);
+  await expect(unbilled.value({ timeout: 40 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+  wire.cut();
+  const now = performance.now.bind(performance);
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + 30_000);
+  onTestFinished(() => clock.mockRestore());
+  expect(await failure).toMatchObject({ code: 'TIMEOUT', mayBeDone: true });
+});
+
+it('a take that the next node lacks gives its amount only there', async () => {
+  const { us, eu, link, synchronised } = await twoRegions();
+  us.store.counter('unbilled').increment(1234);
+  await synchronised();
+  link.cut();
+  const wire = await Wire.to(urlOf(us));
+  const spare = await Wire.to(urlOf(eu));
+  spare.refusing = true;
+  const unbilled = (await aClient([wire.url, spare.url])).counter('unbilled');
+  const failure = unbilled.take({ durable: 1 }).catch(({ code, result }) => [code, result]);
+  await expect.poll(() => unbilled.value()).toBe(0);
+  wire.refusing = true;
+  spare.refusing = false;
+  wire.cut();
+  expect([await failure, await unbilled.take()]).toEqual([['DISCONNECTED', undefined], 1234]);
 });
