@@ -8,6 +8,7 @@ import type { MemoryUse } from './process-memory.js';
 
 /** Shares of the limit. The distance to a full node covers the steps in which memory-gauge.ts measures. */
 const CEILING = 0.68;
+const URGENT = 0.7;
 const GUARANTEED = 0.02;
 /** Ids are freed in batches, which must not drag the budget down with them. */
 const SLACK = 0.005;
@@ -33,6 +34,12 @@ export class IdRoom {
   constructor(source: Source, maxBytes: number) {
     this.#source = source;
     this.#budget = this.#maxBytes = maxBytes;
+  }
+
+  /** Whether the data and the ids together are well beyond the ceiling. */
+  get isExceeded(): boolean {
+    const { limitBytes, usedBytes } = this.#source.use();
+    return usedBytes > URGENT * limitBytes;
   }
 
   /** @param now of a monotonic clock */

@@ -133,6 +133,7 @@ export class MemoryControl {
     this.#divideCaches();
     this.#idRoom = host ? host.#idRoom : this.#newIdRoom(idBudget(maxBytes));
     engine.ids.limits.budgetBytes = () => this.#idBudget();
+    engine.ids.limits.isNearlyFull = () => this.#idRoom.isExceeded;
     this.#limitSnapshots(maxBytes);
     if (host === undefined) return;
     const { beforeImages, snapshotCopies } = host.#engine.replica;

@@ -15,9 +15,10 @@ import { MAX_MEMBERS } from '../../base/limits.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Actor } from '../../base/actor.js';
 import { headOfReserved, readReserved, writeReserved } from './reserved-values.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 
-const DECLARATION = '\u0000evicted nodes that are off';
-export const EVICTION_RECORDS = '\u0000evicted nodes';
+const DECLARATION: string = reservedKey(RESERVED.evictedAreOff);
+export const EVICTION_RECORDS: string = reservedKey(RESERVED.evictions);
 const RECORD_MS = 200;
 
 export type EvictedState = 'alone' | 'accompanied' | 'off';

@@ -19,9 +19,10 @@ import type { CellWriter } from '../writes/cell-writer.js';
 import type { EvictedNodes } from './evicted-nodes.js';
 import { hasLostNoReserve, type Ownership } from './ownership-register.js';
 import { readReserved, writeReserved } from './reserved-values.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 
-const FACTS = '\u0000rights of evicted owners';
-const FROZEN_PREFIX = '\u0000rights of evicted owners/';
+const FACTS: string = reservedKey(RESERVED.evictedReserves);
+const FROZEN_PREFIX: string = reservedKey(RESERVED.evictedReserves, '/');
 const MAX_FACTS = 100;
 
 /** Either the end of these processes was recorded as a crash, or, without `crashedAt`, they are intact. */
@@ -145,12 +146,17 @@ export class EvictedReserves {
   }
 
   get #facts(): Fact[] {
-    return readReserved<Fact[]>(this.#replica, FACTS).flat();
+    return readReserved<unknown>(this.#replica, FACTS).flat().filter(isFact);
   }
 
   #add(fact: Fact): void {
     writeReserved(this.#replica, this.#writer, FACTS, distinct([...this.#facts, fact]).slice(-MAX_FACTS));
   }
+}
+
+function isFact(value: unknown): value is Fact {
+  const processes = (value as Partial<Fact> | null)?.processes;
+  return Array.isArray(processes) && processes.every((one: Partial<Actor> | null) => typeof one?.node === 'string');
 }
 
 function isIntact(facts: readonly Fact[], { node, incarnation }: Actor): boolean {

@@ -21,9 +21,10 @@ import { NO_CELL, NO_PARENT } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 import { areReservesIntact } from './doubt.js';
 import { assert } from '../../base/assert.js';
+import { RESERVED, reservedKey } from '../reserved-names.js';
 
 /** The name of the register. */
-export const INITIAL_RIGHTS = '\u0000rights of new bounded counters';
+export const INITIAL_RIGHTS: string = reservedKey(RESERVED.initialRights);
 
 /**
  * The state of one part. `node` and `incarnation` name its *holder*: the actor that owns the part, or has applied for

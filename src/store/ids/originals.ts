@@ -5,9 +5,10 @@
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
 import type { Records } from './records.js';
+import { RESERVED } from '../reserved-names.js';
 
 /** A session's record is a reserved register: this prefix, and the id of the session. */
-export const SESSION_PREFIX = 'session/';
+export const SESSION_PREFIX: string = RESERVED.session.prefix;
 
 /** One connection has brought the writes from `firstOriginal` to `done`, and all but the `failures` were executed. */
 export interface Originals {

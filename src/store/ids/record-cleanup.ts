@@ -1,7 +1,7 @@
 /**
  * Shrinks receipts to pages of hashes, and removes the records that have served (records.ts). A record stays until it
  * is causally stable, so duplicates from a cut of any length meet, unless memory runs short. An evicted server may
- * return too, so the pages from before its eviction and the takes since then wait for it.
+ * return too, so the records from before its eviction and the takes since then wait for it.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../replica.js';
@@ -23,15 +23,19 @@ const MAX_PAGE_WAIT_MS = 10_000;
 const REUNION_MS = 3_600_000;
 /** The receipts of an outage are pages this long after the eviction that ends it. */
 const SHRINK_AFTER_EVICTION_MS = 60_000;
+/** Ids of this age are the likeliest to come again, so they do not give way to those for an evicted server. */
+const REDELIVERY_MS = 60_000;
 /** A page holds an id in far less memory than a receipt, so pages go only if they take more than this share. */
 const SHARE_OF_PAGES = 3 / 4;
-/** Beyond this multiple of its budget, a node no longer waits for the writers of receipts to shrink them. */
+/** Beyond this multiple of its budget, a nearly full node no longer waits for the writers of receipts to shrink them. */
 const OVERDRAFT = 1.25;
 
 export interface IdLimits {
   retentionMs: number;
   /** The memory that the records may take. */
   budgetBytes: () => number;
+  /** Whether the node is about to refuse writes. */
+  isNearlyFull: () => boolean;
 }
 
 export class RecordCleanup {
@@ -107,7 +111,7 @@ export class RecordCleanup {
         : this.#remove(this.#oldest(queue, isStable));
     // A page beats every receipt, so an heir makes none: the evicted writer may have taken its write back.
     if (kind !== 'receipt' || node !== this.#replica.node)
-      return this.#remove(this.#oldest(queue, (record) => isOld(record) && isStable(record)));
+      return this.#remove(this.#oldest(queue, (record) => isOld(record) && isStable(record), this.#keptUpTo));
     const receipts = this.#oldest(queue, isStable);
     const waitedMs = Math.abs(now - (receipts[0]?.time ?? now));
     const isDue = receipts.length === BATCH || waitedMs > Math.min(MAX_PAGE_WAIT_MS, retentionMs / 4);
@@ -118,7 +122,7 @@ export class RecordCleanup {
     return node === this.#replica.node && incarnation === this.#replica.incarnation;
   }
 
-  /** The time of the last page that waits for an evicted server. */
+  /** The time of the last record that waits for an evicted server. */
   get #keptUpTo(): number {
     return Math.max(...this.#awaitedSince.values()) + SHRINK_AFTER_EVICTION_MS;
   }
@@ -163,22 +167,26 @@ export class RecordCleanup {
     if (bytes <= budget) return false;
     if (pageBytes > SHARE_OF_PAGES * bytes) return this.#forget(this.#pagesToForget(stable, bytes - budget));
     const longestFirst = [...queues.values()].filter(({ kind }) => kind !== 'page').sort((a, b) => b.size - a.size);
+    const isUrgent = bytes > OVERDRAFT * budget && this.#limits.isNearlyFull();
     for (const queue of longestFirst) {
-      if (queue.kind !== longestFirst[0]?.kind || (!this.#isOwn(queue) && bytes <= OVERDRAFT * budget)) continue;
+      const isOwn = queue.node === this.#replica.node && answersFor(this.#replica, queue);
+      if (queue.kind !== longestFirst[0]?.kind || !(isOwn || isUrgent)) continue;
       const records = this.#middle(queue, bytes - budget, BATCH);
       if (records.length === 0) continue;
-      if (queue.kind !== 'receipt' || !this.#isOwn(queue)) return this.#forget(records);
+      if (queue.kind !== 'receipt' || !isOwn) return this.#forget(records);
       if (records.some(({ actor, dot }) => stable.get(actor) < dot)) this.shrunkAt = this.#now;
       return this.#shrink(records) > 0;
     }
     return false;
   }
 
-  /** The oldest pages that all members have, or else some from the middle of the outage. */
+  /** The oldest pages that no member or evicted server needs, or else some from the middle of the outage. */
   #pagesToForget(stable: VersionVector, excessBytes: number): IdRecord[] {
     const queues = [...this.#records.queues.values()].filter(({ kind }) => kind === 'page');
+    const sparedFrom = this.#awaitedSince.size > 0 ? this.#now - REDELIVERY_MS : Infinity;
+    const hasServed = ({ actor, dot, time }: IdRecord): boolean => stable.get(actor) >= dot && time < sparedFrom;
     const [oldest] = queues
-      .map((queue) => this.#oldest(queue, ({ actor, dot }) => stable.get(actor) >= dot))
+      .map((queue) => this.#oldest(queue, hasServed, this.#keptUpTo))
       .filter((pages) => pages.length > 0)
       .sort(([a], [b]) => (a as IdRecord).time - (b as IdRecord).time);
     let freed = 0;

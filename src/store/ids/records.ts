@@ -26,6 +26,7 @@ import { Register } from '../handles/register.js';
 import { HASH_LENGTH, hashOf } from './id-hash.js';
 import { IdTable } from './id-table.js';
 import { assert } from '../../base/assert.js';
+import { RESERVED } from '../reserved-names.js';
 
 /** Their positions are stored. */
 const KINDS = ['receipt', 'repetition', 'debt', 'page', 'originals', 'take', 'conversion', 'clock'] as const;
@@ -34,7 +35,7 @@ type Stored = readonly [kind: number, node: string, incarnation: number, time: n
 const HEADER_FIELDS = 5;
 const RECEIPT: number = KINDS.indexOf('receipt');
 
-export const RECORD_PREFIX = 'ids';
+export const RECORD_PREFIX: string = RESERVED.ids.prefix;
 /** The memory of a record besides its value, and of an id in the table. */
 const RECORD_BYTES = 550;
 const TABLE_BYTES = 32;

@@ -30,7 +30,11 @@ const FEATURE = 'a write with an id';
 const UNDO = new Error('the transaction is undone');
 
 export class WriteIds {
-  readonly limits: IdLimits = { retentionMs: DEFAULT_ID_RETENTION_MS, budgetBytes: () => Number.POSITIVE_INFINITY };
+  readonly limits: IdLimits = {
+    retentionMs: DEFAULT_ID_RETENTION_MS,
+    budgetBytes: () => Number.POSITIVE_INFINITY,
+    isNearlyFull: () => true,
+  };
   readonly #access: Access;
   readonly #takes: Takes;
   readonly #records: Records;

@@ -43,3 +43,13 @@ it('ids get the memory that the data leaves, and yield it to data but not to a p
     100, 200, 195, 100, 20,
   ]);
 });
+
+it('a peer with a small budget leaves the receipts of others alone while it has room', () => {
+  const { lab, a, b } = pair();
+  Object.assign(b.store.ids.limits, { budgetBytes: () => 20_000, isNearlyFull: () => false });
+  for (let delivery = 0; delivery < 2; delivery++) {
+    for (let i = 0; i < 100; i++) book(a, i);
+    lab.run(1000);
+  }
+  expect(a.store.counter('calls').value()).toBe(100);
+});

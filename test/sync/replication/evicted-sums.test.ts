@@ -96,3 +96,36 @@ it('they outlast a peak of memory but no lasting shortage, which is reported', (
   rejoin();
   expect(us.problems().join()).toContain('has returned');
 });
+
+it('a write that a client has repeated at the survivor counts once, also beyond the retention', () => {
+  const { us, rejoin } = eviction(
+    () => undefined,
+    (...stores) => stores.map((db) => db.ids.repeat('session', 1, 0, () => db.counter('k').increment(10))),
+  );
+  rejoin();
+  expect(us.counter('k').value()).toBe(10);
+});
+
+it('the first ids of the outage outlast a shortage after the eviction', () => {
+  const book = (db, id) => db.transaction((tx) => tx.counter('k').increment(), { id });
+  const { lab, us, rejoin } = eviction(
+    () => undefined,
+    (eu, survivor) => {
+      book(eu, 0);
+      for (let id = 0; id < 1024; id++) book(survivor, id);
+    },
+  );
+  lab.wait(3000);
+  const budget = us.ids.bytes - 1;
+  us.ids.limits.budgetBytes = () => budget;
+  rejoin();
+  expect(us.counter('k').value()).toBe(1024);
+});
+
+it('malformed facts about evicted owners are ignored', () => {
+  const lab = new Lab();
+  const [us, eu] = [lab.start('us'), lab.start('eu')];
+  lab.link(us, eu);
+  us.store.reservedRegister('rights of evicted owners').set([null, {}, { processes: [null] }]);
+  expect(() => lab.run(2000)).not.toThrow();
+});
