@@ -1,7 +1,7 @@
 /** The promises that worlds put to the test. A campaign counts the trials of each, and fails if one has none. */
 
 /** The situations that put a promise to the test. One counts only if no excuse has applied. */
-const TRIALS = [
+export const TRIALS = [
   'durable',
   'kept in a crash',
   'blackout after a confirmation',
@@ -30,6 +30,24 @@ const TRIALS = [
   'orderly end',
   'recovery of the global port',
   'recovery of a full node',
+  'write at a full node',
+  'take',
+  'followed table',
+  'order of top',
+  'part of a window',
+  'expired bucket',
+  'updated document',
+  'expired document',
+  'split',
+  'read from the own disk',
+  'killed in a start',
+  'lone node restarted twice',
+  'all restarted twice',
+  'long load',
+  'long checkpoint',
+  'long spool',
+  'long transfer',
+  'long stop',
 ] as const;
 
 export type Trial = (typeof TRIALS)[number];

@@ -9,6 +9,7 @@ import type { Engine } from '../../../src/store/engine.js';
 import type { Store } from '../../../src/store/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import type { Outcome } from '../clients.js';
+import type { Period } from '../incidents.js';
 import { hasCode, type Process, regionOf, type World } from '../world.js';
 import { readEverywhere } from './workload.js';
 
@@ -24,6 +25,8 @@ export interface Write {
   readonly holders: Set<string>;
   isOnDisk: boolean;
   mayBeLost: boolean;
+  /** Set if it may have been sent more than once: from the first time until the last answer. */
+  repeated?: Period;
 }
 
 export class Custody {
@@ -36,6 +39,8 @@ export class Custody {
   /** Since when each store has held each write. */
   readonly #held = new WeakMap<Store, { ids: readonly number[]; since: Map<number, number> }>();
   readonly #heldAtEnd = new WeakMap<Process, ReadonlyMap<number, number>>();
+  /** The writes that the data folder of each node must have. */
+  readonly #saved = new Map<string, readonly number[]>();
 
   /** @param read returns the id of each write in a store, as often as it counts there. The same array means no change */
   constructor(world: World, key: string, read: (store: Store) => readonly number[]) {
@@ -44,6 +49,8 @@ export class Custody {
 
     this.#read = read;
     world.onCrash.add((process) => this.#noteCrash(process));
+    world.onSaved.add((process) => this.#saved.set(process.name, [...this.#look(process).keys()]));
+    world.onLoad.add((process) => this.#checkLoaded(process));
     world.onFault.add(() => this.#lookEverywhere());
     world.onMap.add((process) => world.runIn(process, () => void this.#look(process)));
     world.runIn(world.loop.operator, async () => {
@@ -72,10 +79,18 @@ export class Custody {
   #findDoubled(): string | undefined {
     for (const { node, value: ids } of readEverywhere(this.#world, this.#key, this.#read)) {
       const sorted = ids.toSorted((a, b) => a - b);
-      const id = sorted.find((one, i) => one === sorted[i + 1]);
+      const id = sorted.find((one, i) => one === sorted[i + 1] && !this.#mayBeForgotten(one));
       if (id !== undefined) return `${this.#key} at ${node} counts write ${id} more than once`;
     }
     return undefined;
+  }
+
+  /** Whether the id of a write may have ended before its executions met. Ids do not wait for an evicted node. */
+  #mayBeForgotten(id: number): boolean {
+    const { evicted, loop, plan } = this.#world;
+    const repeated = this.writes.get(id)?.repeated;
+    if (repeated === undefined) return false;
+    return (evicted.size > 0 ? loop.now : repeated.until) - repeated.from + plan.skewMs >= plan.idRetentionMs;
   }
 
   /** Call it once the replicas have converged. Returns the writes that count. */
@@ -92,6 +107,16 @@ export class Custody {
     }
     this.#isOver = true;
     return copies[0]!.value;
+  }
+
+  /** Later, a peer would hide the loss. Copies of partitions are exempt, because they move. */
+  #checkLoaded(process: Process): void {
+    const saved = this.#saved.get(process.name);
+    if (saved === undefined || process.partitions !== undefined) return;
+    const held = this.#look(process);
+    const missing = saved.find((id) => !held.has(id));
+    if (missing !== undefined) this.#fail('lost', `the folder of ${process.name} no longer has write ${missing}`);
+    this.#world.noteTrial('read from the own disk');
   }
 
   #lookEverywhere(): void {
@@ -165,6 +190,8 @@ export class Custody {
       write.isOnDisk ||= since <= savedUntil;
       write.mayBeLost = !write.isOnDisk && !survivors.some((ids) => ids?.has(id));
     }
+    const saved = [...held].flatMap(([id, since]) => (since <= savedUntil ? id : []));
+    if (saved.length > 0) this.#saved.set(ended.name, saved);
     if ([...held.keys()].some((id) => !this.writes.get(id)!.mayBeLost)) world.noteTrial('kept in a crash');
   }
 
