@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { AMPLE_BYTES } from '../property-tests/whole-nodes/plan.js';
+import { SPLIT } from '../property-tests/whole-nodes/plan.js';
 import { SUITES } from '../test/suites.js';
 import { PREVIOUS } from './previous.js';
 
@@ -13,13 +13,7 @@ const SEED = Number(process.env['SEED'] ?? randomInt(1e6, 1e9));
 const FULL = 'FULL=1 npx vitest run --mode';
 const SIM = `npx tsx scripts/sim.ts --all --first ${SEED}`;
 const CHAOS = `npx tsx scripts/chaos.ts --seconds 30 --seed ${SEED}`;
-const SPLITS = JSON.stringify({
-  workloads: ['calls'],
-  severity: 'any',
-  hasDisks: true,
-  roomBytes: AMPLE_BYTES,
-  splits: 1,
-});
+const SPLITS = JSON.stringify({ ...SPLIT, hasKnobs: true });
 /** A month of real calls. It is not part of the project, and is replayed if it lies beside the clone. */
 const CALLS = '../shared/data/calls-1999-01';
 
@@ -68,4 +62,5 @@ for (const name of words.length > 0 ? words : Object.keys(PARTS))
     summary.push(`${status === 0 ? 'passed' : 'FAILED'} ${String(seconds).padStart(5)} s  ${name}: ${command}`);
     if (status !== 0) process.exitCode = 1;
   }
+if (!existsSync(`${CALLS}.txt.gz`)) summary.push(`skipped: the replay of ${CALLS}.txt.gz, which is missing`);
 console.log(`\n${summary.join('\n')}`);

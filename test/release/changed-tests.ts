@@ -5,7 +5,6 @@ import { root } from '../example-code.js';
 
 /** These decide how tests run, and not what they expect. */
 const HARNESS = new Set(['property-tests/runs.ts', 'test/cli/run.ts']);
-const HAS_EXTENTS = /\bextent[(<]|\bitAtSize\b/;
 
 /** Of a page, only the code counts. */
 function codeOf(path: string): string {
@@ -27,12 +26,12 @@ function inputsOf(file: string, code: string): string[] {
   ].filter((path) => !/^(?:src|dist)\//.test(path) && !HARNESS.has(path));
 }
 
-/** Whether a test or one of its inputs differs. A test that has since been shortened is left to the full extent. */
+/** Whether a test or one of its inputs differs. */
 export function hasChanged(previous: string, test: string): boolean {
   const files = new Set([test]);
   for (const file of files) {
     const [before, now] = [codeOf(join(previous, file)), codeOf(join(root, file))];
-    if (before !== now) return file !== test || HAS_EXTENTS.test(before) || !HAS_EXTENTS.test(now);
+    if (before !== now) return true;
     if (file.endsWith('.ts')) for (const input of inputsOf(file, before)) files.add(input);
   }
   return false;
