@@ -85,6 +85,7 @@ export class Copy {
     this.parts.engine.rights.evicted.host = {
       evicted: context.host.engine.rights.evicted,
       isGone: (other) => this.#isReportedGone({ ...other, aliveAt: Number.POSITIVE_INFINITY }),
+      hasUnmetCopy: () => this.#hasUnmetCopy(),
     };
     watchShareRecords(this.parts.engine, (name) => this.openKeptShares().noteChange(name));
   }
@@ -192,6 +193,14 @@ export class Copy {
     if (itsNode?.incarnation !== report.incarnation) return false;
     const currentAt = receivedThrough(host.engine.replica, itsNode)?.at;
     return currentAt !== undefined && currentAt - aliveAt > REPORT_MARGIN_MS;
+  }
+
+  #hasUnmetCopy(): boolean {
+    const { host, reports } = this.#context;
+    const met = new Set(this.parts.engine.replica.cluster.otherRuns().map(({ node }) => node));
+    return host.engine.replica.cluster
+      .otherRuns()
+      .some(({ node }) => !met.has(node) && reports.of(node)?.states[this.partition] !== undefined);
   }
 
   #isKnownAlive(other: Member): boolean {

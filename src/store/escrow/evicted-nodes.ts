@@ -31,9 +31,18 @@ interface EvictionRecord extends Actor {
   readonly hadCompany: boolean;
 }
 
+interface Host {
+  readonly evicted: EvictedNodes;
+  /** Whether an evicted copy has certainly ended. */
+  readonly isGone: (copy: EvictedNode) => boolean;
+  /** Whether a node reports a copy that is no member here. */
+  readonly hasUnmetCopy: () => boolean;
+}
+
 export class EvictedNodes {
-  /** Set for the copy of a partition. `isGone` tells whether an evicted copy has certainly ended. */
-  host: { readonly evicted: EvictedNodes; readonly isGone: (copy: EvictedNode) => boolean } | undefined;
+  /** Set for the copy of a partition. */
+  host: Host | undefined;
+  #lastAwaited: readonly string[] = [];
   readonly #replica: Replica;
   readonly #writer: CellWriter;
   #recordedAt = Number.NEGATIVE_INFINITY;
@@ -56,7 +65,16 @@ export class EvictedNodes {
   get awaited(): string[] {
     const servers = this.suspects.filter(({ temporary }) => !temporary);
     const company = servers.length === 0 ? [] : this.#records.filter(({ hadCompany }) => hadCompany);
-    return [...new Set([...servers, ...company].map(({ node }) => node))].sort();
+    return [...new Set([...[...servers, ...company].map(({ node }) => node), ...this.#handedOver])].sort();
+  }
+
+  /** An awaited copy may have ended by handing its writes to a new one, which has yet to bring them. */
+  get #handedOver(): string[] {
+    const { host } = this;
+    if (host === undefined || this.#lastAwaited.length === 0) return [];
+    if (host.evicted.awaited.length === 0 && !host.hasUnmetCopy()) return [];
+    const settled = [...this.#namesOff, ...this.#replica.cluster.otherRuns().map(({ node }) => node)];
+    return this.#lastAwaited.filter((node) => !settled.includes(node));
   }
 
   /** Whether any suspect is accompanied. */
@@ -84,6 +102,7 @@ export class EvictedNodes {
     const { cluster } = this.#replica;
     if (now - this.#recordedAt < RECORD_MS || !cluster.isServing()) return;
     this.#recordedAt = now;
+    this.#lastAwaited = this.awaited;
     const [before, suspects] = [this.#records, this.suspects];
     const isCompanyAway = this.#isCompanyAway;
     const kept = before.filter((record) => this.#isAway(record) || (record.hadCompany && isCompanyAway));

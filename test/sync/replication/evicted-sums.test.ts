@@ -129,3 +129,14 @@ it('malformed facts about evicted owners are ignored', () => {
   us.store.reservedRegister('rights of evicted owners').set([null, {}, { processes: [null] }]);
   expect(() => lab.run(2000)).not.toThrow();
 });
+
+it('the resets for an evicted copy of a partition wait for the copy that succeeds it', () => {
+  const { lab, us } = manyResets();
+  const host = { evicted: new Lab().start('host').store.rights.evicted, isGone: () => true, hasUnmetCopy: () => true };
+  us.rights.evicted.host = host;
+  lab.wait(4000);
+  expect(us.replica.ghosts.count).toBe(1000);
+  host.hasUnmetCopy = () => false;
+  lab.wait(4000);
+  expect(us.replica.ghosts.count).toBe(0);
+});
