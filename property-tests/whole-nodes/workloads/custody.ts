@@ -58,6 +58,11 @@ export class Custody {
     });
   }
 
+  countPossibleDuplicates(): number {
+    return [...this.writes.values()].filter(({ repeated, outcome }) => repeated !== undefined || outcome === undefined)
+      .length;
+  }
+
   /** Call it before the write is sent. */
   expect(id: number): void {
     this.writes.set(id, { holders: new Set(), isOnDisk: false, mayBeLost: false });
@@ -85,12 +90,12 @@ export class Custody {
     return undefined;
   }
 
-  /** Whether the id of a write may have ended before its executions met. Ids do not wait for an evicted node. */
+  /** Whether the id of a write may have ended before its executions met. */
   #mayBeForgotten(id: number): boolean {
-    const { evicted, loop, plan } = this.#world;
+    const { plan } = this.#world;
     const repeated = this.writes.get(id)?.repeated;
     if (repeated === undefined) return false;
-    return (evicted.size > 0 ? loop.now : repeated.until) - repeated.from + plan.skewMs >= plan.idRetentionMs;
+    return repeated.until - repeated.from + plan.skewMs >= plan.idRetentionMs;
   }
 
   /** Call it once the replicas have converged. Returns the writes that count. */

@@ -201,7 +201,8 @@ export class Account {
     if (wrong !== undefined) throw new CheckFailed(`calls: ${process.name} has the record ${JSON.stringify(wrong)}`);
     this.#lastRead.set(store, { sign, ids });
     // An evicted node and its heir can both take a duplicate back, until one of them undoes that.
-    const mayBeOvercorrected = this.#world.evicted.size > 0 && (shown.count as number) < ids.length;
+    const deficit = this.#world.evicted.size > 0 ? ids.length - (shown.count as number) : 0;
+    const mayBeOvercorrected = deficit > 0 && deficit <= this.custody.countPossibleDuplicates();
     if (!isReady || mayBeOvercorrected) return ids;
     this.#world.noteTrial('whole transaction');
     const difference = describeDifference(shown, this.figuresOf(ids));

@@ -60,6 +60,6 @@ export class Cashier {
     const world = this.#world;
     const mayHaveMoved =
       world.plan.partitions > 1 ? world.wasUnsettled({ from, until: Infinity }) : this.#movedAt >= from;
-    return mayHaveMoved || world.incidents.hasCrashSince(from) || world.evicted.size > 0;
+    return mayHaveMoved || world.incidents.hasCrashSince(from);
   }
 }

@@ -213,6 +213,7 @@ export class Switch {
     const hasId = isRedelivered || world.random.chance(40);
     const options = { durable, ...(hasId && { id: `${what} ${id}` }) };
     custody.expect(id);
+    if (isRedelivered) custody.writes.get(id)!.repeated = { ...period, until: period.from };
     const deliver = async ({ db }: Switch): Promise<Outcome> => {
       const outcome = await outcomeOf(world, `${what} ${id}, durable ${durable}`, send(db, options));
       custody.noteAnswer(id, outcome, durable);
