@@ -140,3 +140,34 @@ it('the resets for an evicted copy of a partition wait for the copy that succeed
   lab.wait(4000);
   expect(us.replica.ghosts.count).toBe(0);
 });
+
+it.each([false, true])('two survivors agree after the return, by a repair if one was full: %s', (isFull) => {
+  const lab = new Lab();
+  const memory = { isFull: false, share: 0, hasRoomFor: () => true };
+  const [us, ap, eu] = [lab.start('us', { memory }), lab.start('ap'), lab.start('eu')];
+  const keys = Array.from({ length: 1000 }, (_, i) => `k${i}`);
+  lab.link(us, ap);
+  for (const one of [us, ap]) lab.link(one, eu);
+  lab.run(500);
+  for (const key of keys) eu.store.increment(key, 1000);
+  lab.run(500);
+  for (const one of [us, ap]) lab.cut(one, eu);
+  eu.store.increment('k0', 10);
+  lab.kill(eu);
+  us.replicator.membership.evictions.order('eu', true, lab.now);
+  for (const key of keys) us.store.delete(key);
+  lab.wait(4000);
+  memory.isFull = isFull;
+  lab.wait(8000);
+  expect([us, ap].map(({ store }) => store.replica.ghosts.count)).toEqual([isFull ? 0 : 1000, 1000]);
+  memory.isFull = false;
+  const next = lab.start('eu', { incarnation: 2 });
+  new JournalReader(next.store.replica).read(new JournalWriter(eu.store.replica).next(0));
+  for (const one of [us, ap]) lab.link(next, one);
+  lab.wait(8000);
+  for (const name of isFull ? ['us', 'eu'] : []) {
+    ap.replicator.scrub.request(ap.replicator.membership.members.get(name)!, true);
+    lab.run(1000);
+  }
+  expect([us, ap, next].map(({ store }) => store.counter('k0').value())).toEqual([10, 10, 10]);
+});

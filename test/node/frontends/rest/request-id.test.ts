@@ -101,12 +101,12 @@ it('one key serves for writes to different keys, documents and members', async (
     ['PUT /v1/collections/calls/', '{"n":1}'],
     ['PATCH /v1/collections/calls/', '{"n":2}'],
     ['DELETE /v1/collections/calls/'],
-    ['POST /v1/collections/', '{}'],
+    ['POST /v1/collections/', '{"n":1}'],
     ['PUT /v1/sets/agents/'],
     ['DELETE /v1/sets/agents/'],
     ['DELETE /v1/keys/'],
   ])
-    for (const name of 'ab') expect((await send(node, line + name, body, line)).status, line).toBeLessThan(300);
+    for (const name of 'ab') expect((await send(node, line + name, body, line)).status).toBeLessThan(300);
 });
 
 it('a key that is used again after its retention replaces no document', async () => {
