@@ -8,7 +8,7 @@ import { countFault, type Statistics } from '../../src/testing/simulator/statist
 import type { Program } from './environment/program.js';
 import { FAULTS_BY_SEVERITY, leadOf, strike } from './faults.js';
 import { runFinale } from './finales/index.js';
-import { watchWork } from './long-work.js';
+import { watchWork } from './work-watch.js';
 import type { Plan } from './plan.js';
 import { addTrials, type Trials } from './promises.js';
 import { checkRecovery } from './recovery.js';

@@ -12,7 +12,11 @@ export async function recordCalls(url: string, calls: number): Promise<void> {
   const recordNext = async (): Promise<void> => {
     while (next < calls) await record(db, next++);
   };
-  await Promise.all(Array.from({ length: CALLS_IN_FLIGHT }, recordNext)).finally(() => db.close());
+  try {
+    await Promise.all(Array.from({ length: CALLS_IN_FLIGHT }, recordNext));
+  } finally {
+    await db.close();
+  }
 }
 
 function record(db: Database, n: number): Promise<unknown> {

@@ -59,7 +59,7 @@ it.each([
   ['a read of a client with a timeout', 10, { client: { timeout: 10_000 } }],
   ['a read at a node that only answers pings', 10, { pings: true }],
   ['a wait for other regions', 10, { code: Op.store.fresh }],
-])('%s times out after %i s', async (_, seconds, { call, client = {}, pings, code = Op.store.token }: any) => {
+])('%s times out after %i s', async (_, seconds, { call, client = {}, pings, code = Op.store.token }) => {
   vi.useFakeTimers();
   atTheEnd(() => void vi.useRealTimers());
   const session = new Session(resolveConnectOptions(client), {

@@ -21,10 +21,11 @@ function spyOn(object, method) {
 
 function beforeRecovery(work) {
   const run = Reflect.get(Recovery.prototype, 'run');
-  spyOn(Recovery.prototype, 'run').mockImplementation(function (this: Recovery) {
+  const spy = vi.spyOn(Recovery.prototype, 'run').mockImplementation(function (this: Recovery) {
     work();
     return run.call(this);
   });
+  atTheEnd(() => spy.mockRestore());
 }
 
 it.each([
