@@ -120,9 +120,12 @@ async function attackInTurns(world: World): Promise<void> {
     await loop.pass(random.between(500, 1_500));
     const ms = random.below(plan.severity === 'handovers' ? 2_000 : 12_000);
     const kind = random.pick(kinds);
-    strike(world, kind, random.pick(world.running), ms);
+    const victim = random.pick(world.running);
+    strike(world, kind, victim, ms);
     await loop.pass(leadOf(kind) + ms);
     await settle(world);
+    // After a slow leave, the others settle before the node returns. The next fault would overlap with its start.
+    while (kind === 'leave and return' && !world.processes.has(victim.name)) await settle(world);
   }
   await loop.pass(1_000);
 }
