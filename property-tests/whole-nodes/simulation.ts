@@ -125,7 +125,7 @@ async function attackInTurns(world: World): Promise<void> {
     await loop.pass(leadOf(kind) + ms);
     await settle(world);
     // After a slow leave, the others settle before the node returns. The next fault would overlap with its start.
-    while (kind === 'leave and return' && !world.processes.has(victim.name)) await settle(world);
+    if (kind === 'leave and return') while (!world.processes.has(victim.name)) await settle(world);
   }
   await loop.pass(1_000);
 }
