@@ -35,15 +35,20 @@ class Programs {
 
   async writeFirstData(): Promise<void> {
     const { loop, plan, random, running } = this.#world;
+    const areSaved: (() => boolean)[] = [];
     for (const process of running)
       await loop.call(process, () => {
-        for (const { partition, node } of holdingsOf(process)) {
+        for (const { partition, node, parts } of holdingsOf(process)) {
           const ledger = this.#ledgers[partition] as Ledger;
           const count = plan.hasLargePartition && partition === 0 ? 2_000 : 10;
           while (ledger.writes.length < count) ledger.write(node.store, loop.operator, random);
+          const { dot } = parts.engine;
+          areSaved.push(() => parts.driver.isOnDisk?.(dot) !== false);
         }
       });
     await loop.pass(2_000);
+    // No crash may take these writes, and a slow disk needs longer for them.
+    while (plan.diskRate !== undefined && !areSaved.every((isSaved) => isSaved())) await loop.pass(ROUND_MS);
     // Without partitions, a node that reaches no other one serves what it has.
     if (plan.partitions > 1) for (const ledger of this.#ledgers) ledger.initial = ledger.writes.length;
   }
