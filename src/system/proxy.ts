@@ -5,18 +5,21 @@
 import { BlockList, isIP } from 'node:net';
 import { getProxyForUrl } from 'proxy-from-env';
 
+/** By precedence. The library prefers the settings of npm, which `npm start` and `npx` pass on unasked. */
+const VARIABLES: readonly string[] = ['https_proxy', 'npm_config_https_proxy', 'npm_config_proxy', 'all_proxy'];
+
 /** The URL of the proxy; undefined for a direct connection. */
 export function proxyFor(address: string): string | undefined {
-  const proxy = address.startsWith('https:') ? getProxyForUrl(address) : '';
-  if (proxy === '') return undefined;
+  if (!address.startsWith('https:') || getProxyForUrl(address) === '') return undefined;
   const { env } = process;
   const host = bare(new URL(address).hostname);
   const exemptions = (env['no_proxy'] || env['NO_PROXY'] || '').toLowerCase().split(/[\s,]+/);
   if (exemptions.some((entry) => (isIP(host) === 0 ? isInDomain(host, bare(entry)) : isInRange(host, bare(entry)))))
     return undefined;
-  // The library gives a proxy without a scheme that of the request. For curl it speaks HTTP; port 443 rarely does.
-  const lacksScheme = !Object.values(env).includes(proxy);
-  return lacksScheme && URL.canParse(proxy) && new URL(proxy).port !== '' ? proxy.replace('https:', 'http:') : proxy;
+  const proxy = VARIABLES.map((name) => env[name] || env[name.toUpperCase()]).find(Boolean) as string;
+  if (proxy.includes('://')) return proxy;
+  // Unlike for curl, port 443 implies TLS: earlier releases reach such proxies.
+  return `${/:443\/?$/.test(proxy) ? 'https' : 'http'}://${proxy}`;
 }
 
 function bare(name: string): string {

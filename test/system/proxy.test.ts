@@ -21,9 +21,17 @@ it.each([
 it.each([
   ['proxy.test:3128', 'http://proxy.test:3128'],
   ['ann:secret@proxy.test:80', 'http://ann:secret@proxy.test:80'],
+  ['proxy.test', 'http://proxy.test'],
   ['proxy.test:443', 'https://proxy.test:443'],
   ['https://proxy.test:3128', 'https://proxy.test:3128'],
 ])('HTTPS_PROXY=%s means %s', (given, proxy) => {
   vi.stubEnv('HTTPS_PROXY', given);
   expect(proxyFor('https://sso.test/')).toBe(proxy);
+});
+
+it('uses the proxy of npm only without HTTPS_PROXY', () => {
+  vi.stubEnv('npm_config_https_proxy', 'http://npm.test:3128');
+  expect(proxyFor('https://sso.test/')).toBe('http://npm.test:3128');
+  vi.stubEnv('HTTPS_PROXY', 'proxy.test:3128');
+  expect(proxyFor('https://sso.test/')).toBe('http://proxy.test:3128');
 });
