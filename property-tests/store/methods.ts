@@ -443,10 +443,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       value: [],
       size: [],
       clear: [],
-      assign: [
-        { good: { field: 1 }, takes: (value) => isPlain(value) && isValue(value), fields: { field: VALUE } },
-        EXPIRY,
-      ],
+      assign: [FIELDS, EXPIRY],
     },
   },
   collection: {

@@ -197,10 +197,16 @@ export function withoutUndefined(fields: object): Readonly<Record<string, unknow
 }
 
 /** Deep-copies arrays and plain objects, and replaces every other value in them (a leaf) with `convert(leaf)`. */
-export function mapLeaves(value: unknown, convert: (leaf: unknown) => unknown): unknown {
-  if (Array.isArray(value)) return value.map((item) => mapLeaves(item, convert));
+export function mapLeaves(
+  value: unknown,
+  convert: (leaf: unknown) => unknown,
+  selectFields: (fields: object) => object = (all) => all,
+): unknown {
+  if (Array.isArray(value)) return value.map((item) => mapLeaves(item, convert, selectFields));
   if (!isPlainObject(value)) return convert(value);
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, mapLeaves(field, convert)]));
+  return Object.fromEntries(
+    Object.entries(selectFields(value)).map(([name, field]) => [name, mapLeaves(field, convert, selectFields)]),
+  );
 }
 
 /** Whether `await` would wait for the value, that is, whether it has a method `then`. */

@@ -3,7 +3,7 @@
  * the path to the fault and a remedy: `order.due is a Date, which cannot be stored: store its getTime() or
  * toISOString()`.
  */
-import { describeValue, isPlainObject } from './argument.js';
+import { describeValue, isPlainObject, mapLeaves, withoutUndefined } from './argument.js';
 import { isBytes } from './byte-array.js';
 import { MerganserError } from './error.js';
 import { MAX_VALUE_DEPTH } from './limits.js';
@@ -43,33 +43,36 @@ export function isStorable(value: unknown): boolean {
 /**
  * Returns the first reason why the value cannot be stored; undefined if it can.
  * @param depth number of objects and arrays around the value
+ * @param skipsUndefined whether fields may be undefined
  */
-function faultIn(value: unknown, depth: number): Fault | undefined {
+function faultIn(value: unknown, depth: number, skipsUndefined?: boolean): Fault | undefined {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return undefined;
   if (typeof value === 'number')
     return Number.isFinite(value) ? undefined : { why: `is ${value}, not a finite number`, path: [] };
   if (typeof value !== 'object') return faultOfKind(value);
   if (depth > MAX_VALUE_DEPTH)
     return { why: `is nested deeper than ${MAX_VALUE_DEPTH} levels, or refers to itself`, path: [] };
-  if (Array.isArray(value)) return faultInItems(value, depth);
+  if (Array.isArray(value)) return faultInItems(value, depth, skipsUndefined);
   if (isBytes(value)) return undefined;
-  return isPlainObject(value) ? faultInFields(value, depth) : faultOfKind(value);
+  return isPlainObject(value) ? faultInFields(value, depth, skipsUndefined) : faultOfKind(value);
 }
 
-function faultInItems(items: readonly unknown[], depth: number): Fault | undefined {
+function faultInItems(items: readonly unknown[], depth: number, skipsUndefined?: boolean): Fault | undefined {
   for (let i = 0; i < items.length; i++) {
-    const fault = faultIn(items[i], depth + 1);
+    const fault = faultIn(items[i], depth + 1, skipsUndefined);
     if (fault !== undefined) return within(i, fault);
   }
   return undefined;
 }
 
-function faultInFields(value: object, depth: number): Fault | undefined {
+function faultInFields(value: object, depth: number, skipsUndefined?: boolean): Fault | undefined {
   for (const name of Object.keys(value)) {
     if (name === PROTO) return { why: 'has a field called __proto__, which cannot be stored', path: [] };
     // UTF-8 replaces every lone surrogate with U+FFFD, so two different field names could collide.
     if (!isWellFormed(name)) return { why: 'must not contain a lone surrogate', path: [name] };
-    const fault = faultIn((value as Readonly<Record<string, unknown>>)[name], depth + 1);
+    const field = (value as Readonly<Record<string, unknown>>)[name];
+    if (field === undefined && skipsUndefined) continue;
+    const fault = faultIn(field, depth + 1, skipsUndefined);
     if (fault !== undefined) return within(name, fault);
   }
   return undefined;
@@ -99,9 +102,16 @@ function formatPath(path: readonly (string | number)[]): string {
  * Throws BAD_VALUE if the value cannot be stored.
  * @param name the field or member under which the value is stored, if any. The path in the error begins with it
  */
-export function checkStorable(value: unknown, name: string | undefined): void {
-  const fault = faultIn(value, 0);
+export function checkStorable(value: unknown, name?: string, skipsUndefined?: boolean): void {
+  const fault = faultIn(value, 0, skipsUndefined);
   if (fault === undefined) return;
   const path = [...(name === undefined ? [] : [name]), ...fault.path.toReversed()];
   throw new MerganserError('BAD_VALUE', `${path.length === 0 ? 'the value' : formatPath(path)} ${fault.why}`);
+}
+
+/** Returns the value, or a copy without its undefined fields at any depth. Errors: as `checkStorable`. */
+export function storablePartOf(value: unknown, name: string | undefined): unknown {
+  if (isStorable(value)) return value;
+  checkStorable(value, name, true);
+  return mapLeaves(value, (leaf) => leaf, withoutUndefined);
 }

@@ -25,7 +25,7 @@ import { EncodedValue } from './encoded-value.js';
 import { MerganserError } from './error.js';
 import { IN_PAGE } from './in-page.js';
 import { MAX_VALUE_BYTES, SMALL_VALUE_BYTES } from './limits.js';
-import { checkStorable, isStorable } from './storable.js';
+import { checkStorable, isStorable, storablePartOf } from './storable.js';
 
 export type Value =
   | null
@@ -97,11 +97,10 @@ export function toStorable(value: unknown, name?: string): Storable {
   const w = idleWriter ?? new Writer();
   idleWriter = undefined;
   try {
-    checkStorable(value, name);
-    w.any(value);
+    w.any(storablePartOf(value, name));
     checkSize(w.length);
     const storable = new EncodedValue(w.finish());
-    // A getter may have given the encoder a different value than it gave `checkStorable`, so validate the bytes too. If
+    // A getter may have given the encoder a different value than it gave the check, so validate the bytes too. If
     // `skipEncoded` finds them invalid, check the decoded value, which throws an error that names the fault.
     if (storable.isNested && !skipEncoded(new Reader(w.buffer))) checkStorable(storable.decode(), name);
     return storable;
@@ -120,12 +119,12 @@ export function toOperand(value: unknown, name?: string): Storable {
     return value;
   }
   try {
-    checkStorable(value, name);
+    const storable = storablePartOf(value, name);
     // Encoding a string checks its exact size and replaces lone surrogates. A plain text needs neither, but the browser
     // build (`IN_PAGE`) omits that fast path.
     const needsEncoding =
       typeof value === 'string' ? IN_PAGE || !isPlainText(value) : typeof value === 'object' && value !== null;
-    return needsEncoding ? new EncodedValue(encode(value)) : (value as Storable);
+    return needsEncoding ? new EncodedValue(encode(storable)) : (value as Storable);
   } catch (error) {
     throw asValueError(error);
   }

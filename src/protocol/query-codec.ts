@@ -6,6 +6,7 @@
 import { isPlainObject, mapLeaves, withoutUndefined } from '../base/argument.js';
 import { checkWellFormed } from '../base/element.js';
 import { checkDefined } from '../base/query-options.js';
+import { checkStorable } from '../base/storable.js';
 
 /** Prepares a query for sending. Errors: BAD_ARGUMENT. */
 export function toSentQuery(query: object | undefined): unknown {
@@ -46,10 +47,13 @@ function onlyPaths(value: unknown, paths: readonly (readonly string[])[]): unkno
  * for a string with a lone surrogate. UTF-8 encoding would change that string, so it would match the wrong documents.
  */
 export function toSentSelection(query: object): unknown {
-  return mapLeaves(query, (leaf) => {
+  const sent = mapLeaves(query, (leaf) => {
     if (typeof leaf === 'string') checkWellFormed('a query', leaf);
     return isInfinite(leaf) ? new Uint8Array(Float64Array.of(leaf).buffer) : leaf;
   });
+  // The encoder would leave out an undefined condition, and so select too much.
+  checkStorable(sent);
+  return sent;
 }
 
 export function isInfinite(value: unknown): value is number {

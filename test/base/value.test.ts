@@ -20,7 +20,7 @@ describe('an error about a value', () => {
     }
     const cases: [value: unknown, message: string][] = [
       [undefined, 'the value is undefined, which cannot be stored: leave the field out, or store null'],
-      [{ a: undefined }, 'a is undefined, which cannot be stored: leave the field out, or store null'],
+      [{ a: [undefined] }, 'a[0] is undefined, which cannot be stored: leave the field out, or store null'],
       [
         { order: { due: new Date() } },
         'order.due is a Date, which cannot be stored: store its getTime() or toISOString()',

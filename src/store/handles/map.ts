@@ -15,7 +15,7 @@
  *   `expiring`         runs a write, and gives the key the expiry in `options`
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { checkArray, describeValue, isPlainObject, wrongArgument } from '../../base/argument.js';
+import { checkArray, describeValue, isPlainObject, withoutUndefined, wrongArgument } from '../../base/argument.js';
 import { checkElement, checkField } from '../../base/element.js';
 import { isSteps, ITEMS_PER_STEP } from '../../base/steps.js';
 import { compareUtf16 } from '../../base/text-order.js';
@@ -277,8 +277,9 @@ export class MapHandle extends ContainerHandle {
    */
   assign(fields: Readonly<Record<string, unknown>>, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.assign(fields));
-    if (this.#tryAssignRegisters(fields)) return;
-    const changes = Array.from(entriesOf(fields), ([field, value]) => this.#prepareChange(field, value));
+    const defined = isPlainObject(fields) ? withoutUndefined(fields) : fields;
+    if (this.#tryAssignRegisters(defined)) return;
+    const changes = Array.from(entriesOf(defined), ([field, value]) => this.#prepareChange(field, value));
     this.#applyAtomically(changes);
   }
 
