@@ -25,6 +25,11 @@ export function parseDuration(text: string): number | undefined {
   return Number(sum.toFixed(6));
 }
 
+/** Converts a text such as `10m`. Any other value stays, for the caller's check. */
+export function inMs(duration: unknown): unknown {
+  return typeof duration === 'string' ? (parseDuration(duration) ?? duration) : duration;
+}
+
 /** Returns bytes; undefined if the text is no size. `2G` and `2 GB` are decimal, `2Gi` and `2GiB` binary. */
 export function parseBytes(text: string): number | undefined {
   const match = /^(\d{1,15}(?:\.\d{1,6})?)\s*(?:([kmgt])(i)?)?(?:b|bytes?)?$/.exec(text.trim().toLowerCase());

@@ -27,6 +27,7 @@ import { MerganserError } from '../base/error.js';
 import { MAX_OPERAND_BYTES, MAX_TRANSACTION_BYTES } from '../base/limits.js';
 import { type Storable, toOperand, writeValue } from '../base/value.js';
 import { checkExpireAt, checkTtl, type ExpiryOptions } from '../base/expiry-time.js';
+import { inMs } from '../base/units.js';
 
 /**
  * One call of a method. All methods use this flat record, so that a node can read any number of operations into one
@@ -97,8 +98,9 @@ const LIMIT: Operand = { ...COUNT, label: 'limit' };
 const NUMBER: Operand = { field: 'n', label: 'n', check: (n, label) => checkFinite(label, n), write: writeAny };
 const AT: Operand = { field: 'at', label: 'at', check: checkOptionalTime, write: writeAny };
 
-/** Validates the start, end or step of a range. Unlike other numbers, these may be infinite. */
-const checkBound = (n: unknown, label: string): number => checkNumber(label, n);
+/** Validates the start, end or step of a range. Unlike other numbers, these may be infinite. A span or step may be a duration. */
+const checkBound = (n: unknown, label: string): number =>
+  checkNumber(label, label === 'span' || label === 'step' ? inMs(n) : n);
 const FROM: Operand = { field: 'n', label: 'from', check: checkBound, write: writeAny };
 const TO: Operand = { field: 'at', label: 'to', check: checkBound, write: writeAny };
 const STEP: Operand = { field: 'step', label: 'step', check: checkBound, write: writeAny };

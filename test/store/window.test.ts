@@ -394,7 +394,7 @@ describe('old buckets', () => {
     }
     lab.run(50);
     for (const { store } of [one, other]) {
-      const [alone, both] = ['alone', 'both'].map((key) => store.window(key).sum(began - HOUR_MS, began + DAY_MS));
+      const [alone, both] = ['alone', 'both'].map((key) => store.window(key).sum(0, began + DAY_MS));
       expect(alone).toBeGreaterThanOrEqual(60);
       expect(alone).toBeLessThanOrEqual(122);
       expect(both).toBeGreaterThanOrEqual(120);

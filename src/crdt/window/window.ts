@@ -118,7 +118,9 @@ function dropVisible(slots: Slots, head: number, state: WindowState, self: numbe
     : state.contributions) {
     const below = actor === self ? limits.own : limits.others;
     if (contribution.sums.oldest >= below) continue;
-    applyDrop(contribution, { below, dot: lastDot(slots, head, actor) });
+    // The record of an expiry ends with its newest bucket, so that `expiredBefore` excludes the empty time after it.
+    const end = below === ALL_TIMES ? below : contribution.sums.newestUpTo(below - 1) + 1;
+    applyDrop(contribution, { below: end, dot: lastDot(slots, head, actor) });
     activate(slots, head, actor);
   }
 }
@@ -200,6 +202,15 @@ export function clear(slots: Slots, head: number, actor: number, dot: number): n
 /** How long the window keeps buckets, in milliseconds; undefined if it has no sums, or no writer has declared it. */
 export function keepOf(slots: Slots, head: number): number | undefined {
   return keepIn(representatives(slots, head));
+}
+
+/** No bucket that starts at this time or later has expired. -Infinity if none has, or if the window is empty. */
+export function expiredBefore(slots: Slots, head: number): number {
+  let time = Number.NEGATIVE_INFINITY;
+  if (!isLive(slots, head)) return time;
+  for (const { drops } of (cellObject<WindowState>(slots, head) as WindowState).contributions.values())
+    for (const { below } of drops) if (below !== ALL_TIMES && below > time) time = below;
+  return time;
 }
 
 export function hasRaisedKeep(slots: Slots, head: number): boolean {

@@ -29,12 +29,13 @@ import { LIVE, NO_CELL } from '../cells/cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 import { unitsOf } from '../../base/decimal.js';
-import type { Duration } from '../../base/units.js';
+import { type Duration, formatDuration, inMs } from '../../base/units.js';
 import { withSpansInMs } from '../../base/window-spans.js';
 import { KeyScale } from './key-scale.js';
 import { RAISED_KEEP } from '../../base/protocol-version.js';
 import { checkMidnight, checkSpanFits } from './window-periods.js';
 import { EffectKind } from '../ids/effects.js';
+import { noteIncompleteSeries } from './window-warnings.js';
 
 export interface WindowOptions {
   /** Width of a bucket, in milliseconds or like `'15m'`; one minute by default. Readers use the stored width. */
@@ -133,43 +134,70 @@ export class Window extends Handle {
     return window.sum(now - span, now + 1);
   }
 
-  /** The sum of the buckets that start in [from, to), in milliseconds since 1970. */
+  /**
+   * The sum of the buckets that start in [from, to), in milliseconds since 1970. From 0, it sums what the window still
+   * has. Errors: BAD_ARGUMENT if any other period reaches back to a bucket that was dropped.
+   */
   sum(from: number, to: number, options?: NoOptions): number {
     refuseOptions(options);
-    return this.#shown(crdt.total(this.access.replica.slots, this.head, checkTime('from', from), checkTime('to', to)));
+    if (this.#isIncomplete(checkTime('from', from), checkTime('to', to)))
+      throw new MerganserError('BAD_ARGUMENT', `${this.#describeLoss()}, or sum from 0 for all that is left`);
+    return this.#total(from, to);
+  }
+
+  #total(from: number, to: number): number {
+    return this.#shown(crdt.total(this.access.replica.slots, this.head, from, to));
+  }
+
+  #isIncomplete(from: number, to: number): boolean {
+    return from > 0 && from < to && from < crdt.expiredBefore(this.access.replica.slots, this.head);
+  }
+
+  #warnIfIncomplete(from: number, to: number): void {
+    if (this.#isIncomplete(from, to)) noteIncompleteSeries(this.access.replica, this.key, () => this.#describeLoss());
+  }
+
+  #describeLoss(): string {
+    const { slots } = this.access.replica;
+    const keep = formatDuration(crdt.keepOf(slots, this.head) ?? DEFAULT_KEEP_MS);
+    const cause = `${describeValue(this.key)} has a keep of ${keep}, so its amounts before ${crdt.expiredBefore(slots, this.head)} were dropped`;
+    return `${cause}; begin the period later, or write with a longer keep and raise: true`;
   }
 
   /** One sum per `step` milliseconds from `from` to `to`, for a chart. */
-  series(from: number, to: number, step: number, options?: NoOptions): number[] {
+  series(from: number, to: number, step: Duration, options?: NoOptions): number[] {
     refuseOptions(options);
     const start = checkTime('from', from);
-    const length = Math.ceil((checkTime('to', to) - start) / checkStepWidth(step));
+    const span = checkTime('to', to) - start;
+    const width = checkStepWidth(step);
+    const length = Math.ceil(span / width);
     if (!(length >= 0 && length <= MAX_BUCKETS)) {
       throw new MerganserError(
         'BAD_ARGUMENT',
         `a series has up to ${MAX_BUCKETS} steps; this one would have ${length}`,
       );
     }
+    this.#warnIfIncomplete(from, to);
     const series = Array.from({ length }, (): ExactSum => 0);
     crdt.forEachSum(this.access.replica.slots, this.head, from, to, (bucketStart, n) => {
-      const i = Math.floor((bucketStart - from) / step);
+      const i = Math.floor((bucketStart - from) / width);
       series[i] = addExactly(series[i] ?? 0, n);
     });
     return series.map((sum) => this.#shown(sum));
   }
 
   /**
-   * One sum per `step` for the last `span` milliseconds; the last step is the current one. Steps start at multiples of
+   * One sum per `step` for the last `span`, such as `'1h'`; the last step is the current one. Steps start at multiples of
    * `step`, so a chart moves by whole steps. Errors: BAD_ARGUMENT, also for a span that is shorter than a bucket.
    */
-  recent(span: number, step: number, options?: NoOptions): Series {
+  recent(span: Duration, step: Duration, options?: NoOptions): Series {
     refuseOptions(options);
-    checkFinite('span', span);
+    const spanMs = checkFinite('span', inMs(span));
     const width = checkStepWidth(step);
     const to = Math.floor(this.access.replica.clock.wall / width) * width + width;
-    const from = to - Math.ceil(span / width) * width;
+    const from = to - Math.ceil(spanMs / width) * width;
     checkSpanFits(this.key, this.#widthsFrom(from), to - from);
-    return { from, step, sums: this.series(from, to, width) };
+    return { from, step: width, sums: this.series(from, to, width) };
   }
 
   /**
@@ -188,7 +216,8 @@ export class Window extends Handle {
     checkWhole('count', count, 1, MAX_DAYS);
     const spans = days(timeZone, this.access.replica.clock.wall, count);
     this.#checkDays(timeZone, spans);
-    return spans.map(({ from, to }) => ({ from, to, sum: this.sum(from, to) }));
+    this.#warnIfIncomplete((spans[0] as Span).from, Number.POSITIVE_INFINITY);
+    return spans.map(({ from, to }) => ({ from, to, sum: this.#total(from, to) }));
   }
 
   /** Removes all visible sums. */
@@ -242,7 +271,8 @@ export class Window extends Handle {
 }
 
 /** Errors: BAD_ARGUMENT. */
-function checkStepWidth(step: number): number {
-  if (Number.isFinite(step) && step > 0) return step;
+function checkStepWidth(step: Duration): number {
+  const ms = inMs(step) as number;
+  if (Number.isFinite(ms) && ms > 0) return ms;
   throw wrongArgument('step must be a positive number of milliseconds', step);
 }

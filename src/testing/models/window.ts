@@ -157,7 +157,10 @@ const onStore: OnStore<WindowOp> = {
   },
   value(store, key, expected) {
     const window = store.window(key, windowOptions());
-    return (expected as [number, number][]).map(([start]) => [start, window.sum(start, start + BUCKET_MS)]);
+    return (expected as [number, number][]).map(([start]) => [
+      start,
+      window.series(start, start + BUCKET_MS, BUCKET_MS)[0],
+    ]);
   },
   deletionOps: () => [{ op: { kind: 'clear' } }],
   exists: (buckets) => (buckets as unknown[]).length > 0,
