@@ -8,7 +8,7 @@ import { defineConfig } from 'vite';
 
 /** Only the code for partitions calls these and `key-index`, but unused imports would put them into the first file. */
 const ONLY_FOR_PARTITIONS =
-  /[/\\](?:operand-reader|query-reader|encoded-items|limited-decoding|is-utf8|temporary-utf8)\.js$/;
+  /[/\\](?:operand-reader|query-reader|encoded-items|limited-decoding|is-utf8|temporary-utf8|assert)\.js$/;
 const ENTRIES = /dist[/\\](?:react[/\\]|client[/\\]index\.js$)/;
 
 export default defineConfig({
@@ -29,12 +29,20 @@ export default defineConfig({
       optimization: { inlineConst: { mode: 'all', pass: 3 } },
       output: {
         chunkFileNames: 'chunks/[name].js',
+        // Inlines the constants, which an application's minifier keeps. Names and lines stay readable.
+        topLevelVar: false,
+        minify: { compress: { target: 'es2022' }, mangle: false, codegen: { removeWhitespace: false } },
         comments: { jsdoc: false },
         // Without the group, the modules that the login shares would form a second file, and two compress worse.
         codeSplitting: {
           includeDependenciesRecursively: false,
           groups: [
             { name: 'key-index', test: /[/\\](?:key-index|hash)\.js$/ },
+            // The modules behind client/on-demand.ts. The first file has unused imports of them.
+            {
+              name: 'rarely-used',
+              test: /[/\\](?:nearer-node|rights-retry|rights-refusal|exhausted-counters|pause)\.js$/,
+            },
             { name: 'client', tags: ['$initial'], test: (id) => !ENTRIES.test(id) && !ONLY_FOR_PARTITIONS.test(id) },
           ],
         },

@@ -6,6 +6,8 @@
  * Integers are varints: each byte carries seven bits, the lowest first, and its top bit (128) means that another byte
  * follows. Example: 300 = 44 + 2 × 128 is written as 172 (44 + 128) and 2. The first byte of a signed integer carries
  * only six bits, and the sign (64).
+ *
+ * The browser build (`IN_PAGE`) omits the fast paths, and the limits that protect a node from hostile senders.
  */
 import { assert } from './assert.js';
 import { isBytes } from './byte-array.js';
@@ -85,7 +87,8 @@ export class Writer {
    * short-lived content, because the view keeps the whole buffer in memory.
    */
   take(): Uint8Array {
-    const content = this.#buffer.length > KEPT_BYTES ? this.#buffer.subarray(0, this.#length) : this.finish();
+    const content =
+      !IN_PAGE && this.#buffer.length > KEPT_BYTES ? this.#buffer.subarray(0, this.#length) : this.finish();
     this.restart();
     return content;
   }
@@ -108,11 +111,15 @@ export class Writer {
   /** A non-negative safe integer: 1 byte below 128, at most 8. */
   uint(n: number): void {
     // Short enough to be inlined into every codec.
-    if ((n & 127) === n && this.#length < this.#buffer.length) this.#buffer[this.#length++] = n;
+    if (!IN_PAGE && (n & 127) === n && this.#length < this.#buffer.length) this.#buffer[this.#length++] = n;
     else this.#longUint(n);
   }
 
   #longUint(n: number): void {
+    if (IN_PAGE) {
+      this.byte(n < 128 ? n : 128 | n);
+      return n > 127 ? this.uint(Math.floor(n / 128)) : undefined;
+    }
     const buffer = this.#roomFor(MAX_NUMBER_BYTES);
     let at = this.#length;
     let rest = n & (TWO_28 - 1);
@@ -138,7 +145,7 @@ export class Writer {
       this.byte(128 | (n & 63));
       return this.uint(n >>> 6);
     }
-    assert(Number.isSafeInteger(n), 'a written integer is safe');
+    if (!IN_PAGE) assert(Number.isSafeInteger(n), 'a written integer is safe');
     const isNegative = n < 0 || Object.is(n, -0);
     const magnitude = isNegative ? -n : n;
     const first = (magnitude & 63) | (isNegative ? 64 : 0);
@@ -163,6 +170,8 @@ export class Writer {
 
   /** Writes the length in bytes, followed by the text in UTF-8. */
   string(s: string): void {
+    // A page writes little, and its download counts more.
+    if (IN_PAGE) return this.bytes(utf8(s));
     assert(typeof s === 'string', 'a written text is a string');
     const { length } = s;
     if (length > SHORT_TEXT) return this.bytes(utf8(s));
@@ -183,8 +192,7 @@ export class Writer {
 
   /** Writes a short non-ASCII string as UTF-8 by hand. The native encoder is five times slower for a name like José. */
   #shortUtf8(s: string): void {
-    // A page writes little, and its download counts more.
-    if (IN_PAGE) return this.bytes(utf8(s));
+    if (IN_PAGE) return;
     const buffer = this.#roomFor(3 * s.length + 1);
     const start = this.#length + 1;
     let at = start;
@@ -227,6 +235,7 @@ export class Writer {
 
   /** Like `rest`, for `length` bytes in little-endian words from `start` on. It is faster for short content. */
   words(words: Int32Array, start: number, length: number): void {
+    if (IN_PAGE) return;
     // The last word is written whole.
     this.#roomFor(length + 3);
     const { view } = this;
@@ -292,6 +301,7 @@ export class Writer {
   /** Writes an item or the value of a field. Returns false if it notices that the writer exceeds `maxBytes`. */
   #writeItemWithin(item: unknown, index: number, maxBytes: number): boolean {
     this.anyUpTo(item, maxBytes);
+    if (IN_PAGE) return true;
     const isLarge = typeof item === 'object' || (typeof item === 'string' && item.length >= SIZE_CHECK_INTERVAL);
     const mustCheck = isLarge || index % SIZE_CHECK_INTERVAL === 0;
     return !mustCheck || this.#length <= maxBytes;
@@ -353,6 +363,7 @@ export class Reader {
   }
 
   #longUint(first: number): number {
+    if (IN_PAGE) return (first & 127) + 128 * this.uint();
     const { source } = this;
     const end = source.length;
     let { position } = this;
@@ -383,7 +394,7 @@ export class Reader {
   int(): number {
     const byte = this.byte();
     const magnitude = byte < 128 ? byte & 63 : (byte & 63) + this.uint() * 64;
-    if (magnitude > Number.MAX_SAFE_INTEGER) throwUnsafeInteger();
+    if (!IN_PAGE && magnitude > Number.MAX_SAFE_INTEGER) throwUnsafeInteger();
     return byte & 64 ? -magnitude : magnitude;
   }
 
@@ -428,7 +439,7 @@ export class Reader {
    */
   skipBytes(max: number): number {
     const length = this.uint();
-    if (length > max)
+    if (!IN_PAGE && length > max)
       throw new MerganserError('MALFORMED_MESSAGE', `a field of ${length} bytes is over its limit of ${max}`);
     if (length > this.left) throwTruncated();
     this.position += length;
@@ -444,6 +455,7 @@ export class Reader {
 
   /** A JSON-like value. Its byte arrays are copies, so that a stored value does not keep the message in memory. */
   any(): unknown {
+    if (IN_PAGE) return this.#any();
     try {
       return this.#any();
     } catch (error) {
@@ -498,7 +510,7 @@ export class Reader {
    */
   count(bytesEach: number): number {
     const n = this.uint();
-    if (n * bytesEach > this.left)
+    if (!IN_PAGE && n * bytesEach > this.left)
       throw new MerganserError('MALFORMED_MESSAGE', `${n} items announced, ${this.left} bytes left`);
     return n;
   }

@@ -3,6 +3,7 @@
  * remedy. A test compares the table with `docs/reference/errors.md`.
  */
 import { IN_PAGE } from './in-page.js';
+import { exhaustedValueIn } from './exhaustion.js';
 
 /** Each code with its cause and remedy. */
 export const ERRORS = {
@@ -168,6 +169,8 @@ export class MerganserError extends Error {
   readonly mayBeDone: boolean;
   /** What a write such as `take` has returned, if the node has executed it but not confirmed it. */
   declare readonly result?: unknown;
+  /** With INSUFFICIENT_RIGHTS: true if the counter's value, as the node knows it, has no room for the change. */
+  declare readonly exhausted?: boolean;
 
   constructor(code: ErrorCode, message: string, mayBeDone = false, result?: unknown) {
     // Double the depth of the stack trace for this error, so that it reaches the application's code. V8 records ten
@@ -179,6 +182,7 @@ export class MerganserError extends Error {
     this.code = code;
     this.mayBeDone = mayBeDone;
     if (IN_PAGE || result !== undefined) this.result = result;
+    if (code === 'INSUFFICIENT_RIGHTS') this.exhausted = exhaustedValueIn(message) !== undefined;
   }
 
   /**

@@ -28,11 +28,8 @@ export function utf8(text: string): Uint8Array {
 
 /** Decodes UTF-8. Throws if the bytes are not valid. */
 export function fromUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length): string {
-  return (
-    decodeShort(bytes, start, end) ??
-    (IN_PAGE ? undefined : decodeAscii(bytes, start, end)) ??
-    strictText(bytes.subarray(start, end))
-  );
+  if (IN_PAGE) return strictText(bytes.subarray(start, end));
+  return decodeShort(bytes, start, end) ?? decodeAscii(bytes, start, end) ?? strictText(bytes.subarray(start, end));
 }
 
 /** Scratch arrays for `decodeAscii`, by length. */

@@ -1,13 +1,13 @@
 /** Options of single calls: timeout, cancellation, and the number of regions that must hold a write. */
 import { onAbort } from '../base/abort.js';
-import { wrongArgument } from '../base/argument.js';
+import { checkBoolean, wrongArgument } from '../base/argument.js';
 import type { MerganserError } from '../base/error.js';
 import { checkExpiry, type ExpiryOptions } from '../base/expiry-time.js';
 import { checkKnown } from '../base/known-options.js';
 import { MAX_TIMER_MS } from '../base/limits.js';
 import { type Durability, ON_REPLICA } from '../protocol/request.js';
-import { type Duration, parseDuration } from '../base/units.js';
-import { checkWriteId, type IdOption, type WriteId } from '../base/write-id.js';
+import { type Duration, inMs } from '../base/units.js';
+import { checkWriteId, type IdOption, type WriteId, type WriteOutcome } from '../base/write-id.js';
 
 export interface CallOptions {
   /**
@@ -46,9 +46,14 @@ export interface KeyWriteOptions extends WriteOptions, ExpiryOptions, IdOption {
 
 export type WithId<Options> = Options & { readonly id: WriteId };
 
+/** The result of a write with an id that release 0.6 declared as `void`. It stays assignable to that. */
+export type IdOutcome = WriteOutcome & void;
+
 /** `repeats` is set for the retry of a refused write that another node may have executed: its number. */
 export interface SendOptions extends KeyWriteOptions {
   readonly repeats?: number | undefined;
+  readonly timeoutMs?: number | undefined;
+  readonly failFast?: boolean | undefined;
 }
 
 export interface WriteAtOptions extends KeyWriteOptions {
@@ -90,6 +95,7 @@ export function checkWriteOptions<O extends WriteOptions = WriteOptions>(
   checkTimeout('timeout', copy.timeout);
   checkSignal(copy.signal);
   if ((copy as IdOption).id !== undefined) checkWriteId((copy as IdOption).id);
+  if ((copy as SendOptions).failFast !== undefined) checkBoolean('failFast', (copy as SendOptions).failFast);
   if (copy.durable !== undefined) checkDurability(copy.durable);
   // Validate `ttl` and `expireAt`, but discard the result, because the node computes the expiry time.
   checkExpiry(copy as ExpiryOptions);
@@ -98,7 +104,7 @@ export function checkWriteOptions<O extends WriteOptions = WriteOptions>(
 
 /** Returns milliseconds; 0 for no limit. Errors: BAD_ARGUMENT. */
 export function checkThrottle(throttle: Duration = 0): number {
-  const ms = typeof throttle === 'string' ? parseDuration(throttle) : throttle;
+  const ms = inMs(throttle);
   if (typeof ms === 'number' && ms >= 0 && ms <= MAX_TIMER_MS) return Math.ceil(ms);
   throw wrongArgument("throttle must be a duration, such as 500 or '2s'", throttle);
 }

@@ -24,11 +24,14 @@ import {
   WRITE_OPTIONS,
   type SendOptions,
 } from './call-options.js';
+import type { Operation } from '../protocol/operands.js';
 import type { Session } from './session.js';
 import { STORE_TARGET, type Target } from './target.js';
 import { asError } from './emitter.js';
 import { deepCopy } from './same.js';
 import { Throttle } from './throttle.js';
+import { IN_PAGE } from '../base/in-page.js';
+import { fitsTransaction } from '../protocol/transaction.js';
 
 export type Unsubscribe = () => void;
 
@@ -41,24 +44,33 @@ export type OpenSubscription = Unsubscribe & {
 };
 
 /** Receives the operations: the session, a snapshot, or a transaction that collects them. */
-export type CallSink = Pick<Session, 'write' | 'read' | 'subscribe' | 'partsForNewIds'> &
+export type CallSink = Pick<
+  Session,
+  'write' | 'read' | 'subscribe' | 'partsForNewIds' | 'partitionOf' | 'longWrites' | 'warnedTypes' | 'failFast'
+> &
   Partial<Pick<Session, 'report' | 'user'>>;
 
+/** A transaction, as the handles from outside see it while its function runs (transaction-writes.ts). */
+export interface OpenTransaction {
+  readonly options: SendOptions;
+  join<T>(calls: Calls, operation: Operation, options: SendOptions | undefined, alone: () => Promise<T>): Promise<T>;
+  runWrite<T>(calls: Calls, call: () => Promise<T>): Promise<T>;
+  runRead<T>(read: () => Promise<T>): Promise<T>;
+  runAlone<T>(target: Target, write: () => T): T;
+}
+
 export class Calls {
-  readonly sink: CallSink;
+  /** The transaction whose function is running. That is synchronous, so all calls meanwhile are its own. */
+  static transaction: OpenTransaction | undefined;
+  declare readonly sink: CallSink;
   /** The key of the operations, or the store as a whole. */
-  readonly target: Target;
+  declare readonly target: Target;
   /** The handles that totals.ts has made, by their operands. */
   declare totals?: Map<string, object>;
 
   constructor(sink: CallSink, target: Target = STORE_TARGET) {
     this.sink = sink;
     this.target = target;
-  }
-
-  /** Whether writes are collected instead of sent one by one. True only in the subclass for transactions. */
-  get isCollected(): boolean {
-    return false;
   }
 
   /** Returns an instance of the same class, with the same sink, for another target. */
@@ -75,22 +87,48 @@ export class Calls {
     }
   }
 
+  /** Like `promised`, for a write that can be part of a transaction. */
+  promisedWrite<T>(call: () => Promise<T>): Promise<T> {
+    return Calls.transaction?.runWrite(this, call) ?? this.promised(call);
+  }
+
+  /** Adds a write to the open transaction. Calls `alone` if there is none, or if it cannot take the write. */
+  joinOr<T>(operation: Operation, options: SendOptions | undefined, alone: () => Promise<T>): Promise<T> {
+    return Calls.transaction?.join(this, operation, options, alone) ?? alone();
+  }
+
+  /** Makes `close` wait for a write that takes several calls. */
+  async delayClose<T>(write: Promise<T>): Promise<T> {
+    const writes = (this.sink.longWrites ??= new Set());
+    writes.add(write);
+    try {
+      return await write;
+    } finally {
+      writes.delete(write);
+    }
+  }
+
   /** Checks the options, and sends a write. In all methods of this class, `code` is an operation code from `Op`. */
   write<T = void>(code: number, options: KeyWriteOptions | undefined, ...operands: unknown[]): Promise<T> {
     // Gauges and presences (`isShare`) cannot expire, so their writes accept neither `ttl` nor `expireAt`.
     const knownOptions: Readonly<Record<string, true>> = isShare(code) ? WRITE_OPTIONS : KEY_WRITE_OPTIONS;
-    return this.promised(() => this.send(code, checkWriteOptions(options, knownOptions), ...operands));
+    const call = (): Promise<T> => this.send(code, checkWriteOptions(options, knownOptions), ...operands);
+    return Calls.transaction && fitsTransaction(this.target, code) ? this.promisedWrite(call) : this.promised(call);
   }
 
   /** Sends a write with checked options. Throws for an invalid operand, so call it inside `promised`. */
   send<T = void>(code: number, options: SendOptions | undefined, ...operands: unknown[]): Promise<T> {
-    return this.sink.write(this.target, operationOf(code, operands), options);
+    const operation = operationOf(code, operands);
+    if (!IN_PAGE && Calls.transaction === undefined) return this.sink.write(this.target, operation, options);
+    return this.joinOr(operation, options, () => this.sink.write(this.target, operation, options));
   }
 
   read<T>(code: number, options: CallOptions | undefined, ...operands: unknown[]): Promise<T> {
     return this.promised(() => {
       const checked = checkCallOptions(options);
-      return this.sink.read(this.target, operationOf(code, operands), checked);
+      const operation = operationOf(code, operands);
+      const read = (): Promise<T> => this.sink.read(this.target, operation, checked);
+      return Calls.transaction?.runRead(read) ?? read();
     });
   }
 
@@ -160,7 +198,7 @@ export function throwWithNewStack(error: unknown): never {
  * Returns a `MerganserError` with the caller's stack. Errors of other classes become BAD_ARGUMENT, because they come
  * from the application's own code: a getter or a proxy among the arguments has thrown.
  */
-function toCallerError(error: unknown): MerganserError {
+export function toCallerError(error: unknown): MerganserError {
   return error instanceof MerganserError
     ? error.withNewStack()
     : new MerganserError('BAD_ARGUMENT', 'an argument cannot be read');
@@ -172,8 +210,8 @@ function toCallerError(error: unknown): MerganserError {
  */
 export async function whetherExisted(write: Promise<unknown>): Promise<boolean> {
   try {
-    await write;
-    return true;
+    // A write that has joined a transaction resolves with the answer.
+    return (await write) !== false;
   } catch (error) {
     if (error instanceof MerganserError && error.code === 'NOT_FOUND') return false;
     throw error;

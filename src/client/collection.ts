@@ -33,18 +33,21 @@ import type { Explanation } from '../store/collections/search.js';
 import type { UniqueValues } from '../store/collections/unique.js';
 import { Op } from '../protocol/methods.js';
 import { toSentQuery, toSentSelection } from '../protocol/query-codec.js';
-import { DEFAULT_RIGHTS_MS, retryWhileRightsLack, type RightsOptions } from './bounded-handle.js';
+import type { RightsOptions } from './bounded-handle.js';
+import { DEFAULT_RIGHTS_MS, retryWhileRightsLack } from './with-rights.js';
 import {
   type CallOptions,
   checkCallOptions,
   checkWriteOptions,
   KEY_WRITE_OPTIONS,
+  type IdOutcome,
+  type WithId,
   type KeyWriteOptions,
   type SubscribeOptions,
   WRITE_OPTIONS,
   type WriteOptions,
 } from './call-options.js';
-import { type Calls, throwWithNewStack, withCallerErrors, whetherExisted, type Unsubscribe } from './calls.js';
+import { Calls, throwWithNewStack, withCallerErrors, whetherExisted, type Unsubscribe } from './calls.js';
 import { randomId } from './connect-options.js';
 import { sortByName } from './handles.js';
 import { anyTypeTarget, newTarget, STORE_TARGET, type Target } from './target.js';
@@ -53,6 +56,7 @@ import { refuseSecondOptions } from './second-options.js';
 import { type TotalsHandle, totalsOf } from './totals.js';
 import { addWithId } from '../base/write-id.js';
 import type { GroupKey, QueryTableOptions, QueryTotalsOptions, TotalsTable } from '../store/totals/totals-request.js';
+import { parseRetention } from '../base/retention.js';
 
 /** Options of `take`. */
 export interface TakeCallOptions<T> extends TakeOptions<T>, WriteOptions, Pick<RightsOptions, 'timeoutMs'> {}
@@ -86,10 +90,13 @@ export class CollectionWrites<T extends object> {
     this.name = checkCollectionName(name);
   }
 
+  /** With an id, it counts once. */
+  set(id: string, doc: T, options: WithId<KeyWriteOptions>): Promise<IdOutcome>;
   /**
    * Creates or replaces a document. Fields that already have the given value are not written, so concurrent changes of
    * them in other regions are kept. The document expires as the options or the policy of the collection say.
    */
+  set(id: string, doc: T, options?: KeyWriteOptions): Promise<void>;
   set(id: string, doc: T, options?: KeyWriteOptions): Promise<void> {
     return this.promised(() => this.write(Op.store.setDocument, id, options, definedFields(doc)));
   }
@@ -114,7 +121,7 @@ export class CollectionWrites<T extends object> {
 
   /** Runs the body of a write method, and turns a thrown error into a rejection. */
   protected promised<R>(call: () => Promise<R>): Promise<R> {
-    return this.calls.promised(call);
+    return this.calls.promisedWrite(call);
   }
 
   /** The key under which a document is stored. Errors: BAD_KEY. */
@@ -174,6 +181,8 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     return documentOf(await this.#withPolicy(() => this.#mapCalls(id).read<Fields>(Op.map.entries, options)));
   }
 
+  override set(id: string, doc: T | Input, options: WithId<KeyWriteOptions>): Promise<IdOutcome>;
+  override set(id: string, doc: T | Input, options?: KeyWriteOptions): Promise<void>;
   override set(id: string, doc: T | Input, options?: KeyWriteOptions): Promise<void> {
     const schema = this.#schema;
     return this.promised(() => {
@@ -185,18 +194,30 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   override update(id: string, changes: Partial<T>, options?: KeyWriteOptions): Promise<boolean> {
     const schema = this.#schema;
     if (schema === undefined) return super.update(id, changes, options);
-    return this.promised(async () => {
+    const update = async (): Promise<boolean> => {
       const checked = checkWriteOptions(options, KEY_WRITE_OPTIONS);
       const given = copyOf(changes);
       // Read the document first, because a schema can validate only a whole document.
       const document = await this.get(id, { timeout: checked?.timeout, signal: checked?.signal });
       if (document === undefined) return false;
       return super.update(id, validateChanges(schema, this.keyOf(id), document, given), checked);
-    });
+    };
+    return this.#alone(() => this.promised(() => this.calls.delayClose(update())));
+  }
+
+  /** Keeps a write out of the open transaction, if there is one. */
+  #alone<R>(write: () => Promise<R>): Promise<R> {
+    return Calls.transaction?.runAlone(anyTypeTarget(this.name), write) ?? write();
   }
 
   /** Like `set`, under a new id, with which the promise resolves. Ids ascend with the time of their writers' clocks. */
-  async add(doc: T | Input, options?: KeyWriteOptions): Promise<string> {
+  add(doc: T | Input, options?: KeyWriteOptions): Promise<string> {
+    const add = (): Promise<string> => this.#add(doc, options);
+    // The id of a transaction holds for its keys, so with a new key it would not find its duplicates.
+    return Calls.transaction?.options.id === undefined ? this.calls.promisedWrite(add) : this.#alone(add);
+  }
+
+  async #add(doc: T | Input, options: KeyWriteOptions | undefined): Promise<string> {
     // If the clock was far ahead and has been corrected, stop creating ids in the future. The browser build (`IN_PAGE`)
     // omits this check, because a reload of the page resets `lastTimestamp`.
     if (!IN_PAGE && isFarAhead(lastTimestamp, toTimestamp(Date.now()))) lastTimestamp = 0;
@@ -251,7 +272,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
           withoutUndefined({ name: this.name, query: toSentQuery(conditions), atLeastOnce, waiter, ...fields }),
         );
         const calls = this.dependentCalls(anyTypeTarget(this.name));
-        const taken = retryWhileRightsLack(calls, timeoutMs, () =>
+        const taken = retryWhileRightsLack(calls, { timeoutMs }, [], () =>
           calls.send<Entry<T> | undefined>(Op.store.take, writeOptions, operand),
         );
         if (IN_PAGE || timeoutMs === 0) return taken;
@@ -425,8 +446,8 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
 
   /** Runs a read, which rejects if the node refuses the policy. */
   #withPolicy<R>(read: () => Promise<R>): Promise<R> {
-    if (this.#policy === undefined) return super.promised(read);
-    return Promise.all([this.#declareOnce(), super.promised(read)]).then(([, value]) => value, throwWithNewStack);
+    if (this.#policy === undefined) return this.calls.promised(read);
+    return Promise.all([this.#declareOnce(), this.calls.promised(read)]).then(([, value]) => value, throwWithNewStack);
   }
 
   /**
@@ -455,6 +476,8 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   /** @param replaces whether the policy replaces the stored one, as in `configure`, instead of being declared */
   #encodePolicy(policy: CollectionPolicy, replaces: boolean): unknown {
     const { ttl, ...rest } = checkKnown(policy, POLICY_OPTIONS);
+    // Only for the warning; the node reads the text.
+    if (!IN_PAGE && typeof ttl === 'string') parseRetention(ttl);
     // Send an infinite `ttl` as null, because Infinity cannot be encoded.
     return toOperand(
       toSentSelection(withoutUndefined({ ...rest, ttl: ttl === Infinity ? null : ttl, name: this.name, replaces })),

@@ -44,6 +44,8 @@ export interface ConnectOptions {
    * last writes. False by default, because it costs memory at the nodes.
    */
   readonly exactlyOnce?: boolean;
+  /** The default of the option `failFast` of bounded counters and transactions. */
+  readonly failFast?: boolean;
   /** Issuers of JWTs that have the same users. A change between them is a renewal, and keeps the session. */
   readonly sameIssuers?: readonly string[];
   /**
@@ -82,6 +84,7 @@ const DEFAULTS = {
   signal: undefined,
   read: 'local',
   exactlyOnce: false,
+  failFast: false,
   sameIssuers: [],
   recheck: 15_000,
   token: undefined,
@@ -112,6 +115,7 @@ export function resolveConnectOptions(options: ConnectOptions): Settings {
   checkSignal(signal);
   if (read !== 'local' && read !== 'session') throw wrongArgument("read must be 'local' or 'session'", read);
   checkBoolean('exactlyOnce', exactlyOnce);
+  checkBoolean('failFast', settings.failFast);
   checkArray('sameIssuers must be a list', settings.sameIssuers);
   // Avoid `wrongArgument` in the next two checks: it quotes the value, and tokens and session names are secrets.
   if (token !== undefined && typeof token !== 'string' && typeof token !== 'function')

@@ -15,9 +15,8 @@ import { clearTimeout, setTimeout } from './real-time.js';
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { maskedAddress } from '../base/masked-address.js';
-import { readGreeting, readNodeMessage, type Welcome } from '../protocol/answer.js';
+import { readNodeMessage, type Welcome } from '../protocol/answer.js';
 import { backoffMs } from './backoff.js';
-import { isFulfilledWithin } from './call-options.js';
 import type { Settings } from './connect-options.js';
 import { Dial } from './dial.js';
 import { Heartbeat } from './heartbeat.js';
@@ -78,8 +77,6 @@ const FATAL_FIRST_DIAL_CODES: ReadonlySet<string> = new Set([
 
 /** After an interruption, the node that was used last is tried this long before the others. */
 const HEAD_START_MS = 250;
-/** How long each probe of a nearer node may take, including the wait for the calls in flight. */
-const MOVE_TIMEOUT_MS = 1_000;
 
 /** Interval for checking whether a full socket has room again. */
 const ROOM_CHECK_MS = 2;
@@ -90,7 +87,7 @@ export class Connection {
   readonly #settings: Settings;
   readonly #events: ConnectionEvents;
   readonly #heartbeat: Heartbeat;
-  readonly #nearer: NearerNode;
+  #nearer: NearerNode | undefined;
   #state: State = 'new';
   /** The search for a node, during the state `dialling`. */
   #dial: Dial | undefined;
@@ -130,7 +127,6 @@ export class Connection {
       isBusy: () => session.queuedCount > 0,
       buffered: () => this.#socket?.buffered ?? 0,
     });
-    this.#nearer = new NearerNode(urls, settings, (url, nearer) => void this.#moveTo(url, nearer));
   }
 
   /** The reason why there is no connection. */
@@ -179,7 +175,7 @@ export class Connection {
     this.#unwatchPage?.();
     clearTimeout(this.#retryTimer);
     clearTimeout(this.#roomTimer);
-    this.#nearer.stop();
+    this.#nearer?.stop();
     this.#heartbeat.stop();
     this.#dial?.stop();
     this.#socket?.close();
@@ -200,7 +196,13 @@ export class Connection {
     this.#failures = 0;
     this.#tokenProblem = undefined;
     this.#urlBeforeMove = undefined;
-    this.#nearer.start(this.#url);
+    if (!IN_PAGE) this.#seekNearer(NearerNode);
+    // If the code cannot be loaded, the page stays at this node.
+    else if (this.#urls.length > 1)
+      import('./on-demand.js').then(
+        (loaded) => this.#seekNearer(loaded.NearerNode),
+        () => undefined,
+      );
     this.#events.connected(this.#url, welcome, missing);
   }
 
@@ -242,49 +244,18 @@ export class Connection {
     void this.#attach(socket);
   }
 
-  /** Moves the session to a nearer node, if that node has all the data that the client may have seen so far. */
-  async #moveTo(url: string, socket: Socket): Promise<void> {
-    const oldSocket = this.#socket as Socket;
-    // The connection may end or be replaced during an `await`. Check the state too, because `stop` keeps `#socket`.
-    const isCurrent = (): boolean => this.#socket === oldSocket && this.#state === 'accepted';
-    const token = this.#events.token();
-    const probeSucceeds = async (pausesSession: boolean): Promise<boolean> =>
-      isCurrent() && isFulfilledWithin({ timeout: MOVE_TIMEOUT_MS }, this.#probe(socket, token, pausesSession));
-    // Probe twice. The session keeps running during the first probe, so a nearer node that is cut off from the others
-    // delays no call. The second probe pauses the session, to confirm that the node has the very last writes too.
-    if (
-      (await probeSucceeds(/* pausesSession */ false)) &&
-      (await probeSucceeds(/* pausesSession */ true)) &&
-      isCurrent()
-    ) {
-      // Ignore the events of the old socket, so that closing it does not trigger a reconnect.
-      oldSocket.ignore();
-      oldSocket.close();
-      this.#session.detach();
-      this.#urlBeforeMove = this.#url;
-      return this.#useSocket(url, socket);
-    }
-    // The move has failed, so the session stays at its node.
-    socket.abandon();
-    if (!isCurrent()) return;
-    this.#session.unpause();
-    this.#nearer.scheduleSearch();
-  }
-
-  /**
-   * Sends a probe: a HELLO that opens no session. It carries a session token, which stands for the data that the
-   * current node shows. Resolves once the probed node has accepted the access token and has that data. Otherwise the
-   * promise rejects or never settles, so the caller must apply a timeout.
-   */
-  async #probe(socket: Socket, token: Promise<string | undefined>, pausesSession: boolean): Promise<void> {
-    const [sessionToken, accessToken] = await Promise.all([this.#session.prepareMove(pausesSession), token]);
-    return new Promise((resolve, reject) => {
-      // There is no token if the session cannot move now, for example because it contributes to a gauge.
-      if (sessionToken === undefined) return reject();
-      // `readGreeting` returns the node's error, or undefined if the node is ready.
-      socket.events = { received: (bytes) => (readGreeting(bytes) ? reject() : resolve()), closed: reject };
-      socket.send(this.#session.hello(accessToken, sessionToken));
+  /** Starts the searches for a nearer node. */
+  #seekNearer(Nearer: typeof NearerNode): void {
+    this.#nearer ??= new Nearer(this.#urls, this.#settings, this.#session, {
+      token: () => this.#events.token(),
+      // Check the state, because `stop` keeps `#socket`.
+      socket: () => (this.#state === 'accepted' ? this.#socket : undefined),
+      moveTo: (url, socket) => {
+        this.#urlBeforeMove = this.#url;
+        this.#useSocket(url, socket);
+      },
     });
+    this.#nearer.start(this.#url);
   }
 
   /** Requests the access token from the application, and sends HELLO if the socket is still in use by then. */
@@ -339,7 +310,7 @@ export class Connection {
   /** Cleans up after the connection has ended, chooses the URL to try first, and schedules the next attempt. */
   #onClosed(reason: string, isSuspended?: boolean): void {
     this.#heartbeat.stop();
-    this.#nearer.stop();
+    this.#nearer?.stop();
     this.#socket = undefined;
     this.#session.detach();
     const urlBeforeMove = this.#urlBeforeMove;

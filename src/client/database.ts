@@ -16,7 +16,6 @@ import type { AnyDocument, CollectionOptions } from '../store/collections/collec
 import type { Welcome } from '../protocol/answer.js';
 import type { HandleOptions } from '../protocol/key-target.js';
 import { Op } from '../protocol/methods.js';
-import { retryWhileRightsLack } from './bounded-handle.js';
 import { type CallOptions, checkCallOptions, isFulfilledWithin, limitCall, type WithId } from './call-options.js';
 import { Collection } from './collection.js';
 import { resolveConnectOptions, type ConnectOptions, type Settings } from './connect-options.js';
@@ -35,7 +34,7 @@ import type { Snapshot } from './snapshot.js';
 import { Target } from './target.js';
 import { type TotalsHandle, totalsOf } from './totals.js';
 import type { GroupKey, PrefixTableOptions, PrefixTotalsOptions, TotalsTable } from '../store/totals/totals-request.js';
-import { checkTransactionOptions, collectWrites, type Transaction, type TransactionOptions } from './transaction.js';
+import { runTransaction, type Transaction, type TransactionOptions } from './transaction.js';
 import { afterThisTurn } from './turn.js';
 import { refuseSecondOptions } from './second-options.js';
 import type { ChangePage } from '../protocol/changes.js';
@@ -44,6 +43,8 @@ import { isSame } from './same.js';
 import type { KeySettings } from '../store/key-settings.js';
 import type { WriteOutcome } from '../base/write-id.js';
 import type { LeaseStatus } from '../store/shares/lease-ports.js';
+import { retentionWarnings } from '../base/retention.js';
+import { warn } from './warn.js';
 
 export interface Connected {
   readonly url: string;
@@ -139,6 +140,7 @@ export class Database extends KeyWrites {
     let addresses = clientUrls(urls);
     const settings = (this.#settings = resolveConnectOptions(options));
     const { token } = settings;
+    retentionWarnings.set('client', warn);
     // With `ca`, default to TLS, because the caller expects the node to be verified before it receives the token. The
     // browser bundle (`IN_PAGE`) omits this code.
     if (!IN_PAGE && settings.ca !== undefined) addresses = encryptedClientUrls(urls);
@@ -292,19 +294,14 @@ export class Database extends KeyWrites {
   /** With an id, it counts once. */
   transaction(work: (tx: Transaction) => void, options: WithId<TransactionOptions>): Promise<WriteOutcome>;
   /**
-   * Calls `work`, collects the writes that it makes on the handles of `tx`, and sends them together. The node executes
+   * Calls `work`, collects the writes that it makes on `tx` or this client, and sends them together. The node executes
    * all of them or none, and other regions show all of them at once. Rejects with the error of a write; with
    * VERSION_CHANGED if a condition does not hold; with INSUFFICIENT_RIGHTS if no rights for a bounded counter arrive in
    * time; with TRANSACTION_ASYNC if `work` returns a promise. In all these cases, no write is applied.
    */
   transaction(work: (tx: Transaction) => void, options?: TransactionOptions): Promise<void>;
-  async transaction(work: (tx: Transaction) => void, options?: TransactionOptions): Promise<unknown> {
-    const { conditions, timeoutMs, write } = checkTransactionOptions(options);
-    const writes = collectWrites(work, conditions);
-    // A node may change a bounded counter only within its quota (its *rights*). Retry while it obtains more.
-    return await retryWhileRightsLack(this.calls, timeoutMs, (repeats) =>
-      this.calls.send(Op.store.transaction, { ...write, repeats }, writes),
-    );
+  transaction(work: (tx: Transaction) => void, options?: TransactionOptions): Promise<unknown> {
+    return this.calls.promised(() => this.calls.delayClose(runTransaction(this.calls, work, options)));
   }
 
   /**
@@ -347,7 +344,8 @@ export class Database extends KeyWrites {
   async snapshot(options?: CallOptions): Promise<Snapshot> {
     const taken = await this.calls.read<{ id: string; time: number }>(Op.store.snapshot, options);
     // Few pages use snapshots, so their code is loaded on demand.
-    return new (await import('./snapshot.js')).Snapshot(this.calls, taken);
+    const loaded = await import('./snapshot.js');
+    return new loaded.Snapshot(this.calls, taken);
   }
 
   /** The count and the sum of the numbers under a prefix, and the largest of them. Errors: BAD_ARGUMENT. */
@@ -389,7 +387,7 @@ export class Database extends KeyWrites {
   }
 
   /**
-   * Ends the session. While connected it first waits for the answers that are on their way: five seconds at most, or
+   * Ends the session. It first waits for pending calls, or without a connection for pending writes: five seconds at most, or
    * `timeout`, or until `signal` is aborted. Then the node forgets the session, and calls without an answer reject with
    * DISCONNECTED.
    * @param options a number is a `timeout`
@@ -400,9 +398,23 @@ export class Database extends KeyWrites {
     const { timeout = CLOSE_MS, signal } =
       typeof options === 'number' ? { timeout: options } : (withCallerErrors(() => checkCallOptions(options)) ?? {});
     if (this.#state === 'closed') return;
-    if (this.#state === 'connected') await isFulfilledWithin({ timeout, signal }, this.#session.whenIdle());
+    if (
+      this.#state === 'connected' ||
+      this.calls.sink.longWrites?.size ||
+      this.#session.all().some(({ kind, isCancelled }) => kind === 'write' && !isCancelled)
+    )
+      await isFulfilledWithin({ timeout, signal }, this.#whenIdle());
+    if (this.status().state === 'closed') return;
     this.#session.sendBye();
     this.#end(new MerganserError('DISCONNECTED', 'the connection was closed'));
+  }
+
+  async #whenIdle(): Promise<void> {
+    await Promise.allSettled(this.calls.sink.longWrites ?? new Set<Promise<unknown>>());
+    const session = this.#session;
+    await session.whenIdle();
+    // The cluster has turned out to have partitions.
+    if (session !== this.#session) await this.#whenIdle();
   }
 
   /**

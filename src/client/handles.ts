@@ -39,6 +39,7 @@ import {
   type WriteAtOptions,
   type WriteOptions,
   type WithId,
+  type IdOutcome,
 } from './call-options.js';
 import { type Calls, type Unsubscribe, withCallerErrors } from './calls.js';
 import type { MerganserError } from '../base/error.js';
@@ -74,7 +75,7 @@ export class CounterHandle extends Handle {
   }
 
   #add(sign: 1 | -1, n = 1, options?: KeyWriteOptions): Promise<void> {
-    return this.calls.promised(() => {
+    return this.calls.promisedWrite(() => {
       const { scale = 0 } = this.calls.target.options as { readonly scale?: number };
       // A counter stores integers: with a scale of 2, the number 1.5 is sent as 150 units.
       const units = scale === 0 ? checkSafeInteger('n', n) : unitsOf(n, scale);
@@ -127,7 +128,7 @@ export class LogHandle<T> extends Handle {
   /** Adds an entry. `at`: its time; now by default. */
   append(value: T, options?: WriteAtOptions): Promise<void>;
   append(value: T, options?: WriteAtOptions): Promise<unknown> {
-    return this.calls.promised(() => {
+    return this.calls.promisedWrite(() => {
       const checked = checkWriteOptions(options, WRITE_AT_OPTIONS);
       // The options are also the second operand, of which only `at` is sent.
       return this.calls.send(Op.log.append, checked, value, checked);
@@ -182,7 +183,7 @@ export class WindowHandle extends Handle {
   /** Adds a safe integer, or a number with up to `scale` decimal places, to the bucket of `at`; now by default. */
   add(n?: number, options?: WriteAtOptions): Promise<void>;
   add(n?: number, options?: WriteAtOptions): Promise<unknown> {
-    return this.calls.promised(() => {
+    return this.calls.promisedWrite(() => {
       const checked = checkWriteOptions(options, WRITE_AT_OPTIONS);
       const { scale = 0 } = this.calls.target.options as { readonly scale?: number };
       const amount = n === undefined ? 1 : n;
@@ -370,9 +371,11 @@ type WithClientOptions<Options, A> = {
 };
 
 /** The writing methods `Names` of the store's handle `H`, called through a client. */
-type Writes<H, Names extends keyof H> = {
-  readonly [Name in keyof Pick<H, Names>]: (Name extends 'increment'
-    ? (...given: Required<WithClientOptions<WithId<WriteOptions>, Arguments<H[Name]>>>) => Promise<WriteOutcome>
+type Writes<H, Names extends keyof H, TakesId> = {
+  readonly [Name in keyof Pick<H, Names>]: (TakesId extends true
+    ? (
+        ...given: Required<WithClientOptions<WithId<WriteOptions>, Arguments<H[Name]>>>
+      ) => Promise<Name extends 'increment' ? WriteOutcome : IdOutcome>
     : unknown) &
     ((...given: WithClientOptions<WriteOptions, Arguments<H[Name]>>) => Promise<void>);
 };
@@ -396,7 +399,11 @@ type Live<H, Names> = {
 };
 
 /** The generated methods. `Schema` lists the names of each type's writes, reads and subscriptions (`live`). */
-type Derived<Type extends BuiltIn, H> = Writes<H, keyof Schema[Type]['writes'] & keyof H> &
+type Derived<Type extends BuiltIn, H> = Writes<
+  H,
+  keyof Schema[Type]['writes'] & keyof H,
+  Type extends 'gauge' | 'presence' | 'doc' ? false : true
+> &
   Reads<H, keyof Schema[Type]['reads'] & keyof H> &
   Live<H, Schema[Type]['live']>;
 
@@ -416,7 +423,13 @@ export interface TypedMap<T> extends Omit<
   'get' | 'set' | 'assign' | 'value' | 'subscribe' | 'subscribeField'
 > {
   get<Field extends keyof T & string>(field: Field, options?: CallOptions): Promise<T[Field] | undefined>;
+  set<Field extends keyof T & string>(
+    field: Field,
+    value: T[Field],
+    options: WithId<KeyWriteOptions>,
+  ): Promise<IdOutcome>;
   set<Field extends keyof T & string>(field: Field, value: T[Field], options?: KeyWriteOptions): Promise<void>;
+  assign(fields: Partial<T>, options: WithId<KeyWriteOptions>): Promise<IdOutcome>;
   assign(fields: Partial<T>, options?: KeyWriteOptions): Promise<void>;
   value(options?: CallOptions): Promise<Readonly<Partial<T>>>;
   subscribe(listener: (value: Readonly<Partial<T>>) => void, options?: SubscribeOptions): Unsubscribe;

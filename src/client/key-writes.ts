@@ -61,7 +61,7 @@ export abstract class KeyWrites extends HandleSource {
     options: WriteOptions | undefined,
     send: (calls: Calls, checked: WriteOptions | undefined) => Promise<T>,
   ): Promise<T> {
-    return this.calls.promised(() => send(this.calls.on(anyTypeTarget(key)), checkWriteOptions(options)));
+    return this.calls.promisedWrite(() => send(this.calls.on(anyTypeTarget(key)), checkWriteOptions(options)));
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Finds a node that is much nearer than the current one. In this way, a client returns to its own region after that
+ * Finds a node that is much nearer than the current one, and moves there. So a client returns to its region after that
  * region has recovered from a failure. The nearer node must answer first in two searches in a row, so that a short
  * delay of the current node has no effect.
  *
@@ -9,7 +9,10 @@
 import { MAX_TIMER_MS } from '../base/limits.js';
 import type { Settings } from './connect-options.js';
 import { Dial } from './dial.js';
+import type { Session } from './session.js';
 import type { Socket } from './socket.js';
+import { readGreeting } from '../protocol/answer.js';
+import { isFulfilledWithin } from './call-options.js';
 
 /**
  * Head start of the current node. A node's first message arrives after three or four round trips, so another node
@@ -19,10 +22,22 @@ const HEAD_START_MS = 20;
 /** The longest interval between two searches, as a multiple of the first one. */
 const MAX_FACTOR = 40;
 
+/** How long each probe of a nearer node may take, including the wait for the calls in flight. */
+const MOVE_TIMEOUT_MS = 1_000;
+
+interface MovingConnection {
+  /** The access token for a HELLO. */
+  token(): Promise<string | undefined>;
+  /** The socket on which a node has accepted the session, if there is one. */
+  socket(): Socket | undefined;
+  moveTo(url: string, socket: Socket): void;
+}
+
 export class NearerNode {
   readonly #urls: readonly string[];
   readonly #settings: Settings;
-  readonly #onFound: (url: string, socket: Socket) => void;
+  readonly #session: Session;
+  readonly #connection: MovingConnection;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #dial: Dial | undefined;
   /** The URL of the node that the client uses. */
@@ -32,18 +47,21 @@ export class NearerNode {
   /** The interval before the next search, as a multiple of the first one. */
   #factor = 1;
 
-  /** @param onFound receives the open connection to a nearer node. No further search is scheduled then */
-  constructor(urls: readonly string[], settings: Settings, onFound: (url: string, socket: Socket) => void) {
+  constructor(urls: readonly string[], settings: Settings, session: Session, connection: MovingConnection) {
     this.#urls = urls;
     this.#settings = settings;
-    this.#onFound = onFound;
+    this.#session = session;
+    this.#connection = connection;
   }
 
   /** Starts the periodic searches. Called whenever a node accepts the session. @param current the URL of that node */
   start(current: string): void {
+    // While a page loads this code, its connection can end or be replaced.
+    this.stop();
+    if (this.#connection.socket() === undefined) return;
     this.#current = this.#fastest = current;
     this.#factor = 1;
-    this.scheduleSearch();
+    this.#scheduleSearch();
   }
 
   stop(): void {
@@ -51,8 +69,7 @@ export class NearerNode {
     this.#dial?.stop();
   }
 
-  /** Schedules the next search. The connection also calls this if moving the session to a found node has failed. */
-  scheduleSearch(): void {
+  #scheduleSearch(): void {
     // The option `recheck` is the first interval in milliseconds. Infinity disables the searches.
     const { recheck } = this.#settings;
     if (this.#urls.length === 1 || recheck === Number.POSITIVE_INFINITY) return;
@@ -65,17 +82,61 @@ export class NearerNode {
   /** Races connections to all URLs (dial.ts), with a head start for the current node. */
   #search(): void {
     const headStart = { url: this.#current, ms: HEAD_START_MS };
-    const searchLater = (): void => this.scheduleSearch();
+    const searchLater = (): void => this.#scheduleSearch();
     const found = (url: string, socket: Socket): void => {
       // Another node has won this race and the previous one.
       const isConfirmed = url !== this.#current && url === this.#fastest;
       // The winner has changed, so reset the interval to confirm the new winner soon.
       if (url !== this.#fastest) this.#factor = 1;
       this.#fastest = url;
-      if (isConfirmed) return this.#onFound(url, socket);
+      if (isConfirmed) return void this.#moveTo(url, socket);
       socket.close();
-      this.scheduleSearch();
+      this.#scheduleSearch();
     };
     this.#dial = new Dial(this.#urls, this.#settings, headStart, { found, failed: searchLater });
+  }
+
+  /** Moves the session to a nearer node, if that node has all the data that the client may have seen so far. */
+  async #moveTo(url: string, socket: Socket): Promise<void> {
+    const oldSocket = this.#connection.socket();
+    // The connection may end or be replaced during an `await`.
+    const isCurrent = (): boolean => oldSocket !== undefined && this.#connection.socket() === oldSocket;
+    const token = this.#connection.token();
+    const probeSucceeds = async (pausesSession: boolean): Promise<boolean> =>
+      isCurrent() && isFulfilledWithin({ timeout: MOVE_TIMEOUT_MS }, this.#probe(socket, token, pausesSession));
+    // Probe twice. The session keeps running during the first probe, so a nearer node that is cut off from the others
+    // delays no call. The second probe pauses the session, to confirm that the node has the very last writes too.
+    if (
+      (await probeSucceeds(/* pausesSession */ false)) &&
+      (await probeSucceeds(/* pausesSession */ true)) &&
+      isCurrent()
+    ) {
+      // Ignore the events of the old socket, so that closing it does not trigger a reconnect.
+      oldSocket?.ignore();
+      oldSocket?.close();
+      this.#session.detach();
+      return this.#connection.moveTo(url, socket);
+    }
+    // The move has failed, so the session stays at its node.
+    socket.abandon();
+    if (!isCurrent()) return;
+    this.#session.unpause();
+    this.#scheduleSearch();
+  }
+
+  /**
+   * Sends a probe: a HELLO that opens no session. It carries a session token, which stands for the data that the
+   * current node shows. Resolves once the probed node has accepted the access token and has that data. Otherwise the
+   * promise rejects or never settles, so the caller must apply a timeout.
+   */
+  async #probe(socket: Socket, token: Promise<string | undefined>, pausesSession: boolean): Promise<void> {
+    const [sessionToken, accessToken] = await Promise.all([this.#session.prepareMove(pausesSession), token]);
+    return new Promise((resolve, reject) => {
+      // There is no token if the session cannot move now, for example because it contributes to a gauge.
+      if (sessionToken === undefined) return reject();
+      // `readGreeting` returns the node's error, or undefined if the node is ready.
+      socket.events = { received: (bytes) => (readGreeting(bytes) ? reject() : resolve()), closed: reject };
+      socket.send(this.#session.hello(accessToken, sessionToken));
+    });
   }
 }

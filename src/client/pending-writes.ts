@@ -84,7 +84,7 @@ export class PendingWrites extends PendingCalls {
   }
 
   #noteCalled(record: ReplayState, write: Call): void {
-    this.#hasRecords = true;
+    if (!IN_PAGE) this.#hasRecords = true;
     record.noteCalled(write);
   }
 
@@ -239,6 +239,6 @@ export class PendingWrites extends PendingCalls {
 
   #noteExecuted(id: number): void {
     this.executedUpTo = Math.max(this.executedUpTo, id);
-    if (this.#hasRecords) for (const record of this.records) record?.noteExecuted(id);
+    if (IN_PAGE || this.#hasRecords) for (const record of this.records) record?.noteExecuted(id);
   }
 }

@@ -11,6 +11,7 @@ import { IN_PAGE } from '../base/in-page.js';
 import type { Operation } from '../protocol/operands.js';
 import { rejectLater } from './call-options.js';
 import type { Target } from './target.js';
+import { CallTable } from './call-table.js';
 
 /** Settles the promise of a call: with its answer, or with a rejected promise. */
 type Settle = (outcome?: unknown) => void;
@@ -26,14 +27,14 @@ function captureResolve(resolve: (outcome: never) => void): void {
 export const REFUSED_REPETITIONS: WeakMap<Error, number> = new WeakMap();
 
 export class Call {
-  readonly kind: 'write' | 'read';
+  declare readonly kind: 'write' | 'read';
   /** The number of a write, or the id of a read. */
-  readonly id: number;
+  declare readonly id: number;
   /** The key that the call addresses, with its type. */
-  readonly target: Target;
-  readonly operation: Operation;
+  declare readonly target: Target;
+  declare readonly operation: Operation;
   /** How many other regions must have a write before it is answered. The special value ON_DISK waits for the disk. */
-  readonly durable: number;
+  declare readonly durable: number;
   readonly promise: Promise<unknown> = new Promise(captureResolve);
   /** Settles `promise`. This field must be declared right after it, because its creation sets `resolveLast`. */
   settle: Settle = resolveLast;
@@ -63,7 +64,7 @@ export class Call {
   isInternal = false;
   /** The return value of a write. The node sends it ahead of the answer that resolves the promise. */
   result: unknown;
-  /** The next call in the same bucket of `PendingCalls`. */
+  /** The next call in the same bucket of `CallTable`. */
   next: Call | undefined;
 
   constructor(kind: Call['kind'], id: number, target: Target, operation: Operation, durable: number) {
@@ -106,29 +107,15 @@ export function rejectAll(calls: readonly Call[], code: ErrorCode, message: (cal
   }
 }
 
-/** Numbers of buckets, which are powers of two: at first, and the most that a table with FEW_CALLS keeps. */
-const FIRST_BUCKETS = 8;
-const KEPT_BUCKETS = 4096;
-const FEW_CALLS = 256;
-
-function newBuckets(length: number): (Call | undefined)[] {
-  return Array<Call | undefined>(length).fill(undefined);
-}
-
 export class PendingCalls {
-  /**
-   * A hash table with chaining, by the low bits of the id. A Map would allocate a new table whenever it grows or
-   * shrinks, which is several times per batch.
-   */
-  #buckets = newBuckets(FIRST_BUCKETS);
-  #size = 0;
+  readonly #calls = IN_PAGE ? new Map<number, Call>() : new CallTable<Call>();
   /** The number of the last call. */
   lastId = 0;
   /** A lower bound of `answeredUpTo`. */
   answered = 0;
 
   get size(): number {
-    return this.#size;
+    return this.#calls.size;
   }
 
   /** No call up to this number waits for an answer. For writes, the protocol calls it `acked`. */
@@ -139,52 +126,25 @@ export class PendingCalls {
 
   /** All calls without an answer, oldest first. */
   all(): Call[] {
-    const calls: Call[] = [];
-    for (let call of this.#buckets) for (; call !== undefined; call = call.next) calls.push(call);
-    return calls.sort((a, b) => a.id - b.id);
+    return [...this.#calls.values()].sort((a, b) => a.id - b.id);
   }
 
   add(kind: Call['kind'], target: Target, operation: Operation, durable = 0): Call {
     const call = new Call(kind, (this.lastId += 1), target, operation, durable);
-    if (this.#size++ === this.#buckets.length) this.#resize(2 * this.#buckets.length);
-    this.#insert(call);
+    this.#calls.set(call.id, call);
     return call;
-  }
-
-  #resize(length: number): void {
-    const calls = this.all();
-    this.#buckets = newBuckets(length);
-    for (const call of calls) this.#insert(call);
-  }
-
-  #insert(call: Call): void {
-    const at = this.#bucketOf(call.id);
-    call.next = this.#buckets[at];
-    this.#buckets[at] = call;
-  }
-
-  #bucketOf(id: number): number {
-    return id & (this.#buckets.length - 1);
   }
 
   get(id: number): Call | undefined {
-    let call = this.#buckets[this.#bucketOf(id)];
-    while (call !== undefined && call.id !== id) call = call.next;
-    return call;
+    return this.#calls.get(id);
   }
 
   /** Removes and returns a call that is answered or will not be sent again; undefined if it was removed before. */
   removeCall(id: number): Call | undefined {
-    const at = this.#bucketOf(id);
-    let previous: Call | undefined;
-    let call = this.#buckets[at];
-    for (; call !== undefined && call.id !== id; call = call.next) previous = call;
+    const call = this.get(id);
     if (call === undefined) return undefined;
-    if (previous === undefined) this.#buckets[at] = call.next;
-    else previous.next = call.next;
-    this.#size--;
-    if (!IN_PAGE && this.#size < FEW_CALLS && this.#buckets.length > KEPT_BUCKETS) this.#resize(KEPT_BUCKETS);
-    if (id === this.answered + 1) this.answered = id;
+    this.#calls.delete(id);
+    if (!IN_PAGE && id === this.answered + 1) this.answered = id;
     return call;
   }
 

@@ -62,7 +62,7 @@ type SessionState = 'waiting' | 'accepted' | 'paused';
 export type SessionOptions = Pick<
   Settings,
   'session' | 'durable' | 'durableTimeout' | 'timeout' | 'maxQueued' | 'read' | 'exactlyOnce' | 'isPatient'
-> & { readonly user?: UserState };
+> & { readonly user?: UserState; readonly failFast?: boolean };
 
 /** The callbacks through which a session reports to its owner (database.ts). */
 export interface SessionEvents {
@@ -92,6 +92,13 @@ export class Session implements NodeMessageHandler {
    * and `Collection.add` chooses the ids of new documents in these partitions.
    */
   declare partsForNewIds?: number | undefined;
+  /** Set once the cluster is known to have partitions. */
+  declare partitionOf?: (key: string) => number;
+  /** The writes that take several calls, between which the session may look idle. */
+  declare longWrites?: Set<Promise<unknown>>;
+  /** The types of which a write has missed its transaction, with a warning. */
+  declare warnedTypes?: Set<string>;
+  declare readonly failFast?: boolean | undefined;
   readonly user: UserState | undefined;
   /** The session id. It is random, because nodes deduplicate writes by id and write number, so it must be unique. */
   #chosenId: string | undefined;
@@ -134,6 +141,7 @@ export class Session implements NodeMessageHandler {
   constructor(options: SessionOptions, events: SessionEvents) {
     this.#options = options;
     this.user = options.user;
+    this.failFast = options.failFast;
     this.#events = events;
     if (options.exactlyOnce) this.#writes.beginSession();
     this.#sessionReads = new SessionReads({

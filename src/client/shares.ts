@@ -63,7 +63,7 @@ export class ReplayState {
     for (const write of this.#waiting.values()) {
       if (write.id > id) break;
       if (!IN_PAGE) assert(write.id > this.#lastApplied, 'a record applies each write once, in order');
-      this.#lastApplied = write.id;
+      if (!IN_PAGE) this.#lastApplied = write.id;
       this.#apply(this.repetitions, write);
       this.#waiting.delete(write.id);
     }

@@ -16,9 +16,9 @@ import type { TypeName } from '../crdt/crdt.js';
 import { toKeyOptions } from './settings.js';
 
 export class Target {
-  readonly type: TypeName;
-  readonly key: string;
-  readonly options: HandleOptions;
+  declare readonly type: TypeName;
+  declare readonly key: string;
+  declare readonly options: HandleOptions;
   /**
    * The number that `TargetNumbers` last assigned to this target; -1 before the first use. It is stale after a
    * reconnect or once the number was reused, so `numberOf` verifies it.

@@ -7,37 +7,41 @@
  *       tx.set('free seats').delete('A7');
  *     }
  *
- * `collectWrites` is the entry point. A transaction reuses the ordinary handles, and replaces the layers around them:
+ * `runTransaction` is the entry point. A transaction reuses the ordinary handles, and replaces the layers around them:
  *
  *   role                          usually      in a transaction
  *   opens handles                 `Database`   `CollectingHandles`, the `tx` above
  *   validates arguments           `Calls`      `CollectedCalls`, which throws instead of rejecting
- *   receives the valid writes     `Session`    `WriteCollector`, which encodes them instead of sending them
+ *   receives the valid writes     `Session`    `TransactionWrites`, which sends them as one
  */
-import { checkFunction } from '../base/argument.js';
+import { checkFunction, isThenable } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
-import { checkKnown, NO_OPTIONS } from '../base/known-options.js';
-import { checkVersions, type VersionCondition, type Versions } from '../base/transaction-conditions.js';
+import { checkKnown, NO_OPTIONS, type NoOptions } from '../base/known-options.js';
+import { checkVersions, type Versions } from '../base/transaction-conditions.js';
 import type { AnyDocument } from '../store/collections/collection.js';
+import type { List } from '../store/handles/list.js';
+import type { Log } from '../store/handles/log.js';
+import type { Register } from '../store/handles/register.js';
+import type { Stream } from '../store/handles/stream.js';
+import type { ExpiryOptions } from '../base/expiry-time.js';
 import type { TypeName } from '../crdt/crdt.js';
 import type { HandleOptions } from '../protocol/key-target.js';
 import type { Operation } from '../protocol/operands.js';
-import { TransactionWriter } from '../protocol/transaction.js';
 import type { RightsOptions } from './bounded-handle.js';
-import { checkWriteOptions, type KeyWriteOptions, WRITE_OPTIONS, type WriteOptions } from './call-options.js';
+import { checkWriteOptions, type SendOptions, WRITE_OPTIONS, type WriteOptions } from './call-options.js';
 import { CollectionWrites } from './collection.js';
-import { Calls, type CallSink, withCallerErrors } from './calls.js';
+import { Calls, withCallerErrors } from './calls.js';
 import type { Handle } from './handle.js';
 import type { OpenHandle } from './handle-source.js';
-import { newHandle, type HandleMethods } from './handles.js';
+import { newHandle, type ClientHandle, type HandleMethods, type LogHandle } from './handles.js';
 import { KeyWrites } from './key-writes.js';
-import { expiryIn } from './session.js';
-import { newTarget, type Target } from './target.js';
+import { TransactionWrites } from './transaction-writes.js';
+import { newTarget } from './target.js';
 import type { Duration } from '../base/units.js';
 import type { IdOption } from '../base/write-id.js';
 
-export interface TransactionOptions extends WriteOptions, IdOption, Pick<RightsOptions, 'timeoutMs'> {
+export interface TransactionOptions extends WriteOptions, IdOption, Pick<RightsOptions, 'timeoutMs' | 'failFast'> {
   /** Keys with the versions that they must still have; see `Database.version`. */
   readonly if?: Versions | undefined;
 }
@@ -45,25 +49,10 @@ export interface TransactionOptions extends WriteOptions, IdOption, Pick<RightsO
 const TRANSACTION_OPTIONS: Readonly<Record<keyof TransactionOptions, true>> = {
   ...WRITE_OPTIONS,
   timeoutMs: true,
+  failFast: true,
   if: true,
   id: true,
 };
-
-interface CheckedOptions {
-  readonly conditions: readonly VersionCondition[];
-  /** How long to retry while the node lacks the rights (the escrow quota) to change a bounded counter. */
-  readonly timeoutMs: number | undefined;
-  /** The options for sending the transaction as one write. */
-  readonly write: WriteOptions & IdOption;
-}
-
-/** Errors: BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG. */
-export function checkTransactionOptions(options: TransactionOptions | undefined): CheckedOptions {
-  return withCallerErrors(() => {
-    const { if: versions, timeoutMs, ...write } = checkWriteOptions(options, TRANSACTION_OPTIONS) ?? {};
-    return { conditions: checkVersions(versions), timeoutMs, write };
-  });
-}
 
 /**
  * The write methods of handles must return a promise, and within a transaction they all return this placeholder. It
@@ -71,47 +60,18 @@ export function checkTransactionOptions(options: TransactionOptions | undefined)
  */
 const COLLECTED = new Promise<never>(() => undefined);
 
-/** Collects writes in place of a session. */
-class WriteCollector implements CallSink {
-  readonly #writer: TransactionWriter;
-  #isOver = false;
-
-  constructor(conditions: readonly VersionCondition[]) {
-    this.#writer = new TransactionWriter(conditions);
-  }
-
-  write(target: Target, operation: Operation, options?: KeyWriteOptions): Promise<never> {
-    if (this.#isOver) throw new MerganserError('BAD_ARGUMENT', 'the transaction has already ended');
-    if ((options?.durable ?? options?.timeout ?? options?.signal ?? options?.id) !== undefined)
-      throw new MerganserError('BAD_ARGUMENT', 'pass the options to the transaction, not to one of its writes');
-    this.#writer.add(target, { ...operation, expiry: expiryIn(options) });
-    // Only the code of the handle sees this promise; the application receives COLLECTED. Do not return COLLECTED here:
-    // some handles attach callbacks to the result, and a global promise that never settles would leak them.
-    return new Promise(() => undefined);
-  }
-
-  read(): never {
-    throw new MerganserError('BAD_ARGUMENT', 'a transaction cannot read; read before it, and pass versions in `if`');
-  }
-
-  subscribe(): never {
-    return this.read();
-  }
-
-  /** Refuses further writes. */
-  end(): void {
-    this.#isOver = true;
-  }
-
-  get bytes(): Uint8Array {
-    return this.#writer.finish();
-  }
-}
-
 /** The `Calls` of a transaction. Errors are thrown synchronously, so that an invalid write aborts the transaction. */
 class CollectedCalls extends Calls {
-  override get isCollected(): boolean {
-    return true;
+  override joinOr<T>(operation: Operation, options: SendOptions | undefined): Promise<T> {
+    return this.sink.write(this.target, operation, options);
+  }
+
+  override read(): never {
+    return withCallerErrors(() => (this.sink as TransactionWrites).read());
+  }
+
+  override promisedWrite<T>(call: () => Promise<T>): Promise<T> {
+    return this.promised(call);
   }
 
   /** Runs the body of a write method. `withCallerErrors` converts any thrown error to a `MerganserError`. */
@@ -131,12 +91,26 @@ type Writes<H, Result = void> = {
   ) => void;
 };
 
+type TypedMapWrites<T> = Omit<Writes<ClientHandle<'map'>>, 'set' | 'assign'> & {
+  set<Field extends keyof T & string>(field: Field, value: T[Field], options?: ExpiryOptions): void;
+  assign(fields: Partial<T>, options?: ExpiryOptions): void;
+};
+
 /** Handles whose writes belong to one transaction. */
 export type Transaction = {
-  readonly [Type in keyof HandleMethods]: (
+  readonly [Type in Exclude<keyof HandleMethods, 'register' | 'list' | 'stream' | 'log' | 'map'>]: (
     ...given: Parameters<HandleMethods[Type]>
   ) => Writes<ReturnType<HandleMethods[Type]>>;
 } & {
+  // A mapped type would lose the type parameters.
+  register<T = unknown>(key: string, options?: NoOptions): Writes<ClientHandle<'register', Register<T>>>;
+  list<T = unknown>(key: string, options?: NoOptions): Writes<ClientHandle<'list', List<T>>>;
+  stream<T = unknown>(key: string, options?: NoOptions): Writes<ClientHandle<'stream', Stream<T>>>;
+  log<T = unknown>(...given: Parameters<HandleMethods['log']>): Writes<ClientHandle<'log', Log<T>, LogHandle<T>>>;
+  map(key: string, options?: NoOptions): Writes<ClientHandle<'map'>>;
+  map<T>(key: string, options?: NoOptions): TypedMapWrites<T>;
+  // `ReturnType` reads the last overload.
+  map(key: string, options?: NoOptions): Writes<ClientHandle<'map'>>;
   /** The handle of a key of any type, including a custom type. */
   open<H = OpenHandle>(type: TypeName, key: string, options?: HandleOptions): Writes<H>;
   /** The writes of a collection. */
@@ -153,7 +127,7 @@ export type Transaction = {
 class CollectingHandles extends KeyWrites {
   protected override readonly calls: Calls;
 
-  constructor(collector: WriteCollector) {
+  constructor(collector: TransactionWrites) {
     super();
     this.calls = new CollectedCalls(collector);
   }
@@ -175,21 +149,21 @@ class CollectingHandles extends KeyWrites {
   }
 }
 
-/** Runs `work`, and returns its writes, encoded. Errors: those of `work`, BAD_ARGUMENT, TRANSACTION_ASYNC. */
-export function collectWrites(work: (tx: Transaction) => void, conditions: readonly VersionCondition[]): Uint8Array {
+/** Runs `work`, and sends its writes. Errors: those of `work` and of the writes, BAD_ARGUMENT, TRANSACTION_ASYNC. */
+export function runTransaction(
+  calls: Calls,
+  work: (tx: Transaction) => void,
+  options?: TransactionOptions,
+): Promise<unknown> {
+  const { if: versions, ...rest } = checkWriteOptions(options, TRANSACTION_OPTIONS) ?? {};
+  const writes = new TransactionWrites(calls, checkVersions(versions), rest);
   checkFunction('a transaction', work);
-  const collector = new WriteCollector(conditions);
-  try {
-    const result: unknown = work(new CollectingHandles(collector));
-    // Refuse a `work` that returns a promise. COLLECTED is exempt, because a synchronous arrow
-    // function such as `(tx) => tx.set(key).add(1)` returns it.
-    if (typeof (result as Partial<PromiseLike<unknown>> | undefined)?.then === 'function' && result !== COLLECTED) {
-      // `work` keeps running, and its later writes throw. Swallow that rejection, so that it does not end the process.
-      Promise.resolve(result).catch(() => undefined);
-      throw new MerganserError('TRANSACTION_ASYNC', 'the transaction function returned a promise');
-    }
-  } finally {
-    collector.end();
-  }
-  return collector.bytes;
+  return writes.run(() => {
+    const result: unknown = work(new CollectingHandles(writes));
+    // A synchronous arrow function such as `(tx) => tx.set(key).add(1)` returns the promise of its write.
+    if (!isThenable(result) || result === COLLECTED || writes.promises.has(result)) return;
+    // `work` keeps running, and its later writes throw. Swallow that rejection, so that it does not end the process.
+    void Promise.allSettled([result]);
+    throw new MerganserError('TRANSACTION_ASYNC', 'the transaction function returned a promise');
+  });
 }

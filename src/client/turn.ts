@@ -10,7 +10,7 @@ import { IN_PAGE } from '../base/in-page.js';
 /** The number of rounds of the microtask queue. */
 const ROUNDS = 4;
 
-const process = (globalThis as { process?: { nextTick?: (task: () => void) => void } }).process;
+const process = IN_PAGE ? undefined : (globalThis as { process?: { nextTick?: (task: () => void) => void } }).process;
 
 export function afterThisTurn(task: () => void): void {
   // The fake timers of Jest replace `nextTick`, by a function with a `clock`, and `queueMicrotask`.

@@ -26,7 +26,14 @@ export type {
 export type { CertificateStatus, CredentialsStatus } from './access/credentials-status.js';
 export type { ConnectionMemoryStatus } from './memory/connection-status.js';
 export type { StorageStatus } from './storage/storage-status.js';
-export type { Fresh, Verification, VerifyOptions, KeyedWaitOptions, WaitOptions } from './cluster/waits.js';
+export type {
+  Fresh,
+  Verification,
+  VerifyOptions,
+  AcquireOptions,
+  KeyedWaitOptions,
+  WaitOptions,
+} from './cluster/waits.js';
 export type * from '../objects/backing/backing-store.js';
 export { describeParts, joinParts, listKeys } from '../objects/backing/kit.js';
 export { checkCondition } from '../objects/buckets/condition.js';

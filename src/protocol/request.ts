@@ -249,21 +249,17 @@ export class BatchWriter {
   }
 
   subscribe(id: number, operation: Operation): void {
-    this.#writer.byte(ItemCode.subscribe);
-    this.#writer.uint(id);
+    this.item(ItemCode.subscribe, id);
     this.#writer.byte(operation.code);
     encodeOperands(this.#writer, operation);
   }
 
   unsubscribe(id: number): void {
-    this.#writer.byte(ItemCode.unsubscribe);
-    this.#writer.uint(id);
+    this.item(ItemCode.unsubscribe, id);
   }
 
   confirm(from: number, to: number): void {
-    this.#writer.byte(ItemCode.confirm);
-    this.#writer.uint(from);
-    this.#writer.uint(to);
+    this.item(ItemCode.confirm, from, to);
   }
 
   /** Repeats a share, a sum or a policy of the session. It takes no number in the sequence of writes. */
@@ -295,6 +291,7 @@ export class BatchWriter {
 
   /** Like `finish`, without a copy. The result begins with the batch, and is valid until the next batch begins. */
   finishInPlace(): Uint8Array {
+    if (IN_PAGE) return this.#writer.finish();
     idleWriter = this.#writer;
     const { buffer } = idleWriter;
     idleWriter.restart();

@@ -41,12 +41,18 @@ export interface Transaction {
  * - a change of a doc (shared text), because it is merged in several steps.
  * @param count the number of writes, including this one
  */
-function checkWrite(code: number, count: number): void {
+export function checkWrite(code: number, count: number): void {
   if (count > MAX_TRANSACTION_WRITES) refuse(`a transaction has at most ${MAX_TRANSACTION_WRITES} writes`);
   if (!isWrite(code) || code === Op.store.transaction) refuse('a transaction contains writes only');
   if (code === Op.store.take || code === Op.counter.take) refuse('take cannot be part of a transaction');
   if (isLeaseWrite(code)) refuse('a lease cannot be part of a transaction');
   if (isShare(code) || typeOf(code) === 'doc') refuse(`a ${typeOf(code) ?? 'share'} cannot be part of a transaction`);
+}
+
+/** Whether `checkWrite` accepts this kind of write. */
+export function fitsTransaction({ type }: KeyTarget, code: number): boolean {
+  const isExcluded = [Op.store.transaction, Op.store.take, Op.counter.take].includes(code);
+  return !(isExcluded || isLeaseWrite(code) || isShare(code) || type === 'doc');
 }
 
 function refuse(reason: string): never {

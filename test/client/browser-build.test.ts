@@ -204,3 +204,17 @@ it('receives the errors for wrong settings, transactions and times from the node
   );
   expect(inPage).toEqual(inNode);
 });
+
+it('takes outer handles into a transaction, and loads the code that retries it', async () => {
+  const outcomes = await withBoth(async (db) => {
+    const [credit, order] = [db.bounded('credit', { min: 0 }), db.register('order')];
+    const pay = () => [order.set({ by: 'José', note: undefined }), credit.decrement(2 ** 52 + 129)];
+    const refusal = await db
+      .transaction(pay, { failFast: true, timeoutMs: 3_600_000 })
+      .catch((error: unknown) => error);
+    const unpaid = await order.get();
+    await Promise.all([db.transaction(pay, { timeoutMs: 3_600_000 }), credit.increment(2 ** 52 + 20_129)]);
+    return [(refusal as forNode.MerganserError).exhausted, unpaid, await order.get(), await credit.value()];
+  });
+  for (const outcome of outcomes) expect(outcome).toStrictEqual([true, undefined, { by: 'José' }, 20_000]);
+});

@@ -17,6 +17,7 @@ import { Router } from './router.js';
 import { type Client, hasEnded, Sessions } from './sessions.js';
 import { settleWith, takeOver, writesOf } from './fork.js';
 import { Op } from '../../protocol/methods.js';
+import { partitionOfKey } from '../../base/hash-slot.js';
 
 /** Returns the replacements for the session and the connection. Throws `refusal` if it has another cause. */
 export function connect(refusal: MerganserError, ...client: Client): [Session, Connection] {
@@ -42,6 +43,7 @@ export function connect(refusal: MerganserError, ...client: Client): [Session, C
     write: withClientErrors(router.write.bind(router)),
     read: withClientErrors(router.read.bind(router)),
     subscribe: router.subscribe.bind(router),
+    partitionOf: (key) => partitionOfKey(key, sessions.count),
   } as CallSink);
   // Unless it is new, the session has used the cluster before its split.
   const writes = writesOf(first);
@@ -53,6 +55,8 @@ export function connect(refusal: MerganserError, ...client: Client): [Session, C
     if (item.kind === 'subscription') moveSubscription(first, item);
     else if (!item.isInternal) moveCall(first, router, item);
   }
+  // No read has this id. The answer wakes a `close` that waits for the first session.
+  first.readDone(0, undefined);
   sessions.connection.start();
   return [sessions as unknown as Session, sessions.connection];
 }

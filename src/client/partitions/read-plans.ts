@@ -59,8 +59,9 @@ const PLANS: Readonly<Record<number, (operation: Operation, count: number) => Re
     const tokens = splitToken(value as string, count);
     return { partitions: [...tokens.keys()], operandFor: (partition) => tokens.get(partition) };
   },
-  [Op.store.fresh]: (_, count) => ({
-    partitions: all(count),
+  // A retry for rights names the key that it waits for.
+  [Op.store.fresh]: ({ name }, count) => ({
+    partitions: name === '' ? all(count) : [partitionOfKey(name, count)],
     merge: (answers: { unreachable: string[] }[]) => ({
       unreachable: [...new Set(answers.flatMap(({ unreachable }) => unreachable))].sort(),
     }),

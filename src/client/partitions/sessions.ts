@@ -146,6 +146,10 @@ export class Sessions implements SessionOwner {
     return this.subscriptions.size;
   }
 
+  all(): ReturnType<Session['all']> {
+    return this.parts().flatMap((session) => session.all());
+  }
+
   /** Only for `close`, because it also ends the shares. */
   async whenIdle(): Promise<void> {
     await this.#whenAnswered();

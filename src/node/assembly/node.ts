@@ -62,6 +62,7 @@ import {
   type Verification,
   type VerifyOptions,
   WAIT_OPTION_KEYS,
+  type AcquireOptions,
   type KeyedWaitOptions,
   type WaitOptions,
 } from '../cluster/waits.js';
@@ -326,9 +327,9 @@ export class MerganserNode {
    * bounded counter requests the missing rights from other regions. Gives up after two seconds by default.
    * Errors: INSUFFICIENT_RIGHTS and all errors of `work`; SHUTTING_DOWN.
    */
-  async acquire<T>(work: (store: Store) => Synchronous<T>, options: KeyedWaitOptions = NO_OPTIONS): Promise<T> {
+  async acquire<T>(work: (store: Store) => Synchronous<T>, options: AcquireOptions = NO_OPTIONS): Promise<T> {
     const { partitions, waits } = this.#parts;
-    const checked = checkKnown(options, { ...WAIT_OPTION_KEYS, key: true });
+    const checked = checkKnown(options, { ...WAIT_OPTION_KEYS, key: true, failFast: true });
     const attempt = (store: Store): T => store.transaction<T>(work);
     return partitions?.waits.acquire(attempt, checked) ?? waits.retryWithRights(() => attempt(this.store), checked);
   }

@@ -6,7 +6,7 @@
  */
 import { clearTimeout, performance, setTimeout } from '../runtime/real-time.js';
 import { onAbort } from '../../base/abort.js';
-import { checkDuration } from '../../base/argument.js';
+import { checkBoolean, checkDuration } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_TIMER_MS } from '../../base/limits.js';
 import { type Copies, DurabilityQueue, isDurable } from './durability.js';
@@ -32,6 +32,11 @@ export const WAIT_OPTION_KEYS: Readonly<Record<keyof WaitOptions, true>> = { tim
 export interface KeyedWaitOptions extends WaitOptions {
   /** With partitions: selects the store, as in `node.storeOf(key)`. */
   readonly key?: string;
+}
+
+export interface AcquireOptions extends KeyedWaitOptions {
+  /** Refuses as soon as the reachable members confirm that a bounded counter has no room, instead of waiting for some. */
+  readonly failFast?: boolean;
 }
 
 export interface VerifyOptions extends WaitOptions {
@@ -150,8 +155,9 @@ export class Waits {
    * Retries `work` while it fails with INSUFFICIENT_RIGHTS: another node must first hand over rights to a bounded
    * counter, or a document for `Collection.take`. Errors: those of `work`, SHUTTING_DOWN.
    */
-  async retryWithRights<T>(work: () => T, options: WaitOptions): Promise<T> {
-    const { timeoutMs = RIGHTS_MS, signal } = options;
+  async retryWithRights<T>(work: () => T, options: AcquireOptions): Promise<T> {
+    const { timeoutMs = RIGHTS_MS, signal, failFast = false } = options;
+    checkBoolean('failFast', failFast);
     const retry = new RightsRetry(checkDuration('timeoutMs', timeoutMs), options.timeoutMs !== undefined);
     // Lets the store recognise all attempts as coming from the same caller.
     const id = Symbol('waiter');
@@ -161,6 +167,11 @@ export class Waits {
         // With `timeoutMs: 0`, `Collection.take` stops waiting for an earlier document, and may take a later one here.
         return this.#store.asWaiter({ id, timeoutMs: retry.isLast ? 0 : timeoutMs }, work);
       } catch (error) {
+        const catchUpMs = failFast ? retry.catchUpAfter(error) : undefined;
+        if (catchUpMs !== undefined) {
+          await this.catchUp({ ...options, timeoutMs: catchUpMs });
+          continue;
+        }
         const pauseMs = retry.pauseAfter(error);
         if (pauseMs === undefined) throw error;
         await this.#wait(() => false, resolveAnyway, { ...options, timeoutMs: pauseMs });

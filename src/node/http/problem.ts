@@ -2,6 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import { type ErrorCode, ERRORS, type MerganserError } from '../../base/error.js';
 import { rewordRemedy } from '../../base/index-remedy.js';
+import { exhaustedValueIn } from '../../base/exhaustion.js';
 
 const INDEX_WORDS = { declare: 'with PUT ?policy', scan: 'with the parameter scan' };
 
@@ -60,7 +61,8 @@ export function problem(code: ErrorCode, status: number, detail: string): Respon
 }
 
 export function problemText(code: ErrorCode, status: number, detail: string): string {
-  return `${JSON.stringify({ type: 'about:blank', title: ERRORS[code], status, code, detail: code === 'MISSING_INDEX' ? rewordRemedy(detail, INDEX_WORDS) : detail })}\n`;
+  const exhausted = code === 'INSUFFICIENT_RIGHTS' ? exhaustedValueIn(detail) !== undefined : undefined;
+  return `${JSON.stringify({ type: 'about:blank', title: ERRORS[code], status, code, exhausted, detail: code === 'MISSING_INDEX' ? rewordRemedy(detail, INDEX_WORDS) : detail })}\n`;
 }
 
 /** A problem document as a server-sent event. */

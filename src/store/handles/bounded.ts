@@ -39,7 +39,7 @@ import { MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-view.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 import { SHARED_RIGHTS } from '../../base/protocol-version.js';
-import { RIGHTS_ARE_DOWN } from '../../base/rights-refusal.js';
+import { RIGHTS_ARE_DOWN, STILL_EXHAUSTED } from '../../base/rights-refusal.js';
 import { EffectKind } from '../ids/effects.js';
 import { generationOf } from '../../crdt/bounded/bounded-state.js';
 
@@ -337,8 +337,11 @@ export class Bounded extends Handle {
     const refusal = `${n} cannot be ${action} ${describeValue(this.key)} at this node now, only ${available}${lostText}`;
     const remedy = this.#remedyText(cell, bounds) + this.#frozenText(cell, side, lost);
     const end = this.access.rights.own.needsAbsentMember(this.#headOf(cell), bounds, side, n) ? RIGHTS_ARE_DOWN : '';
+    // Clients parse this text (base/exhaustion.ts).
     const message = `${refusal}; its value is ${value}, its bounds ${textOfBounds(bounds)}${remedy}${end}`;
-    return this.#abortWith(cell, 'INSUFFICIENT_RIGHTS', message);
+    const error = this.#abortWith(cell, 'INSUFFICIENT_RIGHTS', message);
+    STILL_EXHAUSTED.set(error, () => this.value() === value && !Bounded.hasRoomFor(this, side === 'up' ? n : -n));
+    return error;
   }
 
   /** Names the nodes at which crashes have frozen rights, with the remedy. */

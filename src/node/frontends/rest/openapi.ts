@@ -66,6 +66,7 @@ const WRITE_OPTIONS: Json = {
   ttl: inQuery('ttl', { anyOf: [NUMBER, TEXT] }, 'When the written key expires: milliseconds, or a time like 1h30m'),
   expireAt: inQuery('expireAt', NUMBER, 'When the written key expires, in milliseconds since 1970'),
 };
+const FAIL_FAST: Json = inQuery('failFast', { type: 'boolean' }, 'Do not wait if a bounded counter is exhausted');
 /** Options of every read. */
 const READ_OPTIONS: Json = {
   watch: inQuery('watch', NO_VALUE, 'Send the value now and after every change, as server-sent events'),
@@ -343,8 +344,9 @@ function writeOperation(
 ): Json {
   const result = { description: 'A result', content: { 'application/json': { schema: ANY } } };
   const options = name.startsWith('DELETE') ? DELETE_OPTIONS : WRITE_OPTIONS;
+  const ofRights = name === 'POST bounded' || name === 'POST transaction' ? [FAIL_FAST] : [];
   return {
-    ...operation(tag, name, summary, [...parameters, ...referencesTo(options)], {
+    ...operation(tag, name, summary, [...parameters, ...referencesTo(options), ...ofRights], {
       204: { description: 'Done' },
       ...(tag === 'collection' && { 200: result, 201: result }),
     }),

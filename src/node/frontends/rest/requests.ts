@@ -42,7 +42,7 @@ import { readBody } from './request-body.js';
 import { type RequestTurns, turnsOf } from './request-turns.js';
 import { MethodRefused } from './resources.js';
 import { JSON_TYPE, send, ValueAnswers } from './value-answers.js';
-import { REPLAY_HEADER, WriteRequest } from './write-request.js';
+import { failsFast, REPLAY_HEADER, WriteRequest } from './write-request.js';
 import type { Service } from '../../service/service.js';
 import { RightsRetry } from '../../cluster/rights-retry.js';
 import { RefusedLogin } from '../../service/login.js';
@@ -343,14 +343,29 @@ export class DataRequests implements Frontend {
     const retries = new RightsRetry();
     // Between two attempts, the body counts as memory of the connection.
     let stopCounting: (() => void) | undefined;
+    const catchUpAndRetry = async (timeoutMs: number): Promise<void> => {
+      stopCounting = undefined;
+      try {
+        await this.#waitWhileConnected(exchange, body.length, (signal) => this.#host.fresh({ timeoutMs, signal }));
+        attempt();
+      } catch (error) {
+        this.#retryOrFail(exchange, error);
+      }
+    };
     const retry = (error: MerganserError): boolean => {
+      const mayFailFast = error.code === 'INSUFFICIENT_RIGHTS' && failsFast(exchange.request);
+      const timeoutMs = mayFailFast ? retries.catchUpAfter(error) : undefined;
+      if (timeoutMs !== undefined) {
+        void catchUpAndRetry(timeoutMs);
+        return true;
+      }
       const pauseMs = retries.pauseAfter(error);
       if (pauseMs === undefined) return false;
       stopCounting = this.#host.connectionMemory.chargeConnection(
         exchange.request.socket,
         () => WAIT_BYTES + body.length,
       );
-      this.#host.service.timers.after(pauseMs, attempt);
+      retries.schedule(this.#host.service.timers, pauseMs, error, attempt);
       return true;
     };
     const write = (): Steps<void> | undefined => this.#executeWrite(exchange, body);

@@ -130,8 +130,9 @@ function translateTransactionPart(
   const url = checkString('path', decoded(path));
   if (!isDataUrl(url)) throw wrongArgument('path must be /v1/TYPE/KEY or /v1/TYPE/KEY/ELEMENT', url);
   const address = addressIn(url);
-  if (address.parameters.has('durable'))
-    throw new MerganserError('BAD_ARGUMENT', 'durable applies to the whole transaction: /v1/transaction?durable=1');
+  for (const name of ['durable', 'failFast'])
+    if (address.parameters.has(name))
+      throw new MerganserError('BAD_ARGUMENT', `${name} applies to the whole transaction: /v1/transaction?${name}=1`);
   if (method === 'GET' && body !== undefined) throw wrongArgument('GET takes no body', body);
   const headers = {
     'if-match': optionalVersion(decoded(ifMatch)),

@@ -33,7 +33,7 @@ import type { Permissions } from '../../access/permissions.js';
 import { takeDocument } from '../../service/collections.js';
 import { performTransaction, performWrite, performOnce } from '../../service/operations.js';
 import type { ClientSession } from '../../service/session.js';
-import { type Address, addressIn } from '../../http/address.js';
+import { type Address, addressIn, takeSwitch } from '../../http/address.js';
 import { refuseTtl, ttlIn } from './cache-control.js';
 import { refuseNestedMerge } from './collections.js';
 import type { Command } from './command.js';
@@ -83,6 +83,7 @@ export class WriteRequest {
     this.#address = addressIn(request.url as string);
     applyCacheControl(request, this.#address);
     this.copies = takeDurable(this.#address);
+    takeFailFast(this.#address);
   }
 
   /**
@@ -171,11 +172,13 @@ export class WriteRequest {
 
   /**
    * Derives the session id from the idempotency key, the request and its sender, so that all retries share a session.
-   * The id does not depend on `durable`, on the order of the parameters, or on a rotation of the sender's token.
+   * The id does not depend on `durable`, `failFast`, the order of the parameters, or a rotation of the sender's token.
    */
   #sessionIdOf(idempotencyKey: string): string {
     const { method, url } = this.#request;
-    const { resource, key, element, parameters } = addressIn(url as string);
+    const address = addressIn(url as string);
+    const { resource, key, element, parameters } = address;
+    takeFailFast(address);
     parameters.delete('durable');
     const query = [...parameters].sort(([a], [b]) => compareUtf16(a, b));
     const identity = [idempotencyKey, method, { resource, key, element }, query, this.#permissions.owner];
@@ -319,7 +322,7 @@ export class WriteRequest {
     const context = { versions: { read }, permissions: this.#permissions };
     const address = this.#address;
     if (address.resource === 'transaction' && method === 'POST') {
-      checkKnown<object>(Object.fromEntries(address.parameters), { durable: true }, 'parameter');
+      checkKnown<object>(Object.fromEntries(address.parameters), { durable: true, failFast: true }, 'parameter');
       if (address.key !== undefined) throw new MerganserError('NOT_FOUND', 'the path is /v1/transaction');
       refuseConditions(headers, 'a whole transaction; give its requests ifMatch or ifNoneMatch');
       return transactionCommand(store, context, value);
@@ -380,6 +383,15 @@ function takeDurable({ parameters }: Address): Durability {
   if (text === 'disk' || text === 'replica') return text;
   if (/^\d{1,4}$/.test(text)) return Number(text);
   throw new MerganserError('BAD_ARGUMENT', 'durable is a number of other regions, replica or disk');
+}
+
+/** Removes and returns the parameter `failFast`. For a collection, that name is a field. Errors: BAD_ARGUMENT. */
+function takeFailFast({ resource, parameters }: Address): boolean {
+  return (resource === 'bounded' || resource === 'transaction') && takeSwitch(parameters, 'failFast');
+}
+
+export function failsFast(request: IncomingMessage): boolean {
+  return takeFailFast(addressIn(request.url as string));
 }
 
 /** The error for a write of a gauge or presence. */

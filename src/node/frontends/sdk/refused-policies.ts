@@ -71,7 +71,10 @@ export class RefusedPolicies {
 function collectionWrittenBy(key: string, operation: Operation): string | undefined {
   const { code } = operation;
   if (code === Op.store.take) return readCollectionOperand(operation).name;
-  return isDocumentWrite(code) || code === Op.store.delete ? readDocumentKey(key)?.[0] : undefined;
+  // A transaction has a document as its target if it writes that through a collection with a policy.
+  return isDocumentWrite(code) || code === Op.store.delete || code === Op.store.transaction
+    ? readDocumentKey(key)?.[0]
+    : undefined;
 }
 
 /** Decodes a declaration; undefined if it is invalid. `replaces` is true if it comes from `configure`. */

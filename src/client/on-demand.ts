@@ -1,0 +1,3 @@
+/** What only a page loads on demand, to keep its first download small. Elsewhere, it is imported directly. */
+export { NearerNode } from './nearer-node.js';
+export { retryAfter } from './rights-retry.js';

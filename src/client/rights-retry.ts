@@ -1,0 +1,84 @@
+/** Repeats a write while its node lacks the rights for a bounded counter, or a document to take. */
+import { performance } from './real-time.js';
+import { MerganserError } from '../base/error.js';
+import { isFinalRefusal } from '../base/rights-refusal.js';
+import { Op } from '../protocol/methods.js';
+import { operationOf } from '../protocol/operation-codec.js';
+import { isFulfilledWithin, type SendOptions } from './call-options.js';
+import type { CallSink } from './calls.js';
+import { whileExhausted } from './exhausted-counters.js';
+import { REFUSED_REPETITIONS } from './pending.js';
+import { STORE_TARGET, type Target } from './target.js';
+import { pause } from './pause.js';
+
+/** Exponential backoff: the pause between attempts starts at FIRST_PAUSE_MS, and doubles up to MAX_PAUSE_MS. */
+const FIRST_PAUSE_MS = 10;
+const MAX_PAUSE_MS = 160;
+/** The longest time for which one catch-up delays the next. It keeps them within a node's limit of 100 waits. */
+const CATCH_UP_INTERVAL_MS = 25;
+const CATCH_UP_TIMEOUT_MS = 2_000;
+
+export interface RefusedWrite<R> {
+  readonly sink: CallSink;
+  readonly options: SendOptions;
+  readonly targets: readonly Target[];
+  readonly send: (repeats?: number) => Promise<R>;
+  /** The last change of the user before the first attempt. */
+  readonly change: MerganserError | undefined;
+}
+
+/** Errors: the last refusal, and those of `send`. */
+export async function retryAfter<R>(refusal: unknown, leftMs: number, write: RefusedWrite<R>): Promise<R> {
+  const { sink, options, targets, send, change } = write;
+  const { timeoutMs, failFast = sink.failFast, signal } = options;
+  const counters = targets.filter(({ type }) => type === 'bounded');
+  const deadline = performance.now() + leftMs;
+  let error = refusal;
+  let hasCaughtUp: boolean | undefined;
+  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+    const timeout = deadline - performance.now();
+    if (!(error instanceof MerganserError) || error.code !== 'INSUFFICIENT_RIGHTS' || !(timeout > 0)) throw error;
+    const repeats = REFUSED_REPETITIONS.get(error);
+    const isFinal = timeoutMs === undefined && isFinalRefusal(error);
+    // Another region may just have answered a deposit.
+    if (failFast && hasCaughtUp === undefined && (isFinal || error.exhausted))
+      hasCaughtUp = await isFulfilledWithin({ timeout, signal }, catchUp(sink, counters[0]?.key));
+    else if (isFinal || (hasCaughtUp && error.exhausted)) throw error;
+    else
+      await Promise.all([pause(Math.min(pauseMs, timeout)), whileExhausted(sink, counters, error, deadline, signal)]);
+    if (sink.user?.lastChange !== change) throw sink.user?.lastChange as MerganserError;
+    try {
+      return await send(repeats);
+    } catch (next) {
+      error = next;
+    }
+  }
+}
+
+interface CatchUps {
+  next?: Promise<unknown> | undefined;
+  mayBeginNext?: Promise<unknown>;
+}
+
+/** By client and partition. */
+const CATCH_UPS = new WeakMap<CallSink, CatchUps[]>();
+
+/**
+ * Like `fresh`, for the partition of a key. Callers share the next request, since one that is under way may have passed
+ * the write that they must see.
+ */
+function catchUp(sink: CallSink, key = ''): Promise<unknown> {
+  const byPartition = CATCH_UPS.get(sink) ?? [];
+  CATCH_UPS.set(sink, byPartition);
+  const shared = (byPartition[sink.partitionOf?.(key) ?? 0] ??= {});
+  return (shared.next ??= Promise.resolve(shared.mayBeginNext).then(() => {
+    const answered = sink.read(
+      STORE_TARGET,
+      { ...operationOf(Op.store.fresh, []), name: key },
+      { timeout: CATCH_UP_TIMEOUT_MS },
+    );
+    shared.next = undefined;
+    shared.mayBeginNext = Promise.race([Promise.allSettled([answered]), pause(CATCH_UP_INTERVAL_MS)]);
+    return answered;
+  }));
+}
