@@ -13,7 +13,7 @@ it.each(['the SDK', 'a store'])('%s leaves out undefined fields at any depth', a
   await writer.log('l').append(given);
   await writer.list('li').append(given);
   await writer.presence('p').join('ann', given);
-  await writer.collection('c').set('1', given);
+  await writer.collection<typeof given>('c').set('1', given);
   for (const value of [
     await db.register('r').get(),
     await db.map('m').value(),
@@ -47,7 +47,7 @@ it('types the values of a transaction, and the result of a write with an id', as
     expect((await db.register('r').set(1, { id: 1 })).duplicate).toBe(duplicate);
     expect((await db.map<typeof given>('m').set('id', 1, { id: 1 })).duplicate).toBe(duplicate);
     expect((await db.set('s').add('a', { id: 1 })).duplicate).toBe(duplicate);
-    expect((await db.collection('c').set('1', given, { id: 1 })).duplicate).toBe(duplicate);
+    expect((await db.collection<typeof given>('c').set('1', given, { id: 1 })).duplicate).toBe(duplicate);
   }
   await (db.register('r').set(1, { id: 1 }) satisfies Promise<void>);
 });
