@@ -57,3 +57,5 @@ export const RAISED_KEEP: number = 5;
 export const BRIEF_STATES: number = 5;
 /** Comparisons read logs and windows more slowly (store/digests/digest-walk.ts). An older peer would time out. */
 export const CHARGED_ITEMS: number = 5;
+/** Maps whose fields are one unit (crdt/row/row.ts). */
+export const ROWS: number = 6;

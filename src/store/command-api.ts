@@ -140,6 +140,13 @@ export class CommandApi {
     };
   }
 
+  /** @internal The field names of a map that has no cells for them; otherwise undefined. */
+  foldedNames(tag: number, key: string): readonly string[] | undefined {
+    const container = this.#replica.cells.findKey(tag, key);
+    this.#replica.resolveTree(container);
+    return this.#replica.cells.hasFlag(container, LIVE) ? this.#replica.rows.read(container)?.shape.names : undefined;
+  }
+
   /** The visible elements among `count` cells of a key from the number `from` on, and the next number, if any. */
   elementsFrom(tag: number, key: string, from: number, count: number): { cells: number[]; next: number | undefined } {
     const { cells, containers } = this.#replica;

@@ -84,6 +84,7 @@ import { countEntries, presence } from '../crdt/shares/presence.js';
 import type { SpoolPort } from './frames/spool.js';
 import type { Past } from './tokens/session-token.js';
 import { FEW_WRITERS, settle } from '../crdt/merge/tails.js';
+import { Rows } from './rows/rows.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -122,6 +123,8 @@ export class Replica {
   readonly cells: Cells;
   /** The states of all cells. */
   readonly slots: Slots;
+  /** @internal The maps whose fields have no cells yet. */
+  readonly rows: Rows = new Rows(this);
   /** Packs idle elements and fields. */
   readonly pager: Pager;
   readonly prefetcher: Prefetcher;
@@ -286,6 +289,9 @@ export class Replica {
     this.changes = new Changes(this.cells, options.cellGroup?.feedEntries);
     const newColumn = (): RecordColumn => new RecordColumn(this.cells.records);
     this.containers = new Containers((cell) => this.cells.hasFlag(cell, LIVE), newColumn);
+    this.containers.rows = this.rows;
+    this.cells.folded = this.slots;
+    this.cells.unfold = (cell) => this.rows.unfold(cell);
     this.orderTrees = new OrderTrees(this.cells, {
       containers: this.containers,
       leaves: newColumn(),
@@ -384,7 +390,7 @@ export class Replica {
     return key;
   }
 
-  /** Whether the cell is a container, such as a set or map: it has child cells, and no state of its own. */
+  /** Whether the cell is a container, such as a set or map: it has child cells, or else a row. */
   isContainer(cell: number): boolean {
     const type = this.type(cell);
     return type.hasChildren && isContainerCell(type, this.parentType(cell));

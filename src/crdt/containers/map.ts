@@ -1,7 +1,9 @@
 /**
  * Map: a record whose fields are registers, counters, flags and sets, each merged by the rules of its type. A field is
- * a child cell, identified by name and type, below the map's own cell, which has no state. A set in a field has child
+ * a child cell, identified by name and type, below the map's own cell. A set in a field has child
  * cells of its own, one per element. A change to a large map sends only the changed fields.
+ *
+ * The map's own cell has a state only while it holds all fields as one row (row/row.ts).
  *
  * If regions concurrently create a field as different types, readers see the register, or else the type with the lowest
  * tag; the fields of the other types are kept, and the conflict is reported.
@@ -14,32 +16,18 @@
  * shared by the values of a field (basho/riak_dt#90).
  * Cost: one cell per field, plus the cost of its type.
  */
-import { MerganserError } from '../../base/error.js';
 import { counter } from '../scalars/counter.js';
 import type { Crdt } from '../crdt.js';
 import { flag } from '../scalars/flag.js';
 import { register } from '../register/register.js';
 import { set } from './set.js';
-import { NO_SLOT } from '../memory/slots.js';
+import { ROW_STATE } from '../row/row.js';
 import { expiry } from '../scalars/expiry.js';
 
-// The map's own cell has no state, so all functions are trivial. The types of the fields do the work.
 export const map: Crdt = {
+  ...ROW_STATE,
   tag: 8,
   name: 'map',
   hasChildren: true,
   childTypes: [counter, register, set, flag, expiry],
-  causal: true,
-  isLive: () => false,
-  isGhost: () => true,
-  merge: (_slots, head) => head,
-  forget: (_slots, head) => head,
-  write: (_slots, _head, w) => w.uint(0),
-  read(_slots, r) {
-    if (r.uint() !== 0) throw new MerganserError('MALFORMED_MESSAGE', 'a map has no state of its own');
-    return NO_SLOT;
-  },
-  canonical() {},
-  clone: () => NO_SLOT,
-  free() {},
 };

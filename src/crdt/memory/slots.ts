@@ -150,6 +150,9 @@ export class Slots {
   /** False until a register has a run of increments (register-runs.ts). */
   mayHaveRuns = false;
 
+  /** @internal The number of fields in all rows (row/row.ts). */
+  foldedFields = 0;
+
   /** Encoded values to which slots refer. */
   readonly arena: ByteArena;
   /** The entries of logs and the buckets of windows. */
@@ -543,6 +546,7 @@ export class Slots {
     this.#firstFree = NO_SLOT;
     assert(this.tails.size === 0, 'only the states of cells have tails');
     this.#index.clear();
+    this.foldedFields = 0;
     this.pairs.clear();
     this.objects.clear();
     this.arena.clear();

@@ -139,7 +139,7 @@ function countSent(slots: Slots, head: number, end: number, since: VersionVector
 /**
  * Decodes a state, and returns its head. `context.actor` translates the actor numbers of the sender into local ones.
  */
-function readState(codec: ContentCodec, slots: Slots, r: Reader, context: WireContext): number {
+export function readState(codec: Pick<ContentCodec, 'read'>, slots: Slots, r: Reader, context: WireContext): number {
   let head = NO_SLOT;
   for (let left = r.count(MIN_SLOT_BYTES); left > 0; left--) {
     const actorAndFlag = r.uint();

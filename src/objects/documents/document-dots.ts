@@ -42,7 +42,9 @@ export function versionIn(target: Replica, source: Replica): VersionVector {
 
 function someCell(replica: Replica, key: string, test: (cell: number) => boolean): boolean {
   const visit = (cell: number): boolean =>
-    replica.isContainer(cell) ? Array.from(replica.merger.children(cell)).some(visit) : test(cell);
+    replica.isContainer(cell) && !replica.rows.isFolded(cell)
+      ? Array.from(replica.merger.children(cell)).some(visit)
+      : test(cell);
   const roots = replica.cells.cellsOfKey(key);
   for (const cell of roots) replica.resolveTree(cell);
   return roots.some(visit);

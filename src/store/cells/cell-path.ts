@@ -11,6 +11,7 @@ import type { TypeName } from '../../crdt/crdt.js';
 import { typeOfTag } from '../../crdt/registry.js';
 import { NO_CELL, NO_PARENT } from './cells.js';
 import type { Replica } from '../replica.js';
+import { register } from '../../crdt/register/register.js';
 
 export interface CellPath {
   /** The one-byte code of the cell's type. */
@@ -105,4 +106,20 @@ export function writePath({ tag, parent, key }: CellPath, w: Writer): void {
 /** The length of all names in a path. */
 export function pathBytes({ key, parent }: CellPath): number {
   return key.length + (parent === undefined ? 0 : pathBytes(parent));
+}
+
+/** Returns a function that writes what `writePathOf` would for a register in this map. */
+export function fieldPathsOf(replica: Replica, map: number, w: Writer): (name: Uint8Array) => Writer {
+  parentDraft.restart();
+  parentDraft.byte(NESTED);
+  writePathOf(replica, map, parentDraft);
+  w.restart();
+  w.byte(register.tag);
+  w.bytes(parentDraft.buffer.subarray(0, parentDraft.length));
+  const shared = w.length;
+  return (name) => {
+    w.extend(shared - w.length);
+    w.bytes(name);
+    return w;
+  };
 }

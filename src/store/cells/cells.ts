@@ -144,8 +144,11 @@ export class Cells {
   /** The free list: numbers of dropped cells, which `#allocate` reuses. */
   readonly #free: FreeCells;
   #childCount = 0;
-  /** Number of cells that can still be created. */
-  room: number;
+  #room: number;
+  /** @internal The fields of rows, which get their cells on demand (rows/rows.ts). */
+  folded: { readonly foldedFields: number } = { foldedFields: 0 };
+  /** @internal */
+  unfold: (parent: number) => void = () => undefined;
   /** The arena for the tails. It names each tail by a *reference*: one number that packs its length and its address. */
   readonly #tails = new ByteArena();
   readonly #longNames = new LongNames();
@@ -185,8 +188,17 @@ export class Cells {
       },
       /* splitsInPlace */ group !== undefined,
     );
-    this.room = maxCells;
+    this.#room = maxCells;
     assert(new Uint8Array(Int32Array.of(1).buffer)[0] === 1, 'keys are kept in little-endian words');
+  }
+
+  /** Number of cells that can still be created. */
+  get room(): number {
+    return this.#room - this.folded.foldedFields;
+  }
+
+  set room(cells: number) {
+    this.#room = cells + this.folded.foldedFields;
   }
 
   /**
@@ -232,7 +244,24 @@ export class Cells {
     this.rival = NO_CELL;
     // `nameBitsOf` is inlined by hand, because a call here slows down every counter increment.
     if (parent === NO_PARENT) return this.#findIndexed(tag, Math.min(length, LONG_NAME) << LENGTH_SHIFT);
+    if (this.records.word(parent, HEAD) !== NO_SLOT) this.#unfoldParent(length, parent);
     return this.#findInParent(tag, nameBitsOf(length, parent), parent);
+  }
+
+  /** Keeps the encoded name. An invalid one exceeds the buffer, and matches no cell anyway. */
+  #unfoldParent(length: number, parent: number): void {
+    if (length > this.#nameBuffer.bytes.length) return;
+    const name = this.#nameBuffer.bytes.slice(PARENT_BYTES, length);
+    this.unfold(parent);
+    this.encodeBytes(name, parent);
+    this.rival = NO_CELL;
+  }
+
+  /** @internal Empties the directory of a container, whose row has occupied the same words. */
+  resetContainer(cell: number): void {
+    const address = this.records.addressOf(cell);
+    clearAdjacent(this.#segments[address >>> RECORDS_BITS] as Int32Array, recordAt(address));
+    this.setHead(cell, NO_SLOT);
   }
 
   /**
@@ -404,6 +433,7 @@ export class Cells {
 
   /** All cells with the encoded name, of any type. */
   cellsNamed(length: number, parent: number): number[] {
+    if (parent !== NO_PARENT && this.records.word(parent, HEAD) !== NO_SLOT) this.#unfoldParent(length, parent);
     const hash = this.#nameBuffer.hash;
     const entries = this.#index.table(hash);
     const nameBits = nameBitsOf(length, parent);
@@ -438,8 +468,8 @@ export class Cells {
 
   /** Creates a cell with the encoded name, which must not exist yet. */
   create(tag: number, length: number, parent: number, flags: number): number {
-    const hasRoom = this.room > 0;
-    this.room--;
+    const hasRoom = this.#room > 0;
+    this.#room--;
     assert(hasRoom, 'the caller checks the capacity before it creates cells');
     const cell = this.#allocate();
     const address = this.records.addressOf(cell);
@@ -506,7 +536,10 @@ export class Cells {
     const address = this.records.addressOf(parent);
     const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(address);
-    assert(segment[base + HOME_WORD + NEXT] === VACANT, 'a cell with children has no state');
+    assert(
+      segment[base + HOME_WORD + NEXT] === VACANT && segment[base + HEAD] === NO_SLOT,
+      'a cell with children has no state',
+    );
     this.#childCount++;
     if (isAdjacent(parent, cell)) addAdjacent(segment, base, cell - parent, this.#nameBuffer.hash);
     else {
@@ -532,7 +565,7 @@ export class Cells {
    */
   drop(cell: number): void {
     this.lookupVersion++;
-    this.room++;
+    this.#room++;
     const parent = this.parent(cell);
     if (parent !== NO_PARENT) this.#childCount--;
     if (parent === NO_PARENT) this.#index.remove(this.hashOf(cell), cell);

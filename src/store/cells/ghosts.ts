@@ -28,6 +28,7 @@ import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 
 /** The parts of the replica from which ghosts are removed. */
 interface ReplicaParts extends ReplicaCore {
+  readonly rows: { noteEnd(cell: number): void };
   /** The sorted indexes of users' keys and of reserved keys. */
   readonly keyOrder: KeyOrder;
   readonly reservedKeyOrder: KeyOrder;
@@ -200,6 +201,7 @@ export class Ghosts {
     const { cells, onDrop } = this.#replica;
     // The loop also visits the containers that `#unlinkFromParent` adds to the set.
     for (const cell of dropped) {
+      this.#replica.rows.noteEnd(cell);
       this.#freeState(cell);
       if (cells.isChild(cell)) this.#unlinkFromParent(cell, dropped);
     }

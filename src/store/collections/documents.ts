@@ -34,6 +34,7 @@ import { type Filter, isMatch } from './query.js';
 import { MAX_COMPARED_CHARACTERS } from './value-order.js';
 import type { IndexedValue } from './value-places.js';
 import { addField, sortedFields } from './sorted-fields.js';
+import { forEachDot } from '../../crdt/row/row.js';
 
 const REGISTER = registers.register.tag;
 
@@ -127,14 +128,20 @@ export class Documents {
   read(document: number, form: Form = 'decoded'): Fields {
     const cached = this.#cache.get(document);
     if (cached !== undefined) return cached.doc;
-    const { cells, changes, containers, slots } = this.#access.replica;
+    const { cells, changes, containers, rows, slots } = this.#access.replica;
     cells.records.packIfDue();
     const names: string[] = [];
     const values: Value[] = [];
     let bytes = 0;
-    let hasJustChanged = false;
+    const row = rows.read(document);
+    row?.shape.names.forEach((name, i) => {
+      const value = inForm(row.seek(i).value, form);
+      addField(names, values, name, value);
+      bytes += bytesOfField(name, value);
+    });
+    let hasJustChanged = row !== undefined && changes.hasJustChanged(document);
     // The cells of all live fields, and of some or all removed fields.
-    const children = containers.candidates(document);
+    const children = row === undefined ? containers.candidates(document) : [];
     // A document may be cached only if `onMove` is certain to report its next change. That must also hold for removed
     // fields, which can be set again. So do not cache if `candidates` has omitted some of the removed fields.
     let mayCache = children.length === containers.size(document);
@@ -199,12 +206,16 @@ export class Documents {
    * skip unchanged documents. It is the sum of the hashes of all dots (identifiers of writes) in the fields.
    */
   stampOf(document: number): number {
-    const { cells, containers, slots } = this.#access.replica;
+    const { cells, containers, rows, slots } = this.#access.replica;
     let stamp = 0;
+    if (rows.isFolded(document)) {
+      forEachDot(slots, cells.head(document), (actor, dot) => (stamp += hashDot(document, actor, dot)));
+      return rows.liveFields(document) > 0 ? stamp % STAMP_MODULUS : 0;
+    }
     for (const cell of containers.candidates(document)) {
       if (!cells.hasFlag(cell, LIVE)) continue;
       for (let slot = cells.head(cell); slot !== NO_SLOT; slot = slots.next(slot))
-        stamp += hashDot(cell, slots.actor(slot), slots.dot(slot));
+        stamp += hashDot(document, slots.actor(slot), slots.dot(slot));
       // A set field has no state of its own, but cells for its elements.
       if (cells.head(cell) === NO_SLOT) stamp += this.stampOf(cell);
     }
@@ -216,8 +227,10 @@ export class Documents {
    * placeholder UNREAD. The elements of a set have no particular order.
    */
   valueOf(document: number, field: Field): Value | undefined {
-    const { cells, slots } = this.#access.replica;
+    const { cells, rows, slots } = this.#access.replica;
     const [name] = field.path;
+    const row = rows.read(document);
+    if (row !== undefined) return this.#within(document, field, row.find(name) ? row.value : undefined);
     const cell = this.#registerCell(document, field);
     const largeSet = cell === undefined ? this.#largeSetCell(document, field) : NO_CELL;
     if (largeSet !== NO_CELL) return field.isList ? [...this.#elementsOf(document, field)] : UNREAD;
@@ -225,6 +238,10 @@ export class Documents {
       cell === undefined
         ? this.#readAnyField(document, name)
         : this.#chargeForSize(registers.valueOnce(slots, cells.head(cell)));
+    return this.#within(document, field, value);
+  }
+
+  #within(document: number, field: Field, value: LazyValue | undefined): Value | undefined {
     // `valueWithin` follows the rest of a path, such as `city` in `customer.city`.
     if (field.path.length === 1 && typeof value !== 'object') return value;
     const found = valueWithin(field, value);
@@ -233,14 +250,18 @@ export class Documents {
 
   /** Like `valueOf`, but a short string stays encoded. The result is then valid only until the next call. */
   indexedValueOf(document: number, field: Field): IndexedValue {
-    const { cells, slots } = this.#access.replica;
-    const cell = field.path.length === 1 ? this.#registerCell(document, field) : undefined;
-    // `readPrimitive` points `#primitive` at the stored bytes. It returns false unless they are a single primitive
-    // value.
-    if (cell === undefined || !registers.readPrimitive(slots, cells.head(cell), this.#primitive))
-      return this.valueOf(document, field);
+    if (field.path.length > 1 || !this.#readPrimitive(document, field)) return this.valueOf(document, field);
     const { kind, start, end } = this.#primitive;
     return kind === ANY_STRING && end - start <= MAX_COMPARED_CHARACTERS ? this.#primitive : this.#primitive.value;
+  }
+
+  /** Points `#primitive` at the stored bytes of a field. Returns false unless they are a single primitive value. */
+  #readPrimitive(document: number, field: Field): boolean {
+    const { cells, rows, slots } = this.#access.replica;
+    const row = rows.read(document);
+    if (row !== undefined) return row.find(field.path[0]) && this.#primitive.read(row.bytes, row.start);
+    const cell = this.#registerCell(document, field);
+    return cell !== undefined && registers.readPrimitive(slots, cells.head(cell), this.#primitive);
   }
 
   /**
@@ -305,6 +326,7 @@ export class Documents {
 
   /** The cell of a field that is a large set, or NO_CELL. */
   #largeSetCell(document: number, field: Field): number {
+    if (this.#access.replica.rows.isFolded(document)) return NO_CELL;
     if (field.path.length > 1 || this.#registerCell(document, field) !== undefined) return NO_CELL;
     const [cell = NO_CELL] = this.#access.liveFields(document, field.path[0]);
     return cell !== NO_CELL && this.#access.replica.containers.live(cell) > SET_PAGE ? cell : NO_CELL;
@@ -325,7 +347,7 @@ function inForm(value: LazyValue | undefined, form: Form): Value {
   return (form === 'for a client' && EncodedValue.is(value) ? value : copyForCaller(value)) as Value;
 }
 
-/** A hash of 45 bits for one write to a cell. */
+/** A hash of 45 bits for one write below a cell. */
 function hashDot(cell: number, actor: number, dot: number): number {
   const low = Math.imul((dot | 0) ^ Math.imul(cell, 0x9e3779b1), 0x85ebca6b) ^ actor;
   const high = Math.imul((dot / 2 ** 32) ^ Math.imul(low ^ (low >>> 15), 0x2c1b3c6d), 0x297a2d39);

@@ -42,10 +42,10 @@ export function isWide(access: Access, document: number): boolean {
 }
 
 /** Counts the fields plus the elements of set fields. Above MAX_DOCUMENT_CHANGES, the result is only a lower bound. */
-function widthOf({ replica: { containers } }: Access, document: number): number {
+function widthOf({ replica: { containers, rows } }: Access, document: number): number {
   // `containers.live` counts the existing children of a cell: the fields of a document, or the elements of a set.
   let width = containers.live(document);
-  if (width > MAX_DOCUMENT_CHANGES) return width;
+  if (width > MAX_DOCUMENT_CHANGES || rows.isFolded(document)) return width;
   // `candidates` lists all existing children, and possibly some removed ones.
   for (const field of containers.candidates(document)) width += containers.live(field);
   return width;
@@ -108,10 +108,14 @@ export function isLargerThan(access: Access, key: string, bytes: number): boolea
 
 /** The approximate size of a cell in an answer: its name, its value, and its fields or elements. */
 function bytesOf(access: Access, cell: number): number {
-  const { cells, containers, slots } = access.replica;
+  const { cells, containers, rows, slots } = access.replica;
   if ((cells.flags(cell) & LIVE) === 0) return 0;
   let bytes = ITEM_BYTES + cells.keyLength(cell);
   if (cells.tag(cell) === register.tag) return bytes + shownBytes(slots, cells.head(cell));
+  if (rows.isFolded(cell))
+    return (
+      bytes + ITEM_BYTES * rows.liveFields(cell) + rows.shapeOf(cell).bytes.length + slots.valueBytes(cells.head(cell))
+    );
   if (containers.live(cell) > 0) for (const child of containers.candidates(cell)) bytes += bytesOf(access, child);
   return bytes;
 }

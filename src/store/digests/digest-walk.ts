@@ -17,10 +17,11 @@ import type { Steps } from '../../base/steps.js';
 import { hasDotsBeyond } from '../../crdt/merge/chain.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { type CellPath, pathOf, writePath, writePathOf } from '../cells/cell-path.js';
-import { BYTES_PER_CELL, cellDigest, cellDigestInSteps, type Digest, STEPS_PER_SLICE } from './digest.js';
+import { type CellPath, fieldPathsOf, pathOf, writePath, writePathOf } from '../cells/cell-path.js';
+import { BYTES_PER_CELL, cellDigest, cellDigestInSteps, fieldDigests, type Digest, STEPS_PER_SLICE } from './digest.js';
 import { hashBytes } from '../indexes/key-index.js';
 import type { Replica } from '../replica.js';
+import { register } from '../../crdt/register/register.js';
 
 /**
  * Whether the cell was changed after `cut`. Returns false for a cell with dots (write numbers) beyond the replica's own
@@ -63,6 +64,8 @@ abstract class CellWalk {
   }
 
   protected abstract visit(cell: number): void;
+  /** Treats each field like a cell, because the other replica may have unfolded the row. */
+  protected abstract visitRow(cell: number): void;
 
   /** Runs one slice, with the work of about `count` small cells. */
   step(count: number): void {
@@ -74,7 +77,10 @@ abstract class CellWalk {
         const cell = this.#nextCell++;
         this.work++;
         cells.records.packIfDue();
-        if (cells.exists(cell)) this.visit(cell);
+        if (this.replica.rows.isFolded(cell)) {
+          this.work += this.replica.rows.shapeOf(cell).names.length;
+          this.visitRow(cell);
+        } else if (cells.exists(cell)) this.visit(cell);
       }
       // If `visit` has begun a long digest, run its first step in this slice. That step captures the cell's state,
       // which may change before the next slice.
@@ -146,7 +152,16 @@ export class DigestWalk extends CellWalk {
    * their changes can no longer be examined afterwards.
    */
   exclude(cell: number): void {
-    const bucket = this.bucketOf(cell);
+    if (this.replica.rows.isFolded(cell)) for (const bucket of this.bucketsOfRow(cell)) this.#excludeBucket(bucket);
+    else this.#excludeBucket(this.bucketOf(cell));
+  }
+
+  bucketsOfRow(cell: number): number[] {
+    const pathOfField = fieldPathsOf(this.replica, cell, encodedPath);
+    return this.replica.rows.shapeOf(cell).encodedNames.map((name) => this.#hashToBucket(pathOfField(name)));
+  }
+
+  #excludeBucket(bucket: number): void {
     this.excluded[bucket >>> 3] = (this.excluded[bucket >>> 3] as number) | (1 << (bucket & 7));
   }
 
@@ -173,10 +188,18 @@ export class DigestWalk extends CellWalk {
     if (this.replica.cells.head(cell) === NO_SLOT) return;
     const bucket = this.bucketOf(cell);
     if (this.isExcluded(bucket)) return;
-    this.withDigest(cell, ({ high, low }) => {
-      this.sums[2 * bucket] = (this.sums[2 * bucket] as number) ^ high;
-      this.sums[2 * bucket + 1] = (this.sums[2 * bucket + 1] as number) ^ low;
-    });
+    this.withDigest(cell, (digest) => this.#add(bucket, digest));
+  }
+
+  protected visitRow(cell: number): void {
+    if (hasNewerChanges(this.replica, cell, this.cut)) return this.exclude(cell);
+    const buckets = this.bucketsOfRow(cell);
+    fieldDigests(this.replica, cell).forEach((digest, i) => this.#add(buckets[i] as number, digest));
+  }
+
+  #add(bucket: number, { high, low }: Digest): void {
+    this.sums[2 * bucket] = (this.sums[2 * bucket] as number) ^ high;
+    this.sums[2 * bucket + 1] = (this.sums[2 * bucket + 1] as number) ^ low;
   }
 }
 
@@ -208,5 +231,19 @@ export class CellList extends CellWalk {
     if (replica.cells.head(cell) === NO_SLOT || !this.#buckets.has(this.#walk.bucketOf(cell))) return;
     const listed = { ...pathOf(replica, cell), isNewer: hasNewerChanges(replica, cell, this.#walk.cut) };
     this.withDigest(cell, (digest) => this.found.push({ ...listed, ...digest }));
+  }
+
+  protected visitRow(cell: number): void {
+    const { replica } = this;
+    this.#walk.bucketsOfRow(cell).forEach((bucket, i) => {
+      if (!this.#buckets.has(bucket)) return;
+      const path = {
+        tag: register.tag,
+        parent: pathOf(replica, cell),
+        key: replica.rows.shapeOf(cell).encodedNames[i] as Uint8Array,
+      };
+      const isNewer = hasNewerChanges(replica, cell, this.#walk.cut);
+      this.found.push({ ...path, isNewer, ...(fieldDigests(replica, cell)[i] as Digest) });
+    });
   }
 }

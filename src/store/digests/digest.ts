@@ -14,7 +14,7 @@ import { Writer } from '../../base/bytes.js';
 import type { Steps } from '../../base/steps.js';
 import type { Crdt } from '../../crdt/crdt.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
-import { writePathOf } from '../cells/cell-path.js';
+import { fieldPathsOf, writePathOf } from '../cells/cell-path.js';
 import { hashBytes } from '../indexes/key-index.js';
 import type { Replica } from '../replica.js';
 
@@ -57,6 +57,7 @@ export function shownDigest(replica: Replica, cell: number): MeasuredDigest {
 
 function digestOf(replica: Replica, cell: number, encoding: Pick<Crdt, 'canonical'>): MeasuredDigest {
   replica.cells.records.packIfDue();
+  if (replica.rows.isFolded(cell)) return rowDigest(replica, cell);
   const head = replica.cells.head(cell);
   state.restart();
   if (head !== NO_SLOT) encoding.canonical(replica.slots, head, state);
@@ -64,6 +65,25 @@ function digestOf(replica: Replica, cell: number, encoding: Pick<Crdt, 'canonica
   pathAndState.restart();
   writePathOf(replica, cell, pathAndState);
   return finishDigest(pathAndState, state, SEEDS);
+}
+
+/** The digests that the fields of a row would have as cells. */
+export function fieldDigests(replica: Replica, map: number): MeasuredDigest[] {
+  const registers = replica.rows.registersOf(map);
+  const pathOf = fieldPathsOf(replica, map, pathAndState);
+  return registers.shape.encodedNames.map((name, i) => {
+    state.restart();
+    registers.canonical(i, state);
+    return state.length === 0 ? { high: 0, low: 0, bytes: 0 } : finishDigest(pathOf(name), state, SEEDS);
+  });
+}
+
+function rowDigest(replica: Replica, map: number): MeasuredDigest {
+  return fieldDigests(replica, map).reduce((a, b) => ({
+    high: a.high ^ b.high,
+    low: a.low ^ b.low,
+    bytes: a.bytes + b.bytes,
+  }));
 }
 
 /** How many steps of `cellDigestInSteps` a caller runs before it pauses. They take a few milliseconds together. */

@@ -24,6 +24,7 @@ import { BYTES_PER_CELL, cellDigest, cellDigestInSteps, type Digest, hex, STEPS_
 import { ChangesReader } from '../changes/changes-reader.js';
 import type { Replica } from '../replica.js';
 import { CellTable } from '../indexes/cell-table.js';
+import { map } from '../../crdt/containers/map.js';
 
 /** The computation stops pausing once its rereads amount to more than this many passes over all cells. */
 const MAX_ROUNDS = 8;
@@ -74,6 +75,9 @@ export class DigestRun {
   readonly #longReads = new Map<number, number>();
   /** Whether a cell changes faster than it can be read. */
   #isOutpaced = false;
+  /** The changes feed lacks these maps, and the new cells of their fields. */
+  readonly #unfolded: number[] = [];
+  readonly #noteUnfolded = (cell: number): void => void this.#unfolded.push(cell);
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -84,6 +88,7 @@ export class DigestRun {
       for (const cell of dropped) this.#replaceDigest(cell, 0, 0);
       if (this.#unfinished !== undefined && dropped.has(this.#unfinished.cell)) this.#unfinished = undefined;
     };
+    replica.rows.onEnd.add(this.#noteUnfolded);
     replica.onDrop.add(this.#removeDropped);
   }
 
@@ -103,6 +108,7 @@ export class DigestRun {
     if (this.#next >= this.#firstPassEnd) this.#lateSlices++;
     this.#bytesLeft = mustEnd ? Number.POSITIVE_INFINITY : maxCells * BYTES_PER_CELL * (1 + this.#lateSlices / 16);
     if (this.#continueRead() === 'slice over') return;
+    this.#readUnfolded();
     // The first pass.
     let cellsLeft = maxCells;
     for (; cellsLeft > 0 && this.#next < this.#firstPassEnd; cellsLeft--) {
@@ -127,6 +133,14 @@ export class DigestRun {
   /** Unregisters from the replica. Call it to abandon the computation; `step` calls it on completion. */
   stop(): void {
     this.#replica.onDrop.delete(this.#removeDropped);
+    this.#replica.rows.onEnd.delete(this.#noteUnfolded);
+  }
+
+  #readUnfolded(): void {
+    const { cells, rows } = this.#replica;
+    for (const cell of this.#unfolded.splice(0))
+      if (cells.tag(cell) === map.tag && !rows.isFolded(cell))
+        for (const each of [cell, ...rows.impliedBy(cell)]) this.#read(each);
   }
 
   /** Updates the sum with the current digest of a cell. */
@@ -136,7 +150,7 @@ export class DigestRun {
     if (steps === undefined) {
       const { high, low, bytes } = cellDigest(this.#replica, cell);
       this.#replaceDigest(cell, high, low);
-      this.#bytesLeft -= bytes;
+      this.#bytesLeft -= bytes + BYTES_PER_CELL * this.#replica.rows.liveFields(cell);
       return this.#bytesLeft < 0 ? 'slice over' : 'go on';
     }
     this.#unfinished = { cell, steps };

@@ -3,13 +3,14 @@ import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
 import { LIVE } from '../cells/cells.js';
 import { removeElement } from './cell-writes.js';
+import { removeRow } from '../rows/row-writes.js';
 
 /** Elements that are added during a pause stay. */
 export function* clearInSteps(access: Access, container: number): Steps<void> {
   const dropped = access.replica.watchDrops();
   try {
     access.replica.resolveTree(container);
-    yield* removeBelow(access, container, dropped.cells);
+    if (!removeRow(access, container)) yield* removeBelow(access, container, dropped.cells);
   } finally {
     dropped.end();
   }

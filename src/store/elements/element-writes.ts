@@ -30,6 +30,9 @@ import { admitValue } from '../writes/large-items.js';
 import { checkName, type Elements, liveCellsOfField } from './elements.js';
 import { stageText, stageValue, writeText } from './staged-writes.js';
 import { STAGING } from '../../crdt/memory/byte-arena.js';
+import { MAX_ROW_BYTES } from '../../crdt/row/row.js';
+import { MAX_ROW_FIELDS, MAX_SHAPE_BYTES } from '../../crdt/row/shape.js';
+import { beginRow, commitRow } from '../rows/row-writes.js';
 
 /**
  * A value; bytes that are stored as a string if they are valid UTF-8; or a small, valid value, as a record of the
@@ -210,4 +213,38 @@ function assign({ access, cell }: Elements, content: Exclude<Content, Tuple>, ti
   else if (content instanceof Writer) stageValue(time, content);
   else return assignValue(access, cell, content, time);
   return assignEncoded(access, cell, STAGING.buffer, 0, STAGING.length);
+}
+
+/**
+ * Writes all fields of a new map as a row. Returns false if they must be set one by one.
+ * @param pairs has the names and the texts in turn, from the index `first` on
+ */
+export function setRow(
+  fields: Elements,
+  pairs: { readonly count: number; nameSpan(i: number): Span; span(i: number): Span },
+  first: number,
+  time: number,
+): boolean {
+  const { access, replica } = fields;
+  const count = (pairs.count - first) / 2;
+  if (fields.exists || count < replica.rows.policy.minFields || count > MAX_ROW_FIELDS) return false;
+  let bytes = 0;
+  for (let i = first; i < pairs.count; i++) bytes += lengthOf(pairs.span(i));
+  if (bytes > MAX_ROW_BYTES + MAX_SHAPE_BYTES) return false;
+  access.guard.checkMemory();
+  const cell = access.writableCellOf(MAP, fields.key);
+  const draft = beginRow(access, cell, count, time);
+  if (draft === undefined) return false;
+  for (let i = first; i < pairs.count; i += 2) {
+    const name = pairs.nameSpan(i);
+    draft.addName(name.bytes, name.start, name.end);
+    STAGING.restart();
+    writeText(STAGING, pairs.span(i + 1));
+    draft.addValue(STAGING.buffer, 0, STAGING.length);
+  }
+  return commitRow(access, cell, draft);
+}
+
+function lengthOf({ start, end }: Span): number {
+  return end - start;
 }

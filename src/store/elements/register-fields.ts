@@ -23,6 +23,8 @@ import { isLargeValue } from '../writes/large-items.js';
 import { type Access, assignEncoded } from './cell-writes.js';
 import { NOT_WRITTEN, writeShortPrimitive } from '../../base/encoded-primitive.js';
 import { SMALL_KEY_BYTES } from '../../base/limits.js';
+import { utf8 } from '../../base/text.js';
+import { beginRow, commitRow } from '../rows/row-writes.js';
 
 const REGISTER = registers.register.tag;
 /** Cells that a write can need besides the cells of the fields: the map, its expiry, and one that must stay free. */
@@ -50,6 +52,8 @@ export class RegisterFields {
   readonly #fields: PreparedField[] = [];
   /** The number of `#fields` that are in use. */
   #count = 0;
+  #time = 0;
+  #timeBytes = 0;
 
   constructor(access: Access) {
     this.#access = access;
@@ -78,8 +82,8 @@ export class RegisterFields {
     if (!this.#findCells(mapCell, names)) return false;
     const encoded = this.#encoded;
     encoded.restart();
-    encoded.uint(replica.clock.next());
-    const timeBytes = encoded.length;
+    encoded.uint((this.#time = replica.clock.next()));
+    const timeBytes = (this.#timeBytes = encoded.length);
     const timeLow = encoded.view.getInt32(0, true);
     const timeHigh = encoded.view.getInt32(4, true);
     for (let i = 0; i < names.length; i++) {
@@ -139,6 +143,8 @@ export class RegisterFields {
   write(mapCell: number): void {
     const replica = this.#replica;
     const { cells, containers } = replica;
+    if (this.#writeRow(mapCell)) return;
+    replica.rows.unfold(mapCell);
     // A transaction would not undo `#fill`, and a long key can still be refused at its first write.
     const canFill =
       !this.#guard.isActive && containers.size(mapCell) === 0 && cells.keyLength(mapCell) <= SMALL_KEY_BYTES;
@@ -149,6 +155,18 @@ export class RegisterFields {
       const field = cell === NO_CELL ? replica.findOrCreate(REGISTER, cells.encodeChild(name, mapCell), mapCell) : cell;
       assignEncoded(this.#access, field, this.#encoded.buffer, start, end);
     }
+  }
+
+  #writeRow(mapCell: number): boolean {
+    const draft = beginRow(this.#access, mapCell, this.#count, this.#time);
+    if (draft === undefined) return false;
+    for (let i = 0; i < this.#count; i++) {
+      const { name, start, end } = this.#fields[i] as PreparedField;
+      const bytes = (name.bytes ??= utf8(name.text));
+      draft.addName(bytes, 0, bytes.length);
+      draft.addValue(this.#encoded.buffer, start + this.#timeBytes, end);
+    }
+    return commitRow(this.#access, mapCell, draft);
   }
 
   /** Writes the fields of a new map, and updates the indexes once for all of them. */

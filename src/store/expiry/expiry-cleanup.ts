@@ -324,7 +324,7 @@ export class ExpiryCleanup {
     for (let cell = unvisited.pop(); cell !== undefined; cell = unvisited.pop()) {
       count += containers.size(cell);
       if (count > CELLS_AT_ONCE) return this.#removeAllForWriter(expired);
-      unvisited.push(...containers.children(cell));
+      if (containers.size(cell) > 0) unvisited.push(...containers.children(cell));
     }
     return undefined;
   }

@@ -34,6 +34,11 @@ export class KeyBirths {
     if (this.#period !== 0) this.#periods.set(cell, this.#period);
   }
 
+  /** @internal For a new cell whose content is as old as another cell. */
+  inherit(cell: number, from: number): void {
+    if (this.#period !== 0) this.#periods.set(cell, this.periodOf(from));
+  }
+
   periodOf(cell: number): number {
     return this.#periods.get(cell);
   }

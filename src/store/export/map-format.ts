@@ -19,6 +19,7 @@ import { fromJson, toLazyJson } from '../../base/json/json-value.js';
 import { type KeyFormat, listOf } from './key-format.js';
 import { sortedNames } from './sorted-names.js';
 import { checkExpiryTime } from '../../base/expiry-time.js';
+import { MAX_ROW_FIELDS } from '../../crdt/row/shape.js';
 
 /** A field of a map, with its type, and `expireAt` if it expires: `["name", { "register": "Ann" }]`. */
 type Field = readonly [name: string, typed: Readonly<Record<string, unknown>>];
@@ -35,6 +36,7 @@ export const mapFormat: KeyFormat<MapHandle> = {
   },
   read: (map, access) => ({ value: sortedFields(map, access) }),
   write(map, { value }, access) {
+    if (writeAsDocument(map, value as readonly Field[])) return;
     for (const [name, { expireAt, ...typed }] of value as readonly Field[]) {
       const time = expireAt === undefined ? undefined : checkExpiryTime(expireAt as number);
       if (time !== undefined && time <= access.replica.expiryIndex.nowForWrite()) continue;
@@ -44,6 +46,14 @@ export const mapFormat: KeyFormat<MapHandle> = {
     }
   },
 };
+
+/** Writes a new map of a few plain registers at once, so that it can be a row. */
+function writeAsDocument(map: MapHandle, fields: readonly Field[]): boolean {
+  const isPlain = ([, typed]: Field): boolean => 'register' in typed && typed.expireAt === undefined;
+  if (fields.length > MAX_ROW_FIELDS || !fields.every(isPlain) || map.size() > 0) return false;
+  map.assign(Object.fromEntries(fields.map(([name, typed]) => [name, fromJson(typed.register)])));
+  return true;
+}
 
 /**
  * The total that this node has ever added to a counter field. Deleting the field does not reset this total, so

@@ -29,7 +29,9 @@ interface Run {
  * change between the batches, so it should belong to a snapshot.
  * @param container the cell of the set or map
  */
-export function* sortedNames({ cells, containers }: Replica, container: number): Batches<string> {
+export function* sortedNames({ cells, containers, rows }: Replica, container: number): Batches<string> {
+  const row = rows.read(container);
+  if (row !== undefined) return void (yield row.shape.names.toSorted());
   const children = containers.children(container);
   // Phase 1: sort the children run by run. `runs` is a priority queue: the run with the smallest next name is last.
   const runs: Run[] = [];

@@ -40,11 +40,14 @@ import { StagingArea } from './staging-area.js';
 import type { Pager } from '../paging/pager.js';
 import type { ReplicaCore } from '../replica-core.js';
 import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { hasConflict, separateStaged, type StagedFrame, withMergeableRows } from '../rows/received-rows.js';
+import type { Rows } from '../rows/rows.js';
 
 /** The parts of the replica into which frames are merged. */
 interface ReplicaParts extends ReplicaCore {
   readonly actors: ActorTable;
   readonly pager: Pager;
+  readonly rows: Rows;
   keyCellOf(cell: number): number;
   settle(cell: number): void;
   /** Earlier states of cells, for open snapshots. `save` must be called before a cell changes. */
@@ -83,8 +86,9 @@ export class FrameMerger implements MergeTarget {
     if (isLarge) return this.#applyLarge(frames);
     // A frame with `removesOmitted` changes cells that it does not list, so no cell may still wait in the overlay.
     if (frames.some(({ removesOmitted }) => removesOmitted)) this.finish();
-    if (frames.length === 1) this.#applyOne(frames[0] as DecodedFrame);
-    else this.#applyJointly(frames);
+    const mergeable = withMergeableRows(this.#replica, frames);
+    if (frames.length === 1) this.#applyOne(mergeable[0] as DecodedFrame);
+    else this.#applyJointly(mergeable);
   }
 
   /**
@@ -177,18 +181,25 @@ export class FrameMerger implements MergeTarget {
     const { beforeImages, cells, changes, vv } = this.#replica;
     for (let cell = 1; cell < cells.end; cell++) {
       if (cell % ITEMS_PER_STEP === 0) yield;
-      if (area.has(cell) && area.spool?.grows(cell) !== true) {
+      if (area.has(cell) && area.spool?.grows(cell) !== true && this.#mergesAlone(cell, area)) {
         area.load(cell);
         const head = area.takeState(cell);
         beforeImages.save(cell);
         this.#mergeCell(cell, vv, frame, head);
         area.releaseState(cell, head);
-      } else if (frame.removesOmitted && !area.refersTo(cell) && cells.exists(cell)) {
+      } else if (frame.removesOmitted && cells.exists(cell) && area.omits(cell)) {
         this.forgetCoveredWrites(cell, frame.ghostFloor);
         // The cell may be dropped before the watchers of its key have seen it in the feed.
         if (cells.isChild(cell)) changes.touch(this.#replica.keyCellOf(cell));
       }
     }
+  }
+
+  /** A row that may have to be separated waits for the overlay, together with its fields. */
+  #mergesAlone(cell: number, area: StagingArea): boolean {
+    const { rows } = this.#replica;
+    if (!this.#replica.isContainer(cell)) return !area.hasRowAbove(cell);
+    return rows.isFolded(cell) && rows.accepts(cell, area.rowOf(cell));
   }
 
   /** Merges the overlay into a cell and, for a container such as a set or map, into all cells below it. */
@@ -197,7 +208,7 @@ export class FrameMerger implements MergeTarget {
     const replica = this.#replica;
     if (overlay === undefined || cell === NO_CELL) return;
     overlay.resolve(cell);
-    if (!replica.isContainer(cell)) return;
+    if (!replica.isContainer(cell) || replica.rows.isFolded(cell)) return;
     overlay.resolveChildren(cell);
     // Only a map has children of other types. Its fields can be containers themselves.
     if (replica.type(cell).childTypes === undefined) return;
@@ -272,6 +283,25 @@ export class FrameMerger implements MergeTarget {
     const area = new StagingArea(this.#replica, frame.slots);
     frame.cells.forEach((cell, i) => area.add(cell, frame.heads[i] as number));
     return area;
+  }
+
+  /** @internal */
+  conflictAt(cell: number, frames: readonly StagedFrame[]): number {
+    const { cells } = this.#replica;
+    if (!cells.exists(cell)) return NO_CELL;
+    const map = cells.isChild(cell) ? cells.parent(cell) : cell;
+    return hasConflict(this.#replica, map, frames) ? map : NO_CELL;
+  }
+
+  /** @internal */
+  separateRows(map: number, frames: readonly StagedFrame[]): Iterable<number> {
+    const { beforeImages } = this.#replica;
+    beforeImages.mergedOverlay = this.overlay?.id;
+    try {
+      return separateStaged(this.#replica, map, frames);
+    } finally {
+      beforeImages.mergedOverlay = undefined;
+    }
   }
 
   isCausal(cell: number): boolean {

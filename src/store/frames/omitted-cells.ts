@@ -28,8 +28,9 @@ export function wouldRemoveOmitted(replica: Replica, frame: DecodedFrame, floor:
   const listed = new Set(frame.cells);
   for (let cell = 1; cell < cells.end; cell++) {
     // A large frame has its cells in a staging `area`, and a small frame in `cells`.
-    const isListed = frame.area?.refersTo(cell) ?? listed.has(cell);
-    if (!isListed && cells.exists(cell) && wouldLoseContent(replica, cell, floor)) return true;
+    if (!cells.exists(cell)) continue;
+    const isOmitted = frame.area?.omits(cell) ?? !(listed.has(cell) || listed.has(cells.parent(cell)));
+    if (isOmitted && wouldLoseContent(replica, cell, floor)) return true;
   }
   return false;
 }

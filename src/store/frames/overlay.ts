@@ -24,6 +24,7 @@ import type { DecodedFrame } from './decoded-frame.js';
 import { SEGMENT_CELLS, type StagingArea, UNLISTED_COST } from './staging-area.js';
 import { NO_CELL } from '../cells/cells.js';
 import type { Spool } from './spool.js';
+import type { StagedFrame } from '../rows/received-rows.js';
 
 /** Reading and decoding this much takes about as long as merging a cell. */
 const SPOOLED_BYTES_PER_CELL = 512;
@@ -46,6 +47,10 @@ export interface MergeTarget {
   removeOmitted(cell: number, frame: DecodedFrame): void;
   /** The child cells of a container. */
   children(cell: number): Iterable<number>;
+  /** @internal The map at or above a cell, if its received rows cannot merge as a unit; otherwise NO_CELL. */
+  conflictAt(cell: number, frames: readonly StagedFrame[]): number;
+  /** @internal Replaces those rows by their fields, and returns these. */
+  separateRows(map: number, frames: readonly StagedFrame[]): Iterable<number>;
 }
 
 /** One of the frames that were applied together. */
@@ -77,6 +82,8 @@ export class Overlay {
   readonly #spool: Spool | undefined;
   /** The cell that is being merged. */
   #resolving = NO_CELL;
+  readonly #mayHaveRows: boolean;
+  #isSeparating = false;
   /** Containers whose children are all resolved. */
   readonly #resolvedContainers = new Set<number>();
 
@@ -101,6 +108,7 @@ export class Overlay {
     this.#previousVector = previousVector;
     this.#removesOmitted = frames.some(({ removesOmitted }) => removesOmitted);
     this.#end = end;
+    this.#mayHaveRows = this.#layers.some(({ area }) => area.mayHaveRows);
     this.#spool = frames[0]?.area?.spool;
     assert(frames.length === 1 || frames.every(({ area }) => !area?.spool), 'a spooled frame is applied by itself');
   }
@@ -112,7 +120,36 @@ export class Overlay {
 
   /** Merges the frames' states of the cell, unless this has been done. */
   resolve(cell: number): void {
+    if (this.#isSeparating) return;
+    if (this.#mayHaveRows) this.#separateRowsAt(cell);
     if (cell >= this.#cursor && cell < this.#end) this.#mergeLayers(cell);
+  }
+
+  /** @internal For a new cell whose state comes from a resolved one. */
+  exempt(cell: number): void {
+    if (this.#removesOmitted) for (const { area } of this.#layers) area.pin(cell);
+  }
+
+  /** Must precede the merge of a map or field, because a row lists fields that have no entry in its staging area. */
+  #separateRowsAt(cell: number): boolean {
+    const map = this.#target.conflictAt(cell, this.#layers);
+    if (map === NO_CELL) return false;
+    let fields: Iterable<number>;
+    this.#isSeparating = true;
+    try {
+      fields = this.#target.separateRows(map, this.#layers);
+    } finally {
+      this.#isSeparating = false;
+      this.#unmerged = this.#layers.reduce((sum, { area }) => sum + area.unmerged, 0);
+    }
+    for (const field of fields) this.#mergeLayers(field);
+    return true;
+  }
+
+  /** Skips the cells that will not change now, which may be packed. */
+  #separateRowsInScan(cell: number): boolean {
+    if (!this.#mayHaveRows) return false;
+    return (this.#removesOmitted || this.#layers.some(({ area }) => area.has(cell))) && this.#separateRowsAt(cell);
   }
 
   /** Whether `resolve` could still change the cell. */
@@ -141,12 +178,13 @@ export class Overlay {
   #mergeNext(): boolean {
     if (this.#spool !== undefined && this.#earlyCursor < this.#end) {
       const cell = this.#earlyCursor++;
-      return !this.#spool.grows(cell) && this.#mergeLayers(cell);
+      return !this.#spool.grows(cell) && (this.#separateRowsInScan(cell) || this.#mergeLayers(cell));
     }
     if (this.#cursor % SEGMENT_CELLS === 0) this.#skipEmptySegments();
     // If the disk fails, the cursor must not have passed the cell.
     if (this.#spool !== undefined) this.#layers[0]?.area.load(this.#cursor);
-    return this.#mergeLayers(this.#cursor++);
+    const hasSeparated = this.#separateRowsInScan(this.#cursor);
+    return this.#mergeLayers(this.#cursor++) || hasSeparated;
   }
 
   /**

@@ -52,6 +52,8 @@ export class Spool {
   hasDiskFailed = false;
   /** A measure of the work that `decode` has done. */
   decodedBytes = 0;
+  /** @internal */
+  hasRows = false;
   readonly #file: SpoolFile;
   /** By cell: the place of its last state, and whether merging it takes more memory than it frees. */
   readonly #segments = new Map<number, { readonly places: Float64Array; readonly grows: Uint8Array }>();
@@ -86,6 +88,7 @@ export class Spool {
     assert(position > chunk.position, 'a state follows the number of its cell');
     assert(position + length <= chunk.position + chunk.length, 'a state lies within one chunk');
     const place = position * LENGTH_CLASSES + (32 - Math.clz32(length));
+    this.hasRows ||= type.childTypes !== undefined;
     const previous = this.#placeOf(cell);
     if (previous !== NO_PLACE && type.divide !== undefined)
       this.#parts.set(cell, (this.#parts.get(cell) ?? new Set([previous])).add(place));

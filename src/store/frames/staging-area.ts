@@ -194,6 +194,33 @@ export class StagingArea {
     if (this.#entryOf(cell) === UNLISTED) this.#setEntry(cell, MERGED);
   }
 
+  /** @internal For a new cell, whose number may have been that of a merged one. */
+  unpin(cell: number): void {
+    if (this.#entryOf(cell) === MERGED) this.#setEntry(cell, UNLISTED);
+  }
+
+  /** @internal */
+  get mayHaveRows(): boolean {
+    return this.slots.foldedFields > 0 || this.spool?.hasRows === true;
+  }
+
+  /** @internal The row of a listed map, which stays listed. Errors: DISK_FAILED. */
+  rowOf(cell: number): { readonly slots: Slots; readonly head: number } {
+    this.load(cell);
+    return { slots: this.slots, head: headIn(this.#entryOf(cell)) };
+  }
+
+  /** @internal Whether the frame certainly lacks a cell. It may have a field within a row. */
+  omits(cell: number): boolean {
+    return !this.refersTo(cell) && !this.hasRowAbove(cell);
+  }
+
+  /** @internal */
+  hasRowAbove(cell: number): boolean {
+    const { cells } = this.#replica;
+    return this.mayHaveRows && cells.isChild(cell) && this.has(cells.parent(cell));
+  }
+
   #entryOf(cell: number): number {
     const i = cell >>> SEGMENT_BITS;
     const segment = i < this.#segments.length ? this.#segments[i] : undefined;

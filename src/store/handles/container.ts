@@ -17,6 +17,7 @@ import type { OrderTrees } from '../indexes/order-trees.js';
 import { longWork } from '../../base/long-work.js';
 import { removeElement } from '../elements/cell-writes.js';
 import { Listing } from './listing.js';
+import { removeRow } from '../rows/row-writes.js';
 
 /** Drawing one random element takes about as long as copying this many cell numbers. */
 const CELLS_PER_DRAW = 256;
@@ -37,6 +38,7 @@ export abstract class ContainerHandle extends Handle {
   /** @internal */
   clearExcept(isKept: ((cell: number) => boolean) | undefined, parent: number = this.mergedContainer()): void {
     const { replica } = this.access;
+    if (isKept === undefined && removeRow(this.access, parent)) return;
     this.forEachCell(replica.containers.candidates(parent), (cell) => {
       if (replica.isContainer(cell)) this.clearExcept(isKept, cell);
       else if (isKept?.(cell) !== true) this.removeElement(cell);
@@ -52,6 +54,8 @@ export abstract class ContainerHandle extends Handle {
   sample(n: number, mayRepeat: boolean, random: () => number): string[] {
     const container = this.mergedContainer();
     const { cells, containers } = this.access.replica;
+    const row = this.access.replica.rows.read(container);
+    if (row !== undefined) return drawFrom([...row.shape.names], n, mayRepeat, random);
     const names: string[] = [];
     const excluded = new Set<string>();
     // A small sample is drawn directly from the container. Beyond `cheapDraws` draws, it is cheaper to copy all cell
@@ -159,4 +163,14 @@ export abstract class ContainerHandle extends Handle {
   protected isLive(cell: number): boolean {
     return this.access.replica.cells.hasFlag(cell, LIVE);
   }
+}
+
+function drawFrom(pool: string[], n: number, mayRepeat: boolean, random: () => number): string[] {
+  const names: string[] = [];
+  while (pool.length > 0 && names.length < n) {
+    const i = Math.floor(random() * pool.length);
+    names.push(pool[i] as string);
+    if (!mayRepeat) pool.splice(i, 1);
+  }
+  return names;
 }

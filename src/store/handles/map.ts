@@ -38,9 +38,10 @@ import { admitValue } from '../writes/large-items.js';
 import { withHiddenCounter } from '../strings/numbers.js';
 import { expireAt, expiry } from '../../crdt/scalars/expiry.js';
 import { FIELD_EXPIRY } from '../../base/protocol-version.js';
-import type { Listing } from './listing.js';
+import { Listing } from './listing.js';
 import { longWork } from '../../base/long-work.js';
 import { addToSet, assignValue, enableFlag, incrementValue } from '../elements/cell-writes.js';
+import type { RowReader } from '../../crdt/row/row-reader.js';
 
 const REGISTER = registers.register.tag;
 const COUNTER = counters.counter.tag;
@@ -133,24 +134,30 @@ export class MapHandle extends ContainerHandle {
   /** The value of a field, deeply frozen; undefined if the field does not exist. */
   get(field: string, options?: NoOptions): FieldValue | undefined {
     refuseOptions(options);
+    const row = this.#row();
+    if (row !== undefined) return row.find(checkElement(field)) ? copyForCaller(row.value) : undefined;
     const cell = this.#liveCells(field)[0];
     return cell === undefined ? undefined : this.#valueOf(cell);
   }
 
   /** @internal */
   lazyGet(field: string): LazyValue | undefined {
+    const row = this.#row();
+    if (row !== undefined) return row.find(checkElement(field)) ? row.value : undefined;
     const cell = this.#liveCells(field)[0];
     return cell === undefined ? undefined : this.#lazyValueOf(cell);
   }
 
   has(field: string, options?: NoOptions): boolean {
     refuseOptions(options);
-    return this.#liveCells(field).length > 0;
+    return this.#row()?.find(checkElement(field)) ?? this.#liveCells(field).length > 0;
   }
 
   /** The type of a field. If it is live as several types, the one that all replicas choose. */
   type(field: string, options?: NoOptions): FieldType | undefined {
     refuseOptions(options);
+    const row = this.#row();
+    if (row !== undefined) return row.find(checkElement(field)) ? 'register' : undefined;
     const cell = this.#liveCells(field)[0];
     return cell === undefined ? undefined : (typeOfTag(this.#tagOf(cell))?.name as FieldType);
   }
@@ -184,6 +191,7 @@ export class MapHandle extends ContainerHandle {
   expiryTime(field: string, options?: NoOptions): number | undefined {
     refuseOptions(options);
     const { cells, expiryIndex } = this.access.replica;
+    if (this.#row() !== undefined) return void checkElement(field);
     const [cell = NO_CELL] = this.#liveCells(field);
     if (!cells.hasFlag(cell, CONTESTED)) return undefined;
     const time = expiryIndex.timeOf(this.access.elementCell(expiry.tag, cells.parent(cell), field));
@@ -220,23 +228,27 @@ export class MapHandle extends ContainerHandle {
 
   /** @internal In no particular order. */
   listFields(): Listing<string> {
-    return this.#listFields((name) => name);
+    return this.#listRow((name) => name) ?? this.#listFields((name) => name);
   }
 
   /** Field names and values, sorted by name. */
   entries(options?: NoOptions): [string, FieldValue][] {
     refuseOptions(options);
-    const entries = this.#listFields((name, cell): [string, FieldValue] => [name, this.#valueOf(cell)]);
+    const entries =
+      this.#listRow((name, { value }): [string, FieldValue] => [name, copyForCaller(value) as FieldValue]) ??
+      this.#listFields((name, cell): [string, FieldValue] => [name, this.#valueOf(cell)]);
     return entries.toArray().sort(([a], [b]) => compareUtf16(a, b));
   }
 
   /** @internal In no particular order. */
   listEntries(): Listing<[string, LazyValue]> {
-    return this.#listFields((name, cell) => [name, this.#lazyValueOf(cell)]);
+    return this.#listRow(entryOf) ?? this.#listFields((name, cell) => [name, this.#lazyValueOf(cell)]);
   }
 
   /** @internal Like `listEntries`, but leaves the elements of set fields to be listed. For a copy that does not change. */
   listShallowEntries(): Listing<[string, LazyValue | Listing<string>]> {
+    const ofRow = this.#listRow(entryOf);
+    if (ofRow !== undefined) return ofRow;
     return this.#listFields((name, cell) => {
       if (this.#tagOf(cell) !== SET) return [name, this.#lazyValueOf(cell)];
       this.access.replica.resolveTree(cell);
@@ -422,6 +434,16 @@ export class MapHandle extends ContainerHandle {
     }
   }
 
+  #row(): RowReader | undefined {
+    return this.access.replica.rows.read(this.readableCell());
+  }
+
+  #listRow<T>(toItem: (name: string, field: RowReader) => T): Listing<T> | undefined {
+    const row = this.#row();
+    const items = row?.shape.names.map((name, i) => toItem(name, row.seek(i)));
+    return items && new Listing(items.length, (i) => items[i], this.access.replica.moment.hold);
+  }
+
   #tagOf(cell: number): number {
     return this.access.replica.cells.tag(cell);
   }
@@ -438,4 +460,8 @@ function entriesOf(fields: Readonly<Record<string, unknown>> | EncodedValue): It
 /** Errors: BAD_ARGUMENT. */
 function checkSetValue(field: string, value: unknown): readonly unknown[] {
   return checkArray(`${describeValue(field)} is a set: an array of strings`, value as readonly unknown[]);
+}
+
+function entryOf(name: string, { value }: RowReader): [string, LazyValue] {
+  return [name, value];
 }

@@ -43,6 +43,8 @@ interface LargeContainer {
 }
 
 export class Containers {
+  /** @internal A folded map lists no elements until a caller asks for their cells (rows/rows.ts). */
+  rows: { liveFields(parent: number): number; unfold(parent: number): void } | undefined;
   /** Container → its counts, or `IS_LARGE`; 0 if it has no elements. */
   readonly #counts: CellValues;
   /** Small container → its last element. */
@@ -105,6 +107,7 @@ export class Containers {
   /** Number of live elements. */
   live(parent: number): number {
     const counts = this.#counts.get(parent);
+    if (counts === 0) return this.rows?.liveFields(parent) ?? 0;
     return counts === IS_LARGE ? this.#largeOf(parent).live : liveIn(counts);
   }
 
@@ -116,6 +119,7 @@ export class Containers {
 
   /** Cells of all listed elements, removed ones included. Cost: copies the list. */
   children(parent: number): CellNumbers {
+    this.rows?.unfold(parent);
     const counts = this.#counts.get(parent);
     if (counts === IS_LARGE) return this.#largeOf(parent).elements.toArray();
     const elements: number[] = [];
@@ -137,6 +141,7 @@ export class Containers {
 
   /** The length of `candidates`. */
   candidateCount(parent: number): number {
+    this.rows?.unfold(parent);
     const set = this.#refreshCandidateSet(parent);
     const hasOnlyLive = set !== undefined && set === this.#largeOf(parent).liveElements;
     return hasOnlyLive ? this.live(parent) : this.size(parent);

@@ -63,7 +63,7 @@ export class CellCopier {
     const from = this.#present;
     // Merges pending large frames into the cell: the version vector of the view may already cover their writes.
     from.resolveTree(cell);
-    if (!from.isContainer(cell)) this.#copyState(to, cell, parent);
+    if (!this.#images.isInChildren(cell)) this.#copyState(to, cell, parent);
     else yield* this.#copySiblings(to, this.#childrenToCopy(cell), this.#createEmptyCell(to, cell, parent));
   }
 

@@ -120,6 +120,11 @@ export class SnapshotImages {
     return { slots: this.#ownSlots ?? slots, head: entry - EMPTY };
   }
 
+  /** @internal Whether the content of a cell is in its children. If it had or has a row, they had no content. */
+  isInChildren(cell: number): boolean {
+    return this.#replica.isContainer(cell) && !this.hadState(cell) && this.#replica.cells.head(cell) === NO_SLOT;
+  }
+
   /** Whether the cell has a non-empty image: it had a state when the snapshot was opened, and has changed since. */
   hadState(cell: number): boolean {
     const entry = this.#entryOf(cell);

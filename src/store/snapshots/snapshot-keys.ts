@@ -166,7 +166,7 @@ export class SnapshotKeys {
   #wasLive(cell: number): boolean {
     const replica = this.#present;
     replica.cells.records.packIfDue();
-    if (replica.isContainer(cell))
+    if (this.#images.isInChildren(cell))
       return replica.containers.children(cell).some((child: number) => this.#wasLive(child));
     const { slots, head } = this.#images.stateOf(cell);
     return head !== NO_SLOT && replica.type(cell).isLive(slots, head);

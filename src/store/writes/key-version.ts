@@ -65,6 +65,7 @@ export class VersionReader {
       // Charge for all live elements before hashing them, so that a huge key fails early.
       this.#elementsLeft -= containers.live(cell);
       if (this.#elementsLeft < 0 || this.#bytesLeft < 0) throw this.#tooLarge(key);
+      if (replica.rows.isFolded(cell)) return;
       // `candidates` lists the cells of the elements, and can include tombstones.
       for (const element of containers.candidates(cell)) if (cells.hasFlag(element, LIVE)) addWithElements(element);
     };

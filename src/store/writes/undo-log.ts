@@ -13,6 +13,8 @@ import { completeCopy, copyActive } from '../../crdt/merge/partial-copy.js';
 import { homeOf } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 import { MerganserError } from '../../base/error.js';
+import { register } from '../../crdt/register/register.js';
+import { RowRegisters } from '../../crdt/row/row-registers.js';
 
 /** The memory of a saved state besides its values. */
 const SAVED_BYTES = 80;
@@ -20,6 +22,8 @@ const CHECK_INTERVAL_BYTES = 256 << 10;
 const MAX_SAVED = 2 ** 24;
 
 export class UndoLog {
+  /** The changed fields of rows, beyond the one for which each saved row counts. */
+  foldedFields = 0;
   readonly #replica: Replica;
   /** The last dot of this node before the transaction. */
   readonly #dotAtStart: number;
@@ -36,7 +40,7 @@ export class UndoLog {
 
   /** Number of cells that have changed. */
   get size(): number {
-    return this.#saved.length / 2;
+    return this.#saved.length / 2 + this.foldedFields;
   }
 
   /**
@@ -75,7 +79,7 @@ export class UndoLog {
   }
 
   #reserve(bytes: number): void {
-    if (this.size === MAX_SAVED)
+    if (this.size >= MAX_SAVED)
       throw new MerganserError('OUT_OF_MEMORY', 'the transaction changes too many elements to be undone; divide it');
     this.#bytes += bytes;
     if (this.#bytes % CHECK_INTERVAL_BYTES < bytes) this.#replica.checkLastRoomForCommand(this.#bytes);
@@ -94,23 +98,41 @@ export class UndoLog {
    * outside of cells.
    */
   rollback(): void {
-    const { cells, changes, slots, vv, self } = this.#replica;
+    const { containers, slots, vv, self } = this.#replica;
     for (const [cell, copy] of this.#partial ?? []) this.#complete(cell, copy);
     // Latest first, so that the oldest saved value wins.
     while (this.#saved.length > 0) {
       const [cell, copy] = this.#saved.splice(-2) as [number, number];
-      const head = cells.head(cell);
       const type = this.#replica.type(cell);
-      if (head !== NO_SLOT) type.free(slots, head);
+      if (containers.size(cell) > 0) this.#restoreUnfolded(cell, copy);
       // The state is copied once more, so that it can use the slot in the cell's record again.
-      slots.home = homeOf(cell);
-      cells.setHead(cell, copy === NO_SLOT ? NO_SLOT : type.clone(slots, copy));
+      else this.#restore(cell, () => (copy === NO_SLOT ? NO_SLOT : type.clone(slots, copy)));
       if (copy !== NO_SLOT) type.free(slots, copy);
-      this.#replica.reindex(cell);
-      // Report the rollback as a change, because a reader of the feed may have seen the uncommitted state.
-      changes.touch(cell);
     }
     vv.set(self, this.#dotAtStart);
     for (const undo of this.#replica.onRollback.splice(0).toReversed()) undo();
+  }
+
+  /** For a row that was unfolded after its change. */
+  #restoreUnfolded(cell: number, row: number): void {
+    const { cells, containers, slots } = this.#replica;
+    const registers = row === NO_SLOT ? undefined : new RowRegisters(slots, row);
+    for (const field of containers.children(cell)) {
+      if (cells.tag(field) !== register.tag) continue;
+      const index = registers?.shape.indexes.get(cells.name(field));
+      this.#restore(field, () => (index === undefined ? NO_SLOT : (registers as RowRegisters).stateOf(index)));
+    }
+  }
+
+  #restore(cell: number, newState: () => number): void {
+    const { cells, changes, rows, slots } = this.#replica;
+    const head = cells.head(cell);
+    if (head !== NO_SLOT) this.#replica.type(cell).free(slots, head);
+    if (rows.isFolded(cell)) cells.resetContainer(cell);
+    slots.home = homeOf(cell);
+    cells.setHead(cell, newState());
+    this.#replica.reindex(cell);
+    // Report the rollback as a change, because a reader of the feed may have seen the uncommitted state.
+    changes.touch(cell);
   }
 }

@@ -54,6 +54,11 @@ export class WriteGuard {
     this.#maxChanges = cells;
   }
 
+  /** @internal Counts fields without cells towards that limit. */
+  countChanges(fields: number): void {
+    if (this.#undoLog !== undefined) this.#undoLog.foldedFields += fields;
+  }
+
   /**
    * Runs `work` as a transaction: if it throws, all its writes are undone. A nested call joins the open transaction. If
    * the nested `work` throws after it has written, the whole transaction fails, even if the error is caught.

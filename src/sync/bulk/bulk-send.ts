@@ -347,9 +347,10 @@ export class BulkSend {
   /** Adds a cell to the chunk if the peer needs it. Returns whether it did. */
   #writeCell(encoder: CellEncoder, cell: number, peerVector: VersionVector): boolean {
     if (this.#inChunk.has(cell)) return false;
-    const wasSent = this.#sentCells.has(cell);
+    const wasSent = this.hasSent(cell);
     // The peer has staged a state of this cell, but the cell no longer has any state that could replace it.
-    if (wasSent && this.#replica.cells.head(cell) === NO_SLOT) this.isOutdated = true;
+    if (this.#sentCells.has(cell) && this.#replica.cells.head(cell) === NO_SLOT && !this.#replica.isContainer(cell))
+      this.isOutdated = true;
     // Omit the writes that the peer has, unless this is a full frame. For a long cell, also omit the writes that an
     // earlier round has sent. If `omitted` is undefined, the encoder writes the whole state.
     const peerHas = this.full ? undefined : peerVector;
@@ -424,7 +425,8 @@ export class BulkSend {
 
   /** Whether the peer may have staged the cell. If so, the cell's tombstone must be kept until COMMIT. */
   hasSent(cell: number): boolean {
-    return this.#sentCells.has(cell);
+    // Only a map that was sent as a row, or for its unfolded fields, is both sent and a parent.
+    return this.#sentCells.has(cell) || this.#sentCells.has(this.#replica.cells.parent(cell));
   }
 }
 

@@ -13,7 +13,7 @@ import type { Spool, SpooledChunk } from '../../store/frames/spool.js';
 import type { StagingArea } from '../../store/frames/staging-area.js';
 import type { Replica } from '../../store/replica.js';
 import { CellBitSet } from '../wire/cell-bit-set.js';
-import { numberAfter, readType, skipKey } from '../wire/cell-decoder.js';
+import { definesRow, numberAfter, readState, readType, skipKey } from '../wire/cell-decoder.js';
 import { BARE, DEFINED } from '../wire/cell-encoder.js';
 import { CellNumbers } from '../wire/cell-numbers.js';
 import type { Survey } from './survey.js';
@@ -53,14 +53,15 @@ export class SpoolScan {
       const code = r.uint();
       remote = numberAfter(remote, code);
       const isDefined = (code & DEFINED) !== 0;
+      const isRow = isDefined && definesRow(r);
       if (isDefined) this.#defined.set(remote, this.#readDefinition(r));
       const cell = this.#cellOf(remote);
       const isBare = (code & BARE) !== 0;
-      if (isBare !== this.#isContainer(cell)) throw misplaced();
+      if (isBare !== (this.#isContainer(cell) && !isRow)) throw misplaced();
       if (isBare) continue;
       const type = this.#typeOf(cell);
       const start = r.position;
-      const head = type.read(this.#scratch, r, context);
+      const head = readState(type, this.#scratch, r, context);
       if (cell < NO_CELL) {
         const isRepeated = !isDefined && type.divide === undefined;
         if (this.#survey && !isRepeated) this.#survey.stateBytes += this.#survey.sizeOf(type, this.#scratch, head);

@@ -56,7 +56,7 @@ export class Survey {
     if (!cells.exists(cell)) return;
     cells.records.packIfDue();
     if (this.#area.has(cell)) this.#examineListed(cell);
-    else if (omitted !== undefined && !this.#area.refersTo(cell)) this.#examineOmitted(cell, omitted);
+    else if (omitted !== undefined && this.#area.omits(cell)) this.#examineOmitted(cell, omitted);
   }
 
   #examineListed(cell: number): void {
@@ -75,7 +75,8 @@ export class Survey {
   }
 
   #tryMerge(cell: number, type: Crdt, theirs: number): number | undefined {
-    const { slots, vv } = this.#replica;
+    const { rows, slots, vv } = this.#replica;
+    if (rows.isFolded(cell) && !rows.accepts(cell, { slots: this.#area.slots, head: theirs })) return undefined;
     return this.#growthOf(cell, (copy) => type.merge(slots, copy, vv, this.#area.slots, theirs, this.#frame.top));
   }
 

@@ -218,7 +218,10 @@ export abstract class Comparison {
    */
   protected wasDropped(path: CellPath): boolean {
     const walk = this.walk as DigestWalk;
-    return cellAt(this.replica, path) === NO_CELL && walk.isExcluded(walk.bucketOfPath(path));
+    if (!walk.isExcluded(walk.bucketOfPath(path))) return false;
+    const cell = cellAt(this.replica, path);
+    // The list can also miss the fields of a row that was unfolded meanwhile.
+    return cell === NO_CELL || this.replica.rows.isImplied(cell);
   }
 }
 

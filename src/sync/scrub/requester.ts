@@ -92,7 +92,7 @@ export class Requester extends Comparison {
     super(replica, link, options, send);
     this.#mode = options.mode;
     this.#seed = options.seed;
-    const buckets = replica.cells.end / CELLS_PER_BUCKET;
+    const buckets = (replica.cells.end + replica.slots.foldedFields) / CELLS_PER_BUCKET;
     this.#bucketBits = Math.min(MAX_BITS, Math.max(MIN_BITS, Math.ceil(Math.log2(buckets))));
     const { id, urgent, seed } = options;
     send({ kind: 'ask', id, urgent, bits: this.#bucketBits, seed, vv: replica.vv });

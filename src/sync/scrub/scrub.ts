@@ -113,6 +113,9 @@ export class Scrub {
     replica.onDrop.add((dropped) => {
       for (const running of this.#running) running.comparison.noteDropped(dropped);
     });
+    replica.rows.onEnd.add((cell) => {
+      for (const running of this.#running) running.comparison.noteDropped(new Set([cell]));
+    });
   }
 
   /** Queues a comparison with a peer, ahead of all background comparisons. Its result will appear in `outcome`. */
@@ -168,7 +171,7 @@ export class Scrub {
   tick(now: number): void {
     const backgroundCells = Math.min(URGENT_CELLS, Math.ceil((now - this.#tickedAt) * CELLS_PER_MS));
     // `cells.end` is an upper bound for the number of cells.
-    const timeoutMs = TIMEOUT_MS + this.#replica.cells.end / CELLS_PER_MS;
+    const timeoutMs = TIMEOUT_MS + (this.#replica.cells.end + this.#replica.slots.foldedFields) / CELLS_PER_MS;
     this.#tickedAt = now;
     if (this.#requests.length > 0) this.#cancelBackground(this.#startedHere, now);
     for (const running of this.#running) {

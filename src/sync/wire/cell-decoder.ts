@@ -19,10 +19,10 @@
 import type { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_CELLS, MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_RESERVED_KEY_BYTES } from '../../base/limits.js';
-import type { Crdt } from '../../crdt/crdt.js';
+import type { Crdt, WireContext } from '../../crdt/crdt.js';
 import { isContainerCell, mayBeChildOf } from '../../crdt/nesting.js';
 import { typeOfTag } from '../../crdt/registry.js';
-import type { Slots } from '../../crdt/memory/slots.js';
+import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import { checkCapacity } from '../../store/cells/capacity.js';
 import { NO_CELL } from '../../store/cells/cells.js';
@@ -34,6 +34,9 @@ import { CellDefinitions } from './cell-definitions.js';
 import { BARE, DEFINED } from './cell-encoder.js';
 import type { CellNumbers } from './cell-numbers.js';
 import { isUtf8 } from '../../base/is-utf8.js';
+import { map } from '../../crdt/containers/map.js';
+import { ROW_TAG, widthOf } from '../../crdt/row/row.js';
+import { MAX_ROW_FIELDS } from '../../crdt/row/shape.js';
 
 /** Translates the sender's numbers. */
 export interface PeerNumbers {
@@ -117,6 +120,8 @@ class CellDecoder {
   /** The cells with a state, by the sender's numbers, and the heads of their states. */
   readonly #cellsWithState: number[] = [];
   readonly #heads: number[] = [];
+  /** The number of fields in each row, by the sender's number of its map. */
+  #rowWidths: Map<number, number> | undefined;
 
   constructor(replica: Replica, { actors, cells, keepsKnownValues }: PeerNumbers, r: Reader) {
     this.#known = keepsKnownValues === true ? undefined : replica.vv;
@@ -137,7 +142,12 @@ class CellDecoder {
 
   #readCells(top: VersionVector, staging: Slots): boolean {
     const r = this.#r;
-    const context = { top, known: this.#known, actor: (remote: number): number => this.#actors.toLocal(remote) };
+    const context = {
+      top,
+      known: this.#known,
+      shapes: [],
+      actor: (remote: number): number => this.#actors.toLocal(remote),
+    };
     let previous = 0;
     let leftAtMemoryCheck = r.left;
     while (!r.done) {
@@ -158,7 +168,9 @@ class CellDecoder {
       if (SEEN_WITH_STATE.has(remote)) throwMalformed('a cell appears twice in a frame');
       SEEN_WITH_STATE.add(remote);
       this.#cellsWithState.push(remote);
-      this.#heads.push(type.read(staging, r, context));
+      const head = readState(type, staging, r, context);
+      this.#heads.push(head);
+      if (type === map) (this.#rowWidths ??= new Map()).set(remote, widthOf(staging, head));
     }
     for (const [remote, { hasChild }] of this.#containers) {
       if (!hasChild) throwMalformed('a container is defined without a child');
@@ -172,7 +184,7 @@ class CellDecoder {
     const { cells } = this.#replica;
     const definitions = this.#definitions;
     // Counting costs a look-up per definition, so it is done only if the cells might not fit.
-    if (definitions.count >= cells.room) {
+    if (definitions.count + MAX_ROW_FIELDS * (this.#rowWidths?.size ?? 0) >= cells.room) {
       const missing = this.#countMissing();
       // Add 1, because `findOrCreate` creates a key only if there is also room for a first child.
       if (missing > 0) checkCapacity(cells, missing + 1);
@@ -208,6 +220,7 @@ class CellDecoder {
    */
   #readDefinition(remote: number, isBare: boolean): Crdt | undefined {
     const r = this.#r;
+    const isRow = definesRow(r);
     const type = readType(r);
     // The message has the number of the parent plus 1, or 0 for a top-level key.
     const remoteParent = Math.max(NO_CELL, r.uint() - 1);
@@ -219,7 +232,7 @@ class CellDecoder {
       parentType = this.#useAsParent(remoteParent, type);
       if (parentType === undefined) return undefined;
     }
-    const isContainer = isContainerCell(type, parentType);
+    const isContainer = !isRow && isContainerCell(type, parentType);
     if (!mayBeChildOf(type, parentType) || isContainer !== isBare) throwMisplaced(type);
     this.#definitions.add(remote, type.tag, remoteParent, keyStart, keyEnd);
     if (isBare) this.#containers.set(remote, { type, hasChild: false });
@@ -283,7 +296,8 @@ class CellDecoder {
   /** Number of defined cells that do not exist yet. */
   #countMissing(): number {
     let missing = 0;
-    for (let i = 0; i < this.#definitions.count; i++) if (!this.#exists(i)) missing++;
+    for (let i = 0; i < this.#definitions.count; i++)
+      if (!this.#exists(i)) missing += 1 + (this.#rowWidths?.get(this.#definitions.number(i)) ?? 0);
     return missing;
   }
 
@@ -304,10 +318,22 @@ class CellDecoder {
   }
 }
 
+/** Whether the next definition is that of a map with a row. */
+export function definesRow(r: Reader): boolean {
+  return r.source[r.position] === ROW_TAG;
+}
+
+/** Errors: MALFORMED_MESSAGE. */
+export function readState(type: Crdt, slots: Slots, r: Reader, context: WireContext): number {
+  const head = type.read(slots, r, context);
+  if (type === map && head === NO_SLOT) throwMalformed('a row has no shape');
+  return head;
+}
+
 /** Errors: UNKNOWN_TYPE. */
 export function readType(r: Reader): Crdt {
   const tag = r.byte();
-  return typeOfTag(tag) ?? throwUnknownType(tag);
+  return tag === ROW_TAG ? map : (typeOfTag(tag) ?? throwUnknownType(tag));
 }
 
 /** Checks the key in a definition, and returns where it begins. Errors: MALFORMED_MESSAGE. */

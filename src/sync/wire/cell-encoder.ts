@@ -8,7 +8,8 @@
  *
  * To save bytes, a cell is identified by its number in the sender's store instead of its key. The first use of a number
  * in an epoch (a sequence of frames) or bulk transfer has the flag DEFINED, and a definition follows. A container, such
- * as the key of a set, has no state. It is sent BARE, only to define it as a parent.
+ * as the key of a set, has no state. It is sent BARE, only to define it as a parent. A map with a row
+ * (crdt/row/row.ts) does have a state. It is always defined, with ROW_TAG as its type.
  *
  * Example: a client adds `blue` to the new set `tags`. The set is cell 7, the element cell 8.
  *
@@ -28,6 +29,9 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import { GHOST, LIVE, NO_CELL } from '../../store/cells/cells.js';
 import type { Replica } from '../../store/replica.js';
 import type { CellBitSet } from './cell-bit-set.js';
+import { map } from '../../crdt/containers/map.js';
+import { ROW_TAG, writeRow } from '../../crdt/row/row.js';
+import type { Shape } from '../../crdt/row/shape.js';
 
 /** The flags in the two lowest bits of a cell's code. */
 export const DEFINED = 1;
@@ -60,6 +64,7 @@ export class CellEncoder {
   readonly #partBytes: number;
   /** The number that was written last. */
   #previousCell = 0;
+  #shapes: Map<Shape, number> | undefined;
 
   /** @param partBytes a state longer than this is split into parts, if its type supports that (`Crdt.divide`) */
   constructor(replica: Replica, w: Writer, defined: CellBitSet, partBytes: number = Number.POSITIVE_INFINITY) {
@@ -75,8 +80,16 @@ export class CellEncoder {
    * @param isRequired whether to write the cell even if the peer lacks nothing of it
    */
   write(cell: number, since: VersionVector | undefined, isRequired = false): boolean {
-    const { cells, slots, vv } = this.#replica;
+    const { cells, rows } = this.#replica;
     cells.records.packIfDue();
+    if (cells.head(cell) !== NO_SLOT) return !rows.isImplied(cell) && this.#writeCell(cell, since, isRequired);
+    let hasWritten = false;
+    for (const field of rows.impliedBy(cell)) hasWritten = this.#writeCell(field, since, isRequired) || hasWritten;
+    return hasWritten;
+  }
+
+  #writeCell(cell: number, since: VersionVector | undefined, isRequired: boolean): boolean {
+    const { cells, slots, vv } = this.#replica;
     const head = cells.head(cell);
     // The cell has no state to send.
     if (head === NO_SLOT) return false;
@@ -91,6 +104,14 @@ export class CellEncoder {
     if (isOrWasGhost && (!isNeeded || isLive)) this.#forgetDefinitions(cell);
     if (!isNeeded) return false;
     const type = this.#replica.type(cell);
+    if (type === map) {
+      this.#defined.delete(cell);
+      this.#writeHeader(cell, WITH_STATE, ROW_TAG);
+      // The peer may unfold the row, and drop its fields with their map before this node has seen them.
+      this.#defined.delete(cell);
+      writeRow(slots, head, this.#w, vv, since && this.applied, (this.#shapes ??= new Map()));
+      return true;
+    }
     const parts = type.divide?.(slots, head, since, this.#partBytes);
     if (parts !== undefined) {
       this.writePart(cell, parts);
@@ -117,7 +138,7 @@ export class CellEncoder {
   }
 
   /** Writes the code of a cell, and its definition if the peer lacks it. First defines the parent, if necessary. */
-  #writeHeader(cell: number, bareFlag: typeof BARE | typeof WITH_STATE): void {
+  #writeHeader(cell: number, bareFlag: typeof BARE | typeof WITH_STATE, tag?: number): void {
     const { cells } = this.#replica;
     const w = this.#w;
     const needsDefinition = !this.#defined.has(cell);
@@ -127,7 +148,7 @@ export class CellEncoder {
     w.uint(zigzag(cell - this.#previousCell) * 4 + bareFlag + (needsDefinition ? DEFINED : 0));
     this.#previousCell = cell;
     if (!needsDefinition) return;
-    w.byte(cells.tag(cell));
+    w.byte(tag ?? cells.tag(cell));
     w.uint(parent === NO_CELL ? 0 : parent + 1);
     cells.writeName(cell, w);
     this.#defined.add(cell);

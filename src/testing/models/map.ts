@@ -18,6 +18,10 @@ import { type CounterValue, counterSubject } from './counter.js';
 import { flagSubject } from './flag.js';
 import { registerSubject } from './register.js';
 import { setSubject } from './set.js';
+import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { register } from '../../crdt/register/register.js';
+import { headerOf, winnerOf } from '../../crdt/register/register-writes.js';
+import { NO_CELL } from '../../store/cells/cells.js';
 
 /** The model and test adapter (`Subject`) for each type that a field can have. */
 const FIELD_SUBJECTS: Readonly<Record<string, Subject<unknown>>> = {
@@ -69,6 +73,8 @@ function liveCells(store: Engine, key: string): string[] {
   const { replica } = store;
   const { cells, containers } = replica;
   const root = containerCell(store, type.map.tag, key);
+  if (root !== NO_CELL && cells.head(root) !== NO_SLOT)
+    return replica.rows.liveFields(root) > 0 ? replica.rows.shapeOf(root).names.map((name) => `register ${name}`) : [];
   const namesBelow = (parent: number): string[] =>
     [...containers.children(parent)].flatMap((cell) => {
       const name = cells.name(cell);
@@ -108,6 +114,7 @@ function checkRefused(map: MapHandle, field: string, work: () => void): void {
 function performRandom(scene: Scene, key: string): readonly RecordedOp<unknown>[] {
   const { store, random, elements, allows } = scene;
   const map = store.map(key);
+  if (key.startsWith(DOCUMENT_PREFIX) && random.chance(85)) return changeDocument(scene, map);
   const field = `f${random.below(elements)}`;
   const dice = random.below(100);
   if (dice < 5 && allows('clear')) {
@@ -121,6 +128,34 @@ function performRandom(scene: Scene, key: string): readonly RecordedOp<unknown>[
     return operations;
   }
   return changeField(scene, map, field);
+}
+
+/** Maps with such names are mostly written and removed whole, so that they are rows (crdt/row/row.ts). */
+export const DOCUMENT_PREFIX = 'document:';
+
+function changeDocument({ store, random, unique }: Scene, map: MapHandle): RecordedOp<unknown>[] {
+  const { replica } = store;
+  if (map.size() > 0) {
+    const root = containerCell(store, type.map.tag, map.key);
+    // Listing the children unfolds a row without a write.
+    if (random.chance(20)) replica.containers.children(root);
+    if (random.chance(60)) return [];
+    const operations = removalsOfClear(store, map.key);
+    map.clear();
+    return operations;
+  }
+  const fields = (random.chance(75) ? ['f0', 'f1', 'f2'] : ['f3', 'f1']).map((name) => [name, unique()] as const);
+  map.assign(Object.fromEntries(fields));
+  const { cells, slots } = replica;
+  const root = containerCell(store, type.map.tag, map.key);
+  const timeOf = (name: string): number => {
+    if (cells.head(root) !== NO_SLOT) return replica.clock.last;
+    return headerOf(slots, winnerOf(slots, cells.head(cells.find(register.tag, cells.encode(name, root), root)))).time;
+  };
+  return fields.map(([name, value]) => ({
+    element: `register ${name}`,
+    op: { kind: 'set', time: timeOf(name), value },
+  }));
 }
 
 /** Makes a random change to a field. Sometimes uses the wrong type on purpose, to check that the store refuses it. */

@@ -22,6 +22,7 @@ import { Replicator } from '../../sync/replicator.js';
 import type { Random } from '../random.js';
 import type { Inspector } from '../subject.js';
 import { subjectOfElement, subjectOf } from '../subjects.js';
+import { register } from '../../crdt/register/register.js';
 
 export interface Release extends Inspector {
   /** The data types of this release. */
@@ -71,6 +72,7 @@ export const CURRENT: Release = {
     // A world has too few cells to exceed the usual budget.
     store.replica.pager.setLeastBudget(1);
     store.replica.pager.step(0, /* maxBytes */ 0);
+    Object.assign(store.replica.rows.policy, { patience: 0, minFields: 2 });
     return store;
   },
   replicator: (store, options) => new Replicator(store, options),
@@ -93,7 +95,16 @@ export const CURRENT: Release = {
       if (store.replica.isContainer(cell)) containers.children(cell).forEach(visit);
       else elements.set(element, subjectOfElement(type, element).value(slots, cells.head(cell)));
     };
-    containers.children(root).forEach(visit);
+    if (store.replica.rows.isFolded(root)) {
+      // A check must not unfold the row.
+      const registers = store.replica.rows.registersOf(root);
+      slots.home = NO_SLOT;
+      registers.shape.names.forEach((field, i) => {
+        const head = registers.stateOf(i);
+        elements.set(`register ${field}`, subjectOf('register').value(slots, head));
+        register.free(slots, head);
+      });
+    } else containers.children(root).forEach(visit);
     return subject.onStore.combineElements(elements);
   },
   isLive(store, type, name) {

@@ -53,6 +53,7 @@ import { checkAgreement } from './agreement.js';
 import { describeMessage, Transcript } from './transcript.js';
 import { Turn } from './workload.js';
 import { OBSERVED_SUMS, PROTOCOL } from '../../base/protocol-version.js';
+import { DOCUMENT_PREFIX } from '../models/map.js';
 
 export interface SimulationOptions {
   /** A known bug to reintroduce. */
@@ -89,6 +90,9 @@ const MAX_STEP_MS = 20;
 const CONGESTION_PERCENT = 5;
 /** The multiples of this number are the seeds of worlds that consist of long absences. */
 const OUTAGE_EVERY = 5;
+/** Likewise for worlds with only these keys. */
+const DOCUMENTS_EVERY = 7;
+const DOCUMENTS = Array.from({ length: 8 }, (_, i) => ({ type: 'map', name: `${DOCUMENT_PREFIX}${i}` }));
 
 export class Simulation implements World {
   readonly plan: Plan;
@@ -134,7 +138,8 @@ export class Simulation implements World {
     const plan = drawPlan(this.random, types ?? previous?.types ?? TYPE_NAMES, lightCells, bias);
     // A gate beyond the previous release would lock its nodes out, and plain writes open every gate that they can.
     const protocol = previous === undefined ? PROTOCOL : (previous.protocol ?? OBSERVED_SUMS - 1);
-    this.plan = { ...plan, times: { protocol, ...plan.times } };
+    const hasDocuments = (breakage ?? types ?? previous) === undefined && seed % DOCUMENTS_EVERY === 0;
+    this.plan = { ...plan, ...(hasDocuments && { keys: DOCUMENTS }), times: { protocol, ...plan.times } };
     this.#absences = new Absences(this.network, this.plan);
     this.nodes = this.plan.nodes;
     this.transcript = new Transcript(options.lines ?? 0);

@@ -17,7 +17,7 @@ import { addFloat, addTo, BOTH_COUNT, type StoredNumber, textOfCount } from '../
 import { checkType } from '../keys/types.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { commandsOn, currentText, removeNamed, replyName, replyValue } from '../containers/elements.js';
-import { incrementPlainField, setPlainField } from '../../../../store/elements/element-writes.js';
+import { incrementPlainField, setPlainField, setRow } from '../../../../store/elements/element-writes.js';
 import type { Span } from '../../../../base/span.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
@@ -159,6 +159,7 @@ function setFields(store: Engine, request: Request): number {
   const fields = store.elements(mapType.tag, request.keySpan(1));
   fields.prefetch((request.count - 2) >>> 1);
   const time = store.commands.nextTimestamp();
+  if (setRow(fields, request, 2, time)) return (request.count - 2) / 2;
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
     const outcome = setPlainField(fields, request.nameSpan(i), request.span(i + 1), time);

@@ -9,6 +9,7 @@ import { bytesOfName } from '../keys/names.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { type Text, textOf } from '../strings/stored-text.js';
+import { forReading } from '../../../../store/rows/row-elements.js';
 
 type Run = (elements: Elements, request: Request, context: Context) => void;
 
@@ -27,7 +28,7 @@ export function commandsOn(tag: number): CommandBuilders {
       isQuick: true,
       countsLookups: true,
       run(context, request) {
-        const elements = context.store.elements(tag, request.keySpan(1));
+        const elements = forReading(context.store.elements(tag, request.keySpan(1)));
         run(elements, request, context);
         context.server.statistics.countLookup(elements.exists);
       },

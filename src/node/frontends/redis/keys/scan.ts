@@ -103,6 +103,9 @@ export function scanOptions(request: Request, from: number, noValuesOption?: str
  * @param tag type of the key
  */
 export function scanElements({ commands }: Engine, tag: number, key: string, options: ScanOptions): Page {
+  const folded = commands.foldedNames(tag, key);
+  if (folded !== undefined)
+    return { next: NO_CURSOR, names: folded.filter((name) => options.pattern?.matches(name) ?? true) };
   const count = Math.max(options.count, COMPACT_ELEMENTS);
   const maxVisited = Math.min(MAX_VISITED_ELEMENTS, options.pattern === undefined ? count : count * VISITED_PER_MATCH);
   const { cells, next = NO_CURSOR } = commands.elementsFrom(tag, key, options.cursor, maxVisited);

@@ -1,0 +1,145 @@
+/** Rows must be invisible: a cluster that folds documents behaves like one that never does. */
+import { expect, it, vi } from 'vitest';
+import { ROWS } from '../../src/base/protocol-version.js';
+import { DigestRun } from '../../src/store/digests/exact-digest.js';
+import { Rows } from '../../src/store/rows/rows.js';
+import { JournalReader } from '../../src/sync/journal/journal-reader.js';
+import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
+import { newStatistics, runSeed } from '../../src/testing/index.js';
+import { Random } from '../../src/testing/random.js';
+import { CURRENT } from '../../src/testing/simulator/release.js';
+import { expectEqual } from '../../test/expect-equal.js';
+import { store } from '../../test/store/a-store.js';
+import { MemorySpools } from '../../test/sync/memory-spools.js';
+import { Lab } from '../../test/sync/lab.js';
+import { extent, seeds } from '../runs.js';
+
+const SHAPES = [
+  ['queue', 'wait', 'note', 'é'],
+  ['queue', 'wait', 'note', 'é'],
+  ['wait', 'agent', '', 'queue', 'note'],
+];
+const NOTES = [null, true, -0.5, 2 ** 40, '', 'ü'.repeat(90), { a: [1] }, ['x', 'y'], Uint8Array.of(1), 'n'.repeat(990)];
+const TABLE = { by: ['queue'], values: { sum: { sum: 'wait' }, longest: { max: 'wait' } } };
+
+function write(db, random, id) {
+  const [calls, map] = [db.collection('calls'), db.map(`calls:${id}`)];
+  const valueOf = (name) => (name === 'note' ? random.pick(NOTES) : random.below(4));
+  const call = Object.fromEntries(random.pick(SHAPES).map((name) => [name, valueOf(name)]));
+  if (map.size() === 0) return calls.set(id, call, random.pick([{}, { ttl: 1500 }]));
+  return random.pick([
+    () => calls.set(id, call),
+    () => calls.update(id, { wait: call.wait }),
+    () => calls.delete(id),
+    () => db.delete(map.key),
+    () => map.delete('note'),
+    () => map.increment('legs'),
+    () => map.expire('queue', 700),
+    () => db.expire(map.key, 900),
+    () => db.replica.rows.unfold(db.replica.cells.findKey(8, map.key)),
+  ])();
+}
+
+function read(db, id) {
+  const map = db.map(`calls:${id}`);
+  return [db.collection('calls').get(id), map.entries(), map.size(), map.get('note'), map.type(''), map.ttl('queue')];
+}
+
+function observe(db, events) {
+  const calls = db.collection('calls', { indexes: ['queue', 'note[]'] });
+  const shown = new Map();
+  calls.buildIndexes();
+  calls.watch({ queue: 1 }, (changes) => {
+    for (const { id, doc } of changes) {
+      shown.set(id, doc);
+      events.add(`${db.replica.node} query ${id}`);
+    }
+  });
+  for (let id = 0; id < 100; id += 3) db.map(`calls:${id}`).(() => events.add(`${db.replica.node} key ${id}`));
+  let table;
+  calls.totals({}, TABLE).subscribe((value) => (table = value));
+  return () => [Object.fromEntries(shown), table, calls.count({ 'note[]': 'x' }), calls.totals({ wait: 2 }).value()];
+}
+
+function run(seed, patience) {
+  const random = Random.seeded(seed);
+  const lab = new Lab();
+  const options = { sliceCells: random.pick([8, 2000]), scrubMs: Infinity };
+  const [a, b] = [lab.start('a', options), lab.start('b', options)];
+  const stores = [a.store, b.store];
+  lab.link(a, b);
+  lab.run(500);
+  const events = new Set<string>();
+  const views = stores.map((db) => {
+    db.gate.use(ROWS, 'the test');
+    db.replica.rows.policy.patience = patience;
+    return observe(db, events);
+  });
+  const copy = store('copy');
+  const [writer, reader] = [new JournalWriter(a.store.replica, options), new JournalReader(copy.replica)];
+  const save = () => {
+    const message = writer.next(0);
+    if (message?.length) reader.read(message);
+    return message !== undefined;
+  };
+  const seen: unknown[] = [];
+  let folded = 0;
+  for (let round = 0; round < 16; round++) {
+    const anId = () => `${5 * round + random.below(20)}`;
+    const db = random.pick(stores);
+    const snapshot = db.snapshot();
+    const digest = new DigestRun(db.replica);
+    for (let i = 0; i < 16; i++) {
+      write(random.pick(stores), random, anId());
+      save();
+      if (digest.cellsLeft > 20) digest.step(20);
+    }
+    const undone = () => {
+      for (const id of [anId(), anId(), anId()]) for (let i = 0; i < 3; i++) write(db, random, id);
+      throw new Error('undone');
+    };
+    expect(() => db.transaction(undone)).toThrow('undone');
+    while (digest.result === undefined) digest.step(20);
+    expect(digest.result).toBe(db.digest());
+    lab.run(1000, 20);
+    for (const id of Array.from({ length: 8 }, anId)) seen.push(read(db, id), read(snapshot, id), db.readWholeKey(`calls:${id}`));
+    seen.push(snapshot.keys('calls:'), [...events].sort(), ...views.map((view) => view()));
+    events.clear();
+    snapshot.close();
+    folded += db.replica.slots.foldedFields;
+  }
+  lab.run(4000, 50);
+  while (save());
+  expect([b.store.digest(), copy.digest()]).toEqual([a.store.digest(), a.store.digest()]);
+  return { seen, folded };
+}
+
+it.each(seeds(extent(2, 60, 6)))('rows change no value, event or export, with seed %i', (seed) => {
+  const [rows, cells] = [run(seed, 0), run(seed, Infinity)];
+  expect([rows.folded > 100, cells.folded]).toEqual([true, 0]);
+  expectEqual(rows.seen, cells.seen);
+});
+
+it('rows merge as the model of their fields does, under all faults and with spools', () => {
+  const separate = vi.spyOn(Rows.prototype, 'separate');
+  const newStore = CURRENT.store.bind(CURRENT);
+  const stores = vi.spyOn(CURRENT, 'store');
+  const failures = seeds(Number(process.env.W ?? extent(4, 600, 18))).flatMap((seed) => {
+    const random = Random.seeded(seed);
+    const spools = new MemorySpools();
+    let hadMemory = true;
+    spools.isDue = () => random.chance(50);
+    spools.hasMemoryFor = (bytes) => (hadMemory = !hadMemory || bytes % 16 !== 0 || random.chance(80));
+    stores.mockImplementation((options) => {
+      const db = newStore(options);
+      if (seed % 3 === 0) db.replica.spools = spools;
+      return db;
+    });
+    // Multiples of 7 are worlds of documents.
+    const failure = runSeed(7 * seed, newStatistics(), { lines: 0 });
+    return failure === undefined ? [] : [`${7 * seed}: ${failure.message}`];
+  });
+  expect(failures).toEqual([]);
+  expect(separate).toHaveBeenCalled();
+  vi.restoreAllMocks();
+});

@@ -1,0 +1,61 @@
+/** `Elements` for a command that only reads a folded map. */
+import { ANY_BYTES, ANY_STRING } from '../../base/bytes.js';
+import { prefixedSpan, type Span, spanOf } from '../../base/span.js';
+import type { LazyValue } from '../../base/value.js';
+import type { RowReader } from '../../crdt/row/row-reader.js';
+import { indexOfName } from '../../crdt/row/shape.js';
+import { checkName, Elements } from '../elements/elements.js';
+
+export function forReading(elements: Elements): Elements {
+  const row = elements.replica.rows.read(elements.container);
+  return row === undefined ? elements : new RowElements(elements);
+}
+
+class RowElements extends Elements {
+  #index = -1;
+
+  constructor({ access, tag, key, container }: Elements) {
+    super(access, tag, key, container);
+  }
+
+  /** Opened anew each time, because making room for a reply can move the bytes. */
+  get #row(): RowReader {
+    return this.replica.rows.read(this.container) as RowReader;
+  }
+
+  override find(name: Span): boolean {
+    checkName(name);
+    this.#index = indexOfName(this.#row.shape, name.bytes, name.start, name.end);
+    return this.#index >= 0;
+  }
+
+  override selectAll(): number {
+    this.#index = -1;
+    return this.size;
+  }
+
+  override next(): this {
+    this.#index++;
+    return this;
+  }
+
+  override get name(): Span {
+    return spanOf(this.replica.rows.shapeOf(this.container).encodedNames[this.#index] as Uint8Array);
+  }
+
+  override get encoded(): Span {
+    const { bytes, start, end } = this.#row.seek(this.#index);
+    return { bytes, start, end, view: undefined };
+  }
+
+  override get text(): Span | undefined {
+    const { bytes, start } = this.#row.seek(this.#index);
+    return bytes[start] === ANY_STRING || bytes[start] === ANY_BYTES
+      ? prefixedSpan(bytes, start + 1, undefined)
+      : undefined;
+  }
+
+  override get value(): LazyValue {
+    return this.#row.seek(this.#index).value;
+  }
+}

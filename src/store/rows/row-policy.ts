@@ -1,0 +1,46 @@
+/**
+ * Decides which new documents become rows. A row that is unfolded later costs more than cells from the start, so each
+ * shape has a credit, which its rows earn and their unfolding spends.
+ */
+import { verifying } from '../../base/assert.js';
+import type { Writer } from '../../base/bytes.js';
+import { findShape, internShape, MAX_ROW_FIELDS, type Shape } from '../../crdt/row/shape.js';
+
+/** Fewer fields take less memory as packed cells. */
+const MIN_FIELDS = 4;
+/** Field names can be data, such as ids, so that each document has a shape of its own. */
+const MAX_SHAPES = 1024;
+const MAX_CREDIT = 256;
+/** Rows pay while at most one in this many is unfolded. */
+const UNFOLDING_COST = 3;
+/** A shape without credit regains it slowly, in case the program has changed. */
+const RECOVERY = 1 / 64;
+
+export class RowPolicy {
+  /**
+   * The number of documents that still get cells. The first row closes the version gate to older releases, which a few
+   * documents are not worth.
+   */
+  patience: number = verifying.isOn && (globalThis as any).process.env.ROWS ? 0 : 1000;
+  minFields: number = verifying.isOn && (globalThis as any).process.env.ROWS ? 1 : MIN_FIELDS;
+  readonly #credits = new Map<Shape, number>();
+
+  considers(fields: number): boolean {
+    return fields >= this.minFields && fields <= MAX_ROW_FIELDS && this.patience-- <= 0;
+  }
+
+  /** The shape for a new row with these encoded names; undefined if the document should get cells. */
+  admit({ buffer, length }: Writer): Shape | undefined {
+    const isFull = this.#credits.size === MAX_SHAPES;
+    const shape = (isFull ? findShape : internShape)(buffer, 0, length);
+    const credit = shape && (this.#credits.get(shape) ?? (isFull ? undefined : MAX_CREDIT));
+    if (shape === undefined || credit === undefined) return undefined;
+    this.#credits.set(shape, Math.min(MAX_CREDIT, credit + (credit > 0 ? 1 : RECOVERY)));
+    return credit > 0 ? shape : undefined;
+  }
+
+  noteUnfolded(shape: Shape): void {
+    const credit = this.#credits.get(shape);
+    if (credit !== undefined) this.#credits.set(shape, Math.max(-MAX_CREDIT, credit - UNFOLDING_COST));
+  }
+}
