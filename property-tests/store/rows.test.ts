@@ -19,7 +19,18 @@ const SHAPES = [
   ['queue', 'wait', 'note', 'é'],
   ['wait', 'agent', '', 'queue', 'note'],
 ];
-const NOTES = [null, true, -0.5, 2 ** 40, '', 'ü'.repeat(90), { a: [1] }, ['x', 'y'], Uint8Array.of(1), 'n'.repeat(990)];
+const NOTES = [
+  null,
+  true,
+  -0.5,
+  2 ** 40,
+  '',
+  'ü'.repeat(90),
+  { a: [1] },
+  ['x', 'y'],
+  Uint8Array.of(1),
+  'n'.repeat(990),
+];
 const TABLE = { by: ['queue'], values: { sum: { sum: 'wait' }, longest: { max: 'wait' } } };
 
 function write(db, random, id) {
@@ -55,7 +66,15 @@ function observe(db, events) {
       events.add(`${db.replica.node} query ${id}`);
     }
   });
-  for (let id = 0; id < 100; id += 3) db.map(`calls:${id}`).(() => events.add(`${db.replica.node} key ${id}`));
+  for (let id = 0; id < 100; id += 3) {
+    let last = '[]';
+    // In either form, merging segments of the changes feed can call a watcher without a change.
+    db.watch('map', `calls:${id}`, () => {
+      const value = JSON.stringify(db.map(`calls:${id}`).entries());
+      if (value !== last) events.add(`${db.replica.node} key ${id}`);
+      last = value;
+    });
+  }
   let table;
   calls.totals({}, TABLE).subscribe((value) => (table = value));
   return () => [Object.fromEntries(shown), table, calls.count({ 'note[]': 'x' }), calls.totals({ wait: 2 }).value()];
@@ -91,6 +110,8 @@ function run(seed, patience) {
     const digest = new DigestRun(db.replica);
     for (let i = 0; i < 16; i++) {
       write(random.pick(stores), random, anId());
+      // Equal clocks would let the number of their readings decide between concurrent writes.
+      lab.now++;
       save();
       if (digest.cellsLeft > 20) digest.step(20);
     }
@@ -102,7 +123,8 @@ function run(seed, patience) {
     while (digest.result === undefined) digest.step(20);
     expect(digest.result).toBe(db.digest());
     lab.run(1000, 20);
-    for (const id of Array.from({ length: 8 }, anId)) seen.push(read(db, id), read(snapshot, id), db.readWholeKey(`calls:${id}`));
+    for (const id of Array.from({ length: 8 }, anId))
+      seen.push(read(db, id), read(snapshot, id), db.readWholeKey(`calls:${id}`));
     seen.push(snapshot.keys('calls:'), [...events].sort(), ...views.map((view) => view()));
     events.clear();
     snapshot.close();
@@ -117,7 +139,7 @@ function run(seed, patience) {
 it.each(seeds(extent(2, 60, 6)))('rows change no value, event or export, with seed %i', (seed) => {
   const [rows, cells] = [run(seed, 0), run(seed, Infinity)];
   expect([rows.folded > 100, cells.folded]).toEqual([true, 0]);
-  expectEqual(rows.seen, cells.seen);
+  rows.seen.forEach((one, i) => expectEqual(one, cells.seen[i]));
 });
 
 it('rows merge as the model of their fields does, under all faults and with spools', () => {

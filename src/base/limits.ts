@@ -305,8 +305,9 @@ export const MAX_LEASE_MS: number = 31_622_400_000;
 /** The different totals that a store follows at once, and those of one prefix or collection without conditions. */
 export const MAX_TOTALS: number = 10_000;
 export const MAX_TOTALS_OF_PREFIX: number = 256;
-/** In one total: the keys or documents that count, the largest `top`, and the groups that a partition sends. */
-export const MAX_TOTAL_TERMS: number = 1_000_000;
+/** The keys or documents in one view. Memory usually ends first; a Map of V8 holds 2^24 entries. */
+export const MAX_TOTAL_TERMS: number = 16_000_000;
+/** In one total: the largest `top`, and the groups that a partition sends. */
 export const MAX_TOTAL_TOP: number = 10_000;
 export const MAX_MERGED_GROUPS: number = 10_000;
 

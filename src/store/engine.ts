@@ -690,9 +690,7 @@ export class Engine extends Store {
 
   /** Whether any user gets changes as they arrive. */
   get isFollowed(): boolean {
-    return (
-      this.forwarders > 0 || this.#feeds?.isInUse === true || this.openTotals.router.isInUse || this.isObservedByUsers
-    );
+    return this.forwarders > 0 || this.#feeds?.isInUse === true || this.openTotals.hasReaders || this.isObservedByUsers;
   }
 
   /** Whether the watchers of keys were called for all writes so far. */

@@ -26,6 +26,7 @@ export class TotalsRoom {
   readonly hasRoom = (bytes: number): boolean => {
     const share = GROW_BELOW + this.#releasableShare;
     if (this.#limit.staysBelow(share, bytes)) return true;
+    for (const { openTotals } of this.#engines) if (openTotals.endIdleViews()) this.#mayCollectAt = 0;
     if (performance.now() < this.#mayCollectAt) return false;
     if (this.#limit.staysBelow(share, bytes, /* collects */ true)) return true;
     this.#mayCollectAt = performance.now() + COLLECTION_PAUSE_MS;

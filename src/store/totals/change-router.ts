@@ -44,10 +44,6 @@ export class ChangeRouter {
     this.#access = access;
   }
 
-  get isInUse(): boolean {
-    return this.#byPrefix.size > 0;
-  }
-
   /** The number of listeners that get every change of the prefix. */
   countUnconditional(prefix: string): number {
     return this.#byPrefix.get(prefix)?.unconditional.size ?? 0;

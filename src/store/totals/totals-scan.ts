@@ -29,11 +29,16 @@ const LATE_KEY_BYTES = 120;
  * Errors: OUT_OF_MEMORY, SNAPSHOT_CLOSED, and those of the source and the tally.
  * @param mayPause false if the caller runs all steps at once
  */
-export function* scanTotals(host: TotalsHost, checked: CheckedTotals, mayPause: boolean): Steps<Answer> {
+export function* scanTotals(
+  host: TotalsHost,
+  checked: CheckedTotals,
+  mayPause: boolean,
+): Steps<{ answer: Answer; keys: number }> {
   for (;;) {
     try {
       yield* untilReadable(host.access);
-      return yield* new Scan(host, checked).run(mayPause);
+      const scan = new Scan(host, checked);
+      return { answer: yield* scan.run(mayPause), keys: scan.keys };
     } catch (error) {
       if (checked.source.settle === undefined) throw error;
       yield* checked.source.settle(error);
@@ -50,7 +55,7 @@ class Scan {
   readonly #late = new Map<number, { readonly key: string; readonly tag: number }>();
   #paused: { readonly snapshot: SnapshotView; readonly route: Route } | undefined;
   #bytes = 0;
-  #keys = 0;
+  keys = 0;
 
   constructor(host: TotalsHost, checked: CheckedTotals) {
     const span = checked.source.period?.at(host.access.replica.clock.wall);
@@ -72,7 +77,7 @@ class Scan {
       return this.#checked.answerOf(this.#tally, this.#reach);
     } finally {
       this.#host.memory.resize(this.#bytes, 0);
-      this.#host.scannedKeys -= this.#keys;
+      this.#host.scannedKeys -= this.keys;
       this.#paused?.route.end();
       this.#paused?.snapshot.close();
     }
@@ -82,7 +87,7 @@ class Scan {
     const { access } = this.#host;
     const page = listing.nextPage();
     if (page === undefined) return false;
-    this.#keys += page.length;
+    this.keys += page.length;
     this.#host.scannedKeys += page.length;
     access.replica.moment.run(() => {
       for (let i = 0; i < page.length; i++)

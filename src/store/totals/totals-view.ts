@@ -37,6 +37,7 @@ interface State {
   reach: Reach | undefined;
   /** Undefined until it has begun, and null after its end. */
   listing: Listing | null | undefined;
+  listedKeys: number;
 }
 
 export class TotalsView {
@@ -64,6 +65,11 @@ export class TotalsView {
 
   get usedBytes(): number {
     return this.#usedBytes;
+  }
+
+  /** About as many keys as a new view would have to read; 0 after a failure. */
+  get listedKeys(): number {
+    return Math.max(this.#state.listedKeys, this.#state.terms.size);
   }
 
   get isBuilt(): boolean {
@@ -134,6 +140,7 @@ export class TotalsView {
       stack: [],
       reach: span && { ...span, horizon: span.to + (slides ? Math.max(period.length, MIN_LOOKAHEAD_MS) : 0) },
       listing: undefined,
+      listedKeys: 0,
     };
   }
 
@@ -195,6 +202,7 @@ export class TotalsView {
 
   #listPage(state: State): void {
     const page = state.listing?.nextPage();
+    state.listedKeys += page?.length ?? 0;
     if (page === undefined) state.listing = null;
     else for (let i = page.length - 1; i >= 0; i--) this.#markDirty(page[i] as number);
   }
