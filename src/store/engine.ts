@@ -141,6 +141,7 @@ export class Engine extends Store {
     access.ids = this.ids = new WriteIds(access, this.numbers);
     this.keyWatches = new KeyWatches(access);
     this.openTotals = openTotalsOf(access);
+    this.openTotals.isExpiryBehind = () => this.#expiryCleanup.hasDueKeys;
     this.publicStore = new Store(access);
     this.docCopies = new DocCopies(this.publicStore);
     ENGINES.set(this.publicStore, this);
@@ -690,7 +691,13 @@ export class Engine extends Store {
 
   /** Whether any user gets changes as they arrive. */
   get isFollowed(): boolean {
-    return this.forwarders > 0 || this.#feeds?.isInUse === true || this.openTotals.hasReaders || this.isObservedByUsers;
+    return (
+      this.forwarders > 0 ||
+      this.#feeds?.isInUse === true ||
+      this.openTotals.isFollowedClosely ||
+      this.#access.hasUserWatchers ||
+      catalogOf(this.#access).isQueried
+    );
   }
 
   /** Whether the watchers of keys were called for all writes so far. */

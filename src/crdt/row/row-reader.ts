@@ -4,8 +4,7 @@ import { EncodedPrimitive } from '../../base/encoded-primitive.js';
 import { readCheckedValue, type Value } from '../../base/value.js';
 import { FIRST_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
 import { REMOVED } from '../merge/observed-remove.js';
-import { shapeOf } from './row.js';
-import type { Shape } from './shape.js';
+import { type Shape, shapeWithId } from './shape.js';
 
 const primitive = new EncodedPrimitive();
 const NO_FIELDS: Shape = { id: -1, bytes: new Uint8Array(0), names: [], encodedNames: [], indexes: new Map() };
@@ -21,20 +20,39 @@ export class RowReader {
   end = 0;
   #index = -1;
 
-  /** Returns false if the row has concurrent writes, of which only its registers know the winner. */
-  open(slots: Slots, head: number): boolean {
+  /** The last entry that was read from disk, which a query needs once for each field. */
+  #spilled:
+    | { readonly stored: number; readonly dot: number; readonly actor: number; readonly bytes: Uint8Array }
+    | undefined;
+
+  /** Errors: DISK_FAILED. */
+  open(slots: Slots, head: number): this {
+    const { dot: shapeId, next: first } = slots.load(head);
+    let shown = NO_SLOT;
     let stored = REMOVED;
-    for (let slot = slots.next(head); slot !== NO_SLOT;) {
+    for (let slot = first; slot !== NO_SLOT;) {
       const { value, next } = slots.load(slot);
-      if (value !== REMOVED && stored !== REMOVED) return false;
-      if (value !== REMOVED) stored = value;
+      if (value !== REMOVED && (shown === NO_SLOT || isLater(slots, slot, shown))) {
+        shown = slot;
+        stored = value;
+      }
       slot = next;
     }
-    const { arena } = slots;
-    this.shape = stored === REMOVED ? NO_FIELDS : shapeOf(slots, head);
-    if (stored >= FIRST_BLOCK) this.openEntry(arena.bufferOf(stored), arena.startOf(stored));
-    else if (stored !== REMOVED) this.openEntry(arena.view(stored), 0);
-    return true;
+    this.shape = shown === NO_SLOT ? NO_FIELDS : shapeWithId(shapeId);
+    if (stored >= FIRST_BLOCK) return this.openEntry(slots.arena.bufferOf(stored), slots.arena.startOf(stored));
+    return shown === NO_SLOT ? this : this.openEntry(this.#readSpilled(slots, shown), 0);
+  }
+
+  #readSpilled(slots: Slots, slot: number): Uint8Array {
+    const { actor, dot, value: stored } = slots.load(slot);
+    if (this.#spilled?.stored !== stored || this.#spilled.dot !== dot || this.#spilled.actor !== actor)
+      this.#spilled = { stored, dot, actor, bytes: slots.arena.view(stored).slice() };
+    return this.#spilled.bytes;
+  }
+
+  /** After a rollback, whose dots are used again. */
+  forgetSpilled(): void {
+    this.#spilled = undefined;
   }
 
   openEntry(bytes: Uint8Array, start: number): this {
@@ -73,4 +91,10 @@ export class RowReader {
     const { bytes, start, end } = this;
     return primitive.read(bytes, start) ? primitive.value : readCheckedValue(new Reader(bytes.subarray(start, end)));
   }
+}
+
+/** The rule of registers for concurrent writes: by time, then by actor. */
+function isLater(slots: Slots, a: number, b: number): boolean {
+  const timeOf = (slot: number): number => new Reader(slots.arena.view(slots.value(slot))).uint();
+  return (timeOf(a) - timeOf(b) || slots.actors.compare(slots.actor(a), slots.actor(b))) > 0;
 }

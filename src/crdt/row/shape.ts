@@ -68,7 +68,7 @@ function isPartOf(bytes: Uint8Array, source: Uint8Array, start: number, end: num
 }
 
 /** FNV-1a, cut to a small integer. */
-function hashOf(source: Uint8Array, start: number, end: number): number {
+export function hashOf(source: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5 | 0;
   for (let at = start; at < end; at++) hash = Math.imul(hash ^ (source[at] as number), 0x01000193);
   return hash >>> 2;

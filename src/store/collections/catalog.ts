@@ -100,6 +100,7 @@ const FIRST_CELL = 1;
 const NO_SCAN = Number.POSITIVE_INFINITY;
 
 export class Catalog {
+  #wasQueried = false;
   /** Reads the fields of documents, and tells whether readers see a document (`isShown`). */
   readonly documents: Documents;
   /** For collections that are used as queues: decides which node may hand out each document through `take`. */
@@ -353,6 +354,7 @@ export class Catalog {
    * Brings a collection up to date, and prepares a search. Errors: MISSING_INDEX while a long first scan is running.
    */
   search(name: string, query: CheckedQuery): Search {
+    this.#wasQueried = true;
     return new Search(this.documents, this, this.#listAndUpdate(name, query.mayScan), query);
   }
 
@@ -363,6 +365,7 @@ export class Catalog {
    * Returns a function that ends the query. Errors: TOO_MANY_SUBSCRIPTIONS, and those of `search`.
    */
   watch(name: string, query: CheckedQuery, report: Report): () => void {
+    this.#wasQueried = true;
     this.#collections.checkRoomForLiveQuery(name);
     this.#access.replica.changes.requestStep();
     if (this.#access.guard.isInTransaction) return this.#watchLater(name, query, report);
@@ -393,6 +396,7 @@ export class Catalog {
    * signals that the caller should read the result again. Errors: TOO_MANY_SUBSCRIPTIONS.
    */
   follow(name: string, query: CheckedQuery, changed: () => void): Follower {
+    this.#wasQueried = true;
     this.#collections.checkRoomForLiveQuery(name);
     const collection = this.#openForQuery(name);
     // Examine pending changes first. They would otherwise notify the new follower, and cause a needless second read.
@@ -495,6 +499,11 @@ export class Catalog {
   /** Whether `run` examines changes. */
   get isInUse(): boolean {
     return !this.#collections.isEmpty || this.#changedPolicies.size > 0;
+  }
+
+  /** @internal Like `isInUse`, but totals alone do not count. */
+  get isQueried(): boolean {
+    return this.#wasQueried && this.isInUse;
   }
 
   /** Whether a long array is entering or leaving an index. */

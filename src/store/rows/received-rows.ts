@@ -10,6 +10,7 @@ import type { DecodedFrame } from '../frames/decoded-frame.js';
 import type { StagingArea } from '../frames/staging-area.js';
 import type { ReplicaCore } from '../replica-core.js';
 import type { Rows } from './rows.js';
+import { anyLive } from '../../crdt/merge/observed-remove.js';
 
 interface ReplicaParts extends ReplicaCore {
   readonly rows: Rows;
@@ -97,6 +98,9 @@ function hasLaterVersion({ area, frame }: StagedFrame, field: number, inRow: num
   area.load(field);
   let isLater = true;
   if (frame.removesOmitted)
-    area.inspect(field, (head) => (isLater = !hasDotsBeyond(area.slots, inRow, dotsOf(area.slots, head))));
+    area.inspect(
+      field,
+      (head) => (isLater = anyLive(area.slots, head) || !hasDotsBeyond(area.slots, inRow, dotsOf(area.slots, head))),
+    );
   return isLater;
 }

@@ -7,8 +7,7 @@ import { indexOfName } from '../../crdt/row/shape.js';
 import { checkName, Elements } from '../elements/elements.js';
 
 export function forReading(elements: Elements): Elements {
-  const row = elements.replica.rows.read(elements.container);
-  return row === undefined ? elements : new RowElements(elements);
+  return elements.replica.rows.isFolded(elements.container) ? new RowElements(elements) : elements;
 }
 
 class RowElements extends Elements {

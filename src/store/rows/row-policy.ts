@@ -4,12 +4,14 @@
  */
 import { verifying } from '../../base/assert.js';
 import type { Writer } from '../../base/bytes.js';
-import { findShape, internShape, MAX_ROW_FIELDS, type Shape } from '../../crdt/row/shape.js';
+import { findShape, hashOf, internShape, MAX_ROW_FIELDS, type Shape } from '../../crdt/row/shape.js';
 
 /** Fewer fields take less memory as packed cells. */
 const MIN_FIELDS = 4;
-/** Field names can be data, such as ids, so that each document has a shape of its own. */
-const MAX_SHAPES = 1024;
+/** Field names can be data, such as ids. So beyond a few shapes, only those are admitted that recur. */
+const FEW_SHAPES = 8;
+const RECURRENCES = 16;
+const MAX_SHAPES = 512;
 const MAX_CREDIT = 256;
 /** Rows pay while at most one in this many is unfolded. */
 const UNFOLDING_COST = 3;
@@ -25,18 +27,29 @@ export class RowPolicy {
   minFields: number = verifying.isOn && (globalThis as any).process.env.ROWS ? 1 : MIN_FIELDS;
   readonly #credits = new Map<Shape, number>();
 
+  /** By the hash of names that have no credit yet. */
+  readonly #sightings = new Map<number, number>();
+
   considers(fields: number): boolean {
     return fields >= this.minFields && fields <= MAX_ROW_FIELDS && this.patience-- <= 0;
   }
 
   /** The shape for a new row with these encoded names; undefined if the document should get cells. */
   admit({ buffer, length }: Writer): Shape | undefined {
-    const isFull = this.#credits.size === MAX_SHAPES;
-    const shape = (isFull ? findShape : internShape)(buffer, 0, length);
-    const credit = shape && (this.#credits.get(shape) ?? (isFull ? undefined : MAX_CREDIT));
-    if (shape === undefined || credit === undefined) return undefined;
+    let shape = findShape(buffer, 0, length);
+    if (shape === undefined || !this.#credits.has(shape))
+      shape = this.#isWelcome(hashOf(buffer, 0, length)) ? internShape(buffer, 0, length) : undefined;
+    if (shape === undefined) return undefined;
+    const credit = this.#credits.get(shape) ?? MAX_CREDIT;
     this.#credits.set(shape, Math.min(MAX_CREDIT, credit + (credit > 0 ? 1 : RECOVERY)));
     return credit > 0 ? shape : undefined;
+  }
+
+  #isWelcome(hash: number): boolean {
+    const sightings = 1 + (this.#sightings.get(hash) ?? 0);
+    if (this.#sightings.size === MAX_SHAPES) this.#sightings.clear();
+    this.#sightings.set(hash, sightings);
+    return this.#credits.size < (sightings < RECURRENCES ? FEW_SHAPES : MAX_SHAPES);
   }
 
   noteUnfolded(shape: Shape): void {

@@ -56,7 +56,12 @@ export class Rows {
   /** The shared reader, opened on a map's row; undefined if the caller must read cells. */
   read(cell: number): RowReader | undefined {
     const { cells, slots } = this.#replica;
-    return this.isFolded(cell) && this.#reader.open(slots, cells.head(cell)) ? this.#reader : undefined;
+    const head = cells.tag(cell) === MAP ? cells.head(cell) : NO_SLOT;
+    return head === NO_SLOT ? undefined : this.#reader.open(slots, head);
+  }
+
+  noteRollback(): void {
+    this.#reader.forgetSpilled();
   }
 
   /** The map must be folded. */
@@ -123,6 +128,12 @@ export class Rows {
 
   noteEnd(cell: number): void {
     if (this.isFolded(cell)) for (const notify of this.onEnd) notify(cell);
+  }
+
+  /** The fields that a received state adds to an empty map; 0 for any other cell. */
+  addedFields(cell: number, { slots, head }: ReceivedRow): number {
+    const { cells, containers } = this.#replica;
+    return cells.tag(cell) === MAP && !this.isFolded(cell) && containers.size(cell) === 0 ? widthOf(slots, head) : 0;
   }
 
   /** Whether a received row can merge into a map as one unit. */

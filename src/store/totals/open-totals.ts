@@ -28,6 +28,7 @@ interface Shared {
 }
 
 const POLL_MS = 100;
+const CLOSE_MS = 400;
 /** A total of fewer keys is quickly read again. */
 const LARGE_KEYS = 1000;
 /** Each idle view still notes each change. */
@@ -38,6 +39,8 @@ export class OpenTotals implements TotalsHost {
   readonly router: ChangeRouter;
   readonly memory: TotalsMemory = new TotalsMemory();
   scannedKeys = 0;
+  /** A view notices expired keys only once the cleanup has hidden them. */
+  isExpiryBehind: () => boolean = () => false;
   readonly #byId = new Map<string, Shared>();
   /** Those whose readers must be notified. */
   readonly #changed = new Set<Shared>();
@@ -45,14 +48,16 @@ export class OpenTotals implements TotalsHost {
   readonly #idle = new Map<Shared, number>();
   readonly #polled = new PolledTotals();
   #polledAt = 0;
+  #readCloselyAt = Number.NEGATIVE_INFINITY;
 
   constructor(access: Access) {
     this.access = access;
     this.router = new ChangeRouter(access);
   }
 
-  get hasReaders(): boolean {
-    return this.#byId.size > this.#idle.size;
+  /** Whether a subscriber takes changes as they come. A throttled one gains nothing from urgent replication. */
+  get isFollowedClosely(): boolean {
+    return this.#byId.size > 0 && Math.abs(this.access.replica.clock.wall - this.#readCloselyAt) < CLOSE_MS;
   }
 
   /** Uses a view if there is one, or the total is polled. Errors: those of `checkTotals`, `scanTotals` and `TotalsView.read`. */
@@ -62,7 +67,10 @@ export class OpenTotals implements TotalsHost {
     const shared = this.#byId.get(checked.id);
     const isPolled = mayPause && this.#polled.isPolled(checked.id, replica.clock.wall) && this.#idle.size < MAX_IDLE;
     // A shared view must not see writes that may be undone.
-    const triesView = (shared?.view.isBuilt === true || isPolled) && !guard.isInTransaction;
+    const triesView =
+      (shared?.view.isBuilt === true || isPolled) &&
+      !guard.isInTransaction &&
+      ((shared?.readers.size ?? 0) > 0 || !this.isExpiryBehind());
     const ofView = triesView ? yield* this.#tryView(checked) : undefined;
     if (ofView !== undefined) return ofView;
     replica.leasedMembers?.refresh();
@@ -139,8 +147,12 @@ export class OpenTotals implements TotalsHost {
   #open(checked: CheckedTotals, changed?: () => void): TotalsReader {
     const shared = this.#byId.get(checked.id) ?? this.#create(checked);
     const { view, readers } = shared;
+    let readAt = Number.NEGATIVE_INFINITY;
     const reader: TotalsReader = {
       read: () => {
+        const { wall } = this.access.replica.clock;
+        if (wall - readAt < CLOSE_MS) this.#readCloselyAt = wall;
+        readAt = wall;
         this.access.replica.leasedMembers?.refresh();
         view.poll();
         return view.read(checked);

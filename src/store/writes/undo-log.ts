@@ -110,6 +110,7 @@ export class UndoLog {
       if (copy !== NO_SLOT) type.free(slots, copy);
     }
     vv.set(self, this.#dotAtStart);
+    this.#replica.rows.noteRollback();
     for (const undo of this.#replica.onRollback.splice(0).toReversed()) undo();
   }
 

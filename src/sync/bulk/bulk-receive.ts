@@ -37,6 +37,7 @@ import type { Steps } from '../../base/steps.js';
 import type { SpoolPort } from '../../store/frames/spool.js';
 import { SpooledTransfer, type Verdict } from './spooled-transfer.js';
 import type { SurveyedFrame } from './survey.js';
+import { checkCapacity } from '../../store/cells/capacity.js';
 
 /**
  * How often a transfer may repeat each cell, on average. The sender repeats the cells that change during the transfer,
@@ -82,6 +83,8 @@ export class BulkReceive {
   #receivedCount = 0;
   /** Number of cells that the transfer has created here, and the number at which the index is enlarged again. */
   #createdCount = 0;
+  /** The fields of new rows, which count towards the limit of cells once they are merged. */
+  #addedFields = 0;
   #enlargeAtCount = 1;
   readonly #replica: Replica;
   readonly #keepsKnownValues: boolean;
@@ -248,8 +251,11 @@ export class BulkReceive {
     staged.cells.forEach((cell, i) => {
       if (this.#replica.verifies) assertCovered(slots, staged.heads[i] as number, top);
       this.observer?.note(cell, slots, staged.heads[i] as number);
+      if (!this.#staging.has(cell))
+        this.#addedFields += this.#replica.rows.addedFields(cell, { slots, head: staged.heads[i] as number });
       this.#staging.add(cell, staged.heads[i] as number);
     });
+    if (this.#addedFields > 0) checkCapacity(cells, this.#addedFields);
     this.#checkRepeats();
     return true;
   }

@@ -17,6 +17,7 @@ import { definesRow, numberAfter, readState, readType, skipKey } from '../wire/c
 import { BARE, DEFINED } from '../wire/cell-encoder.js';
 import { CellNumbers } from '../wire/cell-numbers.js';
 import type { Survey } from './survey.js';
+import { widthOf } from '../../crdt/row/row.js';
 
 /** Which cells a pass lists. Except for 'existing', it creates those that are missing. */
 export type ScannedCells = 'all' | 'existing' | 'missing';
@@ -63,6 +64,7 @@ export class SpoolScan {
       const start = r.position;
       const head = readState(type, this.#scratch, r, context);
       if (cell < NO_CELL) {
+        if (this.#survey && isRow) this.#survey.addedFields += widthOf(this.#scratch, head);
         const isRepeated = !isDefined && type.divide === undefined;
         if (this.#survey && !isRepeated) this.#survey.stateBytes += this.#survey.sizeOf(type, this.#scratch, head);
       } else if (this.#wanted !== 'missing' || this.#created.has(cell))

@@ -80,7 +80,6 @@ export class SpooledTransfer {
     const mayFit = (): boolean => survey.missingCells <= 2 * cells.count + sliceCells || hasRoom();
     this.#isCramped = this.#listedChunks < this.#numbers.length;
     if ((yield* this.#scan('existing', mayFit, survey)) < this.#numbers.length) return { fits: false };
-    this.#missingCells = survey.missingCells;
 
     yield* this.#visitCells(
       survey,
@@ -88,6 +87,7 @@ export class SpooledTransfer {
       () => true,
       (cell) => survey.examine(cell),
     );
+    this.#missingCells = survey.missingCells + survey.addedFields;
     const load = (cell: number): void => {
       if (survey.stateBytes <= 0 || !this.#spool.grows(cell)) return;
       area.load(cell, (head) => (survey.stateBytes -= survey.sizeOf(this.#replica.type(cell), area.slots, head)));

@@ -30,6 +30,8 @@ export class Survey {
   cellBytes = 0;
   /** The number of cells that are still to be created. */
   missingCells = 0;
+  /** The fields of new rows. */
+  addedFields = 0;
   /** The size of all states so far, as a measure of work. */
   weighedBytes = 0;
   /** The cells of keys that the frame may keep alive, although they have expired here. */
@@ -67,6 +69,7 @@ export class Survey {
       const size = this.sizeOf(type, area.slots, head);
       // Of a long cell with parts in both places, only one can free the old state.
       const growth = hasMerged ? size : (this.#tryMerge(cell, type, head) ?? size);
+      if (!hasMerged) this.addedFields += this.#replica.rows.addedFields(cell, { slots: area.slots, head });
       hasMerged = true;
       this.stateBytes += isSpooled ? growth : growth - size;
       if (isSpooled && growth > 0) area.spool?.noteGrowth(cell);
