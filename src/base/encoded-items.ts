@@ -84,7 +84,19 @@ export function openValue(value: unknown): unknown {
   if (count > MAX_OPENED)
     throw new MerganserError('VALUE_TOO_LARGE', `an argument has more than ${MAX_OPENED} items or fields; divide it`);
   const r = new Reader(value.encoded);
-  return value.isObject ? Object.fromEntries(readFields(r)) : [...readItems(r)];
+  return value.isObject ? readObject(r) : [...readItems(r)];
+}
+
+/** Several times as fast as `Object.fromEntries`. */
+function readObject(r: Reader): object {
+  const object: Record<string, unknown> = {};
+  r.byte(); // The kind.
+  for (let left = r.uint(); left > 0; left--) {
+    const name = r.string(r.left);
+    if (name === '__proto__') return Object.fromEntries(readFields(new Reader(r.source)));
+    object[name] = readEncoded(r);
+  }
+  return object;
 }
 
 function* readItems(r: Reader): Generator<unknown, void> {

@@ -110,6 +110,7 @@ export function* readTransaction(bytes: Uint8Array): Steps<Transaction> {
 
 function readConditions(reader: Reader): VersionCondition[] {
   const count = reader.uint();
+  if (count === 0) return [];
   if (count > MAX_CONDITIONS)
     throw new MerganserError('BAD_ARGUMENT', `a transaction has ${count} conditions; name fewer keys in "if"`);
   return Array.from({ length: count }, () => {

@@ -107,8 +107,12 @@ export function writeDocument(store: Engine, key: string, operation: Operation):
  * transaction cannot pause to wait for them.
  */
 export function* prepareDocumentWrites(store: Engine, keys: Iterable<string>): Steps<void> {
-  const collectionNames = new Set(Array.from(keys, (key) => readDocumentKey(key)?.[0]));
-  for (const name of collectionNames) if (name !== undefined) yield* store.collection(name).prepareWriteInSteps() ?? [];
+  const collectionNames = new Set<string | undefined>();
+  for (const key of keys) collectionNames.add(readDocumentKey(key)?.[0]);
+  for (const name of collectionNames) {
+    const preparation = name === undefined ? undefined : store.collection(name).prepareWriteInSteps();
+    if (preparation !== undefined) yield* preparation;
+  }
 }
 
 function* writeAfter(preparation: Steps<void>, write: () => boolean): Steps<boolean> {

@@ -75,7 +75,7 @@ import {
 import { beginHash, finishHash, FREE_ENTRY, type HashRange, hashWord, KeyIndex } from '../indexes/key-index.js';
 import { LONG_NAME, LongNames } from './long-names.js';
 import { PAGE_BITS, PAGE_MASK, PageTable, type RecordMemory } from '../paging/page-table.js';
-import { decodeSpan, type Span, spanOf } from '../../base/span.js';
+import { decodeSpan, type Span, spanOf, writeSpan } from '../../base/span.js';
 import { ElementIndex } from '../indexes/element-index.js';
 
 /** No cell has this number: the result of a search that finds none. */
@@ -345,7 +345,7 @@ export class Cells {
   /** All cells, of any type, with the same name and parent as `cell`, including itself. Encodes the name. */
   cellsWithNameOf(cell: number): number[] {
     const parent = this.parent(cell);
-    return this.cellsNamed(this.encodeBytes(this.keyBytes(cell), parent), parent);
+    return this.cellsNamed(this.encodeSpan(this.nameSpan(cell), parent), parent);
   }
 
   /** Like `find`, but first tries the cell `guess`, which can be any number. A right guess saves reading the index. */
@@ -740,7 +740,7 @@ export class Cells {
   /** Writes the same as `w.bytes(keyBytes(cell))`, without creating an array for short names. */
   writeName(cell: number, w: Writer): void {
     const length = this.keyLength(cell);
-    if (length > INLINE_WORDS * 4) return w.bytes(this.keyBytes(cell));
+    if (length > INLINE_WORDS * 4) return writeSpan(w, this.nameSpan(cell));
     const parentBytes = this.isChild(cell) ? PARENT_BYTES : 0;
     const address = this.records.addressOf(cell);
     const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
@@ -903,7 +903,11 @@ export class Cells {
     const inline = inlineWords(wordCount);
     let hash = beginHash(length, this.parent(cell));
     for (let i = 0; i < inline; i++) hash = hashWord(hash, segment[base + KEY + i] as number);
-    for (let i = inline; i < wordCount; i++) hash = hashWord(hash, this.keyWord(cell, i));
+    if (inline < wordCount) {
+      const tail = segment[base + TAIL] as number;
+      const { words } = this.#tails.segmentOf(tail);
+      for (let i = inline, at = firstWordOf(tail); i < wordCount; i++) hash = hashWord(hash, words[at++] as number);
+    }
     return finishHash(hash);
   }
 

@@ -35,6 +35,7 @@ import { MAX_COMPARED_CHARACTERS } from './value-order.js';
 import type { IndexedValue } from './value-places.js';
 import { addField, sortedFields } from './sorted-fields.js';
 import { forEachDot } from '../../crdt/row/row.js';
+import type { RowReader } from '../../crdt/row/row-reader.js';
 
 const REGISTER = registers.register.tag;
 
@@ -230,7 +231,7 @@ export class Documents {
     const { cells, rows, slots } = this.#access.replica;
     const [name] = field.path;
     const row = rows.read(document);
-    if (row !== undefined) return this.#within(document, field, row.find(name) ? row.value : undefined);
+    if (row !== undefined) return this.#within(document, field, seekField(row, field) ? row.value : undefined);
     const cell = this.#registerCell(document, field);
     const largeSet = cell === undefined ? this.#largeSetCell(document, field) : NO_CELL;
     if (largeSet !== NO_CELL) return field.isList ? [...this.#elementsOf(document, field)] : UNREAD;
@@ -259,7 +260,7 @@ export class Documents {
   #readPrimitive(document: number, field: Field): boolean {
     const { cells, rows, slots } = this.#access.replica;
     const row = rows.read(document);
-    if (row !== undefined) return row.find(field.path[0]) && this.#primitive.read(row.bytes, row.start);
+    if (row !== undefined) return seekField(row, field) && this.#primitive.read(row.bytes, row.start);
     const cell = this.#registerCell(document, field);
     return cell !== undefined && registers.readPrimitive(slots, cells.head(cell), this.#primitive);
   }
@@ -340,6 +341,13 @@ export class Documents {
   #handle(document: number): MapHandle {
     return new MapHandle(this.#access, this.#access.replica.cells.name(document));
   }
+}
+
+function seekField(row: RowReader, field: Field): boolean {
+  if (field.shape !== row.shape.id) field.index = row.shape.indexes.get(field.path[0]) ?? -1;
+  field.shape = row.shape.id;
+  if (field.index >= 0) row.seek(field.index);
+  return field.index >= 0;
 }
 
 /** Prepares a stored value for a reader. A client gets an encoded value as it is; otherwise the result is a copy. */

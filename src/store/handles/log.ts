@@ -22,7 +22,7 @@ import { Handle } from './handle.js';
 import { type LogEntry, type LogPage, type Page, pageSince } from './log-pages.js';
 import { admitValue } from '../writes/large-items.js';
 import { Listing, listingOf } from './listing.js';
-import { RAISED_CAPS } from '../../base/protocol-version.js';
+import { RAISED_CAPS, SENT_CHUNKS } from '../../base/protocol-version.js';
 import { EffectKind } from '../ids/effects.js';
 
 export type { LogEntry, LogPage };
@@ -76,7 +76,7 @@ export class Log<T = unknown> extends Handle {
     const storable = toStorable(value);
     admitValue(this.access, storable);
     // Decoding normalises the order of fields, as 0.4 does before it computes a digest.
-    const copy = toLazyValue(storable);
+    const copy = this.access.gate.allows(SENT_CHUNKS) ? storable : toLazyValue(storable);
     const raises = this.#raises;
     if (raises && !crdt.isRaised(this.access.replica.slots, this.head))
       this.access.gate.use(RAISED_CAPS, 'raising the cap of a log');
