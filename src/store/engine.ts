@@ -681,9 +681,9 @@ export class Engine extends Store {
     return this.#access.hasWatchers || this.replica.changedKeys.hasListeners || catalogOf(this.#access).isInUse;
   }
 
-  /** Like `isObserved`, without the watchers of reserved keys, which every node has. */
+  /** Like `isObserved`, without the watchers of reserved keys, which every node has, and without throttled totals. */
   get isObservedByUsers(): boolean {
-    return this.#access.hasUserWatchers || catalogOf(this.#access).isInUse;
+    return this.#access.hasUserWatchers || catalogOf(this.#access).isQueried || this.openTotals.isFollowedClosely;
   }
 
   /** The number of parts that pass changes of reserved keys on to users now, such as the messages of channels. */
@@ -691,13 +691,7 @@ export class Engine extends Store {
 
   /** Whether any user gets changes as they arrive. */
   get isFollowed(): boolean {
-    return (
-      this.forwarders > 0 ||
-      this.#feeds?.isInUse === true ||
-      this.openTotals.isFollowedClosely ||
-      this.#access.hasUserWatchers ||
-      catalogOf(this.#access).isQueried
-    );
+    return this.forwarders > 0 || this.#feeds?.isInUse === true || this.isObservedByUsers;
   }
 
   /** Whether the watchers of keys were called for all writes so far. */
