@@ -54,12 +54,15 @@ it('arms no timer before it has loaded, and begins the grace period when it serv
   const first = await aNode({ data });
   await (await aClient(urlOf(first))).gauge('lines').set(3);
   await first.durable('disk');
+  // Without this file, the copy would start under another generated name.
+  await vi.waitFor(() => readFile(join(data, 'members')));
   await cp(data, copy, { recursive: true, filter: (file) => /\.journal$|members$/.test(file) || file === data });
   const after = spyOn(realTimers, 'after');
   const graceTimers = () => after.mock.calls.filter(([ms]) => ms === GRACE_MS);
   let early;
   beforeRecovery(() => (early = graceTimers()));
   const node = await aNode({ data: copy, graceMs: GRACE_MS });
+  await node.ready();
   expect([early, node.store.gauge('lines').value()]).toEqual([[], 3]);
   for (const [, task] of graceTimers()) task();
   expect(node.store.gauge('lines').value()).toBe(0);
