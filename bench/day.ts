@@ -19,10 +19,12 @@ import { chosenRows, optionOf, scaled } from './options.js';
 import { startRegion } from './peer.js';
 import { growth } from './day-growth.js';
 import { workWithIds } from './day-ids.js';
+import { workAsInGuide } from './day-guide.js';
 
 const DAY = { accounts: 5000, cap: 100, minutes: 1440, watched: 0, hasDisk: false };
 type Shape = typeof DAY;
 const ROWS: Readonly<Record<string, Shape>> = {
+  guide: { ...DAY, hasDisk: true },
   watched: { ...DAY, watched: 100, hasDisk: true },
   memory: DAY,
   accounts: { ...DAY, accounts: 50_000, cap: 10, minutes: 60 },
@@ -181,7 +183,9 @@ async function measure(side: Side, row: string, shape: Shape): Promise<Result[]>
     await start('us', aFolder());
     await start('eu', folder);
     if (row === 'ids') return await workWithIds(servers[0]!, servers[1]!);
-    const results = await workDay(side, shape, servers[0]!, servers[1]!);
+    const results = await (row === 'guide'
+      ? workAsInGuide(servers[0]!, servers[1]!)
+      : workDay(side, shape, servers[0]!, servers[1]!));
     if (hasDisk) {
       await kill(servers.pop()!);
       results.push(['a killed server restarts', 's', await start('eu', folder)]);

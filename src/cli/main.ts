@@ -134,11 +134,18 @@ program
   .requiredOption('--keys <n>', 'number of keys, like 500m')
   .option('--regions <n>', 'number of regions (default: 1)')
   .option('--copies <n>', 'copies of each key in each region (default: 2)')
-  .option('--type <type>', 'register, counter, log or window (default: register)')
-  .option('--key-size <size>', 'average size of a key (default: 18b)')
-  .option('--value-size <size>', 'average size of the value of a register or log entry (default: 100b)')
+  .option('--type <type>', 'register, counter, log, window or document (default: register)')
+  .option('--key-size <size>', 'average size of a key (default: 18b; 42b for documents)')
+  .option(
+    '--value-size <size>',
+    'average size of the value of a register or log entry, or of all values of a document (default: 100b)',
+  )
   .option('--entries <n>', 'entries of a log (default: 100)')
   .option('--buckets <n>', 'buckets that a window holds, up to twice its keep (default: 3000)')
+  .option('--fields <n>', 'fields of a document (default: 10)')
+  .option('--updated', 'documents are changed after their first write')
+  .option('--ids <n>', 'writes with an id within the --id-retention (default: 0)')
+  .option('--totals <n>', 'live totals or tables over all keys, as on a board (default: 0)')
   .option('--writes <n>', 'writes per second in all regions together (default: 10k)')
   .option('--node-memory <size>', 'the --max-memory of a node (default: 16gb)')
   .option('--json', 'print JSON')

@@ -3,9 +3,11 @@ import { MerganserError } from '../../base/error.js';
 import {
   DEFAULT_LOG_CAP,
   MAX_BUCKETS,
+  MAX_DOCUMENT_FIELDS,
   MAX_KEY_BYTES,
   MAX_LOG_CAP,
   MAX_MEMBERS,
+  MAX_TOTALS,
   MAX_VALUE_BYTES,
 } from '../../base/limits.js';
 import { parseBytes } from '../../base/units.js';
@@ -21,6 +23,10 @@ export interface PlanFlags {
   readonly valueSize?: string;
   readonly entries?: string;
   readonly buckets?: string;
+  readonly fields?: string;
+  readonly updated?: boolean;
+  readonly ids?: string;
+  readonly totals?: string;
   readonly writes?: string;
   readonly nodeMemory?: string;
   readonly json?: boolean;
@@ -50,18 +56,20 @@ export function plan(flags: PlanFlags): void {
 /** Errors: BAD_ARGUMENT. */
 export function workloadOf(flags: PlanFlags): Workload {
   const type = flags.type?.toLowerCase() ?? 'register';
-  if (type !== 'register' && type !== 'counter' && type !== 'log' && type !== 'window')
+  if (type !== 'register' && type !== 'counter' && type !== 'log' && type !== 'window' && type !== 'document')
     throw new MerganserError(
       'BAD_ARGUMENT',
-      '--type must be register, counter, log or window; docs/operate/sizing.md shows how to count other types',
+      '--type must be register, counter, log, window or document; docs/operate/sizing.md shows how to count other types',
     );
-  const hasValue = type === 'register' || type === 'log';
-  const refuse = (flag: string, text: string | undefined): void => {
+  const hasValue = type === 'register' || type === 'log' || type === 'document';
+  const refuse = (flag: string, text: unknown): void => {
     if (text !== undefined) throw new MerganserError('BAD_ARGUMENT', `${flag} does not apply to ${type}s; omit it`);
   };
   if (!hasValue) refuse('--value-size', flags.valueSize);
   if (type !== 'log') refuse('--entries', flags.entries);
   if (type !== 'window') refuse('--buckets', flags.buckets);
+  if (type !== 'document') refuse('--fields', flags.fields);
+  if (type !== 'document') refuse('--updated', flags.updated);
   return {
     keys: countOf('--keys', flags.keys, 1, 1e15),
     regions: countOf('--regions', flags.regions ?? '1', 1, MAX_MEMBERS),
@@ -69,7 +77,11 @@ export function workloadOf(flags: PlanFlags): Workload {
     type,
     ...(type === 'log' && { items: countOf('--entries', flags.entries ?? `${DEFAULT_LOG_CAP}`, 1, MAX_LOG_CAP) }),
     ...(type === 'window' && { items: countOf('--buckets', flags.buckets ?? '3000', 1, 2 * MAX_BUCKETS) }),
-    keyBytes: sizeOf('--key-size', flags.keySize ?? '18', 1, MAX_KEY_BYTES),
+    ...(type === 'document' && { items: countOf('--fields', flags.fields ?? '10', 1, MAX_DOCUMENT_FIELDS) }),
+    ...(flags.updated === true && { isUpdated: true }),
+    ...(flags.ids !== undefined && { ids: countOf('--ids', flags.ids, 0, 1e15) }),
+    ...(flags.totals !== undefined && { totals: countOf('--totals', flags.totals, 0, MAX_TOTALS) }),
+    keyBytes: sizeOf('--key-size', flags.keySize ?? (type === 'document' ? '42' : '18'), 1, MAX_KEY_BYTES),
     valueBytes: !hasValue ? 0 : sizeOf('--value-size', flags.valueSize ?? '100', 0, MAX_VALUE_BYTES),
     writesPerSecond: countOf('--writes', flags.writes ?? '10k', 0, 1e12),
     nodeBytes: sizeOf('--node-memory', flags.nodeMemory ?? '16gb', 256e6, 1e13),

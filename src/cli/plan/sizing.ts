@@ -3,15 +3,24 @@
  * writes are fitted to measurements of real stores and replicators; test/cli/plan.test.ts repeats these measurements.
  */
 import { MAX_CELLS, MAX_MEMBERS, MAX_PARTITIONED_NODES, MAX_PARTITIONS } from '../../base/limits.js';
+import { MAX_ROW_BYTES } from '../../crdt/row/row.js';
+import { MAX_ROW_FIELDS } from '../../crdt/row/shape.js';
+import { MIN_ROW_FIELDS } from '../../store/rows/row-policy.js';
 
 export interface Workload {
   readonly keys: number;
   readonly regions: number;
   /** The copies of each partition in each region. */
   readonly copies: number;
-  readonly type: 'counter' | 'register' | 'log' | 'window';
-  /** The entries of a log, or the buckets of a window. */
+  readonly type: 'counter' | 'register' | 'log' | 'window' | 'document';
+  /** The entries of a log, the buckets of a window, or the fields of a document. */
   readonly items?: number;
+  /** Whether documents change after their first write. */
+  readonly isUpdated?: boolean;
+  /** The remembered ids of writes. */
+  readonly ids?: number;
+  /** The views that each have all keys. */
+  readonly totals?: number;
   readonly keyBytes: number;
   /** 0 for counters and windows. */
   readonly valueBytes: number;
@@ -60,10 +69,20 @@ const COPIES_PER_NODE = 8;
 const TRIED_NODES = 9;
 /** Keys up to this length lie inside their cell. */
 const INLINE_KEY_BYTES = 32;
+const ID_BYTES = 50;
+/** For each key in a table of five figures. */
+const TERM_BYTES = 100;
 
 /** The memory for one key in one copy, if one node of every region has written the key. */
-export function bytesPerKey({ type, keyBytes, valueBytes, regions, items = 0 }: Workload): number {
+export function bytesPerKey({ type, keyBytes, valueBytes, regions, items = 0, isUpdated }: Workload): number {
   const cell = 78 + (keyBytes > INLINE_KEY_BYTES ? keyBytes - 22 : 0) + 20 * (regions - 1);
+  if (type === 'document') {
+    // One region writes it, and its expiry has a cell too.
+    const keys = 2 * (cell - 20 * (regions - 1));
+    const entry = 10 + 3 * items + valueBytes;
+    const isRow = isUpdated !== true && items >= MIN_ROW_FIELDS && items <= MAX_ROW_FIELDS && entry <= MAX_ROW_BYTES;
+    return Math.round(isRow ? keys + 36 + 1.06 * entry : keys + 36 * items + 1.06 * valueBytes);
+  }
   if (type === 'log') return Math.round(cell + 1300 + items * 1.15 * (18 + valueBytes));
   // Each writing node has its own sums.
   if (type === 'window') return cell + 300 + regions * (400 + 6 * items);
@@ -71,11 +90,20 @@ export function bytesPerKey({ type, keyBytes, valueBytes, regions, items = 0 }: 
 }
 
 /** The bytes per second that a copy receives, before compression. @param writes per second, to its partition */
-export function trafficOfCopy({ type, regions, copies, keyBytes, valueBytes }: Workload, writes: number): number {
+export function trafficOfCopy(
+  { type, regions, copies, keyBytes, valueBytes, items = 0 }: Workload,
+  writes: number,
+): number {
   const peers = regions * copies - 1;
   const maxFrames = regions * FRAMES_PER_SECOND;
   const frames = maxFrames * (1 - Math.exp(-writes / maxFrames));
-  const metadata = { counter: 7, register: 12, log: 30 + 16 * regions, window: 14 + 8 * regions }[type];
+  const metadata = {
+    counter: 7,
+    register: 12,
+    log: 30 + 16 * regions,
+    window: 14 + 8 * regions,
+    document: 35 + keyBytes + 3 * items,
+  }[type];
   const payload = writes * (keyBytes + valueBytes + metadata);
   const changes = ((payload + 25 * frames) * peers) / (peers + 1);
   // Each peer also reports which writes it has.
@@ -99,7 +127,7 @@ export function trafficOfLinks(nodes: number, partitionsPerNode: number): number
 }
 
 export function planFor(workload: Workload): Plan {
-  const { keys, regions, copies, writesPerSecond } = workload;
+  const { regions, copies, writesPerSecond } = workload;
   const partitions = choosePartitions(workload);
   const nodesPerRegion = nodesFor(workload, partitions);
   const partitionsPerNode = Math.ceil((partitions * copies) / nodesPerRegion);
@@ -114,7 +142,7 @@ export function planFor(workload: Workload): Plan {
     exceeded.push(
       `the plan needs ${nodes} nodes, but a cluster has at most ${maxNodes}: use larger nodes, or several clusters`,
     );
-  if (capacityOfNode(workload, partitions, nodes) < 1 || keys / partitions > MAX_CELLS)
+  if (capacityOfNode(workload, partitions, nodes) < 1 || cellsOf(workload) / partitions > MAX_CELLS)
     exceeded.push(
       `one of ${partitions} partitions has too much data or too many writes for a node: use larger nodes, or several clusters`,
     );
@@ -139,7 +167,7 @@ export function planFor(workload: Workload): Plan {
 }
 
 function choosePartitions(workload: Workload): number {
-  const hasRoomToDouble = (count: number): boolean => (2 * workload.keys) / count <= MAX_CELLS;
+  const hasRoomToDouble = (count: number): boolean => (2 * cellsOf(workload)) / count <= MAX_CELLS;
   if (hasRoomToDouble(1) && capacityOfNode(workload, 1) >= 2) return 1;
   for (let count = USUAL_PARTITIONS; count < MAX_PARTITIONS; count *= 2)
     if (hasRoomToDouble(count) && capacityOfNode(workload, count) >= COPIES_PER_NODE) return count;
@@ -165,5 +193,10 @@ function capacityOfNode(workload: Workload, partitions: number, nodes = 1): numb
 }
 
 function bytesOfCopy(workload: Workload, partitions: number): number {
-  return COPY_BYTES + (workload.keys * bytesPerKey(workload)) / partitions;
+  const { keys, ids = 0, totals = 0 } = workload;
+  return COPY_BYTES + (keys * (bytesPerKey(workload) + totals * TERM_BYTES) + ids * ID_BYTES) / partitions;
+}
+
+function cellsOf({ keys, type, items = 0 }: Workload): number {
+  return type === 'document' ? keys * (2 + items) : keys;
 }

@@ -6,8 +6,8 @@ import { verifying } from '../../base/assert.js';
 import type { Writer } from '../../base/bytes.js';
 import { findShape, hashOf, internShape, MAX_ROW_FIELDS, type Shape } from '../../crdt/row/shape.js';
 
-/** Fewer fields take less memory as packed cells. */
-const MIN_FIELDS = 4;
+/** With fewer fields, packed cells are about as small. */
+export const MIN_ROW_FIELDS = 4;
 /** Field names can be data, such as ids. So beyond a few shapes, only those are admitted that recur. */
 const FEW_SHAPES = 8;
 const RECURRENCES = 16;
@@ -24,7 +24,7 @@ export class RowPolicy {
    * documents are not worth.
    */
   patience: number = verifying.isOn && (globalThis as any).process.env.ROWS ? 0 : 1000;
-  minFields: number = verifying.isOn && (globalThis as any).process.env.ROWS ? 1 : MIN_FIELDS;
+  minFields: number = verifying.isOn && (globalThis as any).process.env.ROWS ? 1 : MIN_ROW_FIELDS;
   readonly #credits = new Map<Shape, number>();
 
   /** By the hash of names that have no credit yet. */

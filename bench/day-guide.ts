@@ -1,0 +1,160 @@
+/**
+ * The program of the guide (docs/start/wallboard.md) after a day: each call is a transaction with an id, which writes a
+ * counter, a window, a log and a document. Redis runs a script, which also keeps sums per queue and publishes them.
+ * It has no tables of documents, so SQLite opens its board.
+ */
+import assert from 'node:assert/strict';
+import { randomInt, randomUUID } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Redis } from 'ioredis';
+import { connect } from '../src/client/index.js';
+import { residentBytes, type Server, waitForReplication } from './beside-redis.js';
+import { cpuMs } from './cpu.js';
+import { quantile } from './figure.js';
+import { openLoop } from './open-loop.js';
+import { optionOf, scaled } from './options.js';
+import { openSqlite } from './rival-sqlite.js';
+
+const CALLS_PER_SECOND = 300;
+const PENDING = 500;
+const HOUR_MS = 3_600_000;
+const [KEPT_MS, BRIEF_MS] = [48 * HOUR_MS, 5000];
+const SCRIPT = `
+if not redis.call('SET', 'id:' .. ARGV[1], 1, 'NX', 'EX', 3600) then return 0 end
+redis.call('INCR', 'stats/calls')
+redis.call('HINCRBY', 'stats/revenue', ARGV[2], ARGV[3])
+redis.call('LPUSH', 'stats/latest', ARGV[4])
+redis.call('LTRIM', 'stats/latest', 0, 4)
+redis.call('HSET', 'calls:' .. ARGV[1], unpack(ARGV, 8))
+redis.call('PEXPIRE', 'calls:' .. ARGV[1], ARGV[7])
+local calls = redis.call('HINCRBY', ARGV[5], 'calls', 1)
+return redis.call('PUBLISH', 'board', calls .. ' ' .. redis.call('HINCRBY', ARGV[5], 'wait', ARGV[6]))`;
+const FIGURES = {
+  level: { share: { outcome: 'answered', wait: { lte: 20 } } },
+  average: { avg: 'wait' },
+  longest: { max: 'wait' },
+  revenue: { sum: 'price' },
+};
+
+type Call = Record<'id' | 'account' | 'queue' | 'agent' | 'caller' | 'outcome', string> &
+  Record<'at' | 'wait' | 'talk' | 'price', number>;
+
+interface Centre {
+  record(call: Call, ttl: number): Promise<unknown>;
+  /** Opens a board at the second server. */
+  show(calls: number): Promise<{ readonly ms: number; readonly close: () => unknown }>;
+  close(): unknown;
+}
+
+function aCall(at = Date.now()): Call {
+  return {
+    id: randomUUID(),
+    at,
+    account: `account-${randomInt(5000)}`,
+    queue: `queue-${randomInt(20)}`,
+    agent: `agent-${randomInt(2000)}`,
+    caller: `+1555${randomInt(1e6, 1e7)}`,
+    outcome: randomInt(10) === 0 ? 'abandoned' : 'answered',
+    wait: randomInt(60),
+    talk: randomInt(600),
+    price: randomInt(300) / 100,
+  };
+}
+
+async function ours(first: Server, second: Server): Promise<Centre> {
+  const db = await connect(first.url!, { timeout: 120_000 });
+  return {
+    record: (call, ttl) =>
+      db.transaction(
+        (tx) => {
+          tx.counter('stats/calls').increment();
+          tx.window('stats/revenue', { scale: 2 }).add(call.price, { at: call.at });
+          tx.log('stats/latest', { cap: 5 }).append(call);
+          tx.collection('calls').set(call.id, call, { ttl });
+        },
+        { id: call.id },
+      ),
+    async show(calls) {
+      const began = performance.now();
+      const viewer = await connect(second.url!);
+      const table = viewer.collection('calls').totals({}, { time: 'at', span: '24h', by: ['queue'], values: FIGURES });
+      const shown = await new Promise((resolve, onError) => {
+        table.subscribe(({ count }) => resolve(count), { throttle: '1s', onError });
+      });
+      assert.equal(shown, calls);
+      return { ms: performance.now() - began, close: () => viewer.close() };
+    },
+    close: () => db.close(),
+  };
+}
+
+async function rival(first: Server, second: Server): Promise<Centre> {
+  const redis = new Redis(first.port, '127.0.0.1', { enableAutoPipelining: true });
+  const script = (await redis.script('LOAD', SCRIPT)) as string;
+  return {
+    record(call, ttl) {
+      const figures = [Math.floor(call.at / 60_000), Math.round(call.price * 100), JSON.stringify(call)];
+      return redis.evalsha(script, 0, call.id, ...figures, call.queue, call.wait, ttl, ...Object.entries(call).flat());
+    },
+    async show(calls) {
+      const viewer = new Redis(second.port, '127.0.0.1');
+      await viewer.subscribe('board');
+      return { ms: await sqliteMs(calls), close: () => viewer.disconnect() };
+    },
+    close: () => redis.disconnect(),
+  };
+}
+
+async function sqliteMs(calls: number): Promise<number> {
+  const db = await openSqlite();
+  if (db === undefined) return Number.NaN;
+  const columns = Object.keys(aCall());
+  db.exec(`CREATE TABLE calls (${columns.join()}); BEGIN`);
+  const insert = db.prepare(`INSERT INTO calls VALUES (${columns.map(() => '?').join()})`);
+  for (let i = 0; i < calls; i++) insert.run(...Object.values(aCall()));
+  const began = performance.now();
+  const figures = "count(*), avg(outcome = 'answered' AND wait <= 20), avg(wait), max(wait), sum(price)";
+  db.prepare(`SELECT queue, ${figures} FROM calls WHERE at > ? GROUP BY queue`).all(Date.now() - 24 * HOUR_MS);
+  return performance.now() - began;
+}
+
+export async function workAsInGuide(first: Server, second: Server): Promise<[string, string, number][]> {
+  const centre = await (first.url === undefined ? rival : ours)(first, second);
+  const [backlog, empty] = [Number(optionOf('keys') ?? scaled(300_000)), residentBytes(first)];
+  let calls = 0;
+  const record = (ttl: number, at?: number): Promise<unknown> => (calls++, centre.record(aCall(at), ttl));
+  const cpuPerCall = async (work: () => Promise<unknown>): Promise<number> => {
+    const [before, callsBefore] = [cpuMs(first.pid) + cpuMs(second.pid), calls];
+    await work();
+    await waitForReplication(first.port, second.port);
+    return (1000 * (cpuMs(first.pid) + cpuMs(second.pid) - before)) / (calls - callsBefore);
+  };
+  const catchUp = async (): Promise<void> => {
+    for (let left = backlog - calls; left > 0; left = backlog - calls)
+      await record(KEPT_MS, Date.now() - Math.round((20 * HOUR_MS * left) / backlog));
+  };
+  const onSchedule = async (ms: number, ttl: number): Promise<number[]> =>
+    (await openLoop(CALLS_PER_SECOND, 0, scaled(ms), () => record(ttl))).measured;
+
+  const ofBacklog = await cpuPerCall(() => Promise.all(Array.from({ length: PENDING }, catchUp)));
+  await pause(scaled(5000));
+  const board = await centre.show(calls);
+  let waits: number[] = [];
+  const scheduled = await cpuPerCall(async () => (waits = await onSchedule(40_000, KEPT_MS)));
+  const bytes = (residentBytes(first) - empty) / calls;
+  await board.close();
+  await pause(scaled(2000));
+  const reloaded = await centre.show(calls);
+  await onSchedule(BRIEF_MS, scaled(BRIEF_MS));
+  const expiring = await cpuPerCall(() => onSchedule(15_000, scaled(BRIEF_MS)));
+  await Promise.all([reloaded.close(), centre.close()]);
+  return [
+    ['resident memory per call', 'B', bytes],
+    ['CPU per call of a backlog, both servers', 'µs', ofBacklog],
+    ['the same on schedule', 'µs', scheduled],
+    ['the same while as many calls expire', 'µs', expiring],
+    ['p99 of a call', 'ms', quantile(waits, 0.99)],
+    ['a board opens (the rival is SQLite)', 'ms', board.ms],
+    ['it is reloaded (the rival is SQLite)', 'ms', reloaded.ms],
+  ];
+}
