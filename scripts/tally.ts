@@ -11,7 +11,11 @@ interface Report {
   readonly numPassedTests: number;
   readonly numFailedTests: number;
   readonly testResults: readonly {
-    readonly assertionResults: readonly { readonly status: string; readonly fullName: string }[];
+    readonly assertionResults: readonly {
+      readonly status: string;
+      readonly fullName: string;
+      readonly failureMessages?: readonly string[];
+    }[];
   }[];
 }
 
@@ -22,7 +26,10 @@ const passed = sum((report) => report.numPassedTests);
 const failed = sum((report) => report.numFailedTests);
 const skipped = sum((report) => report.numTotalTests) - passed - failed;
 const cases = reports.flatMap((report) => report.testResults.flatMap((file) => file.assertionResults));
-for (const { status, fullName } of cases) if (status !== 'passed') console.error(`${status}: ${fullName}`);
+for (const { status, fullName, failureMessages = [] } of cases) {
+  const cause = failureMessages.slice(0, 1).flatMap((message) => message.slice(0, 400).split('\n', 3));
+  if (status !== 'passed') console.error([`${status}: ${fullName}`, ...cause].join('\n  '));
+}
 if (skipped > 0) console.error('Skipped tests prove nothing: repair or remove them.');
 
 console.log(`merganser: ${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);

@@ -146,7 +146,7 @@ it('rows merge as the model of their fields does, under all faults and with spoo
   const separate = vi.spyOn(Rows.prototype, 'separate');
   const newStore = CURRENT.store.bind(CURRENT);
   const stores = vi.spyOn(CURRENT, 'store');
-  const failures = seeds(Number(process.env.W ?? extent(4, 600, 18))).flatMap((seed) => {
+  const failures = seeds(extent(4, 600, 18)).flatMap((seed) => {
     const random = Random.seeded(seed);
     const spools = new MemorySpools();
     let hadMemory = true;

@@ -15,6 +15,7 @@ import type * as assertions from '../../../src/base/assert.js';
 import type * as sdk from '../../../src/client/index.js';
 import type * as rights from '../../../src/node/cluster/frozen-rights.js';
 import type * as nodes from '../../../src/node/create-node.js';
+import type * as rows from '../../../src/store/rows/row-policy.js';
 import { type Environment, globalsOf, substitutesOf } from './substitutes.js';
 
 const SOURCES = fileURLToPath(new URL('../../../src/', import.meta.url));
@@ -30,6 +31,7 @@ interface Entries {
   'client/index.js': typeof sdk;
   'node/cluster/frozen-rights.js': typeof rights;
   'node/create-node.js': typeof nodes;
+  'store/rows/row-policy.js': typeof rows;
 }
 
 /** Replaces a text in a file of src/, to reintroduce a bug. */

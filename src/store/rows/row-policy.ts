@@ -2,7 +2,6 @@
  * Decides which new documents become rows. A row that is unfolded later costs more than cells from the start, so each
  * shape has a credit, which its rows earn and their unfolding spends.
  */
-import { verifying } from '../../base/assert.js';
 import type { Writer } from '../../base/bytes.js';
 import { findShape, hashOf, internShape, MAX_ROW_FIELDS, type Shape } from '../../crdt/row/shape.js';
 
@@ -18,13 +17,13 @@ const UNFOLDING_COST = 3;
 /** A shape without credit regains it slowly, in case the program has changed. */
 const RECOVERY = 1 / 64;
 
+/** The first row closes the version gate to older releases, which so few documents are not worth. Simulations lower it. */
+export const ROW_DEFAULTS = { patience: 1000 };
+
 export class RowPolicy {
-  /**
-   * The number of documents that still get cells. The first row closes the version gate to older releases, which a few
-   * documents are not worth.
-   */
-  patience: number = verifying.isOn && (globalThis as any).process.env.ROWS ? 0 : 1000;
-  minFields: number = verifying.isOn && (globalThis as any).process.env.ROWS ? 1 : MIN_ROW_FIELDS;
+  /** The number of documents that still get cells. */
+  patience: number = ROW_DEFAULTS.patience;
+  minFields: number = MIN_ROW_FIELDS;
   readonly #credits = new Map<Shape, number>();
 
   /** By the hash of names that have no credit yet. */
