@@ -17,7 +17,7 @@ function aDay() {
   const terms = vi.spyOn(DocumentTerms.prototype, 'termOf');
   onTestFinished(() => terms.mockRestore());
   /** Returns the sum, and the number of documents that were read for it. */
-  const counted = (steps) => (terms.mockClear(), [finish<any>(steps).sum, terms.mock.calls.length]);
+  const counted = (steps) => (terms.mockClear(), [finish<{ sum: number }>(steps).sum, terms.mock.calls.length]);
   const load = () => {
     const reader = db.openTotals.follow(REQUEST, () => {});
     const result = counted(reader.read());

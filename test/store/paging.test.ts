@@ -18,6 +18,7 @@ const SHAPES: Record<string, (db: Engine, key: string) => void> = {
 function filled(shape = 'maps', budget = BUDGET): Engine {
   const db = store();
   db.replica.pager.setLeastBudget(budget);
+  db.replica.rows.policy.patience = Infinity;
   for (let i = 0; i < KEYS; i++) {
     SHAPES[shape]!(db, `key ${i}`);
     db.replica.orderTrees.releaseIdle();

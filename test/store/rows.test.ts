@@ -68,7 +68,7 @@ it('reads rows in place for the SDK, HTTP and Redis, and removes them whole', as
   const redis = new Redis(Number(new URL(urlOf(node)).port), '127.0.0.1');
   atTheEnd(() => redis.disconnect());
   const calls = client.collection('calls', { indexes: ['queue'] });
-  await client.transaction((tx) => void tx.collection('calls').set('1', CALL, { ttl: '1h' }), { id: '1' });
+  await client.transaction((tx) => tx.collection('calls').set('1', CALL, { ttl: '1h' }), { id: '1' });
   expect(await redis.hset('calls:2', { z: 'é', y: '', x: Buffer.of(255), talk: '5' })).toBe(4);
   expect(await calls.find({ queue: 'sales' })).toEqual([{ id: '1', doc: CALL }]);
   expect(await calls.totals({}, { sum: 'talk' }).value()).toMatchObject({ count: 2, sum: 65 });

@@ -120,6 +120,7 @@ class CellDecoder {
   /** The cells with a state, by the sender's numbers, and the heads of their states. */
   readonly #cellsWithState: number[] = [];
   readonly #heads: number[] = [];
+  readonly #types: Crdt[] = [];
   /** The number of fields in each row, by the sender's number of its map. */
   #rowWidths: Map<number, number> | undefined;
 
@@ -170,6 +171,7 @@ class CellDecoder {
       this.#cellsWithState.push(remote);
       const head = readState(type, staging, r, context);
       this.#heads.push(head);
+      this.#types.push(type);
       if (type === map) (this.#rowWidths ??= new Map()).set(remote, widthOf(staging, head));
     }
     for (const [remote, { hasChild }] of this.#containers) {
@@ -205,13 +207,7 @@ class CellDecoder {
 
   /** Releases the states that were read, because the message cannot be used. */
   releaseStates(staging: Slots): void {
-    const definitions = this.#definitions;
-    const definedTypes = new Map<number, Crdt | undefined>();
-    for (let i = 0; i < definitions.count; i++) definedTypes.set(definitions.number(i), typeOfTag(definitions.tag(i)));
-    this.#heads.forEach((head, i) => {
-      const remote = this.#cellsWithState[i] as number;
-      (definedTypes.get(remote) ?? this.#typeOfEarlierCell(remote))?.free(staging, head);
-    });
+    this.#heads.forEach((head, i) => this.#types[i]?.free(staging, head));
   }
 
   /**
