@@ -124,6 +124,14 @@ function printTotals(result: TotalsResult, by: readonly string[], flags: TotalsF
           ),
         );
   }
+  if ('top' in result && flags.top === undefined && result.top.length > 0) {
+    const { length } = result.top;
+    const whole = by.length === 0 ? count : length + (result.omitted ?? 0);
+    if (whole > length)
+      process.stderr.write(
+        `these are the largest ${length} of ${whole} ${by.length === 0 ? 'keys' : 'groups'}; --top shows more\n`,
+      );
+  }
   for (const reason of reasons) process.stderr.write(`${printable(reason)}\n`);
 }
 

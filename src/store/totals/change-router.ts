@@ -9,6 +9,8 @@ import { INTERNAL } from '../cells/cells.js';
 import { Anchors } from '../collections/anchors.js';
 import { catalogOf } from '../collections/catalog.js';
 import type { Filter } from '../collections/query.js';
+import { NUMBER, STRING } from '../collections/value-order.js';
+import type { TotalFilter } from './total-filter.js';
 
 /** Gets a cell that may have changed, or been dropped. */
 type Listener = (cell: number) => void;
@@ -33,6 +35,14 @@ export function isSelective(filters: readonly Filter[] = []): boolean {
   return filters.some(({ not }) => not === undefined);
 }
 
+/** Conditions on stored values, of which a document that concerns the total fulfils at least one list. */
+function alternativesOf(filters: readonly TotalFilter[]): (readonly Filter[])[] {
+  const exact = filters.filter(({ candidates }) => candidates === undefined);
+  if (isSelective(exact)) return [exact];
+  const { field, range } = filters.find(({ candidates }) => candidates !== undefined) as Filter;
+  return [[{ field, range: range?.kind === NUMBER ? range : { kind: NUMBER } }], [{ field, range: { kind: STRING } }]];
+}
+
 export class ChangeRouter {
   readonly #access: Access;
   readonly #byPrefix = new Map<string, Routes>();
@@ -53,14 +63,27 @@ export class ChangeRouter {
     return this.#byPrefix.get(prefix)?.unconditional.size ?? 0;
   }
 
-  add(prefix: string, listener: Listener, filters: readonly Filter[] = []): Route {
+  add(prefix: string, listener: Listener, filters: readonly TotalFilter[] = []): Route {
+    return this.#add(prefix, listener, isSelective(filters) ? alternativesOf(filters) : []);
+  }
+
+  /** The listener gets each document that is written, and does not count as a total. */
+  addForDocuments(prefix: string, listener: Listener): Route {
+    return this.#add(prefix, listener, [[]]);
+  }
+
+  #add(prefix: string, listener: Listener, alternatives: readonly (readonly Filter[])[]): Route {
     this.#access.replica.changedKeys.add(this.#note);
     const routes = this.#byPrefix.get(prefix) ?? this.#open(prefix);
     const { unconditional, anchors, holders } = routes;
     routes.size++;
-    const removeAnchor = isSelective(filters) ? anchors.add(listener, filters) : void unconditional.add(listener);
+    if (alternatives.length === 0) unconditional.add(listener);
+    // Each anchor needs a function of its own.
+    const removers = alternatives.map((filters, i) =>
+      anchors.add(i === 0 ? listener : (cell) => listener(cell), filters),
+    );
     const end = (): void => {
-      removeAnchor?.();
+      for (const remove of removers) remove();
       unconditional.delete(listener);
       if (--routes.size === 0) this.#close(prefix);
     };
@@ -71,7 +94,7 @@ export class ChangeRouter {
       if (after.length === 0) holders.delete(cell);
       else holders.set(cell, after.length === 1 ? (after[0] as Listener) : after);
     };
-    return removeAnchor === undefined ? { end } : { end, hold };
+    return removers.length === 0 ? { end } : { end, hold };
   }
 
   /** Passes on all changes so far. No large frame may be unmerged. */

@@ -44,6 +44,6 @@ export function checkTotals(
         figures ? new Table(figures, isLive) : new Ranking(by.length > 0, isLive ? undefined : top),
         source.period?.step,
       ),
-    answerOf: (tally, period) => (partial === true ? tally.partial(top, period) : tally.result(top, period)),
+    answerOf: (tally, period) => (partial === true ? tally.partial(top, period) : tally.result(options.top, period)),
   };
 }

@@ -12,7 +12,6 @@ import { catalogOf } from '../collections/catalog.js';
 import { Documents } from '../collections/documents.js';
 import { type Field, parseField } from '../collections/field.js';
 import { checkQuery, type Filter, isMatch } from '../collections/query.js';
-import { NUMBER } from '../collections/value-order.js';
 import { documentListing } from './document-listing.js';
 import { Ambiguity, checkForms, FieldReader } from './fields/field-reader.js';
 import { readTime } from './fields/text-times.js';
@@ -26,23 +25,33 @@ import { checkShape, type Column, type Shape } from './shape.js';
 import { emptyTerm, type Listing, type Reach, type Term, type TermSource } from './terms.js';
 import { type GroupKey, QUERY_OPTIONS, type TotalsOptions } from './totals-request.js';
 import { contradiction } from './notes.js';
+import { FieldSurvey } from './field-survey.js';
+import { ValueRange } from './fields/value-range.js';
+import type { TotalFilter } from './total-filter.js';
 
 type Read<T> = (documents: Documents, document: number, term: Term) => T;
 
 /** Other endings can be part of a name, as in `dc:title`. */
 const LIKE_A_UNIT = /^(?:\d+ ?[a-z]+|(?:second|minute|hour|day|week|month|quarter|year)(?:s|ly)?|daily|weekday)$/i;
 
+/** No time zone is further from UTC. */
+const MAX_OFFSET_MS = 14 * 3_600_000;
+
 export class DocumentTerms implements TermSource {
   readonly prefix: string;
   readonly shape: Shape;
   readonly period: Period | undefined;
-  readonly filters: readonly Filter[];
+  readonly filters: readonly TotalFilter[];
+  readonly survey: FieldSurvey;
+  /** The conditions that compare values as they are stored, and the others. */
+  readonly #exact: readonly Filter[];
+  readonly #ranges: readonly ValueRange[];
   readonly #access: Access;
   readonly #name: string;
   readonly #start: Uint8Array;
   readonly #documents: Documents;
   readonly #forms: ReturnType<typeof checkForms>;
-  readonly #timeZone: string;
+  readonly #timeZone: string | undefined;
   readonly #time: FieldReader | undefined;
   readonly #groupings: readonly Read<GroupKey>[];
   readonly #columns: readonly Read<Input>[];
@@ -61,7 +70,6 @@ export class DocumentTerms implements TermSource {
     this.prefix = documentPrefix(checkCollectionName(name));
     this.shape = checkShape(options);
     this.period = Period.of(options, access.replica.clock.wall);
-    this.filters = filters;
     if ((time === undefined) !== (this.period === undefined))
       throw new MerganserError('BAD_ARGUMENT', 'a period needs both time, which names a field, and span or today');
     this.#access = access;
@@ -69,16 +77,30 @@ export class DocumentTerms implements TermSource {
     this.#start = utf8(this.prefix);
     this.#documents = catalogOf(access).documents;
     this.#forms = checkForms(options);
-    this.#timeZone = timeZone ?? today ?? 'UTC';
+    this.#timeZone = timeZone ?? today;
     this.#time = time === undefined ? undefined : new FieldReader('time', time, this.#forms);
-    this.#times = this.#time && new TimeGroups(this.#timeZone);
+    this.#times = this.#time && this.#zone();
+    const ranges = filters.map((filter) => ValueRange.of(filter, this.#forms, () => this.#zone()));
+    this.#exact = filters.filter((_, i) => ranges[i] === undefined);
+    this.#ranges = ranges.filter((range) => range !== undefined);
+    this.filters = filters.map((filter, i) => ranges[i]?.filter ?? filter);
+    this.survey = new FieldSurvey(
+      {
+        access,
+        prefix: this.prefix,
+        list: (some) => this.list(undefined, some),
+        has: (cell, field) => this.#has(cell, field),
+      },
+      filters,
+    );
     this.#groupings = this.shape.by.map((by) => this.#grouping(checkString('by', by)));
     this.#columns = this.shape.columns.map((column) => this.#column(column));
     if (timeZone !== undefined && this.#times === undefined)
       throw new MerganserError('BAD_ARGUMENT', 'a time zone needs groups of times, as by start:day or start:hour');
   }
 
-  *list(reach: Reach | undefined, filters: readonly Filter[] = this.filters): Steps<Listing> {
+  *list(reach: Reach | undefined, filters: readonly TotalFilter[] = this.filters): Steps<Listing> {
+    if (filters === this.filters) this.survey.zoneless.clear();
     const collection = yield* catalogOf(this.#access).currentIfListed(this.#name);
     if (collection === undefined) return keyListing(this.#access.replica, this.prefix);
     return documentListing(collection, filters, reach && this.#time && { field: this.#time.field, reach });
@@ -87,15 +109,26 @@ export class DocumentTerms implements TermSource {
   /** Errors: `Ambiguity`; BAD_ARGUMENT for an unknown unit. */
   termOf(access: Access, cell: number, reach: Reach | undefined): Term | undefined {
     const documents = access === this.#access ? this.#documents : this.#documentsIn(access);
-    if (!this.#isDocument(access, cell) || !documents.matches(cell, this.filters)) return undefined;
-    const term = emptyTerm();
+    if (!this.#isDocument(access, cell) || !documents.matches(cell, this.#exact)) return undefined;
+    let term: Term | undefined;
+    let isUnread = false;
+    for (const range of this.#ranges) {
+      const value = documents.valueOf(cell, range.filter.field);
+      const isIncluded = range.includesAsStored(value) ?? range.includes(value, (term ??= emptyTerm()));
+      if (isIncluded === false) return undefined;
+      isUnread ||= isIncluded === undefined;
+    }
+    term ??= emptyTerm();
     if (this.#time !== undefined && reach !== undefined) {
       const time = this.#time.time(documents.valueOf(cell, this.#time.field), term, 'untimed');
       if (time === undefined) return term;
       term.time = (this.#times as TimeGroups).momentOf(time);
+      if (time.isLocal && term.time > reach.from - MAX_OFFSET_MS && term.time < reach.horizon + MAX_OFFSET_MS)
+        this.#noteLocalTime(this.#time);
       if (term.time < reach.from || term.time >= reach.horizon) return undefined;
       if (term.time >= reach.to) return { ...term, notes: '' };
     }
+    if (isUnread) return term;
     term.key = this.#groupings.map((read) => read(documents, cell, term));
     for (const read of this.#columns) term.inputs.push(read(documents, cell, term));
     return term;
@@ -141,6 +174,19 @@ export class DocumentTerms implements TermSource {
     return isLiveKey(cells, cell, this.#start) && cells.tag(cell) === map.tag;
   }
 
+  #has(cell: number, field: Field | undefined): boolean {
+    if (!this.#isDocument(this.#access, cell) || !this.#documents.isShown(cell)) return false;
+    return field === undefined || this.#documents.valueOf(cell, field) !== undefined;
+  }
+
+  #zone(): TimeGroups {
+    return (this.#times ??= new TimeGroups(this.#timeZone ?? 'UTC'));
+  }
+
+  #noteLocalTime({ field }: FieldReader): void {
+    if (this.#timeZone === undefined) this.survey.zoneless.add(field.name);
+  }
+
   #documentsIn(access: Access): Documents {
     if (this.#snapshot?.access !== access) this.#snapshot = { access, documents: new Documents(access) };
     return this.#snapshot.documents;
@@ -150,7 +196,8 @@ export class DocumentTerms implements TermSource {
     const [, stem, unit = ''] = /^(.+):([^:]+)$/s.exec(by) ?? [];
     const reader = new FieldReader('by', TIME_UNITS.has(unit) ? stem : by, this.#forms);
     if (TIME_UNITS.has(unit)) {
-      const times = (this.#times ??= new TimeGroups(this.#timeZone));
+      const times = this.#zone();
+      this.survey.figures.add(reader.field);
       return (documents, document, term) => {
         const time = reader.time(documents.valueOf(document, reader.field), term, 'missing');
         return time === undefined ? null : times.nameOf(time, unit);
@@ -168,7 +215,7 @@ export class DocumentTerms implements TermSource {
     };
   }
 
-  #column({ kind, operand }: Column): Read<Input> {
+  #column({ kind, operand, takesTimes }: Column): Read<Input> {
     if (kind === 'share') {
       const tests = checkQuery({ where: operand }).filters.map((filter) => this.#test(filter));
       // All tests run, so that each notes its field.
@@ -179,6 +226,8 @@ export class DocumentTerms implements TermSource {
       };
     }
     const reader = new FieldReader(this.shape.figures === undefined ? 'sum' : 'a value', operand, this.#forms);
+    this.survey.figures.add(reader.field);
+    if (takesTimes === true) return this.#amountOrTime(reader);
     if (kind === 'amount')
       return (documents, document, term) => reader.amount(documents.valueOf(document, reader.field), term) ?? NO_INPUT;
     return (documents, document, term) => {
@@ -187,16 +236,31 @@ export class DocumentTerms implements TermSource {
     };
   }
 
+  #amountOrTime(reader: FieldReader): Read<Input> {
+    const times = this.#zone();
+    return (documents, document, term) => {
+      const value = documents.valueOf(document, reader.field);
+      if (!reader.isTimeText(value)) return reader.amount(value, term) ?? NO_INPUT;
+      const time = reader.time(value, term, 'missing');
+      if (time?.isLocal === true) this.#noteLocalTime(reader);
+      return time === undefined ? NO_INPUT : times.momentOf(time);
+    };
+  }
+
   /** Unlike a query, a share compares amounts and durations in texts with its numbers. */
   #test(filter: Filter): Read<boolean> {
-    const { field, range, not = filter } = filter;
+    const { field, not = filter } = filter;
     const asksForAbsence = not.values?.includes(undefined) === true;
     if (field.isList || asksForAbsence) return (documents, document) => documents.fulfils(document, filter);
-    const hasNumbers = range?.kind === NUMBER || not.values?.every((value) => typeof value === 'number') === true;
+    const hasNumbers = not.values?.every((value) => typeof value === 'number') === true;
     const reader = new FieldReader('share', field.name, this.#forms);
+    const range = ValueRange.of(filter, this.#forms, () => this.#zone());
+    this.survey.figures.add(field);
     return (documents, document, term) => {
       let value: Value | undefined = documents.valueOf(document, field);
-      if (hasNumbers) {
+      if (range !== undefined && (typeof value === 'number' || typeof value === 'string'))
+        return range.includes(value, term) === true;
+      if (hasNumbers || range !== undefined) {
         const amount = reader.amount(value, term);
         value = amount === undefined ? undefined : rounded(amount);
       } else if (value === undefined) reader.note(term, 'missing');

@@ -23,6 +23,7 @@ import { checkShape, type Column, type Shape } from './shape.js';
 import { emptyTerm, type Listing, type Reach, type Term, type TermSource, untilReadable } from './terms.js';
 import { type GroupKey, PREFIX_OPTIONS, type TotalsOptions } from './totals-request.js';
 import { checkWindow, sumsByStep } from './window-terms.js';
+import { readTime } from './fields/text-times.js';
 
 type Read = 'value' | 'size' | 'count' | 'lazyGet';
 
@@ -113,7 +114,7 @@ export class KeyTerms implements TermSource {
     return segments[0] === '' ? segments.slice(1) : segments;
   }
 
-  #inputOf(visit: Visit, { kind, operand }: Column): Input {
+  #inputOf(visit: Visit, { kind, operand, takesTimes }: Column): Input {
     const { access, cell, key, type, term } = visit;
     if (operand !== '*' && operand !== this.#segmentsOf(key).at(-1)) return NO_INPUT;
     const { cells, slots } = access.replica;
@@ -122,7 +123,7 @@ export class KeyTerms implements TermSource {
     else if (type === 'quantiles') {
       const [all, pairs] = [summary(slots, cells.head(cell)), histogram(slots, cells.head(cell))];
       input = all && { count: all.count, sum: all.sum, values: pairs.map(([n]) => n), counts: pairs.map(([, n]) => n) };
-    } else input = this.#amountOf(visit);
+    } else input = this.#amountOf(visit) ?? (takesTimes === true ? timeOf(visit) : undefined);
     if (input === undefined)
       term.notes += noteText(operand as string, 'unread', kind === 'distinct' ? 'not of the type unique' : 'no number');
     return input ?? NO_INPUT;
@@ -159,6 +160,13 @@ export class KeyTerms implements TermSource {
     }
     return cells.head(cell);
   }
+}
+
+/** The time in a register. It needs an offset, because the total of a prefix has no zone for texts. */
+function timeOf({ access, key, type }: Visit): number | undefined {
+  const text = type === 'register' && (dataTypeOf(type).open(access, key, {}) as Record<Read, () => unknown>).lazyGet();
+  const time = typeof text === 'string' ? readTime(text, {})?.value : undefined;
+  return time?.isLocal === false ? time.ms : undefined;
 }
 
 function scaleOf({ access, key }: Visit): number {

@@ -12,6 +12,16 @@ export type NoteKind = 'unread' | 'missing' | 'untimed' | 'unit' | 'shows' | 'as
 type Note = readonly [field: string, kind: NoteKind, detail: string, choice: string];
 export type NoteCounts = readonly (readonly [notes: string, terms: number])[];
 
+/** What no single term shows (field-survey.ts), as names of fields. */
+export interface Findings {
+  /** No document of the collection has them. */
+  readonly absent: readonly string[];
+  /** Those of them that a condition names, unless the collection is empty. */
+  readonly unmet: readonly string[];
+  /** Their times have no offset, and the total has no zone. */
+  readonly zoneless: readonly string[];
+}
+
 interface Entry {
   readonly text: string;
   readonly notes: readonly Note[];
@@ -42,6 +52,8 @@ export function isSameCurrency(a: string, b: string): boolean {
 }
 
 export class Notes {
+  /** Undefined for keys, and if a partition has a release before 0.7. */
+  findings: Findings | undefined;
   readonly #entries = new Map<string, Entry>();
 
   get size(): number {
@@ -60,13 +72,22 @@ export class Notes {
     return entry.text;
   }
 
+  /** The number of terms without a value for the field. */
+  lacking(field: string): number {
+    let sum = 0;
+    for (const { notes, terms } of this.#entries.values())
+      if (notes.some(([name, kind]) => name === field && kind === 'missing')) sum += terms;
+    return sum;
+  }
+
   state(): NoteCounts {
     return Array.from(this.#entries.values(), ({ text, terms }) => [text, terms]);
   }
 
   /** Errors: BAD_ARGUMENT if the values of a field contradict each other. @param count the terms that count */
   summary(count: number): TotalsExtras {
-    if (this.#entries.size === 0) return {};
+    const { absent, unmet = [], zoneless = [] } = this.findings ?? {};
+    if (this.#entries.size + unmet.length + zoneless.length === 0) return {};
     const all = new Map<string, { note: Note; terms: number }>();
     for (const { notes, terms } of this.#entries.values())
       for (const note of notes) all.set(note.join(), { note, terms: terms + (all.get(note.join())?.terms ?? 0) });
@@ -80,19 +101,28 @@ export class Notes {
           id,
           `${describeValue(field)} has ${terms} ${terms === 1 ? 'value that is' : 'values that are'} ${detail}`,
         );
-      else if (kind === 'untimed' && count === 0)
+      else if (kind === 'untimed')
         reasons.set(
           id,
-          `there is no value for ${describeValue(field)} in ${terms} of the documents, and no other lies in the period; check the name of the field`,
+          `there is no value for ${describeValue(field)} in ${terms} of the documents, so they lie in no period`,
         );
-      else if (kind === 'missing' && terms === count)
-        reasons.set(id, `no document has a value for ${describeValue(field)}; check the name of the field`);
+      else if (kind === 'missing' && terms === count && absent?.includes(field) !== false)
+        reasons.set(id, noValueFor(field));
     }
     let skipped = 0;
     for (const { notes, terms } of this.#entries.values())
       if (notes.some((note) => reasons.has(note.join()))) skipped += terms;
-    return skipped === 0 ? {} : { skipped, reasons: [...reasons.values()] };
+    const texts = new Set([...reasons.values(), ...unmet.map(noValueFor), ...zoneless.map(noZoneFor)]);
+    return { ...(skipped > 0 && { skipped }), ...(texts.size > 0 && { reasons: [...texts] }) };
   }
+}
+
+function noValueFor(field: string): string {
+  return `no document has a value for ${describeValue(field)}; check the name of the field`;
+}
+
+function noZoneFor(field: string): string {
+  return `${describeValue(field)} has times without an offset, which are read as UTC; name their zone with the option timeZone (--time-zone)`;
 }
 
 function checkAgreement(notes: readonly Note[]): void {

@@ -38,6 +38,10 @@ export class Ranking implements Body<Group | null> {
     this.#keptKeys = keptKeys;
   }
 
+  get groups(): number | undefined {
+    return this.#sharesGroups ? this.#groups.size : undefined;
+  }
+
   add([key]: GroupKey[], inputs: readonly Input[], former: Group | null | undefined): Group | null {
     const amount = amountIn(inputs);
     this.#count++;

@@ -10,6 +10,8 @@ export interface Column {
   readonly kind: 'amount' | 'distinct' | 'share';
   /** A field, or the conditions of a share. */
   readonly operand: unknown;
+  /** Whether only `min` and `max` use it, which also read times. */
+  readonly takesTimes?: boolean;
 }
 
 export interface CheckedFigure {
@@ -57,5 +59,7 @@ export function checkShape({ by: given, values, sum, top }: TotalsOptions): Shap
     const shared = columns.findIndex((column) => column.kind === input && column.operand === operand);
     return { name, kind, column: shared >= 0 ? shared : columns.push({ kind: input, operand }) - 1 };
   });
-  return { by, figures, columns };
+  const takesTimes = (i: number): boolean =>
+    figures.every(({ kind, column }) => column !== i || kind === 'min' || kind === 'max');
+  return { by, figures, columns: columns.map((column, i) => ({ ...column, takesTimes: takesTimes(i) })) };
 }

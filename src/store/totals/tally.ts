@@ -2,13 +2,17 @@
 import type { Span } from '../../base/calendar.js';
 import type { Input, StepSums } from './figures/aggregate.js';
 import { type Amount, AmountSum } from './figures/amounts.js';
-import { type NoteCounts, Notes } from './notes.js';
-import type { GroupKey, Totals, TotalsTable } from './totals-request.js';
+import { type Findings, type NoteCounts, Notes } from './notes.js';
+import { MAX_TOTAL_TOP } from '../../base/limits.js';
+import { DEFAULT_TOP, type GroupKey, type Totals, type TotalsTable } from './totals-request.js';
 
 export type TotalsResult = Totals | TotalsTable;
 
 export interface PartialExtras {
   readonly notes: NoteCounts;
+  readonly findings?: Findings;
+  /** Whether the rows of a ranking are all its groups. */
+  readonly hasAllGroups?: boolean;
   readonly series?: { readonly from: number; readonly step: number; readonly sums: readonly string[] };
 }
 
@@ -27,6 +31,8 @@ export interface Body<Group = unknown> {
   /** Adds a term, and returns its group. Errors: VALUE_TOO_LARGE. @param former the group of the term that it replaces */
   add(key: GroupKey[], inputs: readonly Input[], former: Group | undefined): Group;
   remove(group: Group, inputs: readonly Input[]): void;
+  /** The number of the groups of a ranking with `by`. */
+  readonly groups?: number | undefined;
   result(top: number): TotalsResult;
   /** Errors: VALUE_TOO_LARGE. */
   partial(top: number): PartialTotals;
@@ -35,8 +41,16 @@ export interface Body<Group = unknown> {
 const NOTES_BYTES = 500;
 const STEP_BYTES = 60;
 
+/** A caller who has chosen a shorter list knows that it is cut. */
+export function omittedGroups(groups: number | undefined, top: number | undefined): Pick<Totals, 'omitted'> {
+  const omitted = top === undefined || top === MAX_TOTAL_TOP ? (groups ?? 0) - (top ?? DEFAULT_TOP) : 0;
+  return omitted > 0 ? { omitted } : {};
+}
+
 export class Tally {
   readonly notes: Notes = new Notes();
+  /** The terms that count. */
+  count = 0;
   readonly #body: Body;
   readonly #step: number | undefined;
   readonly #series: AmountSum[] = [];
@@ -51,18 +65,20 @@ export class Tally {
   }
 
   add(key: GroupKey[], inputs: readonly Input[], former?: unknown): unknown {
+    this.count++;
     this.#addToSeries(inputs, 1);
     return this.#body.add(key, inputs, former);
   }
 
   remove(group: unknown, inputs: readonly Input[]): void {
+    this.count--;
     this.#addToSeries(inputs, -1);
     this.#body.remove(group, inputs);
   }
 
   /** Errors: those of `Notes.summary`. */
-  result(top: number, period: Span | undefined): TotalsResult {
-    const result = this.#body.result(top);
+  result(top: number | undefined, period: Span | undefined): TotalsResult {
+    const result = { ...this.#body.result(top ?? DEFAULT_TOP), ...omittedGroups(this.#body.groups, top) };
     return { ...result, ...this.#seriesIn(period, ({ value }) => value), ...this.notes.summary(result.count) };
   }
 
@@ -70,7 +86,12 @@ export class Tally {
     const [[count, state], ...rows] = this.#body.partial(top);
     // Refuses contradictions here too, because clients of release 0.5 ignore the notes.
     this.notes.summary(count);
-    return [[count, state, { notes: this.notes.state(), ...this.#seriesIn(period, ({ text }) => text) }], ...rows];
+    const { findings } = this.notes;
+    const known = { ...(findings && { findings }), ...(this.#body.groups !== undefined && { hasAllGroups: true }) };
+    return [
+      [count, state, { notes: this.notes.state(), ...known, ...this.#seriesIn(period, ({ text }) => text) }],
+      ...rows,
+    ];
   }
 
   #addToSeries(inputs: readonly Input[], sign: number): void {

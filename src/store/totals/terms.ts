@@ -2,11 +2,13 @@
 import type { Span } from '../../base/calendar.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
-import type { Filter } from '../collections/query.js';
 import type { Input } from './figures/aggregate.js';
 import type { Period } from './period.js';
 import type { Shape } from './shape.js';
 import type { GroupKey } from './totals-request.js';
+import type { ChangeRouter } from './change-router.js';
+import type { Tally } from './tally.js';
+import type { TotalFilter } from './total-filter.js';
 
 export interface Term {
   /** One value for each grouping. Undefined for a term that does not count, but has notes or may count later. */
@@ -38,12 +40,23 @@ export interface Listing {
   isAhead(cell: number): boolean;
 }
 
+/** Finds what no single term shows. */
+export interface Survey {
+  /**
+   * Gives the tally its findings. Returns whether that took a search, during which the store may have changed.
+   * @param onChange is called when a missing field appears, until `end`
+   */
+  run(router: ChangeRouter, tally: Tally, onChange?: () => void): Steps<boolean>;
+  end(): void;
+}
+
 export interface TermSource {
   readonly prefix: string;
   readonly shape: Shape;
   readonly period: Period | undefined;
   /** The conditions that all terms fulfil; undefined for keys. */
-  readonly filters: readonly Filter[] | undefined;
+  readonly filters: readonly TotalFilter[] | undefined;
+  readonly survey?: Survey;
   list(reach: Reach | undefined): Steps<Listing>;
   /**
    * Undefined if the key has nothing to add.

@@ -76,7 +76,7 @@ export type PrefixTableOptions<Name extends string = string> = Omit<PrefixTotals
 export interface TotalsExtras {
   /** The number of documents or keys with a value that could not be read; absent if it is 0. */
   readonly skipped?: number;
-  /** Present with `skipped`: one sentence for each cause. */
+  /** One sentence for each thing that the total has left out or assumed; absent if there is none. */
   readonly reasons?: string[];
   /** Present with the option `step`. */
   readonly series?: { readonly from: number; readonly step: number; readonly sums: number[] };
@@ -88,6 +88,8 @@ export interface Totals<Key = GroupKey> extends TotalsExtras {
   readonly sum: number;
   /** The largest keys or groups, in descending order. Equal ones are in the order of their keys. */
   readonly top: { readonly key: Key; readonly value: number }[];
+  /** The number of the groups of `by` that the default or the maximum of `top` has cut off; absent if it is 0. */
+  readonly omitted?: number;
 }
 
 export interface TotalsRow<Name extends string = string> {

@@ -69,6 +69,7 @@ class Scan {
         else if (!mayPause) yield;
       }
       if (this.#paused !== undefined) yield* this.#readLateKeys(this.#paused.snapshot);
+      yield* this.#checked.source.survey?.run(this.#host.router, this.#tally) ?? [];
       return this.#checked.answerOf(this.#tally, this.#reach);
     } finally {
       this.#host.memory.resize(this.#bytes, 0);

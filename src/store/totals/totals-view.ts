@@ -107,6 +107,8 @@ export class TotalsView {
       if (state.stack.length === 0) this.#listPage(state);
       left = state.stack.length;
       if (left > 0 || state.listing !== null) continue;
+      const { survey } = this.#source;
+      if (survey !== undefined && (yield* survey.run(router, state.terms.tally, this.#onChange))) continue;
       this.#retryMs = RETRY_MS;
       return checked.answerOf(state.terms.tally, state.reach);
     }
@@ -121,6 +123,7 @@ export class TotalsView {
   end(): void {
     this.release(new MerganserError('DISCONNECTED', 'the subscription has ended'));
     this.#route.end();
+    this.#source.survey?.end();
   }
 
   #newState(): State {

@@ -36,6 +36,10 @@ function metricsOf(source: string, names: readonly string[], result: TotalsResul
   return [
     gauge('merganser_totals_items', 'Keys or documents that count.', [[[], result.count]]),
     gauge('merganser_totals_skipped', 'Keys or documents with an unreadable value.', [[[], result.skipped ?? 0]]),
+    gauge('merganser_totals_reasons', 'Things that the total has left out or assumed.', [
+      [[], result.reasons?.length ?? null],
+    ]),
+    gauge('merganser_totals_omitted', 'Groups beyond the limit.', [[[], isTable ? null : (result.omitted ?? null)]]),
     gauge(
       'merganser_totals_value',
       'A figure of all items.',

@@ -15,6 +15,7 @@ import { collectionCommand, conditionsIn, consumeParameter, queryIn } from './co
 import { type Command, parameterOf } from './command.js';
 import { prometheusForm } from './totals-metrics.js';
 import { TEXT_FORMS } from '../../../store/totals/fields/reading.js';
+import { MAX_TOTAL_TOP } from '../../../base/limits.js';
 
 type Parameters = Address['parameters'];
 
@@ -29,7 +30,10 @@ export function readTotals({ key: name, element, parameters }: Address): Command
     throw new MerganserError('BAD_ARGUMENT', 'the address is /v1/totals/COLLECTION, or /v1/totals?prefix=calls/');
   const partial = takeSwitch(parameters, '$partial');
   const isForPrometheus = parameters.get('format') === 'prometheus' && parameters.delete('format');
-  const options = optionsIn(parameters, name === undefined);
+  const given = optionsIn(parameters, name === undefined);
+  // A series must not end because its group has left the first ten.
+  const needsAll = isForPrometheus && given.values === undefined && !Array.isArray(given.by);
+  const options = needsAll ? { top: MAX_TOTAL_TOP, ...given } : given;
   const scope =
     name === undefined
       ? { prefix: consumeParameter(parameters, 'prefix') ?? '' }

@@ -10,7 +10,10 @@ import { DURATION, type Reading, TEXT_FORMS } from './reading.js';
 import { currencyOf, readAmount } from './text-amounts.js';
 import { readTime, type Time } from './text-times.js';
 
-type Chosen = TextForms & Pick<TotalsOptions, 'onlyCurrency'>;
+export type Chosen = TextForms & Pick<TotalsOptions, 'onlyCurrency'>;
+
+/** Spares most amounts and durations the attempt to read them as times. */
+const LIKE_A_DATE = /\d[-/.年] ?\d\d?[-/.月]|[a-z]{3}|\d{8}[T _-]/i;
 
 /** A text can be read in two ways. Another value of its field may show the right one. */
 export class Ambiguity extends MerganserError {
@@ -69,6 +72,17 @@ export class FieldReader {
     this.field = parseField(checkString(option, name));
     if (this.field.isList) throw wrongArgument(`${option} must be a field with a single value`, name);
     this.#forms = this.#chosen = chosen;
+  }
+
+  /** Another object after each change. */
+  get forms(): TextForms {
+    return this.#forms;
+  }
+
+  /** Whether the value is a text with a time that is no amount as well. */
+  isTimeText(value: unknown): boolean {
+    if (typeof value !== 'string' || !LIKE_A_DATE.test(value)) return false;
+    return readTime(value, this.#forms) !== undefined && readAmount(value, this.#forms) === undefined;
   }
 
   /** Errors: `Ambiguity`. */

@@ -1,6 +1,6 @@
 /** Reads amounts as people and spreadsheets write them: `$1,250.00`, `1.250,00 €`, `(4.50)`, and durations in seconds. */
 import { parseDuration } from '../../../base/units.js';
-import { type Amount, amountOf } from '../figures/amounts.js';
+import { type Amount, amountOf, toFixedPoint } from '../figures/amounts.js';
 import type { TextForms } from '../totals-request.js';
 import { DURATION, MAX_TEXT_LENGTH, type Reading } from './reading.js';
 
@@ -27,7 +27,8 @@ const CODE_OF_SYMBOL: ReadonlyMap<string, string> = new Map(
 );
 /** After these symbols, a comma separates thousands. */
 const ENGLISH = /^(?:(?:US|CA|A)?\$|[£¥￥₹₩₪])$/;
-const CLOCK = /^(-?)(?:(\d+)(?: days?,? |\.(?=\d+:\d+:)))?(\d+):([0-5]\d)(?::([0-5]\d))?(?:[.,](\d+))?$/;
+const CLOCK = /^(-?)(?:(\d+)(?: ?d(?:ays?)?,? |\.(?=\d+:\d+:)))?(\d+):([0-5]\d)(?::([0-5]\d))?(?:[.,](\d+))?$/;
+const DECIMALS_OF_SECONDS = /(?<=\d)\.\d{7,}(?= ?s[a-z]*$)/i;
 const ISO_DURATION = /^P(?=.)(\d+D)?(?:T((?:[\d.]+[HMS])+))?$/;
 
 /** The code of a currency, or its symbol if several have that; undefined for other texts. */
@@ -82,10 +83,16 @@ function readDuration(text: string, { durations }: TextForms): Reading<Amount> |
   const [, sign, days = '0', first, second, third, fraction] = CLOCK.exec(text) ?? [];
   if (first === undefined) {
     // 5M and 5m may be millions or metres.
-    const ms = (durations === undefined ? /^[\d.]+ ?[MWm]$/ : /^[\d.]+ ?[MW]$/).test(text)
-      ? undefined
-      : parseDuration(text.replace(ISO_DURATION, '$1$2'));
-    return ms === undefined ? undefined : { value: Number(`${ms}e-3`), unit: DURATION };
+    if ((durations === undefined ? /^[\d.]+ ?[MWm]$/ : /^[\d.]+ ?[MW]$/).test(text)) return undefined;
+    // Seconds can have more decimals than a setting.
+    const [decimals] = DECIMALS_OF_SECONDS.exec(text) ?? [];
+    const ms = parseDuration(text.replace(DECIMALS_OF_SECONDS, '').replace(ISO_DURATION, '$1$2'));
+    if (ms === undefined) return undefined;
+    const seconds = Number(`${ms}e-3`);
+    return {
+      value: decimals === undefined ? seconds : toFixedPoint(seconds) + toFixedPoint(Number(decimals)),
+      unit: DURATION,
+    };
   }
   const valueOf = (seconds: number): Amount | undefined =>
     amountOf(`${sign}${86_400 * Number(days) + seconds}.${fraction ?? 0}`);

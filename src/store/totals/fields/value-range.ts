@@ -1,0 +1,155 @@
+/** A range in the conditions of a total. Unlike that of a query, it compares amounts, durations and times by value. */
+import { DAY_MS } from '../../../base/calendar.js';
+import type { Value } from '../../../base/value.js';
+import { type Filter, isMatch } from '../../collections/query.js';
+import type { Range } from '../../collections/value-index.js';
+import { NUMBER, STRING } from '../../collections/value-order.js';
+import { rounded } from '../figures/amounts.js';
+import { emptyTerm, type Term } from '../terms.js';
+import type { TextForms } from '../totals-request.js';
+import { type Chosen, FieldReader } from './field-reader.js';
+import { dateAt, possibleTimes } from './possible-times.js';
+import { readAmount } from './text-amounts.js';
+import { readTime } from './text-times.js';
+import type { TimeGroups } from './time-groups.js';
+import type { TotalFilter } from '../total-filter.js';
+
+type Limit = number | string;
+type Kind = 'numbers' | 'amounts' | 'times';
+
+/** Postal codes and the beginnings of telephone numbers are ordered as texts. */
+const CODE = /^\+?\d+$/;
+const ISO_DATE = /^\d{4}-\d\d-\d\d/;
+const SHORT_CLOCK = /^\d+:\d\d$/;
+const TIME_OF_DAY = /^\d\d:\d\d/;
+
+export class ValueRange {
+  readonly filter: TotalFilter;
+  readonly #kind: Kind;
+  readonly #reader: FieldReader;
+  readonly #limits: readonly (Limit | undefined)[];
+  readonly #times: () => TimeGroups;
+  /** With limits such as `09:00`, the value `09:30:15` is a time of day. */
+  readonly #hasTimesOfDay: boolean;
+  /** Texts in ISO 8601 need parsing only from the first of these dates to the second, and the third to the fourth. */
+  readonly #margins: readonly [string, string, string, string] | undefined;
+  /** The filter with numbers as limits. An ambiguous limit is read like its field. */
+  #numeric: { readonly forms: TextForms; readonly filter: Filter | undefined } | undefined;
+
+  /** Undefined for a condition that compares values as they are stored. */
+  static of(filter: Filter, chosen: Chosen, times: () => TimeGroups): ValueRange | undefined {
+    const { field, range } = filter;
+    if (range === undefined || field.isList || range.prefix !== undefined) return undefined;
+    const limits = [range.low, range.high].map((bound) => bound && completed(bound.value));
+    const given = limits.filter((limit) => limit !== undefined);
+    const kind = range.kind === NUMBER ? 'numbers' : kindOfTexts(given as string[], chosen);
+    return kind && new ValueRange(filter, kind, limits, chosen, times);
+  }
+
+  private constructor(
+    filter: Filter,
+    kind: Kind,
+    limits: (Limit | undefined)[],
+    chosen: Chosen,
+    times: () => TimeGroups,
+  ) {
+    const texts = limits.filter((limit) => typeof limit === 'string');
+    const isShort = chosen.durations === undefined && texts.some((text) => SHORT_CLOCK.test(text));
+    this.#kind = kind;
+    this.#limits = limits;
+    this.#times = times;
+    this.#hasTimesOfDay = isShort && texts.every((text) => TIME_OF_DAY.test(text));
+    this.#reader = new FieldReader(
+      'a condition',
+      filter.field.name,
+      isShort ? { ...chosen, durations: 'm:ss' } : chosen,
+    );
+    let candidates: Range[] = [kind === 'numbers' ? (filter.range as Range) : { kind: NUMBER }, { kind: STRING }];
+    const [from, to] = limits.map((limit, i) =>
+      limit === undefined ? (i - 0.5) * Infinity : this.#evidentMoment(limit),
+    );
+    if (kind === 'times' && from !== undefined && to !== undefined) {
+      candidates = possibleTimes(from, to);
+      this.#margins = [dateAt(from - DAY_MS), dateAt(from + 2 * DAY_MS), dateAt(to - DAY_MS), dateAt(to + 2 * DAY_MS)];
+    }
+    this.filter = { ...filter, candidates };
+  }
+
+  /** Undefined if the value must be read first. */
+  includesAsStored(value: Value | undefined): boolean | undefined {
+    if (typeof value === 'number' && this.#kind === 'numbers') return isMatch(this.filter, value);
+    if (value === '' || (typeof value !== 'string' && typeof value !== 'number')) return false;
+    if (typeof value === 'string') {
+      const margins = this.#margins;
+      if (margins !== undefined && ISO_DATE.test(value)) {
+        if (value < margins[0] || value >= margins[3]) return false;
+        if (value >= margins[1] && value < margins[2]) return true;
+      }
+      if (this.#hasTimesOfDay && TIME_OF_DAY.test(value)) return isMatch(this.filter, value);
+    }
+    return undefined;
+  }
+
+  /** Undefined for a value that cannot be read, which the term then notes. Errors: `Ambiguity`. */
+  includes(value: Value | undefined, term: Term): boolean | undefined {
+    return this.includesAsStored(value) ?? this.#includesByValue(value as Limit, term);
+  }
+
+  #includesByValue(value: Limit, term: Term): boolean | undefined {
+    const numeric = this.#numericFilter();
+    const isTime =
+      this.#kind === 'times' || (this.#kind === 'numbers' && numeric !== undefined && this.#reader.isTimeText(value));
+    const filter = this.#kind === 'numbers' && !isTime ? this.filter : numeric;
+    if (filter === undefined) return this.#reader.note(term, 'unread', 'not written like the limits of its range');
+    const n = this.#read(value, isTime, term);
+    return n === undefined ? undefined : isMatch(filter, n);
+  }
+
+  #read(value: Limit, isTime: boolean, term: Term): number | undefined {
+    const read = isTime ? this.#reader.time(value, term, 'missing') : this.#reader.amount(value, term);
+    if (read === undefined) return undefined;
+    return typeof read === 'object' ? this.#times().momentOf(read) : rounded(read);
+  }
+
+  #numericFilter(): Filter | undefined {
+    const { forms } = this.#reader;
+    if (this.#numeric?.forms === forms) return this.#numeric.filter;
+    const { field, range } = this.filter;
+    const [low, high] = [range?.low, range?.high].map(
+      (bound, i) => bound && { ...bound, value: this.#numberOf(this.#limits[i] as Limit) ?? Number.NaN },
+    );
+    const isRead = !Number.isNaN(low?.value) && !Number.isNaN(high?.value);
+    this.#numeric = { forms, filter: isRead ? { field, range: { kind: NUMBER, low, high } } : undefined };
+    return this.#numeric.filter;
+  }
+
+  #numberOf(limit: Limit): number | undefined {
+    if (limit === Infinity || limit === -Infinity) return limit;
+    return this.#evidentMoment(limit) ?? this.#read(limit, this.#kind !== 'amounts', emptyTerm());
+  }
+
+  /** One limit can show the order of the other, as in `01/12/2026` to `31/12/2026`. */
+  #evidentMoment(limit: Limit): number | undefined {
+    if (this.#kind === 'amounts') return undefined;
+    const shown = this.#limits.map((one) => readTime(one ?? '', {})).find((one) => one?.choice && !one.isAssumed);
+    const dates = this.#reader.forms.dates ?? (shown?.choice as TextForms['dates']);
+    const reading = readTime(limit, { dates });
+    if (reading === undefined) return undefined;
+    const times = this.#times();
+    return reading.isAssumed === true && dates === undefined
+      ? undefined
+      : reading.value && times.momentOf(reading.value);
+  }
+}
+
+function kindOfTexts(limits: readonly string[], forms: TextForms): Kind | undefined {
+  if (limits.every((limit) => CODE.test(limit))) return undefined;
+  if (limits.every((limit) => readTime(limit, forms))) return 'times';
+  return limits.every((limit) => readAmount(limit, forms)) ? 'amounts' : undefined;
+}
+
+/** The names of months and hours, as groups have them, stand for their beginnings. */
+function completed(limit: Limit): Limit {
+  if (typeof limit === 'number') return limit;
+  return limit.replace(/^\d{4}-\d\d$/, '$&-01').replace(/^\d{4}-\d\d-\d\d[T ]\d\d$/, '$&:00');
+}
