@@ -27,6 +27,7 @@ const KINDS = {
       'text',
       'decimal',
       'encoding',
+      'sheet',
     ],
   },
   redis: { name: 'a Redis server', options: ['once', 'functions'] },
@@ -58,9 +59,12 @@ export function addTransferCommands(program: Command): Command[] {
       .action(runExport),
     program
       .command('import')
-      .description('load records from CSV or JSON, or keys from an export, from Redis or from another cluster')
+      .description('load records from CSV, JSON or .xlsx, or keys from an export, from Redis or from another cluster')
       .argument('<source>', 'a file, - for standard input, redis://HOST:PORT, or http://HOST:PORT of another cluster')
-      .option('--collection <name>', 'read CSV, TSV, a JSON array or JSON lines, also with gzip, into this collection')
+      .option(
+        '--collection <name>',
+        'read CSV, TSV, .xlsx, a JSON array or JSON lines, also with gzip, into this collection',
+      )
       .option(
         '--id <fields>',
         'with --collection: the field with the ids, or several, as in a,b (default: id or _id, else generated)',
@@ -75,6 +79,7 @@ export function addTransferCommands(program: Command): Command[] {
       .option('--decimal <mark>', 'point or comma, if the numbers of a table leave it open', (text) =>
         oneOf(text, ['point', 'comma']),
       )
+      .option('--sheet <name>', 'the sheet of an .xlsx file (default: the one with the most rows)')
       .option('--encoding <name>', 'like windows-1252 (default: UTF-8 or UTF-16)')
       .option('--replace', 'replace keys that exist (default: leave them; a copy from a server always replaces them)')
       .option('--dry-run', 'check the whole file, and change nothing')

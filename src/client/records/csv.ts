@@ -22,6 +22,8 @@ const INNER_ESCAPE = "'\u2060";
 const INNER_START = String.raw`(?=(?:${INNER_ESCAPE})*["\t]*(?:[=@]|[+-](?![\d.]*(?:[;\r\n]|$))))`;
 const INNER_FORMULA = new RegExp(`([;\\r\\n])${INNER_START}`, 'g');
 const ESCAPED_INNER_FORMULA = new RegExp(`([;\\r\\n])${INNER_ESCAPE}${INNER_START}`, 'g');
+/** Switches write `"Ann" <113>` without doubling its quotes, and some put further quotes around it. */
+const CALLER_ID = /("?)("[^"\r\n]*" *<[^"<>\r\n]*>(?:;[\w.-]+=[\w.-]+)*)\1/y;
 const LINE_END = /\r\n?|\n/g;
 
 /** If more text follows, the last row is incomplete. */
@@ -39,6 +41,12 @@ export function rowsIn(text: string, delimiter: string, firstLine: number, limit
       const close = text[open] === '"' ? closingQuote(text, open) : undefined;
       const end = endFrom(close ?? at);
       const isQuoted = close !== undefined && close < text.length && text.slice(close + 1, end).trim() === '';
+      const caller = close === undefined || isQuoted ? null : ((CALLER_ID.lastIndex = open), CALLER_ID.exec(text));
+      if (caller !== null && text.slice(CALLER_ID.lastIndex, endFrom(CALLER_ID.lastIndex)).trim() === '') {
+        row.cells.push(caller[2] as string);
+        at = endFrom(CALLER_ID.lastIndex);
+        continue;
+      }
       // After a space, quotes can also be a part of the text, as in `1, "Bob" said`.
       if (close === undefined || (!isQuoted && open > at && close < text.length)) {
         row.cells.push(text.slice(at, (at = endFrom(at))));

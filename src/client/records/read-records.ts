@@ -1,6 +1,6 @@
 /**
- * Reads the records of a file: CSV, TSV, a JSON array or JSON lines, also with gzip. The content decides the format, not the name.
- * Cost: the memory does not depend on the length of the file.
+ * Reads the records of a file: CSV, TSV, .xlsx, a JSON array or JSON lines, also with gzip. The content decides the format, not the name.
+ * Cost: the memory does not depend on the length of the file, except for a workbook.
  */
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
@@ -18,8 +18,8 @@ const JSON_BELOW_REMARK = /^(?:(?:\/\/|\/\*|#|```).*(?:\r?\n|\r(?!\n))){1,20}\s*
 const BATCH_RECORDS = 1000;
 /** A repeated id is found within each run of this many records. */
 const REMEMBERED_IDS = 20_000;
-/** The first bytes of .xlsx and .ods, and of .xls. */
-const WORKBOOKS: readonly string[] = ['80,75,3,4', '208,207,17,224'];
+/** The first bytes of .xlsx, and of .xls or an encrypted workbook. */
+const [ZIP, OLD_WORKBOOK] = ['80,75,3,4', '208,207,17,224'];
 
 /** Yields the records in batches. Errors: BAD_ARGUMENT, with the line and the cause. */
 export async function* readRecords(
@@ -29,7 +29,8 @@ export async function* readRecords(
   let format: RecordFormat | undefined;
   const lineOfId = new Map<string, number>();
   const ids = new GeneratedIds(options);
-  for await (const [text, isLast] of textsIn(decompressed(bytes), options.encoding)) {
+  for await (const [text, isLast, isSheet] of textsIn(decompressed(bytes), options)) {
+    if (isSheet) format ??= new TableRecords(text, options, [',']);
     const isJson = /^\s*(?:\{|\[\s*(?:[[\]{"\d]|$))/.test(text);
     if (format === undefined && JSON_BELOW_REMARK.test(text))
       throw lineError(1, 'this line is no JSON, unlike those below it; remove comments and fences from the file');
@@ -67,28 +68,54 @@ function refuseLogPrefix(sample: string): void {
 
 /** Yields pieces of a fixed length, so that the sample does not depend on the encoding or on the size of chunks. */
 async function* textsIn(
-  bytes: AsyncIterable<Uint8Array>,
-  encoding: string | undefined,
-): AsyncGenerator<[text: string, isLast: boolean]> {
+  source: AsyncGenerator<Uint8Array>,
+  options: RecordOptions,
+): AsyncGenerator<[text: string, isLast: boolean, isSheet: boolean]> {
+  try {
+    const first = ((await source.next()).value as Uint8Array | undefined) ?? new Uint8Array();
+    const isSheet = isWorkbook(first, options);
+    const read = isSheet ? (await import('./workbook.js')).csvOfWorkbook : decoded;
+    let [text, length] = ['', SAMPLE_CHARACTERS];
+    for await (const part of read(prepended(first, source), options)) {
+      text += part;
+      for (; text.length > length; length = SAMPLE_CHARACTERS / 8) {
+        // A piece does not end within CRLF.
+        const end = text.startsWith('\r\n', length - 1) ? length + 1 : length;
+        yield [text.slice(0, end), false, isSheet];
+        text = text.slice(end);
+      }
+    }
+    yield [text, true, isSheet];
+  } finally {
+    await source.return(undefined);
+  }
+}
+
+/** Errors: BAD_ARGUMENT. */
+function isWorkbook(first: Uint8Array, { sheet }: RecordOptions): boolean {
+  const signature = first.subarray(0, 4).join();
+  if (signature === OLD_WORKBOOK)
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      'the file is a workbook in .xls, or has a password; save the table as CSV, or as .xlsx without one',
+    );
+  if (signature !== ZIP && sheet !== undefined)
+    throw new MerganserError('BAD_ARGUMENT', 'the file is not .xlsx, so it has no sheets; omit --sheet');
+  return signature === ZIP;
+}
+
+async function* prepended(first: Uint8Array, rest: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  yield first;
+  yield* rest;
+}
+
+async function* decoded(bytes: AsyncIterable<Uint8Array>, { encoding }: RecordOptions): AsyncGenerator<string> {
   const decoder = new FileDecoder({
     encoding,
     remedy: 'save it as UTF-8, or name its encoding, as in --encoding windows-1252',
   });
-  let [text, length] = ['', SAMPLE_CHARACTERS];
-  let isFirst = true;
-  for await (const chunk of bytes) {
-    if (isFirst && WORKBOOKS.includes(chunk.subarray(0, 4).join()))
-      throw new MerganserError('BAD_ARGUMENT', 'the file is a workbook or an archive; save the table as CSV');
-    isFirst = false;
-    text += decoder.decode(chunk, false);
-    for (; text.length > length; length = SAMPLE_CHARACTERS / 8) {
-      // A piece does not end within CRLF.
-      const end = text.startsWith('\r\n', length - 1) ? length + 1 : length;
-      yield [text.slice(0, end), false];
-      text = text.slice(end);
-    }
-  }
-  yield [text + decoder.decode(new Uint8Array(), true), true];
+  for await (const chunk of bytes) yield decoder.decode(chunk, false);
+  yield decoder.decode(new Uint8Array(), true);
 }
 
 interface NodeModules {

@@ -21,6 +21,8 @@ export interface RecordOptions {
   readonly columns?: readonly string[] | undefined;
   /** The encoding of a file that is neither UTF-8 nor UTF-16, such as `windows-1252`. */
   readonly encoding?: string | undefined;
+  /** The name or the number of a sheet of a workbook; by default, the one with the most rows. */
+  readonly sheet?: string | undefined;
   /** The decimal mark of a table; by default, its numbers show it. */
   readonly decimal?: 'point' | 'comma' | undefined;
   /** Replaces the inferred types of these columns. */

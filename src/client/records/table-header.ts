@@ -25,8 +25,8 @@ export function widthOf({ cells }: Row): number {
 }
 
 /** Errors: BAD_ARGUMENT. */
-export function findHeader(sample: string, options: RecordOptions): Header {
-  const tables = DELIMITERS.map((delimiter) => tableOf(sample, delimiter));
+export function findHeader(sample: string, options: RecordOptions, delimiters: readonly string[] = DELIMITERS): Header {
+  const tables = delimiters.map((delimiter) => tableOf(sample, delimiter));
   // Decimal commas split the rows of a table with semicolons evenly too, so the comma loses a tie.
   const best = tables.toSorted(
     (a, b) => b.score - a.score || Number(a.delimiter === ',') - Number(b.delimiter === ','),

@@ -12,11 +12,11 @@ import {
 } from './record-format.js';
 import { checkTypedNames, numberedIds, ID_REMEDY, ID_SEPARATOR, idNamesIn, listNames } from './record-ids.js';
 import { findHeader, type Header, widthOf } from './table-header.js';
+import { footerStart, hasSums, hasTypes, SUM_LABEL } from './other-rows.js';
 
 const WRONG_QUOTES = 'a cell begins with a quote, but does not end with one; within quotes, write a quote as ""';
 /** The name of an unnamed first column that is not the id. */
 const INDEX = 'index';
-const SUM_LABEL = /^(?:(?:grand |sub)?totals?|sum):?$/i;
 
 /** What the first rows show. */
 interface Layout {
@@ -37,12 +37,13 @@ export class TableRecords implements RecordFormat {
   #rest = '';
   #line = 1;
   #previous: Row | undefined;
-  /** A row of sums, which is a record only if another row follows it. */
-  #footer: Row | undefined;
+  /** Sums and remarks, which are records only if another record follows them. */
+  #footer: readonly Row[] = [];
+  #isBelowHeader = true;
 
-  constructor(sample: string, options: RecordOptions) {
+  constructor(sample: string, options: RecordOptions, delimiters?: readonly string[]) {
     this.#options = options;
-    this.#header = findHeader(sample, options);
+    this.#header = findHeader(sample, options, delimiters);
     const { delimiter, line, start } = this.#header;
     const [, ...later] = (/.*/.exec(sample.slice(start))?.[0] ?? '').split(delimiter);
     this.#isPadded = later.every((cell) => cell !== cell.trim());
@@ -57,27 +58,35 @@ export class TableRecords implements RecordFormat {
     if (this.#rest.length > MAX_RECORD_CHARACTERS)
       throw lineError(this.#line, `the row is longer than ${MAX_RECORD_CHARACTERS >> 20} MB; is a quote missing?`);
     const data = this.#withoutFooter(
-      rows.filter((row) => this.#isData(row)),
+      rows.filter((row, i) => this.#isData(row, rows[i + 1])),
       isLast,
     );
     return data.map((row) => this.#recordOf(row, (this.#layout ??= this.#layoutOf(data, whole))));
   }
 
-  #isData(row: Row): boolean {
+  #isData(row: Row, next: Row | undefined): boolean {
     const { line, names } = this.#header;
     if (row.line >= line && row.hasWrongQuotes) throw lineError(row.line, WRONG_QUOTES);
     if (row.line <= line || widthOf(row) === 0) return false;
     const isHeader = names.length > 1 && names.every((name, i) => name === row.cells[i]?.trim());
-    if (isHeader) this.#note(row.line, 'the header is repeated, and skipped');
-    return !isHeader;
+    // A table can also be about types.
+    const isTypes = this.#isBelowHeader && hasTypes(row) && !(next !== undefined && hasTypes(next));
+    this.#isBelowHeader = isHeader;
+    if (isHeader) this.#noteSkipped(row, 'the header is repeated, and skipped');
+    else if (isTypes) this.#noteSkipped(row, 'the row has the types of the columns, and is skipped');
+    return !isHeader && !isTypes;
   }
 
   #withoutFooter(next: readonly Row[], isLast: boolean): Row[] {
-    const rows = this.#footer === undefined ? [...next] : [this.#footer, ...next];
-    const [last, previous = this.#previous] = [rows.at(-1), rows.at(-2)];
-    this.#footer = last !== undefined && previous !== undefined && isFooter(last, previous) ? rows.pop() : undefined;
+    const rows = [...this.#footer, ...next];
+    this.#footer = rows.splice(footerStart(rows, this.#previous));
     this.#previous = rows.at(-1) ?? this.#previous;
-    if (isLast && this.#footer !== undefined) this.#note(this.#footer.line, 'the last row has sums, and is skipped');
+    for (const row of isLast ? this.#footer : []) {
+      const kind = hasSums(row, this.#previous as Row)
+        ? 'sums'
+        : `the remark ${describeValue(row.cells.join(' ').trim())}`;
+      this.#noteSkipped(row, `the ${row === this.#footer.at(-1) ? 'last ' : ''}row has ${kind}, and is skipped`);
+    }
     return rows;
   }
 
@@ -120,7 +129,7 @@ export class TableRecords implements RecordFormat {
       idNames.length === 0
         ? numberedIds(
             rows
-              .concat(this.#footer ?? [])
+              .concat(this.#footer)
               .map(({ cells }) => contentOf(cells))
               .join(),
           )
@@ -182,6 +191,10 @@ export class TableRecords implements RecordFormat {
     return { line, id, doc: Object.fromEntries(fields), ...(nextId !== undefined && { content: contentOf(cells) }) };
   }
 
+  #noteSkipped({ line }: Row, text: string): void {
+    this.#options.onNote?.(`line ${line}: ${text}`);
+  }
+
   /** Reports only the first line to which a note applies. */
   #note(line: number, text: string): void {
     if (!this.#noted.has(text)) this.#options.onNote?.(`line ${line}: ${text}`);
@@ -191,15 +204,4 @@ export class TableRecords implements RecordFormat {
 
 function contentOf(cells: readonly string[]): string {
   return cells.map((cell) => cell.trim()).join();
-}
-
-/** The label does not suffice, because a customer can be called Total. Sums leave texts out, or stand below times. */
-function isFooter(row: Row, previous: Row): boolean {
-  const cells = row.cells.map((cell) => cell.trim());
-  const at = cells.findIndex((cell) => cell !== '');
-  const hasOnlyFigures = cells.slice(at + 1).every((cell) => !/\p{L}/u.test(cell) || /\d/.test(cell));
-  if (!SUM_LABEL.test(cells[at] ?? '') || !hasOnlyFigures) return false;
-  const above = previous.cells[at] ?? '';
-  const mayBeName = /\p{L}/u.test(above) && !/[s:]$/i.test(cells[at] ?? '');
-  return /\d[:/.-]\d+[:/.-]\d/.test(above) || (widthOf(row) < widthOf(previous) && !mayBeName);
 }

@@ -68,7 +68,7 @@ export function CollectionsPage({ params }: { readonly params: Params }): ReactN
       )}
       {chosen === undefined && list && (
         <section className="card note">
-          No collections yet. Import a CSV or JSON file: each record becomes a document.
+          No collections yet. Import a CSV, JSON or .xlsx file: each record becomes a document.
         </section>
       )}
       {isImporting && <ImportDialog done={done} close={() => setImporting(false)} />}

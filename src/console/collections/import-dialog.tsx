@@ -20,6 +20,7 @@ const SETTINGS = [
   ['columns', 'Columns (--columns)', 'from the header; or a,b if there is none'],
   ['decimal', 'Decimal mark (--decimal)', 'detected; or point, comma'],
   ['encoding', 'Encoding (--encoding)', 'detected; or windows-1252'],
+  ['sheet', 'Sheet (--sheet)', 'of .xlsx: the one with the most rows'],
 ] as const;
 /** A file does not change, so its preview is read again only for other settings. */
 const NEVER_MS = 2 ** 30;
@@ -59,7 +60,7 @@ export function ImportDialog({ done, close }: Props): ReactNode {
       }}
     >
       <label className="field">
-        <span>CSV, TSV or JSON</span>
+        <span>CSV, TSV, JSON or .xlsx</span>
         <input type="file" required onChange={({ target }) => choose(target.files?.[0])} />
       </label>
       {file && <Preview file={file} settings={settings} change={setSettings} />}
@@ -154,7 +155,7 @@ function Preview({ file, settings, change }: SettingProps & { readonly file: Fil
 }
 
 function optionsOf({ generateIds, types, ...texts }: Settings): RecordOptions {
-  const [id, columns, decimal, encoding] = SETTINGS.map(([name]) => texts[name]?.trim() || undefined);
+  const [id, columns, decimal, encoding, sheet] = SETTINGS.map(([name]) => texts[name]?.trim() || undefined);
   if (decimal !== undefined && decimal !== 'point' && decimal !== 'comma')
     throw new TypeError('the decimal mark is point or comma');
   return {
@@ -163,6 +164,7 @@ function optionsOf({ generateIds, types, ...texts }: Settings): RecordOptions {
     columns: columns?.split(',').map((name) => name.trim()),
     decimal,
     encoding,
+    sheet,
     types: new Map(types),
   };
 }
