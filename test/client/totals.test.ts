@@ -129,7 +129,12 @@ it.each([1, 4])(
     expect((await ask(`${url}/v1/totals/calls?span=3`)).body.count).toBe(10);
     expect((await ask(`${url}/v1/totals/calls?span=15m`)).body.count).toBe(0);
     for (const conditions of ['time=09:30&span=3', 'time=morning&today=true'])
-      expect((await ask(`${url}/v1/totals/calls?${conditions}`)).body).toEqual({ count: 0, sum: 0, top: [] });
+      expect((await ask(`${url}/v1/totals/calls?${conditions}`)).body).toEqual({
+        count: 0,
+        sum: 0,
+        top: [],
+        reasons: expect.arrayContaining([expect.stringContaining('for "time"')]),
+      });
     expect((await ask(`${url}/v1/totals/calls?today=UTC&value.paid=sum:price`)).status).toBe(400);
     const { sums } = (await db.totals('w/', { span: '2h', step: '1h' }).value()).series;
     expect(sums[0] + sums[1]).toBe(10);

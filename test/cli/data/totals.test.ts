@@ -48,3 +48,12 @@ it('prints the table of a spreadsheet, also as CSV, and says what it has skipped
     "Date:day,Queue,count,talk\r\n2026-03-04,'=sales,2,75\r\n",
   );
 });
+
+it('a list that is cut says so, and Prometheus gets all groups unless top is given', async () => {
+  const node = await aNode();
+  for (let queue = 0; queue < 14; queue++) node.store.collection('calls').set(`${queue}`, { queue });
+  expect((await run(['totals', 'calls', '--by', 'queue', '--at', urlOf(node)])).err).toContain('10 of 14 groups');
+  const scrape = async (more) =>
+    (await fetch(`${urlOf(node)}/v1/totals/calls?by=queue&format=prometheus${more}`)).text();
+  expect([await scrape(''), await scrape('&top=3')].map((text) => text.match(/queue=/g).length)).toEqual([14, 3]);
+});
