@@ -13,7 +13,7 @@ import { centsFor } from './rate.js';
 import type { CallRecord } from './record.js';
 import { hourOf, stampOf } from './record.js';
 import { LAST_CALLS } from './truth.js';
-import { storeCall } from './wallboard.js';
+import { CALLBACKS, storeCall } from './wallboard.js';
 
 /** All keys. Those that end in a slash are prefixes; an agent, a day or another name follows. */
 export const KEYS = {
@@ -74,6 +74,8 @@ export class Centre {
   readonly #agents = new Set<string>();
   readonly #region: string | undefined;
   #records = 0;
+  #callbacks = 0;
+  #callbackHour = 0;
 
   /** @param region for endless traffic: replaces the region of the calls */
   constructor(db: Database, track: Track, region?: string) {
@@ -103,6 +105,7 @@ export class Centre {
       case 'ended':
         this.#writeEnd(call);
         this.#writeRecord(call, event.at);
+        if (this.#region !== undefined) this.#writeCallbacks(call, event.at);
         return;
     }
   }
@@ -134,6 +137,16 @@ export class Centre {
     this.#addToGauge(KEYS.agentsBusy, -1);
     this.#setAgentState(call.agent, 'free', call);
     if (call.talkSeconds > 0) this.#track(this.#db.top(KEYS.talkers).add(call.agent, call.talkSeconds));
+  }
+
+  /** At each full hour, the agents call back those who have hung up. The board shows their wait in real time. */
+  #writeCallbacks(call: CallRecord, at: number): void {
+    const [callbacks, hour] = [this.#db.collection(CALLBACKS), Math.floor(at / HOUR_MS)];
+    while (hour !== this.#callbackHour && this.#callbacks > 0)
+      this.#track(callbacks.delete(`${this.#region} ${--this.#callbacks}`).then(() => undefined));
+    this.#callbackHour = hour;
+    if (call.outcome === 'HANG')
+      this.#track(callbacks.set(`${this.#region} ${this.#callbacks++}`, { at: Date.now(), queue: call.type }));
   }
 
   /** Endless traffic reuses its ids, and takes the real time, by which the period of its board moves. */

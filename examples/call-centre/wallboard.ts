@@ -3,6 +3,8 @@ import type { Database, TotalsRow, TotalsTable } from 'merganser/client';
 import type { CallRecord } from './record.js';
 
 export const RECORDS = 'finished';
+/** The callers who have hung up, and wait to be called back. */
+export const CALLBACKS = 'callbacks';
 const TARGET_SECONDS = 20;
 
 const VALUES = {
@@ -25,6 +27,13 @@ export const BOARD: object = {
   title: 'Service',
   totals: { recent: { collection: RECORDS, time: 'at', span: '2m', by: ['queue'], values: VALUES } },
   tiles: [
+    {
+      label: 'Oldest wait for a callback',
+      total: { collection: CALLBACKS, values: { first: { min: 'at' } } },
+      unit: 'since',
+      warn: { above: 30 },
+      alert: { above: 45 },
+    },
     { label: 'Service level', value: 'level', unit: 'percent', warn: { below: 80 }, alert: { below: 50 } },
     { label: 'Abandoned', value: 'abandoned', unit: 'percent', warn: { above: 10 }, alert: { above: 25 } },
     { label: 'Average wait', value: 'average', unit: 'seconds', warn: { above: 60 } },
@@ -32,7 +41,7 @@ export const BOARD: object = {
     { label: 'Longest wait', value: 'longest', unit: 'seconds' },
     { label: 'Callers', value: 'callers' },
     { label: 'By queue', show: 'rows' },
-  ].map((tile) => ({ ...tile, total: 'recent' })),
+  ].map((tile) => ({ total: 'recent', ...tile })),
 };
 
 export function storeCall(db: Database, id: string, call: CallRecord, at: number): Promise<void> {

@@ -4,10 +4,8 @@
  */
 import { type ReactNode, useSyncExternalStore } from 'react';
 import { createRoot } from 'react-dom/client';
-import { randomId } from '../client/connect-options.js';
-import { createClient } from '../client/index.js';
 import type { Permissions } from '../node/access/permissions.js';
-import { CONSOLE_SESSION } from '../node/service/activity.js';
+import { consoleClient } from './client.js';
 import { ActivityTiles } from './activity-tiles.js';
 import { CollectionsPage } from './collections/collections-page.js';
 import { DataPage } from './data/data-page.js';
@@ -88,9 +86,7 @@ function Console(): ReactNode {
 const root = createRoot(document.querySelector('#page') as Element);
 
 function open(permissions: Permissions): void {
-  const session = CONSOLE_SESSION + randomId();
-  const db = createClient(new URL('client', location.href).href, { token: accessToken(), session });
-  db.on('error', (error) => console.warn(error.message));
+  const db = consoleClient([new URL('client', location.href).href]);
   root.render(
     <ClientContext value={{ db, permissions }}>
       <Console />

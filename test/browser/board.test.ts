@@ -164,7 +164,6 @@ it('twelve tiles fit a wall, whose screen keeps only a read-only token', async (
   store.presence('agents').join('ann');
   store.window('revenue', { scale: 2 }).add(19_204.99);
   const more = [
-    { label: 'Calls', total: 'recent', value: 'count' },
     { label: 'Waiting', key: 'waiting', warn: { above: 5 }, alert: { above: 10 } },
     { label: 'On hold', key: 'held', type: 'gauge' },
     { label: 'Agents', key: 'agents' },

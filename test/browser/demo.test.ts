@@ -69,6 +69,7 @@ describe('the pages of the demo', () => {
       await above(page, 'money', 0);
       await page.locator('[data-list=calls] tr').nth(5).waitFor();
       await expect.poll(() => page.locator('[data-tile="Service level"] output').textContent()).toMatch(/\d %/);
+      await expect.poll(() => page.locator('[data-tile^="Oldest wait"] output').textContent()).toMatch(/\d (?:s|min)/);
       await page.locator('[data-name=PS]').waitFor();
     }
   });

@@ -2,6 +2,7 @@
 import type { ReactNode } from 'react';
 import { go, type Params } from '../ui/route.js';
 import { Freshness } from './tiles.js';
+import { useScreenTurns, WallContext } from './page-turns.js';
 
 interface Props {
   readonly params: Params;
@@ -13,6 +14,7 @@ interface Props {
 
 export function BoardFrame({ params, title, controls, children }: Props): ReactNode {
   const isWall = params['wall'] !== undefined;
+  useScreenTurns(isWall);
   const toggleWall = (): void => {
     // Phones may lack the API. The board then fills the window.
     void (isWall ? document.exitFullscreen?.() : document.documentElement.requestFullscreen?.())?.catch(
@@ -27,7 +29,7 @@ export function BoardFrame({ params, title, controls, children }: Props): ReactN
         <Freshness noun="writes" />
         <button onClick={toggleWall}>{isWall ? 'Leave full screen' : 'Full screen'}</button>
       </div>
-      {children}
+      <WallContext value={isWall}>{children}</WallContext>
     </div>
   );
 }

@@ -8,12 +8,21 @@ import { PrefixBoard } from './prefix-board.js';
 import { BOARDS } from './stored/board-document.js';
 import { BoardEditor } from './stored/board-editor.js';
 import { StoredBoard } from './stored/stored-board.js';
+import { BoardConnection } from './board-connection.js';
 
 export function BoardPage({ params }: { readonly params: Params }): ReactNode {
+  if (params['edit'] !== undefined) return <BoardEditor key={JSON.stringify(params)} params={params} />;
+  return (
+    <BoardConnection>
+      <LiveBoard params={params} />
+    </BoardConnection>
+  );
+}
+
+function LiveBoard({ params }: { readonly params: Params }): ReactNode {
   const { permissions } = useClient();
   const [root = ''] = rootsOf(permissions);
-  const { prefix = root, key, edit, wall, range } = params;
-  if (edit !== undefined) return <BoardEditor key={JSON.stringify(params)} params={params} />;
+  const { prefix = root, key, wall, range } = params;
   if (key !== undefined) return <StoredBoard key={key} name={key} params={params} />;
   const controls = (
     <>

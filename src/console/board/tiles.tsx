@@ -82,12 +82,13 @@ export function Trend({ value, format = count }: { readonly value: number; reado
   );
 }
 
-/** Says what a total could not read. */
+/** Says what a total has left out or assumed. */
 export function Skipped({ skipped, reasons = [] }: Pick<Totals, 'skipped' | 'reasons'>): ReactNode {
   return (
-    skipped !== undefined && (
+    reasons.length > 0 && (
       <p className="skipped">
-        {count(skipped)} skipped: {reasons.join('; ')}
+        {skipped !== undefined && `${count(skipped)} skipped: `}
+        {reasons.join('; ')}
       </p>
     )
   );

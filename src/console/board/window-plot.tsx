@@ -4,7 +4,7 @@ import type { Series } from '../../store/handles/window.js';
 import { count } from '../format.js';
 import { Problem } from '../ui/widgets.js';
 import type { Item } from './board-layout.js';
-import { Plot } from './plot.js';
+import { barsOf, Plot } from './plot.js';
 import { chooseRange, misfitOf, type Range } from './ranges.js';
 import { useSubscription } from './subscription.js';
 
@@ -49,7 +49,7 @@ export function WindowPlot({ item, choice }: { readonly item: Item; readonly cho
         <RangeMenu name={name} choice={choice} />
       </p>
       {misfit === undefined ? <Problem error={error} /> : <p className="note">{misfit}</p>}
-      {series && misfit === undefined && <Plot series={series} label={`${name}: ${range.name}`} />}
+      {series && misfit === undefined && <Plot bars={barsOf(series)} label={`${name}: ${range.name}`} />}
     </>
   );
 }

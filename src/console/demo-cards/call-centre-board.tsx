@@ -5,7 +5,7 @@
 import { memo, type ReactNode, useState } from 'react';
 import type { Totals } from '../../client/index.js';
 import type { Series } from '../../store/handles/window.js';
-import { Plot } from '../board/plot.js';
+import { barsOf, Plot } from '../board/plot.js';
 import { useSubscription } from '../board/subscription.js';
 import { Freshness, Ranking, Tile } from '../board/tiles.js';
 import { TYPE_PREFIX } from '../call-centre.js';
@@ -141,7 +141,7 @@ function CallsPerMinute({ now }: { readonly now: number | undefined }): ReactNod
         <strong>{count(series?.sums.at(-1) ?? 0)}</strong> this minute
         <span className="clock">{now && weekdayAndTime(now)}</span>
       </p>
-      {series && <Plot series={series} label="calls per minute" timeZone="UTC" />}
+      {series && <Plot bars={barsOf(series)} label="calls per minute" timeZone="UTC" />}
     </Card>
   );
 }

@@ -142,7 +142,7 @@ export class Listener {
     this.address = { host, port: (server.address() as AddressInfo).port };
     this.#s3Port = rules.s3Port;
     this.#hosts = new Hosts(this.address, rules);
-    this.#origins = new Origins(rules.allowOrigins ?? []);
+    this.#origins = new Origins(rules.allowOrigins ?? [], () => this.#handlers?.memberUrls() ?? []);
     this.#webSockets = new WebSocketEndpoints({
       hosts: this.#hosts,
       origins: this.#origins,

@@ -77,6 +77,7 @@ import type { Predecessor } from './predecessor.js';
 import { exportSupplement } from '../storage/export-supplement.js';
 import { splitObstacles } from './split-obstacles.js';
 import { describeProgress } from './status-progress.js';
+import { memberUrls } from '../cluster/peers/advertised-addresses.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
 export const HAND_OVER_MS = 30_000;
@@ -587,6 +588,7 @@ export class MerganserNode {
       digest: () => this.digest(),
       history: () => this.#parts.role.shared.history.report(),
       vv: () => engine.vv(),
+      memberUrls: () => memberUrls(this.#parts.replicator.membership.table.all()),
       columnOrder: (collection) => engine.reservedRegister(RESERVED.columns.prefix + collection),
       verify: (repair) => (region ?? waits).verify(repair, {}),
       bootstrap: () => this.#bootstrap(),

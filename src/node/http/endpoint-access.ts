@@ -24,6 +24,7 @@ const MONITORED: ReadonlySet<string> = new Set([
 /** These routes check the permissions themselves (console-routes.ts, backup.ts). */
 const FOR_ALL_TOKENS: ReadonlySet<string> = new Set([
   '/console/permissions',
+  '/console/cluster',
   '/console/columns',
   '/console/buckets',
   '/console/objects',

@@ -33,12 +33,15 @@ export function allowedOrigin(text: string): string {
 
 export class Origins {
   readonly #allowed: ReadonlySet<string>;
+  readonly #memberUrls: () => readonly string[];
 
-  constructor(allowed: readonly string[]) {
+  /** @param memberUrls a board that one member has served continues at another */
+  constructor(allowed: readonly string[], memberUrls: () => readonly string[] = () => []) {
+    this.#memberUrls = memberUrls;
     this.#allowed = new Set(allowed);
   }
 
-  /** Returns an error unless the page comes from this node, from localhost or from an allowed origin. */
+  /** Returns an error unless the page comes from a member, from localhost or from an allowed origin. */
   refusal(origin: string | undefined, host: string | undefined): MerganserError | undefined {
     if (origin === undefined || this.#allows(origin, host)) return undefined;
     const page = printable(origin.slice(0, SHOWN_CHARACTERS));
@@ -68,7 +71,9 @@ export class Origins {
 
   #allows(origin: string, host: string | undefined): boolean {
     if (this.#allowed.has('*') || this.#allowed.has(origin)) return true;
-    return isOwnPage(origin, host) || (URL.canParse(origin) && LOCAL_HOSTS.has(new URL(origin).hostname));
+    if (isOwnPage(origin, host) || (URL.canParse(origin) && LOCAL_HOSTS.has(new URL(origin).hostname))) return true;
+    // A member that is served under a path shares its origin with other sites, and so matches none.
+    return this.#memberUrls().includes(origin);
   }
 }
 

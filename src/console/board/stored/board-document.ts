@@ -3,6 +3,9 @@ import { checkString, describeValue, isPlainObject, wrongArgument } from '../../
 import { checkKnown } from '../../../base/known-options.js';
 import { reasonOf } from '../../format.js';
 import { checkStyle, type Style } from './figure-style.js';
+import { timeUnitOf } from './time-axis.js';
+import { DAY_MS } from '../../../base/calendar.js';
+import { parseDuration } from '../../../base/units.js';
 
 /** The console lists the boards under this prefix. */
 export const BOARDS = 'boards/';
@@ -18,6 +21,8 @@ export interface TotalTile extends Style {
   /** The name of a figure, `count` or `sum`. */
   readonly value: string;
   readonly show: 'figure' | 'rows' | 'series';
+  /** For a plot: how long before it the period of its line lies, in milliseconds. */
+  readonly compare?: number | undefined;
 }
 
 export interface KeyTile extends Style {
@@ -67,19 +72,20 @@ function readTile(tile: unknown, index: number, totals: TotalSpec): BoardTile {
   }
 }
 
-function readTotalTile(fields: TotalSpec, totals: TotalSpec): Pick<TotalTile, 'total' | 'value' | 'show'> {
+function readTotalTile(fields: TotalSpec, totals: TotalSpec): Pick<TotalTile, 'total' | 'value' | 'show' | 'compare'> {
   const {
     total: given,
     value: wanted,
     show = 'figure',
-  } = checkKnown(fields, { ...COMMON, total: true, value: true, show: true }, 'field');
+  } = checkKnown(fields, { ...COMMON, total: true, value: true, show: true, compare: true }, 'field');
   if (typeof given === 'string') checkKnown({ [given]: true }, totals, 'total');
   const total = typeof given === 'string' ? totals[given] : given;
   if (!isPlainObject(total) || 'collection' in total === 'prefix' in total)
     throw new Error('a total needs either "collection" or "prefix"');
   if (show !== 'figure' && show !== 'rows' && show !== 'series')
     throw wrongArgument('show must be figure, rows or series', show);
-  if (show === 'series' && !('step' in total)) throw new Error('a series needs a total with "step"');
+  if (show === 'series' && !('step' in total) && timeUnitOf(total['by']) === undefined)
+    throw new Error('a series needs a total with "step", or with one time in "by", such as "start:hour"');
   const { values, by } = total;
   const isTable = values !== undefined || Array.isArray(by);
   if (show === 'rows' && by === undefined && (isTable || 'collection' in total))
@@ -88,7 +94,19 @@ function readTotalTile(fields: TotalSpec, totals: TotalSpec): Pick<TotalTile, 't
   const value = optionalText('value', wanted) ?? names[0] ?? 'count';
   if (!names.includes(value))
     throw new Error(`the total has no value ${describeValue(value)}, but ${names.join(', ')}`);
-  return { total, value, show };
+  if (show === 'series' && fields['unit'] === 'since') throw new Error('a series cannot show ages; omit its unit');
+  if (show !== 'series' && 'compare' in fields) throw new Error('"compare" needs "show": "series"');
+  return { total, value, show, compare: show === 'series' ? comparisonOf(fields['compare'], total) : undefined };
+}
+
+/** Windows may not keep a week, so only tables compare by default. */
+function comparisonOf(given: unknown, { by }: TotalSpec): number | undefined {
+  const unit = timeUnitOf(by);
+  if (given === false || (given === undefined && (unit === undefined || unit === 'month'))) return undefined;
+  if (unit === 'month') throw new Error('months differ in length; omit "compare", or plot by day');
+  const ms = parseDuration(checkString('compare', given ?? '7d')) ?? 0;
+  if (ms === 0 || ms % DAY_MS !== 0) throw wrongArgument('compare must be whole days, like 7d, or false', given);
+  return ms;
 }
 
 function optionalText(name: string, value: unknown): string | undefined {

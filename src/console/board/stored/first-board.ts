@@ -1,22 +1,19 @@
 /** Proposes a board for a prefix or a collection, as a start for the editor. */
-import type { Database, Figure } from '../../../client/index.js';
+import type { Collection, Database, Figure } from '../../../client/index.js';
 import { DURATION } from '../../../store/totals/fields/reading.js';
-import { readAmount } from '../../../store/totals/fields/text-amounts.js';
-import { readTime } from '../../../store/totals/fields/text-times.js';
+import { DAY_MS } from '../../../base/calendar.js';
 import { BoardLayout, type Item } from '../board-layout.js';
 import { MERGES } from '../folder.js';
 import { chooseRange } from '../ranges.js';
-import { CURRENCIES } from './figure-style.js';
+import { rolesIn } from './field-roles.js';
+import { startOfGroup } from './time-axis.js';
 import { IDLE_TYPES } from './key-tile.js';
 import { formatDuration } from '../../../base/units.js';
 
 const MAX_TILES = 12;
 const SAMPLE = 200;
-const MAX_GROUPS = 12;
-const MAX_NUMBERS = 3;
-/** Numbers that nobody adds. */
-const IDENTIFIER = /id$|phone|caller|number|^(?:from|to|src|dst|no\.?)$/i;
-const SECONDS = /sec(?:ond)?s?$|^(?:wait|talk|hold|duration)$/i;
+const MAX_SHARES = 3;
+const MAX_AMOUNTS = 2;
 
 export async function boardOfPrefix(db: Database, prefix: string): Promise<object> {
   const { items, windows } = await new BoardLayout(db, prefix).read();
@@ -35,52 +32,46 @@ export async function boardOfPrefix(db: Database, prefix: string): Promise<objec
 
 export async function boardOfCollection(db: Database, collection: string): Promise<object> {
   const documents = db.collection(collection);
-  const samples = new Map<string, unknown[]>();
-  for (const { doc } of await documents.find({ limit: SAMPLE, scan: true }))
-    for (const [field, value] of Object.entries(doc))
-      if (value !== null && value !== '') samples.set(field, [...(samples.get(field) ?? []), value]);
-  const fieldsWith = (fits: (value: string | number) => unknown): string[] =>
-    [...samples]
-      .filter(
-        ([field, all]) =>
-          !IDENTIFIER.test(field) &&
-          all.every((one) => (typeof one === 'string' || typeof one === 'number') && fits(one)),
-      )
-      .map(([field]) => field);
-  const times = fieldsWith((value) => readTime(value, {}));
-  const numbers = fieldsWith((value) => readAmount(`${value}`, {})).filter((field) => !times.includes(field));
-  const by = fieldsWith(() => true).find((field) => {
-    const { size } = new Set(samples.get(field));
-    return size > 1 && size <= MAX_GROUPS && ![...times, ...numbers].includes(field);
-  });
-  const period = { time: times[0], today: new Intl.DateTimeFormat().resolvedOptions().timeZone };
-  // A file of last month's calls would give an empty board.
-  const isCurrent =
-    times.length > 0 &&
-    (await documents
-      .totals({}, period)
-      .value()
-      .then(
-        ({ count }) => count > 0,
-        () => false,
-      ));
+  const sample = await documents.find({ limit: SAMPLE, scan: true });
+  const { time, durations, money, outcome, group: by } = rolesIn(sample.map(({ doc }) => doc));
   const values: Record<string, Figure> = {};
   const tiles: object[] = [{ label: 'Count', total: 'all', value: 'count' }];
-  for (const field of numbers.slice(0, MAX_NUMBERS)) {
-    const unit = unitOf(field, samples.get(field)?.[0]);
-    for (const [kind, word] of Object.entries(
-      unit === DURATION ? { avg: 'Average', max: 'Longest' } : { sum: 'Total', avg: 'Average' },
-    )) {
-      values[`${kind} ${field}`] = { [kind]: field };
-      tiles.push({ label: `${word} ${field}`, total: 'all', value: `${kind} ${field}`, unit });
+  const add = (label: string, value: string, figure: Figure, unit: string | undefined): void => {
+    values[value] = figure;
+    tiles.push({ label: label.replaceAll('_', ' '), total: 'all', value, unit });
+  };
+  if (outcome !== undefined)
+    for (const { key } of (await documents.totals({}, { by: outcome, top: MAX_SHARES }).value()).top) {
+      const label = typeof key === 'string' && key.length > 3 ? key : `${outcome}: ${key ?? 'none'}`;
+      add(label, `share ${key}`, { share: { [outcome]: key } }, 'percent');
     }
+  for (const [i, field] of durations.slice(0, MAX_AMOUNTS).entries()) {
+    add(`Average ${field}`, `avg ${field}`, { avg: field }, DURATION);
+    if (i === 0) add(`Longest ${field}`, `max ${field}`, { max: field }, DURATION);
   }
+  for (const { field, unit } of money.slice(0, MAX_AMOUNTS))
+    add(`Total ${field}`, `sum ${field}`, { sum: field }, unit);
+  const { period, plot } = time === undefined ? {} : await timesOf(documents, time);
+  if (plot !== undefined)
+    tiles.push({ label: `Count by ${time}`, total: { collection, ...period, ...plot }, show: 'series' });
   if (by !== undefined) tiles.push({ label: `By ${by}`, total: 'all', show: 'rows' });
-  return { title: collection, totals: { all: { collection, ...(isCurrent && period), by, values } }, tiles };
+  return { title: collection, totals: { all: { collection, ...period, by, values } }, tiles };
 }
 
-function unitOf(field: string, sample: unknown): string | undefined {
-  const unit = readAmount(String(sample), {})?.unit?.replace(/^\$$/, 'USD');
-  if (unit === undefined) return SECONDS.test(field) ? DURATION : undefined;
-  return unit === DURATION || CURRENCIES.includes(unit) ? unit : undefined;
+async function timesOf(documents: Collection, time: string): Promise<{ period?: object; plot?: object }> {
+  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
+  const period = { time, today: timeZone };
+  try {
+    // A file of last month's calls would give an empty board.
+    if ((await documents.totals({}, period).value()).count > 0) return { period, plot: { by: [`${time}:30m`] } };
+    const { rows } = await documents.totals({}, { by: [`${time}:day`], timeZone }).value();
+    const starts = rows.flatMap(({ key: [name] }) => (typeof name === 'string' ? [startOfGroup(name)] : []));
+    const days = (Math.max(...starts) - Math.min(...starts)) / DAY_MS;
+    return {
+      plot: { by: [`${time}:${days < 1 ? '15m' : days < 7 ? 'hour' : days < 400 ? 'day' : 'month'}`], timeZone },
+    };
+  } catch {
+    // The plot shows the error, which names the option that ambiguous dates need.
+    return { plot: { by: [`${time}:day`], timeZone } };
+  }
 }

@@ -5,7 +5,7 @@ import { go, hrefOf, type Params } from '../../ui/route.js';
 import { Loading, Problem } from '../../ui/widgets.js';
 import { BoardFrame } from '../board-frame.js';
 import { useSubscription } from '../subscription.js';
-import { type Board, BOARDS, readBoard } from './board-document.js';
+import { type Board, type BoardTile, BOARDS, readBoard } from './board-document.js';
 import { KeyTileView } from './key-tile.js';
 import { FigureTile } from './tile-frame.js';
 import { TotalTileView } from './total-tile.js';
@@ -54,18 +54,38 @@ export function OverviewBoard(): ReactNode {
   );
 }
 
+function isFigure(tile: BoardTile): boolean {
+  return !('show' in tile) || tile.show === 'figure';
+}
+
+/** Runs of figures, and pairs of tables and plots. On a wall, the pairs share the room that the figures leave. */
+function bandsOf(tiles: readonly BoardTile[]): BoardTile[][] {
+  const bands: BoardTile[][] = [];
+  for (const tile of tiles) {
+    const band = bands.at(-1);
+    if (band?.every((other) => isFigure(other) === isFigure(tile)) && (isFigure(tile) || band.length < 2))
+      band.push(tile);
+    else bands.push([tile]);
+  }
+  return bands;
+}
+
 export const BoardTiles = memo(function BoardTiles({ board: { tiles } }: { readonly board: Board }): ReactNode {
-  const figures = tiles.filter((tile) => !('show' in tile) || tile.show === 'figure').length;
+  const figures = tiles.filter(isFigure).length;
   // Beside tables and plots, the figures get fewer rows.
   const rows = figures < tiles.length ? Math.ceil(figures / 6) : Math.min(Math.ceil(figures / 4), 3);
   const columns = Math.min(6, Math.ceil(figures / rows) || 1);
   return (
     <div className="stored-tiles" style={{ '--columns': columns } as CSSProperties}>
-      {tiles.map((tile, i) => {
-        if ('mistake' in tile) return <FigureTile key={i} tile={tile} error={tile.mistake} />;
-        if ('total' in tile) return <TotalTileView key={i} tile={tile} tiles={tiles} />;
-        return <KeyTileView key={JSON.stringify([i, tile])} tile={tile} />;
-      })}
+      {bandsOf(tiles).map((band, at) => (
+        <div key={at} className="tile-band">
+          {band.map((tile, i) => {
+            if ('mistake' in tile) return <FigureTile key={i} tile={tile} error={tile.mistake} />;
+            if ('total' in tile) return <TotalTileView key={i} tile={tile} tiles={tiles} />;
+            return <KeyTileView key={JSON.stringify([i, tile])} tile={tile} />;
+          })}
+        </div>
+      ))}
     </div>
   );
 });

@@ -3,7 +3,10 @@ import type { CSSProperties, ReactNode } from 'react';
 import { formatDuration } from '../../../base/units.js';
 import { brief } from '../../format.js';
 import { Problem } from '../../ui/widgets.js';
-import { figureText, type Style, verdictOn } from './figure-style.js';
+import { figureText, type Shown, shownValue, type Style, verdictOn } from './figure-style.js';
+import { useConnection } from '../../../react/index.js';
+import { useClient } from '../../ui/hooks.js';
+import { useNodeTime } from '../cluster.js';
 
 interface Props {
   readonly tile: Style & { readonly label: string };
@@ -30,15 +33,17 @@ function timeText(time: unknown): string {
   return typeof time === 'number' ? formatDuration(time) : brief(time);
 }
 
-export function FigureTile({
-  tile,
-  period,
-  error,
-  children,
-  value,
-}: Props & { readonly value?: number | string | null | undefined }): ReactNode {
-  const verdict = typeof value === 'string' ? undefined : verdictOn(value, tile);
-  const text = typeof value === 'string' ? value : figureText(value, tile);
+/** The node's time, which ticks if a style shows ages, and whether the writes of all regions arrive. */
+export function useSight(styles: readonly Style[]): { readonly now: number | undefined; readonly isWhole: boolean } {
+  const { state, unreachable } = useConnection(useClient().db);
+  const now = useNodeTime(styles.some(({ unit }) => unit === 'since'));
+  return { now, isWhole: state === 'connected' && unreachable.length === 0 };
+}
+
+export function FigureTile({ tile, period, error, children, value }: Props & { readonly value?: Shown }): ReactNode {
+  const { now, isWhole } = useSight([tile]);
+  const shown = shownValue(value, tile, now);
+  const [verdict, text] = [verdictOn(shown, tile, isWhole), figureText(shown, tile)];
   return (
     <section className="tile" data-tile={tile.label} data-verdict={verdict?.mood}>
       <h2>

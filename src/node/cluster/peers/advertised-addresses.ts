@@ -3,6 +3,7 @@ import { Site } from '../../runtime/link-sides.js';
 import { MerganserError } from '../../../base/error.js';
 import { checkAddresses, type ListenAddress, peerAddress, urlHost, WILDCARD_HOSTS } from '../../runtime/config.js';
 import { isLoopback, joinsOtherHosts, type NetworkSettings } from '../../runtime/reachability.js';
+import { hasLeftOrWasEvicted, type MemberRow } from '../../../sync/membership/member-table.js';
 
 /**
  * Returns the configured addresses, or else the address of the listener. Returns none if other nodes cannot use the
@@ -29,4 +30,13 @@ export function advertisedAddresses(
   if (isLoopback(listening.host) && joinsOtherHosts(join)) return [];
   if (join?.some((seed) => Site.leadsToOtherProcess(peerAddress(seed))) === true) return [];
   return [peerAddress(`${isEncrypted ? 'wss' : 'ws'}://${urlHost(listening)}`)];
+}
+
+/** The addresses of the members for browsers, without credentials. */
+export function memberUrls(rows: Iterable<MemberRow>): string[] {
+  return Array.from(rows)
+    .flatMap((row) => (hasLeftOrWasEvicted(row) ? [] : row.addresses))
+    .filter((address) => URL.canParse(address))
+    .map((address) => new URL(address))
+    .map(({ origin, pathname }) => origin.replace(/^ws/, 'http') + pathname.replace(/\/peer$/, ''));
 }

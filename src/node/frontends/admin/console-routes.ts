@@ -22,6 +22,8 @@ export interface ConsoleSource {
   readonly objectStore: ObjectStore;
   /** The order of the columns in the files from which a collection was imported. */
   columnOrder(collection: string): { get(): readonly string[] | undefined; set(names: readonly string[]): void };
+  /** The HTTP addresses that the members advertise, including this node. */
+  memberUrls(): readonly string[];
   activity(): Activity;
   /** The reason why no client can be served now. */
   unavailable(): MerganserError | undefined;
@@ -54,6 +56,9 @@ export function consoleRoutes(source: ConsoleSource): Hono<{ Bindings: HttpBindi
     return source.objectStore;
   };
   app.get('/permissions', (c) => c.json(permissionsOf(c.env).granted));
+  app.get('/cluster', (c) =>
+    c.json({ now: Date.now(), members: source.memberUrls() }, 200, { 'cache-control': 'no-store' }),
+  );
   app.get('/activity', (c) => c.json(source.activity()));
   app.get('/columns', (c) => {
     const name = checkCollectionName(c.req.query('collection') ?? '');

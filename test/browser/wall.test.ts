@@ -1,0 +1,134 @@
+/** A wall that nobody touches: ages, plots, pages, lost nodes and tokens. `PICTURES=FOLDER` saves screenshots. */
+import { writeFile } from 'node:fs/promises';
+import { expect, it } from 'vitest';
+import { createNode } from 'merganser';
+import { aWorkbook, TIME } from '../client/a-workbook.js';
+import { administer, aToken, SECRET } from '../node/access/credentials.js';
+import { aFolder, atTheEnd } from '../node/nodes.js';
+import { browser, running } from './running.js';
+
+const WALL = '/#/board?key=boards/wall&wall=1';
+
+async function aBuiltNode(options = {}) {
+  const node = await createNode({ region: 'us', listen: '127.0.0.1:0', stopMs: 0, ...options });
+  atTheEnd(() => node.close());
+  return node;
+}
+
+async function aScreen() {
+  const chromium = await browser();
+  atTheEnd(() => chromium.stop());
+  const page = await chromium.context.newPage();
+  await page.setViewportSize({ width: 1920, height: 1080 });
+  const shows = (label, text) => expect.poll(() => page.locator(`[data-tile="${label}"]`).textContent()).toMatch(text);
+  const picture = (name) => process.env.PICTURES && page.screenshot({ path: `${process.env.PICTURES}/${name}.png` });
+  return { page, shows, picture };
+}
+
+it("ages tick by the node's clock, a table turns its pages, and a plot has last week", async () => {
+  const { store, url } = await aBuiltNode();
+  const { page, shows, picture } = await aScreen();
+  const now = Date.now();
+  for (let i = 10; i < 40; i++)
+    store
+      .collection('agents')
+      .set(`${i}`, { name: `agent ${i}`, at: new Date(now - (i === 39 ? 3_600_000 : 1000 * i)).toISOString() });
+  for (let i = 0; i < 600; i++)
+    store.collection('calls').set(`${i}`, { at: now - (i % 2) * 7 * 86_400_000 - ((i ** 3 * 977) % 4e7) });
+  store.register('last').set(now - 600_000);
+  store.register('boards/wall').set({
+    totals: { agents: { collection: 'agents', by: ['name'], values: { first: { min: 'at' } } } },
+    tiles: [
+      { label: 'In state', total: 'agents', unit: 'since', alert: { above: 1800 } },
+      { label: 'Last call', key: 'last', unit: 'since' },
+      {
+        label: 'Calls',
+        show: 'series',
+        total: { collection: 'calls', time: 'at', span: '12h', by: 'at:30m', timeZone: 'Asia/Kolkata' },
+      },
+      { label: 'Agents', total: 'agents', show: 'rows' },
+    ],
+  });
+  await page.addInitScript('{ const { now } = Date; Date.now = () => now() + 5 * 3600000; }');
+  await page.goto(url + WALL);
+  await shows('In state', /1:0\d:\d\d h✕ above 30:00 min/);
+  await shows('Last call', /1\d:\d\d min/);
+  const age = () => page.locator('[data-tile="Last call"] output').textContent();
+  await expect.poll(age).not.toBe(await age());
+  await shows('Calls', '7d beforeAsia/Kolkata');
+  await shows('Agents', /Rows 1 to \d\d of 30✕ in 1 more/);
+  await picture('pages');
+  await shows('Agents', /agent 391✕ 1:0/);
+  expect(await page.evaluate('document.documentElement.scrollHeight')).toBe(1080);
+}, 300_000);
+
+it('a wall continues at another member, is not on target without a region, and asks for a token', async () => {
+  const eu = await aBuiltNode({ secret: SECRET, region: 'eu' });
+  const secret = `${await aFolder()}/secret`;
+  await writeFile(secret, SECRET, { mode: 0o600 });
+  const flags = [
+    '--region',
+    'us',
+    '--listen',
+    '127.0.0.1:0',
+    '--secret-file',
+    secret,
+    '--join',
+    eu.url.replace('http', 'ws'),
+  ];
+  const us = await running(['start', ...flags], 1);
+  atTheEnd(() => us.stop());
+  const { page, shows, picture } = await aScreen();
+  eu.store.register('boards/wall').set({ tiles: [{ key: 'waiting', type: 'gauge', alert: { above: 5 } }] });
+  const tokens = [];
+  for (const name of ['a', 'b', 'c']) tokens.push(await aToken(eu, name, ['read:*']));
+  const ask = (token) =>
+    fetch(`${us.urls[0]}/console/cluster`, { headers: token ? { authorization: `Bearer ${token}` } : {} });
+  await expect.poll(async () => (await (await ask(tokens[2])).json()).members).toContain(eu.url);
+  expect((await ask()).status).toBe(401);
+  const logIn = async () => {
+    await page.getByLabel('access token').fill(tokens.shift());
+    await page.keyboard.press('Enter');
+  };
+  await page.goto(us.urls[0] + WALL);
+  await logIn();
+  await shows('waiting', '0✓ on target');
+  await administer(eu, '/v1/admin/tokens/revoke', { name: 'a' });
+  await logIn();
+  await shows('waiting', '0✓ on target');
+  await (await page.waitForResponse('**/console/cluster')).finished();
+
+  us.child.kill('SIGKILL');
+  eu.store.gauge('waiting').set(2);
+  await shows('waiting', '2? may be incomplete');
+  await picture('without-region');
+  await administer(eu, '/v1/admin/tokens/revoke', { name: 'b' });
+  await logIn();
+  eu.store.gauge('waiting').set(9);
+  await shows('waiting', '9✕ above 5');
+}, 300_000);
+
+it('the console imports a workbook, and proposes its board', async () => {
+  const { url } = await aBuiltNode();
+  const { page, shows } = await aScreen();
+  // The library would unpack a sheet of this size in a worker.
+  const calls = Array.from({ length: 600 }, (_, i) => [
+    '2026-03-29',
+    [143 / 86_400, TIME],
+    i % 4 ? 'Answered' : 'Missed',
+    'x'.repeat(900),
+  ]);
+  const buffer = aWorkbook({ Calls: [['start', 'talk', 'status', 'remark'], ...calls] });
+  await page.goto(`${url}/#/collections`);
+  await page.getByRole('button', { name: /^Import/ }).click();
+  await page
+    .locator('input[type=file]')
+    .setInputFiles({ name: 'calls.xlsx', mimeType: 'application/octet-stream', buffer });
+  await page.getByText('the sheet "Calls"').waitFor();
+  await page.locator('dialog').getByRole('button', { name: 'Import', exact: true }).click();
+  await page.getByText('Imported 600 of 600').waitFor();
+  await page.getByText('Make a board').click();
+  await shows('Missed', '25 %');
+  await shows('Average talk', '2:23 min');
+  await page.locator('[data-tile="Count by start"] canvas').waitFor();
+}, 300_000);
