@@ -20,7 +20,8 @@ async function aScreen() {
   atTheEnd(() => chromium.stop());
   const page = await chromium.context.newPage();
   await page.setViewportSize({ width: 1920, height: 1080 });
-  const shows = (label, text) => expect.poll(() => page.locator(`[data-tile="${label}"]`).textContent()).toMatch(text);
+  const shows = async (label, text) =>
+    await expect.poll(() => page.locator(`[data-tile="${label}"]`).textContent()).toMatch(text);
   const picture = (name) => process.env.PICTURES && page.screenshot({ path: `${process.env.PICTURES}/${name}.png` });
   return { page, shows, picture };
 }
@@ -130,5 +131,5 @@ it('the console imports a workbook, and proposes its board', async () => {
   await page.getByText('Make a board').click();
   await shows('Missed', '25 %');
   await shows('Average talk', '2:23 min');
-  await page.locator('[data-tile="Count by start"] canvas').waitFor();
+  await expect.poll(() => page.locator('[data-tile="Count by start"] canvas').count()).toBe(1);
 }, 300_000);

@@ -46,7 +46,7 @@ export function PlotTile({ tile }: { readonly tile: TotalTile }): ReactNode {
           />
           <p className="caption">
             {bars.earlier && <span className="earlier">{formatDuration(compare as number)} before</span>}
-            {untimed && <span>{count(untimed as number)} without a time</span>}
+            {untimed && <span>{count(untimed)} without a time</span>}
             <span>{timeZone ?? (unit && 'UTC')}</span>
           </p>
         </>
