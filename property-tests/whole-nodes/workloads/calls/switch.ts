@@ -184,7 +184,10 @@ export class Switch {
     if (!isOver || account.calls.get(id) !== call || updates.writes.has(id)) return;
     if (call.ttl === TWO_DAYS_MS) updates.expect(id);
     const from = world.loop.now;
-    const updated = this.db.collection(COLLECTION).update(account.documentId(id), ESCALATION);
+    // Expiry does not wait for an evicted node, whose update would then stay as a fragment (docs/build/expiry.md).
+    const expiry =
+      ['any', 'cuts'].includes(world.plan.severity) && call.ttl > 0 && call.ttl < TWO_DAYS_MS ? { ttl: call.ttl } : {};
+    const updated = this.db.collection(COLLECTION).update(account.documentId(id), ESCALATION, expiry);
     let outcome = await outcomeOf(world, `update ${account.name} ${id}`, updated);
     if (outcome === 'done' && !(await updated))
       outcome = this.#mayHaveMoved({ from, until: world.loop.now }) ? 'unknown' : 'refused';
