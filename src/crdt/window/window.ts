@@ -112,14 +112,19 @@ export function sparesTail(slots: Slots, head: number, limits: ExpiryLimits): bo
 
 /** Drops the buckets that this replica has seen and that start before the limits. */
 function dropVisible(slots: Slots, head: number, state: WindowState, self: number, limits: ExpiryLimits): void {
-  const skipsTail = slots.tailOf(head)?.has(self) === false && sparesTail(slots, head, limits);
+  const isClear = limits.own === ALL_TIMES;
+  const skipsTail = !isClear && slots.tailOf(head)?.has(self) === false && sparesTail(slots, head, limits);
   for (const [actor, contribution] of skipsTail
     ? entriesFor(state.contributions, activeActors(slots, head))
     : state.contributions) {
     const below = actor === self ? limits.own : limits.others;
-    if (contribution.sums.oldest >= below) continue;
+    const { sums, drops } = contribution;
+    // A clear also replaces the expiry records of actors without sums, which `expiredBefore` would still report.
+    if (sums.oldest >= below && !(isClear && drops.some((drop) => drop.below !== ALL_TIMES))) continue;
     // The record of an expiry ends with its newest bucket, so that `expiredBefore` excludes the empty time after it.
-    const end = below === ALL_TIMES ? below : contribution.sums.newestUpTo(below - 1) + 1;
+    let end = isClear ? below : sums.newestUpTo(below - 1) + 1;
+    // It must also cover the earlier ones, or a backfill would leave one record per addition.
+    for (const drop of drops) if (drop.below !== ALL_TIMES) end = Math.max(end, Math.min(drop.below, below));
     applyDrop(contribution, { below: end, dot: lastDot(slots, head, actor) });
     activate(slots, head, actor);
   }
@@ -204,13 +209,22 @@ export function keepOf(slots: Slots, head: number): number | undefined {
   return keepIn(representatives(slots, head));
 }
 
-/** No bucket that starts at this time or later has expired. -Infinity if none has, or if the window is empty. */
+/** The time after the newest bucket that is known to have expired. -Infinity if none has, or if the window is empty. */
 export function expiredBefore(slots: Slots, head: number): number {
   let time = Number.NEGATIVE_INFINITY;
   if (!isLive(slots, head)) return time;
-  for (const { drops } of (cellObject<WindowState>(slots, head) as WindowState).contributions.values())
-    for (const { below } of drops) if (below !== ALL_TIMES && below > time) time = below;
+  for (const { drops, settings } of (cellObject<WindowState>(slots, head) as WindowState).contributions.values())
+    for (const { below } of drops)
+      if (below !== ALL_TIMES && below > time && followsBucket(below, settings.bucket)) time = below;
   return time;
+}
+
+/**
+ * Whether a drop record ends just after the start of a bucket. Those of releases before 0.7 end at the limit of the
+ * retention, and do not tell which periods had amounts. A whole second also fits former and unknown widths.
+ */
+function followsBucket(below: number, width: number): boolean {
+  return (below - 1) % 1000 === 0 || (width > 0 && (below - 1) % width === 0);
 }
 
 export function hasRaisedKeep(slots: Slots, head: number): boolean {
