@@ -75,7 +75,7 @@ export class Writer {
 
   /** Removes the content, so that the writer can be used again without new memory. */
   restart(keptBytes: number = KEPT_BYTES): void {
-    if (this.#buffer.length > keptBytes) {
+    if (!IN_PAGE && this.#buffer.length > keptBytes) {
       this.#buffer = new Uint8Array(FIRST_BYTES);
       this.#view = undefined;
     }

@@ -46,7 +46,15 @@ export type OpenSubscription = Unsubscribe & {
 /** Receives the operations: the session, a snapshot, or a transaction that collects them. */
 export type CallSink = Pick<
   Session,
-  'write' | 'read' | 'subscribe' | 'partsForNewIds' | 'partitionOf' | 'longWrites' | 'warnedTypes' | 'failFast'
+  | 'write'
+  | 'read'
+  | 'subscribe'
+  | 'partsForNewIds'
+  | 'partitionOf'
+  | 'longWrites'
+  | 'warnedTypes'
+  | 'failFast'
+  | 'exactlyOnce'
 > &
   Partial<Pick<Session, 'report' | 'user'>>;
 
@@ -56,7 +64,7 @@ export interface OpenTransaction {
   join<T>(calls: Calls, operation: Operation, options: SendOptions | undefined, alone: () => Promise<T>): Promise<T>;
   runWrite<T>(calls: Calls, call: () => Promise<T>): Promise<T>;
   runRead<T>(read: () => Promise<T>): Promise<T>;
-  runAlone<T>(target: Target, write: () => T): T;
+  runAlone<T>(calls: Calls, write: () => T): T;
 }
 
 export class Calls {

@@ -202,19 +202,17 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
       if (document === undefined) return false;
       return super.update(id, validateChanges(schema, this.keyOf(id), document, given), checked);
     };
-    return this.#alone(() => this.promised(() => this.calls.delayClose(update())));
-  }
-
-  /** Keeps a write out of the open transaction, if there is one. */
-  #alone<R>(write: () => Promise<R>): Promise<R> {
-    return Calls.transaction?.runAlone(anyTypeTarget(this.name), write) ?? write();
+    const write = (): Promise<boolean> => this.calls.delayClose(update());
+    return this.promised(() => Calls.transaction?.runAlone(this.document(id), write) ?? write());
   }
 
   /** Like `set`, under a new id, with which the promise resolves. Ids ascend with the time of their writers' clocks. */
   add(doc: T | Input, options?: KeyWriteOptions): Promise<string> {
     const add = (): Promise<string> => this.#add(doc, options);
-    // The id of a transaction holds for its keys, so with a new key it would not find its duplicates.
-    return Calls.transaction?.options.id === undefined ? this.calls.promisedWrite(add) : this.#alone(add);
+    // The id of a transaction may refer to its outer keys, so with a new key it would not find its duplicates.
+    return Calls.transaction?.options.id === undefined
+      ? this.calls.promisedWrite(add)
+      : Calls.transaction.runAlone(this.calls.on(anyTypeTarget(this.name)), add);
   }
 
   async #add(doc: T | Input, options: KeyWriteOptions | undefined): Promise<string> {
@@ -369,7 +367,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
       const operand = this.#encodePolicy(policy, replaces);
       // Later writes depend on the new policy only, so a refusal of the earlier declaration must not fail them.
       this.declaration = undefined;
-      return this.calls.send(Op.store.declareCollection, checked, operand);
+      return this.calls.delayClose(this.calls.send(Op.store.declareCollection, checked, operand));
     });
   }
 

@@ -197,8 +197,9 @@ export class Connection {
     this.#tokenProblem = undefined;
     this.#urlBeforeMove = undefined;
     if (!IN_PAGE) this.#seekNearer(NearerNode);
-    // If the code cannot be loaded, the page stays at this node.
-    else if (this.#urls.length > 1)
+    // This also preloads the retries for rights, while the origin of the script is up. Without the code, the page
+    // stays at this node.
+    else
       import('./on-demand.js').then(
         (loaded) => this.#seekNearer(loaded.NearerNode),
         () => undefined,

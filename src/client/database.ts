@@ -401,7 +401,13 @@ export class Database extends KeyWrites {
     if (
       this.#state === 'connected' ||
       this.calls.sink.longWrites?.size ||
-      this.#session.all().some(({ kind, isCancelled }) => kind === 'write' && !isCancelled)
+      // Merely opening a collection declares its policy. `configure` is among the long writes.
+      this.#session
+        .all()
+        .some(
+          ({ kind, isCancelled, operation }) =>
+            kind === 'write' && !isCancelled && operation.code !== Op.store.declareCollection,
+        )
     )
       await isFulfilledWithin({ timeout, signal }, this.#whenIdle());
     if (this.status().state === 'closed') return;

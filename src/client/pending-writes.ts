@@ -116,7 +116,12 @@ export class PendingWrites extends PendingCalls {
     this.highestAnswered = Math.max(this.highestAnswered, last);
     for (let id = Math.max(from, this.answeredUpTo + 1); id <= last; id += 1) {
       const write = this.removeCall(id);
-      write?.settle(typeof write.once === 'string' ? { duplicate: write.result === DUPLICATE } : write.result);
+      // A list is the result of a transaction with outer writes (transaction-writes.ts).
+      write?.settle(
+        typeof write.once === 'string' && !Array.isArray(write.result)
+          ? { duplicate: write.result === DUPLICATE }
+          : write.result,
+      );
     }
   }
 

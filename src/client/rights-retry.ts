@@ -28,11 +28,10 @@ export interface RefusedWrite<R> {
 }
 
 /** Errors: the last refusal, and those of `send`. */
-export async function retryAfter<R>(refusal: unknown, leftMs: number, write: RefusedWrite<R>): Promise<R> {
+export async function retryAfter<R>(refusal: unknown, deadline: number, write: RefusedWrite<R>): Promise<R> {
   const { sink, options, targets, send, change } = write;
   const { timeoutMs, failFast = sink.failFast, signal } = options;
   const counters = targets.filter(({ type }) => type === 'bounded');
-  const deadline = performance.now() + leftMs;
   let error = refusal;
   let hasCaughtUp: boolean | undefined;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
@@ -41,9 +40,11 @@ export async function retryAfter<R>(refusal: unknown, leftMs: number, write: Ref
     const repeats = REFUSED_REPETITIONS.get(error);
     const isFinal = timeoutMs === undefined && isFinalRefusal(error);
     // Another region may just have answered a deposit.
-    if (failFast && hasCaughtUp === undefined && (isFinal || error.exhausted))
+    if (failFast && (isFinal ? hasCaughtUp === undefined : !hasCaughtUp && error.exhausted)) {
       hasCaughtUp = await isFulfilledWithin({ timeout, signal }, catchUp(sink, counters[0]?.key));
-    else if (isFinal || (hasCaughtUp && error.exhausted)) throw error;
+      // A catch-up can also fail at once.
+      if (!hasCaughtUp) await pause(Math.max(0, Math.min(pauseMs, deadline - performance.now())));
+    } else if (isFinal || (hasCaughtUp && error.exhausted)) throw error;
     else
       await Promise.all([pause(Math.min(pauseMs, timeout)), whileExhausted(sink, counters, error, deadline, signal)]);
     if (sink.user?.lastChange !== change) throw sink.user?.lastChange as MerganserError;

@@ -37,7 +37,6 @@ import { Outbox, type Channel } from './outbox.js';
 import { type Call, PendingCalls } from './pending.js';
 import { PendingWrites } from './pending-writes.js';
 import { SessionReads } from './session-reads.js';
-import type { Repetition } from './shares.js';
 import { type Subscription, SubscriptionTable } from './subscriptions.js';
 import { STORE_TARGET, type Target } from './target.js';
 import { IN_PAGE } from '../base/in-page.js';
@@ -99,6 +98,7 @@ export class Session implements NodeMessageHandler {
   /** The types of which a write has missed its transaction, with a warning. */
   declare warnedTypes?: Set<string>;
   declare readonly failFast?: boolean | undefined;
+  declare readonly exactlyOnce?: boolean | undefined;
   readonly user: UserState | undefined;
   /** The session id. It is random, because nodes deduplicate writes by id and write number, so it must be unique. */
   #chosenId: string | undefined;
@@ -142,6 +142,7 @@ export class Session implements NodeMessageHandler {
     this.#options = options;
     this.user = options.user;
     this.failFast = options.failFast;
+    this.exactlyOnce = options.exactlyOnce;
     this.#events = events;
     if (options.exactlyOnce) this.#writes.beginSession();
     this.#sessionReads = new SessionReads({
@@ -180,11 +181,6 @@ export class Session implements NodeMessageHandler {
 
   get subscriptionCount(): number {
     return this.#subscriptions.size;
-  }
-
-  /** The operations that would restore the session's parts of gauges and presences. */
-  get shares(): Repetition[] {
-    return this.#writes.shareRecord.all();
   }
 
   /** Sends HELLO on a new connection. Everything else waits for the welcome. */

@@ -2,7 +2,8 @@
  * Collects the writes of a transaction, and sends them as one. They come from the handles of `tx`, for which it stands
  * in for the session, and from *outer* handles: those of the database that the function uses.
  *
- * An outer write settles with the transaction. If the transaction cannot take it, it runs alone, with a warning.
+ * An outer write settles with the transaction. If the transaction cannot take it, it runs alone, with a warning. It
+ * then precedes the transaction, so the earlier outer writes to its key run alone too, to keep their order.
  */
 import { describeValue } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
@@ -11,11 +12,12 @@ import { MAX_TRANSACTION_WRITES } from '../base/limits.js';
 import type { VersionCondition } from '../base/transaction-conditions.js';
 import { Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
-import { checkWrite, fitsTransaction, TransactionWriter } from '../protocol/transaction.js';
+import { checkWrite, fitsTransaction, reportsExistence, TransactionWriter } from '../protocol/transaction.js';
 import type { SendOptions } from './call-options.js';
 import { Calls, type CallSink, type OpenTransaction, toCallerError } from './calls.js';
 import { retryWhileRightsLack } from './with-rights.js';
 import { expiryIn } from './session.js';
+import { SUM_CODES } from './shares.js';
 import type { Target } from './target.js';
 import { warn } from './warn.js';
 
@@ -25,8 +27,6 @@ interface Write {
   /** Only outer writes have these two. */
   readonly settle?: (outcome: unknown) => void;
   readonly alone?: () => Promise<unknown>;
-  /** For an outer write whose caller learns whether the key existed. */
-  readonly existed?: Promise<boolean> | boolean | undefined;
 }
 
 /** The options that hold for a transaction as a whole. */
@@ -77,35 +77,20 @@ export class TransactionWrites implements CallSink, OpenTransaction {
     return this.read();
   }
 
-  join<T>(
-    { sink, target }: Calls,
-    operation: Operation,
-    options: SendOptions = {},
-    alone: () => Promise<T>,
-  ): Promise<T> {
+  join<T>(calls: Calls, operation: Operation, options: SendOptions = {}, alone: () => Promise<T>): Promise<T> {
+    const { sink, target } = calls;
     const { code } = operation;
     // A collection declares its policy by itself, ahead of its writes.
     if (code === Op.store.declareCollection) return alone();
     const hasOwnOptions =
       options.id !== undefined ||
       COMMON_OPTIONS.some((name) => ![undefined, this.options[name]].includes(options[name]));
-    if (sink !== this.#calls.sink || hasOwnOptions || !fitsTransaction(target, code))
-      return this.runAlone(target, alone);
+    // The sums that a session restores do not cover transactions.
+    const changesSum = sink.exactlyOnce && this.options.id === undefined && SUM_CODES.includes(code);
+    if (sink !== this.#calls.sink || hasOwnOptions || changesSum || !fitsTransaction(target, code))
+      return this.runAlone(calls, alone, code);
     this.options.timeoutMs ??= options.timeoutMs;
-    const existed = code === Op.store.delete || code === Op.store.updateDocument ? this.#exists(target.key) : undefined;
-    return new Promise<unknown>((settle) =>
-      this.#add({ target, operation, settle, alone, existed }, options),
-    ) as Promise<T>;
-  }
-
-  /** The answer to a transaction has no results, so a read just ahead of it finds this one. */
-  #exists(key: string): Promise<boolean> | boolean {
-    const earlier = this.#writes.findLast(({ target }) => target.key === key);
-    if (earlier !== undefined) return earlier.operation.code !== Op.store.delete && (earlier.existed ?? true);
-    return runIn(undefined, () => this.#calls.read(Op.store.ttl, undefined, key)).then(
-      (ttl) => ttl !== undefined,
-      () => true,
-    );
+    return new Promise<unknown>((settle) => this.#add({ target, operation, settle, alone }, options)) as Promise<T>;
   }
 
   /** Runs the body of an outer write. An invalid argument fails the transaction, which would otherwise lack a part. */
@@ -129,7 +114,18 @@ export class TransactionWrites implements CallSink, OpenTransaction {
       : new Promise((resolve) => this.#reads.push(() => resolve(this.#calls.promised(read))));
   }
 
-  runAlone<T>({ type, key }: Target, write: () => T): T {
+  runAlone<T>({ sink, target }: Calls, write: () => T, code?: number): T {
+    // The target of a `take` is its collection. A nested transaction can write any key.
+    if (sink === this.#calls.sink)
+      this.#separate(
+        (key) =>
+          code === Op.store.transaction ||
+          (code === Op.store.take ? key.startsWith(`${target.key}:`) : key === target.key),
+      );
+    return this.#runWithWarning(target, write);
+  }
+
+  #runWithWarning<T>({ type, key }: Target, write: () => T): T {
     const warned = (this.#calls.sink.warnedTypes ??= new Set());
     if (!warned.has(type))
       warn(`a write to ${describeValue(key)} cannot be part of the transaction, and runs by itself; move it out`);
@@ -140,45 +136,60 @@ export class TransactionWrites implements CallSink, OpenTransaction {
   /** Calls `collect`, sends the writes, and settles the outer ones. */
   async run(collect: () => void): Promise<unknown> {
     try {
-      let sent: Promise<unknown>;
-      try {
-        runIn(this, collect);
-        if (this.#error !== undefined) throw this.#error;
-        this.#separate();
-        sent = this.#send();
-      } finally {
-        this.#isOver = true;
-        for (const read of this.#reads) read();
-      }
-      const outcome = await sent;
-      for (const { settle, existed } of this.#writes) settle?.(existed);
-      return outcome;
+      runIn(this, collect);
+      this.#isOver = true;
+      if (this.#error !== undefined) throw this.#error;
+      this.#separateOtherPartitions();
+      this.#separate(() => this.#writes.length > MAX_TRANSACTION_WRITES);
+      const outcome = await this.#send();
+      const missed = Array.isArray(outcome) ? outcome : [];
+      for (const [i, { settle }] of this.#writes.entries()) settle?.(missed.includes(i) ? false : undefined);
+      if (this.options.id === undefined) return undefined;
+      return outcome === missed ? { duplicate: false } : outcome;
     } catch (error) {
+      this.#isOver = true;
       // The caller of the transaction handles the error, so it is no unhandled rejection of an outer write.
       void Promise.allSettled(this.promises);
       for (const { settle } of this.#writes) settle?.(Promise.reject(error));
       throw error;
+    } finally {
+      for (const read of this.#reads) read();
     }
   }
 
-  /** Sends the outer writes alone that are in another partition, or too many. Returns whether there were any. */
-  #separate(): boolean {
-    const { partitionOf } = this.#calls.sink;
+  /** Sends the outer writes to the selected keys alone, in their order. Returns whether there were any. */
+  #separate(isSelected: (key: string) => boolean): boolean {
     const all = this.#writes;
-    const home = this.#conditions[0]?.[0] ?? (all.find(({ alone }) => !alone) ?? all[0])?.target.key;
-    let count = this.#ownCount;
     this.#writes = all.filter(({ target, settle, alone }) => {
-      if (!alone || (partitionOf?.(target.key) === partitionOf?.(home as string) && count++ < MAX_TRANSACTION_WRITES))
-        return true;
-      settle?.(this.runAlone(target, alone));
+      if (!alone || !isSelected(target.key)) return true;
+      settle?.(this.#runWithWarning(target, alone));
       return false;
     });
     return this.#writes.length < all.length;
   }
 
+  #separateOtherPartitions(): boolean {
+    const { partitionOf } = this.#calls.sink;
+    const home = this.#conditions[0]?.[0] ?? (this.#writes.find(({ alone }) => !alone) ?? this.#writes[0])?.target.key;
+    return this.#separate((key) => partitionOf?.(key) !== partitionOf?.(home as string));
+  }
+
+  /** Sends the outer writes alone that may have caused a refusal. Returns whether there were any. */
+  #separateAfter({ code, message, mayBeDone }: MerganserError): boolean {
+    // The client has learnt of the partitions only since: it was still connecting, or the cluster was split.
+    if (code === 'CROSS_PARTITION') return this.#separateOtherPartitions();
+    // The node is older than the mark of outer writes, or they change too much. If another node may have executed the
+    // transaction, they could count twice.
+    return this.#separate(() => !mayBeDone && (code === 'UNKNOWN_TYPE' || message.startsWith('a transaction can ')));
+  }
+
   async #send(): Promise<unknown> {
     const writer = new TransactionWriter(this.#conditions);
-    for (const { target, operation } of this.#writes) writer.add(target, operation);
+    // Older nodes refuse the mark, so it is set only where it matters.
+    const needsMarks =
+      (this.options.id !== undefined && this.#ownCount > 0) ||
+      this.#writes.some(({ operation, alone }) => alone && reportsExistence(operation.code));
+    for (const { target, operation, alone } of this.#writes) writer.add(target, operation, alone && needsMarks);
     const targets = this.#writes.map(({ target }) => target);
     // With this target, the transaction fails if the policy of the collection is refused, as the write alone would.
     const calls = this.#calls.on(targets.find(({ declaration }) => declaration !== undefined) ?? this.#calls.target);
@@ -187,8 +198,7 @@ export class TransactionWrites implements CallSink, OpenTransaction {
         calls.send(Op.store.transaction, { ...this.options, repeats }, writer.finish()),
       );
     } catch (error) {
-      // The client has learnt of the partitions only since: it was still connecting, or the cluster was split.
-      if (error instanceof MerganserError && error.code === 'CROSS_PARTITION' && this.#separate()) return this.#send();
+      if (error instanceof MerganserError && this.#separateAfter(error)) return this.#send();
       throw error;
     }
   }

@@ -3,7 +3,7 @@ import { performance } from './real-time.js';
 import { wrongArgument } from '../base/argument.js';
 import type { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
-import type { SendOptions } from './call-options.js';
+import { isFulfilledWithin, type SendOptions } from './call-options.js';
 import type { Calls } from './calls.js';
 import { retryAfter } from './rights-retry.js';
 import type { Target } from './target.js';
@@ -25,14 +25,17 @@ export async function retryWhileRightsLack<R>(
   if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0 && timeoutMs < 2 ** 31))
     throw wrongArgument('timeoutMs must be a number of milliseconds', timeoutMs);
   const change = sink.user?.lastChange;
-  const began = IN_PAGE ? 0 : performance.now();
+  const deadline = performance.now() + timeoutMs;
   try {
     return await send();
   } catch (error) {
     if ((error as MerganserError | undefined)?.code !== 'INSUFFICIENT_RIGHTS') throw error;
-    // If a page cannot load the code, the refusal stands. The download does not count towards the time limit.
-    const retry = IN_PAGE ? (await import('./on-demand.js').catch(() => Promise.reject(error))).retryAfter : retryAfter;
-    const leftMs = IN_PAGE ? timeoutMs : began + timeoutMs - performance.now();
-    return await retry(error, leftMs, { sink, options, targets, send, change });
+    const write = { sink, options, targets, send, change };
+    if (!IN_PAGE) return await retryAfter(error, deadline, write);
+    const loading = import('./on-demand.js');
+    // If a page cannot load the code in time, the refusal stands.
+    if (!(await isFulfilledWithin({ ...options, timeout: Math.min(timeoutMs, options.timeout ?? timeoutMs) }, loading)))
+      throw error;
+    return await (await loading).retryAfter(error, deadline, write);
   }
 }

@@ -7,6 +7,7 @@
  *
  * IN_PAGE is true in the browser build, which omits the fields and checks that it can do without, to stay small.
  */
+import * as ItemCode from './item-codes.js';
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
 import type { BuiltIn, TypeName } from '../crdt/crdt.js';
@@ -143,32 +144,7 @@ interface Entry {
   readonly method: Method;
 }
 
-/** A client's message is a list of items (request.ts). These are the codes of the items that are not operations. */
-export const ItemCode = {
-  /** Gives a key a number, which later operations use instead of its name. */
-  define: 64,
-  subscribe: 65,
-  /** Ends a subscription, or a read that the client no longer waits for. */
-  unsubscribe: 66,
-  ping: 67,
-  /** Asks for the answers to writes that were executed before the client reconnected. */
-  confirm: 68,
-  /**
-   * After a reconnect, resends session state that the node may lack: a share, a `stateSum`, or a collection's policy.
-   */
-  repeatShare: 69,
-  /** An extension (answer.ts): the client's listeners have handled all values so far. */
-  receipt: 77,
-  /** An extension: the shortest time between two values of a subscription. */
-  throttle: 78,
-  /** An extension: the next `repeatShare` restores a write that was made this many milliseconds before the welcome. */
-  shareAge: 31,
-  /** Precedes the code of a write with an expiry. */
-  expiringWrite: 79,
-  /** Extensions that precede a write: its id; or the number under which another connection may have executed it. */
-  writeId: 29,
-  repeatedWrite: 30,
-} as const;
+export { ItemCode };
 
 /** Kinds of operations. SHARE is a write that changes a share (`Methods.writesShares`). */
 const NO_OPERATION = 0;

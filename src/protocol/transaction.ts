@@ -2,7 +2,7 @@
  * The encoding of a client's transaction: its conditions, followed by its writes. The whole transaction travels as the
  * argument of one operation (`Op.store.transaction`), so it has one sequence number and one answer, and is never split.
  *
- *   transaction = number of conditions, (key, version)…, (target, write)…
+ *   transaction = number of conditions, (key, version)…, (target, write, [OUTER])…
  *
  * A condition names the version that a key must still have. A *target* is the key of a write, with its data type and
  * the options of its handle.
@@ -18,6 +18,14 @@ import { isLeaseWrite, isShare, isWrite, Op, typeOf } from './methods.js';
 import { decodeWrite, encodeWrite } from './operation-codec.js';
 import { blankOperation, type Operation } from './operands.js';
 
+/**
+ * Marks a write that a handle from outside has added. The id of the transaction does not refer to its key, unless all
+ * writes are marked. If such writes miss their keys, the result of the transaction lists their indexes.
+ *
+ * No type has this tag, so a node before 0.7 refuses the whole transaction with UNKNOWN_TYPE.
+ */
+const OUTER = 63;
+
 /** Reading pauses after this many bytes, even if they contain only a few large writes. */
 const STEP_BYTES = 16 << 10;
 /** Only limits the memory for decoding. The store enforces a lower limit later, with an error that names it. */
@@ -26,6 +34,7 @@ const MAX_CONDITIONS = 100_000;
 export interface TransactionWrite {
   readonly target: KeyTarget;
   readonly operation: Operation;
+  readonly isOuter?: boolean;
 }
 
 export interface Transaction {
@@ -55,6 +64,11 @@ export function fitsTransaction({ type }: KeyTarget, code: number): boolean {
   return !(isExcluded || isLeaseWrite(code) || isShare(code) || type === 'doc');
 }
 
+/** Whether the answer to a write shows that its key or document was missing. */
+export function reportsExistence(code: number): boolean {
+  return code === Op.store.delete || code === Op.store.updateDocument;
+}
+
 function refuse(reason: string): never {
   throw new MerganserError('BAD_ARGUMENT', reason);
 }
@@ -73,11 +87,12 @@ export class TransactionWriter {
   }
 
   /** Errors: BAD_ARGUMENT if the operation cannot be part of a transaction, or if there are too many. */
-  add(target: KeyTarget, operation: Operation): void {
+  add(target: KeyTarget, operation: Operation, isOuter?: boolean): void {
     // The browser build omits the check to stay small. The node repeats it in `readTransaction`.
     if (!IN_PAGE) checkWrite(operation.code, ++this.#count);
     writeTarget(this.#writer, target);
     encodeWrite(this.#writer, operation);
+    if (isOuter) this.#writer.byte(OUTER);
   }
 
   finish(): Uint8Array {
@@ -99,7 +114,9 @@ export function* readTransaction(bytes: Uint8Array): Steps<Transaction> {
     const operation = blankOperation();
     decodeWrite(reader, reader.byte(), operation);
     checkWrite(operation.code, writes.length + 1);
-    writes.push({ target, operation });
+    const isOuter = bytes[reader.position] === OUTER;
+    if (isOuter) reader.byte();
+    writes.push({ target, operation, ...(isOuter && { isOuter }) });
     if (writes.length % ITEMS_PER_STEP === 0 || reader.position - pausedAt >= STEP_BYTES) {
       pausedAt = reader.position;
       yield;

@@ -30,6 +30,17 @@ describe('close', () => {
     expect(node.store.counter('n').value()).toBe(1);
   });
 
+  it('waits offline for configure, but not for the policy of an opened collection', async () => {
+    const wire = await Wire.to(urlOf(await aNode()));
+    wire.refusing = true;
+    const [reader, writer] = [createClient(wire.url, UNLIMITED), createClient(wire.url, UNLIMITED)];
+    const configured = Promise.all([writer.collection('c').configure({ ttl: '1h' }), writer.close(UNLIMITED)]);
+    reader.collection('c', { indexes: ['n'] });
+    await reader.close(UNLIMITED);
+    wire.refusing = false;
+    await expect(configured).resolves.toHaveLength(2);
+  });
+
   it('waits for a write between two of its attempts', async () => {
     const node = await aNode();
     const db = await aClient(urlOf(node));

@@ -55,6 +55,12 @@ describe('failFast', () => {
     await expect(Promise.all(debits)).resolves.toHaveLength(2);
   });
 
+  it('repeats a catch-up that has failed', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    vi.spyOn(Session.prototype, 'read').mockRejectedValueOnce(new Error('timed out'));
+    await expect(db.bounded('a', ACCOUNT).decrement(1, FAST)).rejects.toMatchObject(EXHAUSTED);
+  });
+
   it('is not exhausted if only the rights are elsewhere', async () => {
     const [us, eu] = await aCluster('us', 'eu');
     const key = 'value is 0, its bounds min 0, ';

@@ -287,10 +287,12 @@ export class Sessions implements SessionOwner {
 
 /** A copy that stops or moves drops a BYE, but writes are answered, or else repeated at the next copy. */
 function endShares(session: Session): Promise<void>[] {
-  return session.shares.map(([target, { code, name }]) => {
-    const end = code === Op.presence.join ? operationOf(Op.presence.leave, [name]) : operationOf(Op.gauge.set, [0]);
-    return session.write(target, end, { durable: 0 });
-  });
+  return writesOf(session)
+    .shareRecord.all()
+    .map(([target, { code, name }]) => {
+      const end = code === Op.presence.join ? operationOf(Op.presence.leave, [name]) : operationOf(Op.gauge.set, [0]);
+      return session.write(target, end, { durable: 0 });
+    });
 }
 
 /** The parts of a database that a node with partitions has refused. */

@@ -25,7 +25,7 @@ import {
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { commonPartition } from '../../protocol/partitions/scope.js';
-import { readTransaction } from '../../protocol/transaction.js';
+import { readTransaction, reportsExistence } from '../../protocol/transaction.js';
 import {
   declareCollection,
   isCollectionRead,
@@ -113,7 +113,7 @@ function addContent(store: Engine, target: Target, operation: Operation, call: t
 /**
  * Executes all writes of a transaction, or none. The writes are decoded and validated over several steps, and then
  * applied in a single step. Errors: VERSION_CHANGED, NOT_FOUND, BAD_ARGUMENT if they change too much, and those of the
- * writes.
+ * writes. The result is SKIPPED, or the indexes of the outer writes that have missed their keys, if there are any.
  */
 export function* performTransaction(
   store: Engine,
@@ -156,15 +156,24 @@ export function* performTransaction(
   }
   // A large transaction cannot be interrupted, so start it in a fresh turn of the event loop.
   if (prepared.length >= ITEMS_PER_STEP) yield LATER;
-  if (once === undefined) return store.transaction(() => performWithinLimits(store, prepared, ifMissing), options);
-  const isExecuted = once(
-    prepared.map(({ target }) => target.key),
-    () => {
-      store.checkConditions(options.if);
-      performWithinLimits(store, prepared, ifMissing);
-    },
-  );
-  return isExecuted ? undefined : SKIPPED;
+  let missed: number[] = [];
+  const write = (): void => {
+    missed = performWithinLimits(store, prepared, ifMissing).filter((i) => writes[i]?.isOuter);
+  };
+  if (once === undefined) store.transaction(write, options);
+  else {
+    const own = writes.filter(({ isOuter }) => !isOuter);
+    const isExecuted = once(
+      (own.length > 0 ? own : writes).map(({ target }) => target.key),
+      () => {
+        store.checkConditions(options.if);
+        write();
+        if (own[0] !== undefined && own.length < writes.length) store.ids.tieReceiptTo(own[0].target.key);
+      },
+    );
+    if (!isExecuted) return SKIPPED;
+  }
+  return missed.length > 0 ? missed : undefined;
 }
 
 /** Like `performWrite`, but the result is SKIPPED for a duplicate. Further errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */
@@ -201,23 +210,26 @@ function createsKey(operation: Operation): boolean {
 
 /**
  * Executes the writes without a pause, and enforces the size limits of a transaction. Errors: NOT_FOUND; BAD_ARGUMENT
- * if a limit is exceeded.
+ * if a limit is exceeded. Returns the indexes of the updates and deletions that have missed their keys.
  */
-function performWithinLimits(store: Engine, writes: readonly Write[], ifMissing: IfMissing): void {
+function performWithinLimits(store: Engine, writes: readonly Write[], ifMissing: IfMissing): number[] {
   store.limitTransaction(MAX_TRANSACTION_CHANGES);
   // `uniqueLookups` is the store's running total of look-ups in unique indexes.
   const maxLookups = store.uniqueLookups + MAX_UNIQUE_LOOKUPS;
-  for (const { target, operation } of writes) {
+  const missed: number[] = [];
+  for (const [i, { target, operation }] of writes.entries()) {
     if (ifMissing === 'refuse' && operation.code === Op.store.updateDocument && store.type(target.name) === undefined)
       throw new MerganserError('NOT_FOUND', `the document ${describeValue(target.key)} does not exist`);
     const result = beginWrite(store, target, operation, perform);
-    if (isSteps(result)) finish(result as Steps<unknown>);
+    const outcome = isSteps(result) ? finish(result as Steps<unknown>) : result;
+    if (outcome === false && reportsExistence(operation.code)) missed.push(i);
     if (store.uniqueLookups > maxLookups)
       throw new MerganserError(
         'BAD_ARGUMENT',
         `a transaction can add ${MAX_UNIQUE_LOOKUPS} values to unique indexes; divide it`,
       );
   }
+  return missed;
 }
 
 /** Whether the operation takes, reads or closes a snapshot. The session executes such operations (snapshots.ts). */

@@ -34,6 +34,15 @@ export class Effects {
     if (!isReservedName(key)) this.keys?.add(key);
   }
 
+  /**
+   * Makes the receipt follow this key in a split. A receipt goes to the partitions of its effects, or without any to
+   * all. So this adds an effect that every release reverses without a change: 0 in the bucket of the time 0.
+   */
+  tieTo(key: string): void {
+    if (this.list.length > 0 && !this.list.some(([, other]) => other === key))
+      this.list.push([EffectKind.window, key, 0, 0, 0]);
+  }
+
   /** Call it right after the change of the cell, whose dot it takes. */
   note(kind: Kind, cell: number, amount: number | string, place?: number): void {
     const { cells, self, slots } = this.#replica;

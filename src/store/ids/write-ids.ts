@@ -96,6 +96,11 @@ export class WriteIds {
     return this.#once(hash, work, alias);
   }
 
+  /** Call it at the end of the work of `once`, with a key of the id, if the work has also written to other keys. */
+  tieReceiptTo(key: string): void {
+    this.#access.effects?.tieTo(key);
+  }
+
   /** Makes the hashes of a write known that cannot be taken back. Call it in the step that ends the write. */
   remember(hash: string, alias: string, result?: unknown): void {
     assert(hash.length === HASH_LENGTH && alias.length === HASH_LENGTH, 'a page consists of whole hashes');

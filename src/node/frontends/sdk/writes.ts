@@ -30,6 +30,7 @@ import type { Counter } from '../../../store/handles/counter.js';
 import { WRITES_AWAITING_DISK } from '../../../protocol/answer.js';
 import { isShare, Op, DUPLICATE } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
+import { reportsExistence } from '../../../protocol/transaction.js';
 import type { Permissions } from '../../access/permissions.js';
 import { declaresExistingPolicy, takeDocument } from '../../service/collections.js';
 import { performWrite, performOnce } from '../../service/operations.js';
@@ -42,8 +43,6 @@ import type { Service } from '../../service/service.js';
 import { type Caller, NotLoaded } from '../../service/caller.js';
 import { canBeTakenBack, onceById, SKIPPED } from '../../service/once.js';
 
-/** Operations whose answer shows whether the key or document existed. */
-const REPORTS_EXISTENCE: readonly number[] = [Op.store.delete, Op.store.updateDocument];
 /** Operations that change other keys than their target. */
 const WRITES_OTHER_KEYS: readonly number[] = [Op.store.transaction, Op.store.take];
 
@@ -290,8 +289,9 @@ export class ClientWrites implements Caller<unknown> {
     if (this.#subscriptions.size > 0) this.#noteWritten(code, key);
     if (result === SKIPPED && typeof this.#once === 'string')
       return this.#refuse(number, { code: DUPLICATE, message: '' });
-    if (code === Op.store.lease) this.#connection.deliverResult(number, this.session.results.keepIfFew(number, result));
-    const wasMissing = result === false && REPORTS_EXISTENCE.includes(code);
+    if (code === Op.store.lease || (code === Op.store.transaction && Array.isArray(result)))
+      this.#connection.deliverResult(number, this.session.results.keepIfFew(number, result));
+    const wasMissing = result === false && reportsExistence(code);
     if (!wasMissing) return this.#markDone(number);
     // The key or document did not exist. That is answered as NOT_FOUND, which the SDK turns back into false, because
     // the session keeps an error in less memory than a result.
