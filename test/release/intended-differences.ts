@@ -7,4 +7,11 @@ export const INTENDED: readonly { test: string; corrects: string }[] = [
 ];
 
 /** Places in its programs that expect a wrong result, with the right one. */
-export const INTENDED_EDITS: readonly { file: string; from: string; to: string; corrects: string }[] = [];
+export const INTENDED_EDITS: readonly { file: string; from: string; to: string; corrects: string }[] = [
+  {
+    file: 'test/client/totals.test.ts',
+    from: '{conditions}`)).body).toEqual({ count: 0, sum: 0, top: []',
+    to: '{conditions}`)).body).toEqual({ count: 0, sum: 0, top: [], reasons: expect.arrayContaining([expect.stringMatching(/for "time"/)])',
+    corrects: 'a condition on a field that no document has gave 0 without a reason',
+  },
+];

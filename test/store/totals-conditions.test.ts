@@ -1,8 +1,9 @@
 /** The ranges of totals, and what a total says about the things that it leaves out or assumes. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { finish } from '../../src/base/steps.js';
 import { totalsMerger } from '../../src/protocol/partitions/merge-totals.js';
 import { Engine } from '../../src/store/engine.js';
+import { DocumentTerms } from '../../src/store/totals/document-terms.js';
 
 const NOW = Date.parse('2026-12-15T12:00Z');
 const TODAY = { time: 'at', today: 'UTC' };
@@ -51,6 +52,15 @@ it.each([
   [{ gte: '1965-01-01', lte: '9999-12-31' }, ['1966-01-01', 'May 5, 2026'], ['1964-01-01']],
   [{ gte: NOW }, ['2026-12-15 12:00:00', NOW], ['2026-12-15T11:59:59Z']],
   [{ gte: '09:00', lt: '17:00' }, ['09:30', '16:59:59'], ['08:00:00', '17:00']],
+  [{ gte: '2026-01', lte: '2026-03' }, ['2026-01', '2026-02', '2026-03'], ['2025-12', '2026-04', 'none']],
+  [{ gte: '2026-12-01T09', lt: '2026-12-01T11' }, ['2026-12-01T09', '2026-12-01 10'], ['2026-12-01T11']],
+  [{ gte: '2.0' }, ['2.1.3', '2.0', '3.0-beta'], ['1.9.9']],
+  [{ gte: '1.2.10' }, ['2.1.10', '1.3.0'], ['1.1.11']],
+  [{ gte: '01/01/2026', lte: '01/31/2026' }, ['01/05/2026'], ['02/01/2026']],
+  [{ gte: '09:00', lte: '17:00' }, ['9:30:15', '9:30', '17:00:00'], ['0:10:00']],
+  [{ gte: '09:00:00', lt: '17:00:00' }, ['09:30', '09:00'], ['17:00']],
+  [{ gte: '09:00:00' }, ['09:30', '10:15:20'], ['08:59']],
+  [{ gte: '00:00:00', lt: '00:30:00' }, ['00:10'], ['09:30']],
   [{ gte: '4930', lt: '4931' }, ['49301234'], ['4940', 4930]],
   [{ gte: 'b' }, ['bolt'], ['acme', 5]],
 ])('the range %j has %j, but not %j', (x, within, others) => {
@@ -148,4 +158,42 @@ it('max reads the times in registers', () => {
   const { store } = aStore([]);
   store.register('agents/ann').set('2026-12-15T12:00Z');
   expect(store.totals('agents/', { values: { last: { max: '*' } } }).value().values.last).toBe(NOW);
+});
+
+it.each([
+  [{ at: { gte: '2026-12-15T11:55:00Z', lt: '2026-12-15T12:00:00Z' } }, {}],
+  [{}, { time: 'at', span: '5m', timeZone: 'UTC' }],
+])('an index lists few times outside five minutes: %j %j', (query, options) => {
+  const within = ['15T11:57:00Z', '16T01:57+14:00', '16T1:57+14:00', '14T23:57-12:00', '15 11:57'];
+  const others = Array.from({ length: 80 }, (_, i) => new Date(NOW - (i + 1) * 1_800_000).toISOString());
+  const times = [...within.map((time) => `2026-12-${time}`), ...others, '2026-12-14T20:00+01:00'];
+  const { calls } = aStore(
+    times.map((at) => ({ at })),
+    ['at'],
+  );
+  const reads = vi.spyOn(DocumentTerms.prototype, 'termOf');
+  onTestFinished(() => reads.mockRestore());
+  expect([calls.totals(query, options).value().count, reads.mock.calls.length]).toEqual([5, 5]);
+});
+
+it('the search for a field reads little more than the total does', () => {
+  const { calls } = aStore(
+    Array.from({ length: 1500 }, (_, account) => ({ account })),
+    ['account'],
+  );
+  expect(calls.totals({ account: 1, deleted: { ne: true } }).value()).toEqual({ count: 1, sum: 1, top: [] });
+  expect(calls.totals({ acount: 1 }).value().reasons).toHaveLength(1);
+  expect(calls.totals({ account: 1 }, { sum: 'tlak' }).value().skipped).toBe(1);
+});
+
+it.each([true, false, { ne: true }])('a subscriber of %j remembers a field that it has seen', (held) => {
+  const { store, calls } = aStore([{ held: true }, { y: 1 }]);
+  const notes = [];
+  calls.totals({ held }).subscribe(({ reasons = [] }) => notes.push(...reasons));
+  calls.set('0', { y: 1 });
+  calls.set('1', { held: false });
+  store.openTotals.notify();
+  calls.set('1', { y: 1 });
+  store.openTotals.notify();
+  expect(notes).toEqual([]);
 });

@@ -6,21 +6,24 @@ import type { Field } from '../collections/field.js';
 import { choosePlan } from '../collections/query-plan.js';
 import type { Searched } from '../collections/search.js';
 import type { Range } from '../collections/value-index.js';
-import { CONSTANT, NUMBER, UNORDERED } from '../collections/value-order.js';
+import { CONSTANT, NUMBER, STRING, UNORDERED } from '../collections/value-order.js';
 import type { CellSet } from '../indexes/cell-set.js';
-import { possibleTimes } from './fields/possible-times.js';
+import { outsideInUtc, possibleTimes } from './fields/possible-times.js';
 import { PAGE } from './key-listing.js';
 import type { Listing, Reach } from './terms.js';
 import type { TotalFilter } from './total-filter.js';
 
 /** An index is read without a pause, so the collection is scanned if it lists more. */
 const MAX_LISTED = 250_000;
+/** Includes the documents that are ruled out at once. */
+const MAX_VISITED = 1_000_000;
 /** Documents with these values must be counted as skipped. */
 const NO_TIMES = [CONSTANT, UNORDERED].map((kind) => ({ kind }) as Range);
 
 export function documentListing(
   { indexes, documents }: Searched,
   filters: readonly TotalFilter[],
+  valueOf: (document: number, field: Field) => unknown,
   period?: { readonly field: Field; readonly reach: Reach },
 ): Listing {
   const anyTime: Range = { kind: NUMBER };
@@ -32,13 +35,23 @@ export function documentListing(
     mayScan: true,
   });
   if (index === undefined) return ofSet(documents);
-  const ranges =
+  const served: TotalFilter | undefined =
     period !== undefined && range === anyTime
-      ? [...NO_TIMES, ...possibleTimes(period.reach.from, period.reach.horizon)]
-      : (filters.find((filter) => filter.range === range)?.candidates ?? [range]);
+      ? {
+          field: period.field,
+          candidates: [...NO_TIMES, ...possibleTimes(period.reach.from, period.reach.horizon)],
+          excludes: outsideInUtc(period.reach.from, period.reach.horizon),
+        }
+      : filters.find((filter) => filter.range === range);
+  const ranges = served?.candidates ?? [range];
   const found: number[] = [];
+  let visited = 0;
   const add = (document: number): boolean => found.push(document) <= MAX_LISTED;
-  const isWhole = lookups.every((lookup) => ranges.every((one) => index.visit(lookup, one, false, add)));
+  const addText = (document: number): boolean =>
+    ++visited <= MAX_VISITED && (served?.excludes?.(valueOf(document, served.field)) === true || add(document));
+  const isWhole = lookups.every((lookup) =>
+    ranges.every((one) => index.visit(lookup, one, false, one?.kind === STRING ? addText : add)),
+  );
   if (!isWhole) return ofSet(documents);
   const sorted = new Int32Array(found).sort();
   return ofSorted(index.hasList ? sorted.filter((cell, i) => cell !== sorted[i - 1]) : sorted);

@@ -14,6 +14,7 @@ import { type Field, parseField } from '../collections/field.js';
 import { checkQuery, type Filter, isMatch } from '../collections/query.js';
 import { documentListing } from './document-listing.js';
 import { Ambiguity, checkForms, FieldReader } from './fields/field-reader.js';
+import { MAX_OFFSET_MS } from './fields/possible-times.js';
 import { readTime } from './fields/text-times.js';
 import { TIME_UNITS, TimeGroups } from './fields/time-groups.js';
 import { type Input, NO_INPUT } from './figures/aggregate.js';
@@ -33,9 +34,6 @@ type Read<T> = (documents: Documents, document: number, term: Term) => T;
 
 /** Other endings can be part of a name, as in `dc:title`. */
 const LIKE_A_UNIT = /^(?:\d+ ?[a-z]+|(?:second|minute|hour|day|week|month|quarter|year)(?:s|ly)?|daily|weekday)$/i;
-
-/** No time zone is further from UTC. */
-const MAX_OFFSET_MS = 14 * 3_600_000;
 
 export class DocumentTerms implements TermSource {
   readonly prefix: string;
@@ -100,14 +98,19 @@ export class DocumentTerms implements TermSource {
   }
 
   *list(reach: Reach | undefined, filters: readonly TotalFilter[] = this.filters): Steps<Listing> {
-    if (filters === this.filters) this.survey.zoneless.clear();
+    if (filters === this.filters) this.survey.beginScan();
     const collection = yield* catalogOf(this.#access).currentIfListed(this.#name);
     if (collection === undefined) return keyListing(this.#access.replica, this.prefix);
-    return documentListing(collection, filters, reach && this.#time && { field: this.#time.field, reach });
+    const valueOf = (cell: number, field: Field): unknown => {
+      this.#access.replica.cells.records.packIfDue();
+      return this.#isDocument(this.#access, cell) ? this.#documents.valueOf(cell, field) : undefined;
+    };
+    return documentListing(collection, filters, valueOf, reach && this.#time && { field: this.#time.field, reach });
   }
 
   /** Errors: `Ambiguity`; BAD_ARGUMENT for an unknown unit. */
   termOf(access: Access, cell: number, reach: Reach | undefined): Term | undefined {
+    this.survey.examined++;
     const documents = access === this.#access ? this.#documents : this.#documentsIn(access);
     if (!this.#isDocument(access, cell) || !documents.matches(cell, this.#exact)) return undefined;
     let term: Term | undefined;
@@ -155,9 +158,10 @@ export class DocumentTerms implements TermSource {
       if (usual !== undefined && witness !== undefined) break;
       yield;
     }
+    choice ??= error.fallback;
     if (choice === undefined) throw new MerganserError(error.code, error.message);
     error.learn(choice);
-    if (usual === undefined) this.#learned.set(error, () => shownIn(witness as number) === choice);
+    if (usual === undefined && witness !== undefined) this.#learned.set(error, () => shownIn(witness) === choice);
   }
 
   forgetUnfounded(): boolean {

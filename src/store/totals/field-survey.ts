@@ -2,7 +2,8 @@
  * Tells a misspelt field from one that only the counted documents lack, by searching the collection for it.
  *
  * Cost: none while a counted document has the field, and one read while the last document found still has it. A search
- * in vain reads the index of the field, or else the collection. Subscribers share it, and then examine only changes.
+ * in vain reads the index of the field, or else at most `EXTRA_READS` more documents than the total did. Subscribers
+ * share it, and then examine only changes.
  */
 import type { Steps } from '../../base/steps.js';
 import type { Value } from '../../base/value.js';
@@ -24,11 +25,14 @@ export interface Surveyed {
   has(cell: number, field: Field | undefined): boolean;
 }
 
+type Presence = 'present' | 'absent' | 'unknown';
+
 /** Waits for the first document with a field. */
 interface Watch {
   readonly route: Route;
   readonly listeners: Set<() => void>;
-  isSearched: boolean;
+  /** The documents searched in vain; infinite if they were all. */
+  searched: number;
 }
 
 /** By prefix and field. */
@@ -39,6 +43,7 @@ interface Shared {
 
 const SHARED = new WeakMap<ChangeRouter, Shared>();
 const MAX_WITNESSES = 1000;
+const EXTRA_READS = 1000;
 const CONSTANTS: readonly Value[] = [null, false, true];
 const OTHERS = [NUMBER, STRING, UNORDERED].map((kind) => ({ kind }) as Range);
 
@@ -47,6 +52,12 @@ export class FieldSurvey implements Survey {
   readonly figures: Set<Field> = new Set();
   /** The fields in which times without an offset were taken for UTC. */
   readonly zoneless: Set<string> = new Set();
+  /** The number of documents that the total has read. */
+  examined = 0;
+  /** Fixed after a scan, so that later changes cause no further search. */
+  #maxReads: number | undefined;
+  /** A subscriber knows that these fields are spelt rightly, also while no document has them. */
+  readonly #seen = new Set<string>();
   readonly #collection: Surveyed;
   readonly #conditions: readonly Filter[];
   readonly #stops = new Map<string, () => void>();
@@ -61,16 +72,33 @@ export class FieldSurvey implements Survey {
     this.#conditions = filters.filter((filter) => (filter.not ?? filter).values?.includes(undefined) !== true);
   }
 
+  beginScan(): void {
+    this.zoneless.clear();
+    this.examined = 0;
+    this.#maxReads = undefined;
+  }
+
   *run(router: ChangeRouter, { count, notes }: Tally, onChange?: () => void): Steps<boolean> {
     const searches = this.#searches;
     const conditions = this.#conditions.filter(({ not }) => count === 0 || not !== undefined).map(({ field }) => field);
     const figures = [...this.figures].filter(({ name }) => notes.lacking(name) === count);
-    const absent: string[] = [];
-    const doubtful = new Set([...conditions, ...figures].map(({ name }) => name));
-    const isEmpty = count === 0 && doubtful.size > 0 && !(yield* this.#exists(router, undefined, onChange));
-    for (const name of doubtful)
-      if (isEmpty || !(yield* this.#exists(router, parseField(name.replace(/\[\]$/, '')), onChange))) absent.push(name);
-    const unmet = isEmpty ? [] : absent.filter((name) => conditions.some((field) => field.name === name));
+    const [absent, unmet]: [string[], string[]] = [[], []];
+    const seen = onChange === undefined ? new Set<string>() : this.#seen;
+    for (const { field, not } of this.#conditions) if (count > 0 && not === undefined) seen.add(field.name);
+    for (const { name } of this.figures) if (notes.lacking(name) < count) seen.add(name);
+    const doubtful = new Set([...conditions, ...figures].map(({ name }) => name).filter((name) => !seen.has(name)));
+    const isEmpty =
+      count === 0 && doubtful.size > 0 && (yield* this.#presence(router, undefined, onChange)) === 'absent';
+    for (const name of doubtful) {
+      const presence = isEmpty
+        ? 'absent'
+        : yield* this.#presence(router, parseField(name.replace(/\[\]$/, '')), onChange);
+      const isNamed = (field: Field): boolean => field.name === name;
+      if (presence === 'present') seen.add(name);
+      // A figure without any value must not pass for 0.
+      else if (presence === 'absent' || figures.some(isNamed)) absent.push(name);
+      if (presence === 'absent' && !isEmpty && conditions.some(isNamed)) unmet.push(name);
+    }
     notes.findings = { absent, unmet, zoneless: [...this.zoneless] };
     if (this.#searches === searches) this.#justFound.clear();
     return this.#searches > searches;
@@ -82,27 +110,28 @@ export class FieldSurvey implements Survey {
     this.#stops.clear();
   }
 
-  *#exists(router: ChangeRouter, field: Field | undefined, onChange: (() => void) | undefined): Steps<boolean> {
+  *#presence(router: ChangeRouter, field: Field | undefined, onChange: (() => void) | undefined): Steps<Presence> {
     const collection = this.#collection;
     const shared: Shared = SHARED.get(router) ?? { witnesses: new Map(), watches: new Map() };
     SHARED.set(router, shared);
     const id = JSON.stringify([collection.prefix, field?.name]);
     const known = shared.witnesses.get(id);
-    if (this.#justFound.has(id) || (known !== undefined && collection.has(known, field))) return true;
+    if (this.#justFound.has(id) || (known !== undefined && collection.has(known, field))) return 'present';
     const watch = onChange && !this.#isEnded ? this.#watch(router, shared, id, field, onChange) : undefined;
-    if (watch?.isSearched === true) return false;
-    const witness = yield* this.#search(field);
+    const maxReads = (this.#maxReads ??= this.examined + EXTRA_READS);
+    if (watch !== undefined && watch.searched >= maxReads) return watch.searched === Infinity ? 'absent' : 'unknown';
+    const witness = yield* this.#search(field, maxReads);
     this.#searches++;
-    if (witness === undefined) {
-      if (watch !== undefined) watch.isSearched = true;
-      return false;
+    if (typeof witness !== 'number') {
+      if (watch !== undefined) watch.searched = Math.max(watch.searched, witness === 'absent' ? Infinity : maxReads);
+      return witness;
     }
     noteWitness(shared, id, witness, onChange);
     this.#justFound.add(id);
-    return true;
+    return 'present';
   }
 
-  *#search(field: Field | undefined): Steps<number | undefined> {
+  *#search(field: Field | undefined, maxReads: number): Steps<number | 'absent' | 'unknown'> {
     const collection = this.#collection;
     // An index lists constants apart from ranges. A listed document without the field shows that there is no index.
     const lookups = field
@@ -110,17 +139,17 @@ export class FieldSurvey implements Survey {
       : [[]];
     for (const filters of lookups) {
       const listing = yield* collection.list(filters);
-      let isScan = false;
+      let reads = 0;
       for (let page = listing.nextPage(); page !== undefined; page = listing.nextPage()) {
         const witness = Array.from(page).find((cell) => collection.has(cell, field));
         if (witness !== undefined) return witness;
-        isScan ||= page.length > 0;
+        if ((reads += page.length) > maxReads) return 'unknown';
         yield;
         yield* untilReadable(collection.access);
       }
-      if (isScan) break;
+      if (reads > 0) break;
     }
-    return undefined;
+    return 'absent';
   }
 
   #watch(router: ChangeRouter, shared: Shared, id: string, field: Field | undefined, onChange: () => void): Watch {
@@ -130,7 +159,7 @@ export class FieldSurvey implements Survey {
         if (collection.has(cell, field)) noteWitness(shared, id, cell);
       }),
       listeners: new Set(),
-      isSearched: false,
+      searched: 0,
     };
     shared.watches.set(id, watch);
     watch.listeners.add(onChange);

@@ -21,6 +21,8 @@ export class Ambiguity extends MerganserError {
   readonly option: keyof TextForms;
   /** The choice that applies unless a value contradicts it. */
   readonly usual: string | undefined;
+  /** The choice that applies if no value shows one. */
+  fallback: string | undefined;
   /** Sets the choice for the field, or forgets it. */
   readonly learn: (choice: string | undefined) => void;
 

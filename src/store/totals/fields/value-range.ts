@@ -7,8 +7,8 @@ import { NUMBER, STRING } from '../../collections/value-order.js';
 import { rounded } from '../figures/amounts.js';
 import { emptyTerm, type Term } from '../terms.js';
 import type { TextForms } from '../totals-request.js';
-import { type Chosen, FieldReader } from './field-reader.js';
-import { dateAt, possibleTimes } from './possible-times.js';
+import { Ambiguity, type Chosen, FieldReader } from './field-reader.js';
+import { dateAt, outsideInUtc, possibleTimes } from './possible-times.js';
 import { readAmount } from './text-amounts.js';
 import { readTime } from './text-times.js';
 import type { TimeGroups } from './time-groups.js';
@@ -21,7 +21,10 @@ type Kind = 'numbers' | 'amounts' | 'times';
 const CODE = /^\+?\d+$/;
 const ISO_DATE = /^\d{4}-\d\d-\d\d/;
 const SHORT_CLOCK = /^\d+:\d\d$/;
-const TIME_OF_DAY = /^\d\d:\d\d/;
+const PADDED_CLOCK = /^\d\d:\d\d/;
+const TIME_OF_DAY = /^(?:[01]\d|2[0-4]):\d\d(?::\d\d(?:\.\d+)?)?$/;
+/** Unlike `01.02.10`, `1.2.10` is no date unless the option `dates` says so. */
+const VERSION = /^(?:\d\.\d\d?|\d\d\.\d)\.\d\d$/;
 
 export class ValueRange {
   readonly filter: TotalFilter;
@@ -29,7 +32,8 @@ export class ValueRange {
   readonly #reader: FieldReader;
   readonly #limits: readonly (Limit | undefined)[];
   readonly #times: () => TimeGroups;
-  /** With limits such as `09:00`, the value `09:30:15` is a time of day. */
+  /** Limits such as `09:00` and `45:00` have the unit of a value that begins alike. */
+  readonly #hasPaddedClocks: boolean;
   readonly #hasTimesOfDay: boolean;
   /** Texts in ISO 8601 need parsing only from the first of these dates to the second, and the third to the fourth. */
   readonly #margins: readonly [string, string, string, string] | undefined;
@@ -58,12 +62,12 @@ export class ValueRange {
     this.#kind = kind;
     this.#limits = limits;
     this.#times = times;
-    this.#hasTimesOfDay = isShort && texts.every((text) => TIME_OF_DAY.test(text));
-    this.#reader = new FieldReader(
-      'a condition',
-      filter.field.name,
-      isShort ? { ...chosen, durations: 'm:ss' } : chosen,
-    );
+    this.#hasPaddedClocks = isShort && texts.every((text) => PADDED_CLOCK.test(text));
+    this.#hasTimesOfDay = kind === 'amounts' && texts.every((text) => TIME_OF_DAY.test(text));
+    // A limit such as `00:01:00` is more often a duration, so the field decides.
+    const hasHours = this.#hasTimesOfDay && (isShort || texts.some((text) => text >= '01'));
+    const durations = chosen.durations ?? (hasHours ? 'h:mm' : isShort ? 'm:ss' : undefined);
+    this.#reader = new FieldReader('a condition', filter.field.name, { ...chosen, durations });
     let candidates: Range[] = [kind === 'numbers' ? (filter.range as Range) : { kind: NUMBER }, { kind: STRING }];
     const [from, to] = limits.map((limit, i) =>
       limit === undefined ? (i - 0.5) * Infinity : this.#evidentMoment(limit),
@@ -72,7 +76,8 @@ export class ValueRange {
       candidates = possibleTimes(from, to);
       this.#margins = [dateAt(from - DAY_MS), dateAt(from + 2 * DAY_MS), dateAt(to - DAY_MS), dateAt(to + 2 * DAY_MS)];
     }
-    this.filter = { ...filter, candidates };
+    const excludes = from === undefined || to === undefined ? undefined : outsideInUtc(from, to);
+    this.filter = { ...filter, candidates, excludes };
   }
 
   /** Undefined if the value must be read first. */
@@ -80,19 +85,46 @@ export class ValueRange {
     if (typeof value === 'number' && this.#kind === 'numbers') return isMatch(this.filter, value);
     if (value === '' || (typeof value !== 'string' && typeof value !== 'number')) return false;
     if (typeof value === 'string') {
+      if (this.filter.excludes?.(value) === true) return false;
       const margins = this.#margins;
       if (margins !== undefined && ISO_DATE.test(value)) {
         if (value < margins[0] || value >= margins[3]) return false;
         if (value >= margins[1] && value < margins[2]) return true;
       }
-      if (this.#hasTimesOfDay && TIME_OF_DAY.test(value)) return isMatch(this.filter, value);
+      const isTimeOfDay = this.#hasTimesOfDay && TIME_OF_DAY.test(value);
+      if (this.#hasPaddedClocks && !isTimeOfDay && PADDED_CLOCK.test(value)) return isMatch(this.filter, value);
     }
     return undefined;
   }
 
   /** Undefined for a value that cannot be read, which the term then notes. Errors: `Ambiguity`. */
   includes(value: Value | undefined, term: Term): boolean | undefined {
-    return this.includesAsStored(value) ?? this.#includesByValue(value as Limit, term);
+    try {
+      const isText = typeof value === 'string' && this.#kind !== 'numbers';
+      return (
+        this.includesAsStored(value) ??
+        (isText ? this.#includesText(value, term) : this.#includesByValue(value as Limit, term))
+      );
+    } catch (error) {
+      if (error instanceof Ambiguity) error.fallback = this.#shownByLimits(error);
+      throw error;
+    }
+  }
+
+  #shownByLimits(ambiguity: Ambiguity): string | undefined {
+    if (ambiguity.option === 'durations')
+      return this.#hasTimesOfDay && !this.#limits.includes(undefined) ? 'h:mm' : undefined;
+    return this.#limits.map((limit) => ambiguity.shownBy(limit)).find((choice) => choice !== undefined);
+  }
+
+  /** A text of another kind than the limits, such as the version `2.1.3` beside `2.0`, compares as it is stored. */
+  #includesText(text: string, term: Term): boolean | undefined {
+    const [{ notes }, value] = [term, completed(text) as string];
+    const isIncluded = this.#includesByValue(value, term);
+    const read = this.#kind === 'times' ? readTime : readAmount;
+    if (isIncluded !== undefined || read(value, this.#reader.forms) !== undefined) return isIncluded;
+    term.notes = notes;
+    return isMatch(this.filter, text);
   }
 
   #includesByValue(value: Limit, term: Term): boolean | undefined {
@@ -144,6 +176,7 @@ export class ValueRange {
 
 function kindOfTexts(limits: readonly string[], forms: TextForms): Kind | undefined {
   if (limits.every((limit) => CODE.test(limit))) return undefined;
+  if (forms.dates === undefined && limits.some((limit) => VERSION.test(limit))) return undefined;
   if (limits.every((limit) => readTime(limit, forms))) return 'times';
   return limits.every((limit) => readAmount(limit, forms)) ? 'amounts' : undefined;
 }
