@@ -25,7 +25,7 @@ test('skips and names each row of types, each repeated header, the sums and the 
   const { docs, notes } = await read(`${parts.join('')}Total:,Calls - 3,1.5\n\n,Example Ltd.,\nPage 1`);
   expect(docs.map(({ cost }) => cost)).toEqual([0.5, 0.5, 0.5]);
   expect(notes.map((note) => Number(/^line (\d+).*skipped/.exec(note)[1]))).toEqual([2, 4, 5, 7, 8, 10, 12, 13]);
-  expect((await read('a,b,c,d\nINT,INT,CHAR(5),MONEY\n1,2,x,3\n1,2,Total:,3')).docs).toHaveLength(1);
+  expect((await read('a,b,c,d\nINT,INT,CHAR(5),MONEY\n1,2,x,3\n,2,Total:,3')).docs).toHaveLength(1);
   expect((await read('from,to\nINT,BIGINT\nCHAR,TEXT')).docs).toHaveLength(2);
 });
 
@@ -78,4 +78,34 @@ test('refuses workbooks that are damaged or too large, and other archives', asyn
   large.writeUInt16LE(8, entry + 10);
   large.writeUInt32LE(3e8, entry + 24);
   await expect(read(large)).rejects.toThrow('200 MB');
+});
+
+test.each([
+  'id,order,title,value\n6,1001,Shipping,5\n7,1001,Total:,59.90',
+  'order,title,value\n1001,Shipping,5\n1001,Total:,59.90',
+  'title,value,id\nShipping,5,6\nTotal:,59.90,7',
+  'title,value\nShipping:,5\nTotal:,59.90',
+  'id,name,cost\na,Ann,1\nTotals,,1\nbob,,',
+  'name,city,cost\nAnn,Oslo,1\nSubtotal:,,1\nBob,,',
+  'name,city,cost\nAnn,Oslo,1\nTotals,,1\n,,5',
+  'name,at,cost\nAnn,9:00 AM,1\nTotals,,1\n,9:30 AM,',
+  'word\none\nTotal:\ntwo',
+  'word\none\nTotal:',
+])('keeps all records of %j', async (file) => {
+  expect((await read(file)).docs).toHaveLength(file.split('\n').length - 1);
+});
+
+test.each([
+  '<row r="1e3"/>',
+  '<row a=">" x:r = "0x10"/>',
+  '<row r="1"><c r="zz1"><v>1</v></c></row>',
+  '<row><c r="A1e3"/></row>',
+])('refuses the address in %s', async (a) => {
+  await expect(read(aWorkbook({ a }))).rejects.toThrow('no address');
+});
+
+test('a workbook keeps all digits of numeric ids', async () => {
+  const ids = ['1700000000.123456', '1700000000.123457', '1700000000.000001'];
+  const { docs } = await read(aWorkbook({ a: [['id', 'n'], ...ids.map((id) => [Number(id), 1])] }));
+  expect(docs.map(({ id }) => id)).toEqual(ids);
 });

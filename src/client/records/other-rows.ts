@@ -13,29 +13,58 @@ export function hasTypes(row: Row): boolean {
   return types.length > 1 && types.length >= (types.some((type) => type.includes('(')) ? 0.75 : 1) * widthOf(row);
 }
 
+export interface TableShape {
+  readonly width: number;
+  readonly idColumns: readonly number[];
+}
+
 /** The index of a row of sums below which only sums and remarks follow; the length if there is none. */
-export function footerStart(rows: readonly Row[], before: Row | undefined): number {
-  for (let i = Math.max(0, rows.length - MAX_FOOTER_ROWS); i < rows.length; i++) {
+export function footerStart(rows: readonly Row[], before: Row | undefined, table: TableShape): number {
+  for (let i = Math.max(0, rows.length - (table.width > 1 ? MAX_FOOTER_ROWS : 1)); i < rows.length; i++) {
     const record = rows[i - 1] ?? before;
-    if (record === undefined || !hasSums(rows[i] as Row, record)) continue;
-    if (rows.slice(i + 1).every((row) => hasSums(row, record) || isRemark(row, record))) return i;
+    if (record === undefined || !hasSums(rows[i] as Row, record, table)) continue;
+    const isFooter = rows
+      .slice(i + 1)
+      .every(
+        (row, j) => hasSums(row, record, table) || (!isSubtotal(rows[i + j] as Row) && isRemark(row, record, table)),
+      );
+    if (isFooter) return i;
   }
   return rows.length;
 }
 
-function isRemark(row: Row, record: Row): boolean {
-  return widthOf(row) <= Math.max(1, widthOf(record) / 3);
+function isSubtotal({ cells }: Row): boolean {
+  return cells.some((cell) => /^subtotal/i.test(cell.trim()));
+}
+
+function isRemark(row: Row, record: Row, table: TableShape): boolean {
+  // A line without a delimiter cannot be a record.
+  if (row.cells.length > 1 && hasId(row, table)) return false;
+  return widthOf(row) <= Math.max(1, widthOf(record) / 3) && !row.cells.some(isNumberOrTime);
+}
+
+function isNumberOrTime(cell: string): boolean {
+  return /\d/.test(cell) && !/\p{L}{2}/u.test(cell.replaceAll(/[ap]m|utc|gmt/gi, ''));
+}
+
+function hasId({ cells }: Row, { idColumns }: TableShape): boolean {
+  return idColumns.map((i) => cells[i]?.trim() ?? '').some((cell) => cell !== '' && !SUM_LABEL.test(cell));
 }
 
 /** The label does not suffice, because a customer can be called Total. Sums leave texts out, or stand below times. */
-export function hasSums(row: Row, previous: Row): boolean {
+export function hasSums(row: Row, previous: Row, table: TableShape): boolean {
   const cells = row.cells.map((cell) => cell.trim());
-  const labelled = cells.findIndex((cell) => cell.endsWith(':') && SUM_LABEL.test(cell));
-  const at = labelled >= 0 ? labelled : cells.findIndex((cell) => cell !== '');
-  const hasOnlyFigures = cells.toSpliced(at, 1).every((cell) => !/\p{L}/u.test(cell) || /\d/.test(cell));
-  if (!SUM_LABEL.test(cells[at] ?? '') || !hasOnlyFigures) return false;
-  if (labelled >= 0) return true;
-  const above = previous.cells[at] ?? '';
-  const mayBeName = /\p{L}/u.test(above) && !/s$/i.test(cells[at] ?? '');
-  return /\d[:/.-]\d+[:/.-]\d/.test(above) || (widthOf(row) < widthOf(previous) && !mayBeName);
+  const at = cells.findIndex((cell) => SUM_LABEL.test(cell));
+  if (at < 0 || cells.toSpliced(at, 1).some((cell) => /\p{L}/u.test(cell) && !/\d/.test(cell))) return false;
+  const [label, above] = [cells[at] as string, previous.cells[at]?.trim() ?? ''];
+  const isFirst = cells.slice(0, at).every((cell) => cell === '');
+  const mayBeName = /\p{L}/u.test(above) && !/[s:]$/i.test(label);
+  if (isFirst && (/\d[:/.-]\d+[:/.-]\d/.test(above) || (widthOf(row) < widthOf(previous) && !mayBeName))) return true;
+  // A colon marks a label, unless the row continues the records, as the last item of an invoice does.
+  if (!label.endsWith(':') || above.endsWith(':') || table.width === 1 || hasId(row, table)) return false;
+  return isFirst || formOf(cells[0]) !== formOf(previous.cells[0]);
+}
+
+function formOf(cell = ''): string {
+  return cell.trim().replaceAll(/[\p{L}\d]+/gu, '0');
 }

@@ -12,7 +12,7 @@ import {
 } from './record-format.js';
 import { checkTypedNames, numberedIds, ID_REMEDY, ID_SEPARATOR, idNamesIn, listNames } from './record-ids.js';
 import { findHeader, type Header, widthOf } from './table-header.js';
-import { footerStart, hasSums, hasTypes, SUM_LABEL } from './other-rows.js';
+import { footerStart, hasSums, hasTypes, SUM_LABEL, type TableShape } from './other-rows.js';
 
 const WRONG_QUOTES = 'a cell begins with a quote, but does not end with one; within quotes, write a quote as ""';
 /** The name of an unnamed first column that is not the id. */
@@ -79,15 +79,22 @@ export class TableRecords implements RecordFormat {
 
   #withoutFooter(next: readonly Row[], isLast: boolean): Row[] {
     const rows = [...this.#footer, ...next];
-    this.#footer = rows.splice(footerStart(rows, this.#previous));
+    const shape = this.#shape();
+    this.#footer = rows.splice(footerStart(rows, this.#previous, shape));
     this.#previous = rows.at(-1) ?? this.#previous;
     for (const row of isLast ? this.#footer : []) {
-      const kind = hasSums(row, this.#previous as Row)
+      const kind = hasSums(row, this.#previous as Row, shape)
         ? 'sums'
         : `the remark ${describeValue(row.cells.join(' ').trim())}`;
       this.#noteSkipped(row, `the ${row === this.#footer.at(-1) ? 'last ' : ''}row has ${kind}, and is skipped`);
     }
     return rows;
+  }
+
+  #shape(): TableShape {
+    const { names } = this.#header;
+    const idColumns = (idNamesIn(names, this.#options) ?? []).map((name) => names.indexOf(name));
+    return { width: names.length, idColumns: idColumns.length === 0 && names[0] === '' ? [0] : idColumns };
   }
 
   #layoutOf(rows: readonly Row[], sample: string): Layout {

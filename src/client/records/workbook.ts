@@ -19,8 +19,11 @@ const MAX_CELLS = 20e6;
 /** A sheet stores a duration as a date shortly after its day 0. */
 const MAX_DURATION_MS = 1000 * DAY_MS;
 const WORKBOOK = 'xl/workbook.xml';
-/** A row, or a cell with content. */
-const ADDRESS = /<(?:\w+:)?(?:row|c(?=\s[^<>]*[^/]>))\s[^<>]*?\br=["']([A-Z]*)(\d+)/g;
+const ROW_OR_CELL = /<(?:[^\s<>:]*:)?(?:row|c)(\s(?:[^<>"']+|"[^<"]*"|'[^<']*')*)(>?)/g;
+const ADDRESS_ATTRIBUTE = /\br\s*=\s*(?:"([^"]*)"|'([^']*)')?/g;
+const ADDRESS = /^([A-Z]{0,3})(\d{1,7})$/;
+/** Larger fractions are times or ids, such as Asterisk's 1700000000.123456, and need all their digits. */
+const MAX_ROUNDED = 1e9;
 const BATCH_ROWS = 1000;
 
 /** Errors: BAD_ARGUMENT. */
@@ -38,7 +41,10 @@ export async function* csvOfWorkbook(bytes: AsyncIterable<Uint8Array>, options: 
     if (cell instanceof Date) return timeText(msOf(cell), dayZero, withClock.has(column));
     if (typeof cell !== 'number' || Number.isInteger(cell)) return cell;
     // Spreadsheets show 15 digits, which hides the errors of their formulas.
-    return `${Number(cell.toPrecision(15))}`.replace('.', options.decimal === 'comma' ? ',' : '.');
+    return `${Math.abs(cell) < MAX_ROUNDED ? Number(cell.toPrecision(15)) : cell}`.replace(
+      '.',
+      options.decimal === 'comma' ? ',' : '.',
+    );
   };
   for (let i = 0; i < rows.length; i += BATCH_ROWS)
     yield `${papa.unparse(rows.slice(i, i + BATCH_ROWS).map((row) => row.map(textOf)))}\r\n`;
@@ -93,10 +99,16 @@ async function readWorkbook(packed: Uint8Array): Promise<{ sheets: Map<string, R
 
 function cellsIn(xml: string): number {
   let [rows, height, last] = [0, 0, ''];
-  for (const [, column = '', row] of xml.matchAll(ADDRESS)) {
-    rows = Math.max(rows, Number(row));
-    if (column !== '') height = rows;
-    if (column.length > last.length || (column.length === last.length && column > last)) last = column;
+  for (const [, attributes = '', end] of xml.matchAll(ROW_OR_CELL)) {
+    if (end === '') throw refusal('the workbook is damaged (a row or a cell has a malformed tag)');
+    for (const [, quoted, address = quoted ?? ''] of attributes.matchAll(ADDRESS_ATTRIBUTE)) {
+      const [, column, row] = ADDRESS.exec(address) ?? [];
+      if (column === undefined) throw refusal(`the workbook is damaged (${describeValue(address)} is no address)`);
+      rows = Math.max(rows, Number(row));
+      if (column === '' || attributes.endsWith('/')) continue;
+      height = rows;
+      if (column.length > last.length || (column.length === last.length && column > last)) last = column;
+    }
   }
   return rows + height * Array.from(last).reduce((n, letter) => 26 * n + Number.parseInt(letter, 36) - 9, 0);
 }
