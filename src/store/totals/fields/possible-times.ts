@@ -27,7 +27,9 @@ export function outsideInUtc(from: number, to: number): (value: unknown) => bool
 }
 
 function secondAt(at: number): string {
-  return at < FIRST_MS || at > LAST_MS ? dateAt(at) : new Date(at).toISOString().slice(0, 19);
+  if (at < FIRST_MS || at > LAST_MS) return dateAt(at);
+  const minute = Math.floor(at / 60_000) * 60_000;
+  return `${minuteName(minute)}:${String(Math.floor((at - minute) / 1000)).padStart(2, '0')}`;
 }
 
 /** The date in ISO 8601, or a text before or after all dates. */
