@@ -4,6 +4,8 @@ import { Permissions, UNLIMITED } from '../node/access/permissions.js';
 import { request } from './request.js';
 import { accessToken, keepToken, keepTokenOnScreen } from './status.js';
 
+const RETRY_MS = 3000;
+
 export function Login({ done }: { readonly done: (permissions: Permissions) => void }): ReactNode {
   const [token, setToken] = useState('');
   const [isKept, setKept] = useState(false);
@@ -12,9 +14,11 @@ export function Login({ done }: { readonly done: (permissions: Permissions) => v
     keepToken(token.trim());
     const permissions = await fetchPermissions();
     if (permissions === undefined) return setRefusal('The node does not accept this token.');
-    if (isKept && (permissions.isAdmin || permissions.allowsAny(['write']) || permissions.allowsAny(['delete'])))
-      return setRefusal('A screen keeps only a token that can neither write nor delete.');
-    if (isKept) keepTokenOnScreen(token.trim());
+    if (isKept) {
+      if (permissions === UNLIMITED) void keepOnceChecked(token.trim());
+      else if (isReadOnly(permissions)) keepTokenOnScreen(token.trim());
+      else return setRefusal('A screen keeps only a token that can neither write nor delete.');
+    }
     done(permissions);
   };
   return (
@@ -52,7 +56,19 @@ export function Login({ done }: { readonly done: (permissions: Permissions) => v
   );
 }
 
-/** Returns undefined if the node requires another token. */
+function isReadOnly(permissions: Permissions): boolean {
+  return !permissions.isAdmin && !permissions.allowsAny(['write']) && !permissions.allowsAny(['delete']);
+}
+
+/** Only the node that served the page tells a token's permissions. Until it is back, the tab holds the token. */
+async function keepOnceChecked(token: string): Promise<void> {
+  const permissions = await fetchPermissions();
+  if (permissions === undefined || accessToken() !== token) return;
+  if (permissions === UNLIMITED) setTimeout(() => void keepOnceChecked(token), RETRY_MS);
+  else if (isReadOnly(permissions)) keepTokenOnScreen(token);
+}
+
+/** Returns undefined if the node requires another token, and `UNLIMITED` itself if it does not answer. */
 export async function fetchPermissions(): Promise<Permissions | undefined> {
   try {
     return new Permissions('this token', (await (await request('./console/permissions')).json()) as string[]);

@@ -104,9 +104,15 @@ it('a wall continues at another member, is not on target without a region, and a
   await shows('waiting', '2? may be incomplete');
   await picture('without-region');
   await administer(eu, '/v1/admin/tokens/revoke', { name: 'b' });
+  const [kept] = tokens;
+  await page.getByLabel('Keep a read-only').check();
   await logIn();
   eu.store.gauge('waiting').set(9);
   await shows('waiting', '9✕ above 5');
+  const stored = () => page.evaluate('Object.values(localStorage)');
+  expect(await stored()).not.toContain(kept);
+  await page.route('**/console/permissions', (route) => route.fulfill({ json: ['read:*'] }));
+  await expect.poll(stored).toContain(kept);
 }, 300_000);
 
 it('the console imports a workbook, and proposes its board', async () => {
