@@ -10,7 +10,7 @@ import type { Store } from '../../../src/store/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import type { Outcome } from '../clients.js';
 import type { Period } from '../incidents.js';
-import { hasCode, type Process, regionOf, type World } from '../world.js';
+import { hasCode, holdingsOf, type Process, regionOf, type World } from '../world.js';
 import { readEverywhere } from './workload.js';
 
 const LOOK_MS = 300;
@@ -90,6 +90,15 @@ export class Custody {
     return undefined;
   }
 
+  /** A duplicate that `#findDoubled` excuses may yet be taken back, which would outdate the result of `checkFinal`. */
+  #findPendingTakeBack(): string | undefined {
+    const { loop, running } = this.#world;
+    const pending = running.find((one) =>
+      loop.inspect(one, () => holdingsOf(one).some(({ parts }) => parts.engine.ids.hasDuplicates)),
+    );
+    return pending && `${pending.name} has a duplicate that is not taken back`;
+  }
+
   /** Whether the id of a write may have ended before its executions met. */
   #mayBeForgotten(id: number): boolean {
     const { plan } = this.#world;
@@ -100,7 +109,7 @@ export class Custody {
 
   /** Call it once the replicas have converged. Returns the writes that count. */
   async checkFinal(): Promise<readonly number[]> {
-    await this.#world.eventually('doubled', () => this.#findDoubled());
+    await this.#world.eventually('doubled', () => this.#findDoubled() ?? this.#findPendingTakeBack());
     const copies = readEverywhere(this.#world, this.#key, this.#read);
     for (const { node, value } of copies) {
       const present = new Set(value);
