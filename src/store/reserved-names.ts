@@ -57,6 +57,7 @@ export const RESERVED = {
   ids: { prefix: 'ids', split: 'content', backup: 'merged', export: 'omitted' },
   initialRights: { prefix: 'rights of new bounded counters', split: 'partitions', backup: 'merged', export: 'omitted' },
   evictedReserves: { prefix: 'rights of evicted owners', split: 'partitions', backup: 'merged', export: 'omitted' },
+  completeLogs: { prefix: 'complete logs/', split: 'partitions', backup: 'merged', export: 'omitted' },
   evictions: { prefix: 'evicted nodes', split: 'cluster', backup: 'merged', export: 'omitted' },
   evictedAreOff: { prefix: 'evicted nodes that are off', split: 'cluster', backup: 'merged', export: 'omitted' },
 

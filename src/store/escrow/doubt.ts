@@ -17,6 +17,8 @@ import type { Side } from '../../crdt/bounded/escrow.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { isOnlyNode } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
+import { readCompleteLogs } from './complete-logs.js';
+import type { Use } from './spending-record.js';
 
 export interface LostUses {
   readonly total: number;
@@ -31,9 +33,11 @@ export function hashOfKey(key: string): number {
 
 /** The lost uses of the rights of an ended actor. */
 export function lostUsesOf(replica: Replica, cell: number, actor: number, side: Side): LostUses {
-  const { actors, cells, node } = replica;
-  if (actors.get(actor).node !== node) return { total: UNKNOWN, overdrawn: 0 };
-  return lostUsesSince(replica, cells.name(cell), cells.head(cell), side, lastWriterOf(replica, cell, actor));
+  const { actors, cells } = replica;
+  const [{ node }, since] = [actors.get(actor), lastWriterOf(replica, cell, actor)];
+  if (since !== undefined && readCompleteLogs(replica, node).includes(since)) return { total: 0, overdrawn: 0 };
+  if (node !== replica.node) return { total: UNKNOWN, overdrawn: 0 };
+  return lostUsesSince(replica, cells.name(cell), cells.head(cell), side, since);
 }
 
 /** The lost uses of a counter by the incarnation `since` and later ones. */
@@ -58,12 +62,21 @@ export function lostUsesSince(replica: Replica, key: string, head: number, side:
 
 /** Whether no use of a reserve was lost since an earlier process of this node last wrote a cell as `actor`. */
 export function areReservesIntact(replica: Replica, cell: number, actor: number): boolean {
-  const earlier = replica.spendingRecord?.earlier;
   const since = lastWriterOf(replica, cell, actor);
-  if (since === undefined || earlier?.has(since) !== true) return false;
+  return since !== undefined && hasLostNoUse(replica, since, (use) => use.isFromReserve);
+}
+
+/** The earlier processes of this node since whose start no use was lost. */
+export function intactProcesses(replica: Replica): number[] {
+  return [...(replica.spendingRecord?.earlier.keys() ?? [])].filter((one) => hasLostNoUse(replica, one, () => true));
+}
+
+function hasLostNoUse(replica: Replica, since: number, counts: (use: Use) => boolean): boolean {
+  const earlier = replica.spendingRecord?.earlier;
+  if (earlier?.has(since) !== true) return false;
   return [...earlier].every(([incarnation, log]) => {
     const surviving = lastSurvivingDot(replica, incarnation);
-    const isAnyLost = [...log.byKey.values()].flat().some((use) => use.isFromReserve && use.dot > surviving);
+    const isAnyLost = [...log.byKey.values()].flat().some((use) => counts(use) && use.dot > surviving);
     return incarnation < since || (log.isCompleteAfter(surviving) && !isAnyLost);
   });
 }

@@ -53,6 +53,9 @@ import { FormerMembers } from './former-members.js';
 import { Standby } from './standby.js';
 import type { VersionGate } from '../writes/version-gate.js';
 import { EvictedNodes } from './evicted-nodes.js';
+import { RIGHTS_RECORDS } from '../../base/protocol-version.js';
+import { publishCompleteLogs } from './complete-logs.js';
+import { intactProcesses } from './doubt.js';
 
 /** Maximum number of counters per step: some milliseconds of work. */
 const COUNTERS_PER_STEP = 500;
@@ -94,7 +97,7 @@ export class Rights {
   #membersCheckedAt = Number.NEGATIVE_INFINITY;
   #cutOffSince = Number.POSITIVE_INFINITY;
   readonly #replica: Replica;
-  readonly #writer: CellWriter;
+  readonly #writer: CellWriter & { readonly gate: VersionGate };
   /**
    * Rights belong to an *actor*, the identity under which a node writes. This decides when a restarted node may take
    * over the rights of its earlier actors.
@@ -415,6 +418,9 @@ export class Rights {
     const { cluster } = this.#replica;
     const lasting = cluster.receiversOfRights('lasting');
     this.#handover.giveAllRights(lasting.length > 0 ? lasting : cluster.receiversOfRights());
+    const intact = this.#hasCounters && this.#previousActors.isPending ? intactProcesses(this.#replica) : [];
+    if (intact.length > 0 && this.#writer.gate.tryUse(RIGHTS_RECORDS))
+      publishCompleteLogs(this.#replica, this.#writer, intact);
   }
 
   /** Describes the rights of former members, unless this node reports them as its own frozen ones. */
