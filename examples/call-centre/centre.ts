@@ -15,7 +15,10 @@ import { hourOf, stampOf } from './record.js';
 import { LAST_CALLS } from './truth.js';
 import { storeCall } from './wallboard.js';
 
-/** All keys. Those that end in a slash are prefixes; an agent, a day or another name follows. */
+/**
+ * All keys. Those that end in a slash are prefixes; an agent, a day or another name follows. The counters under a prefix
+ * end with their queue as a hash tag, so that one transaction can write them with partitions too.
+ */
 export const KEYS = {
   calls: 'calls',
   region: 'calls/region/',
@@ -23,15 +26,15 @@ export const KEYS = {
   outcome: 'calls/outcome/',
   day: 'calls/day/',
   hour: 'calls/hour/',
-  queued: 'queue/calls',
-  waitSeconds: 'queue/wait_seconds',
+  queued: 'queue/calls/',
+  waitSeconds: 'queue/wait_seconds/',
   inQueue: 'queue/now',
   agents: 'agents',
   agentsBusy: 'agents/busy',
   agentState: 'agent/state/',
   agentCalls: 'agent/calls/',
   agentTalkSeconds: 'agent/talk_seconds/',
-  talkSeconds: 'talk_seconds',
+  talkSeconds: 'talk_seconds/',
   cents: 'cents/day/',
   customers: 'customers',
   customerLastCall: 'customer/last_call/',
@@ -85,7 +88,9 @@ export class Centre {
   write(event: CallEvent, id?: number): void {
     const { kind, call } = event;
     if (id !== undefined) this.countOnce(event, id);
-    else for (const written of this.#count(this.#db, event)) this.#track(written as Promise<void>);
+    else
+      for (const written of [...this.#count(this.#db, event), ...this.#countOverall(event)])
+        this.#track(written as Promise<void>);
     switch (kind) {
       case 'entered':
         this.#writeEntry(call);
@@ -146,19 +151,28 @@ export class Centre {
   /** Counts an event that a queue may deliver again, also to another region. */
   countOnce(event: CallEvent, id: number): void {
     this.#track(this.#db.transaction((tx) => void this.#count(tx, event), { id }).then(() => undefined));
+    for (const written of this.#countOverall(event, { id })) this.#track(written.then(() => undefined));
   }
 
-  #count(db: Database | Transaction, { kind, call, at }: CallEvent): (Promise<void> | void)[] {
-    const add = (key: string, n = 1): Promise<void> | void => db.counter(key).increment(n);
+  /** The keys that all queues share can be in other partitions, so each takes the id in a write of its own. */
+  #countOverall({ kind, call, at }: CallEvent, once: { id?: number } = {}): Promise<unknown>[] {
+    if (kind !== 'entered') return [];
+    return [
+      this.#db.counter(KEYS.calls).increment(1, once),
+      this.#db.window(KEYS.callsOverTime, HOURLY).add(1, { at, ...once }),
+      this.#db.log(KEYS.lastCalls, CAPPED).append(stampOf(call), { at, ...once }),
+    ];
+  }
+
+  #count(db: Database | Transaction, { kind, call }: CallEvent): (Promise<void> | void)[] {
+    const add = (key: string, n = 1): Promise<void> | void =>
+      db.counter(`${key.replace(/\/$/, '')}/{${call.type}}`).increment(n);
     if (kind === 'entered')
       return [
-        add(KEYS.calls),
         add(KEYS.region + (this.#region ?? call.region)),
-        add(KEYS.type + call.type),
+        add(KEYS.type),
         add(KEYS.day + call.date),
         add(KEYS.hour + hourOf(call)),
-        db.window(KEYS.callsOverTime, HOURLY).add(1, { at }),
-        db.log(KEYS.lastCalls, CAPPED).append(stampOf(call), { at }),
       ];
     if (kind === 'queued') return [add(KEYS.queued)];
     if (kind === 'unqueued') return [add(KEYS.waitSeconds, call.queueSeconds)];

@@ -12,6 +12,8 @@ import { LAST_CALLS, byText, sorted } from './truth.js';
 import { readWallboard, type Wallboard } from './wallboard.js';
 
 const DAY_MS = 86_400_000;
+/** The limit of a total, and more than the hours of a year. */
+const MAX_NAMES = 10_000;
 
 export interface Reading {
   readonly view: View;
@@ -40,9 +42,9 @@ async function readView(db: Database): Promise<View> {
   const last = await db.log<string>(KEYS.lastCalls, CAPPED).last(LAST_CALLS);
   return {
     calls: await db.counter(KEYS.calls).value(),
-    queued: await db.counter(KEYS.queued).value(),
-    wait_seconds: await db.counter(KEYS.waitSeconds).value(),
-    talk_seconds: await db.counter(KEYS.talkSeconds).value(),
+    queued: await sumUnder(db, KEYS.queued),
+    wait_seconds: await sumUnder(db, KEYS.waitSeconds),
+    talk_seconds: await sumUnder(db, KEYS.talkSeconds),
     customers: await db.set(KEYS.customers).size(),
     region: await countersUnder(db, KEYS.region),
     type: await countersUnder(db, KEYS.type),
@@ -81,20 +83,24 @@ async function readEstimates(db: Database): Promise<Estimates> {
   };
 }
 
-/** Reads all counters whose key begins with `prefix`. */
+async function sumUnder(db: Database, prefix: string): Promise<number> {
+  return (await db.totals(prefix).value()).sum;
+}
+
+/** Adds up the counters of all queues, by the name that follows `prefix`. */
 async function countersUnder(db: Database, prefix: string): Promise<Record<string, number>> {
-  const names = (await db.keys(prefix)).map((key) => key.slice(prefix.length));
-  return countersNamed(db, prefix, names);
+  const { top } = await db.totals(prefix, { by: 1, top: MAX_NAMES }).value();
+  return sorted(top.map(({ key, value }) => [key.replace(/^\{(.*)\}$/, '$1'), value] as const));
 }
 
 async function countersNamed(db: Database, prefix: string, names: readonly string[]): Promise<Record<string, number>> {
-  const values = await Promise.all(names.map((name) => db.counter(prefix + name).value()));
-  return sorted(names.map((name, at) => [name, values[at] ?? 0] as const));
+  const values = await countersUnder(db, prefix);
+  return sorted(names.map((name) => [name, values[name] ?? 0] as const));
 }
 
 /** Reads the non-empty buckets of the window, by hour. The counters per day show which days to read. */
 async function callsByHour(db: Database): Promise<Record<string, number>> {
-  const days = (await db.keys(KEYS.day)).map((key) => dayOf(key.slice(KEYS.day.length)));
+  const days = Object.keys(await countersUnder(db, KEYS.day)).map(dayOf);
   if (days.length === 0) return {};
   const from = Math.min(...days);
   // One more day, because clocks of real switches can count past midnight.

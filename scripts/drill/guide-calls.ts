@@ -32,12 +32,13 @@ function record(db: Database, n: number): Promise<unknown> {
     talk: n % 601,
     price: PRICE,
   };
+  const tag = `{${call.queue}}`;
   return db.transaction(
     (tx) => {
-      tx.counter('stats/calls').increment();
-      tx.window('stats/revenue', { scale: 2 }).add(call.price, { at: call.at });
-      tx.log('stats/latest', { cap: 5 }).append(call);
-      tx.collection('calls').set(call.id, call, { ttl: '2d' });
+      tx.counter(`stats/calls/${tag}`).increment();
+      tx.window(`stats/revenue/${tag}`, { scale: 2 }).add(call.price, { at: call.at });
+      tx.log(`stats/latest/${tag}`, { cap: 5 }).append(call);
+      tx.collection('calls').set(tag + call.id, call, { ttl: '2d' });
     },
     { id: call.id },
   );
@@ -46,8 +47,8 @@ function record(db: Database, n: number): Promise<unknown> {
 export async function expectCalls(url: string, calls: number): Promise<void> {
   const db = await connect(url);
   try {
-    const counted = await db.counter('stats/calls').value();
-    const revenue = await db.window('stats/revenue', { scale: 2 }).sum(0, Number.MAX_SAFE_INTEGER);
+    const { sum: counted } = await db.totals('stats/calls/').value();
+    const { sum: revenue } = await db.totals('stats/revenue/').value();
     const { count, sum } = await db.collection('calls').totals({}, { sum: 'price' }).value();
     deepStrictEqual(
       { counted, revenue, count, sum },

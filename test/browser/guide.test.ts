@@ -9,10 +9,11 @@ import { expect, it } from 'vitest';
 import { blocksOf, fileWith } from '../example-code.js';
 import { atTheEnd } from '../node/nodes.js';
 import { browser, COMMAND, running } from './running.js';
+import { freePort } from '../processes/free-port.js';
 
 const PAGE = 'docs/start/wallboard.md';
 
-it('the wallboard of the guide passes its test, and goes on in the other region after a login', async () => {
+it('the wallboard of the guide passes its test, and after a login goes on in the other region and after a split', async () => {
   const { folder: cwd } = fileWith('');
   atTheEnd(() => rmSync(cwd, { recursive: true }));
   const urls: string[] = [];
@@ -32,13 +33,14 @@ it('the wallboard of the guide passes its test, and goes on in the other region 
     atTheEnd(() => void child.kill());
     return child;
   };
-  const startRegion = async (region: string) => {
-    const flags = ['--config', join(cwd, 'merganser.toml'), '--data', join(cwd, region), '--listen', '127.0.0.1:0'];
-    const seed = urls[0]?.replace('http', 'ws') ?? 'none';
-    const node = await running(['start', '--region', region, '--node', region, '--join', seed, ...flags], 1);
+  const startRegion = async (region: string, ...more: string[]) => {
+    const at = region === 'us' ? 0 : 1;
+    const url = (urls[at] ??= `http://127.0.0.1:${await freePort(new Set())}`);
+    const flags = ['--config', join(cwd, 'merganser.toml'), '--data', join(cwd, region), '--listen', new URL(url).host];
+    const seed = urls[1 - at]?.replace('http', 'ws') ?? 'none';
+    const node = await running(['start', '--region', region, '--node', region, '--join', seed, ...flags, ...more], 1);
     atTheEnd(() => node.stop());
-    urls.push(node.urls[0]!);
-    await shell(`npx merganser ready --at ${node.urls[0]}`);
+    await shell(`npx merganser ready --at ${url}`);
     return node;
   };
 
@@ -48,7 +50,7 @@ it('the wallboard of the guide passes its test, and goes on in the other region 
   [...blocksOf(PAGE, 'js'), ...blocksOf(PAGE, 'jsx')].forEach(save);
   expect(await shell(`"${process.execPath}" --test`)).toContain('pass 1');
   const tokens = await shell(commands('token create').replace('node switch.mjs', 'echo $TOKEN'), `--at ${urls[0]}`);
-  start('switch.mjs', { TOKEN: tokens.trim().split('\n').at(-1) });
+  const pbx = start('switch.mjs', { TOKEN: tokens.trim().split('\n').at(-1) });
   const rolldownOptions = {
     input: join(cwd, 'page.jsx'),
     output: { entryFileNames: 'page.js', codeSplitting: false },
@@ -71,7 +73,19 @@ it('the wallboard of the guide passes its test, and goes on in the other region 
   await expect.poll(calls).toBeGreaterThan(0);
   await expect.poll(() => page.innerText('footer')).toMatch(/^1 online; connected/);
   const [first, other] = (await page.innerText('footer')).endsWith('us') ? [us, 'eu'] : [eu, 'us'];
+  await expect
+    .poll(() => shell(`npx merganser upgrade-check --partitions 4 --at ${urls[1]} || true`))
+    .toContain('can be restarted');
   await first.stop();
   await expect.poll(() => page.innerText('footer')).toBe(`1 online; connected ${other}`);
   await expect.poll(calls).toBeGreaterThan(await calls());
+
+  const split = ['--partitions', '4', '--repartition'];
+  await startRegion(first === us ? 'us' : 'eu', ...split);
+  await (first === us ? eu : us).stop();
+  await startRegion(other, ...split);
+  const latest = () => shell(`npx merganser get 'stats/calls/{sales}' --at ${urls[0]}`).then(Number);
+  await expect.poll(latest).toBeGreaterThan((await latest()) + 1);
+  await expect.poll(calls).toBeGreaterThan(await calls());
+  expect(pbx.exitCode).toBeNull();
 });

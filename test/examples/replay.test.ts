@@ -50,14 +50,18 @@ describe('the replay', () => {
     },
   );
 
-  it('shows the correct figures with partitions, while nodes join, leave and die', { timeout: 300_000 }, async () => {
-    const sizes = ['--nodes', `${extent(2, 3)}`, '--partitions', `${extent(4, 64)}`];
-    const { status, out, err } = await replay('--synthetic', '--scale', '0.2', ...sizes, '--json');
-    expect([status, err]).toEqual([0, '']);
-    const truth = truthOf(parseCalls(syntheticLines({ seed: 1, scale: 0.2 }), 'the day'));
-    expect(JSON.parse(out)).toMatchObject({ us: truth, eu: truth, ap: truth });
-    expect(out.match(/JOIN|LEAVE|KILL/g)).toHaveLength(9);
-  });
+  it(
+    'shows the correct figures with partitions and ids, while nodes join, leave and die',
+    { timeout: 300_000 },
+    async () => {
+      const sizes = ['--nodes', `${extent(2, 3)}`, '--partitions', `${extent(4, 64)}`];
+      const { status, out, err } = await replay('--synthetic', '--scale', '0.2', ...sizes, '--redeliver', '--json');
+      expect([status, err]).toEqual([0, '']);
+      const truth = truthOf(parseCalls(syntheticLines({ seed: 1, scale: 0.2 }), 'the day'));
+      expect(JSON.parse(out)).toMatchObject({ us: truth, eu: truth, ap: truth });
+      expect(out.match(/JOIN|LEAVE|KILL/g)).toHaveLength(9);
+    },
+  );
 
   const outages = [
     { event: 'all regions were killed at the same moment', flag: '--kill-all', seed: 21, scale: 1, region: 'all' },

@@ -78,7 +78,7 @@ export const CallCentreBoard = memo(function CallCentreBoard(): ReactNode {
 });
 
 function Tiles({ now = 0 }: { readonly now: number | undefined }): ReactNode {
-  // The keys of the revenue end with the day as YYMMDD.
+  // The keys of the revenue have the day as YYMMDD, and then the queue.
   const revenue = REVENUE_PREFIX + new Date(now).toISOString().slice(2, 10).replaceAll('-', '');
   return (
     <div className="tiles wide">
@@ -98,7 +98,7 @@ function Tiles({ now = 0 }: { readonly now: number | undefined }): ReactNode {
         label="revenue today"
         key={revenue}
         format={money}
-        subscribe={(db, to, options) => db.counter(revenue).subscribe(to, options)}
+        subscribe={(db, to, options) => db.totals(revenue).subscribe(({ sum }) => to(sum), options)}
       />
       <Tile
         name="customers"
@@ -146,13 +146,13 @@ function CallsPerMinute({ now }: { readonly now: number | undefined }): ReactNod
   );
 }
 
-/** The largest counters with a prefix. `labels` has the texts for the rest of their keys. */
+/** The largest sums of counters, by the segment after a prefix. `labels` has the texts for these segments. */
 function CounterBars({ prefix, labels }: { prefix: string; labels: Readonly<Record<string, string>> }): ReactNode {
   const { value: totals } = useSubscription<Totals<string>>((db, to, options) =>
-    db.totals(prefix).subscribe(to, options),
+    db.totals(prefix, { by: 1 }).subscribe(to, options),
   );
   const ranks = (totals?.top ?? []).map(({ key, value }) => {
-    const name = key.slice(prefix.length);
+    const name = key.replaceAll(/[{}]/g, '');
     return { name, label: new Map(Object.entries(labels)).get(name), value };
   });
   return <Ranking ranks={ranks} />;
