@@ -52,6 +52,7 @@ export const AIMED_PLANS: Partial<Record<Trial, Partial<Plan>>> = {
   'write at a full node': { ...PAIR, faults: ['ballast'] },
   take: { ...PAIR, faults: ['cut'] },
   split: SPLIT,
+  'debit in a split': SPLIT,
   'killed in a start': { ...PAIR, ...LONE, faults: ['killed in a start'] },
   'lone node restarted twice': { ...PAIR, ...LONE },
   'all restarted twice': { ...PAIR, restarts: 2 },

@@ -67,7 +67,7 @@ export const LONE: Partial<Plan> = {
 };
 export const SPLIT: Partial<Plan> = {
   severity: 'any',
-  workloads: ['calls'],
+  workloads: ['calls', 'sellable'],
   hasDisks: true,
   roomBytes: AMPLE_BYTES,
   splits: 1,

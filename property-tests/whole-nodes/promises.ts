@@ -39,6 +39,7 @@ export const TRIALS = [
   'updated document',
   'expired document',
   'split',
+  'debit in a split',
   'read from the own disk',
   'killed in a start',
   'lone node restarted twice',

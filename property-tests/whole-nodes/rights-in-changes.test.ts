@@ -1,5 +1,5 @@
 /** A balance can be sold, and only once, while its nodes leave or are split. */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
 import { Program } from './environment/program.js';
 import { strike } from './faults.js';
@@ -70,4 +70,75 @@ it.each([1, 2])('a node with %d partitions that restarts and leaves in a cut fre
     expect(await sellAll(world, next, US)).toBe(CREDIT);
   };
   expect(await failureOf({ partitions }, story)).toBeUndefined();
+});
+
+function beginSplit(world) {
+  world.plan.partitions *= 2;
+  world.faults.push('split');
+}
+
+describe.each([1, 2])('in a split of %d partitions', (partitions) => {
+  const afterFirstSales = (story) =>
+    failureOf({ partitions }, async (world) => {
+      beginSplit(world);
+      await restart(world, EU);
+      expect(await sellAll(world, EU)).toBe(250);
+      await story(world);
+    });
+
+  it('a node sells half of its rights, and the rest afterwards', async () => {
+    const story = async (world) => {
+      await restart(world, US);
+      expect(await sellAll(world, EU, US)).toBe(350);
+    };
+    expect(await afterFirstSales(story)).toBeUndefined();
+  });
+
+  it('the second of three nodes keeps its rights', async () => {
+    const story = async (world) => {
+      beginSplit(world);
+      await restart(world, US);
+      await world.loop.pass(3000);
+      await restart(world, EU);
+      expect(await sellAll(world, EU)).toBe(500);
+    };
+    expect(await failureOf({ partitions, nodes: 3, regions: ['eu', 'us', 'ap'] }, story)).toBeUndefined();
+  });
+
+  it('the heir of a split node does not sell its rights again', async () => {
+    const story = async (world) => {
+      await at(world, US, (node) => node.evict(EU, { force: true }));
+      expect(await sellAll(world, US)).toBe(100);
+    };
+    expect(await afterFirstSales(story)).toBeUndefined();
+  });
+
+  it('a split node that loses its disk does not sell them again', async () => {
+    const story = async (world) => {
+      world.kill(world.processes.get(EU), true);
+      await restart(world, US);
+      world.plan.hasDisks = false;
+      world.faults.length = 0;
+      world.start(EU);
+      await settle(world);
+      const sold = await sellAll(world, EU, US);
+      const lost = await Promise.all([EU, US].map((name) => at(world, name, (node) => balanceAt(node).lost().down)));
+      expect(sold).toBeLessThanOrEqual(350);
+      expect(sold + lost[0] + lost[1]).toBe(CREDIT);
+    };
+    expect(await afterFirstSales(story)).toBeUndefined();
+  });
+
+  it('a node that was evicted before its start sells nothing', async () => {
+    const story = async (world) => {
+      strike(world, 'stop', world.processes.get(EU), 15_000);
+      await world.loop.pass(3000);
+      await at(world, US, (node) => node.evict(EU, { force: true }));
+      beginSplit(world);
+      expect(await sellAll(world, US)).toBe(CREDIT);
+      await world.loop.pass(15_000);
+      expect(await sellAll(world, EU)).toBe(0);
+    };
+    expect(await failureOf({ partitions }, story)).toBeUndefined();
+  });
 });

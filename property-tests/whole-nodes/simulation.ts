@@ -81,10 +81,12 @@ async function runWorkloads(world: World): Promise<void> {
   loop.after(6 * PATIENCE_MS, () => (world.failure ??= new CheckFailed('answers: a workload waits without end')));
   world.runIn(loop.operator, () => watchWork(world));
   const checks = await Promise.all(chooseWorkloads(world).map((workload) => workload(world)));
-  const splitAll = async (): Promise<void> => {
-    for (let left = world.plan.splits ?? 0; left > 0; left--) await split(world);
-  };
-  await Promise.all([world.plan.severity === 'any' ? attack(world) : attackInTurns(world), splitAll()]);
+  let faults: Promise<void> | undefined;
+  const beginFaults = (): void => void (faults = world.plan.severity === 'any' ? attack(world) : attackInTurns(world));
+  const { splits = 0 } = world.plan;
+  if (splits === 0 || world.random.chance(30)) beginFaults();
+  for (let left = splits; left > 0; left--) await split(world, faults === undefined ? beginFaults : undefined);
+  await faults;
   world.say('HEAL');
   world.isHealed = true;
   world.network.cuts.clear();

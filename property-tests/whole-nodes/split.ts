@@ -1,9 +1,16 @@
-/** A rolling restart with more partitions, beside the other faults. Some nodes are killed while they convert. */
+/**
+ * A rolling restart with more partitions. The first nodes are split in order, and must sell. The rest is split beside
+ * the other faults, and some nodes are killed while they convert.
+ */
 import { strike } from './faults.js';
+import { SplitDebits } from './split-debits.js';
 import type { Process, World } from './world.js';
 
-export async function split(world: World): Promise<void> {
+/** @param beginFaults is called after the orderly part. Without it, there is none */
+export async function split(world: World, beginFaults?: () => void): Promise<void> {
   const { loop, plan, random } = world;
+  const debits = new SplitDebits(world);
+  if (beginFaults !== undefined) await debits.payIn();
   await loop.pass(random.below(4_000));
   // Every start from now on has the new setting.
   Object.assign(plan, { partitions: plan.partitions * random.pick([2, 2, 3]) });
@@ -12,6 +19,18 @@ export async function split(world: World): Promise<void> {
   const names = [...world.processes.keys()];
   const cut = world.incidents.note('cut', names, Infinity, names);
   const isOld = ({ layout = plan.partitions }: Process): boolean => layout < plan.partitions;
+  if (beginFaults !== undefined) {
+    for (let left = 1 + random.below(Math.max(1, names.length - 1)); left > 0; left--) {
+      const victim = random.pick(world.running.filter(isOld));
+      strike(world, 'stop', victim, 0);
+      await world.eventually('starts', () => {
+        const next = world.processes.get(victim.name)!;
+        return next !== victim && next.isReady === true ? undefined : `${victim.name} is not ready after its split`;
+      });
+      await debits.expectSale(victim.name);
+    }
+    beginFaults();
+  }
   for (let old = world.running.filter(isOld); old.length > 0; old = world.running.filter(isOld)) {
     const victim = random.pick(old);
     strike(world, random.pick(['stop', 'stop', 'kill']), victim, 0);

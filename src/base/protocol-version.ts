@@ -48,8 +48,10 @@ export const REDIS_RELAY_PROTOCOL: number = 2;
 export const OBSERVED_SUMS: number = 4;
 /** Widened bounds, rights for other regions in advance, and an heir of those of former members (store/escrow). */
 export const SHARED_RIGHTS: number = 4;
-/** Records of what earlier processes can have spent (store/escrow/complete-logs.ts). */
+/** Records of what earlier processes can have spent (store/escrow/complete-logs.ts, split-notices.ts). */
 export const RIGHTS_RECORDS: number = 6;
+/** The header of a backup names the version that its data needs (node/storage/backup.ts). */
+export const VERSIONED_BACKUPS: number = 6;
 /** Raised retentions of windows (crdt/window/window-settings.ts). */
 export const RAISED_KEEP: number = 5;
 /**

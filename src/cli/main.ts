@@ -254,7 +254,8 @@ program
   .command('upgrade-check')
   .description('check whether a node can be restarted with this release; exit status 1 if not')
   .option(...atOption('the node'))
-  .option('--partitions <count>', 'check instead whether it can be split into so many partitions')
+  .option('--partitions <count>', 'also check whether all nodes can be split into so many partitions')
+  .option('--to <release>', 'check a downgrade to this release, such as 0.6')
   .option('--json', 'print JSON')
   .action(async (flags: UpgradeFlags) => (await import('./upgrade.js')).upgradeCheck(flags));
 

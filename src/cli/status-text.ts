@@ -42,11 +42,17 @@ export function describeNode(node: DetailedStatus): string {
     ...(node.maxBandwidth === undefined ? [] : [`  at most ${bytes(node.maxBandwidth)} per second to each peer`]),
     ...describeCredentials(node.credentials),
     ...(node.ready && !node.complete ? [NEEDS_BOOTSTRAP] : []),
+    ...describeWayBack(node),
     `  release ${releaseOf(node)}, incarnation ${node.incarnation}, cluster ${node.cluster}${digest}`,
   ];
   const problems = node.problems.map((problem) => `  ${styleText('yellow', '!')} ${problem}\n`).join('');
   const region = node.partitions === undefined ? '' : describeRegion(node.partitions, node.region);
   return `${head.join('\n')}\n${region}${describePeers(node)}${problems}`;
+}
+
+function describeWayBack({ oldestRelease, olderMembers = [] }: NodeStatus): string[] {
+  const held = olderMembers.length > 0 ? `; new features wait for ${olderMembers.join(', ')}` : '';
+  return oldestRelease === undefined ? [] : [`  oldest release that can return: ${oldestRelease}${held}`];
 }
 
 function describePrimaries({ redis }: NodeStatus): string[] {

@@ -10,25 +10,40 @@ import { OLDEST_PROTOCOL, PROTOCOL } from '../base/protocol-version.js';
 import { requestHandover } from './members.js';
 import { DEFAULT_ADDRESS, readStatus, post } from './request.js';
 import { MerganserError } from '../base/error.js';
+import { COMPATIBLE_RELEASES, PROTOCOL_OF } from '../base/releases.js';
+import type { SplitCheck } from '../node/frontends/admin/partition-routes.js';
 
 export interface UpgradeFlags {
   readonly at?: string;
   readonly json?: boolean;
   readonly partitions?: string;
+  readonly to?: string;
 }
 
-export async function upgradeCheck({ at = DEFAULT_ADDRESS, json = false, partitions }: UpgradeFlags): Promise<void> {
+export async function upgradeCheck({
+  at = DEFAULT_ADDRESS,
+  json = false,
+  partitions,
+  to,
+}: UpgradeFlags): Promise<void> {
+  const protocol = to === undefined ? PROTOCOL : protocolOf(to);
   const status = await readStatus(at);
-  const obstacles =
-    partitions === undefined
-      ? [...obstaclesIn(status), ...partitionObstacles(status)]
-      : await splitObstacles(at, partitions);
+  const split = partitions === undefined ? undefined : await checkSplit(at, partitions, status);
+  const obstacles = [
+    // The check of a split includes the problems of all nodes.
+    ...(split?.obstacles ?? status.problems),
+    ...obstaclesIn(status, /* isSplitting */ (split?.layouts.length ?? 0) > 1),
+    ...releaseObstacles(status, protocol),
+    ...partitionObstacles(status),
+  ];
   if (json)
     process.stdout.write(
       `${JSON.stringify({ node: status.node, safe: obstacles.length === 0, obstacles }, null, 2)}\n`,
     );
   else if (obstacles.length === 0 && partitions !== undefined)
-    process.stdout.write(`${status.node} can be restarted with --partitions ${partitions} --repartition\n`);
+    process.stdout.write(
+      `${status.node} can be restarted with --partitions ${partitions} --repartition, and then the other nodes\n`,
+    );
   else if (obstacles.length === 0)
     process.stdout.write(`${status.node} can be restarted: the other nodes take its clients and data meanwhile\n`);
   else {
@@ -38,39 +53,57 @@ export async function upgradeCheck({ at = DEFAULT_ADDRESS, json = false, partiti
   if (obstacles.length > 0) process.exitCode = 1;
 }
 
-async function splitObstacles(at: string, count: string): Promise<string[]> {
+function protocolOf(name: string): number {
+  const release = COMPATIBLE_RELEASES.find((one) => one === name);
+  if (release !== undefined) return PROTOCOL_OF[release];
+  throw new MerganserError('BAD_ARGUMENT', `--to is "${name}"; give one of ${COMPATIBLE_RELEASES.join(', ')}`);
+}
+
+async function checkSplit(at: string, count: string, { requiredProtocol }: NodeStatus): Promise<SplitCheck> {
   if (!/^\d+$/.test(count)) throw new MerganserError('BAD_ARGUMENT', `--partitions is "${count}"; give a number`);
-  try {
-    return (await post<{ obstacles: string[] }>(at, '/v1/admin/partitions/check', { partitions: Number(count) }))
-      .obstacles;
-  } catch (error) {
-    if (!(error instanceof MerganserError) || error.code !== 'NOT_FOUND') throw error;
-    return ['it runs an earlier release: upgrade all nodes first'];
-  }
+  if (requiredProtocol === undefined)
+    return { obstacles: ['it runs an earlier release: upgrade all nodes first'], layouts: [] };
+  return post<SplitCheck>(at, '/v1/admin/partitions/check', { partitions: Number(count) });
+}
+
+/** Nodes that have left (`closed`) or were evicted are still in the list, but are no members. */
+function othersIn({ node, members }: NodeStatus): NodeStatus['members'] {
+  return members.filter((member) => member.node !== node && !['closed', 'evicted'].includes(member.state));
 }
 
 /** The reasons why a restart would lose data, disturb clients or split the cluster. */
-function obstaclesIn({ node, ready, joining, refused, stopping, members, problems, storage }: NodeStatus): string[] {
-  // Nodes that have left (`closed`) or were evicted are still in the list, but are no members.
-  const others = members.filter((member) => member.node !== node && !['closed', 'evicted'].includes(member.state));
-  const obstacles: string[] = [...problems];
+function obstaclesIn(status: NodeStatus, isSplitting: boolean): string[] {
+  const { node, ready, joining, refused, stopping, storage } = status;
+  const others = othersIn(status);
+  const obstacles: string[] = [];
   // A drained node does not serve either, but that is the intended state before a restart.
   if (!ready && stopping !== DRAINED) obstacles.push(`${node} does not serve: ${joining ?? stopping ?? refused}`);
   for (const { node: name, state } of others)
     if (state === 'joining' || state === 'stopping' || state === 'leaving')
       obstacles.push(`${name} is ${state}; wait until only one node is away at a time`);
-  if (!others.some(({ state, linked }) => state === 'alive' && linked))
+  if (!isSplitting && !others.some(({ state, linked }) => state === 'alive' && linked))
     obstacles.push(
       storage === undefined
         ? 'no other node runs, and the data is in memory only: a restart would lose it'
         : 'no other node runs: clients would have to wait for the restart',
     );
-  for (const { node: name, protocol } of others)
-    if (protocol < OLDEST_PROTOCOL || protocol > PROTOCOL)
-      obstacles.push(
-        `${name} uses version ${protocol} of the protocol, this release versions ${OLDEST_PROTOCOL} to ${PROTOCOL}: they may not link`,
-      );
   return obstacles;
+}
+
+/** @param newest the newest protocol of the release with which the node will start */
+function releaseObstacles(status: NodeStatus, newest: number): string[] {
+  const { oldestRelease, requiredProtocol } = status;
+  if (requiredProtocol !== undefined && requiredProtocol > newest)
+    return [
+      `the data already needs release ${oldestRelease}: to go back, restore an earlier backup into a new cluster`,
+    ];
+  // Newer members link as long as the data allows it, which nodes before 0.7 do not report.
+  return othersIn(status)
+    .filter(({ protocol }) => protocol < OLDEST_PROTOCOL || (protocol > newest && requiredProtocol === undefined))
+    .map(
+      ({ node, protocol }) =>
+        `${node} uses version ${protocol} of the protocol, this release versions ${OLDEST_PROTOCOL} to ${newest}: they may not link`,
+    );
 }
 
 function partitionObstacles({ node, partitions }: NodeStatus): string[] {

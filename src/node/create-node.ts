@@ -157,10 +157,16 @@ async function startNode(
     const former = saved?.node === options.formerNode ? saved?.node : undefined;
     const name = former ?? options.node ?? saved?.node ?? generateName(options.region, listening);
     const hasStableName = options.node !== undefined || folder !== undefined || hasFixedPort(options);
+    const previous = saved === undefined ? 0 : incarnationIn(saved, name);
+    const splitNotice =
+      folder !== undefined && options.partitions > 1
+        ? await (await import('./partitions/split/notice.js')).SplitNotice.claim(folder, previous)
+        : undefined;
     const resources = {
       name,
       isTemporary: !hasStableName,
-      previousIncarnation: saved === undefined ? 0 : incarnationIn(saved, name),
+      previousIncarnation: splitNotice?.above ?? previous,
+      splitNotice,
       startedAt,
       listening,
       folder,
@@ -174,6 +180,7 @@ async function startNode(
       node.parts.partitions = await PartitionedNode.open(node.parts, options, resources, predecessor?.copies);
     }
     await node.start(listener, predecessor);
+    if (splitNotice !== undefined) node.parts.internalErrors.reportRejection(splitNotice.deliver(node.parts));
     return node;
   } catch (error) {
     await node?.exit.abortStart();

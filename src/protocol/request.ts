@@ -56,6 +56,7 @@ const EXACTLY_ONCE = 2;
 const WANTS_TOKENS = 4;
 /** Older nodes ignore unknown bits. */
 const EXTENSIONS = 8;
+const FOLLOWS_SPLITS = 16;
 
 /** Kinds of messages. */
 const HELLO = 1;
@@ -101,6 +102,8 @@ export interface ClientHello {
   readonly wantsTokens?: boolean;
   /** Whether the client understands the extensions of the protocol (answer.ts). */
   readonly hasExtensions?: boolean;
+  /** Whether the client says that it continues after a split. Since 0.7, `hasExtensions` sends this too. */
+  readonly followsSplits?: boolean;
   /**
    * The process that accepted the session last, as `node@incarnation`. If another process still holds shares of the
    * session (its contributions to gauges and presences), they are outdated.
@@ -178,7 +181,7 @@ export function encodeHello(hello: ClientHello): Uint8Array {
     (hello.isResumed ? RESUMED : 0) +
       (hello.exactlyOnce ? EXACTLY_ONCE : 0) +
       (hello.wantsTokens ? WANTS_TOKENS : 0) +
-      (hello.hasExtensions ? EXTENSIONS : 0),
+      (hello.hasExtensions ? EXTENSIONS | FOLLOWS_SPLITS : 0),
   );
   writer.string(hello.lastProcess ?? '');
   writer.string(hello.probe ?? '');
@@ -376,6 +379,7 @@ function readHello(reader: Reader): ClientHello {
     exactlyOnce: (flags & EXACTLY_ONCE) !== 0,
     wantsTokens: (flags & WANTS_TOKENS) !== 0,
     hasExtensions: (flags & EXTENSIONS) !== 0,
+    followsSplits: (flags & FOLLOWS_SPLITS) !== 0,
     lastProcess: reader.string(MAX_PROCESS_BYTES) || undefined,
     probe: reader.string(MAX_TOKEN_CHARACTERS) || undefined,
     token: reader.done ? undefined : reader.string(MAX_ACCESS_TOKEN_BYTES),

@@ -93,6 +93,10 @@ export interface ClusterView {
   memberWithoutType(tag: number): string | undefined;
   /** The members, up or down and including this node, that have not announced this protocol version. */
   membersBelow(version: number): readonly string[];
+  /** During a split, how to complete it. This replaces any advice to evict, because the absent members still run. */
+  splitRemedy(): string | undefined;
+  /** Whether other members are split already, and this node must follow. */
+  awaitsOwnSplit(): boolean;
   /**
    * Whether this node has joined its cluster. Background work should not write earlier, because a process that has
    * written can no longer continue with the actor of its previous run.
@@ -148,9 +152,10 @@ export const MEET_OR_BOOTSTRAP =
   'This node does not know whether its cluster is new. If it is, confirm that with merganser bootstrap; otherwise connect the node to an earlier member';
 
 /** Describes unreachable members with the remedy, for an error message. */
-export function startOrEvict(nodes: readonly string[]): string {
+export function startOrEvict(cluster: ClusterView, nodes: readonly string[]): string {
   const [verb, pronoun] = nodes.length === 1 ? ['does', 'it'] : ['do', 'them'];
-  return `${nodes.join(', ')} ${verb} not answer; restart ${pronoun}, or evict ${pronoun} (merganser evict NODE)`;
+  const remedy = cluster.splitRemedy() ?? `restart ${pronoun}, or evict ${pronoun} (merganser evict NODE)`;
+  return `${nodes.join(', ')} ${verb} not answer; ${remedy}`;
 }
 
 /** The view of a node without a cluster. */
@@ -176,6 +181,8 @@ export const NO_CLUSTER: ClusterView = {
   mayInheritRights: () => false,
   memberWithoutType: () => undefined,
   membersBelow: () => [],
+  splitRemedy: () => undefined,
+  awaitsOwnSplit: () => false,
   isServing: () => true,
   isEnding: () => false,
   servers: () => [],

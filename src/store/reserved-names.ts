@@ -58,6 +58,7 @@ export const RESERVED = {
   initialRights: { prefix: 'rights of new bounded counters', split: 'partitions', backup: 'merged', export: 'omitted' },
   evictedReserves: { prefix: 'rights of evicted owners', split: 'partitions', backup: 'merged', export: 'omitted' },
   completeLogs: { prefix: 'complete logs/', split: 'partitions', backup: 'merged', export: 'omitted' },
+  splitNotices: { prefix: 'split notices/', split: 'cluster', backup: 'merged', export: 'omitted' },
   evictions: { prefix: 'evicted nodes', split: 'cluster', backup: 'merged', export: 'omitted' },
   evictedAreOff: { prefix: 'evicted nodes that are off', split: 'cluster', backup: 'merged', export: 'omitted' },
 

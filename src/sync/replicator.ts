@@ -154,7 +154,14 @@ export class Replicator {
     );
 
     // Callbacks through which the store, a lower layer, reaches replication.
-    this.#clusterView = new MemberClusterView(replica, membership, this.barriers, this.inquiries, settings.disk);
+    this.#clusterView = new MemberClusterView(
+      replica,
+      membership,
+      this.barriers,
+      this.inquiries,
+      settings.disk,
+      () => (this.carrier ?? this).membership.layouts,
+    );
     replica.cluster = this.#clusterView;
     replica.checkMemoryForFrame = () => {
       // Called repeatedly while a frame is decoded. Requesting 0 more bytes tests whether memory is already exhausted.

@@ -126,6 +126,14 @@ it('with partitions and without volumes, the nodes have no data folder, and the 
   expect(environment).toMatchObject({ TMPDIR: '/data' });
 });
 
+it('the values name the settings of a split', async () => {
+  const [, flags] = /`(--set partitions.*)`/.exec((await helm('show', 'values', CHART)).stdout)!;
+  await helm('install', 'split', CHART, '--namespace', 'shop');
+  await helm('upgrade', 'split', CHART, '--namespace', 'shop', ...flags.split(' '));
+  const { node } = readSettings({}, await environmentOf('split-merganser'));
+  expect(node).toMatchObject({ partitions: 16, repartition: true });
+});
+
 it('with partitions and seeds in other regions, the notes say how to begin without them', async () => {
   const settings = ['--set', 'partitions=64', '--set', 'join={wss://us.example:7400}'];
   const { stdout } = await helm('install', 'first', CHART, '--dry-run=client', ...settings);

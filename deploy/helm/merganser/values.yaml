@@ -5,7 +5,9 @@ region: local
 replicas: 2
 
 # With 1, each pod has all data. With more, such as 64, the pods share it (docs/operate/partitions.md); run `merganser leave` in
-# the last pod before you lower `replicas`. The number is the same in all regions, and cannot be changed later.
+# the last pod before you lower `replicas`. The number is the same in all regions. With volumes, you can multiply it later:
+# run `merganser upgrade-check --partitions 16` in a pod, and upgrade each region's release with
+# `--set partitions=16 --set settings.repartition=true`.
 partitions: 1
 # How many pods hold each partition, and the bytes of each object. The same in all regions.
 copies: 2

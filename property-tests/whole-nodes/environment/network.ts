@@ -4,6 +4,7 @@ import type { EvictOrder } from '../../../src/node/cluster/peers/eviction-relay.
 import type { Random } from '../../../src/testing/random.js';
 import type { EventLoop, Owner } from './event-loop.js';
 import { RESEND_MS, TcpSocket, type WebSocket } from './sockets.js';
+import type { Notice } from '../../../src/node/frontends/admin/partition-routes.js';
 
 export const PORT = 7400;
 export const GLOBAL_PORT = 6380;
@@ -81,28 +82,36 @@ export class Network {
   }
 
   /** Opens a connection, and resolves after a round trip, in which the node runs `work`. */
-  reach(node: string, work?: (handlers: ListenerHandlers) => void): Promise<TcpSocket> {
+  reach(node: string, work?: (handlers: ListenerHandlers) => Promise<void> | void): Promise<TcpSocket> {
     const socket = this.connect(node);
     const timeout = this.loop.after(HANDSHAKE_MS, () => socket.destroy());
     return new Promise((resolve, reject) => {
       socket.once('close', () => reject(new Error(`${node} does not answer`)));
       this.#atListener(socket, (handlers) => {
-        work?.(handlers);
-        socket.other!.transmit(() => {
-          this.loop.cancel(timeout);
-          resolve(socket);
-        });
+        const answer = (): void =>
+          socket.other!.transmit(() => {
+            this.loop.cancel(timeout);
+            resolve(socket);
+          });
+        const pending = work?.(handlers);
+        if (pending === undefined) answer();
+        else pending.then(answer, () => socket.other!.destroy());
       });
     });
   }
 
-  /** Of HTTP, only the requests that spread evictions exist. */
+  /** Of HTTP, only the requests that spread evictions and the notices of a split exist. */
   async request({ hostname, pathname }: URL, body = ''): Promise<Response> {
     let answer: unknown;
     const socket = await this.reach(hostname, (handlers) => {
+      if (pathname === '/v1/admin/partitions/notice')
+        return handlers
+          .witnessSplit(JSON.parse(body) as Notice)
+          .then((witnesses) => void (answer = { node: handlers.node, witnesses }));
       if (pathname === '/v1/admin/evictions') answer = handlers.evictionOrders();
       else if (pathname === '/v1/admin/evict') answer = handlers.carryOutEviction(JSON.parse(body) as EvictOrder);
       else throw new Error(`the simulator lacks ${pathname}`);
+      return undefined;
     });
     socket.destroy();
     const chunks = Object.assign([Buffer.from(JSON.stringify(answer))], { cancel: () => undefined });

@@ -50,6 +50,7 @@ import {
 import { SCRIPT_TIME } from '../../node/frontends/redis/scripts/time-limit.js';
 import { DEFAULT_SPILL, SPILL_KINDS } from '../../node/memory/spill-store.js';
 import { EVICTION_POLICIES } from '../../node/memory/eviction-policy.js';
+import { COMPATIBLE_RELEASES } from '../../base/releases.js';
 
 /** The options of the node, plus those of the process that runs it. */
 export interface ServerOptions extends NodeOptions {
@@ -242,6 +243,14 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'with --data, when written data is flushed to the disk: always, 1s or off',
     defaultText: DEFAULT_FSYNC,
     read: ([when]) => ({ fsync: oneOf(when, FSYNC_POLICIES) }),
+  },
+  {
+    name: 'compatible-with',
+    value: '<release>',
+    help: 'use nothing newer than this release, 0.5 or 0.6, so that an upgrade can be undone',
+    details: 'See [operations.md](../operate/operations.md#upgrade)',
+    withoutValue: 'this release',
+    read: ([release]) => ({ compatibleWith: oneOf(release, COMPATIBLE_RELEASES) }),
   },
   {
     name: 'spill',

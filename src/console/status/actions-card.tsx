@@ -7,6 +7,7 @@ import { bytes, count, duration, reasonOf } from '../format.js';
 import { download, request } from '../request.js';
 import type { Member, Status } from '../status.js';
 import { Card } from '../ui/cards.js';
+import { isAboutSplit } from '../../base/cluster-name.js';
 
 /** The part of a comparison with another node that the page shows. */
 interface Verification {
@@ -66,7 +67,7 @@ export function ActionsCard({ status }: { readonly status: Status }): ReactNode 
       <div className="buttons">{[VERIFY, backup(status), drain(status)].map(button)}</div>
       <div className="buttons">
         {status.members
-          .filter(({ state }) => state === 'down')
+          .filter(({ state }) => state === 'down' && !status.problems.some(isAboutSplit))
           .map(evict)
           .map(button)}
       </div>

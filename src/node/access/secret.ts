@@ -22,6 +22,7 @@ export type Purpose =
   | 'answering node'
   | 'administrator'
   | 'eviction orders'
+  | 'split'
   | 'access token'
   | 'S3 client'
   | 'backup'

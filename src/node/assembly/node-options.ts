@@ -41,6 +41,7 @@ import {
   COUNT,
   EVICTION,
   FSYNC,
+  RELEASE_NAME,
   SPILL,
   FUNCTION,
   FUNCTIONS,
@@ -135,6 +136,8 @@ export interface NodeOptions extends JwtOptions {
   readonly acceptDamage?: boolean;
   /** Allows a data folder with fewer `partitions`, or none, to be split. That cannot be undone. */
   readonly repartition?: boolean;
+  /** Acts as a member of this release, so that the cluster uses nothing newer, and an upgrade can be undone. */
+  readonly compatibleWith?: '0.5' | '0.6' | '0.7';
   /** The ID of a separate cluster, as WRONG_CLUSTER names it. This cluster then merges with it, for good. */
   readonly mergeWith?: string;
   /**
@@ -301,6 +304,7 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   spill: SPILL,
   acceptDamage: SWITCH,
   repartition: SWITCH,
+  compatibleWith: RELEASE_NAME,
   mergeWith: TEXT,
   objects: TEXTS,
   objectsAccessKey: SECRET_TEXT,

@@ -71,6 +71,7 @@ import { Waits } from '../cluster/waits.js';
 import { Primaries } from '../primary/primaries.js';
 import { PastShares } from '../cluster/past-shares.js';
 import { GracePeriods } from '../cluster/grace-periods.js';
+import { PROTOCOL_OF } from '../../base/releases.js';
 
 /** The name and the resources that `createNode` has chosen and opened for the node. */
 export interface NodeResources {
@@ -79,6 +80,8 @@ export interface NodeResources {
   readonly isTemporary: boolean;
   /** The number of the node's previous run, according to the data folder; 0 if there is none. */
   readonly previousIncarnation: number;
+  /** Set for the first process after a split (partitions/split/notice.ts). */
+  readonly splitNotice?: { readonly isConfirmed: boolean } | undefined;
   /** When the start began, by the wall clock. */
   readonly startedAt: number;
   /** The address of the listener, if there is one. */
@@ -280,13 +283,14 @@ export class NodeParts {
   }
 
   #makeReplicator({ isTemporary, listening, credentials, timing }: NodeResources): Replicator {
-    const { region, compress } = this.#options;
+    const { region, compress, compatibleWith } = this.#options;
     const ofRole = this.role.replicatorOptions();
     return new Replicator(this.engine, {
       identity: newIdentity(),
       cluster: qualifiedCluster(this.#options),
       region,
       addresses: advertisedAddresses(this.#options, listening, credentials.certificates?.isRequired),
+      ...(compatibleWith && { protocol: PROTOCOL_OF[compatibleWith] }),
       joining: true,
       temporary: isTemporary,
       isAlone: () => this.isAlone,

@@ -17,6 +17,7 @@ import { thisThread } from '../runtime/this-thread.js';
 import { realTimers } from '../runtime/timers.js';
 import { ClusterFounding } from '../cluster/cluster-founding.js';
 import { isRedundant } from '../cluster/status.js';
+import { WayBackLog } from '../cluster/way-back.js';
 
 /** The options for the replicator of a cluster store. */
 const CLUSTER_STORE = { hasChannels: true, maxMembers: MAX_PARTITIONED_MEMBERS, largeAbove: 100 };
@@ -28,6 +29,7 @@ export class NodeRole implements Role {
   readonly #options: ResolvedOptions;
   readonly #storage: OpenedStorage;
   readonly #founding: ClusterFounding;
+  readonly #wayBack: WayBackLog;
   /** Selects the members that this node dials besides its seeds. */
   #memberDialler: MemberDialler | undefined;
 
@@ -35,6 +37,7 @@ export class NodeRole implements Role {
     this.#parts = parts;
     this.#options = options;
     this.#storage = storage;
+    this.#wayBack = new WayBackLog(parts.engine.replica, options.log);
     this.#founding = new ClusterFounding({
       hasFolder: options.data !== undefined,
       isBootstrapped: () => parts.isBootstrapped,
@@ -153,6 +156,7 @@ export class NodeRole implements Role {
       this.#founding.step(this.#parts.replicator.membership, now);
     this.#memberDialler ??= this.#makeMemberDialler();
     this.#memberDialler.check(now);
+    this.#wayBack.step(now);
   }
 
   problems(): string[] {

@@ -68,14 +68,16 @@ import {
 import { thisProcess } from '../cluster/process-requests.js';
 import type { StorageStatus } from '../storage/storage-status.js';
 import type { Durability } from '../../protocol/request.js';
-import { frozenRights } from '../cluster/frozen-rights.js';
+import { awaitFrozenRights, type FrozenRights, frozenRights } from '../cluster/frozen-rights.js';
 import { Turn } from '../../system/turn.js';
 import { exportChanges } from '../storage/export-changes.js';
 import type { ChangePage } from '../../protocol/changes.js';
 import { type ChangesOptions, followStore } from './embedded-changes.js';
 import type { Predecessor } from './predecessor.js';
 import { exportSupplement } from '../storage/export-supplement.js';
-import { splitObstacles } from './split-obstacles.js';
+import { checkClusterSplit, checkOwnSplit } from './split-check.js';
+import { witnessSplit } from './split-witness.js';
+import { checkCompatible } from '../cluster/way-back.js';
 import { describeProgress } from './status-progress.js';
 
 /** How long a node that leaves or is drained waits until another member has its data. */
@@ -156,7 +158,8 @@ export class MerganserNode {
     // Reading the folder can take long. Meanwhile the listener already answers health checks.
     listener?.answerJoining(() => this.#publicJoiningReason);
     await this.#readFolder();
-    const { mergeWith } = this.#options;
+    const { compatibleWith, mergeWith } = this.#options;
+    checkCompatible(engine.replica, compatibleWith);
     if (mergeWith !== undefined && host === undefined)
       replicator.membership.clusterId.adopt({ ids: [mergeWith], isEstablished: false });
     if (predecessor !== undefined) replicator.membership.savedMembers.load(predecessor.members);
@@ -590,13 +593,16 @@ export class MerganserNode {
       columnOrder: (collection) => engine.reservedRegister(RESERVED.columns.prefix + collection),
       verify: (repair) => (region ?? waits).verify(repair, {}),
       bootstrap: () => this.#bootstrap(),
-      frozenRights: (prefix, recovers) =>
-        new Turn().run(frozenRights(engine, this.#parts.partitions?.admin.stores() ?? [engine], prefix, recovers)),
+      frozenRights: (prefix, recovers) => this.#frozenRights(prefix, recovers),
       joining: () => this.joiningReason,
       backup: () => region?.backup() ?? backups.write(),
       restore: (backup, options) => this.#restore(backup, options),
       evict: (node, force) => this.#evict(node, force),
-      splitObstacles: (count) => splitObstacles(this.#parts, this.#options, count),
+      checkSplit: async (count, isLocal) => {
+        const own = await checkOwnSplit(this.#parts, this.#options, this.status(), count);
+        return isLocal ? own : checkClusterSplit(this.#parts, own, count);
+      },
+      witnessSplit: (notice) => witnessSplit(this.#parts, notice, () => this.#waitForDisk()),
       partitionAdmin: () => this.#partitionAdmin(),
       exportKeys: (prefix) => exportLimit.admit(region?.exportKeys(prefix) ?? this.#export(prefix)),
       ...(region === undefined && { exportChanges: () => exportLimit.admit(exportChanges(engine)) }),
@@ -656,6 +662,13 @@ export class MerganserNode {
     const reason = journal.status.problem ?? `it has saved nothing for ${DISK_MS / 1000} s`;
     const state = `${this.name} has merged the data, but has it in memory only until its disk accepts it`;
     throw new MerganserError('DISK_FAILED', `${state}: ${reason}`);
+  }
+
+  async #frozenRights(prefix: string, recovers: boolean): Promise<FrozenRights> {
+    const { engine, partitions, waits } = this.#parts;
+    const stores = () => partitions?.admin.stores() ?? [engine];
+    await awaitFrozenRights(engine, stores(), waits);
+    return new Turn().run(frozenRights(engine, stores(), prefix, recovers));
   }
 
   #evict(node: string, force: boolean): MemberStatus {

@@ -1,4 +1,5 @@
 /** What a split cannot carry. `upgrade-check` asks the running node, and the split itself checks again. */
+import { statfs } from 'node:fs/promises';
 import { hasHashTag } from '../../base/hash-slot.js';
 import { POLICY_PREFIX } from '../../store/collections/policy.js';
 import type { Engine } from '../../store/engine.js';
@@ -6,6 +7,9 @@ import { idBudget, sumOver } from '../memory/budgets.js';
 import type { NodeParts } from './node-parts.js';
 import type { ResolvedOptions } from './node-options.js';
 import { recentSpreadKeys } from '../service/spread-transactions.js';
+
+/** The folder of a partition, and its small files. */
+const FOLDER_BYTES = 32_768;
 
 /** Also names what clients do now, and could not do with partitions. */
 export function splitObstacles(
@@ -17,7 +21,7 @@ export function splitObstacles(
   const stores = parts.partitions?.admin.stores() ?? [parts.engine];
   const obstacles = [
     ...obstaclesOfCount(from, to),
-    ...obstaclesOfIds((sumOver(stores, ({ ids }) => ids.pageBytes) * to) / from, maxMemory),
+    ...obstaclesOfIds(idBytesAfterSplit(parts, to / from), maxMemory),
     ...(from === 1 ? obstaclesOfKeys(parts.engine) : []),
   ];
   if (parts.dataFolder === undefined) obstacles.push('it has no data folder: restart it with --data first');
@@ -30,7 +34,26 @@ export function splitObstacles(
   const redisClients = from === 1 ? (parts.endpoints.redis?.size ?? 0) : 0;
   if (redisClients > 0)
     obstacles.push(`${redisClients} Redis clients are connected: they will need their cluster mode`);
+  const older = parts.endpoints.gateway?.olderClients ?? 0;
+  if (older > 0)
+    obstacles.push(`${older} SDK clients are older than 0.7: upgrade them, because those before 0.6 end in a split`);
   return obstacles;
+}
+
+export function idBytesAfterSplit({ engine, partitions }: NodeParts, factor: number): number {
+  return factor * sumOver(partitions?.admin.stores() ?? [engine], ({ ids }) => ids.pageBytes);
+}
+
+/** The old files stay beside the new ones. @param bytes the size of the journals */
+export async function obstaclesOfDisk(folder: string, bytes: number, partitions: number): Promise<string[]> {
+  const volume = await statfs(folder).catch(() => undefined);
+  // Some virtual file systems report no size.
+  if (volume === undefined || volume.blocks === 0) return [];
+  const [needed, free] = [bytes + partitions * FOLDER_BYTES, volume.bavail * volume.bsize];
+  if (needed <= free) return [];
+  return [
+    `the split needs ${Math.ceil(needed / 1e6)} MB in ${folder}, and ${Math.floor(free / 1e6)} MB are free: make room on that disk`,
+  ];
 }
 
 export function obstaclesOfCount(from: number, to: number): string[] {

@@ -223,7 +223,7 @@ function withoutScheme(url: string): string {
  * these rows outnumber the free rows. It ignores the extra room for nodes that have left, because using that room makes
  * joining slower.
  */
-export function memberTableProblems({ table, members }: Membership): string[] {
+export function memberTableProblems({ layouts, table, members }: Membership): string[] {
   const { capacity, room, size, endedCount } = table;
   const away = [...members.others()].filter(({ down }) => down).map(({ node }) => node);
   const isFilling = away.length > 0 && endedCount > capacity - size;
@@ -234,7 +234,7 @@ export function memberTableProblems({ table, members }: Membership): string[] {
   const remedy = isFilling
     ? `start or evict ${away.join(', ')}, so that it can drop the ${endedCount} that have ended`
     : 'evict those that will not return';
-  return [`TOO_MANY_MEMBERS: this node knows ${size} nodes, and ${effect}: ${remedy}`];
+  return [`TOO_MANY_MEMBERS: this node knows ${size} nodes, and ${effect}: ${layouts.remedy ?? remedy}`];
 }
 
 /**

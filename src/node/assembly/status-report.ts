@@ -12,6 +12,9 @@ import type { StatusSource } from './status-source.js';
 import type { Purpose } from '../memory/connection-status.js';
 import { FrozenCounters } from '../../store/escrow/frozen-counters.js';
 import { LIVE } from '../../store/cells/cells.js';
+import { PROTOCOL } from '../../base/protocol-version.js';
+import { oldestReleaseFor } from '../../base/releases.js';
+import { requiredProtocol } from '../../store/writes/version-gate.js';
 
 /** The maximum number of keys listed in `typeConflicts` and in `scaleConflicts`. */
 const MAX_NAMES = 100;
@@ -53,8 +56,12 @@ export function nodeStatus(engine: Engine, source: StatusSource, stores: readonl
   ];
   const { processBytes } = systemMemory();
   const { kind, usedBytes, limitBytes } = memory;
+  const required = Math.max(...[replica, ...replicas].map(requiredProtocol));
   return {
     release: RELEASE,
+    oldestRelease: oldestReleaseFor(required),
+    requiredProtocol: required,
+    olderMembers: replica.cluster.membersBelow(PROTOCOL).toSorted(),
     ...copied,
     incarnation: replica.incarnation,
     complete: replica.cluster.knowsAllNodes(),

@@ -32,10 +32,10 @@ export class ClusterFounding {
     this.#server = server;
   }
 
-  problems({ clusterId }: Membership, now: number): string[] {
+  problems({ clusterId, layouts }: Membership, now: number): string[] {
     if (clusterId.current !== undefined || now - (this.#dueSince ?? now) < OVERDUE_MS) return [];
     const remedy = this.#server.hasReachedSeeds()
-      ? 'start or evict the absent members'
+      ? (layouts.remedy ?? 'start or evict the absent members')
       : 'remove dead addresses from --join';
     return [`the cluster has no ID yet, so a wrong --join could merge it with another: ${remedy}`];
   }

@@ -148,8 +148,10 @@ export class ClusterAdmin {
     return problems;
   }
 
-  /** Recommends the eviction of members that have been down for `dropAfterMs`. */
+  /** Recommends the eviction of members that have been down for `dropAfterMs`, unless a split is under way. */
   #downMemberProblems(): string[] {
+    const splitRemedy = this.#store.replica.cluster.splitRemedy();
+    if (splitRemedy !== undefined) return [`WRONG_CLUSTER: ${splitRemedy}`];
     const now = this.#driver.now();
     const down = this.#others(now).filter((member) => isDownFor(member, this.dropAfterMs, now));
     if (down.length === 0) return [];

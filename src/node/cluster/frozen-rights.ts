@@ -2,8 +2,11 @@
 import type { Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import type { Lost } from '../../store/handles/bounded.js';
+import type { Waits } from './waits.js';
 
 const MAX_LISTED = 10_000;
+const MEMBERS_MS = 5_000;
+const EXAMINATION_MS = 30_000;
 
 export interface FrozenRights {
   /** The number of counters. */
@@ -14,6 +17,24 @@ export interface FrozenRights {
   readonly elsewhere?: readonly string[];
   /** The evicted nodes that a recovery has declared off. Their heirs free their rights. */
   readonly declaredOff?: readonly string[];
+}
+
+/** Right after a restore and a bootstrap, the node has yet to find the frozen rights. Errors: SHUTTING_DOWN. */
+export async function awaitFrozenRights(own: Engine, stores: readonly Engine[], waits: Waits): Promise<void> {
+  const { cluster: whole } = own.replica;
+  if (!whole.knowsAllNodes() || !whole.isServing() || !whole.isLinkedToAll()) return;
+  const knowsMembers = ({ replica: { cluster }, rights }: Engine): boolean =>
+    cluster.knowsAllNodes() && !rights.isTakingOver && cluster.confirmEarlierWrites();
+  const awaitEach = (tests: (() => boolean)[], ms: number): Promise<void> =>
+    waits.waitUntil(() => (tests = tests.filter((test) => !test())).length === 0, ms);
+  await awaitEach(
+    stores.map((store) => () => knowsMembers(store)),
+    MEMBERS_MS,
+  );
+  await awaitEach(
+    stores.map(({ rights }) => rights.trackExamination()),
+    EXAMINATION_MS,
+  );
 }
 
 /** Errors: with `recovers`, those of writes. */

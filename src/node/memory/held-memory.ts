@@ -8,15 +8,17 @@ const MIN_REMOVALS = 1000;
 export function describeHeldMemory(engines: Iterable<Engine>): string | undefined {
   const nodes = new Set<string>();
   let [keys, removals] = [0, 0];
+  let splitRemedy: string | undefined;
   for (const { blockedExpiredKeys, replica } of engines) {
     const absent = replica.cluster.absent();
     if (absent.length === 0) continue;
     for (const node of absent) nodes.add(node);
+    splitRemedy ??= replica.cluster.splitRemedy();
     keys += blockedExpiredKeys;
     removals += replica.ghosts.count;
   }
   if (keys === 0 && removals < MIN_REMOVALS) return undefined;
   const them = nodes.size === 1 ? 'it' : 'them';
   const cause = `memory is held for the absent ${[...nodes].join(', ')} (expired keys: ${keys}, removals: ${removals})`;
-  return `${cause}: bring ${them} back, or evict ${them} (merganser evict NODE)`;
+  return `${cause}: ${splitRemedy ?? `bring ${them} back, or evict ${them} (merganser evict NODE)`}`;
 }

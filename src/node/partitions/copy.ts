@@ -87,6 +87,11 @@ export class Copy {
       isGone: (other) => this.#isReportedGone({ ...other, aliveAt: Number.POSITIVE_INFINITY }),
       hasUnmetCopy: () => this.#hasUnmetCopy(),
     };
+    this.parts.engine.rights.splitNotices.host = {
+      replica: context.host.engine.replica,
+      isConfirmed: () => resources.splitNotice?.isConfirmed === true && this.#blocker() === undefined,
+    };
+    this.parts.engine.gate.host = context.host.engine.replica;
     watchShareRecords(this.parts.engine, (name) => this.openKeptShares().noteChange(name));
   }
 

@@ -61,8 +61,10 @@ export class PartitionExit {
   }
 
   #remedyForLeave(): string | undefined {
-    const { isPaused, map } = this.#partitions;
+    const { host, isPaused, map } = this.#partitions;
     if (isPaused) return 'run merganser partitions resume';
+    const { remedy } = host.replicator.membership.layouts;
+    if (remedy !== undefined) return remedy;
     const down = map.ownRegion.filter(({ isUp, isReplaced }) => !isUp && !isReplaced).map(({ node }) => node);
     if (down.length > 0) return `start or evict ${down.join(', ')}, or wait for --repair-after`;
     const staysAny = this.#others().some(({ isLinked, isStopping }) => isLinked && !isStopping);

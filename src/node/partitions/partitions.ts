@@ -37,6 +37,7 @@ import { Reports } from './reports.js';
 import { Room } from './room.js';
 import { ShareOwners } from './shares/share-owners.js';
 import type { Predecessor } from '../assembly/predecessor.js';
+import { requiredProtocol } from '../../store/writes/version-gate.js';
 
 /** The interval of the control loop while nothing changes. */
 const UPDATE_MS = 190;
@@ -277,6 +278,14 @@ export class Partitions {
     this.#wasRefused = isRefused;
     this.#checkedAt = now;
     this.#checkCopies(isRefused);
+    if (mayWrite) this.#copyVersionMark();
+  }
+
+  /** With the mark in the cluster store, all nodes know what the data needs, and refuse older ones. */
+  #copyVersionMark(): void {
+    const { engine } = this.host;
+    const version = Math.max(0, ...this.copies().map(({ parts }) => requiredProtocol(parts.engine.replica)));
+    engine.withoutMemoryCheck(() => engine.gate.tryUse(version));
   }
 
   /** Behind a load balancer, clients return only once the last partition has loaded. */

@@ -103,8 +103,20 @@ export function endOf({ time, keys, lacksObjectBytes }: Readonly<Record<string, 
 export function checkPartitions({ partitions = 1 }: BackupHeader, count: number): void {
   if (partitions === count) return;
   const cause = `the backup was written with --partitions ${partitions}, and this cluster has ${count}`;
-  const remedy = `restore it into a new cluster with --partitions ${partitions}, and copy its keys with merganser export and merganser import`;
+  const next =
+    count % partitions === 0
+      ? `then split that with --partitions ${count} --repartition`
+      : 'keep that number or split it; only a backup carries bounded counters';
+  const remedy = `restore it into a new cluster with --partitions ${partitions}, and ${next}`;
   throw new MerganserError('BAD_BACKUP', `${cause}; ${remedy}`);
+}
+
+/** The backup would bring its mark of the version gate, and so exclude older members. Errors: BAD_BACKUP. */
+function checkProtocol({ protocol = 0 }: BackupHeader, { replica }: Engine): void {
+  const older = replica.cluster.membersBelow(protocol).join(', ');
+  if (older === '') return;
+  const remedy = `upgrade ${older}, or remove --compatible-with there`;
+  throw new MerganserError('BAD_BACKUP', `the backup needs version ${protocol} of the protocol: ${remedy}`);
 }
 
 interface RestoreSteps {
@@ -137,7 +149,10 @@ export async function restoreBackup(
     for (const one of readers) one.read(bytes);
   };
   const visitor: BackupVisitor = {
-    header: (header) => checkPartitions(header, 1),
+    header(header) {
+      checkPartitions(header, 1);
+      checkProtocol(header, store);
+    },
     message: (bytes) => around(() => read(bytes, [...copies, reader])),
     async lastMessage(bytes, end) {
       read(bytes, copies);
@@ -172,7 +187,7 @@ function explainError(error: unknown): unknown {
 
 /** Parses the first record. Errors: BAD_BACKUP if the file is not a backup, or has a newer format. */
 function parseHeader(record: Uint8Array | undefined): BackupHeader {
-  const { merganserBackup, cluster, node, lacksObjectBytes, partitions } = parseUnverified(record);
+  const { merganserBackup, cluster, node, lacksObjectBytes, partitions, protocol } = parseUnverified(record);
   const isPartitioned =
     (merganserBackup === PARTITIONED_FORMAT || merganserBackup === SLICES_FORMAT) && Number.isInteger(partitions);
   if (typeof merganserBackup !== 'number')
@@ -187,6 +202,7 @@ function parseHeader(record: Uint8Array | undefined): BackupHeader {
     cluster: checkText('cluster', cluster),
     node: checkText('node', node),
     ...(isPartitioned && { partitions: partitions as number }),
+    ...(typeof protocol === 'number' && { protocol }),
     ...(lacksObjectBytes === true && { lacksObjectBytes }),
   };
 }

@@ -11,6 +11,8 @@ export interface BackupHeader {
   readonly node: string;
   /** The number of partitions, if there are several. */
   readonly partitions?: number;
+  /** The version of the protocol that the data needs, from 6 on. */
+  readonly protocol?: number;
   /** Set by earlier releases, whose backups have no bytes of objects, if a bucket without a backing store had objects. */
   readonly lacksObjectBytes?: true;
 }

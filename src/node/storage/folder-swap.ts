@@ -21,8 +21,9 @@ const WRITING = 'split.writing';
 const WRITTEN = 'split.written';
 const SWAPPING = 'split.swapping';
 const NEW = 'new';
-/** A file with this prefix belongs to the stores (partitions/split/lease-pause.ts). */
+/** Files with these prefixes belong to the stores (partitions/split/lease-pause.ts, notice.ts). */
 export const LEASE_PAUSE_PREFIX = 'leases-paused-';
+export const SPLIT_NOTICE_PREFIX = 'split-after-';
 
 /** Must sync what it writes. */
 type StoreWriter = (target: Folder) => Promise<void>;
@@ -99,7 +100,11 @@ async function moveStores(folder: Folder, from: string, to: string): Promise<voi
   // The state must be durable before anything is done in it.
   await folder.sync();
   for (const name of await readdir(join(folder.path, from)))
-    if (numberOf(name) !== undefined || name === PARTITIONS_FOLDER || name.startsWith(LEASE_PAUSE_PREFIX))
+    if (
+      numberOf(name) !== undefined ||
+      name === PARTITIONS_FOLDER ||
+      [LEASE_PAUSE_PREFIX, SPLIT_NOTICE_PREFIX].some((prefix) => name.startsWith(prefix))
+    )
       await folder.rename(join(from, name), join(to, name));
   await syncFolder(join(folder.path, to));
   await syncFolder(join(folder.path, from));

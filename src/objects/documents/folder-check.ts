@@ -158,7 +158,7 @@ export class FolderCheck {
       return true;
     }
     // The writes of a member's folder would be added to an object that contains them.
-    const cause = `a member that does not answer may have changed ${key} there; start that member, or evict it`;
+    const cause = `a member that does not answer may have changed ${key} there; ${store.replica.cluster.splitRemedy() ?? 'start that member, or evict it'}`;
     if (!(await catchUp())) throw toBackingError(new Error(cause));
     if (!this.has(key) || before !== describe() || wasUnsaved !== isUnsaved()) return false;
     records.write(() => {

@@ -8,8 +8,11 @@ import { RESERVED, reservedKey } from '../reserved-names.js';
 import type { CellWriter } from '../writes/cell-writer.js';
 import { readReserved, writeReserved } from './reserved-values.js';
 
-/** Incarnations of `node`. */
-export function readCompleteLogs(replica: Replica, node: string): number[] {
+export function hasCompleteLog(replica: Replica, node: string, incarnation: number): boolean {
+  return readCompleteLogs(replica, node).includes(incarnation);
+}
+
+function readCompleteLogs(replica: Replica, node: string): number[] {
   return readReserved<number[]>(replica, reservedKey(RESERVED.completeLogs, node)).flat();
 }
 

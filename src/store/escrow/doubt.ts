@@ -17,7 +17,7 @@ import type { Side } from '../../crdt/bounded/escrow.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { isOnlyNode } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
-import { readCompleteLogs } from './complete-logs.js';
+import { hasCompleteLog } from './complete-logs.js';
 import type { Use } from './spending-record.js';
 
 export interface LostUses {
@@ -35,7 +35,7 @@ export function hashOfKey(key: string): number {
 export function lostUsesOf(replica: Replica, cell: number, actor: number, side: Side): LostUses {
   const { actors, cells } = replica;
   const [{ node }, since] = [actors.get(actor), lastWriterOf(replica, cell, actor)];
-  if (since !== undefined && readCompleteLogs(replica, node).includes(since)) return { total: 0, overdrawn: 0 };
+  if (since !== undefined && hasCompleteLog(replica, node, since)) return { total: 0, overdrawn: 0 };
   if (node !== replica.node) return { total: UNKNOWN, overdrawn: 0 };
   return lostUsesSince(replica, cells.name(cell), cells.head(cell), side, since);
 }
@@ -82,8 +82,12 @@ function hasLostNoUse(replica: Replica, since: number, counts: (use: Use) => boo
 }
 
 /** The incarnation that last wrote a cell as `actor`; undefined if none has, or if it is forgotten. */
-export function lastWriterOf({ actors, cells, slots }: Replica, cell: number, actor: number): number | undefined {
-  const slot = slots.find(cells.head(cell), actor);
+export function lastWriterOf(replica: Replica, cell: number, actor: number): number | undefined {
+  return lastWriterIn(replica, replica.cells.head(cell), actor);
+}
+
+export function lastWriterIn({ actors, slots }: Replica, head: number, actor: number): number | undefined {
+  const slot = slots.find(head, actor);
   return slot === NO_SLOT ? undefined : issuerOf(actors.issuers(actor), slots.dot(slot))?.incarnation;
 }
 

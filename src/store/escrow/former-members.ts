@@ -13,18 +13,21 @@ import { type Bounds, isBounded, position, type Side, SIDES } from '../../crdt/b
 import type { Replica } from '../replica.js';
 import type { VersionGate } from '../writes/version-gate.js';
 import type { EvictedNodes, EvictedState } from './evicted-nodes.js';
+import type { SplitNotices } from './split-notices.js';
 
 export class FormerMembers {
   readonly #replica: Replica;
   readonly #gate: VersionGate;
   readonly #evicted: EvictedNodes;
+  readonly #notices: SplitNotices;
   /** As of the last `update`: the actors of former members, and their heir. */
   #actors = new Map<number, EvictedState | 'left'>();
   #heir: string | undefined;
   #isGateUsed = false;
   #isAnyWaiting = false;
 
-  constructor(replica: Replica, gate: VersionGate, evicted: EvictedNodes) {
+  constructor(replica: Replica, gate: VersionGate, evicted: EvictedNodes, notices: SplitNotices) {
+    this.#notices = notices;
     this.#replica = replica;
     this.#gate = gate;
     this.#evicted = evicted;
@@ -102,6 +105,7 @@ export class FormerMembers {
     return this.inherited(head).filter((actor) => {
       const state = this.#stateOf(actor);
       if (state === 'accompanied' || state === 'off') return state === 'off';
+      if (this.#notices.covers(head, actor)) return false;
       const departure = cluster.departureOf(actor);
       if (departure !== 'forgotten') return departure === 'declared';
       const row = rowOf(slots, head, actor);

@@ -114,8 +114,8 @@ export class Handover {
       const leaver = this.#previousActors.leaverOfLimit(cell);
       if (!isInvolved && previousActors.length === 0 && leaver === undefined) return;
       const change = new RowChange(this.#replica, cell, boundsOf(slots, head) as Bounds);
-      change.takeOver(previousActors);
-      change.carryLimit(leaver);
+      change.takeOver(previousActors, this.#previousActors.notices);
+      change.carryLimit(this.#previousActors);
       visit(change);
     });
   }

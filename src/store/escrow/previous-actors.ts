@@ -16,11 +16,15 @@ import { holdersOf } from '../../crdt/bounded/bounded-rights.js';
 import { lastWriterOf } from './doubt.js';
 import type { Replica } from '../replica.js';
 import type { EvictedNodes } from './evicted-nodes.js';
+import type { SplitNotices } from './split-notices.js';
 
 /** Minimum interval between two checks whether the writes are final. */
 const CHECK_MS = 50;
 
 export class PreviousActors {
+  readonly notices: SplitNotices;
+  /** Whether this process may take all rights of `leaverOfLimit`, because it has given notice of its split. */
+  hasGivenNotice = false;
   readonly #replica: Replica;
   readonly #evicted: EvictedNodes;
   /** The actors of this node, except the present one. */
@@ -34,7 +38,8 @@ export class PreviousActors {
   #limitsLeftBy: number | undefined;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica, evicted: EvictedNodes) {
+  constructor(replica: Replica, evicted: EvictedNodes, notices: SplitNotices) {
+    this.notices = notices;
     this.#evicted = evicted;
     this.#replica = replica;
     this.#self = replica.self;
@@ -66,7 +71,7 @@ export class PreviousActors {
 
   /**
    * Looks for earlier actors, and checks whether their writes are final. rights.ts calls this in each step. Returns
-   * true only in the call in which the writes become final, or this process gets the limits of the last one.
+   * true only in the call in which the writes become final, or this process gets limits or rights of the last one.
    * @param now milliseconds of a monotonic clock
    */
   update(now: number): boolean {
@@ -75,9 +80,12 @@ export class PreviousActors {
     this.#checkedAt = now;
     // If the answer is not known yet, this queries the other members, so that a later check can succeed.
     this.#areFinal = this.#replica.cluster.confirmEarlierWrites() && !this.#evicted.awaitsOwnCompany;
-    if (this.#areFinal || this.#limitsLeftBy !== undefined || !this.#replica.cluster.isServing()) return this.#areFinal;
-    this.#limitsLeftBy = this.#replica.spendingRecord?.claimLimits();
-    return this.#limitsLeftBy !== undefined;
+    if (this.#areFinal || this.hasGivenNotice || !this.#replica.cluster.isServing()) return this.#areFinal;
+    const hadLimits = this.#limitsLeftBy !== undefined;
+    this.#limitsLeftBy ??= this.#replica.spendingRecord?.claimLimits();
+    if (this.#limitsLeftBy === undefined) return false;
+    this.hasGivenNotice = this.notices.allows(this.#limitsLeftBy);
+    return !hadLimits || this.hasGivenNotice;
   }
 
   #findActors(): void {

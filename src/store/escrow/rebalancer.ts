@@ -113,13 +113,13 @@ export class Rebalancer {
     const change = new RowChange(this.#replica, cell, bounds);
     // Step 1: take over the rights of ended actors.
     const [ended, recovered] = [this.#endedActors(head), this.#formerMembers.toRecover(head)];
-    change.takeOver(ended, recovered);
+    change.takeOver(ended, this.#previousActors.notices, recovered);
     change.thawReserves(
       this.#initialRights.evictedReserves,
       ended.filter((actor) => !recovered.includes(actor)),
     );
     change.settleParts(ended);
-    change.carryLimit(this.#previousActors.leaverOfLimit(cell));
+    change.carryLimit(this.#previousActors);
     return this.#runSteps(change, bounds, demands, now);
   }
 

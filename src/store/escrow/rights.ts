@@ -56,6 +56,7 @@ import { EvictedNodes } from './evicted-nodes.js';
 import { RIGHTS_RECORDS } from '../../base/protocol-version.js';
 import { publishCompleteLogs } from './complete-logs.js';
 import { intactProcesses } from './doubt.js';
+import { SplitNotices } from './split-notices.js';
 
 /** Maximum number of counters per step: some milliseconds of work. */
 const COUNTERS_PER_STEP = 500;
@@ -91,6 +92,7 @@ export class Rights {
   readonly #leftBehind = new FrozenCounters();
   readonly #formerMembers: FormerMembers;
   readonly evicted: EvictedNodes;
+  readonly splitNotices: SplitNotices;
   readonly standby: Standby;
   /** False until the replica has seen a bounded counter. */
   #hasCounters = false;
@@ -125,8 +127,9 @@ export class Rights {
     this.#writer = writer;
     this.#lastActor = replica.self;
     this.evicted = new EvictedNodes(replica, writer);
-    this.#previousActors = new PreviousActors(replica, this.evicted);
-    this.#formerMembers = new FormerMembers(replica, writer.gate, this.evicted);
+    this.splitNotices = new SplitNotices(replica, writer);
+    this.#previousActors = new PreviousActors(replica, this.evicted, this.splitNotices);
+    this.#formerMembers = new FormerMembers(replica, writer.gate, this.evicted, this.splitNotices);
     this.standby = new Standby(replica);
     this.#initialRights = new InitialRights(replica, writer, this.evicted);
     this.#rebalancer = new Rebalancer(
@@ -355,6 +358,17 @@ export class Rights {
     return parts === ALL_PARTS ? NO_PARTS : parts;
   }
 
+  /** Returns a test of whether `frozen` reflects the members as they are now. */
+  trackExamination(): () => boolean {
+    this.#membersCheckedAt = Number.NEGATIVE_INFINITY;
+    const { countersToRebalance } = this.#replica;
+    return () => {
+      if (this.#writer.isFenced) return true;
+      if (countersToRebalance.size > 0 || this.#nextCellToScan !== undefined) return false;
+      return !this.#hasCounters || this.#membersCheckedAt > Number.NEGATIVE_INFINITY;
+    };
+  }
+
   /** Whether this node will soon take over the rights of its earlier actors, and can then hand them over. */
   get isTakingOver(): boolean {
     return this.#previousActors.isPending && this.#replica.cluster.isLinkedToAll() && !this.evicted.awaitsOwnCompany;
@@ -378,13 +392,16 @@ export class Rights {
       const { node } = actors.get(actor);
       return !away.includes(node) && servers.some((server) => server.node === node);
     });
-    if (away.length > 0 && receivers.length > 0) {
+    // A node that is about to be split could not ask for its rights again.
+    if (away.length > 0 && receivers.length > 0 && !cluster.awaitsOwnSplit()) {
       this.endRequests();
       this.#handover.giveAllRights(receivers);
     }
     // A node publishes a limit up to which it may spend, and after a restart all rights up to that limit count as lost.
     // Lower each limit to the amount really spent, so that nothing is lost.
     this.#handover.lowerAllLimits();
+    // After a split, this proves to the next process that it has all writes of this one.
+    if (this.#hasCounters) spendingRecord?.leaveLimits();
   }
 
   /** The last write of an evicted process. It frees the reserved amounts once the node rejoins with its data. */
@@ -457,6 +474,6 @@ export class Rights {
     }
     if (count === 0) return undefined;
     const counters = count === 1 ? '1 bounded counter lacks' : `${count} bounded counters lack`;
-    return `${counters} rights that belong to another member: ${startOrEvict(unreachable)}`;
+    return `${counters} rights that belong to another member: ${startOrEvict(cluster, unreachable)}`;
   }
 }

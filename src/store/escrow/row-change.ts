@@ -33,6 +33,8 @@ import { unusedRights } from './rights-policy.js';
 import { lostUsesOf } from './doubt.js';
 import { assert } from '../../base/assert.js';
 import type { EvictedReserves } from './evicted-reserves.js';
+import type { PreviousActors } from './previous-actors.js';
+import { limitOfNotice, type SplitNotices } from './split-notices.js';
 
 export class RowChange {
   readonly #replica: Replica;
@@ -108,11 +110,12 @@ export class RowChange {
   }
 
   /** Takes over the unspent rights of ended actors, and from those in `recovered` also the lost ones. */
-  takeOver(actors: readonly number[], recovered: readonly number[] = []): void {
+  takeOver(actors: readonly number[], notices: SplitNotices, recovered: readonly number[] = []): void {
     const { self, slots } = this.#replica;
     assert(!actors.includes(self) && new Set(actors).size === actors.length, 'no right is taken over twice');
     for (const side of this.sides) {
-      if (isInherited(slots, this.head, self)) this.#loseOverdrafts(side, self, this.unused(side));
+      if (isInherited(slots, this.head, self))
+        this.#loseOverdrafts(side, self, this.unused(side), notices.covers(this.head, self));
       for (const actor of actors) {
         const { total } = lostUsesOf(this.#replica, this.#cell, actor, side);
         const { lost, unspent } = rightsOfEnded(slots, this.head, actor, side, total);
@@ -123,15 +126,16 @@ export class RowChange {
         if (n === 0) continue;
         this.#row = escrow.withTakeover(this.#row, side, actor, n);
         this.#gain(side, n);
-        this.#loseOverdrafts(side, actor, n);
+        this.#loseOverdrafts(side, actor, n, !recovered.includes(actor) && notices.covers(this.head, actor));
       }
     }
   }
 
   /** Counts the doubt beyond an actor's published limit as lost, up to `most`. */
-  #loseOverdrafts(side: Side, actor: number, most: number): void {
+  #loseOverdrafts(side: Side, actor: number, most: number, isUnderNotice: boolean): void {
     const { total, overdrawn } = lostUsesOf(this.#replica, this.#cell, actor, side);
-    const n = Math.max(0, Math.min(most, overdrawn, total - this.#leadOf(actor, side)));
+    const beyond = overdrawn + (isUnderNotice ? limitOfNotice(most) : 0);
+    const n = Math.max(0, Math.min(most, beyond, total - this.#leadOf(actor, side)));
     this.#row = escrow.withLoss(this.#row, side, n);
     this.#rights[side] -= n;
   }
@@ -144,23 +148,27 @@ export class RowChange {
 
   /**
    * Continues under the limit of an actor that has stopped in order. That needs no peer: each counts these rights as
-   * possibly spent, whether it learns of this change or not.
+   * possibly spent, whether it learns of this change or not. After a split, it also takes the rest (split-notices.ts).
    */
-  carryLimit(actor: number | undefined): void {
+  carryLimit(previous: PreviousActors): void {
+    const actor = previous.leaverOfLimit(this.#cell);
     if (actor === undefined) return;
-    const { actors, node, slots } = this.#replica;
+    const { actors, node, self, slots } = this.#replica;
     const runOf = (of: number): number => actors.issuers(of).at(-1)?.incarnation ?? Number.POSITIVE_INFINITY;
     // An earlier process of this node took over only what the actor had before it was continued.
     const rows = [...rowsOf(slots, this.head)].flatMap(([taker, row]) =>
       actors.get(taker).node === node && runOf(taker) < runOf(actor) ? [] : [row],
     );
     for (const side of this.sides) {
-      const n = this.#leadOf(actor, side);
-      if (n === 0 || rows.some((row) => row[side].takenOver.has(actor))) continue;
+      const takers = rows.filter((row) => row[side].takenOver.has(actor));
+      const lead = takers.length === 0 ? this.#leadOf(actor, side) : 0;
+      const takesAll = previous.hasGivenNotice && takers.every((row) => row === rowOf(slots, this.head, self));
+      const n = takesAll ? rightsOfEnded(slots, this.head, actor, side, 0).unspent : lead;
+      if (n === 0) continue;
       this.#row = escrow.withTakeover(this.#row, side, actor, n);
       this.#gain(side, n);
-      this.publishLimit(side, this.#row[side].publishedLimit + n);
-      this.#carried[side] = n;
+      this.#carried[side] = lead + limitOfNotice(n - lead);
+      this.publishLimit(side, this.#row[side].publishedLimit + this.#carried[side]);
     }
   }
 

@@ -372,7 +372,7 @@ export class Bounded extends Handle {
     }
     // Mention the unreachable members only if some initial rights of the counter are still unclaimed.
     if (!hasFreeParts(slots, this.#headOf(cell), bounds)) return '';
-    return `. Other nodes may have more: ${startOrEvict(unreachable)}`;
+    return `. Other nodes may have more: ${startOrEvict(cluster, unreachable)}`;
   }
 
   /**

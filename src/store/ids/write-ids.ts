@@ -226,7 +226,10 @@ export class WriteIds {
       );
     this.#duplicates.update();
     const absent = this.#duplicates.areAnyDue ? this.#access.replica.cluster.absent() : [];
-    if (absent.length > 0) problems.push(`some writes count twice, and wait to be taken back: ${startOrEvict(absent)}`);
+    if (absent.length > 0)
+      problems.push(
+        `some writes count twice, and wait to be taken back: ${startOrEvict(this.#access.replica.cluster, absent)}`,
+      );
     for (const queue of this.#records.queues.values()) {
       const [debt] = queue.kind === 'debt' ? queue.due : [];
       if (debt === undefined) continue;

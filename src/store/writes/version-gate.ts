@@ -38,6 +38,8 @@ export function requiredProtocol(replica: Replica): number {
 
 /** Each method overwrites the look-up buffer of `cells`. */
 export class VersionGate {
+  /** For the copy of a partition, the cluster store. Its members count too, because the partition can move to them. */
+  host: Replica | undefined;
   readonly #access: Access;
 
   constructor(access: Access) {
@@ -50,7 +52,12 @@ export class VersionGate {
     if (requiredProtocol(replica) >= version) return true;
     // A joining node may not know all members yet.
     const hasJoined = replica.cluster.isServing() || replica.cluster.isEnding();
-    return hasJoined && replica.cluster.membersBelow(version).length === 0;
+    return hasJoined && this.#membersBelow(version).length === 0;
+  }
+
+  #membersBelow(version: number): readonly string[] {
+    const older = this.#access.replica.cluster.membersBelow(version);
+    return older.length > 0 || this.host === undefined ? older : this.host.cluster.membersBelow(version);
   }
 
   /** Call it before each write that needs the version. If it returns false, the caller must use the old form. */
@@ -70,8 +77,11 @@ export class VersionGate {
    */
   use(version: number, feature: string): void {
     if (this.tryUse(version)) return;
-    const older = this.#access.replica.cluster.membersBelow(version);
-    const remedy = older.length > 0 ? `upgrade or evict ${older.join(', ')}` : 'wait until this node has joined';
+    const older = this.#membersBelow(version);
+    const remedy =
+      older.length > 0
+        ? `upgrade or evict ${older.join(', ')}, or remove --compatible-with there`
+        : 'wait until this node has joined';
     throw new MerganserError(
       'UNSUPPORTED_VERSION',
       `${feature} needs version ${version} of the protocol at every member: ${remedy}`,

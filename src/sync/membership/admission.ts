@@ -34,7 +34,7 @@
  * All checks come before any data of the peer is used.
  */
 import type { Reader } from '../../base/bytes.js';
-import { parseCluster, describeLayouts } from '../../base/cluster-name.js';
+import { parseCluster, describeLayouts, describeSplit } from '../../base/cluster-name.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_START_AHEAD_MS } from '../../base/limits.js';
 import { PROTOCOL } from '../../base/protocol-version.js';
@@ -155,9 +155,8 @@ export class Admission {
   #receiveHello(link: Link, hello: Hello, now: number): VersionVector | undefined {
     // The identity in HELLO is only a claim. It is proven once `#admitIfBothProved` has admitted the peer.
     link.process = { node: hello.node, incarnation: hello.incarnation, key: hello.key };
-    // A member that has lost its data, and has a wrong flag, is no reason to split the others.
-    const isMember = this.#knownRow(hello.node) !== undefined && hello.vv.length > 0;
-    checkClusterAndClock(hello, this.#replica.node, isMember, this.#options);
+    this.#checkLayout(hello);
+    checkClusterAndClock(hello, this.#replica.node, this.#options);
     link.protocol = Math.min(hello.protocol, this.#options.protocol ?? PROTOCOL);
     link.usesZstd = hello.hasZstd === true && this.#options.compression?.hasZstd === true;
     checkProtocol(link, this.#replica);
@@ -166,6 +165,22 @@ export class Admission {
     this.#checkIsMember(link, hello);
     this.#handshakes.of(link).hello = hello;
     return this.trySendProof(link, now);
+  }
+
+  /** Refuses a peer of this cluster that has another number of partitions. Errors: WRONG_CLUSTER. */
+  #checkLayout({ node, cluster, vv }: Hello): void {
+    const peer = { ...parseCluster(cluster), node };
+    const own = { ...parseCluster(this.#options.cluster), node: this.#replica.node };
+    if (peer.cluster !== own.cluster) return;
+    const { layouts } = this.#membership;
+    // A member that has lost its data, and has a wrong flag, is no reason to split the others.
+    const isMember = this.#knownRow(node) !== undefined && vv.length > 0;
+    layouts.note(isMember ? peer : { ...own, node }, own);
+    if (peer.partitions === own.partitions) return;
+    throw new MerganserError(
+      'WRONG_CLUSTER',
+      isMember ? describeSplit([peer, own], layouts.counts) : describeLayouts(peer, own),
+    );
   }
 
   /**
@@ -297,21 +312,14 @@ export function makeHello(replica: Replica, options: AdmissionOptions): Hello {
 export function checkProtocol(link: Link, replica: Replica): void {
   if (link.canCarry(replica)) return;
   const cause = `the data of ${replica.node} needs version ${requiredProtocol(replica)} of the protocol`;
-  throw new MerganserError('UNSUPPORTED_VERSION', `${cause}: upgrade ${link.process?.node}`);
+  throw new MerganserError('UNSUPPORTED_VERSION', `${cause}: upgrade ${link.process?.node}, without --compatible-with`);
 }
 
 /** Refuses a peer of another cluster, or with a very different clock. Errors: WRONG_CLUSTER, CLOCK_SKEW. */
-function checkClusterAndClock(
-  hello: Hello,
-  ownName: string,
-  isMember: boolean,
-  { cluster, maxSkewMs, wall }: AdmissionOptions,
-): void {
+function checkClusterAndClock(hello: Hello, ownName: string, { cluster, maxSkewMs, wall }: AdmissionOptions): void {
   if (hello.cluster !== cluster) {
-    const [theirs, own] = [parseCluster(hello.cluster), parseCluster(cluster)];
-    const remedy = describeLayouts({ ...theirs, node: hello.node }, { ...own, node: ownName }, isMember);
     const clusters = `${hello.node} is in cluster "${hello.cluster}", ${ownName} in "${cluster}"`;
-    throw new MerganserError('WRONG_CLUSTER', theirs.cluster === own.cluster ? remedy : clusters);
+    throw new MerganserError('WRONG_CLUSTER', clusters);
   }
   if (Math.abs(hello.wall - wall()) > maxSkewMs) {
     const clocks = `${hello.node} has ${hello.wall}, ${ownName} has ${wall()} milliseconds since 1970`;

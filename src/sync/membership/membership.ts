@@ -65,7 +65,7 @@ import {
   withMark,
   withoutMark,
 } from './member-table.js';
-import { isNewcomer, LONG_AGO, type Member } from './member.js';
+import { isIndirectlyConnected, isLinked, isNewcomer, LONG_AGO, type Member } from './member.js';
 import { Members } from './members.js';
 import { type NameOwnershipOptions, NameOwnership } from './name-ownership.js';
 import { OwnIncarnation, type OwnIncarnationOptions } from './own-incarnation.js';
@@ -74,6 +74,7 @@ import { SavedMembers } from './saved-members.js';
 import { Rejection, type RejectionOptions } from './rejection.js';
 import type { TableMessage } from './table-message.js';
 import { ClusterId } from './cluster-id.js';
+import { Layouts } from './layouts.js';
 
 export interface MembershipOptions
   extends
@@ -97,6 +98,11 @@ export interface MembershipOptions
 
 export class Membership {
   readonly clusterId: ClusterId = new ClusterId();
+  readonly layouts: Layouts = new Layouts((node) => {
+    const member = this.members.get(node);
+    if (member === undefined) return this.savedMembers.unmet.some((row) => row.node === node);
+    return !isLinked(member) && !(isIndirectlyConnected(member) && this.members.isAnyLinked);
+  });
   readonly table: MemberTable;
   readonly members: Members;
   readonly size: ClusterSize;

@@ -34,6 +34,7 @@ import { isFinal, knowsAllWriters } from './finality.js';
 import { forNewKeys, horizonOf } from './horizon.js';
 import type { Inquiries } from './inquiries.js';
 import { WriteBackup } from './write-backup.js';
+import type { Layouts } from '../membership/layouts.js';
 
 /** The shortest time between two requests for the version vectors of all members. */
 const REQUEST_INTERVAL_MS = 1000;
@@ -46,6 +47,8 @@ export class MemberClusterView implements ClusterView {
   /** Requests the version vectors of all members, and records the answers. One round of requests is a *barrier*. */
   readonly #barriers: Barriers;
   readonly #inquiries: Inquiries;
+  /** For the copy of a partition, those that its node has seen. */
+  readonly #layouts: () => Layouts;
   readonly #backup: WriteBackup;
   /** The time of the last `tick`. It serves as the current time, because the store's calls have no `now` parameter. */
   #now = 0;
@@ -55,7 +58,15 @@ export class MemberClusterView implements ClusterView {
   /** When the version vectors of all members were last requested. */
   #requestedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica, membership: Membership, barriers: Barriers, inquiries: Inquiries, disk: DiskPort) {
+  constructor(
+    replica: Replica,
+    membership: Membership,
+    barriers: Barriers,
+    inquiries: Inquiries,
+    disk: DiskPort,
+    layouts: () => Layouts,
+  ) {
+    this.#layouts = layouts;
     this.#replica = replica;
     this.#membership = membership;
     this.#barriers = barriers;
@@ -318,6 +329,14 @@ export class MemberClusterView implements ClusterView {
     for (const row of this.#membership.table.all())
       if (!hasLeftOrWasEvicted(row) && row.types?.includes(tag) !== true) return row.node;
     return undefined;
+  }
+
+  splitRemedy(): string | undefined {
+    return this.#layouts().remedy;
+  }
+
+  awaitsOwnSplit(): boolean {
+    return this.#layouts().isBehind;
   }
 
   membersBelow(version: number): string[] {

@@ -18,19 +18,20 @@ import type { EvictionOrders } from '../../../sync/membership/evictions.js';
 import type { MemberStatus } from '../../cluster/cluster.js';
 import { type Recipient, recipientRefusal } from '../../access/recipient.js';
 import type { SlowCommands } from '../../service/slow-commands.js';
-import { type EvictOrder, isIncarnation, ordersAnswer } from '../../cluster/peers/eviction-relay.js';
+import { type EvictOrder, isIncarnation } from '../../cluster/peers/eviction-relay.js';
 import type { Verification } from '../../cluster/waits.js';
 import { invitationApp, type InvitationSource } from './invitation-routes.js';
 import { omitFromAudit } from '../../http/audit.js';
-import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
+import { answerAfter, answerWithProblems, readJsonBody, withFields } from './json-request.js';
 import { isOwnPage } from '../../http/origins.js';
-import { partitionApp, type PartitionOrders } from './partition-routes.js';
+import { partitionApp, type PartitionSource } from './partition-routes.js';
 import { problem } from '../../http/problem.js';
 import { tokenApp, type TokenSource } from './token-routes.js';
 import type { FrozenRights } from '../../cluster/frozen-rights.js';
+import { provenAnswer } from '../../cluster/peers/admin-request.js';
 
 /** The actions behind the routes. node/assembly/node.ts implements them. */
-export interface AdminSource extends InvitationSource, TokenSource {
+export interface AdminSource extends InvitationSource, PartitionSource, TokenSource {
   /** Compares this node's data with every peer. */
   verify(repair: boolean): Promise<readonly Verification[]>;
   /** Confirms that the cluster is new: no unknown node has earlier data. Bounded counters wait for this. */
@@ -55,10 +56,6 @@ export interface AdminSource extends InvitationSource, TokenSource {
   reset(): void;
   /** Moves the global port for Redis clients to a region. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
   failOver(to: string, force: boolean): Promise<object>;
-  /** Errors: BAD_ARGUMENT if the cluster has no partitions. */
-  partitionAdmin(): PartitionOrders;
-  /** Why the node should not be split into so many partitions. */
-  splitObstacles(count: number): string[];
   slowCommands(): SlowCommands;
   readonly objects: Objects;
 }
@@ -132,7 +129,7 @@ export function adminApp(source: AdminSource): Hono {
   });
   // The answer is signed with the cluster's secret. The signature covers the Authorization header to prevent replays.
   app.get('/evictions', withFields({}), (c) =>
-    ordersAnswer(source.evictionOrders(), c.req.header('authorization') ?? '', source.access.secret),
+    provenAnswer('eviction orders', source.evictionOrders(), c.req.header('authorization') ?? '', source.access.secret),
   );
   app.post('/verify', withFields({ repair: 'boolean?' }), async (c) => {
     const { repair } = await readJsonBody(c);
@@ -168,15 +165,6 @@ export function adminApp(source: AdminSource): Hono {
   app.route('/tokens', tokenApp(source));
   app.route('/invitations', invitationApp(source));
   return app;
-}
-
-/** Answers with the result of an action once it has ended, or with the error. */
-async function answerAfter(change: Promise<object>): Promise<Response> {
-  const result = await change.catch((error: unknown) => error);
-  return answerWithProblems(() => {
-    if (result instanceof Error) throw result;
-    return Response.json(result);
-  });
 }
 
 /**

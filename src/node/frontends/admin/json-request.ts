@@ -73,3 +73,12 @@ export function answerWithProblems(work: () => Response): Response {
     return problem(error.code, STATUS[error.code] ?? 400, error.message);
   }
 }
+
+/** Answers with the result of an action once it has ended, or with the error. */
+export async function answerAfter(change: Promise<object>): Promise<Response> {
+  const result = await change.catch((error: unknown) => error);
+  return answerWithProblems(() => {
+    if (result instanceof Error) throw result;
+    return result instanceof Response ? result : Response.json(result);
+  });
+}

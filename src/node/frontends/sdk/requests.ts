@@ -64,6 +64,7 @@ const MEMORY_CHECK_MS = 1000;
 export class ClientRequests implements ClientMessageHandler, SessionConnection, Caller<unknown> {
   permissions: Permissions = NO_PERMISSIONS;
   isUnrecorded = false;
+  followsSplits = false;
   readonly #gateway: RequestGateway;
   readonly #service: Service;
   readonly #connection: RequestConnection;
@@ -151,6 +152,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
     this.isUnrecorded = hello.page?.startsWith(CONSOLE_SESSION) === true;
     this.#wantsSessionTokens = hello.wantsTokens === true;
     this.#lastSessionToken = '';
+    this.followsSplits = hello.followsSplits === true;
     this.#hasExtensions = hello.hasExtensions === true;
     this.subscriptions.useExtensions(this.#hasExtensions);
     this.#closeWhenAccessEnds(identity);

@@ -19,6 +19,9 @@ import { CLUSTER_STORE, divideCells } from './destinations.js';
 import { obstaclesOfCount, obstaclesOfIds, obstaclesOfKeys } from '../../assembly/split-obstacles.js';
 import { LeasePause } from './lease-pause.js';
 import { OldStore } from './old-store.js';
+import { SplitNotice } from './notice.js';
+import { RIGHTS_RECORDS } from '../../../base/protocol-version.js';
+import { PROTOCOL_OF } from '../../../base/releases.js';
 
 /** Does nothing if the folder is empty, or has the wanted layout. Errors: BAD_DATA_FOLDER. */
 export async function splitFolder(folder: Folder, options: ResolvedOptions): Promise<void> {
@@ -33,7 +36,10 @@ export async function splitFolder(folder: Folder, options: ResolvedOptions): Pro
       try {
         refuse(obstaclesOfCount(from, to));
         log.info({ from, to, folder: source.path }, 'splitting the data folder');
-        await new Split(source, target, from, options).run();
+        const split = new Split(source, target, from, options);
+        await split.run();
+        if (options.compatibleWith === undefined || PROTOCOL_OF[options.compatibleWith] >= RIGHTS_RECORDS)
+          await SplitNotice.record(target, split.lastIncarnation);
         await LeasePause.record(target, beganAt);
       } catch (error) {
         const cause = `cannot split ${source.path}: ${(error as Error).message}`;
@@ -46,6 +52,8 @@ export async function splitFolder(folder: Folder, options: ResolvedOptions): Pro
 }
 
 class Split {
+  /** The highest of all old stores. */
+  lastIncarnation = 0;
   readonly #folder: Folder;
   readonly #target: Folder;
   readonly #from: number;
@@ -103,6 +111,7 @@ class Split {
       return refuse(hasJournal ? [`${folder.path} is damaged: let the node fetch that partition again first`] : []);
     }
     const store = new OldStore(folder, header, saved ? incarnationIn(saved, header.node) : 0, this.#options);
+    this.lastIncarnation = Math.max(this.lastIncarnation, store.engine.replica.incarnation);
     try {
       await store.read();
       const { actors, vv } = store.engine.replica;

@@ -59,9 +59,9 @@ export async function restoreRegionBackup(
   const released = new AbortController();
   const file = new StreamedFile(backup, released.signal);
   const input = new BackupDecoder(file, unsigned ? undefined : secret);
-  async function* nextPart({ cluster, node }: BackupHeader): Download {
+  async function* nextPart({ cluster, node, protocol }: BackupHeader): Download {
     const output = new BackupEncoder(secret);
-    yield output.json({ merganserBackup: FORMAT, cluster, node });
+    yield output.json({ merganserBackup: FORMAT, cluster, node, protocol });
     yield output.json(yield* copyMessages(input, output));
   }
   const restore = async (): Promise<BackupSummary> => {

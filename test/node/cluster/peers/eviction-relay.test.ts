@@ -4,8 +4,11 @@ import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import type { AccessControl } from '../../../../src/node/access/access-control.js';
 import { ClusterSecret, newSecret } from '../../../../src/node/access/secret.js';
-import { OrderRequests, ordersAnswer } from '../../../../src/node/cluster/peers/eviction-relay.js';
+import { OrderRequests } from '../../../../src/node/cluster/peers/eviction-relay.js';
 import { atTheEnd } from '../../nodes.js';
+import { provenAnswer } from '../../../../src/node/cluster/peers/admin-request.js';
+
+const ordersAnswer = provenAnswer.bind(undefined, 'eviction orders');
 
 const SECRET = newSecret();
 const secret = new ClusterSecret([SECRET]);

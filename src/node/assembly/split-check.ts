@@ -1,0 +1,58 @@
+/** `upgrade-check --partitions`: asks all members whether they can be split, because the first split commits them all. */
+import { commonPartitions, isAboutLayouts } from '../../base/cluster-name.js';
+import { RIGHTS_RECORDS } from '../../base/protocol-version.js';
+import type { MemberStatus } from '../cluster/cluster.js';
+import type { NodeStatus } from '../cluster/status.js';
+import type { SplitCheck } from '../frontends/admin/partition-routes.js';
+import { askMember, otherMembers } from './member-requests.js';
+import type { ResolvedOptions } from './node-options.js';
+import type { NodeParts } from './node-parts.js';
+import { idBytesAfterSplit, obstaclesOfDisk, splitObstacles } from './split-obstacles.js';
+
+const OLDER = 'runs an earlier release, or has --compatible-with: complete the upgrade first';
+
+export async function checkOwnSplit(
+  parts: NodeParts,
+  options: ResolvedOptions,
+  { problems, storage }: NodeStatus,
+  to: number,
+): Promise<SplitCheck> {
+  const { layouts, own } = parts.replicator.membership;
+  const { apart } = layouts;
+  // The next restarts are the remedy for the problems that a split itself causes.
+  const isFromSplit = (problem: string): boolean =>
+    apart.length > 0 &&
+    (isAboutLayouts(problem) ||
+      problem.startsWith('PARTITION_UNAVAILABLE') ||
+      problem.split(/[\s,:;]+/).some((word) => apart.includes(word)));
+  const obstacles = [...splitObstacles(parts, options, to), ...problems.filter((one) => !isFromSplit(one))];
+  if (own.protocol < RIGHTS_RECORDS) obstacles.push(`it ${OLDER}`);
+  if (storage !== undefined && options.partitions !== to) {
+    const threads = 1 + otherMembers(parts).filter(({ node }) => parts.isSibling(node)).length;
+    const bytes = storage.bytes + idBytesAfterSplit(parts, to / options.partitions);
+    obstacles.push(...(await obstaclesOfDisk(storage.folder, threads * bytes, to)));
+  }
+  return { obstacles, layouts: [options.partitions] };
+}
+
+export async function checkClusterSplit(parts: NodeParts, own: SplitCheck, to: number): Promise<SplitCheck> {
+  const all = [own, ...(await Promise.all(otherMembers(parts).map((member) => checkMember(parts, member, to))))];
+  const layouts = [...new Set(all.flatMap((one) => one.layouts))].sort((a, b) => a - b);
+  const obstacles = all.flatMap((one) => one.obstacles);
+  const common = commonPartitions(layouts);
+  if (layouts.length > 1 && common !== undefined && to % common !== 0)
+    obstacles.unshift(`the nodes have ${layouts.join(' and ')} partitions: use --partitions ${common}`);
+  return { obstacles, layouts };
+}
+
+async function checkMember(parts: NodeParts, { node, protocol }: MemberStatus, to: number): Promise<SplitCheck> {
+  if (protocol < RIGHTS_RECORDS) return { obstacles: [`${node} ${OLDER}`], layouts: [] };
+  try {
+    const answer = await askMember(parts, node, '/v1/admin/partitions/check', { partitions: to, local: true });
+    const { obstacles, layouts } = answer as unknown as SplitCheck;
+    return { obstacles: obstacles.map((one) => `at ${node}, ${one}`), layouts: layouts.filter(Number.isInteger) };
+  } catch (error) {
+    const remedy = 'start it, or run this check at a node that reaches all others';
+    return { obstacles: [`${node} cannot be asked (${(error as Error).message}): ${remedy}`], layouts: [] };
+  }
+}

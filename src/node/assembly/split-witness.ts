@@ -1,0 +1,46 @@
+/** Records the notice of a member that was split (store/escrow/split-notices.ts). */
+import { MerganserError } from '../../base/error.js';
+import { RIGHTS_RECORDS } from '../../base/protocol-version.js';
+import { isLinked, type Member } from '../../sync/membership/member.js';
+import type { Notice } from '../frontends/admin/partition-routes.js';
+import { otherMembers } from './member-requests.js';
+import type { NodeParts } from './node-parts.js';
+
+const ACKNOWLEDGE_MS = 1_000;
+
+/** Returns the members that have the notice. Errors: NOT_READY, NOT_A_MEMBER, UNSUPPORTED_VERSION; those of `save`. */
+export async function witnessSplit(parts: NodeParts, notice: Notice, save: () => Promise<void>): Promise<string[]> {
+  const { engine, readiness, replicator, waits } = parts;
+  if (!readiness.isReady) throw new MerganserError('NOT_READY', 'the node is still joining its cluster');
+  checkKeptRights(parts, notice);
+  engine.checkWritable();
+  engine.gate.use(RIGHTS_RECORDS, 'selling during a split');
+  engine.rights.splitNotices.record(notice);
+  const { dot, replica } = engine;
+  const linked = (): Member[] => [...replicator.membership.members.others()].filter(isLinked);
+  // A member with another table may know of an eviction.
+  const hasNotice = (member: Member): boolean =>
+    member.acknowledged.get(replica.self) >= dot && replicator.barriers.answeredWithCurrentTable(member);
+  replica.cluster.requestFinality();
+  await save();
+  await waits.waitUntil(() => linked().every(hasNotice), ACKNOWLEDGE_MS);
+  checkKeptRights(parts, notice);
+  return [
+    replica.node,
+    ...linked()
+      .filter(hasNotice)
+      .map(({ node }) => node),
+  ];
+}
+
+/** An heir, or another process with the node's name, may have taken its rights since it stopped. */
+function checkKeptRights(parts: NodeParts, { node, incarnation, previous }: Notice): void {
+  const known = otherMembers(parts).find((one) => one.node === node)?.incarnation;
+  const { evicted } = parts.replicator.membership.evictions.orders;
+  const wasEvicted = evicted.some((one) => one.node === node && one.incarnation >= previous);
+  if (known !== undefined && (known <= previous || known === incarnation) && !wasEvicted) return;
+  throw new MerganserError(
+    'NOT_A_MEMBER',
+    `${node} was evicted or replaced: it gets its rights once all nodes are split`,
+  );
+}
