@@ -106,7 +106,7 @@ export function checkPartitions({ partitions = 1 }: BackupHeader, count: number)
   const next =
     count % partitions === 0
       ? `then split that with --partitions ${count} --repartition`
-      : 'keep that number or split it; only a backup carries bounded counters';
+      : 'keep that number; merganser export and merganser import can copy its keys here, but no bounded counters';
   const remedy = `restore it into a new cluster with --partitions ${partitions}, and ${next}`;
   throw new MerganserError('BAD_BACKUP', `${cause}; ${remedy}`);
 }

@@ -92,7 +92,7 @@ describe('a backup with partitions', () => {
     fill([open]);
     const backup = await buffer(open.backup());
     await expect(whole.restore(Readable.from(backup))).rejects.toThrow(/--partitions 6.*merganser export/);
-    await expect(open.restore(whole.backup())).rejects.toThrow(/--partitions 1.*merganser export/);
+    await expect(open.restore(whole.backup())).rejects.toThrow(/--partitions 1.*--partitions 6 --repartition/);
     for (const node of nodes) {
       await expect(node.restore(Readable.from(backup))).rejects.toThrow(/not signed/);
       await expect(node.restore(Readable.from(backup.subarray(0, -100)), { unsigned: true })).rejects.toThrow(
