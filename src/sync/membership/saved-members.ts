@@ -94,9 +94,14 @@ export class SavedMembers {
     this.#awaited.delete(node);
   }
 
-  /** Drops the saved table from memory. Called once this node knows all members. */
+  /**
+   * Drops the saved table from memory. Called once this node knows all members. `tick` still adds those that have left,
+   * because one that came and went in a cut would otherwise stay an unknown writer.
+   */
   discard(): void {
-    this.#savedTable = undefined;
+    const rows = this.#rowsNotInTable.filter(({ state }) => state === 'closed');
+    const { forgotten } = this.#own.current;
+    this.#savedTable = rows.length === 0 ? undefined : { complete: false, forgotten, rows };
   }
 
   /**
