@@ -1,0 +1,144 @@
+/** A balance can be sold, and only once, while its nodes leave or are split. */
+import { describe, expect, it } from 'vitest';
+import { newStatistics } from '../../src/testing/simulator/statistics.js';
+import { Program } from './environment/program.js';
+import { strike } from './faults.js';
+import { AMPLE_BYTES } from './plan.js';
+import { settle } from './settling.js';
+import { runNodeSeed } from './simulation.js';
+import { hasCode } from './world.js';
+
+const program = await Program.load();
+const [EU, US, KEY, CREDIT] = ['eu-1', 'us-2', 'balance', 600];
+
+function at(world, name, work) {
+  const process = world.processes.get(name);
+  return world.loop.call(process, async () => work(process.node));
+}
+
+function balanceAt(node) {
+  return node.storeOf(KEY).bounded(KEY, { min: 0 });
+}
+
+function sell(node) {
+  let sold = 0;
+  try {
+    for (; ; sold++) balanceAt(node).decrement();
+  } catch (error) {
+    if (!hasCode(error)) throw error;
+  }
+  return sold;
+}
+
+async function sellAll(world, ...names) {
+  let sold = 0;
+  for (let round = 0; round < 40; round++, await world.loop.pass(200))
+    for (const name of names) sold += await at(world, name, sell);
+  return sold;
+}
+
+async function restart(world, name) {
+  const before = world.processes.get(name);
+  strike(world, 'stop', before, 0);
+  while (world.processes.get(name) === before || !world.processes.get(name).isReady) await world.loop.pass(100);
+}
+
+/** The story begins with five sixths of the rights in `eu`, if there are two regions. */
+async function failureOf(settings, story) {
+  const cluster = { nodes: 2, regions: ['eu', 'us'], partitions: 1, copies: 1, hasDisks: true };
+  const plan = { ...cluster, networkMs: 10, diskMs: 1, roomBytes: AMPLE_BYTES, ...settings };
+  const scenario = async (world) => {
+    await at(world, EU, (node) => balanceAt(node).increment(CREDIT));
+    await world.loop.pass(3000);
+    await story(world);
+  };
+  return (await runNodeSeed(1, newStatistics(), { lines: 0, program, plan, scenario }))?.message;
+}
+
+it.each([1, 2])('a node with %d partitions that restarts and leaves in a cut freezes nothing', async (partitions) => {
+  const story = async (world) => {
+    const next = world.newName('eu');
+    world.network.cuts.add([[EU, next], [US]]);
+    await world.loop.pass(12_000);
+    await restart(world, EU);
+    world.start(next);
+    await world.loop.pass(15_000);
+    strike(world, 'leave', world.processes.get(EU), 0);
+    await world.eventually('leaves', () => (world.processes.has(EU) ? 'it is still there' : undefined));
+    world.network.cuts.clear();
+    await settle(world);
+    expect(await sellAll(world, next, US)).toBe(CREDIT);
+  };
+  expect(await failureOf({ partitions }, story)).toBeUndefined();
+});
+
+function beginSplit(world) {
+  world.plan.partitions *= 2;
+  world.faults.push('split');
+}
+
+describe.each([1, 2])('in a split of %d partitions', (partitions) => {
+  const afterFirstSales = (story) =>
+    failureOf({ partitions }, async (world) => {
+      beginSplit(world);
+      await restart(world, EU);
+      expect(await sellAll(world, EU)).toBe(250);
+      await story(world);
+    });
+
+  it('a node sells half of its rights, and the rest afterwards', async () => {
+    const story = async (world) => {
+      await restart(world, US);
+      expect(await sellAll(world, EU, US)).toBe(350);
+    };
+    expect(await afterFirstSales(story)).toBeUndefined();
+  });
+
+  it('the second of three nodes keeps its rights', async () => {
+    const story = async (world) => {
+      beginSplit(world);
+      await restart(world, US);
+      await world.loop.pass(3000);
+      await restart(world, EU);
+      expect(await sellAll(world, EU)).toBe(500);
+    };
+    expect(await failureOf({ partitions, nodes: 3, regions: ['eu', 'us', 'ap'] }, story)).toBeUndefined();
+  });
+
+  it('the heir of a split node does not sell its rights again', async () => {
+    const story = async (world) => {
+      await at(world, US, (node) => node.evict(EU, { force: true }));
+      expect(await sellAll(world, US)).toBe(100);
+    };
+    expect(await afterFirstSales(story)).toBeUndefined();
+  });
+
+  it('a split node that loses its disk does not sell them again', async () => {
+    const story = async (world) => {
+      world.kill(world.processes.get(EU), true);
+      await restart(world, US);
+      world.plan.hasDisks = false;
+      world.faults.length = 0;
+      world.start(EU);
+      await settle(world);
+      const sold = await sellAll(world, EU, US);
+      const lost = await Promise.all([EU, US].map((name) => at(world, name, (node) => balanceAt(node).lost().down)));
+      expect(sold).toBeLessThanOrEqual(350);
+      expect(sold + lost[0] + lost[1]).toBe(CREDIT);
+    };
+    expect(await afterFirstSales(story)).toBeUndefined();
+  });
+
+  it('a node that was evicted before its start sells nothing', async () => {
+    const story = async (world) => {
+      strike(world, 'stop', world.processes.get(EU), 15_000);
+      await world.loop.pass(3000);
+      await at(world, US, (node) => node.evict(EU, { force: true }));
+      beginSplit(world);
+      expect(await sellAll(world, US)).toBe(CREDIT);
+      await world.loop.pass(15_000);
+      expect(await sellAll(world, EU)).toBe(0);
+    };
+    expect(await failureOf({ partitions }, story)).toBeUndefined();
+  });
+});
