@@ -49,6 +49,14 @@ class Programs {
     await loop.pass(2_000);
     // No crash may take these writes, and a slow disk needs longer for them.
     while (plan.diskRate !== undefined && !areSaved.every((isSaved) => isSaved())) await loop.pass(ROUND_MS);
+    const hasAll = (process: Process): boolean =>
+      holdingsOf(process).every(({ partition, node }) => {
+        const ledger = this.#ledgers[partition] as Ledger;
+        return loop.inspect(process, () => ledger.has(node.store, ledger.writes.at(-1)!));
+      });
+    // A slow link too needs longer.
+    if (plan.linkRate !== undefined && plan.hasLargePartition && plan.partitions > 1)
+      for (const end = loop.now + 60_000; loop.now < end && !running.every(hasAll);) await loop.pass(ROUND_MS);
     // Without partitions, a node that reaches no other one serves what it has.
     if (plan.partitions > 1) for (const ledger of this.#ledgers) ledger.initial = ledger.writes.length;
   }
