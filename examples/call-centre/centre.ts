@@ -72,6 +72,8 @@ export type Track = (written: Promise<void>) => void;
 
 /** The call centre, written through a client of one region. */
 export class Centre {
+  /** If set, collects the additions to tops and quantiles, which the caller then sends. */
+  deferred: (() => Promise<void>)[] | undefined;
   readonly #db: Database;
   readonly #track: Track;
   readonly #agents = new Set<string>();
@@ -100,7 +102,7 @@ export class Centre {
         return;
       case 'unqueued':
         this.#addToGauge(KEYS.inQueue, -1);
-        this.#track(this.#db.quantiles(KEYS.waits).add(call.queueSeconds));
+        this.#addToSketch(() => this.#db.quantiles(KEYS.waits).add(call.queueSeconds));
         return;
       case 'answered':
         this.#writeAnswer(call);
@@ -138,7 +140,8 @@ export class Centre {
     if (call.agent === undefined) return;
     this.#addToGauge(KEYS.agentsBusy, -1);
     this.#setAgentState(call.agent, 'free', call);
-    if (call.talkSeconds > 0) this.#track(this.#db.top(KEYS.talkers).add(call.agent, call.talkSeconds));
+    const { agent, talkSeconds } = call;
+    if (talkSeconds > 0) this.#addToSketch(() => this.#db.top(KEYS.talkers).add(agent, talkSeconds));
   }
 
   /** Endless traffic reuses its ids, and takes the real time, by which the period of its board moves. */
@@ -185,6 +188,11 @@ export class Centre {
       add(KEYS.talkSeconds, call.talkSeconds),
       add(KEYS.cents + call.date, centsFor(call.talkSeconds)),
     ];
+  }
+
+  #addToSketch(add: () => Promise<void>): void {
+    if (this.deferred === undefined) this.#track(add());
+    else this.deferred.push(add);
   }
 
   #addToGauge(key: string, n: number): void {

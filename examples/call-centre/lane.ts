@@ -57,6 +57,20 @@ export class Lane {
     this.#centre.countOnce(event, id);
   }
 
+  /** From now on, additions to tops and quantiles wait for `flushSketches`. */
+  deferSketches(): void {
+    this.#centre.deferred = [];
+  }
+
+  async flushSketches(): Promise<void> {
+    await this.waitUntilDone();
+    for (const add of this.#centre.deferred?.splice(0) ?? []) {
+      if (this.full) await this.waitForRoom();
+      this.#track(add());
+    }
+    await this.waitUntilDone();
+  }
+
   get full(): boolean {
     return this.inFlight >= IN_FLIGHT_MAX;
   }

@@ -3,7 +3,11 @@
  * never returns. Events continue meanwhile, until the next change is due.
  *
  * The nodes are killed one after the other, because `durable: 1` promises only two copies of a write.
+ *
+ * Tops and quantiles are written only between the changes. A client repeats an unanswered write at another node, which
+ * may not have the first execution yet, and these types cannot take a duplicate back.
  */
+import type { Lane } from './lane.js';
 import type { PartitionedCluster } from './partitioned-cluster.js';
 import { type Region, REGIONS } from './record.js';
 
@@ -28,14 +32,23 @@ export interface NodesReport {
 
 export class NodeChanges {
   readonly #cluster: PartitionedCluster;
+  readonly #lanes: readonly Lane[];
   readonly #say: (what: string) => void;
   readonly #failed: (error: Error) => void;
   readonly #planned: Change[] = [...CHANGES];
   readonly #done: string[] = [];
   #running: Promise<unknown> = Promise.resolve();
+  #settled: Promise<unknown> | undefined;
 
-  constructor(cluster: PartitionedCluster, say: (what: string) => void, failed: (error: Error) => void) {
+  constructor(
+    cluster: PartitionedCluster,
+    lanes: readonly Lane[],
+    say: (what: string) => void,
+    failed: (error: Error) => void,
+  ) {
     this.#cluster = cluster;
+    this.#lanes = lanes;
+    for (const lane of lanes) lane.deferSketches();
     this.#say = say;
     this.#failed = failed;
   }
@@ -44,12 +57,12 @@ export class NodeChanges {
   beforeEvent(share: number): Promise<unknown> | undefined {
     const at = this.#planned[0]?.at ?? Infinity;
     if (share >= at) return this.#beginNext();
-    return share >= at - RUN_UP ? this.#running : undefined;
+    return share >= at - RUN_UP ? this.#settle() : undefined;
   }
 
   async finish(): Promise<void> {
     while (this.#planned.length > 0) await this.#beginNext();
-    await this.#running;
+    await this.#settle();
   }
 
   async report(): Promise<NodesReport> {
@@ -57,8 +70,15 @@ export class NodeChanges {
     return { changes: this.#done, keys: Object.fromEntries(keys.flatMap((ofRegion) => Object.entries(ofRegion))) };
   }
 
+  /** Waits for the last change, and then writes the sketches once. */
+  #settle(): Promise<unknown> {
+    this.#settled ??= this.#running.then(() => Promise.all(this.#lanes.map((lane) => lane.flushSketches())));
+    return this.#settled;
+  }
+
   async #beginNext(): Promise<void> {
-    await this.#running;
+    await this.#settle();
+    this.#settled = undefined;
     const { kind, regions } = this.#planned.shift() as Change;
     this.#running = Promise.all(regions.map((region) => this.#change(kind, region))).catch(this.#failed);
   }

@@ -93,7 +93,7 @@ async function drive(
   const operations = (): number => REGIONS.reduce((sum, region) => sum + lanes[region].done, 0);
   const changes =
     cluster instanceof PartitionedCluster
-      ? new NodeChanges(cluster, watcher.say, (error) => backgroundErrors.raise(error))
+      ? new NodeChanges(cluster, Object.values(lanes), watcher.say, (error) => backgroundErrors.raise(error))
       : undefined;
   const beforeEvent: BeforeEvent = (event, sent) =>
     faults.beforeEvent(event, sent) ?? changes?.beforeEvent(sent / totalEvents);
