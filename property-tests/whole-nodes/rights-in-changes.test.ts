@@ -1,6 +1,7 @@
 /** A balance can be sold, and only once, while its nodes leave or are split. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
+import { folderOf } from './environment/file-system.js';
 import { Program } from './environment/program.js';
 import { strike } from './faults.js';
 import { AMPLE_BYTES } from './plan.js';
@@ -20,10 +21,14 @@ function balanceAt(node) {
   return node.storeOf(KEY).bounded(KEY, { min: 0 });
 }
 
-function sell(node) {
+function stockAt(node) {
+  return node.storeOf('stock').bounded('stock', { min: 0, initial: 300 });
+}
+
+function sell(node, counterAt = balanceAt) {
   let sold = 0;
   try {
-    for (; ; sold++) balanceAt(node).decrement();
+    for (; ; sold++) counterAt(node).decrement();
   } catch (error) {
     if (!hasCode(error)) throw error;
   }
@@ -77,6 +82,29 @@ function beginSplit(world) {
   world.faults.push('split');
 }
 
+/** Returns a function that rolls the files back. They keep their inodes, as in a snapshot of a volume. */
+function snapshotOf(inode) {
+  const [bytes, entries] = [Buffer.from(inode.bytes), new Map(inode.entries)];
+  const children = [...entries.values()].map(snapshotOf);
+  return () => {
+    inode.resize(0);
+    inode.write(bytes);
+    inode.entries = new Map(entries);
+    inode.sync();
+    for (const rollBack of children) rollBack();
+  };
+}
+
+async function start(world, name) {
+  world.start(name);
+  while (!world.processes.get(name).isReady) await world.loop.pass(100);
+}
+
+async function stop(world, name) {
+  world.end(world.processes.get(name), 'close');
+  while (world.processes.get(name).isAlive) await world.loop.pass(100);
+}
+
 describe.each([1, 2])('in a split of %d partitions', (partitions) => {
   const afterFirstSales = (story) =>
     failureOf({ partitions }, async (world) => {
@@ -127,6 +155,69 @@ describe.each([1, 2])('in a split of %d partitions', (partitions) => {
       expect(sold + lost[0] + lost[1]).toBe(CREDIT);
     };
     expect(await afterFirstSales(story)).toBeUndefined();
+  });
+
+  it('a deposit before the first rebalance does not free what a lost disk has sold', async () => {
+    const story = async (world) => {
+      world.kill(world.processes.get(EU), true);
+      world.faults.length = 0;
+      Object.assign(world.plan, { hasDisks: false, partitions });
+      // As in a large store, whose scan reaches the key late.
+      const { prototype } = program.import('store/escrow/rights.js').Rights;
+      const background = vi.spyOn(prototype, 'run').mockReturnValue(undefined);
+      try {
+        await start(world, EU);
+        await world.loop.pass(3000);
+        await at(world, EU, (node) => balanceAt(node).increment());
+      } finally {
+        background.mockRestore();
+      }
+      expect(await sellAll(world, EU, US)).toBe(351);
+    };
+    expect(await afterFirstSales(story)).toBeUndefined();
+  });
+
+  it('a notice does not cover a counter that no other node knows', async () => {
+    const story = async (world) => {
+      let sold = 0;
+      const sellStock = async (name) => {
+        for (let round = 0; round < 40; round++, await world.loop.pass(200))
+          sold += await at(world, name, (node) => sell(node, stockAt));
+      };
+      await world.loop.pass(10_000);
+      world.network.cuts.add([[EU], [US]]);
+      await sellStock(EU);
+      expect(sold).toBeGreaterThan(0);
+      await stop(world, EU);
+      await world.loop.pass(30_000);
+      world.network.cuts.clear();
+      beginSplit(world);
+      await start(world, EU);
+      await sellStock(EU);
+      await at(world, US, (node) => node.evict(EU, { force: true }));
+      await sellStock(US);
+      expect(sold).toBeLessThanOrEqual(300);
+    };
+    expect(await failureOf({ partitions }, story)).toBeUndefined();
+  });
+
+  it.each([0, 1, 2])('a snapshot from before sells nothing twice, after %d starts with a split', async (starts) => {
+    const story = async (world) => {
+      await stop(world, EU);
+      const rollBack = snapshotOf(world.files.get(folderOf(EU)));
+      beginSplit(world);
+      await start(world, EU);
+      expect(await sellAll(world, EU)).toBe(250);
+      await stop(world, EU);
+      rollBack();
+      if (starts === 0) world.plan.partitions = partitions;
+      await start(world, EU);
+      if (starts > 0) expect(await sellAll(world, EU)).toBe(0);
+      if (starts > 1) await restart(world, EU);
+      if (starts > 0) await restart(world, US);
+      expect(await sellAll(world, EU, US)).toBe(350);
+    };
+    expect(await failureOf({ partitions }, story)).toBeUndefined();
   });
 
   it('a node that was evicted before its start sells nothing', async () => {

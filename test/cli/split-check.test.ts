@@ -1,5 +1,7 @@
 /** `upgrade-check --partitions` speaks for all nodes, also during a split. */
+import { cp } from 'node:fs/promises';
 import { expect, it, vi } from 'vitest';
+import { witnessSplit } from '../../src/node/assembly/split-witness.js';
 import { SECRET } from '../node/access/credentials.js';
 import { aClient, aFolder, aNode, urlOf } from '../node/nodes.js';
 import { freePort } from '../processes/free-port.js';
@@ -77,4 +79,24 @@ it('allows only a number that completes a split, and no message advises an evict
   [us, eu] = [await split(us, 6), await split(eu, 6)];
   await expect.poll(() => eu.storeOf('a').counter('a').value()).toBe(2);
   expect(us.status().problems.join()).not.toContain('WRONG_CLUSTER');
+});
+
+it('ignores a split that is rehearsed on a copy of a running member', async () => {
+  const [us, eu] = await aPair();
+  await (await aClient(urlOf(eu), { durable: 'disk' })).counter('a').increment();
+  const data = await aFolder();
+  await cp(eu.storage.folder, data, { recursive: true, filter: (path) => !/(?:lock|\.tmp|\.new)$/.test(path) });
+  const copy = await aNode({ data, node: 'eu', region: 'eu', partitions: 2, repartition: true });
+  const { layouts } = us.parts.replicator.membership;
+  const handshakes = vi.spyOn(layouts, 'note');
+  await expect.poll(() => handshakes.mock.calls.length).toBeGreaterThan(1);
+  expect(layouts.apart).toEqual([]);
+  const notice = { node: 'eu', incarnation: copy.incarnation, previous: eu.incarnation };
+  await expect(witnessSplit(us.parts, notice, async () => {})).rejects.toThrow('another process');
+});
+
+it('tells a running member without a listener to get one', async () => {
+  const us = await aNode({ data: await aFolder() });
+  await aNode({ node: 'app', listen: undefined, join: [urlOf(us)] });
+  expect(await obstaclesAt(us, 2)).toMatch(/app cannot be asked.*the option listen/);
 });

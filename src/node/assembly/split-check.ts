@@ -45,14 +45,21 @@ export async function checkClusterSplit(parts: NodeParts, own: SplitCheck, to: n
   return { obstacles, layouts };
 }
 
-async function checkMember(parts: NodeParts, { node, protocol }: MemberStatus, to: number): Promise<SplitCheck> {
+async function checkMember(parts: NodeParts, member: MemberStatus, to: number): Promise<SplitCheck> {
+  const { node, protocol } = member;
   if (protocol < RIGHTS_RECORDS) return { obstacles: [`${node} ${OLDER}`], layouts: [] };
   try {
     const answer = await askMember(parts, node, '/v1/admin/partitions/check', { partitions: to, local: true });
     const { obstacles, layouts } = answer as unknown as SplitCheck;
     return { obstacles: obstacles.map((one) => `at ${node}, ${one}`), layouts: layouts.filter(Number.isInteger) };
   } catch (error) {
-    const remedy = 'start it, or run this check at a node that reaches all others';
-    return { obstacles: [`${node} cannot be asked (${(error as Error).message}): ${remedy}`], layouts: [] };
+    return { obstacles: [`${node} cannot be asked (${(error as Error).message}): ${remedyFor(member)}`], layouts: [] };
   }
+}
+
+function remedyFor({ addresses, linked }: MemberStatus): string {
+  const elsewhere = 'run this check at a node that reaches all others';
+  if (!linked) return `start it, or ${elsewhere}`;
+  if (addresses.length > 0) return `correct its --advertise, or ${elsewhere}`;
+  return 'restart it with the option listen and an address to advertise, or let it leave before the split';
 }

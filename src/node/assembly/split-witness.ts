@@ -35,7 +35,11 @@ export async function witnessSplit(parts: NodeParts, notice: Notice, save: () =>
 
 /** An heir, or another process with the node's name, may have taken its rights since it stopped. */
 function checkKeptRights(parts: NodeParts, { node, incarnation, previous }: Notice): void {
-  const known = otherMembers(parts).find((one) => one.node === node)?.incarnation;
+  const member = otherMembers(parts).find((one) => one.node === node);
+  const known = member?.incarnation;
+  const hasOtherNotice = parts.engine.rights.splitNotices.after(node, previous).some((one) => one !== incarnation);
+  if (hasOtherNotice || (member?.linked === true && known !== incarnation))
+    throw new MerganserError('NOT_A_MEMBER', `another process of ${node} runs, or was split with the same rights`);
   const { evicted } = parts.replicator.membership.evictions.orders;
   const wasEvicted = evicted.some((one) => one.node === node && one.incarnation >= previous);
   if (known !== undefined && (known <= previous || known === incarnation) && !wasEvicted) return;

@@ -15,6 +15,7 @@ import { promisify } from 'node:util';
 import { MerganserError } from '../../base/error.js';
 import { hashText } from '../../base/hash.js';
 import { MAX_ISSUERS } from '../../base/issuers.js';
+import { RIGHTS_RECORDS } from '../../base/protocol-version.js';
 import { lastSurvivingDot } from '../../store/escrow/doubt.js';
 import { type EarlierUses, groupByKey, type SpendingRecord, type Use } from '../../store/escrow/spending-record.js';
 import type { Replica } from '../../store/replica.js';
@@ -96,7 +97,8 @@ export class SpendingFile implements SpendingRecord {
   /** A revoked file does not count as complete, and takes only overdrafts. */
   #state: 'new' | 'open' | 'sealed' | 'revoked' = 'new';
   #isNameSynced = false;
-  #leavesLimits = false;
+  /** The write with the last of the limits that this process leaves. */
+  #lastLimitDot: number | undefined;
   #limitsLeftBy: number | undefined;
   #notes = 0;
   #cancelSeal: (() => void) | undefined;
@@ -128,6 +130,7 @@ export class SpendingFile implements SpendingRecord {
     const inJournal = lastSurvivingDot(this.#replica, incarnation);
     this.earlier.set(incarnation, {
       byKey: groupByKey(uses.filter(({ dot }) => dot > inJournal)),
+      isStopBackedUp: header.isStopBackedUp === true,
       // If later writes of the process turn up, a sealed file may come from a snapshot of the volume.
       isCompleteAfter: (dot) =>
         isOriginal && dot >= floor && (isCached || (header.isSealed === true && dot <= inJournal)),
@@ -147,7 +150,7 @@ export class SpendingFile implements SpendingRecord {
   }
 
   leaveLimits(): void {
-    this.#leavesLimits = true;
+    this.#lastLimitDot = this.#replica.vv.get(this.#replica.self);
   }
 
   claimLimits(): number | undefined {
@@ -335,8 +338,16 @@ export class SpendingFile implements SpendingRecord {
     [this.#fd, this.#state] = [undefined, 'revoked'];
     if (fd === undefined) return;
     closeOpened(fd);
-    if (!isSaved || !this.#leavesLimits) return;
-    const header = { ...this.#identity, isSealed: true, stoppedAt: this.#replica.vv.get(this.#replica.self) };
+    if (!isSaved || this.#lastLimitDot === undefined) return;
+    const { cluster, self, vv } = this.#replica;
+    const isStopBackedUp =
+      cluster.membersBelow(RIGHTS_RECORDS).length === 0 && cluster.ensureBackedUp(this.#lastLimitDot);
+    const header = {
+      ...this.#identity,
+      isSealed: true,
+      stoppedAt: vv.get(self),
+      ...(isStopBackedUp && { isStopBackedUp }),
+    };
     await rewriteHeader(this.#path, header).catch(() => undefined);
   }
 

@@ -21,6 +21,7 @@ export interface Header {
   readonly isSealed?: boolean;
   /** The last dot of a process that has left its limits to the next one, until that starts. */
   readonly stoppedAt?: number | undefined;
+  readonly isStopBackedUp?: boolean;
 }
 
 export interface Content {

@@ -435,7 +435,8 @@ export class Rights {
     const { cluster } = this.#replica;
     const lasting = cluster.receiversOfRights('lasting');
     this.#handover.giveAllRights(lasting.length > 0 ? lasting : cluster.receiversOfRights());
-    const intact = this.#hasCounters && this.#previousActors.isPending ? intactProcesses(this.#replica) : [];
+    const logged = this.#hasCounters && this.#previousActors.isPending ? intactProcesses(this.#replica) : [];
+    const intact = logged.filter((one) => this.splitNotices.areLoggedAfter(one));
     if (intact.length > 0 && this.#writer.gate.tryUse(RIGHTS_RECORDS))
       publishCompleteLogs(this.#replica, this.#writer, intact);
   }

@@ -30,7 +30,7 @@ import type { CellWriter } from '../writes/cell-writer.js';
 import type { InitialRights } from './initial-rights.js';
 import type { Replica } from '../replica.js';
 import { unusedRights } from './rights-policy.js';
-import { lostUsesOf } from './doubt.js';
+import { lastWriterIn, lostUsesOf } from './doubt.js';
 import { assert } from '../../base/assert.js';
 import type { EvictedReserves } from './evicted-reserves.js';
 import type { PreviousActors } from './previous-actors.js';
@@ -114,8 +114,7 @@ export class RowChange {
     const { self, slots } = this.#replica;
     assert(!actors.includes(self) && new Set(actors).size === actors.length, 'no right is taken over twice');
     for (const side of this.sides) {
-      if (isInherited(slots, this.head, self))
-        this.#loseOverdrafts(side, self, this.unused(side), notices.covers(this.head, self));
+      if (isInherited(slots, this.head, self)) this.#loseOverdrafts(side, self, this.unused(side), notices);
       for (const actor of actors) {
         const { total } = lostUsesOf(this.#replica, this.#cell, actor, side);
         const { lost, unspent } = rightsOfEnded(slots, this.head, actor, side, total);
@@ -126,16 +125,18 @@ export class RowChange {
         if (n === 0) continue;
         this.#row = escrow.withTakeover(this.#row, side, actor, n);
         this.#gain(side, n);
-        this.#loseOverdrafts(side, actor, n, !recovered.includes(actor) && notices.covers(this.head, actor));
+        this.#loseOverdrafts(side, actor, n, recovered.includes(actor) ? undefined : notices);
       }
     }
   }
 
   /** Counts the doubt beyond an actor's published limit as lost, up to `most`. */
-  #loseOverdrafts(side: Side, actor: number, most: number, isUnderNotice: boolean): void {
+  #loseOverdrafts(side: Side, actor: number, most: number, notices: SplitNotices | undefined): void {
     const { total, overdrawn } = lostUsesOf(this.#replica, this.#cell, actor, side);
+    const isUnderNotice = notices?.covers(this.head, actor) === true;
+    const lacksLog = isUnderNotice && !notices.areLoggedAfter(lastWriterIn(this.#replica, this.head, actor) ?? 0);
     const beyond = overdrawn + (isUnderNotice ? limitOfNotice(most) : 0);
-    const n = Math.max(0, Math.min(most, beyond, total - this.#leadOf(actor, side)));
+    const n = Math.max(0, Math.min(most, beyond, lacksLog ? most : total - this.#leadOf(actor, side)));
     this.#row = escrow.withLoss(this.#row, side, n);
     this.#rights[side] -= n;
   }

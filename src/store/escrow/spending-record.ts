@@ -19,6 +19,8 @@ export interface Use {
 /** The log of an earlier process. */
 export interface EarlierUses {
   readonly byKey: ReadonlyMap<number, readonly Use[]>;
+  /** Whether the process has stopped in order, and its last rows were backed up. */
+  readonly isStopBackedUp?: boolean;
   /** Whether it has all uses after this dot. If not, it still has one of each overdraft, but not their sum. */
   isCompleteAfter(dot: number): boolean;
 }

@@ -40,13 +40,28 @@ export class SplitNotices {
   covers(head: number, actor: number): boolean {
     const replica = this.#replica;
     const [{ node }, since] = [replica.actors.get(actor), lastWriterIn(replica, head, actor)];
-    if (since === undefined) return false;
-    const own = node === replica.node ? (this.host?.replica ?? replica).incarnation : undefined;
-    return this.#of(node).some((one) => one > since && one !== own) && !hasCompleteLog(replica, node, since);
+    return since !== undefined && this.after(node, since).length > 0 && !hasCompleteLog(replica, node, since);
+  }
+
+  /** The later processes of a node that have given notice, except this one. */
+  after(node: string, incarnation: number): number[] {
+    const own = node === this.#replica.node ? (this.host?.replica ?? this.#replica).incarnation : undefined;
+    return this.#of(node).filter((one) => one > incarnation && one !== own);
+  }
+
+  /** Whether the folder has the logs of this node's later notices. A snapshot from before a split lacks them. */
+  areLoggedAfter(incarnation: number): boolean {
+    const { node, spendingRecord } = this.#replica;
+    const newest = Math.max(0, ...(spendingRecord?.earlier.keys() ?? []));
+    // A newer log alone could be from a process that has started on the snapshot.
+    const ofHost = this.host?.replica.spendingRecord?.earlier;
+    return this.after(node, incarnation).every((one) => one <= newest && ofHost?.has(one) === true);
   }
 
   /** Whether the notice of this process lets it spend the rights of an earlier one. */
   allows(incarnation: number): boolean {
+    // An heir applies a notice only to the rows that it has.
+    if (this.#replica.spendingRecord?.earlier.get(incarnation)?.isStopBackedUp !== true) return false;
     return this.host !== undefined && incarnation < this.host.replica.incarnation && this.host.isConfirmed();
   }
 

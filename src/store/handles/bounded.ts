@@ -204,9 +204,8 @@ export class Bounded extends Handle {
     const cell = this.writableCell();
     const bounds = this.#boundsForWrite(cell);
     const { replica, rights } = this.access;
-    // Without a rebalance, the first write after a crash would count exactly the reserved rights as lost.
-    const isInherited = crdt.isInherited(replica.slots, this.#headOf(cell), replica.self);
-    if (isInherited && replica.spendingRecord !== undefined) rights.rebalanceNow(cell);
+    // Only a rebalance counts the losses of a crash by the log and by the notices of splits.
+    if (crdt.isInherited(replica.slots, this.#headOf(cell), replica.self)) rights.rebalanceNow(cell);
     if (isBounded(bounds, side)) this.#acquireRights(cell, bounds, side, n);
     const change = side === 'up' ? n : -n;
     this.#checkOverflow(cell, bounds, change);

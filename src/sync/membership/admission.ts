@@ -172,9 +172,10 @@ export class Admission {
     const peer = { ...parseCluster(cluster), node };
     const own = { ...parseCluster(this.#options.cluster), node: this.#replica.node };
     if (peer.cluster !== own.cluster) return;
-    const { layouts } = this.#membership;
+    const { layouts, members } = this.#membership;
     // A member that has lost its data, and has a wrong flag, is no reason to split the others.
-    const isMember = this.#knownRow(node) !== undefined && vv.length > 0;
+    // Nor is a process on a copy of its folder, while the member itself is linked.
+    const isMember = this.#knownRow(node) !== undefined && vv.length > 0 && members.get(node)?.linkId === undefined;
     layouts.note(isMember ? peer : { ...own, node }, own);
     if (peer.partitions === own.partitions) return;
     throw new MerganserError(
