@@ -10,7 +10,7 @@ import { OLDEST_PROTOCOL, PROTOCOL } from '../base/protocol-version.js';
 import { requestHandover } from './members.js';
 import { DEFAULT_ADDRESS, readStatus, post } from './request.js';
 import { MerganserError } from '../base/error.js';
-import { COMPATIBLE_RELEASES, PROTOCOL_OF } from '../base/releases.js';
+import { COMPATIBLE_RELEASES, oldestReleaseFor, PROTOCOL_OF } from '../base/releases.js';
 import type { SplitCheck } from '../node/frontends/admin/partition-routes.js';
 
 export interface UpgradeFlags {
@@ -96,6 +96,11 @@ function releaseObstacles(status: NodeStatus, newest: number): string[] {
   if (requiredProtocol !== undefined && requiredProtocol > newest)
     return [
       `the data already needs release ${oldestRelease}: to go back, restore an earlier backup into a new cluster`,
+    ];
+  const members = [...othersIn(status), ...status.members.filter(({ node }) => node === status.node)];
+  if (requiredProtocol !== undefined && members.every(({ protocol }) => protocol > newest))
+    return [
+      `any write can still make the downgrade impossible: restart a node with --compatible-with ${oldestReleaseFor(newest)} first`,
     ];
   // Newer members link as long as the data allows it, which nodes before 0.7 do not report.
   return othersIn(status)

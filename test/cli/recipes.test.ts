@@ -1,5 +1,5 @@
 /** The manual's recipe for the loss of all machines, with a node of this process in place of the service. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { createNode } from '../../src/node/index.js';
 import { blocksOf } from '../example-code.js';
 import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../node/nodes.js';
@@ -63,4 +63,15 @@ it.each([1, 2])('a recovery right after the bootstrap finds all balances of %d p
   const db = await aClient(urlOf(node));
   for (const key of ['0', '1999']) await db.bounded(key, { min: 0 }).decrement(100, PATIENT);
   await expect.poll(() => node.status().problems.join()).not.toContain('frozen');
+});
+
+it('a recovery fails, and a list says so, if the search for frozen rights has timed out', async () => {
+  const node = await aNode();
+  const { engine, waits } = node.parts;
+  const waitUntil = waits.waitUntil.bind(waits);
+  vi.spyOn(waits, 'waitUntil').mockImplementation((attempt) => waitUntil(attempt, 1));
+  vi.spyOn(engine.rights, 'trackExamination').mockReturnValue(() => false);
+  expect((await run(['rights', '--at', urlOf(node)])).out).toContain('repeat the command');
+  const { code, err } = await run(['rights', '--recover', '--yes', '--at', urlOf(node)]);
+  expect([code, err]).toEqual([1, expect.stringContaining('repeat the command')]);
 });

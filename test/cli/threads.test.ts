@@ -19,7 +19,12 @@ const KEYS = Array.from({ length: 40 }, (_, i) => `key${i}`);
 async function aServer(flags: readonly string[], env: Record<string, string> = {}): Promise<Server> {
   const common = `--node big --partitions ${PARTITIONS} --copies 1 --weight 4`.split(' ');
   const server = await aServerWith(env, ...common, ...flags);
-  await vi.waitFor(async () => expect(await (await fetch(`${server.url}/readyz`)).text()).toBe('ok\n'));
+  const answers: string[] = [];
+  await vi.waitFor(async () => {
+    answers.push(await (await fetch(`${server.url}/readyz`)).text());
+    expect(answers.at(-1)).toBe('ok\n');
+  });
+  expect(answers).not.toContain('refused: undefined\n');
   return server;
 }
 

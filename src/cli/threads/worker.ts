@@ -63,8 +63,9 @@ class NodeThread {
     thisThread.needs = { bytes: needs, index };
     thisThread.isSibling = (node) =>
       (!this.#isRetiring || this.#isStopping) && serverOf(node) === serverOf(this.#server.node?.name ?? '');
-    thisProcess.requests = (node) => ({
+    thisProcess.requests = (node, readiness) => ({
       isReady: () => node.isReady && this.#processState === undefined,
+      readiness: () => this.#statusOfProcess(readiness()),
       status: () => this.#statusOfProcess(node.status()),
       leave: (force) => this.#request(force ? 'leave by force' : 'leave'),
       drain: async () => void (await this.#request('drain')),
@@ -126,7 +127,7 @@ class NodeThread {
     send({ kind: 'state', unready });
   }
 
-  #statusOfProcess(own: NodeStatus): NodeStatus {
+  #statusOfProcess<T extends Pick<NodeStatus, 'ready'>>(own: T): T {
     return own.ready && this.#processState !== undefined ? { ...own, ...this.#processState, ready: false } : own;
   }
 

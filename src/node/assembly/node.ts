@@ -68,8 +68,7 @@ import {
 import { thisProcess } from '../cluster/process-requests.js';
 import type { StorageStatus } from '../storage/storage-status.js';
 import type { Durability } from '../../protocol/request.js';
-import { awaitFrozenRights, type FrozenRights, frozenRights } from '../cluster/frozen-rights.js';
-import { Turn } from '../../system/turn.js';
+import { findFrozenRights, type FrozenRights } from '../cluster/frozen-rights.js';
 import { exportChanges } from '../storage/export-changes.js';
 import type { ChangePage } from '../../protocol/changes.js';
 import { type ChangesOptions, followStore } from './embedded-changes.js';
@@ -632,7 +631,7 @@ export class MerganserNode {
       objects: this.#parts.role.objects,
       access: this.#parts.access,
       log: this.#log,
-      ...(this.#parts.host === undefined && thisProcess.requests?.(this)),
+      ...(this.#parts.host === undefined && thisProcess.requests?.(this, () => this.#readiness())),
     };
   }
 
@@ -664,11 +663,10 @@ export class MerganserNode {
     throw new MerganserError('DISK_FAILED', `${state}: ${reason}`);
   }
 
-  async #frozenRights(prefix: string, recovers: boolean): Promise<FrozenRights> {
+  #frozenRights(prefix: string, recovers: boolean): Promise<FrozenRights> {
     const { engine, partitions, waits } = this.#parts;
     const stores = () => partitions?.admin.stores() ?? [engine];
-    await awaitFrozenRights(engine, stores(), waits);
-    return new Turn().run(frozenRights(engine, stores(), prefix, recovers));
+    return findFrozenRights(engine, stores, waits, prefix, recovers);
   }
 
   #evict(node: string, force: boolean): MemberStatus {

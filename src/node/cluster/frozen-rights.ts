@@ -1,49 +1,58 @@
 /** Lists and recovers the rights of bounded counters that crashes of this node, or evictions, have frozen. */
+import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import type { Lost } from '../../store/handles/bounded.js';
+import { Turn } from '../../system/turn.js';
 import type { Waits } from './waits.js';
 
 const MAX_LISTED = 10_000;
-const MEMBERS_MS = 5_000;
-const EXAMINATION_MS = 30_000;
+const LIST_MS = 10_000;
+const RECOVERY_MS = 60_000;
+const INCOMPLETE = 'the node is still looking for frozen rights: check merganser status, and repeat the command';
 
 export interface FrozenRights {
   /** The number of counters. */
   readonly count: number;
   /** Up to MAX_LISTED of them. */
   readonly counters: readonly (Lost & { readonly key: string; readonly value: number })[];
-  /** Rights of former members that this node cannot recover, with the remedy. */
+  /** Rights that this node cannot list or recover, with the remedy. */
   readonly elsewhere?: readonly string[];
   /** The evicted nodes that a recovery has declared off. Their heirs free their rights. */
   readonly declaredOff?: readonly string[];
 }
 
-/** Right after a restore and a bootstrap, the node has yet to find the frozen rights. Errors: SHUTTING_DOWN. */
-export async function awaitFrozenRights(own: Engine, stores: readonly Engine[], waits: Waits): Promise<void> {
-  const { cluster: whole } = own.replica;
-  if (!whole.knowsAllNodes() || !whole.isServing() || !whole.isLinkedToAll()) return;
-  const knowsMembers = ({ replica: { cluster }, rights }: Engine): boolean =>
-    cluster.knowsAllNodes() && !rights.isTakingOver && cluster.confirmEarlierWrites();
-  const awaitEach = (tests: (() => boolean)[], ms: number): Promise<void> =>
-    waits.waitUntil(() => (tests = tests.filter((test) => !test())).length === 0, ms);
-  await awaitEach(
-    stores.map((store) => () => knowsMembers(store)),
-    MEMBERS_MS,
-  );
-  await awaitEach(
-    stores.map(({ rights }) => rights.trackExamination()),
-    EXAMINATION_MS,
-  );
-}
-
-/** Errors: with `recovers`, those of writes. */
-export function* frozenRights(
+/** Errors: SHUTTING_DOWN; with `recovers`, those of writes, and TIMEOUT if it may have missed rights. */
+export async function findFrozenRights(
   own: Engine,
-  stores: readonly Engine[],
+  stores: () => readonly Engine[],
+  waits: Waits,
   prefix: string,
   recovers: boolean,
-): Steps<FrozenRights> {
+): Promise<FrozenRights> {
+  const isComplete = await awaitExamination(own, stores(), waits, recovers ? RECOVERY_MS : LIST_MS);
+  const found = await new Turn().run(frozenRights(own, stores(), prefix, recovers));
+  if (isComplete) return found;
+  if (recovers)
+    throw new MerganserError('TIMEOUT', `recovered the rights of ${found.count} counters, but ${INCOMPLETE}`);
+  return { ...found, elsewhere: [...(found.elsewhere ?? []), INCOMPLETE] };
+}
+
+/** Right after a restore and a bootstrap, the node has yet to find the frozen rights. Returns false after a timeout. */
+async function awaitExamination(own: Engine, stores: readonly Engine[], waits: Waits, ms: number): Promise<boolean> {
+  const { cluster: whole } = own.replica;
+  if (!whole.knowsAllNodes() || !whole.isServing() || !whole.isLinkedToAll()) return true;
+  const knowsMembers = ({ isFenced, replica: { cluster }, rights }: Engine): boolean =>
+    isFenced || (cluster.knowsAllNodes() && !rights.isTakingOver && cluster.confirmEarlierWrites());
+  const awaitEach = async (tests: (() => boolean)[]): Promise<boolean> => {
+    await waits.waitUntil(() => (tests = tests.filter((test) => !test())).length === 0, ms);
+    return tests.length === 0;
+  };
+  const areMembersKnown = await awaitEach(stores.map((store) => () => knowsMembers(store)));
+  return (await awaitEach(stores.map(({ rights }) => rights.trackExamination()))) && areMembersKnown;
+}
+
+function* frozenRights(own: Engine, stores: readonly Engine[], prefix: string, recovers: boolean): Steps<FrozenRights> {
   const counters: FrozenRights['counters'][number][] = [];
   let count = 0;
   for (const store of stores) {

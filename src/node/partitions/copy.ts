@@ -215,7 +215,7 @@ export class Copy {
 
   async #takeDataOf(previous: Copy): Promise<void> {
     const backup = writeBackup(previous.parts.engine.replica, this.node.cluster, undefined);
-    await restoreBackup(this.parts.engine, new StreamedFile(backup), undefined);
+    await restoreBackup(this.parts.engine, new StreamedFile(backup), undefined, { isOwnData: true });
   }
 
   #asHost(): CopyHost {

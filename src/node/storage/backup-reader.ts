@@ -112,14 +112,16 @@ export function checkPartitions({ partitions = 1 }: BackupHeader, count: number)
 }
 
 /** The backup would bring its mark of the version gate, and so exclude older members. Errors: BAD_BACKUP. */
-function checkProtocol({ protocol = 0 }: BackupHeader, { replica }: Engine): void {
-  const older = replica.cluster.membersBelow(protocol).join(', ');
+function checkProtocol(protocol: number, { gate }: Engine): void {
+  const older = gate.membersBelow(protocol).join(', ');
   if (older === '') return;
   const remedy = `upgrade ${older}, or remove --compatible-with there`;
   throw new MerganserError('BAD_BACKUP', `the backup needs version ${protocol} of the protocol: ${remedy}`);
 }
 
 interface RestoreSteps {
+  /** The node has had this data before, so its marks exclude no further member. */
+  readonly isOwnData?: boolean;
   /** Runs each step that can change the store. */
   readonly around?: (merge: () => void) => void;
   /** They also receive the backup. */
@@ -138,10 +140,12 @@ export async function restoreBackup(
   store: Engine,
   file: StreamedFile,
   secret: ClusterSecret | undefined,
-  { around = (merge) => merge(), copies = [], slices, beforeMerge }: RestoreSteps = {},
+  { around = (merge) => merge(), copies = [], slices, beforeMerge, isOwnData = false }: RestoreSteps = {},
 ): Promise<BackupSummary & { readonly deleted: number }> {
   const { replica } = store;
   const reader = new JournalReader(replica, { isBackup: true });
+  // The header lacks marks before version 6, those written during the backup, and those of single partitions.
+  if (!isOwnData) reader.checkMark = (version) => checkProtocol(version, store);
   const read = (bytes: Uint8Array, readers: readonly JournalReader[]): void => {
     file.signal?.throwIfAborted();
     store.checkWritable();
@@ -151,7 +155,7 @@ export async function restoreBackup(
   const visitor: BackupVisitor = {
     header(header) {
       checkPartitions(header, 1);
-      checkProtocol(header, store);
+      if (!isOwnData) checkProtocol(header.protocol ?? 0, store);
     },
     message: (bytes) => around(() => read(bytes, [...copies, reader])),
     async lastMessage(bytes, end) {

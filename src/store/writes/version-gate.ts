@@ -14,7 +14,7 @@ import { OLDEST_PROTOCOL, PROTOCOL } from '../../base/protocol-version.js';
 import * as registers from '../../crdt/register/register.js';
 import { RESERVED, reservedKey } from '../reserved-names.js';
 import type { CellWriter } from './cell-writer.js';
-import { LIVE } from '../cells/cells.js';
+import { INTERNAL, LIVE } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 
 interface Access extends CellWriter {
@@ -36,6 +36,14 @@ export function requiredProtocol(replica: Replica): number {
   return OLDEST_PROTOCOL;
 }
 
+/** The version whose mark a cell is, if any. */
+export function versionMarkedBy({ cells }: Replica, cell: number): number | undefined {
+  if (cells.tag(cell) !== registers.register.tag || cells.isChild(cell) || !cells.hasFlag(cell, INTERNAL))
+    return undefined;
+  const version = MARKS.indexOf(cells.name(cell));
+  return version < 0 ? undefined : version;
+}
+
 /** Each method overwrites the look-up buffer of `cells`. */
 export class VersionGate {
   /** For the copy of a partition, the cluster store. Its members count too, because the partition can move to them. */
@@ -52,10 +60,10 @@ export class VersionGate {
     if (requiredProtocol(replica) >= version) return true;
     // A joining node may not know all members yet.
     const hasJoined = replica.cluster.isServing() || replica.cluster.isEnding();
-    return hasJoined && this.#membersBelow(version).length === 0;
+    return hasJoined && this.membersBelow(version).length === 0;
   }
 
-  #membersBelow(version: number): readonly string[] {
+  membersBelow(version: number): readonly string[] {
     const older = this.#access.replica.cluster.membersBelow(version);
     return older.length > 0 || this.host === undefined ? older : this.host.cluster.membersBelow(version);
   }
@@ -77,7 +85,7 @@ export class VersionGate {
    */
   use(version: number, feature: string): void {
     if (this.tryUse(version)) return;
-    const older = this.#membersBelow(version);
+    const older = this.membersBelow(version);
     const remedy =
       older.length > 0
         ? `upgrade or evict ${older.join(', ')}, or remove --compatible-with there`

@@ -19,6 +19,7 @@ import { Slots } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
+import { versionMarkedBy } from '../../store/writes/version-gate.js';
 import { BulkReceive } from '../bulk/bulk-receive.js';
 import { readBegin, readChunkStart } from '../bulk/bulk-message.js';
 import { isApplicable } from '../replication/parked-frames.js';
@@ -32,6 +33,9 @@ import { finish, type Steps } from '../../base/steps.js';
 const SURVEYED_TOGETHER = 2000;
 
 export class JournalReader {
+  /** Gets the version of a backup's newest mark before the merge, and refuses the backup by throwing. */
+  checkMark: ((version: number) => void) | undefined;
+  #newestMark = 0;
   readonly #replica: Replica;
   readonly #isBackup: boolean;
   /** Holds the decoded cell states of a FRAME until they are merged. */
@@ -107,7 +111,12 @@ export class JournalReader {
   #readBegin(r: Reader): void {
     this.close();
     this.#transfer = new BulkReceive(this.#replica, readBegin(r, this.#decoder.actors), this.#isBackup);
-    this.#transfer.observer = this.#deletedKeys;
+    if (this.#isBackup) this.#transfer.observer = { note: (cell, slots, head) => this.#note(cell, slots, head) };
+  }
+
+  #note(cell: number, slots: Slots, head: number): void {
+    if (this.#isBackup) this.#newestMark = Math.max(this.#newestMark, versionMarkedBy(this.#replica, cell) ?? 0);
+    this.#deletedKeys?.note(cell, slots, head);
   }
 
   #readChunk(r: Reader): void {
@@ -120,6 +129,7 @@ export class JournalReader {
     transfer.spoolIfDue(bytes);
     const areCellsDefined = transfer.receiveChunk(r, actors, bytes);
     if (!areCellsDefined) throw missingPart();
+    this.checkMark?.(this.#newestMark);
   }
 
   *#readCommit(r: Reader): Steps<void> {
@@ -157,7 +167,8 @@ export class JournalReader {
     }
     const staged = this.#decode(r, transfer, vectors, removesOmitted);
     if (staged === undefined) throw missingPart();
-    staged.cells.forEach((cell, i) => this.#deletedKeys?.note(cell, staged.slots, staged.heads[i] as number));
+    staged.cells.forEach((cell, i) => this.#note(cell, staged.slots, staged.heads[i] as number));
+    this.checkMark?.(this.#newestMark);
     const isLarge = transfer !== undefined;
     // A spooled frame may drop cells.
     const forget = (dropped: ReadonlySet<number>): void => this.#decoder.cells.forget(dropped);

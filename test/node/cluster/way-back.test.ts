@@ -21,6 +21,15 @@ describe.each([1, 4])('with %d partitions', (partitions) => {
     for (const node of [held, free]) await expect.poll(() => node.status().oldestRelease).toBe('0.6');
   });
 
+  it('a restore is refused by its marks, which the header need not name', async () => {
+    const node = await aNode({ partitions, compatibleWith: '0.6' });
+    await (await aClient(urlOf(node))).counter('a').increment(1, { id: 'call' });
+    const held = await aNode({ partitions, compatibleWith: '0.5' });
+    await expect(held.restore(node.backup())).rejects.toThrow('needs version 5');
+    expect(held.status().oldestRelease).toBe('0.5');
+    expect(held.storeOf('a').counter('a').value()).toBe(0);
+  });
+
   it('the first use is logged, and then the option, a downgrade and a restore beside older nodes are refused', async () => {
     const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
     const data = await aFolder();
@@ -40,4 +49,12 @@ it('0.5 excludes ids, and an unknown release is refused', async () => {
   const db = await aClient(urlOf(await aNode({ compatibleWith: '0.5' })));
   await expect(db.counter('a').increment(1, { id: 'call' })).rejects.toThrow('--compatible-with');
   await expect(aNode({ compatibleWith: '0.4' as never })).rejects.toThrow('0.6');
+});
+
+it('a downgrade needs a member that keeps the gate closed', async () => {
+  const node = await aNode();
+  const check = async () => (await run(['upgrade-check', '--to', '0.6', '--at', urlOf(node)])).out;
+  expect(await check()).toContain('with --compatible-with 0.6 first');
+  await aNode({ node: 'held', compatibleWith: '0.6', join: [urlOf(node)] });
+  await expect.poll(check).toContain('can be restarted');
 });
