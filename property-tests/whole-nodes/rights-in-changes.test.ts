@@ -212,7 +212,7 @@ describe.each([1, 2])('in a split of %d partitions', (partitions) => {
       rollBack();
       if (starts === 0) world.plan.partitions = partitions;
       await start(world, EU);
-      if (starts > 0) expect(await sellAll(world, EU)).toBe(0);
+      expect(starts > 0 ? await sellAll(world, EU) : 0).toBe(0);
       if (starts > 1) await restart(world, EU);
       if (starts > 0) await restart(world, US);
       expect(await sellAll(world, EU, US)).toBe(350);

@@ -52,7 +52,8 @@ async function awaitExamination(own: Engine, stores: readonly Engine[], waits: W
   return (await awaitEach(stores.map(({ rights }) => rights.trackExamination()))) && areMembersKnown;
 }
 
-function* frozenRights(own: Engine, stores: readonly Engine[], prefix: string, recovers: boolean): Steps<FrozenRights> {
+/** Errors: with `recovers`, those of writes. */
+export function* frozenRights(own: Engine, stores: readonly Engine[], prefix: string, recovers: boolean): Steps<FrozenRights> {
   const counters: FrozenRights['counters'][number][] = [];
   let count = 0;
   for (const store of stores) {
