@@ -53,7 +53,12 @@ async function awaitExamination(own: Engine, stores: readonly Engine[], waits: W
 }
 
 /** Errors: with `recovers`, those of writes. */
-export function* frozenRights(own: Engine, stores: readonly Engine[], prefix: string, recovers: boolean): Steps<FrozenRights> {
+export function* frozenRights(
+  own: Engine,
+  stores: readonly Engine[],
+  prefix: string,
+  recovers: boolean,
+): Steps<FrozenRights> {
   const counters: FrozenRights['counters'][number][] = [];
   let count = 0;
   for (const store of stores) {
