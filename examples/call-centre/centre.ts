@@ -72,6 +72,8 @@ export type Track = (written: Promise<void>) => void;
 
 /** The call centre, written through a client of one region. */
 export class Centre {
+  /** If set, collects the additions to tops and quantiles, which the caller then sends. */
+  deferred: (() => Promise<void>)[] | undefined;
   readonly #db: Database;
   readonly #track: Track;
   readonly #agents = new Set<string>();
@@ -102,7 +104,7 @@ export class Centre {
         return;
       case 'unqueued':
         this.#addToGauge(KEYS.inQueue, -1);
-        this.#track(this.#db.quantiles(KEYS.waits).add(call.queueSeconds));
+        this.#addToSketch(() => this.#db.quantiles(KEYS.waits).add(call.queueSeconds));
         return;
       case 'answered':
         this.#writeAnswer(call);
@@ -141,7 +143,8 @@ export class Centre {
     if (call.agent === undefined) return;
     this.#addToGauge(KEYS.agentsBusy, -1);
     this.#setAgentState(call.agent, 'free', call);
-    if (call.talkSeconds > 0) this.#track(this.#db.top(KEYS.talkers).add(call.agent, call.talkSeconds));
+    const { agent, talkSeconds } = call;
+    if (talkSeconds > 0) this.#addToSketch(() => this.#db.top(KEYS.talkers).add(agent, talkSeconds));
   }
 
   /** At each full hour, the agents call back those who have hung up. The board shows their wait in real time. */
@@ -198,6 +201,11 @@ export class Centre {
       add(KEYS.talkSeconds, call.talkSeconds),
       add(KEYS.cents + call.date, centsFor(call.talkSeconds)),
     ];
+  }
+
+  #addToSketch(add: () => Promise<void>): void {
+    if (this.deferred === undefined) this.#track(add());
+    else this.deferred.push(add);
   }
 
   #addToGauge(key: string, n: number): void {
