@@ -63,7 +63,7 @@ export const ERRORS = {
   STALE_INCARNATION:
     'A newer incarnation of this node exists, or this one has left its cluster, so this process takes no more writes. Stop it, or restart it to rejoin.',
   EVICTED:
-    'An operator evicted this incarnation of the node: it takes no more writes. Restart the node; it returns as a new incarnation.',
+    'An operator evicted this incarnation of the node: it takes no more writes. A server rejoins by itself when its link returns; an embedded node must be created again.',
   LEAVING: 'The node is leaving its cluster for good: it takes no more writes. Write at another node.',
   MEMBER_ALIVE:
     'The node still runs: this node or another one receives its messages. Stop it first, or force the eviction.',

@@ -11,8 +11,8 @@ it('the manual finds the sections with all words, and opens the best one', async
   const [input, results] = [page.getByRole('searchbox'), page.locator('#results')];
   await input.fill('<b>nowhere');
   await expect.poll(() => results.textContent()).toBe('No section has all these words.');
-  await input.fill('Increments exactly once');
-  await expect.poll(() => results.locator('a').first().textContent()).toContain('Increments that count exactly once');
+  await input.fill('Restore increments crash');
+  await expect.poll(() => results.locator('a').first().textContent()).toContain('Restore increments after a crash');
   await input.press('Enter');
-  await page.waitForURL('**/docs/build/client.html#increments-that-count-exactly-once');
+  await page.waitForURL('**/docs/reference/sdk.html#restore-increments-after-a-crash');
 });

@@ -54,7 +54,7 @@ async function runSwitch(world: World, account: string): Promise<void> {
   });
 }
 
-/** The job of "Write an invoice" in docs/reference/types/counter.md. */
+/** The job of "Write invoices" in docs/build/billing.md. */
 async function runInvoices(world: World, accounts: readonly string[], durable: number): Promise<void> {
   const client = new Client(world, 'invoices');
   const db = await client.connect({ durable, durableTimeout: TIMEOUT_MS });

@@ -65,8 +65,8 @@ function documentation(): string {
   );
 }
 
-it('docs/start/types.md lists all addresses and methods; `vitest -u` writes the list', async () => {
-  const page = fileURLToPath(new URL('../../../../docs/start/types.md', import.meta.url));
+it('docs/build/http.md lists all addresses and methods; `vitest -u` writes the list', async () => {
+  const page = fileURLToPath(new URL('../../../../docs/build/http.md', import.meta.url));
   const text = await readFile(page, 'utf8');
   const [before = '', after = ''] = text.split(/\| address \| GET \|.*?(?=\n(?!\|))/s);
   await expect(before + documentation() + after).toMatchFileSnapshot(page);
