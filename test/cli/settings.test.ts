@@ -246,23 +246,24 @@ function documentation(): string {
   const code = (text: string): string => `\`${text}\``;
   const rows = SERVER_OPTIONS.map(
     ({ name, value, isRepeatable, isSecret, help, details, defaultText, withoutValue }) => {
-      const flag = isSecret ? 'none' : code(`--${name} ${value?.replaceAll(/[<>]/g, '').toUpperCase() ?? ''}`.trim());
+      const flag = isSecret
+        ? `${code(variable(name))} (no flag)`
+        : code(`--${name} ${value?.replaceAll(/[<>]/g, '').toUpperCase() ?? ''}`.trim());
       const cells = [
         flag + (isRepeatable ? ' (repeatable)' : ''),
-        code(variable(name)) + (isRepeatable ? ' (commas)' : ''),
         defaultText === undefined ? `${withoutValue}`.replace(/^<.*>$/, code) : code(defaultText),
         details === undefined ? help : `${help}. ${details}`,
       ];
       return `| ${cells.join(' | ')} |`;
     },
   );
-  return ['| flag | environment | default | |', '|---|---|---|---|', ...rows].join('\n');
+  return ['| flag | default | |', '|---|---|---|', ...rows].join('\n');
 }
 
 it('docs/reference/server.md lists all settings; `vitest -u` writes the list', async () => {
   const page = fileURLToPath(new URL('../../docs/reference/server.md', import.meta.url));
   const text = await readFile(page, 'utf8');
-  const [before = '', after = ''] = text.split(/\| flag \| environment \|.*?(?=\n\n)/s);
+  const [before = '', after = ''] = text.split(/\| flag \| default \|.*?(?=\n\n)/s);
   await expect(before + documentation() + after).toMatchFileSnapshot(page);
 });
 
