@@ -31,9 +31,14 @@ it('charges and invoices each call once through a cut and a kill', async () => {
   const isolated = cluster.client('eu', { durableTimeout: 50 });
   const unbilled = (db) => db.counter('unbilled/{acme}').value();
   const balance = (db) => db.bounded('balance/{acme}', { min: 0 });
-  const book = (db, id, cents) => expect.poll(() => deliver(db, id, cents)).toBe('ack');
-  const chargeUnconfirmed = (id, cents, sum) =>
-    expect.poll(async () => [await deliver(isolated, id, cents), await unbilled(isolated)]).toEqual(['retry', sum]);
+  const book = async (db, id, cents) => {
+    await expect.poll(() => deliver(db, id, cents)).toBe('ack');
+  };
+  const chargeUnconfirmed = async (id, cents, sum) => {
+    await expect
+      .poll(async () => [await deliver(isolated, id, cents), await unbilled(isolated)])
+      .toEqual(['retry', sum]);
+  };
   const invoices = new Map();
 
   for (const region of cluster.regions) {
