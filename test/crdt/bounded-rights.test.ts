@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { rightsOf } from '../../src/crdt/bounded/bounded-rights.js';
 import { updateRow } from '../../src/crdt/bounded/bounded.js';
-import { withChange, withGift, withTakeover } from '../../src/crdt/bounded/escrow.js';
+import { withChange, withGift, withLoss, withTakeover } from '../../src/crdt/bounded/escrow.js';
 import { NO_SLOT } from '../../src/crdt/memory/slots.js';
 import { Engine } from '../../src/store/engine.js';
 
@@ -32,4 +32,20 @@ it('a void gift is deducted only once, although the evicted node had two receive
   expect(rights()).toEqual([400, 500]);
   store.rights.rebalanceNow(cell);
   expect(rights()).toEqual([500, 500]);
+});
+
+it.each([
+  ['a recovery of lost rights voids no gift', 12, 88],
+  ['lost rights pay for no unsent gift', 5, 83],
+])('%s', (_, taken, received) => {
+  const store = new Engine({ node: 'us', incarnation: 1, clock: () => 0 });
+  const { actors, cells, self, slots } = store.replica;
+  const [former, heir] = ['eu', 'ap'].map((node) => actors.intern(node, 1));
+  store.bounded('balance', { min: 0 }).increment(1);
+  const [cell] = cells.cellsOfKey('balance');
+  const write = (actor, change) =>
+    cells.setHead(cell, updateRow(slots, cells.head(cell), actor, 1, { min: 0, max: undefined, initial: 0 }, change));
+  write(former, (row) => withGift(withLoss(withChange(row, 100), 'down', 12), 'down', self, 88, -12));
+  write(heir, (row) => withTakeover(row, 'down', former, taken));
+  expect(rightsOf(slots, cells.head(cell), self, 'down')).toBe(received);
 });

@@ -95,7 +95,9 @@ export function deficitsInParts(
 
 function deficitOf(slots: Slots, state: BoundedState, actor: number, side: Side): number {
   const row = state.rows.get(actor) as Row;
-  return Math.max(0, position(row, side) - bookedRights(slots, state, actor, side, row));
+  const deficit = position(row, side) - bookedRights(slots, state, actor, side, row);
+  // An heir recovers lost rights by taking them over, after which the rows deduct them twice.
+  return deficit === row[side].lost ? 0 : Math.max(0, deficit);
 }
 
 function bookedRights(slots: Slots, state: BoundedState, actor: number, side: Side, row: Row): number {
