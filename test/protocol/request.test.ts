@@ -46,7 +46,7 @@ describe('the messages of a client', () => {
     const { handler, calls } = recorder<ClientMessageHandler>();
     const hello = { version: 1, session: 'a-session-of-length', acked: 70_000, ...properties };
     readClientMessage(encodeHello(hello), handler);
-    expect(calls).toEqual([['hello', hello]]);
+    expect(calls).toEqual([['hello', { ...hello, followsSplits: hello.hasExtensions }]]);
   });
 
   it('are refused with a code if their version is unknown', () => {
