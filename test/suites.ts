@@ -171,6 +171,7 @@ export const RUNTIME: readonly string[] = [
   'test/cli/turbofan',
   'test/cli/young-generation',
   'test/client/records',
+  'test/client/tcp',
   'test/node/cluster/peers/deflate',
   'test/node/frontends/frontends',
   'test/node/http/listener',

@@ -303,7 +303,7 @@ export class Connection {
     const socket = this.#socket;
     if (socket === undefined) return;
     socket.ignore();
-    socket.abandon();
+    socket.abandon(/* hasRequests */ true);
     this.#problem = reason;
     this.#onClosed(reason);
   }

@@ -6,6 +6,7 @@ import type { HandshakeError, HandshakeFailure } from '../base/handshake-failure
 import { MAX_ANSWER_BYTES } from '../base/limits.js';
 import { DIAL_OPTIONS, type Lookup } from '../base/name-lookup.js';
 import type { ConnectOptions } from './connect-options.js';
+import { type NetModules, type ResettableTcp, resettableTcp } from './tcp.js';
 
 /** The part of the WebSocket interface that the classes of browsers and of `ws` share. */
 export interface AnySocket {
@@ -34,6 +35,8 @@ export interface Platform {
      * that function.
      */
     readonly dns: { readonly lookup: Lookup } | undefined;
+    /** Undefined in runtimes that only emulate the sockets of Node.js. */
+    readonly tcp?: (() => ResettableTcp) | undefined;
     /** Explains why a connection failed. Browsers hide the cause. */
     readonly explain: (error: HandshakeError) => HandshakeFailure;
   };
@@ -55,9 +58,9 @@ const NO_BUFFER_UTIL = 'WS_NO_BUFFER_UTIL';
 export async function loadPlatform(ca?: ConnectOptions['ca']): Promise<Platform> {
   const { process, WebSocket } = globalThis as Partial<Platform> & {
     process?: {
-      versions?: { node?: string; bun?: string };
+      versions?: { node?: string; bun?: string; deno?: string };
       env?: Record<string, string | undefined>;
-      getBuiltinModule?(name: 'dns'): { lookup: Lookup };
+      getBuiltinModule?: ((name: 'dns') => { lookup: Lookup }) & NetModules;
     };
   };
   if (process?.versions?.node === undefined && WebSocket !== undefined) return { WebSocket };
@@ -82,11 +85,14 @@ export async function loadPlatform(ca?: ConnectOptions['ca']): Promise<Platform>
     maxPayload: MAX_PAYLOAD_BYTES,
     closeTimeout: CLOSE_MS,
   };
+  const load =
+    (process?.versions?.bun ?? process?.versions?.deno) === undefined ? process?.getBuiltinModule : undefined;
   return {
     WebSocket: NodeSocket,
     ws: {
       options,
       dns: process?.getBuiltinModule?.('dns'),
+      tcp: load && (() => resettableTcp(load)),
       explain: (await import('../base/handshake-failure.js')).handshakeFailure,
     },
   };

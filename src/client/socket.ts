@@ -5,6 +5,7 @@
 import type { HandshakeFailure } from '../base/handshake-failure.js';
 import { IN_PAGE } from '../base/in-page.js';
 import type { AnySocket, Platform } from './platform.js';
+import type { ResettableTcp } from './tcp.js';
 
 export interface SocketEvents {
   /** @param bytes the binary message. A text message, which nodes never send, is passed as an empty array */
@@ -23,6 +24,7 @@ const NORMAL_CLOSURE = 1000;
 
 export class Socket {
   readonly #socket: AnySocket;
+  readonly #tcp: ResettableTcp | undefined;
   /** The callbacks. They are replaced when the socket changes its owner, as from dial.ts to connection.ts. */
   events: SocketEvents;
 
@@ -33,10 +35,17 @@ export class Socket {
    */
   constructor(address: string, events: SocketEvents, platform?: Platform) {
     this.events = events;
+    if (!IN_PAGE) this.#tcp = platform?.ws?.tcp?.();
     const socket =
       IN_PAGE || platform === undefined
         ? (new WebSocket(address) as AnySocket)
-        : new platform.WebSocket(address, [], platform.ws?.options);
+        : new platform.WebSocket(
+            address,
+            [],
+            this.#tcp
+              ? { ...platform.ws?.options, createConnection: this.#tcp.createConnection }
+              : platform.ws?.options,
+          );
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
     // In Node.js, the cause of a failure comes with the `error` event. Keep it for the `close` event that follows.
@@ -47,6 +56,7 @@ export class Socket {
     };
     if (!IN_PAGE)
       socket.onerror = (event) => {
+        this.#tcp?.cancel();
         if (firstFailure.reason === '') firstFailure = platform?.ws?.explain(event.error ?? event) ?? firstFailure;
       };
     socket.onclose = ({ code, reason }) =>
@@ -73,8 +83,12 @@ export class Socket {
     this.events = { received: () => undefined, closed: () => undefined };
   }
 
-  /** Closes without a handshake, because the other side does not answer. */
-  abandon(): void {
+  /**
+   * Closes without a handshake, because the other side does not answer.
+   * @param hasRequests whether requests may be in flight. Arriving after a cut, they would overwrite later writes
+   */
+  abandon(hasRequests?: boolean): void {
+    if (!IN_PAGE && hasRequests === true && this.#socket.readyState === OPEN) this.#tcp?.reset();
     if (!IN_PAGE && this.#socket.terminate !== undefined) this.#socket.terminate();
     else this.#socket.close();
   }

@@ -4,6 +4,8 @@ import net from 'node:net';
 import os from 'node:os';
 import v8 from 'node:v8';
 import * as yjs from 'yjs';
+import { handshakeFailure } from '../../../src/base/handshake-failure.js';
+import type { ResettableTcp } from '../../../src/client/tcp.js';
 import type * as platform from '../../../src/client/platform.js';
 import type { Listener } from '../../../src/node/assembly/listener.js';
 import type * as nodeRequest from '../../../src/node/cluster/node-request.js';
@@ -47,15 +49,28 @@ export function substitutesOf(simulated: Simulated, globals: object): Record<str
     constructor(
       url: string,
       _protocols?: string[],
-      options: { autoPong?: boolean; createConnection?(): TcpSocket } = {},
+      options: { autoPong?: boolean; createConnection?(request: { host: string }): TcpSocket } = {},
     ) {
       const { network } = simulated();
       const { hostname, pathname } = new URL(url);
-      super(network, options.createConnection?.() ?? network.connect(hostname));
+      super(network, options.createConnection?.({ host: hostname }) ?? network.connect(hostname));
       this.autoPong = options.autoPong ?? true;
       network.upgrade(this, pathname);
     }
   }
+  const tcp = (): ResettableTcp => {
+    const { network } = simulated();
+    let socket: TcpSocket;
+    return {
+      createConnection: ({ host }) => (socket = network.connect(host)),
+      cancel: () => undefined,
+      reset() {
+        // Without a cut, the bytes have reached the kernel of a paused node.
+        if (network.isCut(socket.owner.name, socket.remoteAddress!)) socket.resetAndDestroy();
+      },
+    };
+  };
+  const ws = { options: {}, dns: undefined, tcp, explain: handshakeFailure };
   const { fs, timed } = fsModulesOf(simulated);
   const residentBytes = (): number => EMPTY_BYTES + simulated().memory().resident;
   return {
@@ -66,7 +81,7 @@ export function substitutesOf(simulated: Simulated, globals: object): Record<str
     ws: { WebSocket: Dialling },
     // Yjs warns if a process loads both of its builds.
     yjs,
-    'client/platform.js': { loadPlatform: async () => ({ WebSocket: Dialling }) } satisfies typeof platform,
+    'client/platform.js': { loadPlatform: async () => ({ WebSocket: Dialling, ws }) } satisfies typeof platform,
     'node/assembly/listener.js': {
       Listener: {
         open: async (address: Listener['address']): Promise<Public<Listener>> => simulated().network.listen(address),
