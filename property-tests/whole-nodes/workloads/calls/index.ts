@@ -47,6 +47,11 @@ export const calls: Workload = async (world) => {
       const truths = customers.map((customer) => truthOf(world, customer, switches, ended));
       await wallboard.check(await Promise.all(truths), mayArriveTwice);
     };
+    // Leases that a split has paused would lapse in the middle of the check.
+    await world.eventually('leases', () => {
+      const paused = world.running.find(({ node }) => Number.isFinite(node?.parts.engine.leaseSource.pausedAt));
+      return paused && `${paused.name} still pauses them`;
+    });
     await renewConcurrently(world, first.name);
     await check();
     const { custody, calls: sent } = accounts[0]!;
