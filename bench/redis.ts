@@ -25,7 +25,8 @@ export async function startRedis(further: readonly string[] = []): Promise<Runni
 }
 
 export function clientOf(port: number): Redis {
-  const redis = new Redis(port, '127.0.0.1', { maxRetriesPerRequest: null });
+  // By default, ioredis waits up to ten seconds before it asks a loading server again.
+  const redis = new Redis(port, '127.0.0.1', { maxRetriesPerRequest: null, maxLoadingRetryTime: 20 });
   // The client retries until the server listens.
   redis.on('error', () => undefined);
   return redis;
