@@ -19,7 +19,10 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   },
   leave: (world, victim) => world.end(victim, 'leave'),
   'leave and return': (world, victim, ms) =>
-    world.end(victim, 'leave', () => world.loop.after(ms, () => world.start(victim.name), world.loop.operator)),
+    world.end(victim, 'leave', () => {
+      world.returnsUntil = Math.max(world.returnsUntil, world.loop.now + ms);
+      world.loop.after(ms, () => world.start(victim.name), world.loop.operator);
+    }),
   stop: (world, victim, ms) => world.end(victim, 'close', () => restart(world, victim, ms)),
   drain(world, victim, ms) {
     if (victim.isReady !== true || victim.isEnding === true) return;

@@ -92,7 +92,8 @@ async function runWorkloads(world: World): Promise<void> {
   world.network.cuts.clear();
   world.files.faults.clear();
   for (const one of world.running) one.fullUntil = 0;
-  await settle(world);
+  do await settle(world);
+  while (loop.now <= world.returnsUntil);
   await world.eventually('answers', () => (loops.running === 0 ? undefined : `${loops.running} clients still wait`));
   if (world.plan.faults === undefined && world.random.chance(20)) {
     strike(world, 'join', world.running[0]!, 0);

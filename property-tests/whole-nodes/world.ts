@@ -96,6 +96,8 @@ export class World implements Environment {
   readonly evicted = new Set<string>();
   /** Whether a region may have been without members. */
   hasLostRegion = false;
+  /** When the last node that has left for a while starts again. */
+  returnsUntil = 0;
   /** Whether the faults have ended. */
   isHealed = false;
   /** The number of loops of clients that have not ended, and of their rounds so far. */
