@@ -13,6 +13,7 @@
  *   2. If one side knows strictly more operations on the cell, its state replaces the other one. Two exceptions:
  *      - The extra operations are all removals, and the side without them may just have dropped their tombstone
  *        (ghosts.ts). Either side can then be the damaged one, so the rule applies only if the caller sets `mayGuess`.
+ *        The reset of a sum that has grown since needs no guess, because that is no tombstone any more.
  *      - In a gauge, an operation changes only its own actor's slot, so a lost operation cannot explain a difference
  *        in the other slots. Gauges always use rule 3. So do sums that differ at equal dots, for the same reason.
  *   3. Otherwise the states are joined: per actor the later dot wins, and at equal dots the live entry, because a
@@ -30,7 +31,7 @@
  */
 import { joinDotsInto } from '../../crdt/merge/chain.js';
 import type { Crdt } from '../../crdt/crdt.js';
-import { actorOfKind, isActorKind, NO_SLOT, Slots } from '../../crdt/memory/slots.js';
+import { actorOfKind, baseKindOf, isActorKind, NO_SLOT, Slots } from '../../crdt/memory/slots.js';
 import { isScore, numberAt } from '../../crdt/containers/sorted-slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { homeOf } from '../cells/cells.js';
@@ -103,12 +104,30 @@ export function repair(
 function mayLackOnlyDroppedRemovals(replica: Replica, cell: number, otherSlots: Slots, otherHead: number): boolean {
   const { cells, slots, ghostFloor } = replica;
   const [type, head] = [replica.type(cell), cells.head(cell)];
+  if (type.cumulative === true && lacksResetOfLiveSum(slots, head, otherSlots, otherHead)) return false;
   const mine = lastDotsOf(slots, head);
   return lastDotsOf(otherSlots, otherHead).dots.every((dot, actor) => {
     if (dot <= mine.get(actor)) return true;
     const hasContent = hasContentOf(type, otherSlots, otherHead, actor) || hasContentOf(type, slots, head, actor);
     return dot <= ghostFloor.get(actor) && !hasContent;
   });
+}
+
+/** Whether a sum arrived here after its tombstone was dropped, while the other side kept it (counters/kept-resets.ts). */
+function lacksResetOfLiveSum(slots: Slots, head: number, otherSlots: Slots, otherHead: number): boolean {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    const other = isActorKind(slots.actor(slot)) ? otherSlots.find(otherHead, slots.actor(slot)) : NO_SLOT;
+    if (other === NO_SLOT || otherSlots.dot(other) !== slots.dot(slot)) continue;
+    const theirs = lastResetDot(otherSlots, otherHead, other);
+    if (theirs > lastResetDot(slots, head, slot) && theirs < slots.dot(slot)) return true;
+  }
+  return false;
+}
+
+/** The last increment in a slot that a reset has observed; 0 if there is none. */
+function lastResetDot(slots: Slots, head: number, slot: number): number {
+  const base = slots.find(head, baseKindOf(slots.actor(slot)));
+  return base === NO_SLOT ? 0 : slots.dot(base);
 }
 
 /**

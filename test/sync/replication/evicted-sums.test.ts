@@ -30,12 +30,14 @@ function eviction(before, inCut) {
   return { lab, us: us.store, memory, rejoin };
 }
 
-it.each([
+const SUMS = [
   ['counter', (db, n) => db.counter('k').increment(n), (db) => db.counter('k').value()],
   ['field', (db, n) => db.map('k').increment('f', n), (db) => db.map('k').get('f')],
   ['score', (db, n) => db.sorted('k').increment('m', n), (db) => db.sorted('k').score('m')],
   ['register', (db, n) => db.register('k').increment(n), (db) => db.register('k').get()],
-])('of a deleted %s, only the unreplicated call returns', (_, add, read) => {
+];
+
+it.each(SUMS)('of a deleted %s, only the unreplicated call returns', (_, add, read) => {
   const { us, rejoin } = eviction(
     (eu) => add(eu, 1000),
     (eu) => add(eu, 10),
@@ -141,33 +143,37 @@ it('the resets for an evicted copy of a partition wait for the copy that succeed
   expect(us.replica.ghosts.count).toBe(0);
 });
 
-it.each([false, true])('two survivors agree after the return, by a repair if one was full: %s', (isFull) => {
-  const lab = new Lab();
-  const memory = { isFull: false, share: 0, hasRoomFor: () => true };
-  const [us, ap, eu] = [lab.start('us', { memory }), lab.start('ap'), lab.start('eu')];
-  const keys = Array.from({ length: 1000 }, (_, i) => `k${i}`);
-  lab.link(us, ap);
-  for (const one of [us, ap]) lab.link(one, eu);
-  lab.run(500);
-  for (const key of keys) eu.store.increment(key, 1000);
-  lab.run(500);
-  for (const one of [us, ap]) lab.cut(one, eu);
-  eu.store.increment('k0', 10);
-  lab.kill(eu);
-  us.replicator.membership.evictions.order('eu', true, lab.now);
-  for (const key of keys) us.store.delete(key);
-  lab.wait(4000);
-  memory.isFull = isFull;
-  lab.wait(8000);
-  expect([us, ap].map(({ store }) => store.replica.ghosts.count)).toEqual([isFull ? 0 : 1000, 1000]);
-  memory.isFull = false;
-  const next = lab.start('eu', { incarnation: 2 });
-  new JournalReader(next.store.replica).read(new JournalWriter(eu.store.replica).next(0));
-  for (const one of [us, ap]) lab.link(next, one);
-  lab.wait(8000);
-  for (const name of isFull ? ['us', 'eu'] : []) {
-    ap.replicator.scrub.request(ap.replicator.membership.members.get(name)!, true);
-    lab.run(1000);
-  }
-  expect([us, ap, next].map(({ store }) => store.counter('k0').value())).toEqual([10, 10, 10]);
-});
+it.each(SUMS.flatMap((sum) => [false, true].map((isFull) => [isFull, ...sum])))(
+  'two survivors agree after the return (one was full: %s) on a %s',
+  (isFull, type, add, read) => {
+    const lab = new Lab();
+    const memory = { isFull: false, share: 0, hasRoomFor: () => true };
+    const [us, ap, eu] = [lab.start('us', { memory }), lab.start('ap'), lab.start('eu')];
+    const keys = Array.from({ length: 1000 }, (_, i) => `k${i}`);
+    lab.link(us, ap);
+    for (const one of [us, ap]) lab.link(one, eu);
+    lab.run(500);
+    for (const key of keys) eu.store.increment(key, 1000);
+    add(eu.store, 1000);
+    lab.run(500);
+    for (const one of [us, ap]) lab.cut(one, eu);
+    add(eu.store, 10);
+    lab.kill(eu);
+    us.replicator.membership.evictions.order('eu', true, lab.now);
+    for (const key of ['k', ...keys]) us.store.delete(key);
+    lab.wait(4000);
+    memory.isFull = isFull;
+    lab.wait(8000);
+    expect([us, ap].map(({ store }) => store.replica.ghosts.count)).toEqual([isFull ? 0 : 1001, 1001]);
+    memory.isFull = false;
+    const next = lab.start('eu', { incarnation: 2 });
+    new JournalReader(next.store.replica).read(new JournalWriter(eu.store.replica).next(0));
+    for (const one of [us, ap]) lab.link(next, one);
+    // The comparison in the background brings the reset.
+    lab.wait(isFull ? 90_000 : 8000);
+    // Without its tombstone, the deletion of a register also removes concurrent increments.
+    const rest = isFull && type === 'register' ? undefined : 10;
+    expect([us, ap, next].map(({ store }) => read(store))).toEqual([rest, rest, rest]);
+    expect(new Set([us, ap, next].map(({ store }) => store.digest())).size).toBe(1);
+  },
+);
