@@ -233,3 +233,38 @@ describe.each([1, 2])('in a split of %d partitions', (partitions) => {
     expect(await failureOf({ partitions }, story)).toBeUndefined();
   });
 });
+
+it.each(['linked', 'cut off'])('a snapshot that starts %s waits for the notice in the cluster store', async (how) => {
+  const story = async (world) => {
+    await stop(world, EU);
+    const rollBack = snapshotOf(world.files.get(folderOf(EU)));
+    beginSplit(world);
+    await start(world, EU);
+    expect(await sellAll(world, EU)).toBe(250);
+    await stop(world, EU);
+    rollBack();
+    world.plan.partitions = 2;
+    // As behind a large transfer, which the frames of partitions overtake.
+    const { prototype } = program.import('sync/replicator.js').Replicator;
+    const { tick } = prototype;
+    const held = new Map();
+    const ticks = vi.spyOn(prototype, 'tick').mockImplementation(function (...args) {
+      if (this.membership.own.node === EU && this.carrier === undefined && !held.has(this))
+        held.set(this, vi.spyOn(this.receiver, 'apply').mockReturnValue([]));
+      return tick.apply(this, args);
+    });
+    try {
+      if (how === 'cut off') world.network.cuts.add([[EU], [US]]);
+      world.start(EU);
+      await world.loop.pass(30_000);
+      world.network.cuts.clear();
+      await world.loop.pass(15_000);
+      expect(held.size).toBe(1);
+    } finally {
+      for (const spy of [ticks, ...held.values()]) spy.mockRestore();
+    }
+    await settle(world);
+    expect(await sellAll(world, EU, US)).toBe(350);
+  };
+  expect(await failureOf({ partitions: 2 }, story)).toBeUndefined();
+});

@@ -143,7 +143,8 @@ export class Replicator {
     // Work in the background.
     this.scrub = new Scrub(replica, settings, links);
     const mayReuseActor = (): boolean => settings.mayReuseActor() && !store.rights.evicted.awaitsOwnCompany;
-    this.actorReuse = new ActorReuse(replica, { ...settings, mayReuseActor }, links, membership, this.barriers);
+    const reuse = { ...settings, mayReuseActor, confirmNotices: () => store.rights.splitNotices.confirmEarlier() };
+    this.actorReuse = new ActorReuse(replica, reuse, links, membership, this.barriers);
     this.inquiries = new Inquiries(replica, membership, links, settings.heartbeatMs);
     this.#ghostCollection = new GhostCollection(
       replica,

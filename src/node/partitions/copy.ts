@@ -90,6 +90,7 @@ export class Copy {
     this.parts.engine.rights.splitNotices.host = {
       replica: context.host.engine.replica,
       isConfirmed: () => resources.splitNotice?.isConfirmed === true && this.#blocker() === undefined,
+      hasCaughtUp: () => this.#hasHostCaughtUp(),
     };
     this.parts.engine.gate.host = context.host.engine.replica;
     watchShareRecords(this.parts.engine, (name) => this.openKeptShares().noteChange(name));
@@ -206,6 +207,14 @@ export class Copy {
     return host.engine.replica.cluster
       .otherRuns()
       .some(({ node }) => !met.has(node) && reports.of(node)?.states[this.partition] !== undefined);
+  }
+
+  #hasHostCaughtUp(): boolean {
+    const { driver, replicator } = this.#context.host;
+    const others = [...replicator.membership.members.others()].filter(isLinked);
+    const awaited = others.filter(({ node }) => !replicator.barriers.pollCatchUpWith(node));
+    if (awaited.length > 0) driver.wake();
+    return awaited.length === 0;
   }
 
   #isKnownAlive(other: Member): boolean {

@@ -47,7 +47,7 @@ export class FormerMembers {
     this.#heir = cluster.heir();
     const isConfirmed = haveRights && cluster.confirmHeir();
     // A node of an older release would reuse its actor without waiting for the takeover.
-    this.#isGateUsed ||= isConfirmed && this.#gate.tryUse(SHARED_RIGHTS);
+    this.#isGateUsed ||= isConfirmed && this.#notices.confirmEarlier() && this.#gate.tryUse(SHARED_RIGHTS);
     const hasBecomeHeir = this.#isAnyWaiting && isConfirmed && this.#isGateUsed;
     if (hasBecomeHeir) this.#isAnyWaiting = false;
     const areSame =

@@ -79,7 +79,8 @@ export class PreviousActors {
     if (!this.isPending || now - this.#checkedAt < CHECK_MS) return false;
     this.#checkedAt = now;
     // If the answer is not known yet, this queries the other members, so that a later check can succeed.
-    this.#areFinal = this.#replica.cluster.confirmEarlierWrites() && !this.#evicted.awaitsOwnCompany;
+    const hasNotices = this.notices.confirmEarlier();
+    this.#areFinal = this.#replica.cluster.confirmEarlierWrites() && hasNotices && !this.#evicted.awaitsOwnCompany;
     if (this.#areFinal || this.hasGivenNotice || !this.#replica.cluster.isServing()) return this.#areFinal;
     const hadLimits = this.#limitsLeftBy !== undefined;
     this.#limitsLeftBy ??= this.#replica.spendingRecord?.claimLimits();

@@ -437,7 +437,7 @@ export class Rights {
     this.#handover.giveAllRights(lasting.length > 0 ? lasting : cluster.receiversOfRights());
     const logged = this.#hasCounters && this.#previousActors.isPending ? intactProcesses(this.#replica) : [];
     const intact = logged.filter((one) => this.splitNotices.areLoggedAfter(one));
-    if (intact.length > 0 && this.#writer.gate.tryUse(RIGHTS_RECORDS))
+    if (intact.length > 0 && this.splitNotices.confirmEarlier() && this.#writer.gate.tryUse(RIGHTS_RECORDS))
       publishCompleteLogs(this.#replica, this.#writer, intact);
   }
 

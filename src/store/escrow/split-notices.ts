@@ -19,9 +19,18 @@ export function limitOfNotice(unspent: number): number {
   return Math.floor(unspent / 2);
 }
 
+interface Host {
+  /** The cluster store, which has the notices. */
+  readonly replica: Replica;
+  /** Whether all members have the notice of this process. */
+  readonly isConfirmed: () => boolean;
+  /** Whether the cluster store has caught up with all linked members. */
+  readonly hasCaughtUp: () => boolean;
+}
+
 export class SplitNotices {
-  /** Set for the copy of a partition: the cluster store, which has the notices, and the state of this process's own. */
-  host: { readonly replica: Replica; readonly isConfirmed: () => boolean } | undefined;
+  /** Set for the copy of a partition. */
+  host: Host | undefined;
   readonly #replica: Replica;
   readonly #writer: CellWriter;
 
@@ -34,6 +43,11 @@ export class SplitNotices {
   record({ node, incarnation }: Actor): void {
     const all = new Set([...this.#of(node), incarnation]);
     writeReserved(this.#replica, this.#writer, reservedKey(RESERVED.splitNotices, node), [...all].slice(-MAX_ISSUERS));
+  }
+
+  /** Whether the notices from before this start have arrived. A copy can catch up before its cluster store. */
+  confirmEarlier(): boolean {
+    return this.host?.hasCaughtUp() ?? true;
   }
 
   /** Whether another process than this one may have spent rights of an actor's row under a notice. */

@@ -47,6 +47,8 @@ export interface ActorReuseOptions {
   readonly downAfterMs: number;
   readonly heartbeatMs: number;
   readonly mayReuseActor: () => boolean;
+  /** An actor comes with its rights, of which a notice may freeze some (store/escrow/split-notices.ts). */
+  readonly confirmNotices: () => boolean;
   readonly isReusable: (actor: number) => boolean;
 }
 
@@ -95,7 +97,7 @@ export class ActorReuse {
     const areAllLinked = members.length > 0 && members.every((member) => this.#links.to(member) !== undefined);
     if (!areAllLinked || !this.#knowsAllWriters) return;
     this.#requestVectors(members, now);
-    this.#announceOrReuse(members, now);
+    if (this.#options.confirmNotices()) this.#announceOrReuse(members, now);
   }
 
   #announceOrReuse(members: readonly Member[], now: number): void {
