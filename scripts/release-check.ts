@@ -12,7 +12,7 @@ import { PREVIOUS } from './previous.js';
 const SEED = Number(process.env['SEED'] ?? randomInt(1e6, 1e9));
 const FULL = 'FULL=1 npx vitest run --mode';
 const SIM = `npx tsx scripts/sim.ts --all --first ${SEED}`;
-const CHAOS = `npx tsx scripts/chaos.ts --seconds 30 --seed ${SEED}`;
+const CHAOS = `npx tsx scripts/chaos.ts --seconds 30 --seed ${SEED % 1_000_000}`;
 const SPLITS = JSON.stringify({ ...SPLIT, hasKnobs: true });
 /** A month of real calls. It is not part of the project, and is replayed if it lies beside the clone. */
 const CALLS = '../shared/data/calls-1999-01';

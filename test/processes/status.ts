@@ -44,7 +44,7 @@ export async function statusOf<R extends string>(
 ): Promise<RegionStatus> {
   const { url } = cluster.region(region);
   const response = await fetch(`${url}/status${withDigest ? '?digest' : ''}`, {
-    signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS),
+    signal: AbortSignal.timeout(withDigest ? COMPARE_TIMEOUT_MS : ANSWER_TIMEOUT_MS),
   });
   if (!response.ok) throw new Error(`${region} answered a status request with ${response.status}`);
   return (await response.json()) as RegionStatus;
