@@ -49,8 +49,10 @@ export class Duplicates {
 
   /** Brings the index of the records up to date, and lists the due ones in their queues. */
   update(): void {
-    if (!this.#records.isStale && this.#changedSessions.size === 0) return;
+    if (!this.#records.isStale && !this.isUndecided) return;
     this.#records.update(this.#noteRecord);
+    // Until a large frame is merged, the index lists records that it has removed.
+    if (this.#access.replica.overlay !== undefined) return;
     for (const session of this.#changedSessions) this.#compareWithOriginals(session);
     if (this.#changedSessions.size > 0) this.#changedSessions.clear();
     for (const record of this.#suspects) {
@@ -59,6 +61,11 @@ export class Duplicates {
       this.hasNews = true;
     }
     this.#suspects = new Set();
+  }
+
+  /** Whether `update` has yet to judge some records. */
+  get isUndecided(): boolean {
+    return this.#changedSessions.size + this.#suspects.size > 0;
   }
 
   /** Whether any node has still to take back a write. */

@@ -142,6 +142,7 @@ export class Records {
   }
 
   contentOf<Content extends readonly unknown[]>({ name }: IdRecord): Content {
+    assert(this.#access.replica.overlay === undefined, 'records are read only after a merge');
     return (new Register<Stored>(this.#access, name).get() as Stored).slice(HEADER_FIELDS) as never;
   }
 

@@ -72,17 +72,17 @@ export class WriteIds {
 
   /** The keys that a record concerns. Empty if it does not tell, and for other reserved names. */
   keysOfRecord(name: string): string[] {
-    this.#duplicates.update();
+    this.#catchUp();
     const record = this.#records.named(name);
     if (record === undefined || ['page', 'originals', 'clock'].includes(record.queue.kind)) return [];
     const [content] = this.#records.contentOf<[Effect[] | Removal]>(record);
     return Array.isArray(content) ? content.map(([, key]) => key) : [content.key];
   }
 
-  /** Whether this replica shows a write that some node will take back. */
+  /** Whether this replica may show a write that some node will take back. */
   get hasDuplicates(): boolean {
     this.#duplicates.update();
-    return this.#records.queues.size > 0 && this.#duplicates.areAnyDue;
+    return this.#records.queues.size > 0 && (this.#duplicates.areAnyDue || this.#duplicates.isUndecided);
   }
 
   knows(hash: string): boolean {
@@ -194,7 +194,7 @@ export class WriteIds {
 
   /** Call it before a number is removed, if its amount lives on elsewhere. Without a field, it covers a whole map. */
   noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void {
-    this.#duplicates.update();
+    this.#catchUp();
     this.#takes.note(kind, key, field ?? null);
   }
 

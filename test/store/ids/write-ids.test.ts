@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { FIXED_ONE } from '../../../src/base/fixed-point.js';
 import { hashOf } from '../../../src/store/ids/id-hash.js';
 import { IdTable } from '../../../src/store/ids/id-table.js';
@@ -224,4 +224,56 @@ it('receipts shrink as fast as a busy node writes them', () => {
   }
   const { pageBytes, bytes } = a.store.ids;
   expect(bytes - pageBytes).toBeLessThan(4 * 800 * 650);
+});
+
+describe('while a large frame is merged', () => {
+  /** Heals the cut, and runs `work` while `a` has merged only the cells that it uses, and `b` has corrected nothing. */
+  function inOverlay({ lab, a, b }, work) {
+    for (let i = 0; i < 20_000; i++) b.store.increment(`filler ${i}`);
+    const held = [vi.spyOn(a.store.replica, 'runDeferredWork'), vi.spyOn(b.store.ids, 'run')];
+    for (const spy of held) spy.mockReturnValue(undefined);
+    lab.link(a, b);
+    for (let step = 0; step < 200 && a.store.replica.overlay === undefined; step++) lab.run(10);
+    expect(a.store.replica.overlay).toBeDefined();
+    const result = work();
+    for (const spy of held) {
+      spy.mockRestore();
+      lab.run(1000);
+    }
+    return result;
+  }
+
+  it('a take that gets a duplicate leaves a credit for it', () => {
+    const world = regions();
+    const calls = world.a.store.counter('calls');
+    world.twice('c', count);
+    const taken = inOverlay(world, () => calls.take());
+    expect([taken, calls.value()]).toEqual([2, -1]);
+  });
+
+  it('no record is read that the frame has removed', () => {
+    const { lab, a, b } = pair();
+    lab.run(3000);
+    a.store.increment('calls', 5);
+    a.store.counter('calls').take();
+    lab.run(50);
+    lab.cut(a, b);
+    b.store.increment('calls', 2);
+    b.store.counter('calls').take();
+    a.store.increment('calls');
+    expect(inOverlay({ lab, a, b }, () => a.store.counter('calls').take())).toBe(1);
+  });
+
+  it('duplicates are looked for afterwards', () => {
+    const world = regions();
+    const { a, b, lab } = world;
+    once(b, 'c', count);
+    lab.run(10);
+    once(a, 'c', count);
+    inOverlay(world, () => {
+      a.store.replica.merger.advance(1000);
+      lab.run(10);
+    });
+    expect(a.store.counter('calls').value()).toBe(1);
+  });
 });
