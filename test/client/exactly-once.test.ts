@@ -1,5 +1,6 @@
 /** Tests clients whose increments count exactly once (`exactlyOnce`), also after a move to a region without them. */
 import { describe, expect, it, vi } from 'vitest';
+import { MerganserError } from '../../src/base/error.js';
 import { EXACTLY_ONCE_MS } from '../../src/base/limits.js';
 import type { Connected, Database } from '../../src/client/index.js';
 import { Driver } from '../../src/node/cluster/driver.js';
@@ -59,6 +60,18 @@ describe('with exactlyOnce, increments', () => {
     await connectRegions(us, eu);
     for (const { store } of [us, eu])
       expect([store.counter('calls').value(), store.counter('seconds').value()]).toEqual([11, 60]);
+  });
+
+  it.each(['increment', 'take'])('that a full node could not restore survive the next %s', async (method) => {
+    const { eu, wire, db } = await setUp();
+    const calls = db.counter('calls');
+    await calls.increment(100);
+    vi.spyOn(engineOf(eu.store), 'stateSum').mockImplementationOnce(() => {
+      throw new MerganserError('OUT_OF_MEMORY', 'the node is full');
+    });
+    await move(db, wire);
+    const taken = await vi.waitFor(() => calls[method]());
+    expect([taken, await calls.value()]).toEqual(method === 'take' ? [100, 0] : [undefined, 101]);
   });
 
   it('do not bring back a counter that another program has deleted', async () => {

@@ -507,6 +507,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
       else session.restoreShare(target, operation, this.#shareTime);
     } catch (error) {
       const { code } = this.#service.internalErrors.report(error);
+      if (code === 'OUT_OF_MEMORY' && operation.code === Op.store.stateSum) this.#writesOfSession().lacksSums = true;
       if (code === 'OUT_OF_MEMORY' && this.#cancelMemoryCheck === undefined) this.#disconnectWhenMemoryIsFree();
       // Logged once, because a message can contain hundreds of thousands of shares.
       if (!this.#hasLoggedLostShare)

@@ -45,11 +45,15 @@ import { canBeTakenBack, onceById, SKIPPED } from '../../service/once.js';
 
 /** Operations that change other keys than their target. */
 const WRITES_OTHER_KEYS: readonly number[] = [Op.store.transaction, Op.store.take];
+/** After one of these, a sum that the client restores late would count as outdated, or as taken. */
+const SUPERSEDE_SUMS: readonly number[] = [Op.counter.increment, Op.counter.take];
 
 export class ClientWrites implements Caller<unknown> {
   readonly session: ClientSession;
   readonly permissions: Permissions;
   readonly address: string;
+  /** Whether a sum of `exactlyOnce` increments found no room. The next connection restores it. */
+  lacksSums = false;
   readonly #service: Service;
   readonly #dotAtStart: number;
   readonly #connection: RequestConnection;
@@ -216,6 +220,11 @@ export class ClientWrites implements Caller<unknown> {
     // Clients pipeline writes behind the declaration of a collection's policy, such as its TTL. If the node has refused
     // that declaration (`noteRefusal` above), it must refuse these writes too.
     this.#refusedPolicies?.check(target.key, operation);
+    if (this.lacksSums && SUPERSEDE_SUMS.includes(operation.code))
+      throw new MerganserError(
+        'OUT_OF_MEMORY',
+        'the node had no room for the earlier increments of this session: try again once it has',
+      );
     const once = this.#once;
     if (typeof once === 'string') return performOnce(store, target, operation, onceById(store, this.permissions, once));
     if (this.session.isExactlyOnce && operation.code === Op.counter.increment)
