@@ -40,12 +40,22 @@ class FrozenRights {
 
   check(frozen: number, allRights: number): void {
     const world = this.#world;
-    const most = Math.ceil((1 - this.#freeShare) * allRights) + 2 * this.#lostUses;
+    const freeShare = Math.min(this.#freeShare, hasRevokedLog(world) ? 1 / 2 : 1);
+    const most = Math.ceil((1 - freeShare) * allRights) + 2 * this.#lostUses;
     if (frozen > most)
       throw new CheckFailed(`frozen: ${frozen} of ${allRights} rights, but crashes explain only ${most}`);
     if (world.incidents.hasCrashSince(0) && most < allRights) world.noteTrial('frozen rights');
     noteSoldOut(world);
   }
+}
+
+/** A failed disk leaves a log incomplete, so that even an orderly stop in a cut freezes the reserved amount. */
+function hasRevokedLog({ incidents, running }: World): boolean {
+  return running
+    .filter(({ name }) => incidents.since(0, 'disk').some(({ nodes }) => nodes.includes(name)))
+    .flatMap(holdingsOf)
+    .flatMap(({ parts }) => [...(parts.engine.replica.spendingRecord?.earlier.values() ?? [])])
+    .some((log) => !log.isCompleteAfter(Infinity));
 }
 
 /** Then all their rights are frozen. `recoverAndSell` checks them later. */

@@ -23,7 +23,9 @@ export function watchForgetfulCrashes(world: World, key: string): () => boolean 
   let [isRecovering, haveOverlapped, disturbedAt] = [false, false, 0];
   world.onCrash.add((_, losesPower) => {
     if (!isForgetful(world, losesPower) || plan.severity !== 'any') return;
-    haveOverlapped ||= isRecovering;
+    // Only the disk of a lone node knows its reserved amount.
+    haveOverlapped ||=
+      isRecovering || (plan.nodes === 1 && world.incidents.since(loop.now - SAVED_MS, 'disk').length > 0);
     [isRecovering, disturbedAt] = [true, loop.now];
   });
   world.runIn(loop.operator, async () => {
