@@ -133,6 +133,26 @@ describe.each([1, 2])('in a split of %d partitions', (partitions) => {
     expect(await failureOf({ partitions, nodes: 3, regions: ['eu', 'us', 'ap'] }, story)).toBeUndefined();
   });
 
+  it('a node that stops before it has used its notice freezes nothing', async () => {
+    const story = async (world) => {
+      beginSplit(world);
+      const { prototype } = program.import('store/escrow/previous-actors.js').PreviousActors;
+      await stop(world, EU);
+      const takeover = vi.spyOn(prototype, 'update').mockReturnValue(false);
+      try {
+        await start(world, EU);
+        await world.loop.pass(3000);
+        await stop(world, EU);
+      } finally {
+        takeover.mockRestore();
+      }
+      await start(world, EU);
+      await restart(world, US);
+      expect(await sellAll(world, EU, US)).toBe(CREDIT);
+    };
+    expect(await failureOf({ partitions }, story)).toBeUndefined();
+  });
+
   it('the heir of a split node does not sell its rights again', async () => {
     const story = async (world) => {
       await at(world, US, (node) => node.evict(EU, { force: true }));

@@ -63,6 +63,8 @@ export interface ReplicatorOptions {
   readonly isAlone?: () => boolean;
   /** False while a node that is no known member may have writes of an earlier run (replication/actor-reuse.ts). */
   readonly mayReuseActor?: () => boolean;
+  /** True while an unknown replica may accept writes, so that no write is causally stable. */
+  readonly mayLackMembers?: () => boolean;
   /** Selects the earlier actors of this node that it may continue. */
   readonly isReusable?: (actor: number) => boolean;
   /** Whether every peer has proved the secret of the cluster before its link opens. */
@@ -167,6 +169,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   isFirst: () => true,
   isAlone: () => false,
   mayReuseActor: () => true,
+  mayLackMembers: () => false,
   isReusable: () => true,
   hasSecret: false,
   hasChannels: false,

@@ -160,7 +160,7 @@ export class Replicator {
       membership,
       this.barriers,
       this.inquiries,
-      settings.disk,
+      settings,
       () => (this.carrier ?? this).membership.layouts,
     );
     replica.cluster = this.#clusterView;

@@ -63,11 +63,12 @@ export class CopyRole implements Role {
   }
 
   replicatorOptions(): Partial<ReplicatorOptions> {
-    const { backed, knowsAllCopies, mayReuseActor, isKnownAlive } = this.#host;
+    const { backed, knowsAllCopies, mayReuseActor, mayLackMembers, isKnownAlive } = this.#host;
     return {
       buckets: backed.map(({ bucket }) => hashOfBucket(bucket)),
       isFirst: knowsAllCopies,
       mayReuseActor,
+      mayLackMembers,
       isKnownAlive,
       chunkCells: COPY_CHUNK_CELLS,
       feedCheckpoints: COPY_FEED_CHECKPOINTS,

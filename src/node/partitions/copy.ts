@@ -73,6 +73,7 @@ export class Copy {
   /** When the copy had read its data; undefined before. */
   #loadedAt: number | undefined;
   #knowsAllCopies = false;
+  #split: 'unseen' | 'running' | 'over' = 'unseen';
 
   private constructor(context: CopyContext, partition: number, isComplete: boolean, resources: NodeResources) {
     this.#context = context;
@@ -113,6 +114,8 @@ export class Copy {
       copy = new Copy(context, partition, isComplete, { ...resources, previousIncarnation, folder, storage });
       const carried = context.carried.get(partition);
       await copy.node.start(undefined, previous?.node.asPredecessor ?? carried);
+      // Without a log of this process, the next one would freeze all that the notice allows.
+      if (resources.splitNotice !== undefined) copy.parts.engine.replica.spendingRecord?.begin();
       carried?.data?.close();
       context.carried.delete(partition);
       if (previous !== undefined) await copy.#takeDataOf(previous);
@@ -209,6 +212,18 @@ export class Copy {
       .some(({ node }) => !met.has(node) && reports.of(node)?.states[this.partition] !== undefined);
   }
 
+  /** The old layout repairs the copies of split nodes, and cannot tell the new one. */
+  #awaitsEndOfSplit(): boolean {
+    const { leaseSource, replica } = this.#context.host.engine;
+    const { cluster } = replica;
+    const isAhead = (): boolean => cluster.splitRemedy() !== undefined && !cluster.awaitsOwnSplit();
+    if (this.#split === 'unseen' && (Number.isFinite(leaseSource.pausedAt) || isAhead())) this.#split = 'running';
+    if (this.#split !== 'running') return false;
+    const areAllBack = cluster.absent().length === 0 && cluster.isLinkedToAll();
+    if (areAllBack && this.#hasHostCaughtUp() && !this.#hasUnmetCopy()) this.#split = 'over';
+    return this.#split === 'running';
+  }
+
   #hasHostCaughtUp(): boolean {
     const { driver, replicator } = this.#context.host;
     const others = [...replicator.membership.members.others()].filter(isLinked);
@@ -243,6 +258,7 @@ export class Copy {
       hasOtherHolders: holders.some(({ node }) => node !== resources.name),
       isComplete: () => this.isComplete,
       mayReuseActor: () => this.#reachesAllCopies(),
+      mayLackMembers: () => this.#awaitsEndOfSplit(),
       isKnownAlive: (other) => this.#isKnownAlive(other),
       keepShares: () => this.#keepShares(),
       blocker: () => this.#blocker(),

@@ -49,6 +49,7 @@ export class MemberClusterView implements ClusterView {
   readonly #inquiries: Inquiries;
   /** For the copy of a partition, those that its node has seen. */
   readonly #layouts: () => Layouts;
+  readonly #mayLackMembers: () => boolean;
   readonly #backup: WriteBackup;
   /** The time of the last `tick`. It serves as the current time, because the store's calls have no `now` parameter. */
   #now = 0;
@@ -63,10 +64,11 @@ export class MemberClusterView implements ClusterView {
     membership: Membership,
     barriers: Barriers,
     inquiries: Inquiries,
-    disk: DiskPort,
+    { disk, mayLackMembers }: { readonly disk: DiskPort; readonly mayLackMembers: () => boolean },
     layouts: () => Layouts,
   ) {
     this.#layouts = layouts;
+    this.#mayLackMembers = mayLackMembers;
     this.#replica = replica;
     this.#membership = membership;
     this.#barriers = barriers;
@@ -108,7 +110,8 @@ export class MemberClusterView implements ClusterView {
 
   stable(vv: VersionVector): VersionVector {
     const { members, savedMembers } = this.#membership;
-    return savedMembers.unmet.length > 0 ? new VersionVector() : members.stableVector(vv, this.#replica.node);
+    if (savedMembers.unmet.length > 0 || this.#mayLackMembers()) return new VersionVector();
+    return members.stableVector(vv, this.#replica.node);
   }
 
   /** The part of `vv` that all connected members have acknowledged. Joining members that lag behind are ignored. */
@@ -153,6 +156,7 @@ export class MemberClusterView implements ClusterView {
 
   /** The time up to which all writes of the other members have arrived here; undefined if it is unknown. */
   horizon(scope: HorizonScope): Horizon | undefined {
+    if (scope === 'all' && this.#mayLackMembers()) return undefined;
     const horizon = horizonOf(this.#replica, this.#membership, scope, this.#now);
     return scope === 'present' ? horizon && forNewKeys(horizon, this.#inquiries, this.#now) : horizon;
   }
