@@ -219,7 +219,8 @@ export class Copy {
     const isAhead = (): boolean => cluster.splitRemedy() !== undefined && !cluster.awaitsOwnSplit();
     if (this.#split === 'unseen' && (Number.isFinite(leaseSource.pausedAt) || isAhead())) this.#split = 'running';
     if (this.#split !== 'running') return false;
-    const areAllBack = cluster.absent().length === 0 && cluster.isLinkedToAll();
+    const { savedMembers } = this.#context.host.replicator.membership;
+    const areAllBack = savedMembers.unmet.length === 0 && cluster.isLinkedToAll();
     if (areAllBack && this.#hasHostCaughtUp() && !this.#hasUnmetCopy()) this.#split = 'over';
     return this.#split === 'running';
   }
