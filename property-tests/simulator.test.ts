@@ -51,6 +51,10 @@ describe('a simulated cluster', () => {
     expect(world.now).toBeGreaterThan(undisturbed.now);
   }, 3_600_000);
 
+  it.each([320705032, 320705037, 320705621])('accounts for the last writes of an evicted node in world %i', (seed) => {
+    expect(runSeed(seed, newStatistics(), { lines: 0 })?.message).toBeUndefined();
+  });
+
   it('runs a seed the same way each time', () => {
     const runs = [1, 2].map(() => {
       const statistics = newStatistics();

@@ -122,6 +122,8 @@ function run(seed, patience) {
     expect(() => db.transaction(undone)).toThrow('undone');
     while (digest.result === undefined) digest.step(20);
     expect(digest.result).toBe(db.digest());
+    // The form decides how many steps a frame takes, so watchers must see the local writes before it arrives.
+    for (const one of stores) one.notifyWatchers();
     lab.run(1000, 20);
     for (const id of Array.from({ length: 8 }, anId))
       seen.push(read(db, id), read(snapshot, id), db.readWholeKey(`calls:${id}`));

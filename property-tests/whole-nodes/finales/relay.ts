@@ -1,5 +1,6 @@
 /** A new node receives long keys in whole chunks, and passes their last changes on to a node that has missed these. */
 import type { Store } from '../../../src/store/store.js';
+import { DEFAULTS } from '../../../src/sync/options.js';
 import { converge } from '../settling.js';
 import { describeDifference, readEverywhere, writeManyKeys } from '../workloads/workload.js';
 import type { World } from '../world.js';
@@ -47,6 +48,9 @@ export async function relay(world: World): Promise<void> {
       .last(CAP.cap)
       .map(({ value }) => value),
   });
+  // A node distrusts a newcomer's removals if their tombstones were dropped early (frame-claims.ts).
+  const { maxGhosts, newcomerMs = DEFAULTS.newcomerMs } = world.plan.replication;
+  const distrustMs = maxGhosts === undefined ? 0 : newcomerMs;
   // A longer wait would let the comparison of replicas repair the damage.
   await world.eventually(
     'relayed',
@@ -54,7 +58,7 @@ export async function relay(world: World): Promise<void> {
       readEverywhere(world, 'relayed', read)
         .map(({ value }) => describeDifference(value, expected))
         .find(Boolean),
-    20_000,
+    20_000 + distrustMs,
   );
   world.noteTrial('relayed chunks');
 }

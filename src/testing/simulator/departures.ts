@@ -48,6 +48,19 @@ export function evict(operator: Process, victim: Process, processes: readonly Pr
   return true;
 }
 
+/** Passes to `record` the writes that a process makes when it learns of its eviction. */
+export function interceptLastWrites(process: Process, record: (write: () => void) => void): void {
+  // Early releases make none.
+  const rights: { prepareForEviction?: () => void } = process.store.rights ?? {};
+  const write = rights.prepareForEviction?.bind(rights);
+  if (write === undefined) return;
+  rights.prepareForEviction = () => {
+    // Frames may have been merged since the last check.
+    process.shadow.follow(process.seen() ?? []);
+    record(write);
+  };
+}
+
 /** Whether the member table of a process shows the present incarnation of `operator` as evicted. */
 function hasEvicted({ replicator }: Process, operator: Process): boolean {
   const row = replicator.membership.table.get(operator.name);

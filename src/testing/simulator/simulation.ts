@@ -35,6 +35,7 @@ import {
   beginLeaving,
   evict,
   finishLeaving,
+  interceptLastWrites,
   isReadyToLeave,
   needsRestartToJoin,
   EXPECTED_CODES,
@@ -122,6 +123,8 @@ export class Simulation implements World {
   readonly #twins: Process[] = [];
   /** For each node, the time at which it restarts after its process ended. */
   readonly #restartsAt: number[] = [];
+  /** The numbers of the nodes that have ever left for good. */
+  readonly #leavers = new Set<number>();
   #lastIncarnation = 0;
   #phase: 'linking' | 'writing' | 'healing' = 'linking';
   /** Number of steps since the last message other than a heartbeat or a comparison. */
@@ -162,8 +165,12 @@ export class Simulation implements World {
     // change, and to send it.
     const quietMs = Math.max(QUIET_MS, 2.25 * this.plan.times.lateAfterMs);
     // A process can also end during healing, without a message. Wait for its restart, which begins a new silence.
+    // The backoff after a lack of memory is silent too.
     const isSettled = (): boolean =>
-      this.#quietSteps * HEALING_STEP_MS >= quietMs && this.#processes.every(({ alive }) => alive);
+      this.#quietSteps * HEALING_STEP_MS >= quietMs &&
+      this.#processes.every(
+        ({ alive, replicator }) => alive && !replicator.peers(this.now).some((peer) => peer.postponed),
+      );
     for (let i = 0; !isSettled(); i++) {
       if (i === HEALING_STEPS)
         this.#fail(
@@ -285,6 +292,7 @@ export class Simulation implements World {
     this.#options.breakage?.introduce(process);
     // Count the changes that the process receives, for check P9.
     this.transfers.meter(process);
+    interceptLastWrites(process, (write) => this.#runBackgroundWork(process, write));
     if (this.plan.isWatched) process.watch(this.plan);
     this.#processes[node] = process;
     this.#quietSteps = 0;
@@ -350,7 +358,10 @@ export class Simulation implements World {
     if (process.isJoining) process.serveIfReady(this.now);
     if (process.fenced || isReadyToLeave(process, this.now)) {
       // An evicted (fenced) process ends without announcing it.
-      if (!process.fenced) finishLeaving(process, this.now);
+      if (!process.fenced) {
+        finishLeaving(process, this.now);
+        this.#leavers.add(process.index);
+      }
       this.#handleOutputs(process);
       return this.#killProcess(process);
     }
@@ -420,9 +431,9 @@ export class Simulation implements World {
     this.#finishTurn(process, turn);
   }
 
-  #runBackgroundWork(process: Process): void {
+  #runBackgroundWork(process: Process, work: () => void): void {
     const turn = new Turn(process, this.plan, this.random, this.now);
-    turn.runBackgroundWork(this.history);
+    turn.runBackgroundWork(this.history, work);
     this.#finishTurn(process, turn);
     for (const operation of turn.operations) this.#failIf(this.#absences.check(process, operation, this.history));
   }
@@ -442,7 +453,8 @@ export class Simulation implements World {
    */
   #tick(process: Process): void {
     if (!this.#isHealing && this.random.chance(10)) this.#guarantees.begin(process, this.#allProcesses());
-    if (process.hasBackgroundWork) this.#runBackgroundWork(process);
+    if (process.hasBackgroundWork)
+      this.#runBackgroundWork(process, () => process.release.runBackgroundWork(process.store, this.now));
     this.#withoutDataChange(process, () => process.replicator.tick(this.now));
     // True once, when the process has switched to the actor (the identity for writes) of an earlier process.
     const hasReusedActor = process.noteReuse();
@@ -506,7 +518,10 @@ export class Simulation implements World {
 
   #closeLink(process: Process, { link, code, message }: OutputOf<'close'>): void {
     this.#trace(() => `${process.title} closes ${link}: ${code}`);
-    if (!EXPECTED_CODES.has(code)) this.#fail(`closing: ${process.title} refuses a peer: ${code} ${message}`);
+    // No tombstones were kept for a node that had left, so it distrusts a newcomer's removals (frame-claims.ts).
+    const mayDistrust = this.#disks !== undefined && this.#leavers.has(process.index);
+    const isExpected = EXPECTED_CODES.has(code) || (mayDistrust && message.includes('has just become a member'));
+    if (!isExpected) this.#fail(`closing: ${process.title} refuses a peer: ${code} ${message}`);
     const end = this.network.end(process, link);
     if (end !== undefined) this.network.close(end);
   }

@@ -24,6 +24,7 @@ import { EPOCH_MS, type Process } from './process.js';
 import { OBSERVED_SUMS, PROTOCOL } from '../../base/protocol-version.js';
 import { MARKS } from '../../store/writes/version-gate.js';
 import { EVICTION_RECORDS } from '../../store/escrow/evicted-nodes.js';
+import { RESERVED, reservedKey } from '../../store/reserved-names.js';
 
 /**
  * Nodes divide the quotas (*rights*) of new bounded counters by writing to a hidden register. The history needs an
@@ -85,9 +86,9 @@ export class Turn {
     if (store.dot > before) this.#recordOperation(RIGHTS_PLACEHOLDER, { op: { kind: 'delete' } }, store.dot);
   }
 
-  /** Runs and records the store's background work. Each dot belongs to one change of a key. */
-  runBackgroundWork(history: History): void {
-    const { store, release } = this.#process;
+  /** Runs and records writes that the store makes by itself. Each dot belongs to one change of a key. */
+  runBackgroundWork(history: History, work: () => void): void {
+    const { store } = this.#process;
     // Each `operationAt` must be created before the work. Afterwards it returns the operation that a dot has performed
     // on its key, or undefined if the dot belongs to another key.
     const keys = this.#plan.keys.flatMap((key) => {
@@ -95,7 +96,7 @@ export class Turn {
       return operationAt === undefined ? [] : [{ key, operationAt }];
     });
     const before = store.dot;
-    release.runBackgroundWork(store, this.#now);
+    work();
     for (let dot = before + 1; dot <= store.dot; dot++) {
       const [match] = keys.flatMap(({ key, operationAt }) => {
         const operation = operationAt(dot);
@@ -104,7 +105,9 @@ export class Turn {
       if (match !== undefined) this.#recordOperation(match.key, match.operation, dot);
       else if (
         dot === lastRightsDot(store) ||
-        [...MARKS, EVICTION_RECORDS].some((key) => dot === lastOwnDot(store, register.tag, key))
+        [...MARKS, EVICTION_RECORDS, reservedKey(RESERVED.evictedReserves)].some(
+          (key) => dot === lastOwnDot(store, register.tag, key),
+        )
       )
         this.#recordOperation(RIGHTS_PLACEHOLDER, { op: { kind: 'delete' } }, dot);
       else
