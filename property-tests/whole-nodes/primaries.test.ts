@@ -117,6 +117,18 @@ describe('with automatic failover', () => {
       expect(await incr(world, 'us-1')).not.toBeTypeOf('number');
     }));
 
+  it.each([0, 100, 200])('the quorum begins as soon as the third region is known: after %i ms', (ms) =>
+    play({ ...THREE, nodes: 2 }, async (world) => {
+      const { table } = world.processes.get('us-1')!.node!.parts.replicator.membership;
+      await world.loop.pass(ms);
+      expect(primariesOf(world, 'us-1').failover.isExclusive).toBe(false);
+      world.start('ap-3');
+      while (table.get('ap-3') === undefined) await world.loop.pass(1);
+      await world.loop.pass(60);
+      expect(primariesOf(world, 'us-1').failover.isExclusive).toBe(true);
+    }),
+  );
+
   it('an operator lets a minority serve', () =>
     play(THREE, async (world) => {
       await failOver(world, 'eu-2', 'eu', /* force */ false);

@@ -106,10 +106,8 @@ export class AutomaticFailover {
     }
     this.#lease.update({ afterMs, primaryRegion: name, releasedBy, isServing }, now);
     const intervalMs = Math.min(MAX_REPORT_MS, afterMs / MIN_REPORTS_PER_TIMEOUT);
-    if (now - this.#reportedAt >= intervalMs) {
-      this.#countRegions(now);
-      this.#report(configuredMs, now);
-    }
+    this.#countRegions(now);
+    if (now - this.#reportedAt >= intervalMs) this.#report(configuredMs, now);
     if (name === this.#region && this.#regions.length > 0) this.#renew(now);
     else this.hadLease = false;
     if (name === this.#region) this.answersUntil = this.leaseEndsAt;
