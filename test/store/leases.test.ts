@@ -61,6 +61,18 @@ it('a region that is cut off hides the members, and shows them again beside thos
   expect(names(a, b)).toEqual(['x,y,z', 'x,y,z']);
 });
 
+it('a region that gets each renewal too late hides the members, but removes them only after the last', () => {
+  const { lab, a, b } = withCalls();
+  b.ahead = 5000;
+  for (let i = 0; i < 40; i++) {
+    a.store.lease('pbx', 3000);
+    lab.run(2000, 100);
+  }
+  expect(names(a, b)).toEqual(['x,y', '']);
+  lab.run(20_000, 100);
+  expect(b.store.replica.cells.cellsOfKey('calls')).toEqual([]);
+});
+
 it('members outlive their node, and leave no data after their lease', () => {
   const { lab, a, b } = withCalls(30_000);
   calls(a).join('x', {}, 'page');

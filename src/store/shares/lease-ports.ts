@@ -25,6 +25,8 @@ export interface LeaseSource {
   grantOf(name: string): string;
   /** As of the last `refresh`. */
   isValid(grant: string): boolean;
+  /** The time up to which a grant was renewed, as of the last `refresh`; -Infinity if it is unknown or was ended. */
+  endOf(grant: string): number;
   /** Takes writes and the clock into account, and tells the listeners which grants have changed. */
   refresh(): void;
   /** Returns a function that ends the calls. */

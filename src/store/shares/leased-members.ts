@@ -137,8 +137,10 @@ export class LeasedMembers implements LeaseIndex {
     const waitMs = this.#haveOthersLeft() ? LEFT_WAIT_MS : 0;
     // With partitions, joins and renewals arrive in different stores.
     const joinsUpTo = this.#awaitsEvicted() ? Number.NEGATIVE_INFINITY : settledTimeOf(this.#replica) - waitMs;
+    // With clock skew or lag, a grant can look lapsed here all the while that it is renewed.
     const isLapsed = (grant: string): boolean =>
-      (this.#lapsedAt.get(grant) ?? Number.POSITIVE_INFINITY) < (isOfMarks(grant) ? joinsUpTo : settledUpTo);
+      Math.max(this.#lapsedAt.get(grant) ?? Number.POSITIVE_INFINITY, this.leases.endOf(grant)) <
+      (isOfMarks(grant) ? joinsUpTo : settledUpTo);
     let examined = 0;
     for (const [grant, lapsedAt] of this.#lapsedAt) {
       for (const cell of this.#cellsByGrant.get(grant) ?? []) {

@@ -49,6 +49,7 @@ export class Leases implements LeaseSource {
   readonly #terms = new Map<string, readonly Term[]>();
   /** The grants that have not lapsed. */
   readonly #valid = new Set<string>();
+  readonly #ends = new Map<string, number>();
   readonly #changedNames = new Set<string>();
   readonly #listeners = new Set<(grant: string) => void>();
   /** No grant lapses or becomes valid again while the clock is in this range. */
@@ -134,6 +135,10 @@ export class Leases implements LeaseSource {
     return this.#valid.has(grant);
   }
 
+  endOf(grant: string): number {
+    return this.#ends.get(grant) ?? Number.NEGATIVE_INFINITY;
+  }
+
   get settledUpTo(): number {
     return Math.min(settledTimeOf(this.#access.replica), this.pausedAt);
   }
@@ -181,6 +186,8 @@ export class Leases implements LeaseSource {
       const until = Math.max(
         ...terms.filter((term) => !hasEnded && term.grants.includes(grant)).map((term) => term.until),
       );
+      if (Number.isFinite(until)) this.#ends.set(grant, until);
+      else this.#ends.delete(grant);
       const wasValid = this.#valid.delete(grant);
       if (until > now) {
         this.#valid.add(grant);
