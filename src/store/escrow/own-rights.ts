@@ -25,7 +25,7 @@ import type { Replica } from '../replica.js';
 import type { InitialRights } from './initial-rights.js';
 import type { PreviousActors } from './previous-actors.js';
 import { generationOf } from '../../crdt/bounded/bounded-state.js';
-import { ensureBackedUp, hashOfKey } from './doubt.js';
+import { ensureBackedUp, hashOfKey, lostUsesSince } from './doubt.js';
 import type { FormerMembers } from './former-members.js';
 import { unusedRightsOf } from './giving.js';
 import { assert } from '../../base/assert.js';
@@ -161,6 +161,12 @@ export class OwnRights {
     let sum = rowOf(slots, head, self)[side].lost;
     for (const [, lost] of this.#lostByActor(head, side)) sum += lost;
     return sum;
+  }
+
+  /** The initial rights that this node has overdrawn in a counter of which no write has survived. */
+  lostInErased(key: string, head: number, bounds: Bounds, side: Side): number {
+    if (lostUsesSince(this.#replica, key, head, side).overdrawn === 0) return 0;
+    return this.#initialRights.lostIn(key, head, this.#initialRights.partsToTake(key, NO_PARTS), bounds, side);
   }
 
   /** Call it before an operator recovers rights, which must not thaw as well. */

@@ -132,8 +132,17 @@ export class Bounded extends Handle {
   lost(options?: NoOptions): Lost {
     refuseOptions(options);
     const { head } = this;
-    const { own } = this.access.rights;
-    return { down: own.lost(head, 'down'), up: own.lost(head, 'up') };
+    return { down: this.#lost(head, 'down'), up: this.#lost(head, 'up') };
+  }
+
+  #lost(head: number, side: Side): number {
+    return this.access.rights.own.lost(head, side) + this.#lostInErased(head, side);
+  }
+
+  #lostInErased(head: number, side: Side): number {
+    const { replica, rights } = this.access;
+    const bounds = crdt.boundsOf(replica.slots, head) === undefined ? this.#declaredBounds : undefined;
+    return bounds === undefined ? 0 : rights.own.lostInErased(this.key, head, bounds, side);
   }
 
   /**
@@ -284,6 +293,8 @@ export class Bounded extends Handle {
     const cell = this.writableCell();
     const bounds = this.#boundsForWrite(cell);
     const { rights } = this.access;
+    // Without a demand, the rebalance would not create the counter again.
+    if (this.#lostInErased(this.#headOf(cell), side) > 0) rights.noteRefused(cell, bounds, side, n);
     // A rebalance first takes over the rights of ended actors, and counts the lost rights.
     rights.rebalanceNow(cell);
     const head = this.#headOf(cell);
@@ -331,7 +342,7 @@ export class Bounded extends Handle {
     const available = this.#available(side);
     const value = crdt.value(this.access.replica.slots, this.#headOf(cell), bounds.initial);
     const action = side === 'down' ? 'subtracted from' : 'added to';
-    const lost = this.access.rights.own.lost(this.#headOf(cell), side);
+    const lost = this.#lost(this.#headOf(cell), side);
     const lostText = lost === 0 ? '' : ` (${lost} more may have been used before a crash)`;
     const refusal = `${n} cannot be ${action} ${describeValue(this.key)} at this node now, only ${available}${lostText}`;
     const remedy = this.#remedyText(cell, bounds) + this.#frozenText(cell, side, lost);

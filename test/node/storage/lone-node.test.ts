@@ -60,6 +60,22 @@ it.each(['spending', 'overdrafts'])(
   },
 );
 
+it('a counter that a crash has erased reports its lost rights, and recovers them', async () => {
+  const [data, crashed] = [await aFolder(), await aFolder()];
+  const node = await aLoneNode(data);
+  node.store.bounded('seats', { max: 60 }).increment(50);
+  for (const name of fs.readdirSync(data))
+    if (/\.(journal|spending)$/.test(name)) fs.copyFileSync(join(data, name), join(crashed, name));
+  await node.close();
+
+  const { store } = await aLoneNode(crashed);
+  const seats = store.bounded('seats', { max: 60 });
+  expect([seats.value(), seats.availableUp(), seats.lost()]).toEqual([0, 0, { down: 0, up: 60 }]);
+  expect(store.bounded('other', { max: 60 }).lost()).toEqual({ down: 0, up: 0 });
+  seats.recoverUp(10);
+  expect([seats.availableUp(), seats.lost().up]).toEqual([10, 50]);
+});
+
 it('a bounded counter is refused while the disk hangs, and other keys are written', async () => {
   const { store } = await aLoneNode(await aFolder());
   const stock = store.bounded('stock', { min: 0 });
