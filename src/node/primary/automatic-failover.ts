@@ -16,6 +16,8 @@ import type { LeaseReport } from './relay-message.js';
 /** The protocol version from which nodes exchange the reports of lease.ts. */
 const PRIMARY_LEASES = 3;
 const MIN_REGIONS = 3;
+/** Stands for unreached seeds, until `MIN_REGIONS` regions are known. */
+const UNKNOWN_REGION = '';
 const MAX_REPORT_MS = 250;
 const MIN_REPORTS_PER_TIMEOUT = 20;
 /** In report intervals: how long the first voter waits for further votes, and each other for the voter before it. */
@@ -144,14 +146,16 @@ export class AutomaticFailover {
     // Members with generated names are evicted after a while. A minority must not become a majority that way.
     const isInMinority = this.#regions.length >= MIN_REGIONS && now >= this.#lease.endsAt(this.#regions);
     if (isInMinority && !this.#primary.isForced) {
-      this.#regions = [...new Set([...this.#regions, ...regions])];
+      const counted = new Set([...this.#regions, ...regions]);
+      if (counted.size > MIN_REGIONS) counted.delete(UNKNOWN_REGION);
+      this.#regions = [...counted];
       return;
     }
     const outdated = rows.find(({ protocol }) => protocol < PRIMARY_LEASES);
     // Regions that have restarted without their folders during a cut must not take themselves for the whole cluster.
     const mayBeCutOff =
       regions.length < MIN_REGIONS && this.#host.endpoints.seeds().some((seed) => !seed.synced && !isRedundant(seed));
-    if (mayBeCutOff) regions.push('');
+    if (mayBeCutOff) regions.push(UNKNOWN_REGION);
     if (outdated !== undefined) this.#inactivity = `${outdated.node} runs an earlier release`;
     else if (regions.length < MIN_REGIONS && !mayBeCutOff) this.#inactivity = `it needs ${MIN_REGIONS} regions`;
     else this.#inactivity = undefined;
