@@ -138,14 +138,14 @@ export class LeasedMembers implements LeaseIndex {
     // With partitions, joins and renewals arrive in different stores.
     const joinsUpTo = this.#awaitsEvicted() ? Number.NEGATIVE_INFINITY : settledTimeOf(this.#replica) - waitMs;
     // With clock skew or lag, a grant can look lapsed here all the while that it is renewed.
-    const isLapsed = (grant: string): boolean =>
-      Math.max(this.#lapsedAt.get(grant) ?? Number.POSITIVE_INFINITY, this.leases.endOf(grant)) <
-      (isOfMarks(grant) ? joinsUpTo : settledUpTo);
+    const lapseOf = (grant: string): number =>
+      Math.max(this.#lapsedAt.get(grant) ?? Number.POSITIVE_INFINITY, this.leases.endOf(grant));
+    const isLapsed = (grant: string): boolean => lapseOf(grant) < (isOfMarks(grant) ? joinsUpTo : settledUpTo);
     let examined = 0;
-    for (const [grant, lapsedAt] of this.#lapsedAt) {
+    for (const grant of this.#lapsedAt.keys()) {
       for (const cell of this.#cellsByGrant.get(grant) ?? []) {
         if (!isLapsed(grant)) break;
-        if (lapsedAt + TAKEOVER_MS < settledUpTo || this.#isResponsibleFor(cell)) this.#remove(cell, isLapsed);
+        if (lapseOf(grant) + TAKEOVER_MS < settledUpTo || this.#isResponsibleFor(cell)) this.#remove(cell, isLapsed);
         if (++examined % EXAMINED_AT_ONCE === 0) yield;
       }
     }
