@@ -105,6 +105,16 @@ async function stop(world, name) {
   while (world.processes.get(name).isAlive) await world.loop.pass(100);
 }
 
+async function sellInSplitAndRollBack(world) {
+  await stop(world, EU);
+  const rollBack = snapshotOf(world.files.get(folderOf(EU)));
+  beginSplit(world);
+  await start(world, EU);
+  expect(await sellAll(world, EU)).toBe(250);
+  await stop(world, EU);
+  rollBack();
+}
+
 describe.each([1, 2])('in a split of %d partitions', (partitions) => {
   const afterFirstSales = (story) =>
     failureOf({ partitions }, async (world) => {
@@ -223,13 +233,7 @@ describe.each([1, 2])('in a split of %d partitions', (partitions) => {
 
   it.each([0, 1, 2])('a snapshot from before sells nothing twice, after %d starts with a split', async (starts) => {
     const story = async (world) => {
-      await stop(world, EU);
-      const rollBack = snapshotOf(world.files.get(folderOf(EU)));
-      beginSplit(world);
-      await start(world, EU);
-      expect(await sellAll(world, EU)).toBe(250);
-      await stop(world, EU);
-      rollBack();
+      await sellInSplitAndRollBack(world);
       if (starts === 0) world.plan.partitions = partitions;
       await start(world, EU);
       expect(starts > 0 ? await sellAll(world, EU) : 0).toBe(0);
@@ -256,13 +260,7 @@ describe.each([1, 2])('in a split of %d partitions', (partitions) => {
 
 it.each(['linked', 'cut off'])('a snapshot that starts %s waits for the notice in the cluster store', async (how) => {
   const story = async (world) => {
-    await stop(world, EU);
-    const rollBack = snapshotOf(world.files.get(folderOf(EU)));
-    beginSplit(world);
-    await start(world, EU);
-    expect(await sellAll(world, EU)).toBe(250);
-    await stop(world, EU);
-    rollBack();
+    await sellInSplitAndRollBack(world);
     world.plan.partitions = 2;
     // As behind a large transfer, which the frames of partitions overtake.
     const { prototype } = program.import('sync/replicator.js').Replicator;
