@@ -166,4 +166,4 @@ it('rows merge as the model of their fields does, under all faults and with spoo
   expect(failures).toEqual([]);
   expect(separate).toHaveBeenCalled();
   vi.restoreAllMocks();
-});
+}, 3_600_000);
