@@ -76,3 +76,24 @@ itAtSize('neither reads nor deletions unpack more than the limit', () => {
   for (let i = 0; i < KEYS; i++) SHAPES['maps']!(db, `key ${i}`);
   readAll(db, 1);
 });
+
+it('later generations of documents lie as close together as the first, and long-lived ones pin no pages', () => {
+  const db = store();
+  const { cells, containers, ghosts, rows, vv } = db.replica;
+  rows.policy.patience = Infinity;
+  const KEPT = 500;
+  const endings: number[][] = [];
+  for (let i = 0; i < 8 * KEPT; i++) {
+    db.map(`call ${i}`).assign(FIELDS);
+    (endings[i + 20 + ((i * 7919) % 100)] ??= []).push(i);
+    for (const ended of endings[i] ?? []) db.map(`call ${ended}`).assign({ talk: 1, price: 2, cause: 3 });
+    if (i % 8 === 0) db.increment(`account ${i}`);
+    if (i >= KEPT) db.delete(`call ${i - KEPT}`);
+    if (i % 3 === 0) ghosts.collect(vv, vv);
+  }
+  let pages = 0;
+  for (let i = 7 * KEPT; i < 8 * KEPT; i++)
+    pages += new Set(Array.from(containers.children(cells.cellsOfKey(`call ${i}`)[0]!), (cell) => cell >>> 5)).size;
+  expect(pages / KEPT).toBeLessThan(2.6);
+  expect(cells.end).toBeLessThan(1.3 * cells.count);
+});

@@ -588,9 +588,8 @@ export class Slots {
    * the result of `move`. Returns false if the cell does not refer to the block.
    */
   readonly #relocate: Relocate = (cell, address, move) => {
-    // A value on disk can name an owner that was dropped since. The head of a dropped cell is not a valid slot
-    // (store/cells/cells.ts), which is why the loop tests `>` and not `!==`.
-    for (let slot = headIn(this.#records, cell); slot > NO_SLOT; slot = this.next(slot)) {
+    // A value on disk can name an owner that was dropped since, and so has no state.
+    for (let slot = headIn(this.#records, cell); slot !== NO_SLOT; slot = this.next(slot)) {
       const value = this.value(slot);
       const recent = this.#recents.get(value);
       const reference = recent?.reference ?? value;

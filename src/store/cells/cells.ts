@@ -559,10 +559,7 @@ export class Cells {
     this.#index.reserve((this.#end + more) * (1 - this.#childCount / this.#end));
   }
 
-  /**
-   * Releases a cell. It must have left the feed, and its state must have been released. The cell that is dropped last
-   * is reused first.
-   */
+  /** Releases a cell. It must have left the feed, and its state must have been released. */
   drop(cell: number): void {
     this.lookupVersion++;
     this.#room++;
@@ -575,6 +572,7 @@ export class Cells {
     } else this.#elementIndex.remove(this.hashOf(cell), cell);
     if (this.keyLength(cell) > INLINE_WORDS * 4) this.#releaseTail(cell);
     this.records.setWord(cell, META, 0);
+    this.setHead(cell, NO_SLOT);
     this.#free.add(cell);
   }
 
@@ -911,9 +909,10 @@ export class Cells {
     return finishHash(hash);
   }
 
-  /** Returns the number for a new cell. Reuses the number of a dropped cell if there is one. */
+  /** Returns the number for a new cell. Prefers that of a dropped cell. */
   #allocate(): number {
-    const reused = this.#free.take();
+    // Only elements and fields gain from lying together, and free cells among them are packed.
+    const reused = this.#free.take(this.#end < MAX_CELLS ? this.#childCount / 4 : 0);
     if (reused !== NO_CELL) return reused;
     const cell = this.#end++;
     if ((cell & PAGE_MASK) === 0) this.records.add(cell >>> PAGE_BITS);

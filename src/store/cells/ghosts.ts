@@ -252,8 +252,8 @@ export class Ghosts {
       numbers[count++] = cell;
     }
     numbers.sort();
-    // Drop the highest number first: the free list is a stack, so the numbers are then reused in ascending order. The
-    // fields of a new document thus directly follow its cell, and need no index entries (indexes/adjacent-children.ts).
+    // Drop the highest number first, so that the pages are reused in ascending order. The fields of a new document
+    // thus directly follow its cell, and need no index entries (indexes/adjacent-children.ts).
     while (count > 0) cells.drop(numbers[--count] as number);
   }
 

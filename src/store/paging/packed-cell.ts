@@ -28,12 +28,7 @@ export function packCell(cells: Cells, slots: Slots, cell: number, w: DeltaWrite
   const meta = words[at + META] as number;
   const lane = firstLane(meta);
   const head = words[at + HEAD] as number;
-  if (meta === 0) {
-    // A dropped cell has only the links of the free list.
-    w.put(lane + HEAD, head);
-    w.put(lane + TAIL, words[at + TAIL] as number);
-    return;
-  }
+  if (meta === 0) return;
   const type = typeOfTag((meta >>> TAG_SHIFT) & 0xff) as Crdt;
   const hasState =
     (meta & CHILD) !== 0 &&
@@ -61,8 +56,7 @@ export function unpackCell(cells: Cells, slots: Slots, cell: number, r: DeltaRea
   const lane = firstLane(meta);
   words[at + HOME_WORD + NEXT] = VACANT;
   if (meta === 0) {
-    words[at + HEAD] = r.get(lane + HEAD);
-    words[at + TAIL] = r.get(lane + TAIL);
+    words[at + HEAD] = NO_SLOT;
     return;
   }
   const hasState = r.get(lane + HAS_STATE) === 1;
