@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { RawClient } from '../node/frontends/redis/raw-client.js';
 import { twoRegions } from '../node/frontends/redis/regions.js';
-import { aClient, urlOf } from '../node/nodes.js';
+import { aClient, aNode, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 
 const KINDS = {
@@ -121,6 +121,30 @@ describe('after a move to a node that lacks its writes', () => {
     for (let round = 0; round < 3; round++) await synchronised();
     expect(Object.keys(eu.store.collection('calls').get('c')!)).toEqual(['queue', 'state']);
   });
+});
+
+it('a client ends its call at a node that had the call, and has lost it in a crash', async () => {
+  const { us, eu, link, join } = await twoRegions();
+  const [toUs, toEu] = [await Wire.to(urlOf(us)), await Wire.to(urlOf(eu))];
+  const db = await aClientAt(toUs.url, toEu.url, { recheck: Infinity, timeout: 60_000 });
+  await db.register('call').set('ringing');
+  const { engine } = us.parts;
+  const { dot } = engine;
+  await expect.poll(() => engine.ids.order.stableDot()).toBeGreaterThanOrEqual(dot);
+  // A refusal saves the session anew, without the spans that have served.
+  await expect(db.counter('call').increment()).rejects.toMatchObject({ code: 'TYPE_CONFLICT' });
+  link.cut();
+  await (await aClient(urlOf(us))).set('tags').add('concurrent');
+  const [listen, node] = [Number(new URL(urlOf(eu)).port), eu.status().node];
+  await eu.close();
+  const empty = await aNode({ region: 'eu', node, listen: `127.0.0.1:${listen}`, advertise: [], join, joinMs: 100 });
+  toUs.refusing = true;
+  toUs.cut();
+  await Promise.all([db.delete('call'), db.set('tags').clear()]);
+  link.heal();
+  await expect.poll(() => empty.store.set('tags').values()).toEqual(['concurrent']);
+  await expect.poll(() => [us, empty].map(({ store }) => store.register('call').get())).toEqual([undefined, undefined]);
+  expect(us.store.set('tags').values()).toEqual(['concurrent']);
 });
 
 it('an event that both regions got over HTTP or with MG.ONCE ends with either execution', async () => {

@@ -317,7 +317,7 @@ export class ClientSession {
     const { region, process, newExpiry, store } = this.#context;
     const { dot } = store;
     this.order.prepareSave(this.done);
-    const { trail, trailOf } = this.order.shortenTrail();
+    const { trail, ...restOfTrail } = this.order.shortenTrail();
     const failures = this.failures.toRuns();
     const results = this.results.list();
     const until = newExpiry();
@@ -331,7 +331,7 @@ export class ClientSession {
         failures,
         until,
         ...(this.#firstOriginal !== undefined && { firstOriginal: this.#firstOriginal }),
-        ...(trailOf !== undefined && { trailOf }),
+        ...restOfTrail,
         ...(this.order.isInDoubt && { inDoubt: true as const }),
         ...(results.length > 0 && { results }),
         ...(this.#owner !== '' && { owner: this.#owner }),

@@ -1,7 +1,7 @@
 /** The trails of one session (trail.ts) at all nodes that have served it, indexed by dot and by write. */
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
-import { actorNamed, type Dots } from './executions.js';
+import { actorNamed, type Dots, includes } from './executions.js';
 import { SESSION_PREFIX } from './originals.js';
 import type { IdRecord, Records } from './records.js';
 import { type Span, spansIn, type StoredTrail } from './trail.js';
@@ -20,6 +20,9 @@ export class SessionTrails {
   readonly #actors = new Set<number>();
   /** Those in the record of the session, a list for each of its versions. */
   #latest: (readonly ActorSpan[])[] = [];
+  /** Each `settled` as a span, of the records and of the session's own. */
+  readonly #settledOfRecords = new Map<IdRecord, readonly ActorSpan[]>();
+  #latestSettled: readonly ActorSpan[] = [];
 
   /** @param known its records of the kind `trail` */
   constructor(access: Access, records: Records, session: string, known: Iterable<IdRecord>) {
@@ -33,12 +36,15 @@ export class SessionTrails {
   refresh(): (readonly ActorSpan[])[] {
     const windows = new Register<StoredTrail>(this.#access, `\u0000${SESSION_PREFIX}${this.#session}`).values();
     this.#latest = windows.map((window) => this.#spansOf(window));
-    const added = [...this.#latest];
+    this.#latestSettled = windows.flatMap((window) => this.#settledOf(window));
+    const added = [...this.#latest, ...this.#latestSettled.map((span) => [span])];
     for (const record of this.#unread) {
-      const spans = this.#spansOf(this.#records.contentOf<[StoredTrail]>(record)[0]);
+      const [stored] = this.#records.contentOf<[StoredTrail]>(record);
+      const [spans, settled] = [this.#spansOf(stored), this.#settledOf(stored)];
+      if (settled.length > 0) this.#settledOfRecords.set(record, settled);
       this.#ofRecords.set(record, spans);
       this.#sorted.delete(spans[0]?.actor as number);
-      added.push(spans);
+      added.push(spans, settled);
     }
     this.#unread.clear();
     for (const [span] of added) if (span !== undefined) this.#actors.add(span.actor);
@@ -53,6 +59,7 @@ export class SessionTrails {
     this.#unread.delete(record);
     this.#sorted.delete(this.#ofRecords.get(record)?.[0]?.actor as number);
     this.#ofRecords.delete(record);
+    this.#settledOfRecords.delete(record);
   }
 
   /** The first write in a record of the kind `trail`; 0 if it was not read yet. */
@@ -63,6 +70,14 @@ export class SessionTrails {
   /** The writes of the session that have made a change; undefined for that of another client. */
   spanOf({ actor, dot }: Change): ActorSpan | undefined {
     return this.#find(actor, ({ from }) => from < dot).find(({ to }) => dot <= to);
+  }
+
+  /** Whether the client has made a change before a write, or every member had it by then. */
+  precedes(change: Change, write: number): boolean {
+    const settled = [this.#latestSettled, ...this.#settledOfRecords.values()].flat();
+    return [this.spanOf(change), ...settled.filter((span) => includes(span, change))].some(
+      (span) => span !== undefined && span.last < write,
+    );
   }
 
   /** The executions of a write, one for each actor. */
@@ -95,6 +110,12 @@ export class SessionTrails {
         .sort((a, b) => a.from - b.from || a.to - b.to);
     this.#sorted.set(actor, sorted);
     return sorted;
+  }
+
+  #settledOf({ settled, trailOf = '' }: StoredTrail): ActorSpan[] {
+    const actor = settled && actorNamed(this.#access.replica, trailOf);
+    if (settled === undefined || actor === undefined) return [];
+    return [{ actor, first: 0, last: settled[0], from: 0, to: settled[1], hasMissed: false }];
   }
 
   #spansOf({ trail, trailOf = '' }: StoredTrail): ActorSpan[] {

@@ -2,7 +2,7 @@
  * Finds and removes the versions that supersession.ts calls stale. It indexes the evidence in the records by place, and
  * judges a place when its evidence changes, and then again until no concurrent removal can arrive any more.
  *
- * Every node judges, but only the node of a version, or its heir, removes it: a removal takes a new dot in the cell, which
+ * Every node judges, but the node of a version, or its heir, removes it: a removal takes a new dot in the cell, which
  * would make a version of the remover outlive a concurrent deletion. A record stays while a stale version needs it.
  */
 import { STALE_VERSIONS } from '../../base/protocol-version.js';
@@ -273,7 +273,7 @@ export class StaleVersions {
         hasTwinRule: cell.tag !== expiry.tag || this.#mayLoseExpiry(cell),
         hasOtherWriter: (actor) => this.#hasOtherWriter(cell.place, actor),
       });
-      const version = verdict.stale.find((stale) => this.#mayRemove(cell, stale));
+      const version = verdict.stale.find((stale) => this.#mayRemove(cell, stale, stable));
       if (version !== undefined) this.#remove(cell, version, [entry, ...around]);
       entry.hasStale ||= verdict.stale.length > 0;
       isOpen ||= verdict.isOpen && cell.changes.some(({ actor, dot }) => stable.get(actor) < dot);
@@ -297,10 +297,12 @@ export class StaleVersions {
     );
   }
 
-  #mayRemove({ changes }: CellVersions, version: Change): boolean {
+  #mayRemove({ changes }: CellVersions, version: Change, stable: VersionVector): boolean {
     const { actors, cluster, node: ownNode, self } = this.#access.replica;
     const { node } = actors.get(version.actor);
     if (node === ownNode) return true;
+    // Only a node that has dropped the cell's tombstone can tell so, and the version's own node has not.
+    if (changes.length === 1 && stable.get(version.actor) >= version.dot) return true;
     if (!cluster.isSelfOrHeirOf(node)) return false;
     const hasOwnVersion = changes.some(({ actor, isLive }) => actor === self && isLive);
     return !hasOwnVersion || !cluster.otherRuns().some((run) => run.node === node);

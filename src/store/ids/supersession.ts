@@ -71,11 +71,8 @@ export function judge(cell: CellVersions, evidence: Evidence): Verdict {
 
 function isOverwritten(version: Change, { execution, trails, write }: Overwrite): boolean {
   if (execution.hasSeen(version.actor, version.dot)) return false;
-  const span = trails.spanOf(version);
   // If that node has executed the overwrite too, what it has left there stands for the overwrite.
-  return (
-    span !== undefined && span.last < write && trails.spansOfWrite(write).every(({ actor }) => actor !== span.actor)
-  );
+  return trails.precedes(version, write) && trails.spansOfWrite(write).every(({ actor }) => actor !== version.actor);
 }
 
 /**

@@ -24,6 +24,11 @@ export interface StoredTrail {
   readonly trail?: Uint8Array;
   /** The name of the actor. */
   readonly trailOf?: string;
+  /**
+   * Stands for the dropped spans: every member had the actor's dots up to `dot` before any write after `write`. A member
+   * can lose them again in a crash, and its overwrites must then replace them all the same, whoever wrote them.
+   */
+  readonly settled?: readonly [write: number, dot: number];
 }
 
 /** A record can be changed in place while its length stays the same. */

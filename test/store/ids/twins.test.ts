@@ -119,6 +119,21 @@ describe('fields that one execution has found in place', () => {
   });
 });
 
+it('a field goes although only the remover can tell that its tombstone was dropped', () => {
+  const { lab, a, b, event, healed } = regions({ maxGhosts: 0 });
+  const set = (agent, state) => (tx) => tx.collection('calls').set('c', { agent, state });
+  set(null, 'ringing')(a.store);
+  healed(stateOf);
+  lab.cut(a, b);
+  set('ann', 'answered')(a.store);
+  for (const node of [a, b]) event(node, 'held', set('ann', 'held'));
+  deleteDocument(a.store);
+  lab.run(12_000, 500);
+  expect(a.store.replica.cells.cellsOfKey('calls:c')).toEqual([]);
+  healed(stateOf);
+  expect(healed(stateOf)).toBeUndefined();
+});
+
 it('a removal that arrives after the twins have met still takes both', () => {
   const { lab, a, b, event } = regions();
   const c = lab.start('c');

@@ -6,6 +6,8 @@ export interface TwoRegions {
   readonly us: MerganserNode;
   readonly eu: MerganserNode;
   readonly link: DelayedLink;
+  /** The address of `us` through the link. */
+  readonly join: readonly string[];
   /** Resolves when each region has everything that the other one has written so far. */
   synchronised(this: void): Promise<void>;
 }
@@ -16,11 +18,13 @@ export async function twoRegions(options = {}): Promise<TwoRegions> {
   const link = new DelayedLink({ oneWayMs: 1 });
   atTheEnd(() => link.close());
   const port = await link.portTo(Number(new URL(urlOf(us)).port));
-  const eu = await aNode({ region: 'eu', advertise: [], join: [`ws://127.0.0.1:${port}`], ...options });
+  const join = [`ws://127.0.0.1:${port}`];
+  const eu = await aNode({ region: 'eu', advertise: [], join, ...options });
   return {
     us,
     eu,
     link,
+    join,
     async synchronised() {
       const patient = { timeoutMs: 60_000 };
       await Promise.all([us.waitFor(eu.store.token(), patient), eu.waitFor(us.store.token(), patient)]);
