@@ -1,7 +1,11 @@
 /** Rows must be invisible: a cluster that folds documents behaves like one that never does. */
 import { expect, it, vi } from 'vitest';
 import { ROWS } from '../../src/base/protocol-version.js';
+import { finish } from '../../src/base/steps.js';
+import { refoldMaps } from '../../src/store/rows/refolding.js';
 import { DigestRun } from '../../src/store/digests/exact-digest.js';
+import { isUniform } from '../../src/crdt/row/stored-row.js';
+import { removeVersion, renewFields, versionsAt } from '../../src/store/ids/versions.js';
 import { Rows } from '../../src/store/rows/rows.js';
 import { JournalReader } from '../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
@@ -18,6 +22,7 @@ const SHAPES = [
   ['queue', 'wait', 'note', 'é'],
   ['queue', 'wait', 'note', 'é'],
   ['wait', 'agent', '', 'queue', 'note'],
+  ['queue', 'wait', ...Array.from({ length: 70 }, (_, i) => `column ${i}`)],
 ];
 const NOTES = [
   null,
@@ -30,14 +35,31 @@ const NOTES = [
   ['x', 'y'],
   Uint8Array.of(1),
   'n'.repeat(990),
+  'n'.repeat(1000),
 ];
 const TABLE = { by: ['queue'], values: { sum: { sum: 'wait' }, longest: { max: 'wait' } } };
+
+const isLive = (change) => change.isLive;
+const accessOf = (db) => db.map('any').access;
+const latest = (changes) => changes.toSorted((a, b) => a.actor - b.actor).at(-1);
 
 function write(db, random, id) {
   const [calls, map] = [db.collection('calls'), db.map(`calls:${id}`)];
   const valueOf = (name) => (name === 'note' ? random.pick(NOTES) : random.below(4));
   const call = Object.fromEntries(random.pick(SHAPES).map((name) => [name, valueOf(name)]));
   if (map.size() === 0) return calls.set(id, call, random.pick([{}, { ttl: 1500 }]));
+  const name = random.pick(['queue', 'wait', 'note', 'agent', 'price']);
+  const shown = versionsAt(db.replica, [map.key, name], false).find(({ changes }) => changes.some(isLive));
+  if (random.chance(60))
+    return random.pick([
+      () => calls.set(id, calls.get(id)),
+      () => calls.update(id, { [name]: valueOf(name), talk: valueOf('talk') }),
+      () => calls.update(id, { [name]: undefined, wait: call.wait }),
+      () => map.set(name, valueOf(name)),
+      () => map.delete(name),
+      () => renewFields(accessOf(db), [map.key, name], () => true),
+      () => shown && removeVersion(accessOf(db), shown, latest(shown.changes.filter(isLive))),
+    ])();
   return random.pick([
     () => calls.set(id, call),
     () => calls.update(id, { wait: call.wait }),
@@ -55,6 +77,11 @@ function read(db, id) {
   const map = db.map(`calls:${id}`);
   return [db.collection('calls').get(id), map.entries(), map.size(), map.get('note'), map.type(''), map.ttl('queue')];
 }
+
+const versionsOf = (db, id) =>
+  versionsAt(db.replica, [`calls:${id}`], true)
+    .flatMap(({ place, changes }) => changes.filter(isLive).map(({ actor }) => `${place[1]} ${actor}`))
+    .sort();
 
 function observe(db, events) {
   const calls = db.collection('calls', { indexes: ['queue', 'note[]'] });
@@ -80,11 +107,16 @@ function observe(db, events) {
   return () => [Object.fromEntries(shown), table, calls.count({ 'note[]': 'x' }), calls.totals({ wait: 2 }).value()];
 }
 
+const hasOlderPeer = (seed) => seed % 3 === 0;
+
 function run(seed, patience) {
   const random = Random.seeded(seed);
   const lab = new Lab();
   const options = { sliceCells: random.pick([8, 2000]), scrubMs: Infinity };
-  const [a, b] = [lab.start('a', options), lab.start('b', options)];
+  const [a, b] = [
+    lab.start('a', options),
+    lab.start('b', { ...options, ...(hasOlderPeer(seed) && { protocol: ROWS }) }),
+  ];
   const stores = [a.store, b.store];
   lab.link(a, b);
   lab.run(500);
@@ -102,9 +134,9 @@ function run(seed, patience) {
     return message !== undefined;
   };
   const seen: unknown[] = [];
-  let folded = 0;
+  let [folded, varied] = [0, 0];
   for (let round = 0; round < 16; round++) {
-    const anId = () => `${5 * round + random.below(20)}`;
+    const anId = () => `${3 * round + random.below(12)}`;
     const db = random.pick(stores);
     const snapshot = db.snapshot();
     const digest = new DigestRun(db.replica);
@@ -126,21 +158,27 @@ function run(seed, patience) {
     for (const one of stores) one.notifyWatchers();
     lab.run(1000, 20);
     for (const id of Array.from({ length: 8 }, anId))
-      seen.push(read(db, id), read(snapshot, id), db.readWholeKey(`calls:${id}`));
+      seen.push(read(db, id), read(snapshot, id), versionsOf(db, id), db.readWholeKey(`calls:${id}`));
     seen.push(snapshot.keys('calls:'), [...events].sort(), ...views.map((view) => view()));
     events.clear();
     snapshot.close();
     folded += db.replica.slots.foldedFields;
+    db.replica.cells.forEach((cell) => {
+      if (db.replica.rows.isFolded(cell) && !isUniform(db.replica.slots, db.replica.cells.head(cell))) varied++;
+    });
   }
   lab.run(4000, 50);
   while (save());
+  copy.replica.rows.policy.patience = patience;
+  finish(refoldMaps(copy.replica));
+  for (let id = 0; id < 60; id++) seen.push(copy.map(`calls:${id}`).entries(), copy.map(`calls:${id}`).size());
   expect([b.store.digest(), copy.digest()]).toEqual([a.store.digest(), a.store.digest()]);
-  return { seen, folded };
+  return { seen, folded, varied };
 }
 
-it.each(seeds(extent(2, 60, 6)))('rows change no value, event or export, with seed %i', (seed) => {
+it.each(seeds(extent(3, 60, 6)))('rows change no value, event or export, with seed %i', (seed) => {
   const [rows, cells] = [run(seed, 0), run(seed, Infinity)];
-  expect([rows.folded > 100, cells.folded]).toEqual([true, 0]);
+  expect([rows.folded > 50, rows.varied > 0, cells.folded]).toEqual([true, !hasOlderPeer(seed), 0]);
   rows.seen.forEach((one, i) => expectEqual(one, cells.seen[i]));
 });
 

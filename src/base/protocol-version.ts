@@ -63,6 +63,8 @@ export const BRIEF_STATES: number = 5;
 export const CHARGED_ITEMS: number = 5;
 /** Maps whose fields are one unit (crdt/row/row.ts). */
 export const ROWS: number = 6;
+/** Rows whose fields have different histories, or exceed the limits of protocol 6 (crdt/row/row-codec.ts). */
+export const VARIED_ROWS: number = 7;
 /** Ids with a scope (store/ids/claims.ts). */
 export const SCOPED_IDS: number = 7;
 /** The records `twins`, `overwrites` and `trail`, by which nodes remove stale versions (store/ids/stale-versions.ts). */

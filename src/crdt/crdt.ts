@@ -27,7 +27,7 @@ import type { Steps } from '../base/steps.js';
 import type { BuiltIn } from './schema.js';
 import type { Slots } from './memory/slots.js';
 import type { VersionVector } from './version-vector.js';
-import type { Shape } from './row/shape.js';
+import type { FieldName } from './row/names.js';
 
 export type { BuiltIn };
 
@@ -59,8 +59,10 @@ export interface WireContext {
    * A full frame would otherwise double the memory of its receiver.
    */
   readonly known?: VersionVector | undefined;
-  /** @internal The shapes of rows that the message has defined so far. */
-  readonly shapes?: Shape[];
+  /** @internal The names and shapes of rows that the message has defined so far. */
+  readonly names?: FieldName[];
+  /** @internal */
+  readonly shapes?: (readonly FieldName[])[];
 }
 
 /** The parts of a state that are still to be encoded (`Crdt.divide`). */

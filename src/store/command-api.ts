@@ -144,7 +144,7 @@ export class CommandApi {
   foldedNames(tag: number, key: string): readonly string[] | undefined {
     const container = this.#replica.cells.findKey(tag, key);
     this.#replica.resolveTree(container);
-    return this.#replica.cells.hasFlag(container, LIVE) ? this.#replica.rows.read(container)?.shape.names : undefined;
+    return this.#replica.cells.hasFlag(container, LIVE) ? this.#replica.rows.read(container)?.names() : undefined;
   }
 
   /** The visible elements among `count` cells of a key from the number `from` on, and the next number, if any. */

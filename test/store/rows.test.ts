@@ -2,14 +2,16 @@
 import { Redis } from 'ioredis';
 import { expect, it, vi } from 'vitest';
 import { Reader, Writer } from '../../src/base/bytes.js';
-import { ROWS } from '../../src/base/protocol-version.js';
+import { MerganserError } from '../../src/base/error.js';
+import { ROWS, VARIED_ROWS } from '../../src/base/protocol-version.js';
 import { map } from '../../src/crdt/containers/map.js';
 import { Slots } from '../../src/crdt/memory/slots.js';
+import { MAX_CODES } from '../../src/crdt/row/names.js';
 import { Engine, engineOf } from '../../src/store/engine.js';
 import { requiredProtocol } from '../../src/store/writes/version-gate.js';
 import { JournalReader } from '../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
-import { aClient, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { Lab, pair } from '../sync/lab.js';
 import { store } from './a-store.js';
 
@@ -50,13 +52,126 @@ it('writes no row beside a member of an older release', () => {
   expect([rowsIn(a.store), b.store.collection('calls').get('2')]).toEqual([0, CALL]);
 });
 
-it('stops folding documents that get updated, or whose names are data', () => {
+it('keeps rows uniform beside a member of protocol 6, and equal writes leave them so', () => {
+  const lab = new Lab();
+  const [a, b] = [lab.start('a'), lab.start('b', { protocol: ROWS })];
+  lab.link(a, b);
+  lab.run(200);
+  fill(fill(eager(a.store), 3), 3);
+  expect(rowsIn(a.store)).toBe(3);
+  a.store.collection('calls').update('2', { wait: 4 });
+  lab.run(200);
+  expect([rowsIn(a.store), rowsIn(b.store), requiredProtocol(a.store.replica)]).toEqual([2, 2, ROWS]);
+  expect(b.store.collection('calls').get('2')).toEqual({ ...CALL, wait: 4 });
+});
+
+it('stops folding documents that always need cells', () => {
   const db = eager();
-  const calls = db.collection('calls');
-  for (let i = 0; i < 200; i++) calls.update(calls.add(CALL), { wait: 4 });
+  for (let i = 0; i < 200; i++) db.map(`calls:${db.collection('calls').add(CALL)}`).increment('legs');
   expect(rowsIn(fill(db, 1))).toBe(0);
-  for (let i = 0; i < 100; i++) calls.add({ [`leg ${i}`]: 1, a: 1, b: 2, c: 3 });
-  expect(rowsIn(db)).toBe(7);
+  db.collection('agents').add({ name: 'Ann', a: 1, b: 2, c: 3 });
+  expect(rowsIn(db)).toBe(1);
+});
+
+it('needs no memory for a write that changes nothing, and checks it before a row is unfolded', () => {
+  const db = fill(eager(), 1);
+  const [calls, call] = [db.collection('calls'), db.map('calls:0')];
+  const refuse = () => {
+    throw new MerganserError('OUT_OF_MEMORY', 'full');
+  };
+  (call as any).access.guard.admitWrites = db.replica.checkMemoryForFrame = refuse;
+  const before = db.digest();
+  calls.set('0', CALL);
+  calls.update('0', { wait: 3, none: undefined });
+  for (const method of ['delete', 'disable', 'persist']) call[method]('none');
+  call.persist('wait');
+  call.remove('none', 'a');
+  call.expire('none', 5);
+  for (const write of [
+    () => calls.update('0', { note: 'n'.repeat(2000) }),
+    () => call.set('wait', 4),
+    () => call.increment('wait'),
+    () => call.enable('held'),
+    () => call.add('skills', 'a'),
+    () => call.expire('wait', 5),
+  ])
+    expect(write).toThrow('full');
+  expect([rowsIn(db), db.digest()]).toEqual([1, before]);
+  call.delete('wait');
+  expect([rowsIn(db), call.size()]).toEqual([1, 3]);
+});
+
+it('keeps a row while two regions change, add and remove fields at once', () => {
+  const { lab, a, b } = pair();
+  const [us, eu] = [a, b].map((node) => eager(node.store).collection('calls'));
+  us.set('1', CALL);
+  lab.run(100);
+  us.update('1', { wait: 4, queue: 'us', agent: 'Ann' });
+  lab.now++;
+  eu.update('1', { queue: 'eu', tags: undefined, price: 2 });
+  lab.run(100);
+  const merged = { queue: 'eu', wait: 4, talk: 60, agent: 'Ann', price: 2 };
+  expect([us.get('1'), eu.get('1')]).toEqual([merged, merged]);
+  us.delete('1');
+  eu.update('1', { talk: 61 });
+  lab.run(100);
+  expect([us.get('1'), eu.get('1')]).toEqual([{ talk: 61 }, { talk: 61 }]);
+  for (const { store: db } of [a, b])
+    expect(db.replica.rows.isFolded(db.replica.cells.findKey(map.tag, 'calls:1'))).toBe(true);
+});
+
+it.each([2000, 1])('journals only the changed fields of a wide row, in slices of %i cells', (sliceCells) => {
+  const [db, recovered] = [eager(), store('b')];
+  const wide = Object.fromEntries(
+    Array.from({ length: 150 }, (_, i) => [`variable_sip_header_number_${i}`, `value ${i}`]),
+  );
+  const [writer, reader] = [new JournalWriter(db.replica, { sliceCells }), new JournalReader(recovered.replica)];
+  const bytesOf = (write) => {
+    for (let i = 0; i < 20; i++) write(`${i}`);
+    let bytes = 0;
+    for (let message; (message = writer.next(0)) !== undefined; bytes += message.length)
+      if (message.length > 0) reader.read(message);
+    return bytes / 20;
+  };
+  expect(bytesOf((id) => db.collection('calls').set(id, wide))).toBeGreaterThan(1500);
+  expect(bytesOf((id) => db.collection('calls').update(id, { state: 'ended' }))).toBeLessThan(sliceCells > 1 ? 32 : 64);
+  expect([recovered.digest(), recovered.replica.slots.foldedFields]).toEqual([db.digest(), 20 * 151]);
+});
+
+it('folds records with optional fields, bounds the table of names, and frees it', () => {
+  const db = eager();
+  const { cells, ghosts, slots, vv } = db.replica;
+  const record = (i) => Object.fromEntries([0, 1, 2, 3].map((n) => [`${n ? 'leg' : 'day'} ${(i >> 4) * 4 + n}`, i]));
+  const COUNT = 4 * MAX_CODES + 200;
+  for (let i = 0; i < COUNT; i++) db.collection('calls').set(`${i}`, record(i));
+  expect([rowsIn(db), cells.count - cells.keyCount, slots.rowNames?.size]).toEqual([COUNT, 0, MAX_CODES]);
+  for (const i of [0, 3000, COUNT - 1]) expect(db.collection('calls').get(`${i}`)).toEqual(record(i));
+  for (let i = 1; i < COUNT; i++) db.collection('calls').delete(`${i}`);
+  ghosts.collect(vv, vv);
+  fill(db, 2);
+  expect([slots.rowNames?.size, db.collection('calls').get('1')]).toEqual([8, CALL]);
+});
+
+it('folds documents again when they are loaded, unless that would close the version gate', async () => {
+  const data = await aFolder();
+  const restart = async (work) => {
+    const node = await aNode({ data });
+    await node.ready();
+    const db = engineOf(node.store);
+    const found = [rowsIn(db), db.collection('calls').get('7'), db.version('calls:7')];
+    work(db);
+    await node.close();
+    return found;
+  };
+  await restart((db) => {
+    db.replica.rows.policy.patience = Infinity;
+    fill(db, 1100).collection('calls').update('7', { wait: 4 });
+    db.map('calls:8').increment('wait');
+  });
+  const [rows, call, version] = await restart((db) => db.gate.use(VARIED_ROWS, 'the test'));
+  expect([rows, call]).toEqual([0, { ...CALL, wait: 4 }]);
+  expect(await restart((db) => db.collection('calls').update('7', { talk: 1 }))).toEqual([1099, call, version]);
+  expect(await restart(() => {})).toEqual([1099, { ...call, talk: 1 }, expect.any(String)]);
 });
 
 it('reads rows in place for the SDK, HTTP and Redis, and removes them whole', async () => {
@@ -79,7 +194,12 @@ it('reads rows in place for the SDK, HTTP and Redis, and removes them whole', as
   expect(await redis.hmgetBuffer('calls:2', 'x', 'none')).toEqual([Buffer.of(255), null]);
   expect(await redis.hscan('calls:2', 0, 'MATCH', 'z')).toEqual(['0', ['z', 'é']]);
   expect(await redis.hrandfield('calls:2', 9)).toHaveLength(4);
-  expect(rowsIn(db)).toBe(2);
+  expect(await redis.hset('calls:2', 'w', 1, 'y', 2, 'w', 3)).toBe(1);
+  expect([await redis.hdel('calls:2', 'z', 'z', 'none'), await redis.hsetnx('calls:2', 'y', 9)]).toEqual([1, 0]);
+  expect(await redis.hsetnx('calls:2', 'z', 4)).toBe(1);
+  expect(await redis.hkeys('calls:2')).toEqual(['y', 'x', 'talk', 'w', 'z']);
+  expect(await redis.hmget('calls:2', 'w', 'y', 'z')).toEqual(['3', '2', '4']);
+  expect(db.replica.slots.foldedFields).toBe(9);
   expect(await redis.del('calls:1', 'calls:2')).toBe(2);
   expect(unfolded).not.toHaveBeenCalled();
 });
@@ -107,7 +227,7 @@ it('unfolds without a trace for watchers, versions and digests', () => {
     db.replica.changes.seal(),
   ];
   const before = marks();
-  db.map('calls:0').delete('none');
+  db.replica.rows.unfold(db.replica.cells.findKey(map.tag, 'calls:0'));
   expect([rowsIn(db), marks()]).toEqual([0, before]);
   expect(copy(db, store('b')).collection('calls').get('0')).toEqual(CALL);
 });
@@ -117,7 +237,7 @@ it.each([
   ['a row after removed fields', true, (db) => db.collection('calls').set('0', CALL)],
 ])('recovers %s from one frame of a journal', (_, isUnfolded, write) => {
   const first = fill(eager(), 1);
-  if (isUnfolded) first.map('calls:0').delete('wait');
+  if (isUnfolded) first.replica.rows.unfold(first.replica.cells.findKey(map.tag, 'calls:0'));
   first.delete('calls:0');
   for (let i = 0; i < 40; i++) first.increment(`other ${i}`);
   const db = eager(copy(first, store('b')));
@@ -141,13 +261,24 @@ it('counts the fields of rows towards the limit of cells', () => {
   expect(() => copy(fill(eager(), 30), small())).toThrow(refusal);
 });
 
-it('has a stable encoding, and refuses damaged ones as malformed', () => {
-  const { actors, cells, slots, vv } = fill(eager(), 1).replica;
+it.each([
+  [
+    'uniform',
+    () => {},
+    '031505717565756504776169740474616c6b0474616773010100808080c0fee27107770573616c6573027d03027d3c0775017703766970',
+  ],
+  [
+    'varied',
+    (db) => db.collection('calls').update('0', { wait: 4, talk: undefined }),
+    '01010000040101057175657565030477616974050474616773070474616c6b07770573616c6573027d04077501770376697002010680808080fdc5e3010201010202010342020000',
+  ],
+])('a %s row has a stable encoding, and damaged ones are refused as malformed', (_, change, hex) => {
+  const db = fill(eager(), 1);
+  change(db);
+  const { actors, cells, slots, vv } = db.replica;
   const w = new Writer();
   map.write(slots, cells.head(cells.findKey(map.tag, 'calls:0')), w, vv, undefined);
-  expect(Buffer.from(w.finish()).toString('hex')).toMatchInlineSnapshot(
-    `"031505717565756504776169740474616c6b0474616773010100808080c0fee27107770573616c6573027d03027d3c0775017703766970"`,
-  );
+  expect(Buffer.from(w.finish()).toString('hex')).toBe(hex);
   const codes = new Set();
   for (let at = 0; at < w.length; at++)
     for (const bytes of [w.finish().subarray(0, at), w.finish().with(at, 255), w.finish().with(at, 2)])

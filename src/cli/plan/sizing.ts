@@ -3,8 +3,7 @@
  * writes are fitted to measurements of real stores and replicators; test/cli/plan.test.ts repeats these measurements.
  */
 import { MAX_CELLS, MAX_MEMBERS, MAX_PARTITIONED_NODES, MAX_PARTITIONS } from '../../base/limits.js';
-import { MAX_ROW_BYTES } from '../../crdt/row/row.js';
-import { MAX_ROW_FIELDS } from '../../crdt/row/shape.js';
+import { MAX_ROW_BYTES, MAX_ROW_FIELDS } from '../../crdt/row/row.js';
 import { VOLUME_FACTOR } from '../../node/storage/volume.js';
 import { MIN_ROW_FIELDS } from '../../store/rows/row-policy.js';
 

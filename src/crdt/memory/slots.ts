@@ -56,6 +56,8 @@ import {
   wordIndex,
   RECORD_WORDS,
 } from './slot-layout.js';
+import type { NameTable } from '../row/names.js';
+import type { VersionVector } from '../version-vector.js';
 import { ChainIndex } from './chain-index.js';
 import { type Tail, TailTable } from './tail-table.js';
 
@@ -132,6 +134,8 @@ export class Slots {
   hasNewDots = false;
   /** Set by the store during a merge after which it adopts the other side's ghost floor (resettable-sums.ts). */
   mayDropSums = false;
+  /** @internal Then also that floor, which removes the fields that a received row omits (row/row.ts). */
+  floorOfOmitted: VersionVector | undefined;
 
   // These flags concern all states, and are never cleared. While they are false, writes skip some work.
 
@@ -152,6 +156,8 @@ export class Slots {
 
   /** @internal The number of fields in all rows (row/row.ts). */
   foldedFields = 0;
+  /** @internal */
+  rowNames: NameTable | undefined;
 
   /** Encoded values to which slots refer. */
   readonly arena: ByteArena;
@@ -547,6 +553,7 @@ export class Slots {
     assert(this.tails.size === 0, 'only the states of cells have tails');
     this.#index.clear();
     this.foldedFields = 0;
+    this.rowNames = undefined;
     this.pairs.clear();
     this.objects.clear();
     this.arena.clear();

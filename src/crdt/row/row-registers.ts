@@ -1,65 +1,70 @@
-/** The registers for which a row stands (row.ts). This is a copy, so it outlives the row. */
-import { Writer } from '../../base/bytes.js';
-import { hasStoredValue } from '../memory/evicted.js';
+/** Converts between the fields of a row (row.ts) and the registers for which they stand. */
+import { Reader, Writer } from '../../base/bytes.js';
+import { FIRST_TIMESTAMP } from '../../base/hlc.js';
+import { evictedAt, hasStoredValue } from '../memory/evicted.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
-import { actorsInOrder } from '../merge/chain.js';
 import { writeActor } from '../merge/chain-codec.js';
-import { RowReader } from './row-reader.js';
-import { shapeOf } from './row.js';
-import type { Shape } from './shape.js';
-
-interface Entry {
-  readonly actor: number;
-  readonly firstDot: number;
-  /** A number if the entry was removed, or was not stored because the replica knows it. */
-  readonly content: RowReader | number;
-}
+import { REMOVED } from '../merge/observed-remove.js';
+import { type Field, newVersion, REMOVED_TIME, sortVersions, type Version } from './fields.js';
+import type { FieldName } from './names.js';
+import { appendBytes, MAX_ROW_VALUE_BYTES } from './row-body.js';
+import { fieldsIn, loadRow } from './stored-row.js';
 
 const scratch = new Writer();
 
-export class RowRegisters {
-  readonly shape: Shape;
-  readonly #slots: Slots;
-  readonly #entries: readonly Entry[];
+/** Like `loadFields`, but the result outlives the row. Errors: DISK_FAILED. */
+export function copyFields(slots: Slots, head: number): Field[] {
+  const row = loadRow(slots, head);
+  return fieldsIn({ ...row, bytes: row.bytes.slice(row.start, row.end), start: 0, end: row.end - row.start });
+}
 
-  /** Errors: DISK_FAILED. */
-  constructor(slots: Slots, head: number) {
-    this.shape = shapeOf(slots, head);
-    this.#slots = slots;
-    this.#entries = actorsInOrder(slots, head).map((actor) => {
-      const { dot, value } = slots.load(slots.find(head, actor));
-      const content = hasStoredValue(value) ? new RowReader().openEntry(slots.arena.view(value).slice(), 0) : value;
-      return { actor, firstDot: dot - this.shape.names.length + 1, content };
-    });
+/** Creates the state of a field's register. */
+export function registerOf(slots: Slots, { versions }: Field): number {
+  let head = NO_SLOT;
+  for (const version of versions) head = slots.push(head, version.actor, version.dot, storeWrite(slots, version));
+  return head;
+}
+
+function storeWrite(slots: Slots, version: Version): number {
+  if (version.time === REMOVED_TIME) return REMOVED;
+  if (version.start === version.end) return evictedAt(version.time);
+  scratch.restart();
+  appendWrite(version, scratch);
+  return slots.storeBytes(scratch.buffer, 0, scratch.length);
+}
+
+/** The field for a register, which refers to its memory; undefined unless its writes are plain and short. */
+export function fieldOf(slots: Slots, head: number, name: FieldName): Field | undefined {
+  const field: Field = { name, versions: [] };
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    const { actor, dot, value } = slots.load(slot);
+    const version = newVersion(actor, dot, REMOVED_TIME);
+    field.versions.push(version);
+    if (value === REMOVED) continue;
+    if (!hasStoredValue(value)) return undefined;
+    const r = new Reader(slots.arena.view(slots.reference(value)));
+    // Any other write begins with a small code (register-codec.ts).
+    version.time = r.uint();
+    if (version.time < FIRST_TIMESTAMP || r.left > MAX_ROW_VALUE_BYTES) return undefined;
+    [version.bytes, version.start, version.end] = [r.source, r.position, r.source.length];
   }
+  sortVersions(field, slots.actors);
+  return head === NO_SLOT ? undefined : field;
+}
 
-  /** Creates the state of a field's register, in the slots of the row. */
-  stateOf(field: number): number {
-    const slots = this.#slots;
-    let head = NO_SLOT;
-    for (const { actor, firstDot, content } of this.#entries) {
-      scratch.restart();
-      if (typeof content !== 'number') appendWrite(content.seek(field), scratch);
-      const value = typeof content === 'number' ? content : slots.storeBytes(scratch.buffer, 0, scratch.length);
-      head = slots.push(head, actor, firstDot + field, value);
-    }
-    return head;
-  }
-
-  /** Writes what `Crdt.canonical` does for a field's register. */
-  canonical(field: number, w: Writer): void {
-    for (const { actor, firstDot, content } of this.#entries) {
-      if (typeof content === 'number') continue;
-      writeActor(this.#slots, actor, w);
-      w.uint(firstDot + field);
-      appendWrite(content.seek(field), w);
-    }
+/** Writes what `Crdt.canonical` does for a field's register. */
+export function canonicalField(slots: Slots, { versions }: Field, w: Writer): void {
+  const ordered =
+    versions.length === 1 ? versions : versions.toSorted((a, b) => slots.actors.compare(a.actor, b.actor));
+  for (const version of ordered) {
+    if (version.time === REMOVED_TIME) continue;
+    writeActor(slots, version.actor, w);
+    w.uint(version.dot);
+    appendWrite(version, w);
   }
 }
 
-function appendWrite({ bytes, timeEnd, start, end }: RowReader, w: Writer): void {
-  let to = w.extend(timeEnd + end - start);
-  const { buffer } = w;
-  for (let at = 0; at < timeEnd; at++) buffer[to++] = bytes[at] as number;
-  for (let at = start; at < end; at++) buffer[to++] = bytes[at] as number;
+function appendWrite({ bytes, end, start, time }: Version, w: Writer): void {
+  w.uint(time);
+  appendBytes(w, bytes, start, end);
 }

@@ -1,160 +1,115 @@
 /**
- * A *row* is a compact form of a map whose fields are plain registers with the same history: each operation wrote or
- * removed all of them, under consecutive dots. The map's own cell then has this state, and the fields have no cells.
- * It adds no merge rule. Rows of one shape merge as each of their fields would, and any others are first *unfolded*
- * into registers (store/rows/).
+ * A *row* is a compact form of a small map whose fields are plain registers. The map's own cell then has this state,
+ * and the fields have no cells. It adds no merge rule: each field keeps the dot and time of each actor's last change,
+ * and merges as its register would. For anything else, the row is *unfolded* into registers (store/rows/).
  *
- * The chain has a slot for each actor, with the dot of the last field, and a CELL slot whose dot names the shape.
+ *   fields.ts         the rules for one field
+ *   stored-row.ts     the form in memory; row-body.ts has the part that it shares with messages
+ *   row-codec.ts      the form in messages; uniform-codec.ts has that of protocol 6
+ *   row-reader.ts     reads in place
  *
- *   entry   = time, and for each field: length, value
- *   encoded = number of the shape in this message, flagged if its bytes follow; the slots (observed-remove-codec.ts)
- *
- * Example: `us` writes three fields with the dots 8, 9 and 10. The row has the slot us:10.
+ * Example: `us` writes three fields with the dots 8, 9 and 10, and `eu` changes the last one with its dot 4. The row has
+ * two runs of fields: two from us:8 on, and one with eu:4 and the removed us:10.
  *
  * Source: one timestamp per row in Cassandra; runs that split on demand in Yjs.
- * Cost: 32 bytes, and a byte per field, beside the values.
+ * Cost: 40 bytes, two bytes per field and about ten per further run, beside the values. A change copies the whole row.
  */
 import { assert } from '../../base/assert.js';
-import type { Reader, Writer } from '../../base/bytes.js';
-import { MerganserError } from '../../base/error.js';
-import { hasFlag, withFlag, withoutFlag } from '../../base/flagged-number.js';
-import { FIRST_TIMESTAMP } from '../../base/hlc.js';
-import { skipValue } from '../../base/value.js';
-import type { Crdt, WireContext } from '../crdt.js';
-import { evictedAt } from '../memory/evicted.js';
-import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
+import type { Crdt } from '../crdt.js';
+import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { hasDotsBeyond } from '../merge/chain.js';
-import { readState, stateWithContent } from '../merge/observed-remove-codec.js';
-import { anyLive, BYTES, mergeDots, overwrite, REMOVED, removeEntry } from '../merge/observed-remove.js';
 import type { VersionVector } from '../version-vector.js';
-import { internShape, MAX_SHAPE_BYTES, type Shape, shapeWithId } from './shape.js';
+import { type Field, FieldList, forgetField, isLiveField, mergeField, sortVersions } from './fields.js';
+import { encodeFields } from './row-body.js';
+import { readRow, RowEncoder } from './row-codec.js';
+import { canonicalField } from './row-registers.js';
+import {
+  cloneRow,
+  fieldsIn,
+  freeRow,
+  isNewTo,
+  isUniform,
+  liveCountOf,
+  loadFields,
+  loadRow,
+  MAX_MERGED_FIELDS,
+  storeRow,
+} from './stored-row.js';
+import { isSameShape } from './uniform-codec.js';
 
-/** Replaces the tag of maps in messages. An older release refuses it as an unknown type, and not as damage. */
-export const ROW_TAG = 21;
-/** The longest entry. No value of a row is so large that readers would leave it encoded. */
-export const MAX_ROW_BYTES = 1000;
+/** A write that would exceed one of these limits unfolds the row. */
+export const MAX_ROW_FIELDS = 256;
+export const MAX_ROW_BYTES = 7000;
 
-const ENTRIES = stateWithContent({
-  storage: BYTES,
-  write: (slots, stored, w) => slots.arena.appendTo(w, stored),
-  read: () => malformed('has no shape'),
-});
-
-/** The head is always the slot with the shape. */
-export function shapeOf(slots: Slots, head: number): Shape {
-  return shapeWithId(slots.dot(head));
-}
-
-export function widthOf(slots: Slots, head: number): number {
-  return shapeOf(slots, head).names.length;
-}
-
-export function forEachDot(slots: Slots, head: number, visit: (actor: number, dot: number) => void): void {
-  for (let slot = slots.next(head); slot !== NO_SLOT; slot = slots.next(slot))
-    for (let i = widthOf(slots, head) - 1; i >= 0; i--) visit(slots.actor(slot), slots.dot(slot) - i);
-}
-
-/** @param dot that of the last field */
-export function newRow(slots: Slots, shape: Shape, actor: number, dot: number, { buffer, length }: Writer): number {
-  return slots.insert(withShape(slots, NO_SLOT, shape), actor, dot, slots.storeBytes(buffer, 0, length));
-}
-
-/** Removes all fields. @param dot that of the last field */
-export function clearRow(slots: Slots, head: number, actor: number, dot: number): number {
-  slots.link(head, overwrite(slots, slots.next(head), actor, dot, REMOVED, BYTES));
-  return head;
-}
-
-/** @param sent the numbers of the shapes that the message has so far */
-export function writeRow(
-  slots: Slots,
-  head: number,
-  w: Writer,
-  top: VersionVector,
-  since: VersionVector | undefined,
-  sent: Map<Shape, number>,
-): void {
-  const shape = shapeOf(slots, head);
-  const known = sent.get(shape);
-  w.uint(withFlag(known ?? sent.set(shape, sent.size + 1).size, known === undefined));
-  if (known === undefined) w.bytes(shape.bytes);
-  ENTRIES.write(slots, slots.next(head), w, top, since);
-}
+const isLive = (slots: Slots, head: number): boolean => head !== NO_SLOT && liveCountOf(slots, head) > 0;
 
 export const ROW_STATE: Omit<Crdt, 'tag' | 'name' | 'hasChildren'> = {
   causal: true,
   content: 'bytes per slot',
-  isLive: anyLive,
-  isGhost: (slots, head) => !anyLive(slots, head),
-  merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
-    if (head === NO_SLOT && !hasDotsBeyond(otherSlots, otherHead, localContext)) return NO_SLOT;
-    const shape = shapeOf(otherSlots, otherHead);
-    const own = head === NO_SLOT ? withShape(slots, NO_SLOT, shape) : head;
-    assert(shapeOf(slots, own) === shape, 'rows of different shapes are unfolded before they merge');
-    return mergeDots(slots, own, localContext, otherSlots, otherHead, otherContext, BYTES);
-  },
+  isLive,
+  isGhost: (slots, head) => !isLive(slots, head),
+  merge,
   forget(slots, head, floor) {
-    if (head === NO_SLOT) return head;
-    // Whoever has seen one field of an entry has seen all of them.
-    for (let slot = slots.next(head); slot !== NO_SLOT; slot = slots.next(slot))
-      if (slots.dot(slot) - widthOf(slots, head) < floor.get(slots.actor(slot))) removeEntry(slots, slot, BYTES);
-    return head;
+    const fields = loadFields(slots, head);
+    const isWhole = head !== NO_SLOT && isUniform(slots, head);
+    // Whoever has seen one field of a write has seen all of them.
+    const changed = fields.filter((field, i) => forgetField(field, floor, isWhole ? -i : 0));
+    for (const field of changed) sortVersions(field, slots.actors);
+    return changed.length === 0 ? head : storeRow(slots, head, encodeFields(fields), isWhole);
   },
-  write: (slots, head, w, top, since) =>
-    head === NO_SLOT ? w.uint(0) : writeRow(slots, head, w, top, since, new Map()),
-  read(slots, r, context) {
-    const code = r.uint();
-    if (code === 0) return NO_SLOT;
-    const shape = readShape(r, code, context);
-    const width = shape.names.length;
-    const entries = readState(
-      { read: (_slots, _r, isKnown) => readEntry(slots, r, width, isKnown) },
-      slots,
-      r,
-      context,
-    );
-    for (let slot = entries; slot !== NO_SLOT; slot = slots.next(slot))
-      if (slots.dot(slot) < width) malformed('has more fields than dots');
-    return withShape(slots, entries, shape);
+  write: (slots, head, w, top) =>
+    head === NO_SLOT ? w.uint(0) : new RowEncoder().write(slots, head, w, top, undefined),
+  read: readRow,
+  canonical(slots, head, w) {
+    const fields = loadFields(slots, head).filter(isLiveField);
+    for (const field of fields.sort((a, b) => (a.name.text < b.name.text ? -1 : 1))) {
+      w.bytes(field.name.bytes);
+      canonicalField(slots, field, w);
+    }
   },
-  canonical: (slots, head, w) => ENTRIES.canonical(slots, head, w),
-  clone: (slots, head) =>
-    head === NO_SLOT ? head : withShape(slots, ENTRIES.clone(slots, slots.next(head)), shapeOf(slots, head)),
-  free(slots, head) {
-    if (head !== NO_SLOT) slots.foldedFields -= widthOf(slots, head);
-    ENTRIES.free(slots, head);
-  },
+  clone: cloneRow,
+  free: freeRow,
 };
 
-function withShape(slots: Slots, entries: number, { id, names }: Shape): number {
-  slots.foldedFields += names.length;
-  return slots.push(entries, CELL, id, REMOVED);
+function merge(
+  slots: Slots,
+  head: number,
+  localContext: VersionVector,
+  otherSlots: Slots,
+  otherHead: number,
+  otherContext: VersionVector,
+): number {
+  const hasNewDots = hasDotsBeyond(otherSlots, otherHead, localContext);
+  if (otherHead === NO_SLOT || (head === NO_SLOT && !hasNewDots)) return head;
+  slots.hasNewDots ||= hasNewDots;
+  const other = loadRow(otherSlots, otherHead);
+  let isWhole = isUniform(otherSlots, otherHead);
+  if (head === NO_SLOT && isNewTo(other, localContext)) return storeRow(slots, head, other, isWhole);
+  const own = head === NO_SLOT ? undefined : loadRow(slots, head);
+  if (own !== undefined) isWhole &&= isUniform(slots, head) && isSameShape(own.names, other.names);
+  const list = new FieldList(own === undefined ? [] : fieldsIn(own));
+  const received = fieldsIn(other);
+  let hasChanged =
+    slots.floorOfOmitted !== undefined && forgetOmitted(slots, list.fields, received, slots.floorOfOmitted);
+  received.forEach((theirs, i) => {
+    const found = list.find(theirs.name.text);
+    const field = found ?? { name: theirs.name, versions: [] };
+    const wasLive = found !== undefined && isLiveField(found);
+    // Judging all fields by the dot of the last one keeps the row uniform.
+    if (!mergeField(field, localContext, theirs, otherContext, isWhole ? received.length - 1 - i : 0)) return;
+    hasChanged = true;
+    sortVersions(field, slots.actors);
+    if (found === undefined) list.fields.push(field);
+    else if (!wasLive && isLiveField(field)) list.moveToEnd(field);
+  });
+  assert(list.fields.length < MAX_MERGED_FIELDS, 'rows that would grow too wide are unfolded before they merge');
+  return hasChanged ? storeRow(slots, head, encodeFields(list.fields), isWhole) : head;
 }
 
-function readShape(r: Reader, code: number, { shapes = [] }: WireContext): Shape {
-  const index = withoutFlag(code) - 1;
-  if (!hasFlag(code)) return shapes[index] ?? malformed('has an unknown shape');
-  const shape = internShape(r.source, r.skipBytes(MAX_SHAPE_BYTES), r.position) ?? malformed('has invalid names');
-  // A spooled message is read several times.
-  if (index !== shapes.length && shapes[index] !== shape) malformed('has a shape out of order');
-  return (shapes[index] = shape);
-}
-
-function readEntry(slots: Slots, r: Reader, width: number, isKnown: boolean): number {
-  const start = r.position;
-  const time = r.uint();
-  if (time < FIRST_TIMESTAMP) malformed('has no time');
-  for (let i = 0; i < width; i++) {
-    const lengthAt = r.position;
-    const end = r.uint() + r.position;
-    if (r.position - lengthAt > 2) malformed('is too long');
-    skipValue(r);
-    if (r.position !== end) malformed('has a value of the wrong length');
-  }
-  if (r.position - start > MAX_ROW_BYTES) malformed('is too long');
-  return isKnown ? evictedAt(time) : slots.storeBytes(r.source, start, r.position - start);
-}
-
-function malformed(problem: string): never {
-  throw new MerganserError('MALFORMED_MESSAGE', `a row ${problem}`);
+/** Applies a full frame to the fields that its row lacks. Returns whether any has changed. */
+function forgetOmitted(slots: Slots, fields: readonly Field[], received: Field[], floor: VersionVector): boolean {
+  const listed = new FieldList(received);
+  const changed = fields.filter((field) => listed.find(field.name.text) === undefined && forgetField(field, floor, 0));
+  for (const field of changed) sortVersions(field, slots.actors);
+  return changed.length > 0;
 }

@@ -22,6 +22,7 @@ import { crc32 } from 'node:zlib';
 import { parseCluster } from '../../base/cluster-name.js';
 import { MerganserError } from '../../base/error.js';
 import type { Replica } from '../../store/replica.js';
+import { refoldMaps } from '../../store/rows/refolding.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { NodeLog } from '../runtime/log.js';
 import { CellPreallocation } from './cell-preallocation.js';
@@ -141,6 +142,7 @@ export class Recovery {
     const firstDamaged = files.findIndex((file) => file.damage !== undefined);
     const damage = files[firstDamaged]?.damage;
     if (damage !== undefined && !this.#options.acceptDamage) throw refusal(damage);
+    for (const _ of refoldMaps(this.#replica)) if (this.#isPauseDue) await this.#pause();
     await this.#removeUnneeded(names, outdated, firstDamaged === 0 ? undefined : needed[0]?.replacesFrom);
     const torn = files.flatMap((file) => file.torn ?? []);
     return {
@@ -294,15 +296,21 @@ export class Recovery {
    */
   async #finishMerging(): Promise<void> {
     for (;;) {
-      if (this.#options.now() - this.#turnBegan >= TURN_MS) {
-        await nextTurn();
-        this.#turnBegan = this.#options.now();
-        this.#logIfDue(this.#turnBegan);
-      }
+      if (this.#isPauseDue) await this.#pause();
       this.#options.checkMemory();
       if (!this.#replica.hasDeferredWork) return;
       this.#replica.runDeferredWork(MERGED_TOGETHER);
     }
+  }
+
+  get #isPauseDue(): boolean {
+    return this.#options.now() - this.#turnBegan >= TURN_MS;
+  }
+
+  async #pause(): Promise<void> {
+    await nextTurn();
+    this.#turnBegan = this.#options.now();
+    this.#logIfDue(this.#turnBegan);
   }
 
   #logIfDue(now: number): void {

@@ -19,8 +19,6 @@ export interface ChildName {
   readonly isValid: boolean;
   /** The words of the key after the parent. */
   readonly words: readonly number[];
-  /** @internal The UTF-8, once a row has needed it. */
-  bytes: Uint8Array | undefined;
 }
 
 const CACHE = new Map<string, ChildName>();
@@ -41,7 +39,7 @@ export function childName(text: string): ChildName {
   // Word 0 is the parent.
   for (let i = 1; i < wordCount; i++) words.push(buffer.words[i] as number);
   buffer.trim();
-  const name = { text, length, isValid: isEncoded && text !== '__proto__', words, bytes: undefined };
+  const name = { text, length, isValid: isEncoded && text !== '__proto__', words };
   if (text.length > MAX_CACHED_CHARACTERS) return name;
   if (CACHE.size === MAX_CACHED) CACHE.clear();
   CACHE.set(text, name);

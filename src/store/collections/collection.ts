@@ -267,7 +267,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   #removeOtherFields(key: string, names: readonly string[]): void {
     const kept = new Set(names);
     const handle = new MapHandle(this.#access, key);
-    for (const field of handle.fields()) if (!kept.has(field)) handle.delete(field);
+    handle.deleteAll(handle.fields().filter((field) => !kept.has(field)));
   }
 
   /** @param time undefined if the document must not expire. @param found its cell before the write */
@@ -338,7 +338,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const write = (): void => {
       const sizeBefore = handle.size();
       handle.assign(fields);
-      for (const [field, value] of Object.entries(valid)) if (value === undefined) handle.delete(field);
+      handle.deleteAll(Object.keys(valid).filter((field) => valid[field as keyof T] === undefined));
       // Check the limit only if the document grows. Merges and direct writes to its map can exceed the limit, and the
       // document must still be open to `update` and `take`.
       if (handle.size() > sizeBefore) checkFieldCount(handle.size());

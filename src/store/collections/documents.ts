@@ -34,8 +34,7 @@ import { type Filter, isMatch } from './query.js';
 import { MAX_COMPARED_CHARACTERS } from './value-order.js';
 import type { IndexedValue } from './value-places.js';
 import { addField, sortedFields } from './sorted-fields.js';
-import { forEachDot } from '../../crdt/row/row.js';
-import type { RowReader } from '../../crdt/row/row-reader.js';
+import { isLiveField } from '../../crdt/row/fields.js';
 
 const REGISTER = registers.register.tag;
 
@@ -135,7 +134,7 @@ export class Documents {
     const values: Value[] = [];
     let bytes = 0;
     const row = rows.read(document);
-    row?.shape.names.forEach((name, i) => {
+    row?.names().forEach((name, i) => {
       const value = inForm(row.seek(i).value, form);
       addField(names, values, name, value);
       bytes += bytesOfField(name, value);
@@ -210,8 +209,9 @@ export class Documents {
     const { cells, containers, rows, slots } = this.#access.replica;
     let stamp = 0;
     if (rows.isFolded(document)) {
-      forEachDot(slots, cells.head(document), (actor, dot) => (stamp += hashDot(document, actor, dot)));
-      return rows.liveFields(document) > 0 ? stamp % STAMP_MODULUS : 0;
+      for (const { versions } of rows.fieldsOf(document).filter(isLiveField))
+        for (const { actor, dot } of versions) stamp = (stamp + hashDot(document, actor, dot)) % STAMP_MODULUS;
+      return stamp;
     }
     for (const cell of containers.candidates(document)) {
       if (!cells.hasFlag(cell, LIVE)) continue;
@@ -231,7 +231,7 @@ export class Documents {
     const { cells, rows, slots } = this.#access.replica;
     const [name] = field.path;
     const row = rows.read(document);
-    if (row !== undefined) return this.#within(document, field, seekField(row, field) ? row.value : undefined);
+    if (row !== undefined) return this.#within(document, field, row.find(name) ? row.value : undefined);
     const cell = this.#registerCell(document, field);
     const largeSet = cell === undefined ? this.#largeSetCell(document, field) : NO_CELL;
     if (largeSet !== NO_CELL) return field.isList ? [...this.#elementsOf(document, field)] : UNREAD;
@@ -260,7 +260,7 @@ export class Documents {
   #readPrimitive(document: number, field: Field): boolean {
     const { cells, rows, slots } = this.#access.replica;
     const row = rows.read(document);
-    if (row !== undefined) return seekField(row, field) && this.#primitive.read(row.bytes, row.start);
+    if (row !== undefined) return row.find(field.path[0]) && this.#primitive.read(row.bytes, row.start);
     const cell = this.#registerCell(document, field);
     return cell !== undefined && registers.readPrimitive(slots, cells.head(cell), this.#primitive);
   }
@@ -341,13 +341,6 @@ export class Documents {
   #handle(document: number): MapHandle {
     return new MapHandle(this.#access, this.#access.replica.cells.name(document));
   }
-}
-
-function seekField(row: RowReader, field: Field): boolean {
-  if (field.shape !== row.shape.id) field.index = row.shape.indexes.get(field.path[0]) ?? -1;
-  field.shape = row.shape.id;
-  if (field.index >= 0) row.seek(field.index);
-  return field.index >= 0;
 }
 
 /** Prepares a stored value for a reader. A client gets an encoded value as it is; otherwise the result is a copy. */

@@ -30,9 +30,6 @@ export interface Field {
    * here how far the field's cell was from the document's cell, and tries the same distance first in the next document.
    */
   distance: number;
-  /** Likewise for rows: the id of the last shape, and the field's place in it, or -1. */
-  shape: number;
-  index: number;
 }
 
 /**
@@ -103,8 +100,6 @@ function parse(name: string): Field {
     dotted,
     isList,
     distance: 1,
-    shape: -1,
-    index: -1,
   });
   return fieldAt([field, ...within], within.length > 0 ? fieldAt([whole]) : undefined);
 }

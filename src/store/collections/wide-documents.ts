@@ -113,9 +113,9 @@ function bytesOf(access: Access, cell: number): number {
   let bytes = ITEM_BYTES + cells.keyLength(cell);
   if (cells.tag(cell) === register.tag) return bytes + shownBytes(slots, cells.head(cell));
   if (rows.isFolded(cell))
-    return (
-      bytes + ITEM_BYTES * rows.liveFields(cell) + rows.shapeOf(cell).bytes.length + slots.valueBytes(cells.head(cell))
-    );
+    return rows
+      .namesOf(cell)
+      .reduce((sum, name) => sum + ITEM_BYTES + name.bytes.length, bytes + slots.valueBytes(cells.head(cell)));
   if (containers.live(cell) > 0) for (const child of containers.candidates(cell)) bytes += bytesOf(access, child);
   return bytes;
 }

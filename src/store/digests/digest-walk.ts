@@ -15,6 +15,8 @@
 import { Writer } from '../../base/bytes.js';
 import type { Steps } from '../../base/steps.js';
 import { hasDotsBeyond } from '../../crdt/merge/chain.js';
+import type { FieldName } from '../../crdt/row/names.js';
+import { widthOf } from '../../crdt/row/stored-row.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import { type CellPath, fieldPathsOf, pathOf, writePath, writePathOf } from '../cells/cell-path.js';
@@ -78,7 +80,7 @@ abstract class CellWalk {
         this.work++;
         cells.records.packIfDue();
         if (this.replica.rows.isFolded(cell)) {
-          this.work += this.replica.rows.shapeOf(cell).names.length;
+          this.work += widthOf(this.replica.slots, cells.head(cell));
           this.visitRow(cell);
         } else if (cells.exists(cell)) this.visit(cell);
       }
@@ -158,7 +160,7 @@ export class DigestWalk extends CellWalk {
 
   bucketsOfRow(cell: number): number[] {
     const pathOfField = fieldPathsOf(this.replica, cell, encodedPath);
-    return this.replica.rows.shapeOf(cell).encodedNames.map((name) => this.#hashToBucket(pathOfField(name)));
+    return this.replica.rows.namesOf(cell).map(({ bytes }) => this.#hashToBucket(pathOfField(bytes)));
   }
 
   #excludeBucket(bucket: number): void {
@@ -240,7 +242,7 @@ export class CellList extends CellWalk {
       const path = {
         tag: register.tag,
         parent: pathOf(replica, cell),
-        key: replica.rows.shapeOf(cell).encodedNames[i] as Uint8Array,
+        key: (replica.rows.namesOf(cell)[i] as FieldName).bytes,
       };
       const isNewer = hasNewerChanges(replica, cell, this.#walk.cut);
       this.found.push({ ...path, isNewer, ...(fieldDigests(replica, cell)[i] as Digest) });

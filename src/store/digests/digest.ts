@@ -14,6 +14,7 @@ import { Writer } from '../../base/bytes.js';
 import type { Steps } from '../../base/steps.js';
 import type { Crdt } from '../../crdt/crdt.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { canonicalField } from '../../crdt/row/row-registers.js';
 import { fieldPathsOf, writePathOf } from '../cells/cell-path.js';
 import { hashBytes } from '../indexes/key-index.js';
 import type { Replica } from '../replica.js';
@@ -69,12 +70,11 @@ function digestOf(replica: Replica, cell: number, encoding: Pick<Crdt, 'canonica
 
 /** The digests that the fields of a row would have as cells. */
 export function fieldDigests(replica: Replica, map: number): MeasuredDigest[] {
-  const registers = replica.rows.registersOf(map);
   const pathOf = fieldPathsOf(replica, map, pathAndState);
-  return registers.shape.encodedNames.map((name, i) => {
+  return replica.rows.fieldsOf(map).map((field) => {
     state.restart();
-    registers.canonical(i, state);
-    return state.length === 0 ? { high: 0, low: 0, bytes: 0 } : finishDigest(pathOf(name), state, SEEDS);
+    canonicalField(replica.slots, field, state);
+    return state.length === 0 ? { high: 0, low: 0, bytes: 0 } : finishDigest(pathOf(field.name.bytes), state, SEEDS);
   });
 }
 

@@ -30,9 +30,9 @@ import { admitValue } from '../writes/large-items.js';
 import { checkName, type Elements, liveCellsOfField } from './elements.js';
 import { stageText, stageValue, writeText } from './staged-writes.js';
 import { STAGING } from '../../crdt/memory/byte-arena.js';
-import { MAX_ROW_BYTES } from '../../crdt/row/row.js';
-import { MAX_ROW_FIELDS, MAX_SHAPE_BYTES } from '../../crdt/row/shape.js';
-import { beginRow, commitRow } from '../rows/row-writes.js';
+import { type FieldName, nameIn } from '../../crdt/row/names.js';
+import { MAX_ROW_BYTES, MAX_ROW_FIELDS } from '../../crdt/row/row.js';
+import { checkUnfolding, editRow, type RowEdit, takesRow } from '../rows/row-writes.js';
 
 /**
  * A value; bytes that are stored as a string if they are valid UTF-8; or a small, valid value, as a record of the
@@ -45,6 +45,7 @@ const [MAP, REGISTER, COUNTER] = [map.tag, registers.register.tag, counter.tag];
 /** With its kind and length, such a text is still a small value. */
 const SMALL_TEXT_BYTES = SMALL_VALUE_BYTES - 8;
 const tupleWriter = new Writer();
+const rowValues = new Writer();
 
 /** Returns 'shared', and changes nothing, if the field has an expiry or a cell of another type. */
 export function setPlainField(
@@ -75,6 +76,7 @@ function moveToNextField(fields: Elements, name: Span): boolean {
 export function incrementPlainField(fields: Elements, name: Span, n: number): number | undefined {
   const { access } = fields;
   const { cells } = fields.replica;
+  checkUnfolding(access, fields.container);
   const exists = fields.find(name);
   const value = exists ? fields.value : 0;
   if ((typeof value !== 'number' && typeof value !== 'string') || !isInteger(value)) return undefined;
@@ -216,33 +218,40 @@ function assign({ access, cell }: Elements, content: Exclude<Content, Tuple>, ti
 }
 
 /**
- * Writes all fields of a new map as a row. Returns false if they must be set one by one.
+ * Writes fields of a new or folded map into its row. Returns how many are new; undefined if they must be set one by one.
  * @param pairs has the names and the texts in turn, from the index `first` on
  */
-export function setRow(
+export function setInRow(
   fields: Elements,
   pairs: { readonly count: number; nameSpan(i: number): Span; span(i: number): Span },
   first: number,
   time: number,
-): boolean {
+): number | undefined {
   const { access, replica } = fields;
   const count = (pairs.count - first) / 2;
-  if (fields.exists || count < replica.rows.policy.minFields || count > MAX_ROW_FIELDS) return false;
+  const mayFold = replica.rows.isFolded(fields.container) || (!fields.exists && count >= replica.rows.policy.minFields);
+  if (!mayFold || count > MAX_ROW_FIELDS) return undefined;
   let bytes = 0;
-  for (let i = first; i < pairs.count; i++) bytes += lengthOf(pairs.span(i));
-  if (bytes > MAX_ROW_BYTES + MAX_SHAPE_BYTES) return false;
+  for (let i = first + 1; i < pairs.count; i += 2) bytes += lengthOf(pairs.span(i));
+  if (bytes > MAX_ROW_BYTES) return undefined;
+  access.guard.checkWritable();
   access.guard.checkMemory();
   const cell = access.writableCellOf(MAP, fields.key);
-  const draft = beginRow(access, cell, count, time);
-  if (draft === undefined) return false;
-  for (let i = first; i < pairs.count; i += 2) {
+  const nameAt = (i: number): FieldName | undefined => {
     const name = pairs.nameSpan(i);
-    draft.addName(name.bytes, name.start, name.end);
-    STAGING.restart();
-    writeText(STAGING, pairs.span(i + 1));
-    draft.addValue(STAGING.buffer, 0, STAGING.length);
-  }
-  return commitRow(access, cell, draft);
+    return nameIn(name.bytes, name.start, name.end);
+  };
+  let created = 0;
+  const write = (edit: RowEdit): void => {
+    created = 0;
+    rowValues.restart();
+    for (let i = first; i < pairs.count; i += 2) {
+      const start = rowValues.length;
+      writeText(rowValues, pairs.span(i + 1));
+      if (edit.set(nameAt(i), time, rowValues.buffer, start, rowValues.length)) created++;
+    }
+  };
+  return takesRow(access, cell, count, nameAt(first)?.text ?? '') && editRow(access, cell, write) ? created : undefined;
 }
 
 function lengthOf({ start, end }: Span): number {

@@ -122,6 +122,7 @@ export class PlainFields {
     const { cells, overlay } = this.#replica;
     // An `overlay` holds received writes that are not merged yet, so the records could be out of date.
     if (count > MAX_FIELDS || overlay !== undefined || cells.room < 1 || !this.#guard.admitsAtOnce(count)) return false;
+    if (this.#replica.rows.isFolded(mapCell)) return false;
     // Compaction moves blocks, so it must run before `#locate` notes their addresses.
     this.#replica.slots.compact();
     if (!this.#locate(mapCell, names)) return false;

@@ -23,8 +23,9 @@ import { isLargeValue } from '../writes/large-items.js';
 import { type Access, assignEncoded } from './cell-writes.js';
 import { NOT_WRITTEN, writeShortPrimitive } from '../../base/encoded-primitive.js';
 import { SMALL_KEY_BYTES } from '../../base/limits.js';
-import { utf8 } from '../../base/text.js';
-import { beginRow, commitRow } from '../rows/row-writes.js';
+import { isSameBytes, nameOf } from '../../crdt/row/names.js';
+import type { RowReader } from '../../crdt/row/row-reader.js';
+import { editRow, takesRow } from '../rows/row-writes.js';
 
 const REGISTER = registers.register.tag;
 /** Cells that a write can need besides the cells of the fields: the map, its expiry, and one that must stay free. */
@@ -79,7 +80,8 @@ export class RegisterFields {
     for (let i = 0; i < names.length; i++)
       if (typeof values[i] === 'object') values[i] = toStorable(values[i], names[i]);
     this.#guard.checkWritable();
-    if (!this.#findCells(mapCell, names)) return false;
+    const isFolded = replica.rows.isFolded(mapCell);
+    if (!this.#findCells(isFolded ? NO_CELL : mapCell, names)) return false;
     const encoded = this.#encoded;
     encoded.restart();
     encoded.uint((this.#time = replica.clock.next()));
@@ -106,9 +108,25 @@ export class RegisterFields {
         registers.showsEncoded(slots, cells.head(field.cell), encoded.buffer, valueStart, encoded.length);
       field.end = isUnchanged ? field.start : encoded.length;
       // Each changed field counts as one write that needs memory.
-      if (!isUnchanged) this.#guard.checkMemory();
+      if (!isUnchanged && !isFolded) this.#guard.checkMemory();
     }
+    if (isFolded && this.#compareWithRow(mapCell)) this.#guard.checkMemory();
     return true;
+  }
+
+  /** Empties the fields that a row has already. Returns whether any other is left. */
+  #compareWithRow(mapCell: number): boolean {
+    const row = this.#replica.rows.read(mapCell) as RowReader;
+    let hasChanges = false;
+    for (let i = 0; i < this.#count; i++) {
+      const field = this.#fields[i] as PreparedField;
+      const isUnchanged =
+        row.find(field.name.text) &&
+        isSameBytes(row.bytes, row.start, row.end, this.#encoded.buffer, field.start + this.#timeBytes, field.end);
+      if (isUnchanged) field.end = field.start;
+      else hasChanges = true;
+    }
+    return hasChanges;
   }
 
   /** Fills `#fields` with the names and their cells. Returns false if a field has a cell of another type. */
@@ -158,15 +176,13 @@ export class RegisterFields {
   }
 
   #writeRow(mapCell: number): boolean {
-    const draft = beginRow(this.#access, mapCell, this.#count, this.#time);
-    if (draft === undefined) return false;
-    for (let i = 0; i < this.#count; i++) {
-      const { name, start, end } = this.#fields[i] as PreparedField;
-      const bytes = (name.bytes ??= utf8(name.text));
-      draft.addName(bytes, 0, bytes.length);
-      draft.addValue(this.#encoded.buffer, start + this.#timeBytes, end);
-    }
-    return commitRow(this.#access, mapCell, draft);
+    if (!takesRow(this.#access, mapCell, this.#count, (this.#fields[0] as PreparedField).name.text)) return false;
+    return editRow(this.#access, mapCell, (edit) => {
+      for (let i = 0; i < this.#count; i++) {
+        const { name, start, end } = this.#fields[i] as PreparedField;
+        if (start !== end) edit.set(nameOf(name.text), this.#time, this.#encoded.buffer, start + this.#timeBytes, end);
+      }
+    });
   }
 
   /** Writes the fields of a new map, and updates the indexes once for all of them. */

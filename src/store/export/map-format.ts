@@ -19,7 +19,7 @@ import { fromJson, toLazyJson } from '../../base/json/json-value.js';
 import { type KeyFormat, listOf } from './key-format.js';
 import { sortedNames } from './sorted-names.js';
 import { checkExpiryTime } from '../../base/expiry-time.js';
-import { MAX_ROW_FIELDS } from '../../crdt/row/shape.js';
+import { MAX_ROW_FIELDS } from '../../crdt/row/row.js';
 
 /** A field of a map, with its type, and `expireAt` if it expires: `["name", { "register": "Ann" }]`. */
 type Field = readonly [name: string, typed: Readonly<Record<string, unknown>>];

@@ -31,7 +31,7 @@ interface Run {
  */
 export function* sortedNames({ cells, containers, rows }: Replica, container: number): Batches<string> {
   const row = rows.read(container);
-  if (row !== undefined) return yield row.shape.names.toSorted();
+  if (row !== undefined) return yield row.names().sort();
   const children = containers.children(container);
   // Phase 1: sort the children run by run. `runs` is a priority queue: the run with the smallest next name is last.
   const runs: Run[] = [];

@@ -372,8 +372,10 @@ export class FrameMerger implements MergeTarget {
     const type = this.#replica.type(cell);
     const head = cells.head(cell);
     slots.mayDropSums = frame.removesOmitted;
+    slots.floorOfOmitted = frame.removesOmitted ? frame.ghostFloor : undefined;
     const newHead = type.merge(slots, head, context, frame.slots, otherHead, frame.top);
     slots.mayDropSums = false;
+    slots.floorOfOmitted = undefined;
     if (newHead !== head) cells.setHead(cell, newHead);
     this.#noteMerged(cell, type, newHead, frame, slots.hasNewDots);
   }

@@ -40,8 +40,8 @@ function wouldLoseContent(replica: Replica, cell: number, floor: VersionVector):
   const { cells, slots } = replica;
   cells.records.packIfDue();
   const head = cells.head(cell);
-  // The floor covers none of the cell's writes (dots).
-  if (!hasDotsWithin(slots, head, floor)) return false;
+  // The floor covers none of the cell's writes (dots). The slots of a row have only its last ones.
+  if (!replica.rows.isFolded(cell) && !hasDotsWithin(slots, head, floor)) return false;
   const type = replica.type(cell);
   // Each of these three properties means that a type has ghosts. Cells of other types are never dropped, so a correct
   // sender that has seen the cell cannot omit it. Count the omission as a loss.

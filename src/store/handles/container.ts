@@ -55,7 +55,7 @@ export abstract class ContainerHandle extends Handle {
     const container = this.mergedContainer();
     const { cells, containers } = this.access.replica;
     const row = this.access.replica.rows.read(container);
-    if (row !== undefined) return drawFrom([...row.shape.names], n, mayRepeat, random);
+    if (row !== undefined) return drawFrom(row.names(), n, mayRepeat, random);
     const names: string[] = [];
     const excluded = new Set<string>();
     // A small sample is drawn directly from the container. Beyond `cheapDraws` draws, it is cheaper to copy all cell

@@ -42,6 +42,7 @@ import { Listing } from './listing.js';
 import { longWork } from '../../base/long-work.js';
 import { addToSet, assignValue, enableFlag, incrementValue } from '../elements/cell-writes.js';
 import type { RowReader } from '../../crdt/row/row-reader.js';
+import { checkUnfolding, removeFromRow, setValueInRow } from '../rows/row-writes.js';
 
 const REGISTER = registers.register.tag;
 const COUNTER = counters.counter.tag;
@@ -91,6 +92,7 @@ export class MapHandle extends ContainerHandle {
   /** The cell of a field that is a register with an integer, or NO_CELL. */
   #integerRegisterCell(field: string): number {
     const mapCell = this.readableCell();
+    checkUnfolding(this.access, mapCell);
     const cell = mapCell === NO_CELL ? NO_CELL : this.access.elementCell(REGISTER, mapCell, field);
     // The register counts only if it is the cell that readers see for this field.
     if (cell === NO_CELL || !this.isLive(cell) || this.#liveCells(field)[0] !== cell) return NO_CELL;
@@ -110,6 +112,7 @@ export class MapHandle extends ContainerHandle {
    */
   disable(field: string, options?: NoOptions): void {
     refuseOptions(options);
+    if (this.#row() !== undefined) return void checkElement(field);
     const flag = this.#liveCells(field).find((cell) => this.#tagOf(cell) === FLAG);
     if (flag !== undefined) this.removeElement(flag);
   }
@@ -125,6 +128,7 @@ export class MapHandle extends ContainerHandle {
   /** Removes a string from a set field. Concurrent adds survive. Errors: BAD_ARGUMENT, KEY_TOO_LONG. */
   remove(field: string, element: string, options?: NoOptions): void {
     refuseOptions(options);
+    if (this.#row() !== undefined) return [field, element].forEach((name) => checkElement(name));
     const setCell = this.#liveCells(field).find((cell) => this.#tagOf(cell) === SET);
     checkElement(element);
     const cell = setCell === undefined ? NO_CELL : this.access.elementCell(SET, setCell, element);
@@ -165,7 +169,15 @@ export class MapHandle extends ContainerHandle {
   /** Removes a field of any type. Concurrent writes survive. */
   delete(field: string, options?: NoOptions): void {
     refuseOptions(options);
-    for (const cell of this.#liveCells(field)) this.removeElement(cell);
+    this.deleteAll([field]);
+  }
+
+  /** @internal */
+  deleteAll(fields: readonly string[]): void {
+    if (fields.length === 0) return;
+    for (const field of fields) checkElement(field);
+    if (removeFromRow(this.access, this.readableCell(), fields)) return;
+    for (const field of fields) for (const cell of this.#liveCells(field)) this.removeElement(cell);
   }
 
   /** Lets a field expire after `ms` milliseconds, if it exists. Errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */
@@ -206,7 +218,16 @@ export class MapHandle extends ContainerHandle {
     return Math.max(1, time - this.access.replica.expiryIndex.timeToCompareWith(cell));
   }
 
-  #setExpiry(field: string, time: number, shown: number | undefined = this.#liveCells(field)[0]): void {
+  /** The visible cell of a field whose expiry is to change, or undefined. */
+  #cellToExpire(field: string, time: number): number | undefined {
+    const row = this.#row();
+    if (row !== undefined && (!row.find(checkElement(field)) || time === NEVER)) return undefined;
+    if (row !== undefined)
+      this.access.guard.withReplicationMemoryLimit(() => checkUnfolding(this.access, this.readableCell()));
+    return this.#liveCells(field)[0];
+  }
+
+  #setExpiry(field: string, time: number, shown: number | undefined = this.#cellToExpire(field, time)): void {
     const { access } = this;
     const { cells, slots, self } = access.replica;
     if (shown === undefined) return;
@@ -358,6 +379,7 @@ export class MapHandle extends ContainerHandle {
 
   #setRegister(field: string, value: Storable): void {
     admitValue(this.access, value);
+    if (setValueInRow(this.access, this.readableCell(), field, value)) return;
     const cell = this.#writableFieldCell(REGISTER, field);
     assignValue(this.access, cell, value, this.access.replica.clock.next());
     if (this.access.replica.cells.hasFlag(cell, CONTESTED)) this.#setExpiry(field, NEVER, cell);
@@ -440,7 +462,7 @@ export class MapHandle extends ContainerHandle {
 
   #listRow<T>(toItem: (name: string, field: RowReader) => T): Listing<T> | undefined {
     const row = this.#row();
-    const items = row?.shape.names.map((name, i) => toItem(name, row.seek(i)));
+    const items = row?.names().map((name, i) => toItem(name, row.seek(i)));
     return items && new Listing(items.length, (i) => items[i], this.access.replica.moment.hold);
   }
 

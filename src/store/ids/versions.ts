@@ -5,7 +5,9 @@
  *
  * This is the only file of its folder that knows how types and rows keep versions.
  */
+import { EncodedValue } from '../../base/encoded-value.js';
 import { sameValue } from '../../base/value.js';
+import { map } from '../../crdt/containers/map.js';
 import { set } from '../../crdt/containers/set.js';
 import * as scores from '../../crdt/containers/sorted.js';
 import { isScore } from '../../crdt/containers/sorted-slots.js';
@@ -15,12 +17,14 @@ import { storableOf, valueDotOf } from '../../crdt/register/register-expiry.js';
 import { isIncremented } from '../../crdt/register/register-sums.js';
 import { hasValue, headerOf, plainBlock, winnerOf } from '../../crdt/register/register-writes.js';
 import * as registers from '../../crdt/register/register.js';
+import { type Field, REMOVED_TIME, shownVersion, type Version } from '../../crdt/row/fields.js';
 import { expiry } from '../../crdt/scalars/expiry.js';
 import { enable, flag } from '../../crdt/scalars/flag.js';
 import { hasLeasedVersion, removeLeasedVersion } from '../../crdt/shares/leased-sessions.js';
 import { presence } from '../../crdt/shares/presence.js';
 import type { Access } from '../access.js';
-import { EXPIRED, LIVE } from '../cells/cells.js';
+import { editRow, type RowEdit } from '../rows/row-writes.js';
+import { EXPIRED, LIVE, NO_CELL } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 
 /** A key, then perhaps a field, member or element, and then perhaps an element of that field. */
@@ -106,7 +110,7 @@ export function versionsAt(replica: Replica, place: Place, isDeep: boolean): Cel
       const kind = KINDS[tag];
       if (kind !== undefined) found.push({ place: at, tag, changes: changesOf(replica, cell, kind) });
     },
-    fieldOfRow: (change, at) => found.push({ place: at, tag: REGISTER, changes: [change] }),
+    fieldOfRow: (field, at) => found.push({ place: at, tag: REGISTER, changes: changesOfField(field) }),
   });
   return found;
 }
@@ -114,24 +118,21 @@ export function versionsAt(replica: Replica, place: Place, isDeep: boolean): Cel
 interface Visitor {
   cell(cell: number, place: Place): void;
   /** Without it, rows are unfolded. */
-  fieldOfRow?(change: Change, place: Place): void;
+  fieldOfRow?(field: Field, place: Place): void;
 }
 
 function forEachCell(replica: Replica, place: Place, isDeep: boolean, visitor: Visitor): void {
-  const { cells, containers, rows, slots } = replica;
+  const { cells, containers, rows } = replica;
   const visit = (cell: number, at: Place): void => {
     replica.overlay?.resolve(cell);
     cells.records.packIfDue();
     const name = place[at.length];
     if (!replica.isContainer(cell)) return name === undefined ? visitor.cell(cell, at) : undefined;
     if (name === undefined && !isDeep) return;
-    const slot = rows.isFolded(cell) ? slots.next(cells.head(cell)) : NO_SLOT;
-    if (visitor.fieldOfRow !== undefined && slot !== NO_SLOT && slots.next(slot) === NO_SLOT) {
-      const { names } = rows.shapeOf(cell);
-      const { actor, dot, value } = slots.load(slot);
-      for (const [i, field] of names.entries()) {
-        const change = { actor, dot: dot - names.length + 1 + i, isLive: value !== REMOVED, value: 0 };
-        if (name === undefined || (name === field && place.length === 2)) visitor.fieldOfRow(change, [...at, field]);
+    if (visitor.fieldOfRow !== undefined && rows.isFolded(cell)) {
+      for (const field of rows.fieldsOf(cell)) {
+        const { text } = field.name;
+        if (name === undefined || (name === text && place.length === 2)) visitor.fieldOfRow(field, [...at, text]);
       }
     } else if (name !== undefined)
       for (const child of cells.cellsNamed(cells.encode(name, cell), cell)) visit(child, [...at, name]);
@@ -157,6 +158,35 @@ function changesOf({ cells, slots }: Replica, cell: number, kind: Kind): Change[
   return changes;
 }
 
+function changesOfField({ versions }: Field): Change[] {
+  const valueOf = ({ bytes, start, end }: Version): EncodedValue => new EncodedValue(bytes.slice(start, end));
+  return versions.map((version) => {
+    const isLive = version.time !== REMOVED_TIME;
+    // Live versions come first.
+    const value = versions.findIndex(
+      (other) => other === version || (isLive && sameValue(valueOf(other), valueOf(version))),
+    );
+    return { actor: version.actor, dot: version.dot, isLive, value };
+  });
+}
+
+/** Changes a register within its row. Returns false if the place is no field of a row, or if the row must be unfolded. */
+function editField(
+  access: Access,
+  [key, name, element]: Place,
+  change: (edit: RowEdit, field: Field) => void,
+): boolean {
+  const { cells, rows } = access.replica;
+  const cell = name === undefined || element !== undefined ? NO_CELL : cells.findKey(map.tag, key as string);
+  return (
+    rows.isFolded(cell) &&
+    editRow(access, cell, (edit) => {
+      const field = edit.find(name as string);
+      if (field !== undefined) change(edit, field);
+    })
+  );
+}
+
 /** Whether a key has expired, and waits for its removal. */
 export function hasExpired({ cells }: Replica, key: string): boolean {
   return cells.cellsOfKey(key).some((cell) => cells.hasFlag(cell, EXPIRED));
@@ -166,7 +196,12 @@ export function hasExpired({ cells }: Replica, key: string): boolean {
 export function namesWritten(replica: Replica, cell: number, dot: number): readonly string[] | boolean {
   const { cells, rows, self, slots } = replica;
   const kind = KINDS[cells.tag(cell)];
-  if (kind === undefined) return rows.liveFields(cell) > 0 && rows.shapeOf(cell).names;
+  if (kind === undefined) {
+    const isWritten = (field: Field): boolean =>
+      field.versions.some((version) => version.actor === self && version.time !== REMOVED_TIME && version.dot > dot);
+    const fields = rows.isFolded(cell) ? rows.fieldsOf(cell).filter(isWritten) : [];
+    return fields.length > 0 && fields.map(({ name }) => name.text);
+  }
   const head = cells.head(cell);
   const own = slots.find(head, self);
   if (own === NO_SLOT || !kind.isLive(slots, head, own)) return false;
@@ -176,6 +211,7 @@ export function namesWritten(replica: Replica, cell: number, dot: number): reado
 /** Removes one version, and no other. If this node has another one in the cell, that then counts as written again. */
 export function removeVersion(access: Access, { place, tag }: CellVersions, { actor }: Change): void {
   const { cells, self, slots } = access.replica;
+  if (tag === REGISTER && editField(access, place, (edit, field) => edit.removeVersion(field, actor))) return;
   forEachCell(access.replica, place, /* isDeep */ false, {
     cell(cell) {
       if (cells.tag(cell) !== tag) return;
@@ -199,7 +235,14 @@ export function renewFields(access: Access, place: Place, isSelected: (version: 
   };
   for (const { place: at, tag, changes } of versionsAt(replica, place, /* isDeep */ true)) {
     const live = changes.filter(({ isLive }) => isLive);
-    if (at.length > 1 && [REGISTER, set.tag, flag.tag].includes(tag) && live.length > 0 && live.every(isSelected))
+    const isDue =
+      at.length > 1 && [REGISTER, set.tag, flag.tag].includes(tag) && live.length > 0 && live.every(isSelected);
+    if (isDue && !(tag === REGISTER && editField(access, at, renewInRow)))
       forEachCell(replica, at, /* isDeep */ false, { cell: (cell) => renew(cell, tag) });
   }
+}
+
+function renewInRow(edit: RowEdit, field: Field): void {
+  const { time, bytes, start, end } = shownVersion(field);
+  edit.set(field.name, time, bytes, start, end);
 }

@@ -4,12 +4,10 @@
  */
 import { map } from '../../crdt/containers/map.js';
 import { dotsOf, hasDotsBeyond } from '../../crdt/merge/chain.js';
-import { shapeOf } from '../../crdt/row/row.js';
-import type { Shape } from '../../crdt/row/shape.js';
 import type { DecodedFrame } from '../frames/decoded-frame.js';
 import type { StagingArea } from '../frames/staging-area.js';
 import type { ReplicaCore } from '../replica-core.js';
-import type { Rows } from './rows.js';
+import { canMerge, type ReceivedRow, type Rows } from './rows.js';
 import { anyLive } from '../../crdt/merge/observed-remove.js';
 
 interface ReplicaParts extends ReplicaCore {
@@ -39,15 +37,15 @@ export function withMergeableRows(replica: ReplicaParts, frames: readonly Decode
 
 function conflictsIn(replica: ReplicaParts, frames: readonly DecodedFrame[]): Set<number> {
   const conflicts = new Set<number>();
-  const shapes = new Map<number, Shape>();
+  const firsts = new Map<number, ReceivedRow>();
   for (const { cells, heads, slots } of frames)
     cells.forEach((cell, i) => {
       if (replica.cells.tag(cell) !== map.tag) return;
-      const head = heads[i] as number;
-      const shape = shapeOf(slots, head);
+      const row = { slots, head: heads[i] as number };
+      const first = firsts.get(cell);
       replica.resolveTree(cell);
-      if ((shapes.get(cell) ?? shape) !== shape || !replica.rows.accepts(cell, { slots, head })) conflicts.add(cell);
-      shapes.set(cell, shape);
+      if ((first !== undefined && !canMerge(first, row)) || !replica.rows.accepts(cell, row)) conflicts.add(cell);
+      if (first === undefined && frames.length > 1) firsts.set(cell, row);
     });
   return conflicts;
 }
@@ -55,12 +53,12 @@ function conflictsIn(replica: ReplicaParts, frames: readonly DecodedFrame[]): Se
 /** For large frames: whether they have rows for a cell that cannot merge as a unit. */
 export function hasConflict({ cells, rows }: ReplicaParts, cell: number, frames: readonly StagedFrame[]): boolean {
   if (cells.tag(cell) !== map.tag) return false;
-  let first: Shape | undefined;
+  let first: ReceivedRow | undefined;
   for (const { area } of frames) {
     if (!area.has(cell)) continue;
     const row = area.rowOf(cell);
-    const shape = shapeOf(row.slots, row.head);
-    if ((first ??= shape) !== shape || !rows.accepts(cell, row)) return true;
+    if ((first !== undefined && !canMerge(first, row)) || !rows.accepts(cell, row)) return true;
+    first ??= row;
   }
   return false;
 }

@@ -2,8 +2,8 @@
 import { ANY_BYTES, ANY_STRING } from '../../base/bytes.js';
 import { prefixedSpan, type Span, spanOf } from '../../base/span.js';
 import type { LazyValue } from '../../base/value.js';
-import type { RowReader } from '../../crdt/row/row-reader.js';
-import { indexOfName } from '../../crdt/row/shape.js';
+import { nameIn } from '../../crdt/row/names.js';
+import { RowReader } from '../../crdt/row/row-reader.js';
 import { checkName, Elements } from '../elements/elements.js';
 
 export function forReading(elements: Elements): Elements {
@@ -12,19 +12,26 @@ export function forReading(elements: Elements): Elements {
 
 class RowElements extends Elements {
   #index = -1;
+  readonly #reader = new RowReader();
+  #openedBlock = 0;
 
   constructor({ access, tag, key, container }: Elements) {
     super(access, tag, key, container);
   }
 
-  /** Opened anew each time, because making room for a reply can move the bytes. */
+  /** Making room for a reply can move the bytes. */
   get #row(): RowReader {
-    return this.replica.rows.read(this.container) as RowReader;
+    const { cells, slots } = this.replica;
+    const head = cells.head(this.container);
+    if (slots.value(head) !== this.#openedBlock) this.#reader.open(slots, head);
+    this.#openedBlock = slots.value(head);
+    return this.#reader;
   }
 
   override find(name: Span): boolean {
     checkName(name);
-    this.#index = indexOfName(this.#row.shape, name.bytes, name.start, name.end);
+    const text = nameIn(name.bytes, name.start, name.end)?.text;
+    this.#index = text === undefined ? -1 : this.#row.indexOf(text);
     return this.#index >= 0;
   }
 
@@ -39,7 +46,7 @@ class RowElements extends Elements {
   }
 
   override get name(): Span {
-    return spanOf(this.replica.rows.shapeOf(this.container).encodedNames[this.#index] as Uint8Array);
+    return spanOf(this.#row.nameAt(this.#index).bytes);
   }
 
   override get encoded(): Span {

@@ -12,10 +12,13 @@ import { MAX_CELLS } from '../../base/limits.js';
 import { map } from '../../crdt/containers/map.js';
 import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import { register } from '../../crdt/register/register.js';
+import { type Field, isLiveField } from '../../crdt/row/fields.js';
+import type { FieldName } from '../../crdt/row/names.js';
 import { RowReader } from '../../crdt/row/row-reader.js';
-import { RowRegisters } from '../../crdt/row/row-registers.js';
-import { shapeOf, widthOf } from '../../crdt/row/row.js';
-import type { Shape } from '../../crdt/row/shape.js';
+import { copyFields, registerOf } from '../../crdt/row/row-registers.js';
+import { MAX_ROW_FIELDS } from '../../crdt/row/row.js';
+import { isUniform, liveCountOf, loadFields, loadRow, openBlock, widthOf } from '../../crdt/row/stored-row.js';
+import { isSameShape } from '../../crdt/row/uniform-codec.js';
 import { homeOf, LIVE } from '../cells/cells.js';
 import type { KeyBirths } from '../expiry/key-births.js';
 import type { ReplicaCore } from '../replica-core.js';
@@ -36,6 +39,18 @@ export interface ReceivedRow {
 }
 
 const [MAP, REGISTER] = [map.tag, register.tag];
+
+/**
+ * Whether two rows can merge as units. Uniform rows of different shapes cannot, because the result would have a form
+ * that may not have passed the version gate. Errors: DISK_FAILED, which the merge itself could not undo.
+ */
+export function canMerge(a: ReceivedRow, b: ReceivedRow): boolean {
+  if (widthOf(a.slots, a.head) + widthOf(b.slots, b.head) > 4 * MAX_ROW_FIELDS) return false;
+  if (isUniform(a.slots, a.head) && isUniform(b.slots, b.head))
+    return isSameShape(loadRow(b.slots, b.head).names, loadRow(a.slots, a.head).names);
+  openBlock(a.slots, a.head);
+  return true;
+}
 
 export class Rows {
   readonly policy: RowPolicy = new RowPolicy();
@@ -60,24 +75,20 @@ export class Rows {
     return head === NO_SLOT ? undefined : this.#reader.open(slots, head);
   }
 
-  noteRollback(): void {
-    this.#reader.forgetSpilled();
+  /** The names of a folded map, those of removed fields included. */
+  namesOf(cell: number): readonly FieldName[] {
+    return loadRow(this.#replica.slots, this.#replica.cells.head(cell)).names;
   }
 
-  /** The map must be folded. */
-  shapeOf(cell: number): Shape {
-    return shapeOf(this.#replica.slots, this.#replica.cells.head(cell));
-  }
-
-  /** The map must be folded. */
-  registersOf(cell: number): RowRegisters {
-    return new RowRegisters(this.#replica.slots, this.#replica.cells.head(cell));
+  /** The fields of a folded map. They are valid until the next change or safe point of the store. */
+  fieldsOf(cell: number): Field[] {
+    return loadFields(this.#replica.slots, this.#replica.cells.head(cell));
   }
 
   /** The number of fields that readers see in a row; 0 for any other cell. */
   liveFields(cell: number): number {
     const { cells, slots } = this.#replica;
-    return this.isFolded(cell) && map.isLive(slots, cells.head(cell)) ? widthOf(slots, cells.head(cell)) : 0;
+    return this.isFolded(cell) ? liveCountOf(slots, cells.head(cell)) : 0;
   }
 
   /** Whether the entry of a cell's map in the changes feed stands for the cell. */
@@ -104,21 +115,21 @@ export class Rows {
     if (!this.isFolded(cell)) return;
     const { beforeImages, cells, containers, ghosts, keyBirths, overlay, slots } = this.#replica;
     assert(containers.size(cell) === 0, 'a folded map has no child cells');
-    const registers = this.registersOf(cell);
-    const isLive = this.liveFields(cell) > 0;
+    const fields = copyFields(slots, cells.head(cell));
     const { home } = slots;
     this.noteEnd(cell);
-    this.policy.noteUnfolded(registers.shape);
+    this.policy.noteUnfolded((fields[0] as Field).name.text);
     beforeImages.save(cell);
     map.free(slots, cells.head(cell));
     cells.resetContainer(cell);
-    this.#forEachName(cell, registers.shape, (length, i) => {
+    this.#forEachName(cell, fields, (length, folded) => {
+      const isLive = isLiveField(folded);
       const field = cells.create(REGISTER, length, cell, isLive ? LIVE : 0);
       keyBirths.inherit(field, cell);
       overlay?.exempt(field);
       beforeImages.save(field);
       slots.home = homeOf(field);
-      cells.setHead(field, registers.stateOf(i));
+      cells.setHead(field, registerOf(slots, folded));
       containers.add(cell, field);
       if (isLive) containers.setLive(cell, field, true);
       else ghosts.addIfGhost(field);
@@ -137,28 +148,27 @@ export class Rows {
   }
 
   /** Whether a received row can merge into a map as one unit. */
-  accepts(cell: number, { slots, head }: ReceivedRow): boolean {
-    return this.isFolded(cell)
-      ? this.shapeOf(cell) === shapeOf(slots, head)
-      : this.#replica.containers.size(cell) === 0;
+  accepts(cell: number, row: ReceivedRow): boolean {
+    const { cells, containers, slots } = this.#replica;
+    return this.isFolded(cell) ? canMerge({ slots, head: cells.head(cell) }, row) : containers.size(cell) === 0;
   }
 
   /** Releases a received row, and passes on the cell and the received state of each of its fields. */
   separate(cell: number, { slots, head }: ReceivedRow, take: (field: number, head: number) => void): void {
-    const registers = new RowRegisters(slots, head);
+    const fields = copyFields(slots, head);
     map.free(slots, head);
-    this.#forEachName(cell, registers.shape, (length, i) =>
-      take(this.#replica.findOrCreate(REGISTER, length, cell), registers.stateOf(i)),
+    this.#forEachName(cell, fields, (length, field) =>
+      take(this.#replica.findOrCreate(REGISTER, length, cell), registerOf(slots, field)),
     );
   }
 
   /** Encodes each name. These fields were accepted already, so the limit of cells must not refuse them. */
-  #forEachName(cell: number, { encodedNames }: Shape, visit: (length: number, i: number) => void): void {
+  #forEachName(cell: number, fields: readonly Field[], visit: (length: number, field: Field) => void): void {
     const { cells } = this.#replica;
-    assert(cells.count + encodedNames.length <= MAX_CELLS, 'the fields of a row have cell numbers');
+    assert(cells.count + fields.length <= MAX_CELLS, 'the fields of a row have cell numbers');
     cells.room += MAX_CELLS;
     try {
-      encodedNames.forEach((name, i) => visit(cells.encodeBytes(name, cell), i));
+      for (const field of fields) visit(cells.encodeBytes(field.name.bytes, cell), field);
     } finally {
       cells.room -= MAX_CELLS;
     }

@@ -14,7 +14,8 @@ import { homeOf } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 import { MerganserError } from '../../base/error.js';
 import { register } from '../../crdt/register/register.js';
-import { RowRegisters } from '../../crdt/row/row-registers.js';
+import { FieldList } from '../../crdt/row/fields.js';
+import { copyFields, registerOf } from '../../crdt/row/row-registers.js';
 
 /** The memory of a saved state besides its values. */
 const SAVED_BYTES = 80;
@@ -26,7 +27,7 @@ export class UndoLog {
   foldedFields = 0;
   readonly #replica: Replica;
   /** The last dot of this node before the transaction. */
-  readonly #dotAtStart: number;
+  readonly dotAtStart: number;
   /** Pairs of a cell and the first slot of the copy of its state; NO_SLOT if the state was empty. */
   readonly #saved: number[] = [];
   /** By cell: the copies that still lack their past writers. */
@@ -35,7 +36,7 @@ export class UndoLog {
 
   constructor(replica: Replica) {
     this.#replica = replica;
-    this.#dotAtStart = replica.vv.get(replica.self);
+    this.dotAtStart = replica.vv.get(replica.self);
   }
 
   /** Number of cells that have changed. */
@@ -65,7 +66,7 @@ export class UndoLog {
     }
     // A dot of the transaction shows that the cell was saved.
     const own = slots.find(head, self);
-    if (own !== NO_SLOT && slots.dot(own) > this.#dotAtStart) return;
+    if (own !== NO_SLOT && slots.dot(own) > this.dotAtStart) return;
     const isPartial = sparesTail && slots.tailOf(head)?.has(self) === false;
     this.#reserve(SAVED_BYTES + (type.content === 'bytes per slot' ? slots.valueBytes(head) : 0));
     // `clone` allocates from `slots.home` first, the slot within a cell's own record. Turn that off, because the copy
@@ -116,19 +117,18 @@ export class UndoLog {
       else this.#restore(cell, () => (copy === NO_SLOT ? NO_SLOT : type.clone(slots, copy)));
       if (copy !== NO_SLOT) type.free(slots, copy);
     }
-    vv.set(self, this.#dotAtStart);
-    this.#replica.rows.noteRollback();
+    vv.set(self, this.dotAtStart);
     for (const undo of this.#replica.onRollback.splice(0).toReversed()) undo();
   }
 
   /** For a row that was unfolded after its change. */
   #restoreUnfolded(cell: number, row: number): void {
     const { cells, containers, slots } = this.#replica;
-    const registers = row === NO_SLOT ? undefined : new RowRegisters(slots, row);
+    const saved = new FieldList(row === NO_SLOT ? [] : copyFields(slots, row));
     for (const field of containers.children(cell)) {
       if (cells.tag(field) !== register.tag) continue;
-      const index = registers?.shape.indexes.get(cells.name(field));
-      this.#restore(field, () => (index === undefined ? NO_SLOT : (registers as RowRegisters).stateOf(index)));
+      const folded = saved.find(cells.name(field));
+      this.#restore(field, () => (folded === undefined ? NO_SLOT : registerOf(slots, folded)));
     }
   }
 

@@ -59,6 +59,11 @@ export class WriteGuard {
     return this.#undoLog?.cells() ?? [];
   }
 
+  /** @internal This node's later dots belong to the open transaction. */
+  get dotBeforeTransaction(): number {
+    return this.#undoLog?.dotAtStart ?? Number.POSITIVE_INFINITY;
+  }
+
   /** @internal Counts fields without cells towards that limit. */
   countChanges(fields: number): void {
     if (this.#undoLog !== undefined) this.#undoLog.foldedFields += fields;

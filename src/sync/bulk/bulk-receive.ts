@@ -225,7 +225,11 @@ export class BulkReceive {
   /** Decodes the cells of a message into the staging area. Returns false if they use an undefined cell number. */
   #stage(r: Reader, actors: ActorNumbers, top: VersionVector): boolean {
     if (this.#spooled !== undefined) {
-      this.#spooled.append(r.rest(), { top, shapes: [], actor: (remote) => actors.toLocal(remote) }, this.cellNumbers);
+      this.#spooled.append(
+        r.rest(),
+        { top, names: [], shapes: [], actor: (remote) => actors.toLocal(remote) },
+        this.cellNumbers,
+      );
       this.#receivedCount++;
       this.#checkRepeats();
       return true;

@@ -269,12 +269,14 @@ export class BulkSend {
    * Encodes a chunk of about `bytes` from up to `maxCells` cells. Returns undefined if none of them had anything to
    * send.
    * @param peerVector the peer's version vector
+   * @param applied the part of it that the peer has certainly merged (`CellEncoder.applied`)
    */
   encodeChunk(
     { epoch, seq, confirmedDefinitions }: FramePosition,
     peerVector: VersionVector,
     bytes: number,
     maxCells: number,
+    applied?: VersionVector,
   ): Uint8Array | undefined {
     const replica = this.#replica;
     const w = this.#writer;
@@ -285,6 +287,7 @@ export class BulkSend {
     writeChunkStart(w, start, (to) => writeActors(to, replica.actors, confirmedDefinitions), reference, replica.vv);
     const encoder = new CellEncoder(replica, w, this.definedCells, bytes);
     encoder.protocol = this.protocol;
+    encoder.appliedToRows = applied;
     const cells =
       this.#partlySent === undefined
         ? this.#writeNextCells(encoder, peerVector, bytes, maxCells)

@@ -359,11 +359,14 @@ export class SendScheduler {
   }
 
   #sendChunk(link: Link, stream: SendStream, transfer: BulkSend, peerVector: VersionVector): void {
+    const applied = peerVector.clone();
+    applied.meet(link.admittedMember.acknowledged);
     const chunk = transfer.encodeChunk(
       positionOf(link, stream),
       peerVector,
       this.#chunkBytes,
       Math.min(this.#options.sliceCells, this.#options.chunkCells),
+      applied,
     );
     if (chunk !== undefined) this.#sendInFragments(link, stream, chunk);
   }

@@ -5,6 +5,7 @@
 import { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import type { Crdt } from '../../crdt/crdt.js';
+import { map } from '../../crdt/containers/map.js';
 import { Slots } from '../../crdt/memory/slots.js';
 import { isContainerCell, mayBeChildOf } from '../../crdt/nesting.js';
 import { typeOfTag } from '../../crdt/registry.js';
@@ -17,7 +18,7 @@ import { definesRow, numberAfter, readState, readType, skipKey } from '../wire/c
 import { BARE, DEFINED } from '../wire/cell-encoder.js';
 import { CellNumbers } from '../wire/cell-numbers.js';
 import type { Survey } from './survey.js';
-import { widthOf } from '../../crdt/row/row.js';
+import { widthOf } from '../../crdt/row/stored-row.js';
 
 /** Which cells a pass lists. Except for 'existing', it creates those that are missing. */
 export type ScannedCells = 'all' | 'existing' | 'missing';
@@ -54,7 +55,7 @@ export class SpoolScan {
       const code = r.uint();
       remote = numberAfter(remote, code);
       const isDefined = (code & DEFINED) !== 0;
-      const isRow = isDefined && definesRow(r);
+      const isRow = isDefined ? definesRow(r) : this.#typeOf(this.#cellOf(remote)) === map;
       if (isDefined) this.#defined.set(remote, this.#readDefinition(r));
       const cell = this.#cellOf(remote);
       const isBare = (code & BARE) !== 0;
@@ -64,7 +65,7 @@ export class SpoolScan {
       const start = r.position;
       const head = readState(type, this.#scratch, r, context);
       if (cell < NO_CELL) {
-        if (this.#survey && isRow) this.#survey.addedFields += widthOf(this.#scratch, head);
+        if (this.#survey && isRow && isDefined) this.#survey.addedFields += widthOf(this.#scratch, head);
         const isRepeated = !isDefined && type.divide === undefined;
         if (this.#survey && !isRepeated) this.#survey.stateBytes += this.#survey.sizeOf(type, this.#scratch, head);
       } else if (this.#wanted !== 'missing' || this.#created.has(cell))

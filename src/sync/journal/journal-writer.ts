@@ -284,7 +284,7 @@ export class JournalWriter {
   }
 
   #encodeChunk(transfer: BulkSend, now: number): Uint8Array {
-    const chunk = transfer.encodeChunk(this.#framePosition, this.#top, this.#chunkBytes, this.#sliceCells);
+    const chunk = transfer.encodeChunk(this.#framePosition, this.#top, this.#chunkBytes, this.#sliceCells, this.#top);
     // A transfer remembers unconfirmed chunks, to resend them. The disk never needs that, so confirm them at once.
     transfer.noteConfirmed(transfer.chunks, now);
     return chunk ?? EMPTY;

@@ -35,8 +35,8 @@ import { BARE, DEFINED } from './cell-encoder.js';
 import type { CellNumbers } from './cell-numbers.js';
 import { isUtf8 } from '../../base/is-utf8.js';
 import { map } from '../../crdt/containers/map.js';
-import { ROW_TAG, widthOf } from '../../crdt/row/row.js';
-import { MAX_ROW_FIELDS } from '../../crdt/row/shape.js';
+import { ROW_TAG, UNIFORM_ROW_TAG } from '../../crdt/row/row-codec.js';
+import { widthOf } from '../../crdt/row/stored-row.js';
 
 /** Translates the sender's numbers. */
 export interface PeerNumbers {
@@ -123,6 +123,7 @@ class CellDecoder {
   readonly #types: Crdt[] = [];
   /** The number of fields in each row, by the sender's number of its map. */
   #rowWidths: Map<number, number> | undefined;
+  #rowFields = 0;
 
   constructor(replica: Replica, { actors, cells, keepsKnownValues }: PeerNumbers, r: Reader) {
     this.#known = keepsKnownValues === true ? undefined : replica.vv;
@@ -146,6 +147,7 @@ class CellDecoder {
     const context = {
       top,
       known: this.#known,
+      names: [],
       shapes: [],
       actor: (remote: number): number => this.#actors.toLocal(remote),
     };
@@ -172,7 +174,9 @@ class CellDecoder {
       const head = readState(type, staging, r, context);
       this.#heads.push(head);
       this.#types.push(type);
-      if (type === map) (this.#rowWidths ??= new Map()).set(remote, widthOf(staging, head));
+      if (type !== map) continue;
+      (this.#rowWidths ??= new Map()).set(remote, widthOf(staging, head));
+      this.#rowFields += widthOf(staging, head);
     }
     for (const [remote, { hasChild }] of this.#containers) {
       if (!hasChild) throwMalformed('a container is defined without a child');
@@ -186,7 +190,7 @@ class CellDecoder {
     const { cells } = this.#replica;
     const definitions = this.#definitions;
     // Counting costs a look-up per definition, so it is done only if the cells might not fit.
-    if (definitions.count + MAX_ROW_FIELDS * (this.#rowWidths?.size ?? 0) >= cells.room) {
+    if (definitions.count + this.#rowFields >= cells.room) {
       const missing = this.#countMissing();
       // Add 1, because `findOrCreate` creates a key only if there is also room for a first child.
       if (missing > 0) checkCapacity(cells, missing + 1);
@@ -256,13 +260,13 @@ class CellDecoder {
 
   /**
    * Returns the type of a cell that an earlier message has defined; undefined if the number is unknown.
-   * Errors: MALFORMED_MESSAGE if the cell is a container, because the caller expects a cell with a state.
+   * Errors: MALFORMED_MESSAGE if the cell is a container that cannot have a row, because the caller expects a state.
    */
   #typeOfEarlierCell(remote: number): Crdt | undefined {
     const local = this.#toLocal(remote);
     if (local === NO_CELL) return undefined;
     const type = this.#replica.type(local);
-    if (type.hasChildren && this.#replica.isContainer(local)) throwMisplaced(type);
+    if (type.hasChildren && type !== map && this.#replica.isContainer(local)) throwMisplaced(type);
     return type;
   }
 
@@ -316,7 +320,7 @@ class CellDecoder {
 
 /** Whether the next definition is that of a map with a row. */
 export function definesRow(r: Reader): boolean {
-  return r.source[r.position] === ROW_TAG;
+  return r.source[r.position] === ROW_TAG || r.source[r.position] === UNIFORM_ROW_TAG;
 }
 
 /** Errors: MALFORMED_MESSAGE. */
@@ -329,7 +333,7 @@ export function readState(type: Crdt, slots: Slots, r: Reader, context: WireCont
 /** Errors: UNKNOWN_TYPE. */
 export function readType(r: Reader): Crdt {
   const tag = r.byte();
-  return tag === ROW_TAG ? map : (typeOfTag(tag) ?? throwUnknownType(tag));
+  return tag === ROW_TAG || tag === UNIFORM_ROW_TAG ? map : (typeOfTag(tag) ?? throwUnknownType(tag));
 }
 
 /** Checks the key in a definition, and returns where it begins. Errors: MALFORMED_MESSAGE. */

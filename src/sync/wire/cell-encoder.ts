@@ -9,7 +9,7 @@
  * To save bytes, a cell is identified by its number in the sender's store instead of its key. The first use of a number
  * in an epoch (a sequence of frames) or bulk transfer has the flag DEFINED, and a definition follows. A container, such
  * as the key of a set, has no state. It is sent BARE, only to define it as a parent. A map with a row
- * (crdt/row/row.ts) does have a state. It is always defined, with ROW_TAG as its type.
+ * (crdt/row/row.ts) does have a state. Its type is ROW_TAG; a uniform row is always defined, with UNIFORM_ROW_TAG.
  *
  * Example: a client adds `blue` to the new set `tags`. The set is cell 7, the element cell 8.
  *
@@ -30,8 +30,8 @@ import { GHOST, LIVE, NO_CELL } from '../../store/cells/cells.js';
 import type { Replica } from '../../store/replica.js';
 import type { CellBitSet } from './cell-bit-set.js';
 import { map } from '../../crdt/containers/map.js';
-import { ROW_TAG, writeRow } from '../../crdt/row/row.js';
-import type { Shape } from '../../crdt/row/shape.js';
+import { ROW_TAG, RowEncoder, UNIFORM_ROW_TAG } from '../../crdt/row/row-codec.js';
+import { isUniform } from '../../crdt/row/stored-row.js';
 
 /** The flags in the two lowest bits of a cell's code. */
 export const DEFINED = 1;
@@ -55,6 +55,8 @@ export class CellEncoder {
    * others, and its merge would then take their dots for known.
    */
   applied: VersionVector = NO_WRITES;
+  /** Replaces `applied` for rows, which omit the fields that have no other writes. */
+  appliedToRows: VersionVector | undefined;
   /** Whether the receiver can merge the output of `Crdt.writeBrief`. */
   mayBeBrief = false;
   readonly #replica: Replica;
@@ -64,7 +66,7 @@ export class CellEncoder {
   readonly #partBytes: number;
   /** The number that was written last. */
   #previousCell = 0;
-  #shapes: Map<Shape, number> | undefined;
+  #rows: RowEncoder | undefined;
 
   /** @param partBytes a state longer than this is split into parts, if its type supports that (`Crdt.divide`) */
   constructor(replica: Replica, w: Writer, defined: CellBitSet, partBytes: number = Number.POSITIVE_INFINITY) {
@@ -105,11 +107,7 @@ export class CellEncoder {
     if (!isNeeded) return false;
     const type = this.#replica.type(cell);
     if (type === map) {
-      this.#defined.delete(cell);
-      this.#writeHeader(cell, WITH_STATE, ROW_TAG);
-      // The peer may unfold the row, and drop its fields with their map before this node has seen them.
-      this.#defined.delete(cell);
-      writeRow(slots, head, this.#w, vv, since && this.applied, (this.#shapes ??= new Map()));
+      this.#writeRow(cell, head, since && (this.appliedToRows ?? this.applied));
       return true;
     }
     const parts = type.divide?.(slots, head, since, this.#partBytes);
@@ -127,6 +125,16 @@ export class CellEncoder {
     // This message carries the removal, so the peer may drop the cell afterwards.
     if (!isLive && type.isGhost(slots, head)) this.#forgetDefinitions(cell);
     return true;
+  }
+
+  #writeRow(cell: number, head: number, applied: VersionVector | undefined): void {
+    const { slots, vv } = this.#replica;
+    const isWhole = isUniform(slots, head);
+    if (isWhole) this.#defined.delete(cell);
+    this.#writeHeader(cell, WITH_STATE, isWhole ? UNIFORM_ROW_TAG : ROW_TAG);
+    // An older release must meet ROW_TAG before it meets a row without a definition.
+    if (isWhole || map.isGhost(slots, head)) this.#defined.delete(cell);
+    (this.#rows ??= new RowEncoder()).write(slots, head, this.#w, vv, applied);
   }
 
   /** Writes the next part of a cell, and sets `rest`. */

@@ -74,7 +74,7 @@ function liveCells(store: Engine, key: string): string[] {
   const { cells, containers } = replica;
   const root = containerCell(store, type.map.tag, key);
   if (root !== NO_CELL && cells.head(root) !== NO_SLOT)
-    return replica.rows.liveFields(root) > 0 ? replica.rows.shapeOf(root).names.map((name) => `register ${name}`) : [];
+    return (replica.rows.read(root)?.names() ?? []).map((name) => `register ${name}`);
   const namesBelow = (parent: number): string[] =>
     [...containers.children(parent)].flatMap((cell) => {
       const name = cells.name(cell);
@@ -130,7 +130,7 @@ function performRandom(scene: Scene, key: string): readonly RecordedOp<unknown>[
   return changeField(scene, map, field);
 }
 
-/** Maps with such names are mostly written and removed whole, so that they are rows (crdt/row/row.ts). */
+/** Maps with such names have mostly registers, so that they are rows (crdt/row/row.ts). */
 export const DOCUMENT_PREFIX = 'document:';
 
 function changeDocument({ store, random, unique }: Scene, map: MapHandle): RecordedOp<unknown>[] {
@@ -138,8 +138,19 @@ function changeDocument({ store, random, unique }: Scene, map: MapHandle): Recor
   if (map.size() > 0) {
     const root = containerCell(store, type.map.tag, map.key);
     // Listing the children unfolds a row without a write.
-    if (random.chance(20)) replica.containers.children(root);
-    if (random.chance(60)) return [];
+    if (random.chance(8)) replica.containers.children(root);
+    const field = `f${random.below(5)}`;
+    if (random.chance(20)) return [];
+    if (random.chance(25)) {
+      const removals = removalsOfField(store, map.key, field);
+      map.delete(field);
+      return removals;
+    }
+    if (random.chance(60) && (map.type(field) ?? 'register') === 'register') {
+      const value = unique();
+      map.set(field, value);
+      return [{ element: `register ${field}`, op: { kind: 'set', time: replica.clock.last, value } }];
+    }
     const operations = removalsOfClear(store, map.key);
     map.clear();
     return operations;

@@ -10,6 +10,8 @@
  *
  * Journal readers and writers come from `process.release`, the version of the code that the process runs.
  */
+import { finish } from '../../base/steps.js';
+import { refoldMaps } from '../../store/rows/refolding.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { JournalWriter } from '../../sync/journal/journal-writer.js';
 
@@ -17,6 +19,7 @@ import { BEGIN, CHUNK } from '../../sync/wire/message.js';
 import type { Random } from '../random.js';
 import type { Plan } from './plan.js';
 import type { Process } from './process.js';
+import { CURRENT } from './release.js';
 
 /** The messages in a journal file. */
 type File = Uint8Array[];
@@ -61,6 +64,7 @@ export class Disks {
     const isUsable = before !== undefined && !before.owner.fenced;
     const files = isUsable ? (before.old ?? readableFiles(before)) : [];
     for (const file of files) readFile(process, file);
+    if (process.release === CURRENT) finish(refoldMaps(replica));
     before?.writer.close();
     // A real folder also has the member table. Here, it is taken directly from the previous process.
     if (isUsable)

@@ -22,6 +22,7 @@ import { Replicator } from '../../sync/replicator.js';
 import type { Random } from '../random.js';
 import type { Inspector } from '../subject.js';
 import { subjectOfElement, subjectOf } from '../subjects.js';
+import { copyFields, registerOf } from '../../crdt/row/row-registers.js';
 import { register } from '../../crdt/register/register.js';
 
 export interface Release extends Inspector {
@@ -97,11 +98,10 @@ export const CURRENT: Release = {
     };
     if (store.replica.rows.isFolded(root)) {
       // A check must not unfold the row.
-      const registers = store.replica.rows.registersOf(root);
       slots.home = NO_SLOT;
-      registers.shape.names.forEach((field, i) => {
-        const head = registers.stateOf(i);
-        elements.set(`register ${field}`, subjectOf('register').value(slots, head));
+      copyFields(slots, cells.head(root)).forEach((field) => {
+        const head = registerOf(slots, field);
+        elements.set(`register ${field.name.text}`, subjectOf('register').value(slots, head));
         register.free(slots, head);
       });
     } else containers.children(root).forEach(visit);

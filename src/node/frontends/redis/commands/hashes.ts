@@ -17,7 +17,8 @@ import { addFloat, addTo, BOTH_COUNT, type StoredNumber, textOfCount } from '../
 import { checkType } from '../keys/types.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { commandsOn, currentText, removeNamed, replyName, replyValue } from '../containers/elements.js';
-import { incrementPlainField, setPlainField, setRow } from '../../../../store/elements/element-writes.js';
+import { forReading } from '../../../../store/rows/row-elements.js';
+import { incrementPlainField, setInRow, setPlainField } from '../../../../store/elements/element-writes.js';
 import type { Span } from '../../../../base/span.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
@@ -32,7 +33,7 @@ export const HASHES: Commands = {
   hmset: setCommand((reply) => reply.ok()),
   // HSETNX key field value
   hsetnx: write(4, LAST_WINS, (fields, request, { store, reply }) =>
-    reply.integer(fields.find(request.nameSpan(2)) ? 0 : setFields(store, request)),
+    reply.integer(forReading(fields).find(request.nameSpan(2)) ? 0 : setFields(store, request)),
   ),
   // HINCRBY key field increment
   hincrby: {
@@ -159,7 +160,8 @@ function setFields(store: Engine, request: Request): number {
   const fields = store.elements(mapType.tag, request.keySpan(1));
   fields.prefetch((request.count - 2) >>> 1);
   const time = store.commands.nextTimestamp();
-  if (setRow(fields, request, 2, time)) return (request.count - 2) / 2;
+  const createdInRow = setInRow(fields, request, 2, time);
+  if (createdInRow !== undefined) return createdInRow;
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
     const outcome = setPlainField(fields, request.nameSpan(i), request.span(i + 1), time);
@@ -204,5 +206,10 @@ function removeFields(fields: Elements, request: Request, context: Context): voi
     checkNames(request, 2);
     for (let i = 2; i < request.count; i++) store.ids.noteRemoval('take', request.key(1), request.name(i));
   }
-  removeNamed(fields, request, context);
+  if (!fields.replica.rows.isFolded(fields.container)) return removeNamed(fields, request, context);
+  checkNames(request, 2);
+  const sizeBefore = fields.size;
+  const map = store.map(request.key(1));
+  map.deleteAll(Array.from({ length: request.count - 2 }, (_, i) => request.name(i + 2)));
+  context.reply.integer(sizeBefore - map.size());
 }
