@@ -79,7 +79,7 @@ it('needs no memory for a write that changes nothing, and checks it before a row
   const refuse = () => {
     throw new MerganserError('OUT_OF_MEMORY', 'full');
   };
-  (call as any).access.guard.admitWrites = db.replica.checkMemoryForFrame = refuse;
+  call.access.guard.admitWrites = db.replica.checkMemoryForFrame = refuse;
   const before = db.digest();
   calls.set('0', CALL);
   calls.update('0', { wait: 3, none: undefined });

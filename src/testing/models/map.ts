@@ -74,7 +74,11 @@ function liveCells(store: Engine, key: string): string[] {
   const { cells, containers } = replica;
   const root = containerCell(store, type.map.tag, key);
   if (root !== NO_CELL && cells.head(root) !== NO_SLOT)
-    return (replica.rows.read(root)?.names() ?? []).map((name) => `register ${name}`);
+    return store
+      .map(key)
+      .listFields()
+      .toArray()
+      .map((name) => `register ${name}`);
   const namesBelow = (parent: number): string[] =>
     [...containers.children(parent)].flatMap((cell) => {
       const name = cells.name(cell);
