@@ -18,6 +18,8 @@ const COPY_CHUNK_CELLS = 500;
 const COPY_FEED_CHECKPOINTS = 24;
 /** Above this share of its memory, a node may soon need the steps of idle copies to free some. */
 const RESTING_MEMORY_SHARE = 0.6;
+/** A copy wakes this long before a key expires, so that the steps of a resting one do not hide it late. */
+const WAKING_MS = 1_000;
 /** The journals of copies are compacted earlier, or a node with little data would start by reading gigabytes. */
 const COPY_CHECKPOINT_BYTES = 4 << 20;
 
@@ -52,10 +54,6 @@ export class CopyRole implements Role {
   /** Never, because a copy can move to another thread. */
   isSibling(this: void): boolean {
     return false;
-  }
-
-  mayMeasureMemory(now: number): boolean {
-    return this.#host.drivers.claimMeasurement(now);
   }
 
   storageOptions(): RoleStorageOptions {
@@ -104,7 +102,7 @@ export class CopyRole implements Role {
     return (
       !readiness.isReady ||
       waits.hasPending ||
-      engine.replica.expiryIndex.count > 0 ||
+      engine.replica.expiryIndex.isDueWithin(WAKING_MS) ||
       memory.limit.share > RESTING_MEMORY_SHARE
     );
   }

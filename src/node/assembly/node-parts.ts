@@ -437,7 +437,8 @@ export class NodeParts {
 
   #maintain(): void {
     const now = this.driver.now();
-    this.memory.check(this.role.mayMeasureMemory(now));
+    // A node measures its memory once for all copies (partitions/partitions.ts).
+    this.memory.check(/* mayMeasure */ this.host === undefined);
     this.connectionMemory.check(now);
     this.transferMemory.check(now);
     this.primaries.updateIfDue(now);

@@ -57,10 +57,6 @@ export class NodeRole implements Role {
     return thisThread.isSibling(node);
   }
 
-  mayMeasureMemory(): boolean {
-    return true;
-  }
-
   storageOptions(): RoleStorageOptions {
     return { hasSeeds: (this.#options.join ?? []).length > 0 };
   }

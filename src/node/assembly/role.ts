@@ -66,9 +66,6 @@ export interface Role {
   /** Whether a member ends together with this one. */
   isSibling(this: void, node: string): boolean;
 
-  /** Whether this step of the driver may measure the memory of the process. */
-  mayMeasureMemory(now: number): boolean;
-
   storageOptions(): RoleStorageOptions;
   replicatorOptions(): Partial<ReplicatorOptions>;
   driverOptions(): RoleDriverOptions;

@@ -3,24 +3,16 @@
  * would each take the share of time that is meant for a whole node, and send 64 small messages instead of one.
  *
  *   requested steps   run in one *round*, so their frames leave together. The pause follows from the round's duration
+ *   awaited writes    are sent in rounds of their own, at the pace of a node without partitions (step-pace.ts)
  *   idle steps        share one timer with the node. A driver that *rests*, because nothing is due, skips most of them
  *   large work        shares one time budget per turn of the event loop. The drivers take turns, one slice each
  *   moves             pause between their slices while the node has clients to serve
  */
-import {
-  clearImmediate,
-  clearInterval,
-  clearTimeout,
-  performance,
-  setImmediate,
-  setInterval,
-  setTimeout,
-} from '../runtime/real-time.js';
+import { clearInterval, performance, setImmediate, setInterval, setTimeout } from '../runtime/real-time.js';
 import { foregroundNow, runAsBackground, shareOfLargeFrames } from '../runtime/work-clock.js';
+import { Round } from './round.js';
+import { IDLE_MS, MIN_RELAXED_MS, pauseAfter, StepIntervals, StepPace } from './step-pace.js';
 
-/** The next step begins after this many times the duration of the last one, and after at least MIN_PAUSE_MS. */
-const PAUSE_FACTOR = 20;
-const MIN_PAUSE_MS = 1;
 /** A group may owe this much pause. So only lasting load delays writes, and not a round for the heartbeats of a peer. */
 const BURST_MS = 100;
 /**
@@ -29,8 +21,6 @@ const BURST_MS = 100;
  */
 const MAX_ROUND_SHARE = 0.1;
 const MAX_PAUSE_MS = 1000;
-/** The interval of steps on an idle node. It is precise enough for heartbeats and timeouts, which take seconds. */
-export const IDLE_MS = 100;
 /** A resting driver runs one of this many idle steps. */
 const RESTING_TICKS = 5;
 /** A group whose pauses exceed IDLE_MS is *overloaded*. Its idle steps are this many times rarer. */
@@ -46,13 +36,12 @@ const MOVE_PAUSE = { factor: 3, maxMs: 50 };
  */
 const WARM_UP_DECAY = 0.95;
 
-/** The shortest time from the beginning of a step, or of a round, to the next one. */
-export function pauseAfter(tookMs: number, flushMs: number): number {
-  return Math.min(flushMs, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * tookMs));
-}
-
 export interface GroupedDriver {
   step(): void;
+  /** Sends the writes ahead of the next step, and asks the other copies to confirm them at once. */
+  sendAwaited(): void;
+  /** The last part of a step: notifies watchers and waiting callers. */
+  notify(): void;
   /** Called at each tick of the idle timer. Returns whether the driver rests. */
   pollRest(): boolean;
   /** Does one slice of large work. */
@@ -66,21 +55,24 @@ export interface GroupedDriver {
 type HostTick = (mayRest: boolean) => void;
 
 export class DriverGroup {
+  /** The checks that a node makes once for all its copies. */
+  beforeRound: () => void = () => undefined;
   readonly #flushMs: number;
   readonly #drivers = new Set<GroupedDriver>();
-  #requested = new Set<GroupedDriver>();
+  readonly #steps = new Round<GroupedDriver>(() => this.#runRound());
+  readonly #sendings = new Round<GroupedDriver>(() => this.#sendAwaited());
+  readonly #notifications: Round<GroupedDriver> = new Round(() => this.#notifications.serve((one) => one.notify()));
+  readonly #awaitedPace: StepPace;
+  readonly #awaitedIntervals = new StepIntervals();
   /** The drivers with large work, in the order of their next slices. */
   readonly #working = new Set<GroupedDriver>();
   #idleTimer: NodeJS.Timeout | undefined;
   #tickHost: HostTick | undefined;
   #ticks = 0;
-  #measuredAt = 0;
   /** The moving average of the pauses between rounds. */
   #pauseMs = 0;
-  #nextRoundAt = 0;
   /** When the next round would begin if no pause had been shortened. */
   #pausesEndAt = 0;
-  #cancelRound: (() => void) | undefined;
   #areSlicesScheduled = false;
   #leastMovePauseMs = MOVE_PAUSE.maxMs;
   readonly #clientMs: () => number;
@@ -94,6 +86,7 @@ export class DriverGroup {
   constructor(flushMs: number, clientMs: () => number = () => 0) {
     this.#clientMs = clientMs;
     this.#flushMs = flushMs;
+    this.#awaitedPace = new StepPace(flushMs);
   }
 
   add(driver: GroupedDriver): void {
@@ -102,9 +95,9 @@ export class DriverGroup {
   }
 
   remove(driver: GroupedDriver): void {
-    for (const set of [this.#drivers, this.#requested, this.#working]) set.delete(driver);
+    for (const set of [this.#drivers, this.#steps, this.#sendings, this.#notifications, this.#working])
+      set.delete(driver);
     this.#updateIdleTimer();
-    if (this.#requested.size === 0) this.#unscheduleRound();
   }
 
   /** Lets the driver of the node itself use the idle timer. It is in no round, whose pauses would delay its heartbeats. */
@@ -114,20 +107,21 @@ export class DriverGroup {
   }
 
   requestStep(driver: GroupedDriver): void {
-    this.#requested.add(driver);
-    this.#scheduleRound();
+    this.#steps.add(driver);
+  }
+
+  /** For writes whose answers wait for their copies. */
+  requestSending(driver: GroupedDriver): void {
+    this.#sendings.add(driver);
+  }
+
+  requestNotification(driver: GroupedDriver): void {
+    this.#notifications.add(driver);
   }
 
   requestSlice(driver: GroupedDriver): void {
     this.#working.add(driver);
     this.#scheduleSlices();
-  }
-
-  /** Whether this step should measure the memory of the process. One measurement serves the steps that follow it. */
-  claimMeasurement(now: number): boolean {
-    if (now - this.#measuredAt < MIN_PAUSE_MS) return false;
-    this.#measuredAt = now;
-    return true;
   }
 
   #updateIdleTimer(): void {
@@ -143,57 +137,45 @@ export class DriverGroup {
     const interval = this.#pauseMs > IDLE_MS ? OVERLOADED_TICKS : 1;
     let mayHostRest = !this.#hasClients(performance.now());
     this.#ticks++;
-    for (const driver of this.#drivers) {
+    const due = [...this.#drivers].filter((driver) => {
       const rests = driver.pollRest();
       mayHostRest &&= rests;
-      if (this.#ticks % (rests ? interval * RESTING_TICKS : interval) === 0) this.#requested.add(driver);
-    }
+      return this.#ticks % (rests ? interval * RESTING_TICKS : interval) === 0;
+    });
     this.#tickHost?.(mayHostRest);
-    if (this.#requested.size === 0 || this.#cancelRound !== undefined) return;
-    if (performance.now() < this.#nextRoundAt) this.#scheduleRound();
+    const mayRun = due.length > 0 && this.#steps.isOpen;
+    for (const driver of due) if (this.#drivers.has(driver)) this.#steps.add(driver);
     // An idle round causes no pause for collecting writes, which would delay the next one.
-    else this.#runRound(/* flushMs */ 0);
-  }
-
-  #scheduleRound(): void {
-    if (this.#cancelRound !== undefined || this.#requested.size === 0) return;
-    const wait = this.#nextRoundAt - performance.now();
-    if (wait > 0) {
-      const timer = setTimeout(() => this.#runRound(), wait);
-      this.#cancelRound = () => clearTimeout(timer);
-    } else {
-      const immediate = setImmediate(() => this.#runRound());
-      this.#cancelRound = () => clearImmediate(immediate);
-    }
-  }
-
-  #unscheduleRound(): void {
-    this.#cancelRound?.();
-    this.#cancelRound = undefined;
+    if (mayRun) this.#runRound(/* flushMs */ 0);
   }
 
   #runRound(flushMs = this.#flushMs): void {
-    const began = performance.now();
-    try {
-      this.#runSteps();
-    } finally {
-      const tookMs = performance.now() - began;
-      const pauseMs = Math.max(pauseAfter(tookMs, flushMs), Math.min(MAX_PAUSE_MS, tookMs / MAX_ROUND_SHARE));
-      this.#pauseMs += (pauseMs - this.#pauseMs) / AVERAGED_ROUNDS;
-      this.#pausesEndAt = Math.max(this.#pausesEndAt, began) + pauseMs;
-      this.#nextRoundAt = Math.max(began + Math.min(pauseMs, MIN_PAUSE_MS), this.#pausesEndAt - BURST_MS);
-      this.#unscheduleRound();
-      this.#scheduleRound();
-    }
+    this.beforeRound();
+    this.#steps.serve(
+      (driver) => this.#step(driver),
+      (began, tookMs) => {
+        const pauseMs = Math.max(pauseAfter(tookMs, flushMs), Math.min(MAX_PAUSE_MS, tookMs / MAX_ROUND_SHARE));
+        this.#pauseMs += (pauseMs - this.#pauseMs) / AVERAGED_ROUNDS;
+        this.#pausesEndAt = Math.max(this.#pausesEndAt, began) + pauseMs;
+        return Math.max(began + Math.min(pauseMs, MIN_RELAXED_MS), this.#pausesEndAt - BURST_MS);
+      },
+    );
   }
 
-  /** If the watcher of an application throws, the remaining drivers stay requested. */
-  #runSteps(): void {
-    // Copy the set, because a step that is requested during this round belongs to the next one.
-    const round = [...this.#requested];
-    // A long-lived set would leave a table in V8's old generation each time that it grows or shrinks.
-    this.#requested = new Set(round);
-    for (const driver of round) if (this.#requested.delete(driver)) driver.step();
+  #sendAwaited(): void {
+    this.#sendings.serve(
+      (driver) => driver.sendAwaited(),
+      (began, tookMs) => {
+        const interval = this.#awaitedIntervals.next(began, /* writes */ 1);
+        this.#awaitedPace.afterStep(tookMs, interval, /* isAwaited */ true, /* rttMs */ 0);
+        return began + this.#awaitedPace.pauseMs;
+      },
+    );
+  }
+
+  #step(driver: GroupedDriver): void {
+    this.#notifications.delete(driver);
+    driver.step();
   }
 
   #scheduleSlices(pauseMs = 0): void {

@@ -43,8 +43,8 @@ import { isAcknowledging, type Member } from '../../sync/membership/member.js';
 import type { Membership } from '../../sync/membership/membership.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { Replicator } from '../../sync/replicator.js';
-import { StepPace } from './step-pace.js';
-import { type DriverGroup, type GroupedDriver, IDLE_MS, pauseAfter, SLICE_MS } from './driver-group.js';
+import { IDLE_MS, pauseAfter, StepIntervals, StepPace } from './step-pace.js';
+import { type DriverGroup, type GroupedDriver, SLICE_MS } from './driver-group.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
 import type { Journal } from '../storage/journal.js';
 import type { MemberFile } from '../storage/member-file.js';
@@ -121,11 +121,9 @@ export class Driver implements TransportEvents, GroupedDriver {
   /** The next part of work that is too large for one step. */
   #nextLargeWork: NodeJS.Immediate | undefined;
   #cellsPerSlice = FIRST_SLICE_CELLS;
-  #lastStepBeganAt = Number.NEGATIVE_INFINITY;
+  readonly #intervals = new StepIntervals();
   /** A pause counts from when the last step was due, or else one late timer would delay all further steps. */
   #pausedAt = Number.NEGATIVE_INFINITY;
-  /** The time that the event loop had spent waiting when the last step began. */
-  #steppedIdleMs = 0;
   /** The least pause that the number of links demands. */
   #linkPauseMs = 0;
   readonly #stepPace: StepPace;
@@ -133,6 +131,8 @@ export class Driver implements TransportEvents, GroupedDriver {
   #steppedDot = 0;
   /** Set by `hurry`: the member from which the next step requests an immediate acknowledgement. */
   #confirmer: Member | undefined;
+  /** This node's last write at the last `sendAwaited`. */
+  #awaitedDot = 0;
   /**
    * Tombstones (*ghosts*) may be dropped only up to this version vector, because watchers and the journal learn of a
    * removal from its tombstone. `#notify` sets the vector, and `#dropGhosts` lowers it if the journal lags behind.
@@ -178,7 +178,7 @@ export class Driver implements TransportEvents, GroupedDriver {
 
   #tickWithCopies(mayRest: boolean): void {
     const intervalMs = this.pollRest() && mayRest ? RESTING_HOST_MS : IDLE_MS;
-    if (this.now() - this.#lastStepBeganAt >= intervalMs - IDLE_MS / 2) this.step();
+    if (this.now() - this.#intervals.lastBeganAt >= intervalMs - IDLE_MS / 2) this.step();
   }
 
   /** Whether nothing waits for the writes to the copy of a partition, so that its idle steps are enough. */
@@ -229,16 +229,8 @@ export class Driver implements TransportEvents, GroupedDriver {
     const { store, replicator, isAwaited } = this.#options;
     this.#idleTimer?.refresh();
     const began = performance.now();
-    // The fake timers of an application's tests have no idle time.
-    const idleTime = (performance.nodeTiming as { idleTime?: number } | undefined)?.idleTime ?? this.#steppedIdleMs;
-    const interval = {
-      ms: Math.min(began - this.#lastStepBeganAt, IDLE_MS),
-      idleMs: Math.min(idleTime - this.#steppedIdleMs, IDLE_MS),
-      writes: store.dot - this.#steppedDot,
-    };
-    this.#lastStepBeganAt = began;
+    const interval = this.#intervals.next(began, store.dot - this.#steppedDot);
     this.#pausedAt = Math.min(began, dueAt);
-    this.#steppedIdleMs = idleTime;
     this.#sendChanges();
     const tookMs = performance.now() - began;
     this.#stepPace.afterStep(tookMs, interval, isAwaited?.() === true, replicator.nearestRttMs);
@@ -305,10 +297,27 @@ export class Driver implements TransportEvents, GroupedDriver {
 
   /** Notifies watchers and waiting callers in the next turn of the event loop. */
   notifySoon(): void {
-    if (!this.#isStopped) this.#nextNotification ??= setImmediate(() => this.#notify());
+    if (this.#isStopped) return;
+    if (this.#options.group !== undefined) this.#options.group.requestNotification(this);
+    else this.#nextNotification ??= setImmediate(() => this.#notify());
   }
 
   // The members of `GroupedDriver`.
+
+  sendAwaited(): void {
+    const { replicator, store } = this.#options;
+    this.#awaitedDot = store.dot;
+    runAsBackground(() => {
+      replicator.tick(this.now());
+      // The other copies would acknowledge the writes only in their next steps.
+      for (const member of replicator.membership.members.others()) replicator.barriers.requestConfirmation(member);
+      this.#carryOutOutputs();
+    });
+  }
+
+  notify(): void {
+    this.#notify();
+  }
 
   pollRest(): boolean {
     const { store, replicator, needsIdleSteps } = this.#options;
@@ -502,8 +511,10 @@ export class Driver implements TransportEvents, GroupedDriver {
   }
 
   requestAcks(): void {
-    const { urgency } = this.#options.replicator;
-    if (this.#options.group === undefined && urgency.noteWait(this.now())) this.wake(0);
+    const { group, replicator, store } = this.#options;
+    if (group === undefined) {
+      if (replicator.urgency.noteWait(this.now())) this.wake(0);
+    } else if (store.dot !== this.#awaitedDot && !this.#isStopped) group.requestSending(this);
   }
 
   /** Whether every linked peer has acknowledged everything. */

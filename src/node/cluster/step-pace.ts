@@ -1,5 +1,5 @@
 /**
- * Chooses the pause between the steps of a driver (driver.ts).
+ * Chooses the pause between the steps of a driver (driver.ts), or between the awaited rounds of a group (driver-group.ts).
  *
  * A step has a fixed cost of about a hundred microseconds: system calls, an acknowledgement, and code that has left the
  * CPU cache. A node with time to spare pays it for a short lag. The busier its event loop is, the longer it collects
@@ -7,8 +7,13 @@
  * lag is not worth that cost: writes then wait for `unawaitedMs`, and acknowledgements for `ackDelayMs`.
  */
 import type { Urgency } from '../../sync/replication/urgency.js';
-import { pauseAfter } from './driver-group.js';
+import { performance } from '../runtime/real-time.js';
 
+/** The interval of steps on an idle node. It is precise enough for heartbeats and timeouts, which take seconds. */
+export const IDLE_MS = 100;
+/** The next step begins after this many times the duration of the last one, and after at least MIN_RELAXED_MS. */
+const PAUSE_FACTOR = 20;
+export const MIN_RELAXED_MS = 1;
 /** Between these utilisations of the event loop, the pause grows from the shortest to the longest. */
 const SPARE_BELOW = 0.5;
 const BUSY_FROM = 0.8;
@@ -36,6 +41,28 @@ export interface StepInterval {
   readonly idleMs: number;
   /** The number of local writes. */
   readonly writes: number;
+}
+
+/** The shortest time from the beginning of a step, or of a round, to the next one. */
+export function pauseAfter(tookMs: number, flushMs: number): number {
+  return Math.min(flushMs, Math.max(MIN_RELAXED_MS, PAUSE_FACTOR * tookMs));
+}
+
+export class StepIntervals {
+  lastBeganAt: number = Number.NEGATIVE_INFINITY;
+  /** The time that the event loop had spent waiting when the last step began. */
+  #idleMs = 0;
+
+  /** Ends the interval, because a step has begun. */
+  next(began: number, writes: number): StepInterval {
+    // The fake timers of an application's tests have no idle time.
+    const idleTime = (performance.nodeTiming as { idleTime?: number } | undefined)?.idleTime ?? this.#idleMs;
+    const ms = Math.min(began - this.lastBeganAt, IDLE_MS);
+    const idleMs = Math.min(idleTime - this.#idleMs, IDLE_MS);
+    this.lastBeganAt = began;
+    this.#idleMs = idleTime;
+    return { ms, idleMs, writes };
+  }
 }
 
 export class StepPace {

@@ -121,6 +121,7 @@ export class Partitions {
       drivers: new DriverGroup(options.flushMs, () => host.turns.totalMs),
     };
     host.driver.copies = this.#context.drivers;
+    this.#context.drivers.beforeRound = () => host.memory.limit.check();
   }
 
   /** Finds the copies in the data folder, and adds those of an evicted predecessor. Must be called before the node starts. */

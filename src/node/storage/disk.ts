@@ -11,6 +11,7 @@ import { syncFolder } from '../../system/sync-folder.js';
 import { FolderLock, LOCK_NAME } from './folder-lock.js';
 import { numberOf } from './journal-file.js';
 import { PRIVATE_FILE, PRIVATE_FOLDER } from '../runtime/file-modes.js';
+import { performance } from '../runtime/real-time.js';
 import { rename } from '../../system/rename.js';
 import { freeBytesAt } from './volume.js';
 
@@ -22,6 +23,8 @@ export const THREAD_NUMBER: RegExp = /^[1-9]\d{0,3}$/;
 
 /** Gives an empty journal a share of the volume too. */
 const MIN_JOURNAL_WEIGHT = 16 << 10;
+/** How long the checks of a node's folder stand for those of its subfolders. It is checked more often than that. */
+const RECENT_MS = 8000;
 const REWRITE_BYTES = 1 << 20;
 
 export interface Disk {
@@ -30,13 +33,16 @@ export interface Disk {
    * earlier files are missing.
    */
   readonly replacements: number;
-  /** Lists the files. Throws the errors of the file system, and also if the folder was deleted or moved. */
-  names(): Promise<string[]>;
+  /**
+   * Lists the files. Throws the errors of the file system, and also if the folder was deleted or moved.
+   * @param isRoutine whether this is a periodic check, which may rely on the recent ones of the node's folder
+   */
+  names(isRoutine?: boolean): Promise<string[]>;
   /**
    * The free bytes that this folder's journal may count on; infinite if they are unknown. The journals of a node share
    * the volume in proportion to their sizes.
    */
-  room(journalBytes: number): Promise<number>;
+  room(journalBytes: number, isRoutine?: boolean): Promise<number>;
   /** Creates an empty file. Errors: EEXIST. */
   create(name: string): Promise<DiskFile>;
   read(name: string): Promise<ReadableFile>;
@@ -85,6 +91,9 @@ export class Folder implements Disk {
   #isNew = false;
   /** The last reported size of each journal, shared by a folder and its subfolders. */
   readonly #journalBytes: Map<Folder, number>;
+  /** When the lock was last found intact, and the last measurement of the volume. */
+  #lockedAt = Number.NEGATIVE_INFINITY;
+  #volume = { free: 0, at: Number.NEGATIVE_INFINITY };
 
   private constructor(path: string, lock: FolderLock | undefined, parent: Folder | undefined) {
     this.#parent = parent;
@@ -122,16 +131,25 @@ export class Folder implements Disk {
     if (folderId === this.#folderId && lockId === this.#lockId) await this.#lock?.release();
   }
 
-  async room(journalBytes: number): Promise<number> {
+  async room(journalBytes: number, isRoutine = false): Promise<number> {
     const own = Math.max(journalBytes, MIN_JOURNAL_WEIGHT);
     this.#journalBytes.set(this, own);
-    const free = (await freeBytesAt(this.path)) ?? Number.POSITIVE_INFINITY;
+    const shared = isRoutine && this.#parent ? this.#parent.#volume : undefined;
+    const { free } = shared && isRecent(shared.at) ? shared : await this.#measureVolume();
     const all = [...this.#journalBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
     return free * (own / all);
   }
 
-  async names(): Promise<string[]> {
-    const [names] = await Promise.all([readdir(this.path), this.#ensureLocked()]);
+  async #measureVolume(): Promise<{ free: number }> {
+    const at = performance.now();
+    const volume = { free: (await freeBytesAt(this.path)) ?? Number.POSITIVE_INFINITY, at };
+    const root = this.#parent ?? this;
+    root.#volume = volume;
+    return volume;
+  }
+
+  async names(isRoutine = false): Promise<string[]> {
+    const [names] = await Promise.all([readdir(this.path), this.#ensureLocked(isRoutine)]);
     return names;
   }
 
@@ -141,15 +159,17 @@ export class Folder implements Disk {
   }
 
   #readIds(): Promise<[folder: string | undefined, lock: string | undefined]> {
-    return Promise.all([idOf(this.path), idOf(join(this.path, LOCK_NAME))]);
+    return Promise.all([idOf(this.path), this.#parent ? undefined : idOf(join(this.path, LOCK_NAME))]);
   }
 
   /** Throws if the folder was deleted or moved, or if another process uses it. Restores a deleted lock file. */
-  async #ensureLocked(): Promise<void> {
+  async #ensureLocked(isRoutine = false): Promise<void> {
     const [folderId, lockId] = await this.#readIds();
+    const isIntact = folderId === this.#folderId && lockId === this.#lockId;
+    this.#lockedAt = isIntact ? performance.now() : Number.NEGATIVE_INFINITY;
     if (folderId !== this.#folderId) throw new Error('the folder was deleted or moved');
-    if (this.#parent) return this.#parent.#ensureLocked();
-    if (lockId === this.#lockId) return;
+    if (this.#parent) return isRoutine && isRecent(this.#parent.#lockedAt) ? undefined : this.#parent.#ensureLocked();
+    if (isIntact) return;
     if (lockId !== undefined) throw new Error('another process uses the folder; each node needs one of its own');
     // Only the lock was removed, for example by a program that cleans up.
     await this.#lockAgain();
@@ -246,6 +266,10 @@ export class Folder implements Disk {
     this.#isNew = false;
     await syncFolder(this.path);
   }
+}
+
+function isRecent(at: number): boolean {
+  return performance.now() - at < RECENT_MS;
 }
 
 /** Syncs the folders above a path, up to the root of its volume. Any of them may be new. */

@@ -116,12 +116,12 @@ export class JournalFiles {
     return [...this.open, ...this.#older].reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** @param isForced whether to measure although the files have hardly changed; other programs use the volume too */
-  async measureRoom(isForced: boolean): Promise<void> {
+  /** @param isDue whether to measure although the files have hardly changed; other programs use the volume too */
+  async measureRoom(isDue: boolean): Promise<void> {
     const { bytes } = this;
     const last = this.#measured;
-    if (isForced || last === undefined || Math.abs(bytes - last.bytes) > MEASURE_SHARE * last.room)
-      this.#measured = { room: await this.#options.disk.room(bytes), bytes };
+    const isRoutine = last !== undefined && Math.abs(bytes - last.bytes) <= MEASURE_SHARE * last.room;
+    if (isDue || !isRoutine) this.#measured = { room: await this.#options.disk.room(bytes, isRoutine), bytes };
   }
 
   get #room(): number {
@@ -208,7 +208,7 @@ export class JournalFiles {
     await disk.remove(checkpointName(checkpoint.number));
     this.#checkpoint = undefined;
     this.#droppedGhostBytes += this.#ghostBytesBeforeCheckpoint;
-    await this.measureRoom(/* isForced */ true);
+    this.#measured = { room: await disk.room(this.bytes), bytes: this.bytes };
     // An unknown free space gives no sign of when to try again.
     if (this.#room < RESERVE_SHARE * this.bytes || !Number.isFinite(this.#room)) return false;
     this.#insufficientRoom = this.#room;
@@ -265,8 +265,8 @@ export class JournalFiles {
   /**
    * Throws if a file needed for the next start was deleted. Writes would not reveal that, because they still succeed.
    */
-  async checkNames(): Promise<void> {
-    const names = new Set(await this.#options.disk.names());
+  async checkNames(isRoutine: boolean): Promise<void> {
+    const names = new Set(await this.#options.disk.names(isRoutine));
     const needed = this.#current === undefined ? this.#older : [...this.#older, this.#current];
     const missing = needed.map(({ number }) => journalName(number)).find((name) => !names.has(name));
     if (missing !== undefined) throw new Error(`${missing} was deleted`);

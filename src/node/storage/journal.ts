@@ -391,7 +391,7 @@ export class Journal implements DiskPort {
   /** Syncs the file if the policy or a client requires it. */
   async #syncIfDue(file: OpenJournal): Promise<void> {
     const { fsync, timers } = this.#options;
-    if (this.#mustCheckFiles) await this.#checkFilesExist();
+    if (this.#mustCheckFiles) await this.#checkFilesExist(/* isRoutine */ true);
     const { written } = file;
     if (this.synced.covers(written)) return;
     if (fsync === 'always' || this.#hasOpenSyncRequest) {
@@ -406,9 +406,9 @@ export class Journal implements DiskPort {
   }
 
   /** Throws if a file was deleted. Writes to a deleted file succeed, so only this check reveals the loss. */
-  async #checkFilesExist(): Promise<void> {
+  async #checkFilesExist(isRoutine = false): Promise<void> {
     this.#filesCheckedAt = this.#options.now();
-    await this.#files.checkNames();
+    await this.#files.checkNames(isRoutine);
   }
 
   /** Records that the disk has everything up to this version vector. */

@@ -105,6 +105,11 @@ export class ExpiryIndex {
     return this.#hiddenCount > 0 || (!this.#deadlines.isEmpty && this.clock.now() >= this.#deadlines.earliest);
   }
 
+  /** Whether `takeDue` may return a cell within this many milliseconds. */
+  isDueWithin(ms: number): boolean {
+    return !this.#deadlines.isEmpty && this.clock.now() + ms >= this.#deadlines.earliest;
+  }
+
   /** Whether a listener may not have heard yet of a key or field that has expired. */
   get mayOweReports(): boolean {
     return (this.onExpired !== undefined || this.fields.onExpired !== undefined) && this.mayHideKeys;

@@ -13,6 +13,8 @@ function aGroup() {
   const drivers = [false, false, true].map((rests) => ({
     step: vi.fn<() => void>(),
     runSlice: vi.fn<() => void>(),
+    sendAwaited: vi.fn<() => void>(),
+    notify: vi.fn<() => void>(),
     pollRest: () => rests,
     hasUrgentTransfer: false,
   }));
@@ -60,6 +62,23 @@ describe('a group of drivers', () => {
     expect(busyMs).toBeLessThan(1500);
   });
 
+  it('sends awaited writes within milliseconds, while slow rounds keep their long pauses', () => {
+    const { group, drivers, steps } = aGroup();
+    const timerNow = performance.now.bind(performance);
+    let busyMs = 0;
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => timerNow() + busyMs);
+    drivers[0]!.step.mockImplementation(() => void ((busyMs += 30), group.requestStep(drivers[0]!)));
+    group.requestStep(drivers[0]!);
+    vi.advanceTimersByTime(10);
+    for (let i = 1; i <= 20; i++) {
+      group.requestSending(drivers[1]!);
+      vi.advanceTimersByTime(2);
+      expect(drivers[1]!.sendAwaited).toHaveBeenCalledTimes(i);
+    }
+    clock.mockRestore();
+    expect(steps()).toEqual([1, 0, 0]);
+  });
+
   it('steps a resting driver less often, and keeps no timer for removed drivers', () => {
     const { group, drivers, steps } = aGroup();
     vi.advanceTimersByTime(1000);
@@ -89,7 +108,7 @@ describe('a group of drivers', () => {
     let count = 0;
     const group = new DriverGroup(10, () => (hasClients ? count + 1 : 0));
     const runSlice = (): void => void (++count < 5 && group.requestSlice(driver));
-    const driver = { ...state, runSlice, step: () => undefined, pollRest: () => true };
+    const driver = { ...aGroup().drivers[2]!, ...state, runSlice };
     group.requestSlice(driver);
     vi.advanceTimersByTime(20);
     expect(count).toBe(slices);
