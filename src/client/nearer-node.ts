@@ -33,25 +33,72 @@ interface MovingConnection {
   moveTo(url: string, socket: Socket): void;
 }
 
+/** Runs searches at intervals that double. */
+export class SearchTimer {
+  readonly #firstMs: number;
+  readonly #search: () => void;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  /** The interval before the next search, as a multiple of the first one. */
+  #factor = 1;
+
+  /** @param firstMs the option `recheck`. Infinity disables the searches */
+  constructor(firstMs: number, search: () => void) {
+    this.#firstMs = firstMs;
+    this.#search = search;
+  }
+
+  schedule(): void {
+    this.stop();
+    if (this.#firstMs === Number.POSITIVE_INFINITY) return;
+    // Add jitter, so that the clients of a recovered region do not all return at the same moment.
+    const pause = this.#firstMs * this.#factor * (0.5 + Math.random());
+    this.#factor = Math.min(2 * this.#factor, MAX_FACTOR);
+    this.#timer = setTimeout(this.#search, Math.min(pause, MAX_TIMER_MS));
+  }
+
+  /** Lets `schedule` begin with the first interval again. */
+  reset(): void {
+    this.#factor = 1;
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer);
+  }
+}
+
+/**
+ * Probes twice. The session keeps running during the first probe, so a nearer node that is cut off from the others
+ * delays no call. The second probe pauses the session, to confirm that the node has the very last writes too.
+ */
+export async function isReadyForMove(
+  probe: (pausesSession: boolean) => Promise<unknown>,
+  isCurrent: () => boolean,
+): Promise<boolean> {
+  const succeeds = async (pausesSession: boolean): Promise<boolean> =>
+    isCurrent() && isFulfilledWithin({ timeout: MOVE_TIMEOUT_MS }, probe(pausesSession));
+  return (await succeeds(/* pausesSession */ false)) && succeeds(/* pausesSession */ true);
+}
+
 export class NearerNode {
   readonly #urls: readonly string[];
   readonly #settings: Settings;
   readonly #session: Session;
   readonly #connection: MovingConnection;
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  readonly #timer: SearchTimer;
   #dial: Dial | undefined;
   /** The URL of the node that the client uses. */
   #current = '';
   /** The address that answered first in the last search. */
   #fastest = '';
-  /** The interval before the next search, as a multiple of the first one. */
-  #factor = 1;
 
   constructor(urls: readonly string[], settings: Settings, session: Session, connection: MovingConnection) {
     this.#urls = urls;
     this.#settings = settings;
     this.#session = session;
     this.#connection = connection;
+    this.#timer = new SearchTimer(urls.length === 1 ? Number.POSITIVE_INFINITY : settings.recheck, () =>
+      this.#search(),
+    );
   }
 
   /** Starts the periodic searches. Called whenever a node accepts the session. @param current the URL of that node */
@@ -60,38 +107,28 @@ export class NearerNode {
     this.stop();
     if (this.#connection.socket() === undefined) return;
     this.#current = this.#fastest = current;
-    this.#factor = 1;
-    this.#scheduleSearch();
+    this.#timer.reset();
+    this.#timer.schedule();
   }
 
   stop(): void {
-    clearTimeout(this.#timer);
+    this.#timer.stop();
     this.#dial?.stop();
-  }
-
-  #scheduleSearch(): void {
-    // The option `recheck` is the first interval in milliseconds. Infinity disables the searches.
-    const { recheck } = this.#settings;
-    if (this.#urls.length === 1 || recheck === Number.POSITIVE_INFINITY) return;
-    // Add jitter, so that the clients of a recovered region do not all return at the same moment.
-    const pause = recheck * this.#factor * (0.5 + Math.random());
-    this.#factor = Math.min(2 * this.#factor, MAX_FACTOR);
-    this.#timer = setTimeout(() => this.#search(), Math.min(pause, MAX_TIMER_MS));
   }
 
   /** Races connections to all URLs (dial.ts), with a head start for the current node. */
   #search(): void {
     const headStart = { url: this.#current, ms: HEAD_START_MS };
-    const searchLater = (): void => this.#scheduleSearch();
+    const searchLater = (): void => this.#timer.schedule();
     const found = (url: string, socket: Socket): void => {
       // Another node has won this race and the previous one.
       const isConfirmed = url !== this.#current && url === this.#fastest;
       // The winner has changed, so reset the interval to confirm the new winner soon.
-      if (url !== this.#fastest) this.#factor = 1;
+      if (url !== this.#fastest) this.#timer.reset();
       this.#fastest = url;
       if (isConfirmed) return void this.#moveTo(url, socket);
       socket.close();
-      this.#scheduleSearch();
+      this.#timer.schedule();
     };
     this.#dial = new Dial(this.#urls, this.#settings, headStart, { found, failed: searchLater });
   }
@@ -102,15 +139,8 @@ export class NearerNode {
     // The connection may end or be replaced during an `await`.
     const isCurrent = (): boolean => oldSocket !== undefined && this.#connection.socket() === oldSocket;
     const token = this.#connection.token();
-    const probeSucceeds = async (pausesSession: boolean): Promise<boolean> =>
-      isCurrent() && isFulfilledWithin({ timeout: MOVE_TIMEOUT_MS }, this.#probe(socket, token, pausesSession));
-    // Probe twice. The session keeps running during the first probe, so a nearer node that is cut off from the others
-    // delays no call. The second probe pauses the session, to confirm that the node has the very last writes too.
-    if (
-      (await probeSucceeds(/* pausesSession */ false)) &&
-      (await probeSucceeds(/* pausesSession */ true)) &&
-      isCurrent()
-    ) {
+    const probe = (pausesSession: boolean): Promise<void> => this.#probe(socket, token, pausesSession);
+    if ((await isReadyForMove(probe, isCurrent)) && isCurrent()) {
       // Ignore the events of the old socket, so that closing it does not trigger a reconnect.
       oldSocket?.ignore();
       oldSocket?.close();
@@ -121,7 +151,7 @@ export class NearerNode {
     socket.abandon();
     if (!isCurrent()) return;
     this.#session.unpause();
-    this.#scheduleSearch();
+    this.#timer.schedule();
   }
 
   /**

@@ -12,12 +12,15 @@ import {
   DATA,
   encodeOpening,
   type FrameWriter,
+  NEARER,
   OPEN,
   type Opening,
+  PROBE,
 } from '../../protocol/partitions/frames.js';
 import type { Channel } from '../outbox.js';
 import type { Session, SessionEvents } from '../session.js';
 import { ChannelTargets, type DefinitionCount } from './channel-targets.js';
+import { NearerCopy } from './nearer-copy.js';
 import { backoff } from '../../base/backoff.js';
 import { strictText } from '../../base/text.js';
 
@@ -30,6 +33,10 @@ export interface Link {
 export interface SessionOwner extends DefinitionCount {
   readonly count: number;
   readonly link: Link | undefined;
+  /** Whether the client prepares a move to another node. No channel opens meanwhile, because no token would cover it. */
+  readonly isPaused: boolean;
+  readonly hasSnapshots: boolean;
+  readonly recheck: number;
   newSession(events: SessionEvents): Session;
   flushSoon(session: Session): void;
   turnTime(): number;
@@ -80,6 +87,7 @@ export class PartitionSession implements SessionEvents {
   #attempt = 0;
   #problem = '';
   #timer: ReturnType<typeof setTimeout> | undefined;
+  #nearer: NearerCopy | undefined;
 
   constructor(owner: SessionOwner, partition: number) {
     this.#owner = owner;
@@ -125,10 +133,16 @@ export class PartitionSession implements SessionEvents {
     return this.#problem || `partition ${this.#id % this.#owner.count} does not answer`;
   }
 
-  /** Opens a channel, if there is a connection. */
+  /** Whether the session prepares a move to a nearer copy. */
+  get isPaused(): boolean {
+    return this.#nearer?.isPaused === true;
+  }
+
+  /** Opens a channel, if there is a connection and no channel. */
   open(): void {
-    const { link, count } = this.#owner;
-    if (link === undefined) return;
+    const { link, count, isPaused } = this.#owner;
+    if (link === undefined || isPaused || this.#channel !== undefined) return;
+    clearTimeout(this.#timer);
     const opening = {
       count,
       lastNode: this.#attempt < 2 ? this.#lastNode : '',
@@ -140,6 +154,8 @@ export class PartitionSession implements SessionEvents {
 
   detach(): void {
     clearTimeout(this.#timer);
+    this.#nearer?.stop();
+    this.#nearer = undefined;
     this.#id += this.#owner.count;
     this.#channel = undefined;
     this.#fragments = [];
@@ -157,6 +173,21 @@ export class PartitionSession implements SessionEvents {
       if (bytes.length > 0) this.#problem = strictText(bytes);
       this.detach();
       this.#timer = setTimeout(() => this.open(), backoff(this.#attempt++, 1, MAX_PAUSE_MS));
-    }
+    } else if (kind === NEARER) (this.#nearer ??= this.#newNearerCopy()).start();
+    else if (kind === PROBE) this.#nearer?.receiveAnswer(strictText(bytes));
+  }
+
+  #newNearerCopy(): NearerCopy {
+    const owner = this.#owner;
+    return new NearerCopy(this.session, owner.recheck, {
+      mayMove: () => !owner.isPaused && !owner.hasSnapshots,
+      sendProbe: (token) => owner.link?.frames.add(PROBE, this.#id, token),
+      moveTo: (node) => {
+        owner.link?.frames.add(CLOSE, this.#id);
+        this.detach();
+        this.#lastNode = node;
+        this.open();
+      },
+    });
   }
 }

@@ -86,13 +86,16 @@ export class Router {
     const plan = planRead(operation, this.#count);
     if (plan === undefined) return this.#sessions.of(this.#partitionOf(target)).read(target, operation, options);
     const count = this.#count;
-    return this.#readAll(plan, target, operation, options).then(
+    const result = this.#readAll(plan, target, operation, options).then(
       plan.merge ?? (([first]) => first),
       (error: unknown) => {
         if (count === this.#count) throw error;
         return this.read(target, operation, options);
       },
     );
+    if (operation.code === Op.store.snapshot) this.#sessions.snapshots.add(result);
+    if (operation.code === Op.store.closeSnapshot) this.#sessions.snapshots.delete(operation.value);
+    return result;
   }
 
   subscribe(

@@ -6,6 +6,7 @@ import type { MerganserError } from '../../base/error.js';
 import type { Welcome } from '../../protocol/answer.js';
 import { Op } from '../../protocol/methods.js';
 import { operationOf } from '../../protocol/operation-codec.js';
+import { joinTokens } from '../../protocol/partitions/compound-token.js';
 import {
   CLIENT_HELLO,
   FRAMES,
@@ -22,6 +23,7 @@ import type { Socket } from '../socket.js';
 import { afterThisTurn } from '../turn.js';
 import { type Link, PartitionSession, type SessionOwner } from './partition-session.js';
 import { writesOf } from './fork.js';
+import { OpenSnapshots } from './open-snapshots.js';
 
 /** How often the sessions learn that their connection is alive. */
 const ALIVE_MS = 1000;
@@ -31,7 +33,9 @@ export class Sessions implements SessionOwner {
   readonly name: string;
   readonly connection: Connection;
   link: Link | undefined;
+  isPaused = false;
   definitions = 0;
+  readonly snapshots: OpenSnapshots = new OpenSnapshots();
   /** For each subscription, the functions that end its parts, and one that opens them anew. */
   readonly subscriptions: Map<readonly (() => void)[], () => void> = new Map();
   /** The calls that take several round trips. */
@@ -68,6 +72,14 @@ export class Sessions implements SessionOwner {
         events.connected(url, welcome, 0);
       },
     });
+  }
+
+  get hasSnapshots(): boolean {
+    return !this.snapshots.isEmpty;
+  }
+
+  get recheck(): number {
+    return this.#settings.recheck;
   }
 
   of(partition: number): Session {
@@ -203,6 +215,11 @@ export class Sessions implements SessionOwner {
       }
     };
     socket.events = { ...events, received };
+    socket.send(this.hello(token));
+  }
+
+  /** @param probe as for `Session.hello` */
+  hello(token: string | undefined, probe?: string): Uint8Array {
     const hello = encodeHello({
       version: CLIENT_PROTOCOL,
       session: this.#id,
@@ -210,9 +227,13 @@ export class Sessions implements SessionOwner {
       acked: 0,
       isResumed: false,
       hasExtensions: true,
+      probe,
       token,
     });
-    socket.send(Uint8Array.of(CLIENT_HELLO, ...hello));
+    const message = new Uint8Array(1 + hello.length);
+    message[0] = CLIENT_HELLO;
+    message.set(hello, 1);
+    return message;
   }
 
   welcome(welcome: Welcome): void {
@@ -225,6 +246,7 @@ export class Sessions implements SessionOwner {
 
   detach(): void {
     this.#socket = this.link = undefined;
+    this.isPaused = false;
     for (const session of this.#sessions) session?.detach();
   }
 
@@ -256,9 +278,22 @@ export class Sessions implements SessionOwner {
     if (this.link !== undefined) this.#socket?.send(Uint8Array.of(FRAMES));
   }
 
-  /** The client stays at its node while that node answers. */
-  prepareMove(): Promise<undefined> {
-    return Promise.resolve(undefined);
+  /** As `Session.prepareMove`, with one token for all partitions. */
+  async prepareMove(shouldPause: boolean): Promise<string | undefined> {
+    if (this.link === undefined || this.hasSnapshots || this.#sessions.some((one) => one?.isPaused)) return undefined;
+    this.isPaused = shouldPause;
+    const tokens = await Promise.all(this.#sessions.map(async (one) => one?.session.prepareMove(shouldPause) ?? null));
+    if (tokens.includes(undefined)) return undefined;
+    return joinTokens(tokens.flatMap((token, partition) => (token ? [[partition, token] as const] : [])));
+  }
+
+  unpause(): void {
+    if (!this.isPaused) return;
+    this.isPaused = false;
+    for (const one of this.#sessions) {
+      one?.session.unpause();
+      one?.open();
+    }
   }
 
   unreachable(regions: readonly string[]): void {
@@ -278,7 +313,6 @@ export class Sessions implements SessionOwner {
   }
 
   features(): void {}
-  unpause(): void {}
 
   pong(): void {}
 

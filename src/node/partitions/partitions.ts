@@ -31,6 +31,7 @@ import { CopyFolders } from './copy-folders.js';
 import { copyLogs } from './copy-log.js';
 import { mayFound } from './founding.js';
 import { HeldPartition } from './held-partition.js';
+import { RemoteRoutes } from './nearer-copies.js';
 import { NodeRequests } from './node-requests.js';
 import { PeerChannels } from './peer-channels.js';
 import { Reports } from './reports.js';
@@ -55,6 +56,7 @@ export class Partitions {
   readonly peers: PeerChannels;
   readonly reports: Reports;
   readonly requests: NodeRequests;
+  readonly remoteRoutes: RemoteRoutes;
   readonly room: Room;
   readonly owners: ShareOwners;
   /** The partitions of which this node has a copy, in any state. */
@@ -92,6 +94,7 @@ export class Partitions {
     this.reports = new Reports(host.engine, count);
     this.requests = new NodeRequests(host);
     this.onChange.add(() => this.requests.keepOnly((node) => this.map.nodes.get(node)?.isUp === true));
+    this.remoteRoutes = new RemoteRoutes(this);
     this.room = new Room(host, this.held);
     this.owners = new ShareOwners(host.engine);
     const users = {

@@ -6,6 +6,8 @@
  *   2. The client connects again, and sends CLIENT_HELLO, followed by a HELLO. The node checks the access token.
  *   3. After the welcome, both sides send only FRAMES: any number of (kind, channel, bytes). An empty one is a ping.
  *
+ * Before a client moves to a node, it sends CLIENT_HELLO with a probe, whose token covers all its sessions.
+ *
  * The number of a channel, modulo the number of partitions, is its partition. A client never reuses a number, so a late
  * frame cannot reach a later channel.
  */
@@ -23,13 +25,17 @@ export const FRAMES = 66;
 /** From the client: an `Opening`. */
 export const OPEN = 1;
 export const DATA = 2;
-/** From the node: the channel has ended. The bytes are the reason. */
+/** The channel has ended. The bytes are the node's reason. */
 export const CLOSE = 3;
 /** From the node: it has consumed another CREDIT_BYTES of DATA. So a busy partition does not delay the others. */
 export const CREDIT = 4;
 /** Between nodes only. The relay answers a PING once the client has answered a ping of its WebSocket. */
 export const PING = 5;
 export const PONG = 6;
+/** From the node: a nearer copy serves the partition. Clients before 0.8 ignore it. */
+export const NEARER = 7;
+/** From the client after NEARER: a session token. The answer names a node with a nearer copy that covers it, or is empty. */
+export const PROBE = 8;
 
 export const CREDIT_BYTES: number = 16 << 10;
 /** Several frames share a message up to this size. */

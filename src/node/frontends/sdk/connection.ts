@@ -67,6 +67,8 @@ export interface MessageRouter {
   readonly isRelay: boolean;
   /** Returns the message that the connection itself must execute, if any. An error ends the connection. */
   receive(message: Uint8Array): Uint8Array | undefined;
+  /** Resolves once the copies that would get the client have the writes of its session token. */
+  awaitToken(token: string): Promise<void>;
   usedBytes(): number;
   close(): void;
 }

@@ -203,7 +203,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
    */
   async #answerProbe(token: string): Promise<void> {
     try {
-      await this.#waits.wait(PROBE_ID, { ...blankOperation(), code: Op.store.waitFor, value: token });
+      await (this.#connection.router?.awaitToken(token) ??
+        this.#waits.wait(PROBE_ID, { ...blankOperation(), code: Op.store.waitFor, value: token }));
       this.#connection.answers.ready();
       this.#connection.push();
     } catch (error) {

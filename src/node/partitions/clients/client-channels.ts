@@ -1,7 +1,8 @@
 /**
  * Serves one SDK connection at a node with partitions (protocol/partitions/frames.ts). It connects each channel with the
  * local copy of its partition, or relays it to a node that has one. A channel never changes its copy: when the copy
- * ends, so does the channel, and the client resumes its session on a new one.
+ * ends, so does the channel, and the client resumes its session on a new one. The client also ends a channel in order to
+ * move to a nearer copy (../nearer-copies.ts).
  *
  * The node's own gateway authenticates, probes and ends the connection. It receives only HELLO, RENEW and BYE, so no operation
  * of a client reaches the cluster store.
@@ -9,17 +10,20 @@
 import { queueMicrotask } from '../../runtime/real-time.js';
 import type { WebSocket } from 'ws';
 import { MerganserError } from '../../../base/error.js';
+import { splitToken } from '../../../protocol/partitions/compound-token.js';
 import {
   CLIENT_HELLO,
   CLOSE,
   DATA,
   FRAMES,
   FrameWriter,
+  NEARER,
   OPEN,
   type Opening,
   partitionsRefusal,
   PING,
   PONG,
+  PROBE,
   readFrames,
   readOpening,
   RELAY_HELLO,
@@ -28,6 +32,7 @@ import {
 import { helloIn, isBye, renewalIn } from '../../../protocol/request.js';
 import type { ClientConnection, MessageRouter, SharedTurn } from '../../frontends/sdk/connection.js';
 import { UnsentMessages } from '../../memory/unsent-messages.js';
+import { hasWrites, nearerCopy } from '../nearer-copies.js';
 import type { Partitions } from '../partitions.js';
 import { type Carrier, LocalChannel } from './local-channel.js';
 import { Relay } from './relay.js';
@@ -45,6 +50,11 @@ const PING_BYTES = 200;
 interface Channel {
   readonly id: number;
   readonly end: LocalChannel | Relay;
+  /** The node with the copy. */
+  readonly node: string;
+  /** The node with a nearer copy, as the client was last told. */
+  nearer?: string | undefined;
+  isProbing?: boolean;
 }
 
 export class ClientChannels implements MessageRouter, Carrier {
@@ -58,6 +68,9 @@ export class ClientChannels implements MessageRouter, Carrier {
   readonly #channels = new Map<number, Channel>();
   /** By the name of the other node. */
   readonly #relays = new Map<string, Relay>();
+  /** By partition: the node that has passed the probe of a moving client, until the channel opens. */
+  readonly #probed = new Map<number, string>();
+  #isProbing = false;
   /** The callbacks of the frames in `frames`, and those of each unsent message. */
   #onFlushed: (() => void)[] = [];
   readonly #onSent: (() => void)[][] = [];
@@ -93,7 +106,7 @@ export class ClientChannels implements MessageRouter, Carrier {
       const hello = kind === CLIENT_HELLO || kind === RELAY_HELLO ? helloIn(message.subarray(1)) : undefined;
       if (hello === undefined || hasOtherCount(hello.page, this.#partitions.count))
         throw partitionsRefusal(this.#partitions.count);
-      this.#caller = { token: hello.token, isRelay: kind === RELAY_HELLO };
+      if (hello.probe === undefined) this.#caller = { token: hello.token, isRelay: kind === RELAY_HELLO };
       return message.subarray(1);
     }
     if (isBye(message)) return message;
@@ -116,12 +129,29 @@ export class ClientChannels implements MessageRouter, Carrier {
         throw malformed('too many frames');
       if (frame === OPEN) this.#open(id, bytes);
       else if (frame === DATA && (helloIn(bytes) ?? renewalIn(bytes)) !== undefined) throw malformed('a second hello');
+      else if (frame === PROBE) this.#probe(id, bytes);
+      else if (frame === CLOSE) this.#closeChannel(id);
       else this.#toCopy(frame, id, bytes);
     });
     return undefined;
   }
 
+  /** Errors: BAD_TOKEN, MALFORMED_MESSAGE, TIMEOUT. */
+  async awaitToken(token: string): Promise<void> {
+    if (this.#isProbing) throw malformed('a second probe');
+    this.#isProbing = true;
+    const probes = Array.from(splitToken(token, this.#partitions.count), async ([partition, part]) => {
+      const node = this.#chooseNode(partition, { lastNode: '', attempt: 0 });
+      if (!(await hasWrites(this.#partitions, node, partition, part)))
+        throw new MerganserError('TIMEOUT', `${node} still lacks writes to partition ${partition}`);
+      return [partition, node] as const;
+    });
+    for (const [partition, node] of await Promise.all(probes)) this.#probed.set(partition, node);
+    this.#isProbing = false;
+  }
+
   close(): void {
+    this.#partitions.onChange.delete(this.#announceAll);
     this.frames.flush();
     const channels = [...this.#channels.values()];
     this.#channels.clear();
@@ -140,24 +170,29 @@ export class ClientChannels implements MessageRouter, Carrier {
     if (hello === undefined || hello.token !== this.#caller?.token)
       throw malformed('a channel needs a hello with the token of its connection');
     if (this.#channels.has(partition)) throw malformed(`a second channel for partition ${partition}`);
-    const node = this.isRelay ? self : this.#chooseNode(partition, opening);
+    const lastNode = this.#probed.get(partition) ?? opening.lastNode;
+    this.#probed.delete(partition);
+    const node = this.isRelay ? self : this.#chooseNode(partition, { ...opening, lastNode });
     const copy = this.#partitions.localForSession(partition, opening.lastNode);
     if (node !== self) {
       const end = this.#relayTo(node);
-      this.#channels.set(partition, { id, end });
+      const channel = { id, end, node };
+      this.#channels.set(partition, channel);
       end.frames.add(OPEN, id, bytes);
+      this.#partitions.onChange.add(this.#announceAll);
+      this.#announceNearer(channel);
     } else if (copy === undefined) {
       const { code, message } = this.#partitions.unavailable(partition);
       this.frames.add(CLOSE, id, Buffer.from(`${code}: ${message}`));
     } else {
       const end = new LocalChannel(this, id);
-      this.#channels.set(partition, { id, end });
+      this.#channels.set(partition, { id, end, node });
       end.connect(copy.gateway, this.#connection.address, opening.hello);
     }
   }
 
   /** Prefers the session's last node, because another one may still lack its last writes, and would repeat them. */
-  #chooseNode(partition: number, { lastNode, attempt }: Opening): string {
+  #chooseNode(partition: number, { lastNode, attempt }: Pick<Opening, 'lastNode' | 'attempt'>): string {
     const { self, options } = this.#partitions;
     const local =
       this.#partitions.localForSession(partition, lastNode) === undefined
@@ -168,13 +203,48 @@ export class ClientChannels implements MessageRouter, Carrier {
     return nearest.includes(lastNode) ? lastNode : (nearest[attempt % nearest.length] ?? self);
   }
 
+  readonly #announceAll = (): void => {
+    for (const channel of this.#channels.values()) if (channel.end instanceof Relay) this.#announceNearer(channel);
+  };
+
+  #announceNearer(channel: Channel): void {
+    const nearer = nearerCopy(this.#partitions, channel.id % this.#partitions.count, channel.node);
+    if (nearer !== undefined && nearer !== channel.nearer) this.frames.add(NEARER, channel.id);
+    channel.nearer = nearer;
+  }
+
+  #probe(id: number, token: Uint8Array): void {
+    const channel = this.#channelOf(id);
+    if (channel === undefined) return;
+    if (channel.isProbing === true) throw malformed('a second probe');
+    const { nearer } = channel;
+    if (nearer === undefined) return this.toClient(PROBE, id);
+    channel.isProbing = true;
+    const probe = hasWrites(this.#partitions, nearer, id % this.#partitions.count, Buffer.from(token).toString());
+    void probe.then((isCovered) => {
+      channel.isProbing = false;
+      this.toClient(PROBE, id, Buffer.from(isCovered ? nearer : ''));
+    });
+  }
+
+  /** Frees the partition at once, because its next channel follows in the same message. */
+  #closeChannel(id: number): void {
+    const channel = this.#channelOf(id);
+    this.#toCopy(CLOSE, id, new Uint8Array());
+    if (!(channel?.end instanceof Relay)) return;
+    this.toClient(CLOSE, id);
+    if ([...this.#channels.values()].some(({ end }) => end === channel.end)) return;
+    this.#relays.delete(channel.node);
+    channel.end.close();
+  }
+
   #relayTo(node: string): Relay {
     const relay: Relay =
       this.#relays.get(node) ??
       new Relay(this.#partitions.requests, node, this.#caller?.token, {
         frame: (kind, id, bytes) => this.toClient(kind, id, bytes),
         closed: (reason) => {
-          this.#relays.delete(node);
+          if (this.#relays.get(node) === relay) this.#relays.delete(node);
           for (const { id, end } of this.#channels.values())
             if (end === relay) this.toClient(CLOSE, id, Buffer.from(reason));
         },
@@ -183,19 +253,19 @@ export class ClientChannels implements MessageRouter, Carrier {
     return relay;
   }
 
-  #endOf(id: number): Channel['end'] | undefined {
+  #channelOf(id: number): Channel | undefined {
     const channel = this.#channels.get(id % this.#partitions.count);
-    return channel?.id === id ? channel.end : undefined;
+    return channel?.id === id ? channel : undefined;
   }
 
   #toCopy(kind: number, id: number, bytes: Uint8Array): void {
-    const end = this.#endOf(id);
+    const end = this.#channelOf(id)?.end;
     if (end instanceof Relay) end.frames.add(kind, id, bytes);
     else end?.receive(kind, bytes);
   }
 
   toClient(kind: number, id: number, bytes: Uint8Array = new Uint8Array(), onFlushed?: () => void): void {
-    if (this.#endOf(id) === undefined) return;
+    if (this.#channelOf(id) === undefined) return;
     if (kind === CLOSE) this.#channels.delete(id % this.#partitions.count);
     if (kind === PING && this.#caller?.isRelay === false) {
       this.#nextPings.push([id, Uint8Array.from(bytes)]);

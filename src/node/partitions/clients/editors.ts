@@ -1,7 +1,7 @@
 /**
  * Serves `/doc/KEY` at a node with partitions: hands the editor to the local copy of the key, or relays its messages to
- * a node that has one. When the copy ends, the connection does too. The provider then reconnects, and sends its edits
- * again, which Yjs applies only once.
+ * a node that has one. The connection ends with that copy, or once a nearer one serves. The provider then reconnects, and
+ * sends its edits again, which Yjs applies only once.
  */
 import type { WebSocket } from 'ws';
 import { noteCredentials } from '../../access/strangers.js';
@@ -57,6 +57,8 @@ export function routeEditors(partitions: Partitions, handlers: ListenerHandlers)
             if (socket.readyState !== socket.OPEN) return other.terminate();
             upstream = other;
             relay(socket, other);
+            const leave = (): void => end(socket, RESTARTING, 'WRONG_NODE');
+            socket.once('close', partitions.remoteRoutes.add(partition, holder.node, leave));
           }),
         tryNextHolder,
       );

@@ -40,6 +40,22 @@ export class Forwarder {
 
   /** Resolves with the answer of a copy. Errors: PARTITION_UNAVAILABLE; TIMEOUT if a write may have been executed. */
   async send(partition: number, message: RequestToNode): Promise<IncomingMessage> {
+    return (await this.#send(partition, message)).answer;
+  }
+
+  /** Like `send`, for a request whose answer does not end. It breaks off once a nearer copy can continue it. */
+  async follow(partition: number, message: RequestToNode): Promise<IncomingMessage> {
+    const { answer, node } = await this.#send(partition, message);
+    if (answer.destroyed) return answer;
+    const leave = (): void => {
+      // The next copy must have the events that have come since it caught up.
+      this.noteUse(partition, node);
+      answer.destroy();
+    };
+    return answer.once('close', this.partitions.remoteRoutes.add(partition, node, leave));
+  }
+
+  async #send(partition: number, message: RequestToNode): Promise<{ answer: IncomingMessage; node: string }> {
     const { partitions } = this;
     let deadline: number | undefined;
     let failure: MerganserError | undefined;
@@ -47,7 +63,7 @@ export class Forwarder {
       const others = partitions.remote(partition).map(({ node }) => node);
       for (const node of partitions.local(partition) === undefined ? others : [partitions.self, ...others]) {
         const outcome = await this.#attempt(node, partition, message);
-        if (!(outcome instanceof MerganserError)) return outcome;
+        if (!(outcome instanceof MerganserError)) return { answer: outcome, node };
         // A copy that lags explains more than one that refuses.
         if (failure === undefined || failure instanceof NodeUnreachable) failure = outcome;
       }

@@ -139,7 +139,7 @@ export class RoutedStream {
       const { refusal } = this.#forwarder.partitions.host.endpoints.service ?? {};
       if (refusal !== undefined) throw refusal;
       const headers = lastId === '' ? others : { ...others, 'last-event-id': lastId };
-      const answer = await this.#forwarder.send(partition, { ...message, headers });
+      const answer = await this.#forwarder.follow(partition, { ...message, headers });
       if (answer.statusCode !== 200) throw errorIn(await jsonIn(this.#call, answer));
       this.#begin();
       for await (const event of eventsIn(answer, hold)) {

@@ -1,0 +1,132 @@
+/**
+ * Brings routes home. A channel, an event stream or an editor keeps the copy with which it has begun. That may be one of
+ * another region, because the near ones were down.
+ *
+ * A route only ever moves to a copy that is strictly nearer, stays, and has proved that it has the writes. So it does not
+ * move back and forth. The SDK moves its channels itself (client/partitions/nearer-copy.ts), and `RemoteRoutes` the others.
+ */
+import type { ServerResponse } from 'node:http';
+import { backoff } from '../../base/backoff.js';
+import { MerganserError } from '../../base/error.js';
+import type { NodeParts } from '../assembly/node-parts.js';
+import { requestCatchUp } from './http/catch-up.js';
+import type { Partitions } from './partitions.js';
+
+/** In a request to a copy, a session token. An answer with this header confirms that the copy has its writes. */
+export const TOKEN_HEADER = 'merganser-token';
+/** The SDK waits no longer for a probe. */
+const PROBE_MS = 1000;
+/** The time for which a copy must be nearer before a route moves there. It doubles with each failure. */
+const RETURN_MS = { first: 2000, max: 60_000 };
+
+const [THIS_NODE, THIS_REGION, OTHER_REGION] = [0, 1, 2];
+
+/** The node with the best copy of a partition, if that is nearer than the one at `current`. */
+export function nearerCopy({ map, self }: Partitions, partition: number, current: string): string | undefined {
+  const distanceOf = (node: string): number => {
+    if (node === self) return THIS_NODE;
+    return map.nodes.get(node)?.region === map.settings.region ? THIS_REGION : OTHER_REGION;
+  };
+  const distance = distanceOf(current);
+  // A copy outside the placement will be dropped, and is worth the move only from another region.
+  return map
+    .keepers(partition)
+    .map(({ node }) => node)
+    .filter((node) => distanceOf(node) < distance)
+    .filter((node) => distance === OTHER_REGION || map.placement[partition]?.includes(node) === true)
+    .sort((a, b) => distanceOf(a) - distanceOf(b))[0];
+}
+
+/** Whether the copy at a node has the writes of a session token, now or within PROBE_MS. */
+export async function hasWrites(
+  partitions: Partitions,
+  node: string,
+  partition: number,
+  token: string,
+): Promise<boolean> {
+  if (node === partitions.self) {
+    const copy = partitions.local(partition);
+    return copy !== undefined && receivesWrites(copy.parts, token);
+  }
+  // An earlier release ignores the header, and so confirms nothing.
+  const request = { path: '/v1/keys/-', headers: { [TOKEN_HEADER]: token }, partition, timeoutMs: 2 * PROBE_MS };
+  return partitions.requests.send(node, request).then(
+    (answer) => answer.resume().headers[TOKEN_HEADER] !== undefined,
+    () => false,
+  );
+}
+
+/** Answers a request of `hasWrites`. */
+export async function answerProbe(copy: NodeParts, response: ServerResponse): Promise<void> {
+  const isConfirmed = await receivesWrites(copy, String(response.req.headers[TOKEN_HEADER]));
+  response.writeHead(204, isConfirmed ? { [TOKEN_HEADER]: 'covered' } : {}).end();
+}
+
+function receivesWrites({ waits }: NodeParts, token: string): Promise<boolean> {
+  return waits.waitForToken(token, { timeoutMs: PROBE_MS }).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** The routes to one copy. */
+interface Routes {
+  readonly partition: number;
+  readonly node: string;
+  readonly leavers: Set<() => void>;
+  /** Set until the attempt to move them has ended. */
+  timer: NodeJS.Timeout | undefined;
+  failures: number;
+}
+
+/** The event streams and editors that this node relays to others. */
+export class RemoteRoutes {
+  readonly #partitions: Partitions;
+  readonly #byCopy = new Map<string, Routes>();
+
+  constructor(partitions: Partitions) {
+    this.#partitions = partitions;
+    partitions.onChange.add(() => {
+      for (const routes of this.#byCopy.values()) this.#plan(routes);
+    });
+  }
+
+  /** Calls `leave` once a nearer copy has caught up with the one at `node`. Returns the function for the route's end. */
+  add(partition: number, node: string, leave: () => void): () => void {
+    const label = `${partition} ${node}`;
+    const routes = this.#byCopy.get(label) ?? { partition, node, leavers: new Set(), timer: undefined, failures: 0 };
+    this.#byCopy.set(label, routes);
+    routes.leavers.add(leave);
+    this.#plan(routes);
+    return () => {
+      if (!routes.leavers.delete(leave) || routes.leavers.size > 0) return;
+      clearTimeout(routes.timer);
+      this.#byCopy.delete(label);
+    };
+  }
+
+  #plan(routes: Routes): void {
+    if (routes.timer !== undefined || routes.leavers.size === 0) return;
+    if (nearerCopy(this.#partitions, routes.partition, routes.node) === undefined) return void (routes.failures = 0);
+    const attempt = (): void => this.#partitions.host.internalErrors.reportRejection(this.#tryToReturn(routes));
+    routes.timer = setTimeout(attempt, backoff(routes.failures++, RETURN_MS.first, RETURN_MS.max)).unref();
+  }
+
+  async #tryToReturn(routes: Routes): Promise<void> {
+    if (await this.#hasNearerCaughtUp(routes)) for (const leave of routes.leavers) leave();
+    routes.timer = undefined;
+    this.#plan(routes);
+  }
+
+  async #hasNearerCaughtUp({ partition, node }: Routes): Promise<boolean> {
+    const { map, requests } = this.#partitions;
+    const [nearer, source] = [nearerCopy(this.#partitions, partition, node), map.nodes.get(node)];
+    if (nearer === undefined || source === undefined) return false;
+    try {
+      return (await requestCatchUp(requests, nearer, partition, [source])).received.length > 0;
+    } catch (error) {
+      if (error instanceof MerganserError) return false;
+      throw error;
+    }
+  }
+}
