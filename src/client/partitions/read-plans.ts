@@ -10,7 +10,7 @@ import { Op } from '../../protocol/methods.js';
 import { decodeOperands } from '../../protocol/operand-reader.js';
 import { blankOperation, type Operation } from '../../protocol/operands.js';
 import { joinTokens, splitToken } from '../../protocol/partitions/compound-token.js';
-import { mergeCounts, mergeEntries, mergeExplanations, mergeKeys } from '../../protocol/partitions/merge.js';
+import { entriesMerger, mergeCounts, mergeExplanations, mergeKeys } from '../../protocol/partitions/merge.js';
 import { partitionsOfCollection, partitionsOfPrefix } from '../../protocol/partitions/scope.js';
 import { restoreQuery } from '../../protocol/query-reader.js';
 import { COLLECTION_READS, STORE_READS } from '../../protocol/snapshot-read.js';
@@ -36,16 +36,19 @@ export function operandOf({
   return (value as EncodedValue).decode() as CollectionOperand;
 }
 
-/** Returns undefined for a read of its target's key. Errors: BAD_TOKEN, BAD_KEY, CROSS_PARTITION. */
-export function planRead(operation: Operation, count: number): ReadPlan | undefined {
-  return PLANS[operation.code]?.(operation, count);
+/**
+ * Returns undefined for a read of its target's key. Errors: BAD_TOKEN, BAD_KEY, CROSS_PARTITION.
+ * @param isLive whether the plan is for a subscription
+ */
+export function planRead(operation: Operation, count: number, isLive = false): ReadPlan | undefined {
+  return PLANS[operation.code]?.(operation, count, isLive);
 }
 
 export function hasPlan({ code }: Operation): boolean {
   return code in PLANS;
 }
 
-const PLANS: Readonly<Record<number, (operation: Operation, count: number) => ReadPlan>> = {
+const PLANS: Readonly<Record<number, (operation: Operation, count: number, isLive: boolean) => ReadPlan>> = {
   [Op.store.version]: planKeyOperand,
   [Op.store.ttl]: planKeyOperand,
   [Op.store.settings]: planKeyOperand,
@@ -106,7 +109,7 @@ function planQuery(operation: Operation, count: number): ReadPlan {
   const page = query as { order?: string; limit?: number };
   switch (operation.code) {
     case Op.store.find:
-      return { partitions, merge: (results) => mergeEntries(results, page) };
+      return { partitions, merge: entriesMerger(page) };
     case Op.store.count:
       return { partitions, merge: mergeCounts };
     case Op.store.explain:
@@ -128,11 +131,15 @@ function planChanges({ value }: Operation, count: number): ReadPlan {
   return { partitions, merge: mergeChangePages, operandFor: (partition) => ({ prefix, cursor: cursors[partition] }) };
 }
 
-function planTotals({ value }: Operation, count: number): ReadPlan {
+function planTotals({ value }: Operation, count: number, isLive: boolean): ReadPlan {
   const request = (value as EncodedValue).decode() as TotalsRequest;
   const partitions = partitionsOfPrefix(String(request.name ?? request.prefix), count);
   if (partitions.length === 1) return { partitions };
-  return { partitions, merge: totalsMerger(request.options.top), operandFor: () => ({ ...request, partial: true }) };
+  return {
+    partitions,
+    merge: totalsMerger(request.options.top, isLive),
+    operandFor: () => ({ ...request, partial: true }),
+  };
 }
 
 function planBacking(operation: Operation, count: number): ReadPlan {

@@ -1,5 +1,4 @@
 /** Passes each call of the application to the sessions of the partitions that it concerns. */
-import { queueMicrotask } from '../real-time.js';
 import { Reader, Writer } from '../../base/bytes.js';
 import type { EncodedValue } from '../../base/encoded-value.js';
 import type { MerganserError } from '../../base/error.js';
@@ -12,8 +11,8 @@ import { mergeEntries } from '../../protocol/partitions/merge.js';
 import { partitionsOfCollection } from '../../protocol/partitions/scope.js';
 import type { CallOptions, KeyWriteOptions, SubscriptionSettings } from '../call-options.js';
 import { asError } from '../emitter.js';
-import { isSame } from '../same.js';
 import type { Target } from '../target.js';
+import { MergedValues } from './merged-values.js';
 import { needsHashTag, operandOf, planRead, type ReadPlan, hasPlan } from './read-plans.js';
 import { hasEnded, type Sessions } from './sessions.js';
 import { fork, settleWith, takeOver } from './fork.js';
@@ -115,15 +114,22 @@ export class Router {
       for (const endPart of parts) endPart();
     };
     end.hasEnded = (): boolean => parts.some(hasEnded);
+    let current: MergedValues | undefined;
     const open = (settings: SubscriptionSettings | undefined): void => {
-      const { partitions, merge, operandFor } = planRead(operation, this.#count) ?? {
+      const { partitions, merge, operandFor } = planRead(operation, this.#count, /* isLive */ true) ?? {
         partitions: [this.#partitionOf(target)],
       };
-      const merged =
+      const pace = { throttleMs: options?.throttleMs, user: this.#sessions.user };
+      const merged: MergedValues | undefined = (current =
         merge &&
-        this.#merging(partitions.length, merge, (value) => end.hasEnded() || listener(value as never), handleError);
+        new MergedValues(partitions.length, merge, pace, {
+          isOpen: () => merged === current && !end.hasEnded(),
+          value: (value) => this.#reportErrors(() => listener(value as never)),
+          failed: (error) =>
+            this.#reportErrors(() => handleError(error as MerganserError) || this.#sessions.problem(asError(error))),
+        }));
       for (const [i, partition] of partitions.entries()) {
-        const received = merged === undefined ? listener : (value: never): void => merged(i, value);
+        const received = merged === undefined ? listener : (value: never): void => merged.receive(i, value);
         parts.push(
           this.#sessions
             .of(partition)
@@ -150,36 +156,13 @@ export class Router {
     return end;
   }
 
-  /** Returns a function that receives the value of one part. The listener is called once all parts have a value. */
-  #merging(
-    size: number,
-    merge: (values: never[]) => unknown,
-    listener: (value: unknown) => unknown,
-    handleError: (error: MerganserError) => boolean,
-  ): (part: number, value: never) => void {
-    const values: never[] = [];
-    let missing = size;
-    let isScheduled = false;
-    let last: unknown;
-    const deliver = (): void => {
-      isScheduled = false;
-      let value: unknown;
-      try {
-        value = merge(values);
-        if (last === undefined || !isSame(last, value)) listener((last = value));
-      } catch (error) {
-        // Parts can contradict each other, as amounts in two currencies do.
-        if (value === undefined) last = undefined;
-        if (value !== undefined || !handleError(error as MerganserError)) this.#sessions.problem(asError(error));
-      }
-    };
-    return (part, value) => {
-      if (!(part in values)) missing -= 1;
-      values[part] = value;
-      if (missing > 0 || isScheduled) return;
-      isScheduled = true;
-      queueMicrotask(deliver);
-    };
+  /** Runs a callback of the application outside a session, which would report its exception. */
+  #reportErrors(callback: () => unknown): void {
+    try {
+      callback();
+    } catch (error) {
+      this.#sessions.problem(asError(error));
+    }
   }
 
   #partitionOf(target: Target): number {

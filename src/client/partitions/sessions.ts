@@ -78,6 +78,10 @@ export class Sessions implements SessionOwner {
     return !this.snapshots.isEmpty;
   }
 
+  get user(): Session['user'] {
+    return this.#first.user;
+  }
+
   get recheck(): number {
     return this.#settings.recheck;
   }

@@ -4,17 +4,25 @@ import { AmountSum } from '../../store/totals/figures/amounts.js';
 import { GroupSums } from '../../store/totals/group-sums.js';
 import { type Findings, Notes } from '../../store/totals/notes.js';
 import { type PartialGroup, topOf } from '../../store/totals/ranking.js';
-import { Table } from '../../store/totals/table.js';
+import type { CheckedFigure } from '../../store/totals/shape.js';
+import { type PartialRow, Table } from '../../store/totals/table.js';
 import { omittedGroups, type PartialExtras, type PartialTotals, type TotalsResult } from '../../store/totals/tally.js';
-import { DEFAULT_TOP, type Totals, type TotalsExtras } from '../../store/totals/totals-request.js';
+import { DEFAULT_TOP, type Totals, type TotalsExtras, type TotalsTable } from '../../store/totals/totals-request.js';
+import { ChangedItems } from './changed-items.js';
 
 type Merge<Result> = (parts: readonly PartialTotals[]) => Result;
 
-/** Returns a function for successive answers. Its errors: those of `Notes.summary`; VALUE_TOO_LARGE. */
-export function totalsMerger(top?: number): Merge<TotalsResult> {
-  const mergeRankings = rankingMerger(top);
+/** The rows of a part follow its head. */
+const FIRST_ROW = 1;
+
+/**
+ * Returns a function for successive answers. Its errors: those of `Notes.summary`; VALUE_TOO_LARGE.
+ * @param isLive whether many answers follow. Only their changed rows are merged then, which takes more memory
+ */
+export function totalsMerger(top?: number, isLive = false): Merge<TotalsResult> {
+  const [mergeRankings, mergeTables] = [rankingMerger(top), tableMerger(isLive)];
   return (parts) => {
-    const result = typeof parts[0]?.[0][1] === 'string' ? mergeRankings(parts) : Table.merge(parts);
+    const result = typeof parts[0]?.[0][1] === 'string' ? mergeRankings(parts) : mergeTables(parts);
     const extras = parts.flatMap(([head]) => head[2] ?? []);
     const notes = new Notes();
     notes.findings = mergeFindings(parts.map(([head]) => head[2]?.findings));
@@ -33,25 +41,36 @@ function mergeFindings(all: readonly (Findings | undefined)[]): Findings | undef
   };
 }
 
-/** Skips the parts and rows that have kept their identity. */
+function tableMerger(isLive: boolean): Merge<TotalsTable> {
+  let merged: { readonly table: Table; readonly changes: ChangedItems<PartialRow> } | undefined;
+  return (parts) => {
+    const { table, changes } = merged ?? {
+      table: new Table(parts[0]?.[0][1] as CheckedFigure[], isLive),
+      changes: new ChangedItems<PartialRow>(FIRST_ROW),
+    };
+    // After an error, the next merge begins anew.
+    merged = undefined;
+    const { added, removed } = changes.next(parts);
+    table.merge(added, removed);
+    if (isLive) merged = { table, changes };
+    return table.result();
+  };
+}
+
 function rankingMerger(top: number | undefined): Merge<Totals> {
   const groups = new GroupSums();
-  const merged: PartialTotals[] = [];
-  const add = (row: unknown, sign: number): void => {
-    const [key, sum] = row as PartialGroup;
+  const changes = new ChangedItems<PartialGroup>(FIRST_ROW);
+  const add = ([key, sum]: PartialGroup, sign: number): void =>
     groups.change(groups.open(key), BigInt(sign) * (parseFixed(sum) as bigint), sign);
-  };
   return (parts) => {
+    const { added, removed } = changes.next(parts);
+    for (const row of added) add(row, 1);
+    for (const row of removed) add(row, -1);
     let count = 0;
     const sum = new AmountSum();
-    for (const [i, part] of parts.entries()) {
-      count += part[0][0];
-      sum.addText(part[0][1] as string);
-      if (merged[i] === part) continue;
-      const gone = new Set(merged[i]?.slice(1));
-      for (const row of part.slice(1)) if (!gone.delete(row)) add(row, 1);
-      for (const row of gone) add(row, -1);
-      merged[i] = part;
+    for (const [head] of parts) {
+      count += head[0];
+      sum.addText(head[1] as string);
     }
     const size = parts.some(([head]) => head[2]?.hasAllGroups) ? groups.size : undefined;
     return { count, sum: sum.value, top: topOf(groups, top ?? DEFAULT_TOP), ...omittedGroups(size, top) };

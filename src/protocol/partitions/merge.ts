@@ -4,7 +4,21 @@
  */
 import { compareUtf8 } from '../../base/text-order.js';
 import type { Explanation } from '../../store/collections/search.js';
-import { checkOrder, compareSortKeys, sortKeyOf } from '../../store/collections/sort-order.js';
+import { checkOrder, compareSortKeys, type SortKey, sortKeyOf } from '../../store/collections/sort-order.js';
+import { ChangedItems } from './changed-items.js';
+
+interface Found {
+  readonly id: string;
+  readonly doc: object;
+}
+
+interface Page {
+  readonly order?: unknown;
+  readonly limit?: number | undefined;
+}
+
+/** More new documents are sorted with the others, instead of being inserted one by one. */
+const MAX_INSERTED = 64;
 
 /** Merges pages of keys, or of the ids of documents. */
 export function mergeKeys(pages: readonly (readonly string[])[], limit?: number): string[] {
@@ -12,18 +26,35 @@ export function mergeKeys(pages: readonly (readonly string[])[], limit?: number)
 }
 
 /** Merges results of `find`. Documents with equal values are ordered by their ids, as pages require. */
-export function mergeEntries<E extends { readonly id: string; readonly doc: object }>(
-  results: readonly (readonly E[])[],
-  { order, limit }: { readonly order?: unknown; readonly limit?: number | undefined } = {},
-): E[] {
-  const entries = results.flat();
-  if (order === undefined) return entries.slice(0, limit);
-  const checked = checkOrder(order);
-  return entries
-    .map((entry) => ({ entry, key: sortKeyOf(checked, entry.id, entry.doc) }))
-    .sort((a, b) => compareSortKeys(checked, a.key, b.key))
-    .slice(0, limit)
-    .map(({ entry }) => entry);
+export function mergeEntries<E extends Found>(results: readonly (readonly E[])[], page: Page = {}): E[] {
+  return entriesMerger<E>(page)(results);
+}
+
+/** Like `mergeEntries`, for successive results. Only their changed documents are sorted. */
+export function entriesMerger<E extends Found>({ order, limit }: Page): (results: readonly (readonly E[])[]) => E[] {
+  if (order === undefined) return (results) => ([] as E[]).concat(...results).slice(0, limit);
+  const changes = new ChangedItems<E>();
+  let sorted: { readonly entry: E; readonly key: SortKey }[] = [];
+  return (results) => {
+    const checked = checkOrder(order);
+    const { added, removed } = changes.next(results);
+    const gone = new Set(removed);
+    if (gone.size > 0) sorted = sorted.filter(({ entry }) => !gone.has(entry));
+    const keyed = added.map((entry) => ({ entry, key: sortKeyOf(checked, entry.id, entry.doc) }));
+    if (keyed.length > MAX_INSERTED)
+      sorted = sorted.concat(keyed).sort((a, b) => compareSortKeys(checked, a.key, b.key));
+    else
+      for (const item of keyed) {
+        let [low, high] = [0, sorted.length];
+        while (low < high) {
+          const middle = (low + high) >>> 1;
+          if (compareSortKeys(checked, (sorted[middle] as typeof item).key, item.key) <= 0) low = middle + 1;
+          else high = middle;
+        }
+        sorted.splice(low, 0, item);
+      }
+    return sorted.slice(0, limit).map(({ entry }) => entry);
+  };
 }
 
 export function mergeCounts(counts: readonly number[]): number {

@@ -8,7 +8,7 @@ import type { CheckedFigure } from './shape.js';
 import type { Body, PartialTotals } from './tally.js';
 import type { GroupKey, TotalsRow, TotalsTable } from './totals-request.js';
 
-type PartialRow = readonly [key: GroupKey[], count: number, states: readonly unknown[]];
+export type PartialRow = readonly [key: GroupKey[], count: number, states: readonly unknown[]];
 
 interface Row {
   readonly key: GroupKey[];
@@ -40,14 +40,23 @@ export class Table implements Body<Row> {
     this.#all = this.#newRow([]);
   }
 
-  static merge(parts: readonly PartialTotals[]): TotalsTable {
-    const table = new Table(parts[0]?.[0][1] as CheckedFigure[], /* isLive */ false);
-    for (const [key, count, states] of parts.flatMap((part) => part.slice(1) as PartialRow[]))
-      for (const row of new Set([table.#all, table.#open(key)])) {
-        row.count += count;
-        row.aggregates.forEach((aggregate, i) => aggregate.merge(states[i]));
-      }
-    return table.result();
+  /** Adds and removes rows of partitions. Errors: VALUE_TOO_LARGE, after which the table is useless. */
+  merge(added: readonly PartialRow[], removed: readonly PartialRow[]): void {
+    // A row that only changes keeps its place, and new ones may need the room of those that end.
+    const isKnown = added.map(([key]) => key.length === 0 || this.#rows.has(idOf(key)));
+    for (const [i, partial] of added.entries()) if (isKnown[i]) this.#mergeRow(partial, 1);
+    for (const partial of removed) this.#mergeRow(partial, -1);
+    for (const [i, partial] of added.entries()) if (!isKnown[i]) this.#mergeRow(partial, 1);
+  }
+
+  #mergeRow([key, count, states]: PartialRow, sign: number): void {
+    const group = this.#open(key);
+    for (const row of group === this.#all ? [group] : [this.#all, group]) {
+      row.count += sign * count;
+      row.aggregates.forEach((aggregate, i) => aggregate.merge(states[i], sign));
+      row.values = undefined;
+    }
+    if (group !== this.#all && group.count === 0) this.#close(group);
   }
 
   add(key: GroupKey[], inputs: readonly Input[]): Row {
@@ -61,7 +70,10 @@ export class Table implements Body<Row> {
     this.#change(this.#all, inputs, -1);
     if (row === this.#all) return;
     this.#change(row, inputs, -1);
-    if (row.count > 0) return;
+    if (row.count === 0) this.#close(row);
+  }
+
+  #close(row: Row): void {
     this.#rows.delete(idOf(row.key));
     this.#isOrdered = false;
     this.bytes -= row.bytes + this.#fixedBytes(row.key);

@@ -7,9 +7,14 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
-import { mergeCounts, mergeEntries, mergeExplanations, mergeKeys } from '../../../protocol/partitions/merge.js';
+import {
+  entriesMerger,
+  mergeCounts,
+  mergeEntries,
+  mergeExplanations,
+  mergeKeys,
+} from '../../../protocol/partitions/merge.js';
 import type { AnyDocument, Entry } from '../../../store/collections/collection.js';
-import type { Explanation } from '../../../store/collections/search.js';
 import { stringify } from '../../../base/json/json-text.js';
 import type { Address } from '../../http/address.js';
 import { withNextPage } from '../../frontends/rest/pages.js';
@@ -50,10 +55,7 @@ export class FanOut {
   }
 
   async query(call: Call, address: Address): Promise<void> {
-    const result =
-      address.resource === 'changes'
-        ? await this.changes(call, address)
-        : mergeResults(address, await this.#ask(call, { ...requestForPart(call.message, address), method: 'GET' }));
+    const result = await (address.resource === 'changes' ? this.changes(call, address) : this.#read(call, address));
     const headers = [...HEADERS];
     const form = address.resource === 'totals' ? totalsAt(address).textForm : undefined;
     if (form !== undefined) return send(call.response, form.textOf(result), form.type, headers);
@@ -62,6 +64,11 @@ export class FanOut {
     if (Array.isArray(result) && parameters.has('after') && order !== undefined && limit !== undefined)
       Array.from(withNextPage([result].values() as never, { order, limit }, call.message.path, headers));
     send(call.response, `${stringify(result)}\n`, JSON_TYPE, headers);
+  }
+
+  async #read(call: Call, address: Address): Promise<unknown> {
+    const results = await this.#ask(call, { ...requestForPart(call.message, address), method: 'GET' });
+    return mergerOf(address, /* isLive */ false)(results as never[]);
   }
 
   /** A page of the changes of all partitions. @param cursor by default, that of the address */
@@ -195,32 +202,38 @@ export function requestForPart(message: RequestToNode, { resource }: Address): R
   return { ...message, path: `${message.path}${message.path.includes('?') ? '&' : '?'}$partial` };
 }
 
-/** Merges the results that all partitions have returned for a read. */
-export function mergeResults(address: Address, results: readonly unknown[]): unknown {
+/**
+ * Returns the function that merges the results of all partitions for a read.
+ * @param isLive whether the read is an event stream
+ */
+export function mergerOf(address: Address, isLive: boolean): (results: never[]) => unknown {
   const { resource, parameters } = address;
   const limit = limitIn(address);
-  if (resource === 'totals') return mergeTotals(address, results as PartialTotals[]);
-  if (resource === 'keys') return mergeKeys(results as string[][], limit ?? PAGE_KEYS);
-  if (parameters.has('keys')) return mergeKeys(results as string[][], limit);
-  if (parameters.has('count')) return mergeCounts(results as number[]);
-  if (parameters.has('explain')) return mergeExplanations(results as Explanation[], limit);
-  return mergeEntries(results as Entries[], { order: parameters.get('order'), limit });
+  if (resource === 'totals') return mergerOfTotals(address, isLive);
+  if (resource === 'keys') return (results) => mergeKeys(results, limit ?? PAGE_KEYS);
+  if (parameters.has('keys')) return (results) => mergeKeys(results, limit);
+  if (parameters.has('count')) return mergeCounts;
+  if (parameters.has('explain')) return (results) => mergeExplanations(results, limit);
+  return entriesMerger({ order: parameters.get('order'), limit });
 }
 
 function totalsAt(address: Address): ReturnType<typeof readTotals> {
   return readTotals({ ...address, parameters: new Map([...address.parameters].filter(([name]) => name !== 'watch')) });
 }
 
-function mergeTotals(address: Address, parts: readonly PartialTotals[]): unknown {
+function mergerOfTotals(address: Address, isLive: boolean): (parts: readonly PartialTotals[]) => unknown {
   const { top, by, sum: _, timeZone: __, ...newer } = totalsAt(address).options;
+  const merge = totalsMerger(top, isLive);
   // Release 0.5 takes newer options for conditions.
   const isNew = address.key !== undefined && (Array.isArray(by) || Object.keys(newer).length > 0);
-  if (isNew && parts.some(([head]) => head[2] === undefined))
-    throw new MerganserError(
-      'UNSUPPORTED_VERSION',
-      'this total needs release 0.6 at all nodes of the region; upgrade them',
-    );
-  return totalsMerger(top)(parts);
+  return (parts) => {
+    if (isNew && parts.some(([head]) => head[2] === undefined))
+      throw new MerganserError(
+        'UNSUPPORTED_VERSION',
+        'this total needs release 0.6 at all nodes of the region; upgrade them',
+      );
+    return merge(parts);
+  };
 }
 
 function limitIn({ parameters }: Address): number | undefined {

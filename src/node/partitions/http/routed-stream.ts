@@ -14,8 +14,9 @@ import type { Address } from '../../http/address.js';
 import { HEADERS } from '../../frontends/rest/event-stream.js';
 import { problemEvent } from '../../http/problem.js';
 import { type Call, errorIn } from './call.js';
-import { holdForMerge, jsonIn, mergeResults, requestForPart } from './fan-out.js';
+import { holdForMerge, jsonIn, mergerOf, requestForPart } from './fan-out.js';
 import type { Forwarder } from './forwarder.js';
+import { DATA_LINE, dataIn, idIn, PartEvents } from './part-events.js';
 import { PROBE_MS } from '../../service/service.js';
 import type { ChangePage } from '../../../protocol/changes.js';
 import { isNews } from '../../../protocol/news.js';
@@ -26,14 +27,14 @@ const POLL_MS = 250;
 const PAUSE_MS = 10;
 /** Approximate memory of a connection to a copy. */
 const CONNECTION_BYTES = 16_000;
-const DATA_LINE = '\ndata: ';
 
 export class RoutedStream {
   readonly #forwarder: Forwarder;
   readonly #call: Call;
   readonly #signal: AbortSignal;
-  /** For a query: the last event of each partition. */
-  readonly #events = new Map<number, string>();
+  /** For a query: the events of each partition, and the function that merges them. */
+  #parts: PartEvents[] = [];
+  #merge: ((results: never[]) => unknown) | undefined;
   /** The id of the last event that the client has. */
   #lastId: string | undefined;
   #isMergeDue = false;
@@ -62,6 +63,7 @@ export class RoutedStream {
     this.#throttleMs = throttleMs;
     const all = this.#forwarder.partitions.map.partitions;
     this.#reserve(all.length);
+    this.#parts = all.map(() => new PartEvents());
     // Unfinished events have a limit of their own, because they will replace those that the node keeps.
     const unfinished = { heldBytes: 0 };
     const hold = (bytes: number): void => {
@@ -70,9 +72,10 @@ export class RoutedStream {
     };
     const following = all.map((partition) =>
       this.#follow(requestForPart(this.#call.message, address), partition, undefined, hold, (event) => {
-        holdForMerge(this.#call, event.length - (this.#events.get(partition)?.length ?? 0));
-        this.#events.set(partition, event);
-        if (this.#events.size < all.length || this.#isMergeDue) return;
+        const part = this.#parts[partition] as PartEvents;
+        holdForMerge(this.#call, event.length - part.length);
+        part.receive(event);
+        if (this.#isMergeDue || this.#parts.some(({ length }) => length === 0)) return;
         this.#sendMerged(address).catch((error: unknown) => this.#fail(error));
       }),
     );
@@ -112,11 +115,11 @@ export class RoutedStream {
     await this.#drained();
     this.#mergedAt = performance.now();
     this.#isMergeDue = false;
-    const events = [...this.#events].sort(([a], [b]) => a - b).map(([, event]) => event);
-    let problem = events.find((event) => idIn(event) === '');
+    let problem = this.#parts.find((part) => part.problem !== undefined)?.problem;
     let json: string;
     try {
-      json = problem ?? stringify(mergeResults(address, events.map(dataIn)));
+      const values = (): never[] => this.#parts.map(({ value }) => value as never);
+      json = problem ?? stringify((this.#merge ??= mergerOf(address, /* isLive */ true))(values()));
     } catch (error) {
       // Parts can contradict each other, as amounts in two currencies do.
       const { code, message } = this.#forwarder.partitions.host.internalErrors.report(error);
@@ -207,12 +210,4 @@ async function* eventsIn(answer: IncomingMessage, hold: (bytes: number) => void)
   } finally {
     hold(-event.length);
   }
-}
-
-function idIn(event: string): string | undefined {
-  return /^id: (.*)/.exec(event)?.[1];
-}
-
-function dataIn(event: string): unknown {
-  return JSON.parse(event.slice(event.indexOf(DATA_LINE) + DATA_LINE.length));
 }

@@ -30,7 +30,8 @@ export interface Aggregate {
   readonly bytes: number;
   /** JSON data, for `merge` of an aggregate of the same kind. */
   state(): unknown;
-  merge(state: unknown): void;
+  /** @param sign −1 removes a state that was merged */
+  merge(state: unknown, sign: number): void;
 }
 
 /** Approximate memory of an input that is no number. */

@@ -39,9 +39,9 @@ class Sum implements Aggregate {
     return [this.#count, this.#sum.text];
   }
 
-  merge([count, sum]: [number, string]): void {
-    this.#count += count;
-    this.#sum.addText(sum);
+  merge([count, sum]: [number, string], sign: number): void {
+    this.#count += sign * count;
+    this.#sum.addText(sum, sign);
   }
 }
 
@@ -73,8 +73,8 @@ class Extreme implements Aggregate {
     return this.value;
   }
 
-  merge(state: number | null): void {
-    if (state !== null) this.add(state, 1);
+  merge(state: number | null, sign: number): void {
+    if (state !== null) this.add(state, sign);
   }
 }
 
@@ -107,7 +107,7 @@ class Percentile implements Aggregate {
     return this.#counts.toLists();
   }
 
-  merge([values, counts]: [number[], number[]]): void {
-    for (const [i, n] of values.entries()) this.#counts.add(n, counts[i] as number);
+  merge([values, counts]: [number[], number[]], sign: number): void {
+    for (const [i, n] of values.entries()) this.#counts.add(n, sign * (counts[i] as number));
   }
 }

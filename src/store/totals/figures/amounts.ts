@@ -50,8 +50,9 @@ export class AmountSum {
     else this.#rest += BigInt(sign) * toFixedPoint(amount);
   }
 
-  addText(text: string): void {
-    this.#rest += parseFixed(text) as bigint;
+  addText(text: string, sign = 1): void {
+    const fixed = parseFixed(text) as bigint;
+    this.#rest += sign < 0 ? -fixed : fixed;
   }
 
   get value(): number {

@@ -31,6 +31,8 @@ export class Distinct implements Aggregate {
   #hasSketches = false;
   /** Built on demand, and discarded when a register may have fallen. */
   #registers: Registers | undefined;
+  /** In a live count, the sketches among the merged states. The others can be hashes. */
+  #merged: Distinct | undefined;
 
   constructor(isLive: boolean) {
     this.#isLive = isLive;
@@ -44,6 +46,11 @@ export class Distinct implements Aggregate {
   }
 
   get value(): number | null {
+    if (this.#merged !== undefined) {
+      const union = new Registers();
+      for (const part of [this, this.#merged]) union.join(part.#sketch());
+      return union.estimate() || null;
+    }
     const count = this.#counts === undefined || this.#hasSketches ? this.#sketch().estimate() : this.#counts.size;
     return count === 0 ? null : count;
   }
@@ -63,10 +70,14 @@ export class Distinct implements Aggregate {
     return hashes;
   }
 
-  merge(state: number[] | string): void {
-    if (typeof state !== 'string') return state.forEach((hash) => this.add(hash, 1));
+  merge(state: number[] | string, sign: number): void {
+    if (typeof state !== 'string') return state.forEach((hash) => this.add(hash, sign));
     const r = new Reader(fromBase64url(state) as Uint8Array);
-    this.#dropCounts().join(readWhole(r.byte(), r));
+    const registers = readWhole(r.byte(), r);
+    if (!this.#isLive) return void this.#dropCounts().join(registers);
+    const merged = (this.#merged ??= new Distinct(true));
+    merged.add(registers, sign);
+    if (merged.#counts?.size === 0) this.#merged = undefined;
   }
 
   #count(item: number, entry: number, sign: number): void {
