@@ -41,7 +41,7 @@ export default defineConfig({
             // The modules behind client/on-demand.ts. The first file has unused imports of them.
             {
               name: 'rarely-used',
-              test: /[/\\](?:nearer-node|rights-retry|rights-refusal|exhausted-counters|pause)\.js$/,
+              test: /[/\\](?:nearer-node|nearer-copy|rights-retry|rights-refusal|exhausted-counters|pause)\.js$/,
             },
             { name: 'client', tags: ['$initial'], test: (id) => !ENTRIES.test(id) && !ONLY_FOR_PARTITIONS.test(id) },
           ],

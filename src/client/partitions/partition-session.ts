@@ -21,6 +21,7 @@ import type { Channel } from '../outbox.js';
 import type { Session, SessionEvents } from '../session.js';
 import { ChannelTargets, type DefinitionCount } from './channel-targets.js';
 import { NearerCopy } from './nearer-copy.js';
+import { IN_PAGE } from '../../base/in-page.js';
 import { backoff } from '../../base/backoff.js';
 import { strictText } from '../../base/text.js';
 
@@ -173,13 +174,22 @@ export class PartitionSession implements SessionEvents {
       if (bytes.length > 0) this.#problem = strictText(bytes);
       this.detach();
       this.#timer = setTimeout(() => this.open(), backoff(this.#attempt++, 1, MAX_PAUSE_MS));
-    } else if (kind === NEARER) (this.#nearer ??= this.#newNearerCopy()).start();
+    } else if (kind === NEARER) this.#loadNearerCopy(id);
     else if (kind === PROBE) this.#nearer?.receiveAnswer(strictText(bytes));
   }
 
-  #newNearerCopy(): NearerCopy {
+  /** Without the code, a page stays at its copy. */
+  #loadNearerCopy(id: number): void {
+    if (!IN_PAGE) return this.#seekNearer(NearerCopy);
+    import('../on-demand.js').then(
+      (loaded) => id === this.#id && this.#seekNearer(loaded.NearerCopy),
+      () => undefined,
+    );
+  }
+
+  #seekNearer(Nearer: typeof NearerCopy): void {
     const owner = this.#owner;
-    return new NearerCopy(this.session, owner.recheck, {
+    this.#nearer ??= new Nearer(this.session, owner.recheck, {
       mayMove: () => !owner.isPaused && !owner.hasSnapshots,
       sendProbe: (token) => owner.link?.frames.add(PROBE, this.#id, token),
       moveTo: (node) => {
@@ -189,5 +199,6 @@ export class PartitionSession implements SessionEvents {
         this.open();
       },
     });
+    this.#nearer.start();
   }
 }
