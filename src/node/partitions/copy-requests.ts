@@ -13,7 +13,6 @@ import { sendProblem } from '../http/problem.js';
 import { refuseCredentials } from '../http/refuse-credentials.js';
 import { COPY_HEADER } from './http/call.js';
 import { answerCatchUp, SOURCES_HEADER } from './http/catch-up.js';
-import { answerProbe, TOKEN_HEADER } from './nearer-copies.js';
 import { GREETING_HEADER, GREETING_PATH, greetingProofs } from './node-connection.js';
 import type { Partitions } from './partitions.js';
 
@@ -61,7 +60,6 @@ export function answerCopyRequest(
   response.setHeader(COPY_HEADER, partition);
   if (copy === undefined) redirect();
   else if (headers[SOURCES_HEADER] !== undefined) answerCatchUp(copy.parts, response).catch(redirect);
-  else if (headers[TOKEN_HEADER] !== undefined) answerProbe(copy.parts, response).catch(redirect);
   else copy.handlers.data(request, response, undefined, { redirect });
   return true;
 }

@@ -5,17 +5,11 @@
  * A route only ever moves to a copy that is strictly nearer, stays, and has proved that it has the writes. So it does not
  * move back and forth. The SDK moves its channels itself (client/partitions/nearer-copy.ts), and `RemoteRoutes` the others.
  */
-import type { ServerResponse } from 'node:http';
 import { backoff } from '../../base/backoff.js';
 import { MerganserError } from '../../base/error.js';
-import type { NodeParts } from '../assembly/node-parts.js';
 import { requestCatchUp } from './http/catch-up.js';
 import type { Partitions } from './partitions.js';
 
-/** In a request to a copy, a session token. An answer with this header confirms that the copy has its writes. */
-export const TOKEN_HEADER = 'merganser-token';
-/** The SDK waits no longer for a probe. */
-const PROBE_MS = 1000;
 /** The time for which a copy must be nearer before a route moves there. It doubles with each failure. */
 const RETURN_MS = { first: 2000, max: 60_000 };
 
@@ -35,38 +29,6 @@ export function nearerCopy({ map, self }: Partitions, partition: number, current
     .filter((node) => distanceOf(node) < distance)
     .filter((node) => distance === OTHER_REGION || map.placement[partition]?.includes(node) === true)
     .sort((a, b) => distanceOf(a) - distanceOf(b))[0];
-}
-
-/** Whether the copy at a node has the writes of a session token, now or within PROBE_MS. */
-export async function hasWrites(
-  partitions: Partitions,
-  node: string,
-  partition: number,
-  token: string,
-): Promise<boolean> {
-  if (node === partitions.self) {
-    const copy = partitions.local(partition);
-    return copy !== undefined && receivesWrites(copy.parts, token);
-  }
-  // An earlier release ignores the header, and so confirms nothing.
-  const request = { path: '/v1/keys/-', headers: { [TOKEN_HEADER]: token }, partition, timeoutMs: 2 * PROBE_MS };
-  return partitions.requests.send(node, request).then(
-    (answer) => answer.resume().headers[TOKEN_HEADER] !== undefined,
-    () => false,
-  );
-}
-
-/** Answers a request of `hasWrites`. */
-export async function answerProbe(copy: NodeParts, response: ServerResponse): Promise<void> {
-  const isConfirmed = await receivesWrites(copy, String(response.req.headers[TOKEN_HEADER]));
-  response.writeHead(204, isConfirmed ? { [TOKEN_HEADER]: 'covered' } : {}).end();
-}
-
-function receivesWrites({ waits }: NodeParts, token: string): Promise<boolean> {
-  return waits.waitForToken(token, { timeoutMs: PROBE_MS }).then(
-    () => true,
-    () => false,
-  );
 }
 
 /** The routes to one copy. */

@@ -67,7 +67,10 @@ describe('a group of drivers', () => {
     const timerNow = performance.now.bind(performance);
     let busyMs = 0;
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => timerNow() + busyMs);
-    drivers[0]!.step.mockImplementation(() => void ((busyMs += 30), group.requestStep(drivers[0]!)));
+    drivers[0]!.step.mockImplementation(() => {
+      busyMs += 30;
+      group.requestStep(drivers[0]!);
+    });
     group.requestStep(drivers[0]!);
     vi.advanceTimersByTime(10);
     for (let i = 1; i <= 20; i++) {

@@ -3,8 +3,8 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { partitionOfKey } from '../../../src/base/hash-slot.js';
 import type { Database } from '../../../src/client/index.js';
 import { Sessions } from '../../../src/client/partitions/sessions.js';
-import { Waits } from '../../../src/node/cluster/waits.js';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { CopyProbes } from '../../../src/node/partitions/clients/copy-probes.js';
 import { Room } from '../../../src/node/partitions/room.js';
 import { DelayedLink } from '../../../src/node/runtime/delayed-link.js';
 import { FrameWriter, OPEN } from '../../../src/protocol/partitions/frames.js';
@@ -42,9 +42,9 @@ async function countUntil(db: Database, isDone: () => boolean): Promise<number> 
 
 /** Resolves once a copy has waited in vain for the writes of a session. */
 function aFailedProbe(): Promise<void> {
-  const waits = vi.spyOn(Waits.prototype, 'waitForToken');
-  onTestFinished(() => waits.mockRestore());
-  return vi.waitFor(() => expect(waits.mock.settledResults.map(({ type }) => type)).toContain('rejected'));
+  const probes = vi.spyOn(CopyProbes.prototype, 'hasWrites');
+  onTestFinished(() => probes.mockRestore());
+  return vi.waitFor(() => expect(probes.mock.settledResults).toContainEqual({ type: 'fulfilled', value: false }));
 }
 
 /** Two near nodes, which have no copies until `fetch`. */

@@ -68,7 +68,7 @@ export interface MessageRouter {
   /** Returns the message that the connection itself must execute, if any. An error ends the connection. */
   receive(message: Uint8Array): Uint8Array | undefined;
   /** Resolves once the copies that would get the client have the writes of its session token. */
-  awaitToken(token: string): Promise<void>;
+  awaitToken(token: string, accessToken: string | undefined): Promise<void>;
   usedBytes(): number;
   close(): void;
 }

@@ -143,7 +143,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
     const identity = this.#service.login.withToken(hello.token, this.#connection.address);
     if (identity instanceof RefusedLogin) return this.#connection.fail(identity.error, identity.delayMs);
     if (hello.probe !== undefined) {
-      void this.#answerProbe(hello.probe);
+      void this.#answerProbe(hello.probe, hello.token);
       return;
     }
     // From now on, the connection no longer counts towards the limit on unauthenticated connections.
@@ -201,9 +201,9 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection, 
    * Answers a probe: a hello that opens no session, and only tests whether the client could move to this node. Sends
    * READY once this node has all writes that the client's session token covers.
    */
-  async #answerProbe(token: string): Promise<void> {
+  async #answerProbe(token: string, accessToken: string | undefined): Promise<void> {
     try {
-      await (this.#connection.router?.awaitToken(token) ??
+      await (this.#connection.router?.awaitToken(token, accessToken) ??
         this.#waits.wait(PROBE_ID, { ...blankOperation(), code: Op.store.waitFor, value: token }));
       this.#connection.answers.ready();
       this.#connection.push();

@@ -10,6 +10,7 @@
 import { queueMicrotask } from '../../runtime/real-time.js';
 import type { WebSocket } from 'ws';
 import { MerganserError } from '../../../base/error.js';
+import { MAX_TOKEN_CHARACTERS } from '../../../base/limits.js';
 import { splitToken } from '../../../protocol/partitions/compound-token.js';
 import {
   CLIENT_HELLO,
@@ -32,8 +33,9 @@ import {
 import { helloIn, isBye, renewalIn } from '../../../protocol/request.js';
 import type { ClientConnection, MessageRouter, SharedTurn } from '../../frontends/sdk/connection.js';
 import { UnsentMessages } from '../../memory/unsent-messages.js';
-import { hasWrites, nearerCopy } from '../nearer-copies.js';
+import { nearerCopy } from '../nearer-copies.js';
 import type { Partitions } from '../partitions.js';
+import { CopyProbes } from './copy-probes.js';
 import { type Carrier, LocalChannel } from './local-channel.js';
 import { Relay } from './relay.js';
 
@@ -71,6 +73,7 @@ export class ClientChannels implements MessageRouter, Carrier {
   /** By partition: the node that has passed the probe of a moving client, until the channel opens. */
   readonly #probed = new Map<number, string>();
   #isProbing = false;
+  #copyProbes: CopyProbes | undefined;
   /** The callbacks of the frames in `frames`, and those of each unsent message. */
   #onFlushed: (() => void)[] = [];
   readonly #onSent: (() => void)[][] = [];
@@ -91,6 +94,10 @@ export class ClientChannels implements MessageRouter, Carrier {
 
   get isRelay(): boolean {
     return this.#caller?.isRelay === true;
+  }
+
+  get #probes(): CopyProbes {
+    return (this.#copyProbes ??= new CopyProbes(this.#partitions));
   }
 
   usedBytes(): number {
@@ -137,12 +144,12 @@ export class ClientChannels implements MessageRouter, Carrier {
   }
 
   /** Errors: BAD_TOKEN, MALFORMED_MESSAGE, TIMEOUT. */
-  async awaitToken(token: string): Promise<void> {
+  async awaitToken(token: string, accessToken: string | undefined): Promise<void> {
     if (this.#isProbing) throw malformed('a second probe');
     this.#isProbing = true;
     const probes = Array.from(splitToken(token, this.#partitions.count), async ([partition, part]) => {
       const node = this.#chooseNode(partition, { lastNode: '', attempt: 0 });
-      if (!(await hasWrites(this.#partitions, node, partition, part)))
+      if (!(await this.#probes.hasWrites(node, partition, part, accessToken)))
         throw new MerganserError('TIMEOUT', `${node} still lacks writes to partition ${partition}`);
       return [partition, node] as const;
     });
@@ -152,6 +159,7 @@ export class ClientChannels implements MessageRouter, Carrier {
 
   close(): void {
     this.#partitions.onChange.delete(this.#announceAll);
+    this.#copyProbes?.close();
     this.frames.flush();
     const channels = [...this.#channels.values()];
     this.#channels.clear();
@@ -213,18 +221,25 @@ export class ClientChannels implements MessageRouter, Carrier {
     channel.nearer = nearer;
   }
 
+  /** Errors: MALFORMED_MESSAGE. */
   #probe(id: number, token: Uint8Array): void {
     const channel = this.#channelOf(id);
-    if (channel === undefined) return;
-    if (channel.isProbing === true) throw malformed('a second probe');
-    const { nearer } = channel;
-    if (nearer === undefined) return this.toClient(PROBE, id);
+    if (channel?.isProbing === true) throw malformed('a second probe');
+    if (channel?.nearer === undefined || token.length > MAX_TOKEN_CHARACTERS) return this.toClient(PROBE, id);
+    const answering = this.#answerProbe(channel, channel.nearer, Buffer.from(token).toString());
+    this.#partitions.host.internalErrors.reportRejection(answering);
+  }
+
+  async #answerProbe(channel: Channel, node: string, token: string): Promise<void> {
     channel.isProbing = true;
-    const probe = hasWrites(this.#partitions, nearer, id % this.#partitions.count, Buffer.from(token).toString());
-    void probe.then((isCovered) => {
-      channel.isProbing = false;
-      this.toClient(PROBE, id, Buffer.from(isCovered ? nearer : ''));
-    });
+    const isCovered = await this.#probes.hasWrites(
+      node,
+      channel.id % this.#partitions.count,
+      token,
+      this.#caller?.token,
+    );
+    channel.isProbing = false;
+    this.toClient(PROBE, channel.id, Buffer.from(isCovered ? node : ''));
   }
 
   /** Frees the partition at once, because its next channel follows in the same message. */
