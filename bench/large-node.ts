@@ -5,7 +5,7 @@
  * Time is virtual. The simulation never yields to the event loop, and calls the steps of the driver itself.
  */
 import { createNode } from '../src/node/create-node.js';
-import { IDLE_MS } from '../src/node/cluster/driver-group.js';
+import { IDLE_MS } from '../src/node/cluster/step-pace.js';
 import type { NodeParts } from '../src/node/assembly/node-parts.js';
 import { partitionsOf } from '../src/node/partitions/partitioned-node.js';
 import { PUBLISH_MS_PER_NODE } from '../src/node/partitions/status/partition-admin.js';
