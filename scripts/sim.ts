@@ -110,8 +110,11 @@ function planOf(json = '{}'): Partial<Plan> {
 
 function progress(done: number, steps: number, failure: Failure | undefined): void {
   if (values.all && failure !== undefined) console.error(`seed ${failure.seed}: ${failure.message.split('\n')[0]}`);
-  if (!process.stderr.isTTY || done % 20 !== 0) return;
-  process.stderr.write(`\r${done} of ${seeds} seeds, ${steps} steps`);
+  const line = `${done} of ${seeds} seeds, ${steps} steps`;
+  if (done % 20 !== 0) return;
+  if (process.stderr.isTTY) process.stderr.write(`\r${line}`);
+  // Whole nodes take so long that a log needs to show progress too.
+  else if (plan !== undefined && done < seeds) console.error(line);
 }
 
 function summary(done: Statistics, failing: number): string {

@@ -1,18 +1,27 @@
-/** A reporter for Vitest that names the slowest files of a run. On a terminal, it also counts the finished ones. */
+/** A reporter for Vitest that names the slowest files of a run. It also counts the finished ones. */
 import type { Reporter, TestModule, TestSpecification } from 'vitest/node';
 
 const NAMED_FILES = 8;
+/** A log cannot overwrite a line, so it gets one this often. */
+const LINE_MS = 15_000;
 
 export class SlowestFiles implements Reporter {
   #files = 0;
   #finished = 0;
+  #beganAt = 0;
+  #printedAt = 0;
 
   onTestRunStart(files: readonly TestSpecification[]): void {
     [this.#files, this.#finished] = [files.length, 0];
+    this.#beganAt = this.#printedAt = performance.now();
   }
 
   onTestModuleEnd(): void {
-    if (process.stdout.isTTY) process.stdout.write(` ${++this.#finished} of ${this.#files} files\r`);
+    const [now, { isTTY }] = [performance.now(), process.stdout];
+    const progress = ` ${++this.#finished} of ${this.#files} files after ${Math.round((now - this.#beganAt) / 1000)} s`;
+    if (!isTTY && now - this.#printedAt < LINE_MS) return;
+    this.#printedAt = now;
+    process.stdout.write(progress + (isTTY ? '\r' : '\n'));
   }
 
   onTestRunEnd(files: readonly TestModule[]): void {

@@ -34,7 +34,7 @@ it.each(['1', '2'])(
     const rights = async (...flags: string[]) => (await run(['rights', ...flags, '--at', server.url])).out;
     await expect
       .poll(problems)
-      .toEqual([expect.stringMatching(/1000 rights of 4 bounded counters .*merganser rights/)]);
+      .toEqual([expect.stringMatching(/1000 rights of 4 bounded counters .*merganser rights --recover/)]);
     expect(await rights('--prefix', 'account/', '--recover', '--yes')).toContain('recovered the rights of 3 counters');
     expect(await rights()).toMatch(/"stock" +1000 +250 +0\nthe rights of 1 counter are frozen/);
     await expect.poll(problems).toEqual([expect.stringContaining('250 rights of 1 bounded counter ')]);

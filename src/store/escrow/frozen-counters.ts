@@ -40,7 +40,7 @@ export class FrozenCounters {
     const frozen = FrozenCounters.describe(all);
     if (frozen === undefined) return [];
     return [
-      `INSUFFICIENT_RIGHTS: ${frozen} are frozen, because they may have been used before a crash or an eviction: list and recover them with merganser rights`,
+      `INSUFFICIENT_RIGHTS: ${frozen} are frozen, because they may have been used before a crash or an eviction: check for lost debits, then run merganser rights --recover`,
     ];
   }
 }

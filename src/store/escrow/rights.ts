@@ -480,7 +480,7 @@ export class Rights {
     if (this.#leftBehind.size === 0 || this.#formerMembers.isHeir) return undefined;
     const state = `${this.#leftBehind.total} rights of former members are frozen`;
     if (cluster.heir() === node) return `${state} until all members are connected and run release 0.5 or later`;
-    return `${state}: list and recover them with merganser rights at ${cluster.heir()}`;
+    return `${state}: run merganser rights --recover at ${cluster.heir()}`;
   }
 
   /** Describes counters that lack rights because a member joins or cannot be reached; undefined if there are none. */

@@ -368,7 +368,7 @@ export class Bounded extends Handle {
     }
     const frozen = [...byNode].filter(([, lost]) => lost > 0).map(([node, lost]) => `${lost} at ${node}`);
     if (frozen.length === 0) return '';
-    return `. Crashes have frozen rights (${frozen.join(', ')}): list and recover them there with merganser rights`;
+    return `. Crashes have frozen rights (${frozen.join(', ')}): check for lost debits, then run merganser rights --recover there`;
   }
 
   /** The end of the error message: a remedy if the rights are lacking because of other members, or nothing. */

@@ -64,7 +64,7 @@ it('a live value is refused by a node that is not ready', async () => {
 it('a live value continues after its node has refused it for a while', async () => {
   const answers = [
     ['200 OK', 'data: 1\n\n'],
-    ['503 Unavailable', '{"code":"SHUTTING_DOWN"}'],
+    ['503 Unavailable', '{"code":"SHUTTING_DOWN","message":"it stops"}'],
     ['200 OK', 'data: 2\n\n'],
   ];
   const server = createServer((socket) =>
@@ -72,7 +72,10 @@ it('a live value continues after its node has refused it for a while', async () 
   ).listen(0, '127.0.0.1');
   atTheEnd(() => void server.close());
   await new Promise((resolve) => void server.once('listening', resolve));
+  const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  atTheEnd(() => warn.mockRestore());
   const values = readEvents(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, '/v1/registers/r');
   expect([(await values.next()).value, (await values.next()).value]).toEqual([1, 2]);
+  expect(warn).toHaveBeenCalledWith('SHUTTING_DOWN it stops; trying again\n');
   await values.return(undefined);
 });

@@ -12,6 +12,8 @@ export interface Editor {
 /** Returns a Yjs document with a y-websocket provider. */
 export function anEditor(url: string, key: string): Editor {
   const doc = new Y.Doc();
+  // Each provider listens for the exit of the process.
+  process.setMaxListeners(process.getMaxListeners() + 1);
   const provider = new WebsocketProvider(`${url.replace('http', 'ws')}/doc`, key, doc, {
     WebSocketPolyfill: WebSocket as never,
     disableBc: true,
