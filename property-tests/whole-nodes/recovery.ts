@@ -30,9 +30,11 @@ export async function checkRecovery(world: World): Promise<void> {
   await client.run(() => Promise.all(world.running.map(({ name }) => probe(name))));
 }
 
-/** Without any command, `status` ends up with nothing to report. */
+/** Without any command, `status` ends up with nothing to report. In no world does it give up without a shortage. */
 export async function checkHealth(world: World): Promise<void> {
+  const { isUnattended = false } = world.plan;
   const isExcused = (problem: string): boolean =>
+    (!isUnattended && !problem.startsWith('memory was too short')) ||
     (problem.startsWith('CLOCK_SKEW') && world.plan.skewMs > 0) ||
     (/frozen/.test(problem) && excuse(world, 'frozen rights', world.incidents.since(0, 'crash', 'disk').length > 0)) ||
     (/for the evicted/.test(problem) && excuse(world, 'given up', world.mayHaveBeenFull(0))) ||
@@ -44,7 +46,7 @@ export async function checkHealth(world: World): Promise<void> {
     }
     return undefined;
   });
-  world.noteTrial('unattended recovery');
+  if (isUnattended) world.noteTrial('unattended recovery');
 }
 
 /** Orders a failover, as an operator would, but only if the primary region, its predecessor or a majority is gone. */

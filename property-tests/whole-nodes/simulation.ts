@@ -116,7 +116,7 @@ async function runWorkloads(world: World): Promise<void> {
   await checkRecovery(world);
   await converge(world);
   await Promise.all(checks.map((check) => check()));
-  if (world.plan.isUnattended === true) await checkHealth(world);
+  await checkHealth(world);
   for (const check of world.lastChecks) await check();
   await runFinale(world);
 }

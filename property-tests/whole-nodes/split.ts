@@ -2,9 +2,13 @@
  * A rolling restart with more partitions. The first nodes are split in order, and must sell. The rest is split beside
  * the other faults, and some nodes are killed while they convert.
  */
+import { CheckFailed } from '../../src/testing/simulator/check-failed.js';
 import { strike } from './faults.js';
 import { SplitDebits } from './split-debits.js';
 import type { Process, World } from './world.js';
+
+/** Longer than the time for which holders can renew after a split. */
+const LINGER_MS = 35_000;
 
 /** @param beginFaults is called after the orderly part. Without it, there is none */
 export async function split(world: World, beginFaults?: () => void): Promise<void> {
@@ -29,6 +33,7 @@ export async function split(world: World, beginFaults?: () => void): Promise<voi
       });
       await debits.expectSale(victim.name);
     }
+    if (world.running.some(isOld) && random.chance(30)) await linger(world, isOld);
     beginFaults();
   }
   for (let old = world.running.filter(isOld); old.length > 0; old = world.running.filter(isOld)) {
@@ -41,4 +46,12 @@ export async function split(world: World, beginFaults?: () => void): Promise<voi
   }
   cut.until = loop.now;
   world.noteTrial('split');
+}
+
+/** The operator takes a break. The split nodes get no renewals from the others, so they must end no lease. */
+async function linger(world: World, isOld: (process: Process) => boolean): Promise<void> {
+  world.quietUntil = world.loop.now + LINGER_MS;
+  await world.loop.pass(LINGER_MS);
+  const early = world.running.find((one) => !isOld(one) && one.node?.parts.engine.leaseSource.pausedAt === Infinity);
+  if (early !== undefined) throw new CheckFailed(`leases: ${early.name} lets them lapse in the middle of a split`);
 }

@@ -24,22 +24,23 @@ export async function regionLost(world: World): Promise<void> {
 
 async function goOn(world: World): Promise<void> {
   const { loop } = world;
-  await world.eventually('goes on', () =>
+  await world.eventually('survives', () =>
     world.running.find(({ isReady }) => isReady !== true)?.name.concat(' is not ready'),
   );
   const client = new Client(world, 'survivor');
   const key = `survivors/${client.process.name}`;
   const durable = new Set(world.running.map(({ name }) => regionOf(name))).size > 1 ? 1 : 'disk';
+  const ttl = 5_000 + 2 * world.plan.skewMs;
   // Until then, a node may take the lost ones for present, and a partition may lack a copy.
   await loop.pass(12_000);
   const dbs = await Promise.all(world.running.map(({ name }) => client.connect({ durable }, name)));
   await client.run(async () => {
     for (const process of world.running) await demandService(world, client, process);
-    for (const db of dbs) await db.counter(key).increment(1, { ttl: 5_000 }).catch(fail);
+    for (const db of dbs) await db.counter(key).increment(1, { ttl }).catch(fail);
   });
   const shown = () => client.run(() => Promise.all(dbs.map((db) => db.counter(key).value())));
   await world.eventually(
-    'goes on',
+    'survives',
     async () => ((await shown()).every((n) => n === dbs.length) ? undefined : `${key} differs`),
     4_000,
   );
@@ -59,9 +60,9 @@ async function goOn(world: World): Promise<void> {
         ),
       ),
     );
-  await world.eventually('goes on', () => (isKept() ? `the expired ${key} is not removed` : undefined));
+  await world.eventually('survives', () => (isKept() ? `the expired ${key} is not removed` : undefined));
 }
 
 function fail(error: unknown): never {
-  throw new CheckFailed(`goes on: ${String(error)}`);
+  throw new CheckFailed(`survives: ${String(error)}`);
 }

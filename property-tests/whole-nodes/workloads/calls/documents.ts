@@ -22,6 +22,7 @@ const TODAY = {
     revenue: { sum: 'price' },
     longest: { max: 'wait' },
     median: { p50: 'wait' },
+    waits: { distinct: 'wait' },
   },
 } as const;
 
@@ -65,6 +66,7 @@ function rowOf(documents: readonly CallDocument[]): object {
     revenue: count === 0 ? null : revenueOf(documents),
     longest: waits.at(-1) ?? null,
     median: waits[Math.ceil(count / 2) - 1] ?? null,
+    waits: new Set(waits).size || null,
   };
   return { count, values };
 }

@@ -7,6 +7,7 @@ import { readEverywhere, type Workload, writeManyKeys } from '../workload.js';
 import { Account, type Call, LATE_SECONDS } from './account.js';
 import { Attempts } from './attempts.js';
 import { Cashier } from './cashier.js';
+import { deadSwitches } from './dead-switches.js';
 import { type Customer, LONG_LEASE_MS, Switch } from './switch.js';
 import { type Truth, Wallboard } from './wallboard.js';
 
@@ -41,6 +42,7 @@ export const calls: Workload = async (world) => {
   for (const one of switches) one.run(customers);
   const cashier = new Cashier(world, accounts[0]!);
   await cashier.run();
+  const checkDeadSwitches = random.chance(25) ? await deadSwitches(world) : undefined;
   return async () => {
     const mayArriveTwice = (call: Call): boolean => switches.some((one) => one.mayHaveRepeated(call));
     const check = async (ended?: Switch): Promise<void> => {
@@ -59,8 +61,10 @@ export const calls: Workload = async (world) => {
       (await custody.checkFinal()).map((id) => sent.get(id)!),
       mayArriveTwice,
     );
+    await Promise.all(switches.map((one) => one.deliverLate()));
     await second.client.run(() => second.db.lease(second.name, random.pick([0, 200])));
     await check(second);
+    await checkDeadSwitches?.();
   };
 };
 

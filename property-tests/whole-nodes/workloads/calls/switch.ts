@@ -52,6 +52,8 @@ export class Switch {
   readonly #billed = new Map<Call, Period>();
   /** When it got the answer to each call that only it has sent. A write after that is later, even after a timeout. */
   readonly #answeredAt = new Map<Call, number>();
+  /** The first writes with an id. */
+  readonly #queued: { custody: Custody; id: number; options: WriteOptions; send: Send }[] = [];
   #renewedAt = 0;
   #mayHaveLapsedAt = -1;
 
@@ -135,6 +137,19 @@ export class Switch {
     return period !== undefined && (period === ANY_TIME || this.#mayHaveMoved(period));
   }
 
+  /** Delivers its first writes again at the end, when only the hashes of their ids are left. */
+  async deliverLate(): Promise<void> {
+    const { plan } = this.#world;
+    const mayBeForgotten = plan.idRetentionMs < DEFAULT_ID_RETENTION_MS || this.#world.mayHaveBeenFull(0);
+    if (excuse(this.#world, 'forgotten id', mayBeForgotten)) return;
+    const { client, db } = this.standby;
+    for (const { custody, id, options, send } of this.#queued) {
+      if (!(await custody.checkFinal()).includes(id)) continue;
+      await client.run(() => outcomeOf(this.#world, `${options.id}, late`, send(db, { ...options, durable: 0 })));
+      this.#world.noteTrial('delivered late');
+    }
+  }
+
   async #renew(ms: number): Promise<void> {
     const { loop } = this.#world;
     const sentAt = loop.now;
@@ -203,6 +218,7 @@ export class Switch {
     const hasId = isRedelivered || world.random.chance(40);
     const options = { durable, ...(hasId && { id: `${what} ${id}` }) };
     custody.expect(id);
+    if (hasId && this.#queued.length < 2) this.#queued.push({ custody, id, options, send });
     if (isRedelivered) custody.writes.get(id)!.repeated = { ...period, until: period.from };
     const deliver = async ({ db }: Switch): Promise<Outcome> => {
       const outcome = await outcomeOf(world, `${what} ${id}, durable ${durable}`, send(db, options));
