@@ -84,6 +84,8 @@ function isExplained(world: World, { code, message }: MerganserError, from: numb
   if (code === 'NO_SECOND_COPY' && plan.partitions > 1 && plan.copies === 1) return true;
   if (/^durable.* needs /.test(message) && world.faults.some((kind) => /leave|destroy|ambush/.test(kind))) return true;
   if (code === 'DISK_FAILED') return excuse(world, 'failed disk', incidents.since(from, 'disk').length > 0);
+  // An evicted process keeps its clients for a moment after its successor is ready.
+  if (code === 'DISCONNECTED' && world.evicted.size > 0 && incidents.since(from, 'handover').length > 0) return true;
   const isSlow = code === 'TIMEOUT' && (plan.diskRate ?? plan.linkRate ?? plan.syncMs) !== undefined;
   return isSlow || world.wasUnsettled({ from, until: Infinity });
 }
