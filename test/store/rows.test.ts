@@ -73,6 +73,13 @@ it('stops folding documents that always need cells', () => {
   expect(rowsIn(db)).toBe(1);
 });
 
+it('unfolds only a row that is written hundreds of times in a second', () => {
+  let now = 1_700_000_000_000;
+  const db = fill(eager(new Engine({ node: 'a', incarnation: 1, clock: () => now })), 2);
+  for (let i = 1; i <= 1000; i++, now++) db.map(`calls:${i % 10 === 0 ? 0 : 1}`).set('wait', i);
+  expect([rowsIn(db), db.map('calls:0').get('wait'), db.map('calls:1').get('wait')]).toEqual([1, 1000, 999]);
+});
+
 it('needs no memory for a write that changes nothing, and checks it before a row is unfolded', () => {
   const db = fill(eager(), 1);
   const [calls, call] = [db.collection('calls'), db.map('calls:0')];

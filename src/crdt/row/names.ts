@@ -91,15 +91,23 @@ export class NameTable {
     return this.#names[code] as FieldName;
   }
 
+  /** Even a name that has a code may be spelled out in older rows. */
+  codeOf(text: string): number | undefined {
+    return this.#codes.get(text);
+  }
+
   /** Returns a code for one more use of the name, or SPELLED. */
   acquire(name: FieldName): number {
     const code = this.#codes.get(name.text) ?? this.#add(name);
-    if (code !== SPELLED && (this.#uses[code] as number)++ === 0) this.#unused.delete(code);
+    if (code !== SPELLED) this.countUse(code, 1);
     return code;
   }
 
-  release(code: number): void {
-    if (--(this.#uses[code] as number) === 0) this.#unused.add(code);
+  countUse(code: number, change: 1 | -1): void {
+    const before = this.#uses[code] as number;
+    this.#uses[code] = before + change;
+    if (before === 0) this.#unused.delete(code);
+    else if (before + change === 0) this.#unused.add(code);
   }
 
   #add(name: FieldName): number {

@@ -8,7 +8,8 @@
  * In a *run*, each field has the versions of the one before, with the next dots. A time is the difference to the
  * previous one. Only a value that lost to a concurrent one lies within its version, and its run has a single field.
  */
-import { type Reader, Writer } from '../../base/bytes.js';
+import { assert } from '../../base/assert.js';
+import { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { hasFlag, withFlag, withoutFlag } from '../../base/flagged-number.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
@@ -34,36 +35,91 @@ export interface EncodedRow {
   readonly end: number;
 }
 
-const body = new Writer();
+const [body, stripped] = [new Writer(), new Writer()];
 
 /** The result is valid until the next call. */
 export function encodeFields(all: readonly Field[]): EncodedRow {
-  const fields = all.every(isLiveField) ? all : [...all.filter(isLiveField), ...all.filter((one) => !isLiveField(one))];
+  const fields = liveFirst(all);
+  const names: FieldName[] = [];
   const actors: number[] = [];
   const dots: number[] = [];
-  let liveCount = 0;
-  body.restart();
-  for (const field of fields) {
-    for (const { actor, dot } of field.versions) {
-      const index = actors.indexOf(actor);
-      if (index < 0) actors.push(actor);
-      if (index < 0) dots.push(dot);
-      else if (dot > (dots[index] as number)) dots[index] = dot;
+  let index = 0;
+  for (const { name, versions } of fields) {
+    names.push(name);
+    for (const { actor, dot } of versions) {
+      if (index === actors.length || actors[index] !== actor) index = actors.indexOf(actor);
+      if (index < 0) index = actors.push(actor) - 1;
+      if (index === dots.length || dot > (dots[index] as number)) dots[index] = dot;
     }
-    if (!isLiveField(field)) continue;
-    writeValueOf(shownVersion(field), body);
-    liveCount++;
   }
+  body.restart();
+  const liveCount = writeValues(fields);
   writeRuns(fields, actors, dots);
-  return {
-    names: fields.map(({ name }) => name),
-    liveCount,
-    actors,
-    dots,
-    bytes: body.buffer,
-    start: 0,
-    end: body.length,
-  };
+  return { names, liveCount, actors, dots, bytes: body.buffer, start: 0, end: body.length };
+}
+
+/**
+ * `encodeFields` for fields that one operation has written or removed.
+ * @param all has the dot of the last field, and the lengths and values of all of them
+ */
+export function encodeRun(names: readonly FieldName[], all: Version): EncodedRow {
+  const { actor, dot, time } = all;
+  const isLive = time !== REMOVED_TIME;
+  body.restart();
+  appendBytes(body, all.bytes, all.start, all.end);
+  body.uint(withFlag(names.length, false));
+  body.uint(withFlag(0, isLive));
+  body.uint(names.length - 1);
+  if (isLive) body.int(time);
+  const liveCount = isLive ? names.length : 0;
+  return { names, liveCount, actors: [actor], dots: [dot], bytes: body.buffer, start: 0, end: body.length };
+}
+
+/** Reverses `encodeRun`. */
+export function runIn(row: EncodedRow): Version {
+  const r = readerAt(row.bytes, row.start);
+  skipValues(r, row.liveCount);
+  const all = newVersion(
+    row.actors[0] as number,
+    row.dots[0] as number,
+    REMOVED_TIME,
+    row.bytes,
+    row.start,
+    r.position,
+  );
+  readRuns(row, r, (count, [first]) => {
+    assert(count === row.names.length, 'one operation has changed all fields');
+    all.time = (first as Version).time;
+  });
+  return all;
+}
+
+function liveFirst(fields: readonly Field[]): readonly Field[] {
+  let hasRemoved = false;
+  for (const field of fields) {
+    if (!isLiveField(field)) hasRemoved = true;
+    else if (hasRemoved) return [...fields.filter(isLiveField), ...fields.filter((one) => !isLiveField(one))];
+  }
+  return fields;
+}
+
+/** Returns their number. Values that were neighbours are copied together, with the lengths between them. */
+function writeValues(fields: readonly Field[]): number {
+  let count = 0;
+  while (count < fields.length && isLiveField(fields[count] as Field)) {
+    const first = shownVersion(fields[count++] as Field);
+    let { end } = first;
+    for (; count < fields.length; count++) {
+      const next = shownVersion(fields[count] as Field);
+      const length = next.end - next.start;
+      const isNeighbour = next.bytes === first.bytes && next.start === end + 1 && next.bytes[end] === length;
+      if (next.time === REMOVED_TIME || length > 127 || !isNeighbour) break;
+      end = next.end;
+    }
+    body.uint(first.end - first.start);
+    appendBytes(body, first.bytes, first.start, end);
+  }
+  return count;
 }
 
 function writeRuns(fields: readonly Field[], actors: readonly number[], dots: readonly number[]): void {
@@ -99,8 +155,9 @@ export function appendBytes(w: Writer, bytes: Uint8Array, start: number, end: nu
   for (let at = start; at < end; at++) buffer[to++] = bytes[at] as number;
 }
 
-/** The fields refer to the bytes of the row. @param r is at the start of its body */
-export function decodeFields(row: EncodedRow, r: Reader): Field[] {
+/** The fields refer to the bytes of the row. */
+export function fieldsIn(row: EncodedRow): Field[] {
+  const r = readerAt(row.bytes, row.start);
   const { bytes, names } = row;
   const fields: Field[] = [];
   let at = r.position;
@@ -126,8 +183,9 @@ export function decodeFields(row: EncodedRow, r: Reader): Field[] {
   return fields;
 }
 
-/** Whether `context` covers none of the versions. @param r is at the start of the body */
-export function isAllBeyond(row: EncodedRow, r: Reader, context: VersionVector): boolean {
+/** Whether `context` covers none of the versions. */
+export function isNewTo(row: EncodedRow, context: VersionVector): boolean {
+  const r = readerAt(row.bytes, row.start);
   let isBeyond = true;
   skipValues(r, row.liveCount);
   readRuns(row, r, (_, versions) => {
@@ -136,12 +194,26 @@ export function isAllBeyond(row: EncodedRow, r: Reader, context: VersionVector):
   return isBeyond;
 }
 
-/** Passes over the body of a received row. Returns where its runs begin. Errors: MALFORMED_MESSAGE. */
-export function checkBody(row: Omit<EncodedRow, 'bytes' | 'start' | 'end'>, r: Reader): number {
+/** Passes over the body of a received row. Errors: MALFORMED_MESSAGE. */
+export function checkBody(row: Omit<EncodedRow, 'bytes' | 'start' | 'end'>, r: Reader): void {
   for (let i = 0; i < row.liveCount; i++) checkValue(r);
-  const runsAt = r.position;
   readRuns(row, r, () => undefined);
-  return runsAt;
+}
+
+/** For a received row whose values no merge will copy. The result is valid until the next call. */
+export function withoutValues(row: EncodedRow): EncodedRow {
+  const r = readerAt(row.bytes, row.start);
+  skipValues(r, row.liveCount);
+  stripped.restart();
+  for (let i = 0; i < row.liveCount; i++) stripped.uint(0);
+  appendBytes(stripped, row.bytes, r.position, row.end);
+  return { ...row, bytes: stripped.buffer, start: 0, end: stripped.length };
+}
+
+export function readerAt(bytes: Uint8Array, position: number): Reader {
+  const r = new Reader(bytes);
+  r.position = position;
+  return r;
 }
 
 /** Passes over a length and a value, and returns where the value begins. Errors: MALFORMED_MESSAGE. */

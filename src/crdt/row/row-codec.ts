@@ -7,23 +7,30 @@
  *
  * A uniform row has the encoding of uniform-codec.ts, which never begins with VARIED.
  */
-import { type Reader, Writer } from '../../base/bytes.js';
+import type { Reader, Writer } from '../../base/bytes.js';
 import { hasFlag, withFlag, withoutFlag } from '../../base/flagged-number.js';
 import type { WireContext } from '../crdt.js';
 import { readDot, writeDot } from '../merge/chain-codec.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
 import { areDistinct, type FieldName, MAX_NAME_BYTES, nameIn } from './names.js';
-import { appendBytes, checkBody, type EncodedRow, encodeFields, malformed } from './row-body.js';
-import { fieldsIn, isNewTo, isUniform, loadFields, loadRow, MAX_MERGED_FIELDS, storeRow } from './stored-row.js';
+import {
+  appendBytes,
+  checkBody,
+  type EncodedRow,
+  encodeFields,
+  fieldsIn,
+  isNewTo,
+  malformed,
+  withoutValues,
+} from './row-body.js';
+import { isUniform, loadRow, MAX_MERGED_FIELDS, storeRow } from './stored-row.js';
 import { readUniform, type Shape, writeUniform } from './uniform-codec.js';
 
 /** These replace the tag of maps in messages. An older release refuses them as unknown types, and not as damage. */
 export const UNIFORM_ROW_TAG = 21;
 export const ROW_TAG = 22;
 const VARIED = 1;
-
-const withoutValues = new Writer();
 
 /** Writes the rows of one message. */
 export class RowEncoder {
@@ -32,8 +39,8 @@ export class RowEncoder {
 
   /** @param applied writes that the receiver has merged already. A field without any other is omitted */
   write(slots: Slots, head: number, w: Writer, top: VersionVector, applied: VersionVector | undefined): void {
-    if (isUniform(slots, head)) return writeUniform(loadFields(slots, head), w, top, this.#shapes);
     const whole = loadRow(slots, head);
+    if (isUniform(slots, head)) return writeUniform(whole, w, top, this.#shapes);
     const { actors, bytes, dots, end, liveCount, names, start } =
       applied === undefined ? whole : partBeyond(whole, applied);
     w.uint(VARIED);
@@ -67,16 +74,10 @@ function partBeyond(row: EncodedRow, applied: VersionVector): EncodedRow {
 export function readRow(slots: Slots, r: Reader, context: WireContext): number {
   const code = r.uint();
   if (code === 0) return NO_SLOT;
-  if (code === VARIED) return storeRow(slots, NO_SLOT, readVaried(r, context), /* hasUniformForm */ false);
-  const fields = readUniform(slots, r, code, context);
-  for (const { versions } of fields)
-    for (const version of versions)
-      if (isKnown(version.actor, version.dot, context) && versions.length === 1) version.end = version.start;
-  return storeRow(slots, NO_SLOT, encodeFields(fields), /* hasUniformForm */ true);
-}
-
-function isKnown(actor: number, dot: number, { known }: WireContext): boolean {
-  return known !== undefined && dot <= known.get(actor);
+  const row = code === VARIED ? readVaried(r, context) : readUniform(slots, r, code, context);
+  const { known } = context;
+  const isKnown = known !== undefined && row.actors.every((actor, i) => (row.dots[i] as number) <= known.get(actor));
+  return storeRow(slots, NO_SLOT, isKnown ? withoutValues(row) : row, /* hasUniformForm */ code !== VARIED);
 }
 
 function readVaried(r: Reader, context: WireContext): EncodedRow {
@@ -93,13 +94,9 @@ function readVaried(r: Reader, context: WireContext): EncodedRow {
   if (width === 0 || width >= MAX_MERGED_FIELDS || liveCount < 0) malformed('has a wrong number of fields');
   const names = readNames(r, width, context);
   const row = { names, liveCount, actors, dots, bytes: r.source, start: r.position, end: 0 };
-  const runsAt = checkBody(row, r);
+  checkBody(row, r);
   row.end = r.position;
-  if (!actors.every((actor, i) => isKnown(actor, dots[i] as number, context))) return row;
-  withoutValues.restart();
-  for (let i = 0; i < liveCount; i++) withoutValues.uint(0);
-  appendBytes(withoutValues, r.source, runsAt, r.position);
-  return { ...row, bytes: withoutValues.buffer, start: 0, end: withoutValues.length };
+  return row;
 }
 
 function readNames(r: Reader, count: number, { names: known = [] }: WireContext): FieldName[] {

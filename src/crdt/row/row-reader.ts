@@ -2,10 +2,10 @@
 import { Reader } from '../../base/bytes.js';
 import { EncodedPrimitive } from '../../base/encoded-primitive.js';
 import { readCheckedValue, type Value } from '../../base/value.js';
-import type { Slots } from '../memory/slots.js';
+import { FIRST_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
 import { NO_BYTES } from './fields.js';
-import { type FieldName, NameTable } from './names.js';
-import { liveCountOf, namesOf, openBlock, readName } from './stored-row.js';
+import { type FieldName, nameIn, NameTable, SPELLED } from './names.js';
+import { liveCountOf, namesOf, openBlock, readName, rowChanges } from './stored-row.js';
 
 const primitive = new EncodedPrimitive();
 const [NO_NAMES, NO_READER] = [new NameTable(), new Reader(NO_BYTES)];
@@ -24,10 +24,20 @@ export class RowReader {
   #names = NO_READER;
   #namesAt = 0;
   #nextName = 0;
+  #head = NO_SLOT;
+  #stored = Number.NaN;
+  #changes = 0;
 
   /** Errors: DISK_FAILED. */
   open(slots: Slots, head: number): this {
+    const stored = slots.value(head);
+    // A query opens the same row for each of its fields.
+    const isSame = head === this.#head && stored === this.#stored && rowChanges() === this.#changes;
+    if (isSame && stored >= FIRST_BLOCK && slots.arena.bufferOf(stored) === this.bytes) return this;
     const r = (this.#names = openBlock(slots, head));
+    this.#head = head;
+    this.#stored = stored;
+    this.#changes = rowChanges();
     this.size = liveCountOf(slots, head);
     this.bytes = r.source;
     this.#table = namesOf(slots);
@@ -73,9 +83,19 @@ export class RowReader {
 
   /** The index of a field, or -1. Fields are mostly used in their order, so the search begins behind the last one. */
   indexOf(text: string): number {
-    for (let left = this.size, i = this.#nextName; left > 0; left--, i++) {
-      if (i >= this.size) i = 0;
-      if (this.nameAt(i).text === text) return i;
+    const { bytes, size } = this;
+    const wanted = this.#table.codeOf(text);
+    for (let left = size, i = this.#nextName, at = this.#names.position; left > 0; left--, i++) {
+      if (i === size) at = this.#namesAt;
+      if (i === size) i = 0;
+      let code = bytes[at++] as number;
+      if (code > 127) code = (code & 127) | ((bytes[at++] as number) << 7);
+      const start = at + 1;
+      if (code === SPELLED) at = start + (bytes[at] as number);
+      if (code === SPELLED ? nameIn(bytes, start, at)?.text !== text : code !== wanted) continue;
+      this.#names.position = at;
+      this.#nextName = i + 1;
+      return i;
     }
     return -1;
   }

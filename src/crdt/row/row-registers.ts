@@ -7,8 +7,8 @@ import { writeActor } from '../merge/chain-codec.js';
 import { REMOVED } from '../merge/observed-remove.js';
 import { type Field, newVersion, REMOVED_TIME, sortVersions, type Version } from './fields.js';
 import type { FieldName } from './names.js';
-import { appendBytes, MAX_ROW_VALUE_BYTES } from './row-body.js';
-import { fieldsIn, loadRow } from './stored-row.js';
+import { appendBytes, fieldsIn, MAX_ROW_VALUE_BYTES } from './row-body.js';
+import { loadRow } from './stored-row.js';
 
 const scratch = new Writer();
 

@@ -20,14 +20,12 @@ import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { hasDotsBeyond } from '../merge/chain.js';
 import type { VersionVector } from '../version-vector.js';
 import { type Field, FieldList, forgetField, isLiveField, mergeField, sortVersions } from './fields.js';
-import { encodeFields } from './row-body.js';
+import { encodeFields, fieldsIn, isNewTo } from './row-body.js';
 import { readRow, RowEncoder } from './row-codec.js';
 import { canonicalField } from './row-registers.js';
 import {
   cloneRow,
-  fieldsIn,
   freeRow,
-  isNewTo,
   isUniform,
   liveCountOf,
   loadFields,

@@ -4,14 +4,13 @@
  *
  *   block = length of the names; for each field: code of its name, or SPELLED, length and name; body (row-body.ts)
  */
-import { Reader, Writer } from '../../base/bytes.js';
+import { type Reader, Writer } from '../../base/bytes.js';
 import { cloneChain } from '../merge/chain.js';
 import { REMOVED } from '../merge/observed-remove.js';
 import { CELL, FIRST_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
-import type { VersionVector } from '../version-vector.js';
 import type { Field } from './fields.js';
 import { type FieldName, MAX_NAME_BYTES, nameIn, NameTable, SPELLED } from './names.js';
-import { appendBytes, decodeFields, type EncodedRow, isAllBeyond } from './row-body.js';
+import { appendBytes, type EncodedRow, fieldsIn, readerAt } from './row-body.js';
 
 /** The counts have this many values each. Merges can exceed the limit of a write, but not so far. */
 export const MAX_MERGED_FIELDS: number = 2 ** 15;
@@ -24,6 +23,10 @@ let changes = 0;
 let spilled:
   | { readonly table: NameTable; readonly head: number; readonly changes: number; readonly bytes: Uint8Array }
   | undefined;
+
+export function rowChanges(): number {
+  return changes;
+}
 
 /** Whether older releases can represent the row (uniform-codec.ts). */
 export function isUniform(slots: Slots, head: number): boolean {
@@ -53,12 +56,6 @@ export function openBlock(slots: Slots, head: number): Reader {
   return readerAt(spilled.bytes, 0);
 }
 
-function readerAt(bytes: Uint8Array, position: number): Reader {
-  const r = new Reader(bytes);
-  r.position = position;
-  return r;
-}
-
 export function readName(r: Reader, table: NameTable): FieldName {
   const code = r.uint();
   if (code !== SPELLED) return table.nameWith(code);
@@ -83,18 +80,9 @@ export function loadRow(slots: Slots, head: number): EncodedRow {
   return { names: list, liveCount: liveCountOf(slots, head), actors, dots, bytes: r.source, start: r.position, end };
 }
 
-export function fieldsIn(row: EncodedRow): Field[] {
-  return decodeFields(row, readerAt(row.bytes, row.start));
-}
-
 /** Valid as long as the result of `loadRow`. None for an empty state. */
 export function loadFields(slots: Slots, head: number): Field[] {
   return head === NO_SLOT ? [] : fieldsIn(loadRow(slots, head));
-}
-
-/** Whether `context` covers no version of the row. */
-export function isNewTo(row: EncodedRow, context: VersionVector): boolean {
-  return isAllBeyond(row, readerAt(row.bytes, row.start), context);
 }
 
 /** Replaces a state, which may be empty. Returns the new head. */
@@ -130,8 +118,7 @@ export function storeRow(slots: Slots, head: number, row: EncodedRow, hasUniform
 /** Errors: DISK_FAILED. */
 export function cloneRow(slots: Slots, head: number): number {
   if (head === NO_SLOT) return head;
-  const table = namesOf(slots);
-  forEachCode(slots, head, (code) => table.acquire(table.nameWith(code)));
+  countUses(slots, head, 1);
   const copy = slots.copyBytes(slots, slots.value(head));
   slots.foldedFields += widthOf(slots, head);
   changes++;
@@ -152,21 +139,21 @@ export function freeRow(slots: Slots, head: number): void {
 }
 
 function releaseNames(slots: Slots, head: number): void {
-  const table = namesOf(slots);
   slots.foldedFields -= widthOf(slots, head);
   try {
-    forEachCode(slots, head, (code) => table.release(code));
+    countUses(slots, head, -1);
   } catch (error) {
     // Keeping a few names is better than failing in the middle of a change.
     if ((error as { code?: unknown }).code !== 'DISK_FAILED') throw error;
   }
 }
 
-function forEachCode(slots: Slots, head: number, visit: (code: number) => void): void {
+function countUses(slots: Slots, head: number, change: 1 | -1): void {
+  const table = namesOf(slots);
   const r = openBlock(slots, head);
   for (const end = r.uint() + r.position; r.position < end;) {
     const code = r.uint();
     if (code === SPELLED) r.skipBytes(MAX_NAME_BYTES);
-    else visit(code);
+    else table.countUse(code, change);
   }
 }

@@ -15,7 +15,17 @@ import type { Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
 import { continues, type Field, newVersion, REMOVED_TIME, sortVersions, type Version, versionOf } from './fields.js';
 import { areDistinct, type FieldName, nameIn } from './names.js';
-import { checkValue, malformed, writeValueOf } from './row-body.js';
+import {
+  appendBytes,
+  checkValue,
+  type EncodedRow,
+  encodeFields,
+  encodeRun,
+  fieldsIn,
+  malformed,
+  runIn,
+  writeValueOf,
+} from './row-body.js';
 
 const MAX_FIELDS = 64;
 const MAX_SHAPE_BYTES = 1024;
@@ -35,7 +45,8 @@ export function isSameShape(a: Shape, b: Shape): boolean {
 export function canBeUniform(fields: readonly Field[]): boolean {
   let nameBytes = 0;
   let entryBytes = TIME_BYTES;
-  for (const [i, field] of fields.entries()) {
+  for (let i = 0; i < fields.length; i++) {
+    const field = fields[i] as Field;
     if (!continues(fields[0] as Field, field, i)) return false;
     const { time, start, end } = field.versions[0] as Version;
     nameBytes += 1 + field.name.bytes.length;
@@ -45,8 +56,8 @@ export function canBeUniform(fields: readonly Field[]): boolean {
 }
 
 /** @param sent the shapes that the message has so far */
-export function writeUniform(fields: readonly Field[], w: Writer, top: VersionVector, sent: Shape[]): void {
-  const shape = fields.map(({ name }) => name);
+export function writeUniform(row: EncodedRow, w: Writer, top: VersionVector, sent: Shape[]): void {
+  const shape = row.names;
   const index = sent.findLastIndex((other) => isSameShape(shape, other));
   w.uint(withFlag(index < 0 ? sent.push(shape) : index + 1, index < 0));
   if (index < 0) {
@@ -54,40 +65,60 @@ export function writeUniform(fields: readonly Field[], w: Writer, top: VersionVe
     for (const { bytes } of shape) shapeBytes.bytes(bytes);
     w.bytes(shapeBytes.buffer.subarray(0, shapeBytes.length));
   }
-  const { versions } = fields.at(-1) as Field;
-  w.uint(versions.length);
-  for (const { actor, dot, time } of versions) {
-    w.uint(withFlag(actor, time !== REMOVED_TIME));
-    writeDot(w, actor, dot, top);
-    if (time === REMOVED_TIME) continue;
-    w.uint(time);
-    for (const field of fields) writeValueOf(versionOf(field, actor) as Version, w);
+  w.uint(row.actors.length);
+  if (row.actors.length === 1) {
+    const all = runIn(row);
+    writeSlot(all, w, top);
+    return appendBytes(w, all.bytes, all.start, all.end);
+  }
+  const fields = fieldsIn(row);
+  for (const last of (fields.at(-1) as Field).versions) {
+    writeSlot(last, w, top);
+    if (last.time !== REMOVED_TIME)
+      for (const field of fields) writeValueOf(versionOf(field, last.actor) as Version, w);
   }
 }
 
-/** The fields refer to the message. Errors: MALFORMED_MESSAGE. @param code the first number of the encoding */
-export function readUniform({ actors }: Slots, r: Reader, code: number, context: WireContext): Field[] {
-  const fields = readShape(r, code, context).map((name): Field => ({ name, versions: [] }));
+function writeSlot({ actor, dot, time }: Version, w: Writer, top: VersionVector): void {
+  w.uint(withFlag(actor, time !== REMOVED_TIME));
+  writeDot(w, actor, dot, top);
+  if (time !== REMOVED_TIME) w.uint(time);
+}
+
+/** Errors: MALFORMED_MESSAGE. @param code the first number of the encoding */
+export function readUniform({ actors }: Slots, r: Reader, code: number, context: WireContext): EncodedRow {
+  const shape = readShape(r, code, context);
   const count = r.count(2);
   if (count === 0) malformed('has a field without a version');
+  if (count === 1) return encodeRun(shape, readSlot(r, shape.length, context));
+  const fields = shape.map((name): Field => ({ name, versions: [] }));
   for (let left = count; left > 0; left--) {
-    const actorAndFlag = r.uint();
-    const actor = context.actor(withoutFlag(actorAndFlag));
+    const { actor, dot, time, start } = readSlot(r, shape.length, context);
     if (versionOf(fields[0] as Field, actor) !== undefined) malformed('has an actor twice');
-    const lastDot = readDot(r, actor, context);
-    if (lastDot < fields.length) malformed('has more fields than dots');
-    const entryAt = r.position;
-    const time = hasFlag(actorAndFlag) ? r.uint() : REMOVED_TIME;
-    if (hasFlag(actorAndFlag) && time < FIRST_TIMESTAMP) malformed('has no time');
-    let dot = lastDot - fields.length;
-    for (const { versions } of fields) {
-      const start = time === REMOVED_TIME ? r.position : checkValue(r);
-      versions.push(newVersion(actor, ++dot, time, r.source, start, r.position));
-    }
-    if (r.position - entryAt > MAX_ENTRY_BYTES) malformed('is too long');
+    r.position = start;
+    fields.forEach(({ versions }, i) => {
+      const valueAt = time === REMOVED_TIME ? r.position : checkValue(r);
+      versions.push(newVersion(actor, dot - shape.length + 1 + i, time, r.source, valueAt, r.position));
+    });
   }
   for (const field of fields) sortVersions(field, actors);
-  return fields;
+  return encodeFields(fields);
+}
+
+/** The result is as for `encodeRun`. */
+function readSlot(r: Reader, width: number, context: WireContext): Version {
+  const actorAndFlag = r.uint();
+  const actor = context.actor(withoutFlag(actorAndFlag));
+  const dot = readDot(r, actor, context);
+  if (dot < width) malformed('has more fields than dots');
+  const entryAt = r.position;
+  if (!hasFlag(actorAndFlag)) return newVersion(actor, dot, REMOVED_TIME, r.source, entryAt, entryAt);
+  const time = r.uint();
+  if (time < FIRST_TIMESTAMP) malformed('has no time');
+  const start = r.position;
+  for (let i = 0; i < width; i++) checkValue(r);
+  if (r.position - entryAt > MAX_ENTRY_BYTES) malformed('is too long');
+  return newVersion(actor, dot, time, r.source, start, r.position);
 }
 
 function readShape(r: Reader, code: number, { shapes = [] }: WireContext): Shape {

@@ -3,7 +3,7 @@ import { ANY_BYTES, ANY_STRING } from '../../base/bytes.js';
 import { prefixedSpan, type Span, spanOf } from '../../base/span.js';
 import type { LazyValue } from '../../base/value.js';
 import { nameIn } from '../../crdt/row/names.js';
-import { RowReader } from '../../crdt/row/row-reader.js';
+import type { RowReader } from '../../crdt/row/row-reader.js';
 import { checkName, Elements } from '../elements/elements.js';
 
 export function forReading(elements: Elements): Elements {
@@ -12,20 +12,14 @@ export function forReading(elements: Elements): Elements {
 
 class RowElements extends Elements {
   #index = -1;
-  readonly #reader = new RowReader();
-  #openedBlock = 0;
 
   constructor({ access, tag, key, container }: Elements) {
     super(access, tag, key, container);
   }
 
-  /** Making room for a reply can move the bytes. */
+  /** Opened anew each time, because making room for a reply can move the bytes. */
   get #row(): RowReader {
-    const { cells, slots } = this.replica;
-    const head = cells.head(this.container);
-    if (slots.value(head) !== this.#openedBlock) this.#reader.open(slots, head);
-    this.#openedBlock = slots.value(head);
-    return this.#reader;
+    return this.replica.rows.read(this.container) as RowReader;
   }
 
   override find(name: Span): boolean {

@@ -2,6 +2,7 @@
 import { assert } from '../../base/assert.js';
 import { Writer } from '../../base/bytes.js';
 import { type Storable, writeValue } from '../../base/value.js';
+import { toMilliseconds } from '../../base/hlc.js';
 import { SMALL_KEY_BYTES } from '../../base/limits.js';
 import { ROWS, VARIED_ROWS } from '../../base/protocol-version.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
@@ -104,7 +105,7 @@ export function takesRow({ replica }: Access, cell: number, fields: number, firs
  * @param change may be called twice, and must not use the store
  */
 export function editRow(access: Access, cell: number, change: (edit: RowEdit) => void): boolean {
-  const { cells, containers, overlay, self, slots, vv } = access.replica;
+  const { cells, clock, containers, overlay, rows, self, slots, vv } = access.replica;
   overlay?.resolve(cell);
   if (containers.size(cell) > 0) return false;
   const edit = new RowEdit(access, cell);
@@ -113,7 +114,8 @@ export function editRow(access: Access, cell: number, change: (edit: RowEdit) =>
   if (!edit.fits || edit.dot === dotBefore) return edit.fits;
   const row = encodeFields(edit.fields);
   if (edit.hasWritten && (!fitsRow(row) || cells.room < row.names.length - widthBefore + OTHER_CELLS)) return false;
-  const form = admitForm(access, cell, edit);
+  if (edit.hasWritten && widthBefore > 0 && rows.policy.isHot(cell, toMilliseconds(clock.last))) return false;
+  const form = admitForm(access, cell, edit.fields, row);
   if (form === undefined) return false;
   // The mark of the version gate has taken a dot.
   if (vv.get(self) !== dotBefore) return editRow(access, cell, change);
@@ -129,14 +131,20 @@ export function fitsRow({ end, names, start }: EncodedRow): boolean {
 }
 
 /** Passes the version gate. A row stays uniform while that keeps the gate open to release 0.7. */
-function admitForm({ gate, replica }: Access, cell: number, { fields }: RowEdit): 'uniform' | 'varied' | undefined {
+function admitForm(
+  { gate, replica }: Access,
+  cell: number,
+  fields: readonly Field[],
+  row: EncodedRow,
+): 'uniform' | 'varied' | undefined {
   const head = replica.cells.head(cell);
-  const isVaried = head !== NO_SLOT && !isUniform(replica.slots, head);
-  if (isVaried || requiredProtocol(replica) >= VARIED_ROWS) return 'varied';
+  if (head !== NO_SLOT && !isUniform(replica.slots, head)) return 'varied';
+  const required = requiredProtocol(replica);
+  if (required >= VARIED_ROWS) return 'varied';
   if (canBeUniform(fields)) {
-    if (!fields.some(isLiveField)) return 'uniform';
-    if (replica.rows.policy.admitsUniform(fields.map(({ name }) => name.text)))
-      return gate.tryUse(ROWS) ? 'uniform' : undefined;
+    if (row.liveCount === 0) return 'uniform';
+    if (replica.rows.policy.admitsUniform(row.names))
+      return required >= ROWS || gate.tryUse(ROWS) ? 'uniform' : undefined;
   }
   return gate.tryUse(VARIED_ROWS) ? 'varied' : undefined;
 }
