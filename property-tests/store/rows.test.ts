@@ -57,7 +57,7 @@ function write(db, random, id) {
       () => calls.update(id, { [name]: undefined, wait: call.wait }),
       () => map.set(name, valueOf(name)),
       () => map.delete(name),
-      () => renewFields(accessOf(db), [map.key, name], () => true),
+      () => renewFields(accessOf(db), map.key, [name, 'talk'], () => true),
       () => shown && removeVersion(accessOf(db), shown, latest(shown.changes.filter(isLive))),
     ])();
   return random.pick([

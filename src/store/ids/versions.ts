@@ -24,7 +24,7 @@ import { hasLeasedVersion, removeLeasedVersion } from '../../crdt/shares/leased-
 import { presence } from '../../crdt/shares/presence.js';
 import type { Access } from '../access.js';
 import { editRow, type RowEdit } from '../rows/row-writes.js';
-import { EXPIRED, LIVE, NO_CELL } from '../cells/cells.js';
+import { EXPIRED, LIVE } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 
 /** A key, then perhaps a field, member or element, and then perhaps an element of that field. */
@@ -170,21 +170,21 @@ function changesOfField({ versions }: Field): Change[] {
   });
 }
 
-/** Changes a register within its row. Returns false if the place is no field of a row, or if the row must be unfolded. */
-function editField(
+/** Changes fields within their row. Returns false if the key has none, or if it must be unfolded. */
+function editFields(
   access: Access,
-  [key, name, element]: Place,
+  key: string,
+  names: readonly string[],
   change: (edit: RowEdit, field: Field) => void,
 ): boolean {
-  const { cells, rows } = access.replica;
-  const cell = name === undefined || element !== undefined ? NO_CELL : cells.findKey(map.tag, key as string);
-  return (
-    rows.isFolded(cell) &&
-    editRow(access, cell, (edit) => {
-      const field = edit.find(name as string);
+  const cell = access.replica.cells.findKey(map.tag, key);
+  const changeAll = (edit: RowEdit): void => {
+    for (const name of names) {
+      const field = edit.find(name);
       if (field !== undefined) change(edit, field);
-    })
-  );
+    }
+  };
+  return access.replica.rows.isFolded(cell) && editRow(access, cell, changeAll);
 }
 
 /** Whether a key has expired, and waits for its removal. */
@@ -211,7 +211,9 @@ export function namesWritten(replica: Replica, cell: number, dot: number): reado
 /** Removes one version, and no other. If this node has another one in the cell, that then counts as written again. */
 export function removeVersion(access: Access, { place, tag }: CellVersions, { actor }: Change): void {
   const { cells, self, slots } = access.replica;
-  if (tag === REGISTER && editField(access, place, (edit, field) => edit.removeVersion(field, actor))) return;
+  const [key = '', ...names] = place;
+  const isField = tag === REGISTER && names.length === 1;
+  if (isField && editFields(access, key, names, (edit, field) => edit.removeVersion(field, actor))) return;
   forEachCell(access.replica, place, /* isDeep */ false, {
     cell(cell) {
       if (cells.tag(cell) !== tag) return;
@@ -224,25 +226,31 @@ export function removeVersion(access: Access, { place, tag }: CellVersions, { ac
  * Writes the selected fields of a map again, with their values and times. They then outlive the removal of their present
  * versions, and still lose to any change that another region has made meanwhile.
  */
-export function renewFields(access: Access, place: Place, isSelected: (version: Change) => boolean): void {
+export function renewFields(
+  access: Access,
+  key: string,
+  names: readonly string[],
+  isSelected: (version: Change) => boolean,
+): void {
   const { replica } = access;
   const { cells, self, slots } = replica;
+  const isDue = (changes: readonly Change[]): boolean => {
+    const live = changes.filter(({ isLive }) => isLive);
+    return live.length > 0 && live.every(isSelected);
+  };
+  const renewInRow = (edit: RowEdit, field: Field): void => {
+    const { time, bytes, start, end } = shownVersion(field);
+    if (isDue(changesOfField(field))) edit.set(field.name, time, bytes, start, end);
+  };
+  if (editFields(access, key, names, renewInRow)) return;
   const renew = (cell: number, tag: number): void => {
     if (cells.tag(cell) !== tag || !cells.hasFlag(cell, LIVE)) return;
     if (tag !== REGISTER) return access.mutate(cell, (head, dot) => enable(slots, head, self, dot));
     const { time, until } = headerOf(slots, winnerOf(slots, cells.head(cell)));
     access.mutate(cell, (head, dot) => registers.expireAt(slots, head, self, dot, until, time));
   };
-  for (const { place: at, tag, changes } of versionsAt(replica, place, /* isDeep */ true)) {
-    const live = changes.filter(({ isLive }) => isLive);
-    const isDue =
-      at.length > 1 && [REGISTER, set.tag, flag.tag].includes(tag) && live.length > 0 && live.every(isSelected);
-    if (isDue && !(tag === REGISTER && editField(access, at, renewInRow)))
-      forEachCell(replica, at, /* isDeep */ false, { cell: (cell) => renew(cell, tag) });
-  }
-}
-
-function renewInRow(edit: RowEdit, field: Field): void {
-  const { time, bytes, start, end } = shownVersion(field);
-  edit.set(field.name, time, bytes, start, end);
+  for (const name of names)
+    for (const { place, tag, changes } of versionsAt(replica, [key, name], /* isDeep */ true))
+      if ([REGISTER, set.tag, flag.tag].includes(tag) && isDue(changes))
+        forEachCell(replica, place, /* isDeep */ false, { cell: (cell) => renew(cell, tag) });
 }

@@ -95,7 +95,7 @@ export class WriteOrder {
     const isAtRisk = ({ actor, dot }: Change): boolean =>
       doubtFrom === undefined ? actor === self && stable < dot && dot <= last : actor !== self || dot <= doubtFrom;
     const names = EncodedValue.is(fields) ? Array.from(fieldsOf(fields) ?? [], ([name]) => name) : Object.keys(fields);
-    for (const name of names) renewFields(this.#access, [key, name], isAtRisk);
+    renewFields(this.#access, key, names, isAtRisk);
   }
 
   /** The spans of an own trail that are still evidence. @param isClosed whether the client will write no more */
