@@ -2,6 +2,8 @@
  * The program of the guide (docs/start/wallboard.md) after a day: each call is a transaction with an id, which writes a
  * counter, a window, a log and a document. Redis runs a script, which also keeps sums per queue and publishes them.
  * It has no tables of documents, so SQLite opens its board.
+ *
+ * With a *life*, a call is three such transactions: it rings, is answered and ends. Each account then has its own keys.
  */
 import assert from 'node:assert/strict';
 import { randomInt, randomUUID } from 'node:crypto';
@@ -21,14 +23,19 @@ const HOUR_MS = 3_600_000;
 const [KEPT_MS, BRIEF_MS] = [48 * HOUR_MS, 5000];
 const SCRIPT = `
 if not redis.call('SET', 'id:' .. ARGV[1], 1, 'NX', 'EX', 3600) then return 0 end
-redis.call('INCR', 'stats/calls')
-redis.call('HINCRBY', 'stats/revenue', ARGV[2], ARGV[3])
-redis.call('LPUSH', 'stats/latest', ARGV[4])
-redis.call('LTRIM', 'stats/latest', 0, 4)
+local account = KEYS[1] or ''
+redis.call('INCR', 'stats/calls' .. account)
+redis.call('HINCRBY', 'stats/revenue' .. account, ARGV[2], ARGV[3])
+redis.call('LPUSH', 'stats/latest' .. account, ARGV[4])
+redis.call('LTRIM', 'stats/latest' .. account, 0, 4)
 redis.call('HSET', 'calls:' .. ARGV[1], unpack(ARGV, 8))
 redis.call('PEXPIRE', 'calls:' .. ARGV[1], ARGV[7])
 local calls = redis.call('HINCRBY', ARGV[5], 'calls', 1)
 return redis.call('PUBLISH', 'board', calls .. ' ' .. redis.call('HINCRBY', ARGV[5], 'wait', ARGV[6]))`;
+const EVENT_SCRIPT = `
+if not redis.call('SET', 'id:' .. ARGV[1] .. ARGV[2], 1, 'NX', 'EX', 3600) then return 0 end
+redis.call('HSET', 'calls:' .. ARGV[1], unpack(ARGV, 4))
+return redis.call('PEXPIRE', 'calls:' .. ARGV[1], ARGV[3])`;
 const FIGURES = {
   level: { share: { outcome: 'answered', wait: { lte: 20 } } },
   average: { avg: 'wait' },
@@ -41,6 +48,7 @@ type Call = Record<'id' | 'account' | 'queue' | 'agent' | 'caller' | 'outcome', 
 
 interface Centre {
   record(call: Call, ttl: number): Promise<unknown>;
+  live(call: Call, ttl: number): Promise<unknown>;
   /** Opens a board at the second server. */
   show(calls: number): Promise<{ readonly ms: number; readonly close: () => unknown }>;
   close(): unknown;
@@ -61,6 +69,15 @@ function aCall(at = Date.now()): Call {
   };
 }
 
+function lifeOf({ agent, outcome, wait, talk, price, ...ring }: Call) {
+  return {
+    tag: `{${ring.account}}`,
+    ring: { ...ring, state: 'ringing' },
+    answer: { state: 'up', agent, outcome, wait },
+    end: { state: 'ended', talk, price },
+  };
+}
+
 async function ours(first: Server, second: Server): Promise<Centre> {
   const db = await connect(first.url!, { timeout: 120_000 });
   return {
@@ -74,6 +91,21 @@ async function ours(first: Server, second: Server): Promise<Centre> {
         },
         { id: call.id },
       ),
+    async live(call, ttl) {
+      const { tag, ring, answer, end } = lifeOf(call);
+      const id = tag + call.id;
+      await db.transaction((tx) => void tx.collection('calls').set(id, ring, { ttl }), { id: `${call.id}/ring` });
+      await db.transaction((tx) => void tx.collection('calls').update(id, answer), { id: `${call.id}/answer` });
+      await db.transaction(
+        (tx) => {
+          tx.counter(`stats/calls/${tag}`).increment();
+          tx.window(`stats/revenue/${tag}`, { scale: 2 }).add(call.price, { at: call.at });
+          tx.log(`stats/latest/${tag}`, { cap: 5 }).append(call);
+          tx.collection('calls').update(id, end);
+        },
+        { id: call.id },
+      );
+    },
     async show(calls) {
       const began = performance.now();
       const viewer = await connect(second.url!);
@@ -91,10 +123,22 @@ async function ours(first: Server, second: Server): Promise<Centre> {
 async function rival(first: Server, second: Server): Promise<Centre> {
   const redis = new Redis(first.port, '127.0.0.1', { enableAutoPipelining: true });
   const script = (await redis.script('LOAD', SCRIPT)) as string;
+  const event = (await redis.script('LOAD', EVENT_SCRIPT)) as string;
+  const pairsOf = (fields: Record<string, string | number>): (string | number)[] => Object.entries(fields).flat();
+  const figuresOf = (call: Call): (string | number)[] => [
+    Math.floor(call.at / 60_000),
+    Math.round(call.price * 100),
+    JSON.stringify(call),
+    call.queue,
+    call.wait,
+  ];
   return {
-    record(call, ttl) {
-      const figures = [Math.floor(call.at / 60_000), Math.round(call.price * 100), JSON.stringify(call)];
-      return redis.evalsha(script, 0, call.id, ...figures, call.queue, call.wait, ttl, ...Object.entries(call).flat());
+    record: (call, ttl) => redis.evalsha(script, 0, call.id, ...figuresOf(call), ttl, ...pairsOf(call)),
+    async live(call, ttl) {
+      const { tag, ring, answer, end } = lifeOf(call);
+      await redis.evalsha(event, 0, tag + call.id, '/ring', ttl, ...pairsOf(ring));
+      await redis.evalsha(event, 0, tag + call.id, '/answer', ttl, ...pairsOf(answer));
+      await redis.evalsha(script, 1, `/${tag}`, tag + call.id, ...figuresOf(call), ttl, ...pairsOf(end));
     },
     async show(calls) {
       const viewer = new Redis(second.port, '127.0.0.1');
@@ -118,11 +162,18 @@ async function sqliteMs(calls: number): Promise<number> {
   return performance.now() - began;
 }
 
-export async function workAsInGuide(first: Server, second: Server): Promise<[string, string, number][]> {
+export async function workAsInGuide(
+  first: Server,
+  second: Server,
+  hasLife: boolean,
+): Promise<[string, string, number][]> {
   const centre = await (first.url === undefined ? rival : ours)(first, second);
   const [backlog, empty] = [Number(optionOf('keys') ?? scaled(300_000)), residentBytes(first)];
   let calls = 0;
-  const record = (ttl: number, at?: number): Promise<unknown> => (calls++, centre.record(aCall(at), ttl));
+  const record = (ttl: number, at?: number): Promise<unknown> => (
+    calls++,
+    centre[hasLife ? 'live' : 'record'](aCall(at), ttl)
+  );
   const cpuPerCall = async (work: () => Promise<unknown>): Promise<number> => {
     const [before, callsBefore] = [cpuMs(first.pid) + cpuMs(second.pid), calls];
     await work();

@@ -24,6 +24,7 @@ import { workAsInGuide } from './day-guide.js';
 const DAY = { accounts: 5000, cap: 100, minutes: 1440, watched: 0, hasDisk: false };
 type Shape = typeof DAY;
 const ROWS: Readonly<Record<string, Shape>> = {
+  life: { ...DAY, hasDisk: true },
   guide: { ...DAY, hasDisk: true },
   watched: { ...DAY, watched: 100, hasDisk: true },
   memory: DAY,
@@ -183,8 +184,8 @@ async function measure(side: Side, row: string, shape: Shape): Promise<Result[]>
     await start('us', aFolder());
     await start('eu', folder);
     if (row === 'ids') return await workWithIds(servers[0]!, servers[1]!);
-    const results = await (row === 'guide'
-      ? workAsInGuide(servers[0]!, servers[1]!)
+    const results = await (row === 'life' || row === 'guide'
+      ? workAsInGuide(servers[0]!, servers[1]!, row === 'life')
       : workDay(side, shape, servers[0]!, servers[1]!));
     if (hasDisk) {
       await kill(servers.pop()!);

@@ -71,6 +71,8 @@ const COPIES_PER_NODE = 8;
 const TRIED_NODES = 9;
 /** Keys up to this length lie inside their cell. */
 const INLINE_KEY_BYTES = 32;
+/** For the dots and times of a few updates. */
+const UPDATE_BYTES = 35;
 const ID_BYTES = 50;
 /** For each key in a table of five figures. */
 const TERM_BYTES = 100;
@@ -81,8 +83,8 @@ export function bytesPerKey({ type, keyBytes, valueBytes, regions, items = 0, is
   if (type === 'document') {
     // One region writes it, and its expiry has a cell too.
     const keys = 2 * (cell - 20 * (regions - 1));
-    const entry = 10 + 3 * items + valueBytes;
-    const isRow = isUpdated !== true && items >= MIN_ROW_FIELDS && items <= MAX_ROW_FIELDS && entry <= MAX_ROW_BYTES;
+    const entry = 14 + 4 * items + valueBytes + (isUpdated === true ? UPDATE_BYTES : 0);
+    const isRow = items >= MIN_ROW_FIELDS && items <= MAX_ROW_FIELDS && entry <= MAX_ROW_BYTES;
     return Math.round(isRow ? keys + 36 + 1.06 * entry : keys + 36 * items + 1.06 * valueBytes);
   }
   if (type === 'log') return Math.round(cell + 1300 + items * 1.15 * (18 + valueBytes));
