@@ -1,7 +1,8 @@
 /** Following a prefix, through each interface. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { Engine } from '../../src/store/engine.js';
 import { finish } from '../../src/base/steps.js';
+import { partitionsOf } from '../../src/node/partitions/partitioned-node.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 
 /** The pages of the event stream. */
@@ -68,6 +69,26 @@ describe.each(WAYS)('%s', (_, partitions, way) => {
     const others = resumed.received.filter((key) => !['p/1', 'p/set', 'p/money'].includes(key));
     expect([resumed.resets, new Set(others)]).toEqual([0, new Set(['p/2', 'p/3'])]);
   });
+});
+
+it('an event stream with partitions asks each once, and lists all again if one cannot continue', async () => {
+  const node = await aNode({ partitions: 4 });
+  const db = await aClient(urlOf(node));
+  await Promise.all(Array.from({ length: 40 }, (_, i) => db.register(`p/${i}`).set(i)));
+  const requests = vi.spyOn(partitionsOf(node).requests, 'send');
+  const open = (options) => eventsOf(node, 'p/', options);
+  const copy = aCopy(open);
+  for (const value of ['a', 'b']) {
+    await db.register('p/0').set(value);
+    await expect.poll(() => copy.keys.get('p/0')).toBe(value);
+  }
+  await copy.stop();
+  expect([copy.keys.size, requests.mock.calls.length]).toEqual([40, 4]);
+  await db.delete('p/1');
+  const resumed = aCopy(open, copy.cursor.replace(/^[^~]*/, ''), copy.keys);
+  await expect.poll(() => [resumed.keys.size, resumed.isCurrent, resumed.received.length]).toEqual([39, true, 39]);
+  const damaged = await fetch(`${node.url}/v1/changes?watch&cursor=~~~nonsense`);
+  expect([damaged.status, (await damaged.json()).code]).toEqual([400, 'BAD_CURSOR']);
 });
 
 it('another node says that it cannot continue, and lists everything again', async () => {

@@ -77,7 +77,7 @@ export class DataRouter {
       const stream = new RoutedStream(this.#forwarder, call);
       if (isSingle) return stream.relay(destination);
       if (address.resource !== 'changes') return stream.merge(address, throttleMs);
-      return stream.poll((cursor) => this.#fanOut.changes(call, address, cursor), throttleMs);
+      return stream.changes(address, throttleMs);
     });
   }
 

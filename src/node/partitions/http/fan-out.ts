@@ -55,7 +55,7 @@ export class FanOut {
   }
 
   async query(call: Call, address: Address): Promise<void> {
-    const result = await (address.resource === 'changes' ? this.changes(call, address) : this.#read(call, address));
+    const result = await (address.resource === 'changes' ? this.#changes(call, address) : this.#read(call, address));
     const headers = [...HEADERS];
     const form = address.resource === 'totals' ? totalsAt(address).textForm : undefined;
     if (form !== undefined) return send(call.response, form.textOf(result), form.type, headers);
@@ -71,22 +71,14 @@ export class FanOut {
     return mergerOf(address, /* isLive */ false)(results as never[]);
   }
 
-  /** A page of the changes of all partitions. @param cursor by default, that of the address */
-  async changes(
-    call: Call,
-    { parameters }: Address,
-    cursor: string = parameters.get('cursor') ?? '',
-  ): Promise<ChangePage> {
-    const cursors = splitCursor(cursor, this.#forwarder.partitions.count);
-    // The caller may be an event stream.
+  async #changes(call: Call, { parameters }: Address): Promise<ChangePage> {
+    const cursors = splitCursor(parameters.get('cursor') ?? '', this.#forwarder.partitions.count);
     const { accept: _, 'cache-control': __, ...headers } = call.message.headers ?? {};
     const messageFor = (partition: number): RequestToNode => {
       const query = new URLSearchParams({ ...Object.fromEntries(parameters), cursor: cursors[partition] as string });
       return { ...call.message, method: 'GET', headers, path: `/v1/changes?${query.toString()}` };
     };
-    const { heldBytes } = call;
     const pages = await this.#ask(call, messageFor(0), undefined, messageFor);
-    call.heldBytes = heldBytes;
     return mergeChangePages(pages as ChangePage[]);
   }
 

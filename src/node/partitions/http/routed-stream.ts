@@ -5,9 +5,10 @@
  * Cost: one connection for each partition that the read concerns.
  */
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
+import { onAbort } from '../../../base/abort.js';
 import { MerganserError } from '../../../base/error.js';
 import { stringify } from '../../../base/json/json-text.js';
 import type { Address } from '../../http/address.js';
@@ -17,16 +18,24 @@ import { type Call, errorIn } from './call.js';
 import { holdForMerge, jsonIn, mergerOf, requestForPart } from './fan-out.js';
 import type { Forwarder } from './forwarder.js';
 import { DATA_LINE, dataIn, idIn, PartEvents } from './part-events.js';
+import { PartPages } from './part-pages.js';
+import { splitCursor } from '../../../protocol/partitions/compound-cursor.js';
 import { PROBE_MS } from '../../service/service.js';
 import type { ChangePage } from '../../../protocol/changes.js';
 import { isNews } from '../../../protocol/news.js';
-
-const POLL_MS = 250;
 
 /** The pause before the node connects again, and the time in which it collects changes for one merged event. */
 const PAUSE_MS = 10;
 /** Approximate memory of a connection to a copy. */
 const CONNECTION_BYTES = 16_000;
+
+/** Receives the stream of one partition. */
+interface PartReader {
+  readonly opened?: () => void;
+  /** As for `eventsIn`. */
+  readonly hold: (bytes: number) => void;
+  readonly deliver: (event: string) => Promise<void> | void;
+}
 
 export class RoutedStream {
   readonly #forwarder: Forwarder;
@@ -52,10 +61,14 @@ export class RoutedStream {
   async relay(partition: number): Promise<void> {
     this.#reserve(1);
     const hold = (bytes: number): void => void (this.#call.heldBytes += bytes);
-    await this.#follow(this.#call.message, partition, this.#lastId, hold, async (event) => {
+    const deliver = async (event: string): Promise<void> => {
       this.#write(event);
       await this.#drained();
-    }).catch((error: unknown) => this.#fail(error));
+    };
+    const reader = { opened: () => this.#begin(), hold, deliver };
+    await this.#follow(this.#call.message, partition, this.#lastId, reader).catch((error: unknown) =>
+      this.#fail(error),
+    );
   }
 
   /** Sends the merged result of a query, once all partitions have sent theirs. Throws as `relay`. */
@@ -70,32 +83,74 @@ export class RoutedStream {
       this.#call.heldBytes += bytes;
       holdForMerge(unfinished, bytes);
     };
-    const following = all.map((partition) =>
-      this.#follow(requestForPart(this.#call.message, address), partition, undefined, hold, (event) => {
-        const part = this.#parts[partition] as PartEvents;
+    const following = this.#parts.map((part, partition) => {
+      const deliver = (event: string): void => {
         holdForMerge(this.#call, event.length - part.length);
         part.receive(event);
         if (this.#isMergeDue || this.#parts.some(({ length }) => length === 0)) return;
         this.#sendMerged(address).catch((error: unknown) => this.#fail(error));
-      }),
-    );
+      };
+      const reader = { opened: () => this.#begin(), hold, deliver };
+      return this.#follow(requestForPart(this.#call.message, address), partition, undefined, reader);
+    });
     await Promise.all(following).catch((error: unknown) => this.#fail(error));
   }
 
-  /** Sends the changes of a prefix. They are polled, because each event needs the cursors of all partitions. */
-  async poll(read: (cursor: string | undefined) => Promise<ChangePage>, throttleMs = 0): Promise<void> {
+  /** Sends the changes of a prefix, with the cursors of all partitions in each event. Throws as `relay`. */
+  async changes({ parameters }: Address, throttleMs = 0): Promise<void> {
+    this.#throttleMs = throttleMs;
+    this.#reserve(this.#forwarder.partitions.count);
     try {
-      for (let previous: ChangePage | undefined; !this.#signal.aborted && !this.#call.response.writableEnded;) {
-        const page = await read(previous?.cursor ?? this.#lastId);
-        this.#begin();
-        if (isNews(page, previous)) this.#write(`id: ${page.cursor}${DATA_LINE}${stringify(page)}\n\n`);
-        previous = page;
-        await this.#drained();
-        if (!page.more || page.changes.length === 0) await pause(Math.max(POLL_MS, throttleMs));
-      }
+      for (let cursor = this.#lastId ?? parameters.get('cursor') ?? ''; !this.#signal.aborted; cursor = '')
+        await this.#followChanges(cursor);
     } catch (error) {
       this.#fail(error);
     }
+  }
+
+  /** Resolves when all partitions must list their keys again, because one has to. */
+  async #followChanges(cursor: string): Promise<void> {
+    const { count } = this.#forwarder.partitions;
+    const ended = new AbortController();
+    setMaxListeners(0, ended.signal);
+    const unwatch = onAbort(this.#signal, () => ended.abort(this.#signal.reason));
+    const pages = new PartPages(count);
+    const hold = (bytes: number): void => holdForMerge(this.#call, bytes);
+    const following = splitCursor(cursor, count).map((own, partition) => {
+      const message = { ...requestForChanges(this.#call.message, own), signal: ended.signal };
+      const deliver = async (event: string): Promise<void> => {
+        hold(event.length);
+        await pages.add(partition, dataIn(event) as ChangePage);
+        hold(-event.length);
+      };
+      return this.#follow(message, partition, undefined, { hold, deliver });
+    });
+    try {
+      await Promise.race([Promise.all(following), this.#sendPages(pages, ended.signal)]);
+    } finally {
+      unwatch();
+      ended.abort();
+      pages.release();
+    }
+  }
+
+  async #sendPages(pages: PartPages, ended: AbortSignal): Promise<void> {
+    for (let previous: ChangePage | undefined; previous?.cursor !== '';) {
+      await pages.whenNew();
+      await this.#awaitTurn();
+      if (ended.aborted) return;
+      const page = pages.take();
+      this.#begin();
+      if (isNews(page, previous)) this.#write(`id: ${page.cursor}${DATA_LINE}${stringify(page)}\n\n`);
+      previous = page;
+    }
+  }
+
+  /** Waits for the throttle, and for a slow client. */
+  async #awaitTurn(): Promise<void> {
+    await pause(Math.max(PAUSE_MS, this.#mergedAt + this.#throttleMs - performance.now()));
+    await this.#drained();
+    this.#mergedAt = performance.now();
   }
 
   /** Errors: OVER_BUDGET. */
@@ -111,9 +166,7 @@ export class RoutedStream {
 
   async #sendMerged(address: Address): Promise<void> {
     this.#isMergeDue = true;
-    await pause(Math.max(PAUSE_MS, this.#mergedAt + this.#throttleMs - performance.now()));
-    await this.#drained();
-    this.#mergedAt = performance.now();
+    await this.#awaitTurn();
     this.#isMergeDue = false;
     let problem = this.#parts.find((part) => part.problem !== undefined)?.problem;
     let json: string;
@@ -134,21 +187,21 @@ export class RoutedStream {
     message: Call['message'],
     partition: number,
     firstId: string | undefined,
-    hold: (bytes: number) => void,
-    deliver: (event: string) => Promise<void> | void,
+    { opened, hold, deliver }: PartReader,
   ): Promise<void> {
     const { 'last-event-id': _, ...others } = message.headers ?? {};
-    for (let lastId = firstId ?? ''; !this.#signal.aborted; await pause(PAUSE_MS)) {
+    for (let lastId = firstId ?? ''; message.signal?.aborted !== true; await pause(PAUSE_MS)) {
       const { refusal } = this.#forwarder.partitions.host.endpoints.service ?? {};
       if (refusal !== undefined) throw refusal;
       const headers = lastId === '' ? others : { ...others, 'last-event-id': lastId };
       const answer = await this.#forwarder.follow(partition, { ...message, headers });
       if (answer.statusCode !== 200) throw errorIn(await jsonIn(this.#call, answer));
-      this.#begin();
+      opened?.();
       for await (const event of eventsIn(answer, hold)) {
         const id = idIn(event);
         // A problem without an id is the last event of its stream.
         if (id === undefined) throw errorIn(dataIn(event));
+        if (message.signal?.aborted) return;
         lastId = id;
         await deliver(event);
       }
@@ -181,6 +234,13 @@ export class RoutedStream {
     this.#write(problemEvent(code, message));
     this.#call.response.end();
   }
+}
+
+/** The client's request, with the cursor of one partition. */
+function requestForChanges(message: Call['message'], cursor: string): Call['message'] {
+  const query = new URLSearchParams(message.path.replace(/^[^?]*\??/, ''));
+  query.set('cursor', cursor);
+  return { ...message, path: `/v1/changes?${query.toString()}` };
 }
 
 /**
