@@ -35,6 +35,11 @@ export function cpuMs(pid: number): number {
   return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + threadMs(pid, Number(thread)), 0);
 }
 
+/** Returns the bytes that a process has caused to be written to storage devices. */
+export function deviceBytes(pid: number): number {
+  return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]);
+}
+
 /** Returns the CPU time of this process without its helpers, which collect garbage and compile beside it. */
 export function mainThreadMs(): number {
   // Linux updates the time of a running thread only at each tick of its scheduler, often every 4 ms, and in this call.

@@ -2,13 +2,13 @@
  * Whether growing pays: a region of two plain nodes beside one of four with partitions. Both run at the same time, and
  * get the calls of day.ts from one client at each node.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { USUAL_PARTITIONS } from '../src/cli/plan/sizing.js';
 import type { RegionProcess } from '../test/processes/region-process.js';
-import { cpuMs } from './cpu.js';
+import { cpuMs, deviceBytes } from './cpu.js';
 import type { Figure } from './figure.js';
 import { openLoop } from './open-loop.js';
 import { scaled } from './options.js';
@@ -22,10 +22,6 @@ interface Caller {
 }
 
 type Region = RegionProcess[];
-
-function deviceBytes(pid: number): number {
-  return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]);
-}
 
 /** Returns a function that tells how much the sum over the nodes has grown. */
 function meter(nodes: Region, read: (pid: number) => number): () => number {

@@ -101,6 +101,11 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./partitions.js')).partitions,
     isLong: true,
   },
+  cliffs: {
+    summary: 'the guides, subscriptions, an import and a backup, with and without partitions (only if named)',
+    load: async () => (await import('./cliffs.js')).cliffs,
+    isLong: true,
+  },
   sizing: {
     summary: 'merganser plan beside a simulation, up to 20 regions × 100 nodes (only if named)',
     load: async () => (await import('./sizing.js')).sizing,
@@ -110,6 +115,7 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
 const OPTIONS = {
   json: { type: 'boolean', default: false },
   keys: { type: 'string' },
+  partitions: { type: 'string' },
   scale: { type: 'string' },
   row: { type: 'string' },
   help: { type: 'boolean', short: 'h', default: false },
@@ -129,8 +135,9 @@ options
   --keys=N      durability, partitions: number of keys; day: of accounts
   --row=NAME    partitions: only operations, memory, idle, balance, join or forwarding
                 sizing: only small, links, moves, copies or regions
-                live, day, commands, shapes, programs, waits: only the row of this name
-  --scale=X     day, commands, shapes, programs, waits, regions: multiplies counts and durations; 0.1 for a trial
+                live, day, commands, shapes, programs, waits, cliffs: only the row of this name
+  --scale=X     day, commands, shapes, programs, waits, regions, cliffs: multiplies counts and durations; 0.1 for a trial
+  --partitions=N  cliffs: in place of 16
   -h, --help    print this help`;
 const LOOK_MS = 500;
 /** If less of the machine is idle, other processes distort the times. */
@@ -218,6 +225,7 @@ async function main(words: readonly string[]): Promise<void> {
     const passedOn = [
       ...(values.row === undefined ? [] : [`--row=${values.row}`]),
       ...(values.scale === undefined ? [] : [`--scale=${values.scale}`]),
+      ...(values.partitions === undefined ? [] : [`--partitions=${values.partitions}`]),
       ...(values.keys === undefined ? [] : [`--keys=${values.keys}`]),
     ];
     const usual = Object.keys(BENCHMARKS).filter((name) => BENCHMARKS[name]?.isLong !== true);
