@@ -15,7 +15,8 @@ it('confirms a durable write without a step of any copy, and asks for no confirm
   const db = await aClient(urlOf(us));
   await db.counter('calls').increment(1, { durable: 1 });
   const drivers = [us, eu].map((node) => partitionsOf(node).local(partitionsOf(node).of('calls'))!.parts.driver);
-  const steps = drivers.map((driver) => vi.spyOn(driver, 'step').mockReturnValue());
+  // A step takes the place of a notification, so that part must stay.
+  const steps = drivers.map((driver) => vi.spyOn(driver, 'step').mockImplementation(() => driver.notify()));
   const sendings = vi.spyOn(DriverGroup.prototype, 'requestSending');
   onTestFinished(() => sendings.mockRestore());
   atTheEnd(() => steps.forEach((step) => step.mockRestore()));
