@@ -10,7 +10,7 @@ import type { Operation } from '../../protocol/operands.js';
 import type { Engine } from '../../store/engine.js';
 import { idOfPlace } from '../../store/ids/executions.js';
 import type { StoredOverwrite } from '../../store/ids/stale-versions.js';
-import { type Span, type StoredTrail, Trail } from '../../store/ids/trail.js';
+import { type StoredTrail, Trail } from '../../store/ids/trail.js';
 import { addressedBy } from './addressed-places.js';
 
 /** A longer trail moves from the record of its session to one of its own. */
@@ -25,8 +25,8 @@ export class SessionOrder {
   readonly #store: Engine;
   readonly #session: string;
   #trail = new Trail();
-  /** It outlasts its place in the trail. */
-  #lastSpan: Span | undefined;
+  /** The end of the last span, also once that has left the trail. */
+  #lastDot: number | undefined;
   /** The first write of the open span, or 0; the dot and the count of missed updates before it. */
   #first = 0;
   #from = 0;
@@ -73,8 +73,8 @@ export class SessionOrder {
     if (first === 0 || last < first) return;
     const { dot: to, ids } = this.#store;
     const hasMissed = ids.order.missedUpdates !== this.#missedUpdates;
-    this.#lastSpan = { first, last, from, to, hasMissed };
-    this.#trail.add(this.#lastSpan, first === this.#nextWrite && from === this.#nextFrom);
+    this.#lastDot = to;
+    this.#trail.add({ first, last, from, to, hasMissed }, first === this.#nextWrite && from === this.#nextFrom);
     [this.#nextWrite, this.#nextFrom] = [last + 1, to];
     ids.order.noteVersions(this.#session);
   }
@@ -116,10 +116,10 @@ export class SessionOrder {
   }
 
   /** Like `prepareSave`, before the record is written whole. Drops the spans that have served. */
-  shortenTrail(): StoredTrail {
-    if (this.#lastSpan === undefined) return {};
+  shortenTrail(done: number): StoredTrail {
+    if (this.#lastDot === undefined) return {};
     const { order } = this.#store.ids;
-    const rest = { trailOf: order.actor, settled: order.settledUpTo(this.#lastSpan) };
+    const rest = { trailOf: order.actor, settled: [done, Math.min(this.#lastDot, order.stableDot())] as const };
     const needed = order.neededSpans(this.#session, this.#trail.spans);
     if (needed.length < this.#trail.spans.length) this.#trail = new Trail(needed);
     const { bytes: trail } = this.#trail;

@@ -317,7 +317,7 @@ export class ClientSession {
     const { region, process, newExpiry, store } = this.#context;
     const { dot } = store;
     this.order.prepareSave(this.done);
-    const { trail, ...restOfTrail } = this.order.shortenTrail();
+    const { trail, ...restOfTrail } = this.order.shortenTrail(this.done);
     const failures = this.failures.toRuns();
     const results = this.results.list();
     const until = newExpiry();

@@ -105,19 +105,11 @@ export class WriteOrder {
     return spans.filter(({ first, to }) => to > stable || first <= last);
   }
 
-  /** @param last the last span of an own trail */
-  settledUpTo({ last, to }: Span): Required<StoredTrail>['settled'] {
-    return [last, Math.min(to, this.stableDot())];
-  }
-
   /** Call it before a trail leaves the record of its session. @param isClosed as for `neededSpans` */
   keepTrail(session: string, { trail, trailOf, settled }: StoredTrail, isClosed = false): void {
     if (trailOf === undefined || !this.#access.gate.allows(STALE_VERSIONS)) return;
-    if (trail !== undefined && trailOf === this.actor) {
-      const spans = spansIn(trail);
-      settled &&= this.settledUpTo(spans.at(-1) as Span);
-      trail = new Trail(this.neededSpans(session, spans, isClosed)).bytes;
-    }
+    if (isClosed && trail !== undefined && trailOf === this.actor)
+      trail = new Trail(this.neededSpans(session, spansIn(trail), isClosed)).bytes;
     if (trail === undefined && (isClosed || settled === undefined)) return;
     this.#write('trail', session, { trailOf, ...(trail && { trail }), ...(settled && { settled }) });
   }
