@@ -380,7 +380,8 @@ function readHello(reader: Reader): ClientHello {
     hasExtensions: (flags & EXTENSIONS) !== 0,
     followsSplits: (flags & FOLLOWS_SPLITS) !== 0,
     lastProcess: reader.string(MAX_PROCESS_BYTES) || undefined,
-    probe: reader.string(MAX_TOKEN_CHARACTERS) || undefined,
+    // With partitions, the token is a compound one (partitions/compound-token.ts).
+    probe: reader.string(4 * MAX_TOKEN_CHARACTERS) || undefined,
     token: reader.done ? undefined : reader.string(MAX_ACCESS_TOKEN_BYTES),
   };
 }

@@ -49,6 +49,8 @@ export interface SessionOwner extends DefinitionCount {
 }
 
 const MAX_PAUSE_MS = 500;
+/** After refused moves, the first search for a nearer copy waits up to this many times as long. */
+const MAX_RECHECK_FACTOR = 40;
 
 class FrameChannel implements Channel {
   buffered = 0;
@@ -85,6 +87,9 @@ export class PartitionSession implements SessionEvents {
   #channel: FrameChannel | undefined;
   #fragments: Uint8Array[] = [];
   #lastNode = '';
+  /** The node that the session has left for a nearer one, until that one has accepted it. */
+  #nodeBeforeMove: string | undefined;
+  #refusedMoves = 0;
   #attempt = 0;
   #problem = '';
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -100,6 +105,8 @@ export class PartitionSession implements SessionEvents {
   welcomed({ node }: Welcome, missing: number): void {
     // From now on, the owner reports the messages of all channels.
     this.session.noteReceived();
+    if (this.#nodeBeforeMove !== undefined) this.#refusedMoves = 0;
+    this.#nodeBeforeMove = undefined;
     this.#lastNode = node;
     this.#attempt = 0;
     this.#problem = '';
@@ -108,6 +115,8 @@ export class PartitionSession implements SessionEvents {
 
   closingError({ code, message }: MerganserError): void {
     this.#problem = `${code}: ${message}`;
+    // During a move, no error is fatal, because the session can return to its former copy.
+    if (this.#nodeBeforeMove !== undefined) return;
     // The copy has handed over its writes, so a return to it would only waste two attempts.
     if (code === 'SHUTTING_DOWN') this.#lastNode = '';
     // The first can be caused by a late HELLO of this client. The second ends the connection too, if it lasts.
@@ -172,6 +181,9 @@ export class PartitionSession implements SessionEvents {
       this.session.flush();
     } else if (kind === CLOSE) {
       if (bytes.length > 0) this.#problem = strictText(bytes);
+      if (this.#nodeBeforeMove !== undefined) this.#refusedMoves++;
+      this.#lastNode = this.#nodeBeforeMove ?? this.#lastNode;
+      this.#nodeBeforeMove = undefined;
       this.detach();
       this.#timer = setTimeout(() => this.open(), backoff(this.#attempt++, 1, MAX_PAUSE_MS));
     } else if (kind === NEARER) this.#loadNearerCopy(id);
@@ -189,13 +201,13 @@ export class PartitionSession implements SessionEvents {
 
   #seekNearer(Nearer: typeof NearerCopy): void {
     const owner = this.#owner;
-    this.#nearer ??= new Nearer(this.session, owner.recheck, {
+    this.#nearer ??= new Nearer(this.session, owner.recheck * backoff(this.#refusedMoves, 1, MAX_RECHECK_FACTOR), {
       mayMove: () => !owner.isPaused && !owner.hasSnapshots,
       sendProbe: (token) => owner.link?.frames.add(PROBE, this.#id, token),
       moveTo: (node) => {
         owner.link?.frames.add(CLOSE, this.#id);
         this.detach();
-        this.#lastNode = node;
+        [this.#nodeBeforeMove, this.#lastNode] = [this.#lastNode, node];
         this.open();
       },
     });

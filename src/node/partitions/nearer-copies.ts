@@ -10,7 +10,7 @@ import { MerganserError } from '../../base/error.js';
 import { requestCatchUp } from './http/catch-up.js';
 import type { Partitions } from './partitions.js';
 
-/** The time for which a copy must be nearer before a route moves there. It doubles with each failure. */
+/** The time for which a copy must be nearer before a route moves there. It doubles with each attempt. */
 const RETURN_MS = { first: 2000, max: 60_000 };
 
 const [THIS_NODE, THIS_REGION, OTHER_REGION] = [0, 1, 2];
@@ -38,7 +38,14 @@ interface Routes {
   readonly leavers: Set<() => void>;
   /** Set until the attempt to move them has ended. */
   timer: NodeJS.Timeout | undefined;
-  failures: number;
+  /** Counts the attempts, because routes that have left come back if the nearer node refuses them. */
+  attempts: number;
+  /** When the last route ended. */
+  emptyAt: number;
+}
+
+function isForgotten({ leavers, emptyAt }: Routes): boolean {
+  return leavers.size === 0 && performance.now() - emptyAt > RETURN_MS.max;
 }
 
 /** The event streams and editors that this node relays to others. */
@@ -49,33 +56,38 @@ export class RemoteRoutes {
   constructor(partitions: Partitions) {
     this.#partitions = partitions;
     partitions.onChange.add(() => {
-      for (const routes of this.#byCopy.values()) this.#plan(routes);
+      for (const [label, routes] of this.#byCopy)
+        if (isForgotten(routes)) this.#byCopy.delete(label);
+        else this.#plan(routes);
     });
   }
 
   /** Calls `leave` once a nearer copy has caught up with the one at `node`. Returns the function for the route's end. */
   add(partition: number, node: string, leave: () => void): () => void {
     const label = `${partition} ${node}`;
-    const routes = this.#byCopy.get(label) ?? { partition, node, leavers: new Set(), timer: undefined, failures: 0 };
+    const known = this.#byCopy.get(label);
+    const routes: Routes =
+      known === undefined || isForgotten(known)
+        ? { partition, node, leavers: new Set(), timer: undefined, attempts: 0, emptyAt: 0 }
+        : known;
     this.#byCopy.set(label, routes);
     routes.leavers.add(leave);
     this.#plan(routes);
     return () => {
       if (!routes.leavers.delete(leave) || routes.leavers.size > 0) return;
-      clearTimeout(routes.timer);
-      this.#byCopy.delete(label);
+      routes.emptyAt = performance.now();
     };
   }
 
   #plan(routes: Routes): void {
     if (routes.timer !== undefined || routes.leavers.size === 0) return;
-    if (nearerCopy(this.#partitions, routes.partition, routes.node) === undefined) return void (routes.failures = 0);
+    if (nearerCopy(this.#partitions, routes.partition, routes.node) === undefined) return void (routes.attempts = 0);
     const attempt = (): void => this.#partitions.host.internalErrors.reportRejection(this.#tryToReturn(routes));
-    routes.timer = setTimeout(attempt, backoff(routes.failures++, RETURN_MS.first, RETURN_MS.max)).unref();
+    routes.timer = setTimeout(attempt, backoff(routes.attempts++, RETURN_MS.first, RETURN_MS.max)).unref();
   }
 
   async #tryToReturn(routes: Routes): Promise<void> {
-    if (await this.#hasNearerCaughtUp(routes)) for (const leave of routes.leavers) leave();
+    if (routes.leavers.size > 0 && (await this.#hasNearerCaughtUp(routes))) for (const leave of routes.leavers) leave();
     routes.timer = undefined;
     this.#plan(routes);
   }

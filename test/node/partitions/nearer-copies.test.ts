@@ -1,8 +1,10 @@
 /** Routes return from the copies of another region, once near ones have their writes. */
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { MerganserError } from '../../../src/base/error.js';
 import { partitionOfKey } from '../../../src/base/hash-slot.js';
 import type { Database } from '../../../src/client/index.js';
 import { Sessions } from '../../../src/client/partitions/sessions.js';
+import { Gateway } from '../../../src/node/frontends/sdk/gateway.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { CopyProbes } from '../../../src/node/partitions/clients/copy-probes.js';
 import { Room } from '../../../src/node/partitions/room.js';
@@ -152,6 +154,26 @@ it('a channel stays while its client has a snapshot, and while the nearer copy l
   release();
   await vi.waitFor(() => expect(channelsAt(far)).toBe(0));
   expect(await db.counter(key).value()).toBe(1);
+});
+
+it('a session that the nearer copy refuses returns to its former one', async () => {
+  const { far, a, fetch } = await aRegionWithoutCopies();
+  const db = await aClient(urlOf(a), { recheck: 1 });
+  await db.gauge('calls').set(1);
+  await fetch();
+  const home = partitionsOf(a).map.servers(partitionsOf(a).of('calls'))[0]!.node;
+  const openSession = Reflect.get(Gateway.prototype, 'openSession');
+  let refusals = 0;
+  const spy = vi.spyOn(Gateway.prototype, 'openSession').mockImplementation(function (this: Gateway, ...given) {
+    if (this.newRouter !== undefined || this.service.store.replica.node !== home) return openSession.apply(this, given);
+    refusals++;
+    throw new MerganserError('NOT_ALLOWED', 'refused');
+  });
+  onTestFinished(() => spy.mockRestore());
+  await db.gauge('calls').set(0);
+  await vi.waitFor(() => expect(refusals).toBeGreaterThan(1));
+  await db.counter('{calls}').increment();
+  expect(storesOf([far], 'calls')[0]!.counter('{calls}').value()).toBe(1);
 });
 
 it('event streams and editors return to the copies of their region', async () => {

@@ -72,6 +72,8 @@ export class ClientChannels implements MessageRouter, Carrier {
   readonly #relays = new Map<string, Relay>();
   /** By partition: the node that has passed the probe of a moving client, until the channel opens. */
   readonly #probed = new Map<number, string>();
+  /** By partition: the node that the session has left for a nearer one. It may return, if that one refuses it. */
+  readonly #left = new Map<number, string>();
   #isProbing = false;
   #copyProbes: CopyProbes | undefined;
   /** The callbacks of the frames in `frames`, and those of each unsent message. */
@@ -179,7 +181,7 @@ export class ClientChannels implements MessageRouter, Carrier {
       throw malformed('a channel needs a hello with the token of its connection');
     if (this.#channels.has(partition)) throw malformed(`a second channel for partition ${partition}`);
     const lastNode = this.#probed.get(partition) ?? opening.lastNode;
-    this.#probed.delete(partition);
+    if (this.#probed.delete(partition)) this.#left.set(partition, opening.lastNode);
     const node = this.isRelay ? self : this.#chooseNode(partition, { ...opening, lastNode });
     const copy = this.#partitions.localForSession(partition, opening.lastNode);
     if (node !== self) {
@@ -208,7 +210,8 @@ export class ClientChannels implements MessageRouter, Carrier {
         : [{ node: self, region: options.region }];
     const servers = [...local, ...this.#partitions.remote(partition)];
     const nearest = servers.filter(({ region }) => region === servers[0]?.region).map(({ node }) => node);
-    return nearest.includes(lastNode) ? lastNode : (nearest[attempt % nearest.length] ?? self);
+    const isWayBack = lastNode === this.#left.get(partition) && servers.some(({ node }) => node === lastNode);
+    return isWayBack || nearest.includes(lastNode) ? lastNode : (nearest[attempt % nearest.length] ?? self);
   }
 
   readonly #announceAll = (): void => {
@@ -247,6 +250,7 @@ export class ClientChannels implements MessageRouter, Carrier {
     const channel = this.#channelOf(id);
     this.#toCopy(CLOSE, id, new Uint8Array());
     if (!(channel?.end instanceof Relay)) return;
+    this.#left.set(id % this.#partitions.count, channel.node);
     this.toClient(CLOSE, id);
     if ([...this.#channels.values()].some(({ end }) => end === channel.end)) return;
     this.#relays.delete(channel.node);

@@ -28,6 +28,8 @@ import { isNews } from '../../../protocol/news.js';
 const PAUSE_MS = 10;
 /** Approximate memory of a connection to a copy. */
 const CONNECTION_BYTES = 16_000;
+/** Estimated memory per character of an event: its parsed value, the texts of its items, and the state of the merge. */
+const KEPT_FACTOR = { totals: 12, others: 6 };
 
 /** Receives the stream of one partition. */
 interface PartReader {
@@ -78,14 +80,16 @@ export class RoutedStream {
     this.#reserve(all.length);
     this.#parts = all.map(() => new PartEvents());
     // Unfinished events have a limit of their own, because they will replace those that the node keeps.
-    const unfinished = { heldBytes: 0 };
+    const [unfinished, kept] = [{ heldBytes: 0 }, { heldBytes: 0 }];
+    const factor = address.resource === 'totals' ? KEPT_FACTOR.totals : KEPT_FACTOR.others;
     const hold = (bytes: number): void => {
       this.#call.heldBytes += bytes;
       holdForMerge(unfinished, bytes);
     };
     const following = this.#parts.map((part, partition) => {
       const deliver = (event: string): void => {
-        holdForMerge(this.#call, event.length - part.length);
+        this.#call.heldBytes += factor * (event.length - part.length);
+        holdForMerge(kept, event.length - part.length);
         part.receive(event);
         if (this.#isMergeDue || this.#parts.some(({ length }) => length === 0)) return;
         this.#sendMerged(address).catch((error: unknown) => this.#fail(error));
