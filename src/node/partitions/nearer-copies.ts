@@ -7,8 +7,19 @@
  */
 import { backoff } from '../../base/backoff.js';
 import { MerganserError } from '../../base/error.js';
+import type { PartitionMap } from '../../sync/partitions/partition-map.js';
+import type { NodeParts } from '../assembly/node-parts.js';
 import { requestCatchUp } from './http/catch-up.js';
-import type { Partitions } from './partitions.js';
+import type { NodeRequests } from './node-requests.js';
+
+/** What routes use of `Partitions`. */
+interface Router {
+  readonly self: string;
+  readonly host: NodeParts;
+  readonly map: PartitionMap;
+  readonly onChange: Set<() => void>;
+  readonly requests: NodeRequests;
+}
 
 /** The time for which a copy must be nearer before a route moves there. It doubles with each attempt. */
 const RETURN_MS = { first: 2000, max: 60_000 };
@@ -16,7 +27,7 @@ const RETURN_MS = { first: 2000, max: 60_000 };
 const [THIS_NODE, THIS_REGION, OTHER_REGION] = [0, 1, 2];
 
 /** The node with the best copy of a partition, if that is nearer than the one at `current`. */
-export function nearerCopy({ map, self }: Partitions, partition: number, current: string): string | undefined {
+export function nearerCopy({ map, self }: Router, partition: number, current: string): string | undefined {
   const distanceOf = (node: string): number => {
     if (node === self) return THIS_NODE;
     return map.nodes.get(node)?.region === map.settings.region ? THIS_REGION : OTHER_REGION;
@@ -50,10 +61,10 @@ function isForgotten({ leavers, emptyAt }: Routes): boolean {
 
 /** The event streams and editors that this node relays to others. */
 export class RemoteRoutes {
-  readonly #partitions: Partitions;
+  readonly #partitions: Router;
   readonly #byCopy = new Map<string, Routes>();
 
-  constructor(partitions: Partitions) {
+  constructor(partitions: Router) {
     this.#partitions = partitions;
     partitions.onChange.add(() => {
       for (const [label, routes] of this.#byCopy)
