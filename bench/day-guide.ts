@@ -94,8 +94,8 @@ async function ours(first: Server, second: Server): Promise<Centre> {
     async live(call, ttl) {
       const { tag, ring, answer, end } = lifeOf(call);
       const id = tag + call.id;
-      await db.transaction((tx) => void tx.collection('calls').set(id, ring, { ttl }), { id: `${call.id}/ring` });
-      await db.transaction((tx) => void tx.collection('calls').update(id, answer), { id: `${call.id}/answer` });
+      await db.transaction((tx) => tx.collection('calls').set(id, ring, { ttl }), { id: `${call.id}/ring` });
+      await db.transaction((tx) => tx.collection('calls').update(id, answer), { id: `${call.id}/answer` });
       await db.transaction(
         (tx) => {
           tx.counter(`stats/calls/${tag}`).increment();

@@ -6,8 +6,12 @@ import { nameIn } from '../../crdt/row/names.js';
 import type { RowReader } from '../../crdt/row/row-reader.js';
 import { checkName, Elements } from '../elements/elements.js';
 
+export function isRow({ container, replica }: Elements): boolean {
+  return replica.rows.isFolded(container);
+}
+
 export function forReading(elements: Elements): Elements {
-  return elements.replica.rows.isFolded(elements.container) ? new RowElements(elements) : elements;
+  return isRow(elements) ? new RowElements(elements) : elements;
 }
 
 class RowElements extends Elements {

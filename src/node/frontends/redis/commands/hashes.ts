@@ -17,7 +17,7 @@ import { addFloat, addTo, BOTH_COUNT, type StoredNumber, textOfCount } from '../
 import { checkType } from '../keys/types.js';
 import type { Elements } from '../../../../store/elements/elements.js';
 import { commandsOn, currentText, removeNamed, replyName, replyValue } from '../containers/elements.js';
-import { forReading } from '../../../../store/rows/row-elements.js';
+import { forReading, isRow } from '../../../../store/rows/row-elements.js';
 import { incrementPlainField, setInRow, setPlainField } from '../../../../store/elements/element-writes.js';
 import type { Span } from '../../../../base/span.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
@@ -206,7 +206,7 @@ function removeFields(fields: Elements, request: Request, context: Context): voi
     checkNames(request, 2);
     for (let i = 2; i < request.count; i++) store.ids.noteRemoval('take', request.key(1), request.name(i));
   }
-  if (!fields.replica.rows.isFolded(fields.container)) return removeNamed(fields, request, context);
+  if (!isRow(fields)) return removeNamed(fields, request, context);
   checkNames(request, 2);
   const sizeBefore = fields.size;
   const map = store.map(request.key(1));
