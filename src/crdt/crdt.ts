@@ -27,7 +27,7 @@ import type { Steps } from '../base/steps.js';
 import type { BuiltIn } from './schema.js';
 import type { Slots } from './memory/slots.js';
 import type { VersionVector } from './version-vector.js';
-import type { FieldName } from './row/names.js';
+import type { FieldName, MessageNames } from './row/names.js';
 
 export type { BuiltIn };
 
@@ -60,7 +60,7 @@ export interface WireContext {
    */
   readonly known?: VersionVector | undefined;
   /** @internal The names and shapes of rows that the message has defined so far. */
-  readonly names?: FieldName[];
+  readonly names?: MessageNames;
   /** @internal */
   readonly shapes?: (readonly FieldName[])[];
 }

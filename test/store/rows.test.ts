@@ -6,7 +6,9 @@ import { MerganserError } from '../../src/base/error.js';
 import { ROWS, VARIED_ROWS } from '../../src/base/protocol-version.js';
 import { map } from '../../src/crdt/containers/map.js';
 import { Slots } from '../../src/crdt/memory/slots.js';
-import { MAX_CODES } from '../../src/crdt/row/names.js';
+import { MAX_CODES, nameOf } from '../../src/crdt/row/names.js';
+import { SpooledNames } from '../../src/crdt/row/spooled-names.js';
+import { hasValueWithin } from '../../src/objects/documents/document-dots.js';
 import { Engine, engineOf } from '../../src/store/engine.js';
 import { requiredProtocol } from '../../src/store/writes/version-gate.js';
 import { JournalReader } from '../../src/sync/journal/journal-reader.js';
@@ -259,6 +261,31 @@ it.each([
     write(db);
   });
   expect(recovered.map('calls:0').value()).toEqual(isUnfolded ? CALL : { wait: 1 });
+});
+
+it('tells a restore which writes the values of a row come from', () => {
+  const db = fill(eager(), 1);
+  const backedUp = db.replica.vv.clone();
+  db.collection('calls').update('0', { wait: 4, talk: 5, tags: undefined });
+  expect(hasValueWithin(db.replica, 'calls:0', backedUp)).toBe(true);
+  db.collection('calls').update('0', { queue: 'support' });
+  expect([rowsIn(db), hasValueWithin(db.replica, 'calls:0', backedUp)]).toEqual([1, false]);
+});
+
+it('keeps only the bytes of the many names in a spool', () => {
+  const shared = new Map();
+  const texts = Array.from({ length: 2 * MAX_CODES }, (_, i) => `é${i}`);
+  const names = new SpooledNames(shared);
+  for (const text of texts) names.push(nameOf(text)!);
+  expect(texts.map((_, i) => names.at(i)?.text)).toEqual(texts);
+  expect([shared.size, names.at(texts.length)]).toEqual([MAX_CODES, undefined]);
+});
+
+it('removes a field of a row at the limit of cells', () => {
+  const db = fill(eager(new Engine({ node: 'a', incarnation: 1, clock: Date.now, maxCells: 60 })), 1);
+  expect(() => Array.from({ length: 60 }, (_, i) => db.increment(`key ${i}`))).toThrow('room for');
+  db.map('calls:0').delete('wait');
+  expect(db.map('calls:0').fields()).toEqual(['queue', 'tags', 'talk']);
 });
 
 it('counts the fields of rows towards the limit of cells', () => {

@@ -22,6 +22,13 @@ export interface FieldName {
   mark: number;
 }
 
+/** The names that a message has defined so far. */
+export interface MessageNames {
+  readonly length: number;
+  at(index: number): FieldName | undefined;
+  push(name: FieldName): unknown;
+}
+
 const BY_TEXT = new Map<string, FieldName>();
 const BY_HASH = Array.from<FieldName | undefined>({ length: CACHED_NAMES });
 

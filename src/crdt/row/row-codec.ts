@@ -13,7 +13,7 @@ import type { WireContext } from '../crdt.js';
 import { readDot, writeDot } from '../merge/chain-codec.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
-import { areDistinct, type FieldName, MAX_NAME_BYTES, nameIn } from './names.js';
+import { areDistinct, type FieldName, MAX_NAME_BYTES, type MessageNames, nameIn } from './names.js';
 import {
   appendBytes,
   checkBody,
@@ -99,7 +99,8 @@ function readVaried(r: Reader, context: WireContext): EncodedRow {
   return row;
 }
 
-function readNames(r: Reader, count: number, { names: known = [] }: WireContext): FieldName[] {
+function readNames(r: Reader, count: number, context: WireContext): FieldName[] {
+  const known: MessageNames = context.names ?? [];
   const names: FieldName[] = [];
   for (let i = 0; i < count; i++) {
     const code = r.uint();
@@ -108,9 +109,9 @@ function readNames(r: Reader, count: number, { names: known = [] }: WireContext)
       const name = nameIn(r.source, r.skipBytes(MAX_NAME_BYTES), r.position) ?? malformed('has invalid names');
       // A spooled message is read several times.
       if (number === known.length) known.push(name);
-      else if (known[number]?.text !== name.text) malformed('has a name out of order');
+      else if (known.at(number)?.text !== name.text) malformed('has a name out of order');
     }
-    names.push(known[number] ?? malformed('has an unknown name'));
+    names.push(known.at(number) ?? malformed('has an unknown name'));
   }
   return areDistinct(names) ? names : malformed('has invalid names');
 }

@@ -4,6 +4,7 @@ import { counter } from '../../crdt/scalars/counter.js';
 import { REMOVED } from '../../crdt/merge/observed-remove.js';
 import { hasUnresetSum } from '../../crdt/merge/resettable-sums.js';
 import { isActorKind, NO_SLOT } from '../../crdt/memory/slots.js';
+import { REMOVED_TIME, type Version } from '../../crdt/row/fields.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { LIVE } from '../../store/cells/cells.js';
 import type { Replica } from '../../store/replica.js';
@@ -16,8 +17,10 @@ export function hasWriteBeyond(replica: Replica, key: string, version: VersionVe
 
 /** Whether a part of the present value of a key comes from a write that `version` has. */
 export function hasValueWithin(replica: Replica, key: string, version: VersionVector): boolean {
-  const { cells, slots } = replica;
+  const { cells, rows, slots } = replica;
+  const isWithin = ({ actor, dot, time }: Version): boolean => time !== REMOVED_TIME && dot <= version.get(actor);
   return someCell(replica, key, (cell) => {
+    if (rows.isFolded(cell)) return rows.fieldsOf(cell).some(({ versions }) => versions.some(isWithin));
     const head = cells.hasFlag(cell, LIVE) ? cells.head(cell) : NO_SLOT;
     for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
       if (!isActorKind(slots.actor(slot)) || slots.dot(slot) > version.get(slots.actor(slot))) continue;

@@ -146,7 +146,8 @@ function admitForm(
     if (replica.rows.policy.admitsUniform(row.names))
       return required >= ROWS || gate.tryUse(ROWS) ? 'uniform' : undefined;
   }
-  return gate.tryUse(VARIED_ROWS) ? 'varied' : undefined;
+  // Without room for the mark, a removal unfolds the row, which the limit of cells never refuses.
+  return replica.cells.room >= OTHER_CELLS && gate.tryUse(VARIED_ROWS) ? 'varied' : undefined;
 }
 
 /** Removes the fields of a folded map. Returns false if the caller must remove cells. */

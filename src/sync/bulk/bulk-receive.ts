@@ -19,6 +19,8 @@
  *     version vector when it encoded the chunk. The reference covers the chunk's writes, so `finish` only has to check
  *     that `top` covers all references.
  */
+import type { FieldName } from '../../crdt/row/names.js';
+import { SpooledNames } from '../../crdt/row/spooled-names.js';
 import { assert } from '../../base/assert.js';
 import type { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -85,6 +87,7 @@ export class BulkReceive {
   #createdCount = 0;
   /** The fields of new rows, which count towards the limit of cells once they are merged. */
   #addedFields = 0;
+  readonly #sharedNames = new Map<string, FieldName>();
   #enlargeAtCount = 1;
   readonly #replica: Replica;
   readonly #keepsKnownValues: boolean;
@@ -227,7 +230,7 @@ export class BulkReceive {
     if (this.#spooled !== undefined) {
       this.#spooled.append(
         r.rest(),
-        { top, names: [], shapes: [], actor: (remote) => actors.toLocal(remote) },
+        { top, names: new SpooledNames(this.#sharedNames), shapes: [], actor: (remote) => actors.toLocal(remote) },
         this.cellNumbers,
       );
       this.#receivedCount++;
