@@ -156,7 +156,8 @@ function run(seed, patience) {
     expect(digest.result).toBe(db.digest());
     // The form decides how many steps a frame takes, so watchers must see the local writes before it arrives.
     for (const one of stores) one.notifyWatchers();
-    lab.run(1000, 20);
+    // In small slices, the cells of wide documents need many steps.
+    lab.run(1000, options.sliceCells < 100 ? 4 : 20);
     for (const id of Array.from({ length: 8 }, anId))
       seen.push(read(db, id), read(snapshot, id), versionsOf(db, id), db.readWholeKey(`calls:${id}`));
     seen.push(snapshot.keys('calls:'), [...events].sort(), ...views.map((view) => view()));
