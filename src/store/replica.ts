@@ -124,7 +124,7 @@ export class Replica {
   /** The states of all cells. */
   readonly slots: Slots;
   /** @internal The maps whose fields have no cells yet. */
-  readonly rows: Rows = new Rows(this);
+  readonly rows: Rows;
   /** Packs idle elements and fields. */
   readonly pager: Pager;
   readonly prefetcher: Prefetcher;
@@ -277,6 +277,7 @@ export class Replica {
 
   constructor(options: ReplicaOptions) {
     this.node = options.node;
+    this.rows = new Rows(this, options.cellGroup?.rowPolicy);
     this.actors = options.actors ?? new ActorTable();
     this.verifies = options.verifies ?? verifying.isOn;
     this.cells = new (this.verifies ? VerifyingCells : Cells)(

@@ -7,11 +7,14 @@
  */
 import { RECORD_WORDS, RECORDS_BITS } from '../../crdt/memory/slot-layout.js';
 import { EntryPool } from '../changes/entry-pool.js';
+import { RowPolicy } from '../rows/row-policy.js';
 
 const SEGMENT_BYTES = (RECORD_WORDS * 4) << RECORDS_BITS;
 
 export class CellGroup {
   readonly feedEntries: EntryPool = new EntryPool();
+  /** The threshold for rows counts the documents of the whole node. */
+  readonly rowPolicy: RowPolicy = new RowPolicy();
   /** Whether the tables allocate a whole segment early. */
   readonly allocatesAhead: boolean;
 

@@ -53,13 +53,15 @@ export function canMerge(a: ReceivedRow, b: ReceivedRow): boolean {
 }
 
 export class Rows {
-  readonly policy: RowPolicy = new RowPolicy();
+  readonly policy: RowPolicy;
   /** Called before a row is unfolded or dropped. A scan by cell numbers could miss its fields, or meet them twice. */
   readonly onEnd: Set<(cell: number) => void> = new Set();
   readonly #replica: ReplicaParts;
   readonly #reader = new RowReader();
 
-  constructor(replica: ReplicaParts) {
+  /** @param policy the copies of a node's partitions share one */
+  constructor(replica: ReplicaParts, policy: RowPolicy = new RowPolicy()) {
+    this.policy = policy;
     this.#replica = replica;
   }
 

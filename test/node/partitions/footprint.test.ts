@@ -31,6 +31,16 @@ it.each(['key', '{one partition}'])('the sessions of a client share its targets:
   expect(new Set(values)).toEqual(new Set([2]));
 });
 
+it('the threshold for rows counts the documents of all copies', async () => {
+  const node = await aHolder('a');
+  await settled([node]);
+  for (let i = 0; i < 1100; i++) node.storeOf(`calls:${i}`).collection('calls').set(`${i}`, { a: i, b: 2, c: 3, d: 4 });
+  const cells = partitionsOf(node)
+    .copies()
+    .reduce((sum, { parts }) => sum + parts.engine.replica.cells.count, 0);
+  expect(cells).toBeLessThan(5 * 1000 + 2 * 100);
+});
+
 it('a serving copy creates no object storage', async () => {
   const objects = vi.spyOn(NodeParts.prototype, 'objects', 'get');
   onTestFinished(() => objects.mockRestore());
