@@ -151,7 +151,7 @@ program
   .option('--updated', 'documents are changed after their first write')
   .option('--ids <n>', 'writes with an id within the --id-retention (default: 0)')
   .option('--totals <n>', 'live totals or tables over all keys, as on a board (default: 0)')
-  .option('--writes <n>', 'writes per second in all regions together (default: 10k)')
+  .option('--writes <n>', 'writes per second in all regions together (default: 10k, fewer for logs and documents)')
   .option('--node-memory <size>', 'the --max-memory of a node (default: 16gb)')
   .option('--json', 'print JSON')
   .action(async (flags: PlanFlags) => (await import('./plan/command.js')).plan(flags));

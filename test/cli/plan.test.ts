@@ -33,6 +33,12 @@ describe('merganser plan', () => {
     }
   });
 
+  it('plans more nodes for calls with documents than for as many increments', () => {
+    const nodesFor = (type: string, writes?: string): number =>
+      planFor(workloadOf({ keys: '300k', type, ...(writes && { writes }) })).nodesPerRegion;
+    expect([nodesFor('counter', '5k'), nodesFor('document', '5k'), nodesFor('document')]).toEqual([2, 8, 2]);
+  });
+
   it('agrees with the real placement, and leaves room for the share of a failed node', () => {
     for (const { workload } of rows) {
       const plan = planFor(workload);

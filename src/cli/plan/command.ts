@@ -12,7 +12,7 @@ import {
 } from '../../base/limits.js';
 import { parseBytes } from '../../base/units.js';
 import { bytes } from '../table.js';
-import { planFor, type Workload } from './sizing.js';
+import { NODE_WRITES, planFor, type Workload } from './sizing.js';
 
 export interface PlanFlags {
   readonly keys: string;
@@ -32,6 +32,8 @@ export interface PlanFlags {
   readonly json?: boolean;
 }
 
+/** Without `--writes`, the plan is about memory. So its writes leave a node room to double them. */
+const USUAL_WRITES = 10_000;
 const EXPONENTS: Readonly<Record<string, number>> = { k: 3, m: 6, b: 9 };
 
 export function plan(flags: PlanFlags): void {
@@ -84,7 +86,7 @@ export function workloadOf(flags: PlanFlags): Workload {
     ...(flags.totals !== undefined && { totals: countOf('--totals', flags.totals, 0, MAX_TOTALS) }),
     keyBytes: sizeOf('--key-size', flags.keySize ?? (type === 'document' ? '42' : '18'), 1, MAX_KEY_BYTES),
     valueBytes: !hasValue ? 0 : sizeOf('--value-size', flags.valueSize ?? '100', 0, MAX_VALUE_BYTES),
-    writesPerSecond: countOf('--writes', flags.writes ?? '10k', 0, 1e12),
+    writesPerSecond: countOf('--writes', flags.writes ?? `${Math.min(USUAL_WRITES, NODE_WRITES[type] / 2)}`, 0, 1e12),
     nodeBytes: sizeOf('--node-memory', flags.nodeMemory ?? '16gb', 256e6, 1e13),
   };
 }

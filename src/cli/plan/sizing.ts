@@ -52,8 +52,17 @@ const USABLE_SHARE = 0.6;
 const PROCESS_BYTES = 100e6;
 /** The measured cost of a copy, and a reserve for the unused part of its last segment (store/cells/cell-group.ts). */
 const COPY_BYTES = 0.3e6 + 1e6;
-/** A cautious assumption for the writes per second that a node executes or merges, besides serving reads. */
-const NODE_WRITES = 50_000;
+/**
+ * The writes that a node with partitions and a disk executes per second of CPU time (bench/cliffs.ts). That of a document
+ * is a call of the guide: a transaction with an id and three more writes.
+ */
+export const NODE_WRITES: Readonly<Record<Workload['type'], number>> = {
+  counter: 35_000,
+  register: 25_000,
+  window: 25_000,
+  log: 14_000,
+  document: 1700,
+};
 /** Heartbeats per second, in one direction of a link. */
 const IDLE_LINK_BYTES = 22;
 /** The memory for a member and its link, and for each actor of the cluster store at each link. */
@@ -194,7 +203,7 @@ function nodesFor(workload: Workload, partitions: number): number {
 function capacityOfNode(workload: Workload, partitions: number, nodes = 1): number {
   const fixed = PROCESS_BYTES + bytesOfLinks(Math.min(nodes, MAX_PARTITIONED_NODES));
   const byMemory = (USABLE_SHARE * workload.nodeBytes - fixed) / bytesOfCopy(workload, partitions);
-  return Math.floor(Math.min(byMemory, (NODE_WRITES * partitions) / workload.writesPerSecond));
+  return Math.floor(Math.min(byMemory, (NODE_WRITES[workload.type] * partitions) / workload.writesPerSecond));
 }
 
 function bytesOfCopy(workload: Workload, partitions: number): number {
