@@ -61,18 +61,26 @@ describe('merganser plan', () => {
     expect(Math.abs(trafficOfCopy(workload, 200) / simulateTraffic(workload, 200, 1) - 1)).toBeLessThan(0.3);
   });
 
-  itAtSize('agrees with a real store of documents, with ids and a table', () => {
-    const db = new Engine({ node: 'a', incarnation: 1, clock: () => 1_700_000_000_000, verifies: false });
-    const calls = db.collection('calls');
-    const call = Object.fromEntries(Array.from({ length: 10 }, (_, i) => [`f${i}`, i < 5 ? i : 'x'.repeat(19)]));
-    for (let i = 0; i < 30_000; i++) calls.set(`${i}`.padStart(36, '0'), call, { ttl: 1e6 });
-    const values = Object.fromEntries([0, 1, 2, 3, 4].map((i) => [`v${i}`, { avg: `f${i}` }]));
-    calls.totals({}, { by: ['f5'], values }).subscribe(() => {});
-    const planned = (flags) => planFor(workloadOf({ type: 'document', ...flags })).bytesPerNode;
-    const growth = planned({ keys: '30k', totals: '1' }) - planned({ keys: '1' });
-    expect(Math.abs(growth / (db.replica.bytes + db.openTotals.memory.usedBytes) - 1)).toBeLessThan(0.25);
-    expect(planned({ keys: '1', ids: '1m' }) - planned({ keys: '1' })).toBe(50e6);
-  });
+  for (const updated of [false, true])
+    itAtSize(`agrees with a real store of ${updated ? 'updated ' : ''}documents, with ids and a table`, () => {
+      const db = new Engine({ node: 'a', incarnation: 1, clock: () => 1_700_000_000_000, verifies: false });
+      const calls = db.collection('calls');
+      const call = Object.fromEntries(Array.from({ length: 10 }, (_, i) => [`f${i}`, i < 5 ? i : 'x'.repeat(19)]));
+      for (let i = 0; i < 30_000; i++) calls.set(`${i}`.padStart(36, '0'), call, { ttl: 1e6 });
+      for (const changes of updated
+        ? [
+            { f1: 7, f2: 7 },
+            { f1: 8, f4: 8 },
+          ]
+        : [])
+        for (let i = 0; i < 30_000; i++) calls.update(`${i}`.padStart(36, '0'), changes);
+      const values = Object.fromEntries([0, 1, 2, 3, 4].map((i) => [`v${i}`, { avg: `f${i}` }]));
+      calls.totals({}, { by: ['f5'], values }).subscribe(() => {});
+      const planned = (flags) => planFor(workloadOf({ type: 'document', updated, ...flags })).bytesPerNode;
+      const growth = planned({ keys: '30k', totals: '1' }) - planned({ keys: '1' });
+      expect(Math.abs(growth / (db.replica.bytes + db.openTotals.memory.usedBytes) - 1)).toBeLessThan(0.25);
+      expect(planned({ keys: '1', ids: '1m' }) - planned({ keys: '1' })).toBe(50e6);
+    });
 
   it('agrees with the real moves through a join, a leave and a crash', () => {
     const { join, leave, crash } = simulateMoves({ regions: 3, nodesPerRegion: 16, partitions: 64, copies: 2 }, 10);
