@@ -1,7 +1,7 @@
 /**
  * What one execution of a write has overwritten. Its dots are consecutive, so they identify its versions (versions.ts).
  *
- * Format: [from, [key, name…]…, seen]. A name is a field or element, null for the key itself, or [field, element].
+ * Format: [from, [key, name…]…, seen, hasRenewed]. A name is a field or element, null for the key itself, or [field, element].
  */
 import { isActorKind, NO_SLOT } from '../../crdt/memory/slots.js';
 import { expiry } from '../../crdt/scalars/expiry.js';
@@ -13,7 +13,7 @@ type Name = string | null | readonly string[];
 export type StoredPlaces = readonly (readonly [key: string, ...Name[]])[];
 /** By the name of another actor: its last change of the written cells. */
 type Seen = Readonly<Record<string, number>>;
-export type StoredExecution = readonly [from: number, written: StoredPlaces, seen?: Seen];
+export type StoredExecution = readonly [from: number, written: StoredPlaces, seen?: Seen, hasRenewed?: true];
 
 /** The dots of one actor after `from`, up to `to`. */
 export interface Dots {
@@ -45,6 +45,11 @@ export class Execution implements Dots {
   /** The places in which it has left versions. */
   get places(): Place[] {
     return placesIn(this.stored[1]);
+  }
+
+  /** Whether it has written unchanged fields again (write-order.ts), and so has itself replaced what a twin has found. */
+  get hasRenewed(): boolean {
+    return this.stored[3] === true;
   }
 
   hasWritten(place: Place): boolean {
@@ -89,7 +94,12 @@ export function actorNamed({ actors }: Replica, name: string): number | undefine
 }
 
 /** The changes of this node after the dot `from`, if they have left versions. Faster than `executionAt`. */
-export function executionIn(replica: Replica, changed: readonly number[], from: number): StoredExecution | undefined {
+export function executionIn(
+  replica: Replica,
+  changed: readonly number[],
+  from: number,
+  hasRenewed: boolean,
+): StoredExecution | undefined {
   const { cells, self, slots } = replica;
   const written: [string, ...Name[]][] = [];
   let seen: Record<string, number> | undefined;
@@ -111,6 +121,7 @@ export function executionIn(replica: Replica, changed: readonly number[], from: 
     }
   }
   if (written.length === 0) return undefined;
+  if (hasRenewed) return [from, written, seen ?? {}, true];
   return seen === undefined ? [from, written] : [from, written, seen];
 }
 

@@ -68,6 +68,8 @@ export class StaleVersions {
   /** The places to judge at once, and those that take turns. */
   readonly #suspects = new Set<Entry>();
   readonly #open = new Set<Entry>();
+  /** Twins that have lost a version in this step. Their other places may have waited for that. */
+  readonly #weakened = new Set<IdRecord>();
 
   constructor(access: Access, records: Records) {
     this.#access = access;
@@ -238,6 +240,9 @@ export class StaleVersions {
         cellsLeft -= 1 + this.#judge(entry, stable);
       }
     }
+    for (const record of this.#weakened)
+      for (const entry of this.#entriesOf.get(record) ?? []) if (entry.twins.has(record)) this.#suspects.add(entry);
+    this.#weakened.clear();
     return this.hasSuspects;
   }
 
@@ -271,7 +276,7 @@ export class StaleVersions {
         overwrites: around.flatMap(({ overwrites }) => [...overwrites.values()]),
         twins: [...(own?.twins.values() ?? [])],
         hasTwinRule: cell.tag !== expiry.tag || this.#mayLoseExpiry(cell),
-        hasOtherWriter: (actor) => this.#hasOtherWriter(cell.place, actor),
+        versionsOfKey: () => this.#versionsOfKey(cell.place),
       });
       const version = verdict.stale.find((stale) => this.#mayRemove(cell, stale, stable));
       if (version !== undefined) this.#remove(cell, version, [entry, ...around]);
@@ -288,12 +293,15 @@ export class StaleVersions {
     const live = changes.filter(({ isLive }) => isLive);
     if (live.length > 1) return true;
     if (hasExpired(replica, place[0] as string)) return false;
-    return this.#access.typeOf(place[0] as string) === undefined || this.#hasOtherWriter(place, live[0]?.actor);
+    return (
+      this.#access.typeOf(place[0] as string) === undefined ||
+      this.#versionsOfKey(place).some(({ actor }) => actor !== live[0]?.actor)
+    );
   }
 
-  #hasOtherWriter(place: Place, actor: number | undefined): boolean {
-    return versionsAt(this.#access.replica, place.slice(0, 1), /* isDeep */ true).some(
-      ({ tag, changes }) => tag !== expiry.tag && changes.some((other) => other.isLive && other.actor !== actor),
+  #versionsOfKey(place: Place): Change[] {
+    return versionsAt(this.#access.replica, place.slice(0, 1), /* isDeep */ true).flatMap(({ tag, changes }) =>
+      tag === expiry.tag ? [] : changes.filter(({ isLive }) => isLive),
     );
   }
 
@@ -311,6 +319,9 @@ export class StaleVersions {
   /** @param affected the places to judge again, because another version or the expiry may have waited for this one */
   #remove(cell: CellVersions, version: Change, affected: readonly Entry[]): void {
     this.#access.guard.withoutMemoryCheck(() => removeVersion(this.#access, cell, version));
-    for (const entry of affected) this.#suspects.add(entry);
+    for (const entry of affected) {
+      this.#suspects.add(entry);
+      for (const record of entry.twins.keys()) this.#weakened.add(record);
+    }
   }
 }

@@ -33,8 +33,8 @@ export interface Evidence {
   readonly twins: readonly Twins[];
   /** Whether the rule of twins applies to the cell. */
   readonly hasTwinRule: boolean;
-  /** Whether the key has a live version of another actor. It reads the whole key. */
-  readonly hasOtherWriter: (actor: number) => boolean;
+  /** The live versions of the key, except its expiry. It reads the whole key, and finds none in a large one. */
+  readonly versionsOfKey: () => readonly Change[];
 }
 
 export interface Verdict {
@@ -99,9 +99,13 @@ function hasLostDuplicate(cell: CellVersions, version: Change, twins: Twins, evi
     // An update that has missed its document proves nothing.
     if (!twin.hasWrittenIn(cell.place[0] as string)) return false;
     // The twin has found the value in place. If no other actor has left a trace, its tombstone was dropped in a long cut.
-    if (cell.changes.length === 1) return !twin.hasSeen(own.actor, 1) && !evidence.hasOtherWriter(own.actor);
-    if (!hasConcurrentChange(cell, own)) return false;
-    return !othersLive(cell, version).some((other) => wasFoundInPlace(other, version, twin));
+    if (cell.changes.length === 1)
+      return !twin.hasSeen(own.actor, 1) && evidence.versionsOfKey().every(({ actor }) => actor === own.actor);
+    if (hasConcurrentChange(cell, own))
+      return !othersLive(cell, version).some((other) => wasFoundInPlace(other, version, twin));
+    // That value was removed before this execution. What it has created again goes only as a whole.
+    const all = own.hasRenewed ? [] : evidence.versionsOfKey();
+    return all.length > 0 && all.every((other) => includes(own, other));
   });
 }
 

@@ -333,7 +333,10 @@ export class WriteIds {
         access.effects = undefined;
       }
       access.guard.limitTransaction(Number.POSITIVE_INFINITY);
-      commit(effects.list, executionIn(access.replica, access.guard.changedCells(), from));
+      commit(
+        effects.list,
+        executionIn(access.replica, access.guard.changedCells(), from, this.order.renewedUpTo > from),
+      );
     });
   }
 }

@@ -21,6 +21,8 @@ export class WriteOrder {
   missedUpdates = 0;
   /** Set while a write runs whose client's earlier writes this node may lack: the dot before that write. */
   doubtFrom: number | undefined;
+  /** The last dot that `keepUnchanged` has used. */
+  renewedUpTo = 0;
   readonly #access: Access;
   readonly #records: Records;
   readonly #stale: StaleVersions;
@@ -88,14 +90,16 @@ export class WriteOrder {
    * those versions has made on the other side.
    */
   keepUnchanged(key: string, fields: Readonly<Record<string, unknown>>): void {
-    const { cluster, self } = this.#access.replica;
+    const { cluster, self, vv } = this.#access.replica;
     const [doubtFrom, last] = [this.doubtFrom, this.#lastVersion];
     if (doubtFrom === undefined && (last <= this.#stableDot || cluster.isLinkedToAll())) return;
     const stable = this.stableDot();
     const isAtRisk = ({ actor, dot }: Change): boolean =>
       doubtFrom === undefined ? actor === self && stable < dot && dot <= last : actor !== self || dot <= doubtFrom;
     const names = EncodedValue.is(fields) ? Array.from(fieldsOf(fields) ?? [], ([name]) => name) : Object.keys(fields);
+    const before = vv.get(self);
     renewFields(this.#access, key, names, isAtRisk);
+    if (vv.get(self) > before) this.renewedUpTo = vv.get(self);
   }
 
   /** The spans of an own trail that are still evidence. @param isClosed whether the client will write no more */

@@ -134,6 +134,33 @@ it('a field goes although only the remover can tell that its tombstone was dropp
   expect(healed(stateOf)).toBeUndefined();
 });
 
+it.each([false, true])('a duplicate that creates an ended document again leaves nothing (rows: %s)', (hasRows) => {
+  const { lab, a, b, event, healed } = regions({ hasRows });
+  setDocument(a.store, 'ringing');
+  healed(stateOf);
+  lab.cut(a, b);
+  event(a, 'held', setDocument);
+  deleteDocument(b.store);
+  event(b, 'held', setDocument);
+  a.store.map('calls:c').delete('state');
+  expect(healed(stateOf)).toBeUndefined();
+});
+
+it('a duplicate that has renewed unchanged fields keeps them when its only change is removed', () => {
+  const { lab, a, b, event, healed } = regions();
+  const set = (tx, more = {}) => tx.collection('calls').set('c', { caller: 1, ...more });
+  set(a.store);
+  healed(stateOf);
+  lab.cut(a, b);
+  const hold = (tx) => set(tx, { music: true });
+  event(a, 'held', hold);
+  b.store.ids.order.doubtFrom = b.store.dot;
+  event(b, 'held', hold);
+  b.store.ids.order.doubtFrom = undefined;
+  a.store.map('calls:c').delete('music');
+  expect(healed((store) => store.collection('calls').get('c'))).toEqual({ caller: 1 });
+});
+
 it('a removal that arrives after the twins have met still takes both', () => {
   const { lab, a, b, event } = regions();
   const c = lab.start('c');
