@@ -37,6 +37,7 @@ export async function checkHealth(world: World): Promise<void> {
     (!isUnattended && !problem.startsWith('memory was too short')) ||
     // For ten minutes, a node tells its operator that a `leave` has failed.
     (problem.includes('stays in the cluster') && !problem.includes('serves no clients')) ||
+    (problem.includes('it needs 3 regions') && new Set(world.running.map(({ name }) => regionOf(name))).size < 3) ||
     (problem.startsWith('CLOCK_SKEW') && world.plan.skewMs > 0) ||
     (/frozen/.test(problem) && excuse(world, 'frozen rights', world.incidents.since(0, 'crash', 'disk').length > 0)) ||
     (/for the evicted/.test(problem) && excuse(world, 'given up', world.mayHaveBeenFull(0))) ||
