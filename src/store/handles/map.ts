@@ -168,12 +168,12 @@ export class MapHandle extends ContainerHandle {
 
   /** Removes a field of any type. Concurrent writes survive. */
   delete(field: string, options?: NoOptions): void {
-    refuseOptions(options);
-    this.deleteAll([field]);
+    this.deleteAll([field], options);
   }
 
   /** @internal */
-  deleteAll(fields: readonly string[]): void {
+  deleteAll(fields: readonly string[], options?: NoOptions): void {
+    refuseOptions(options);
     if (fields.length === 0) return;
     for (const field of fields) checkElement(field);
     if (removeFromRow(this.access, this.readableCell(), fields)) return;

@@ -64,7 +64,7 @@ it('a live value is refused by a node that is not ready', async () => {
 it('a live value continues after its node has refused it for a while', async () => {
   const answers = [
     ['200 OK', 'data: 1\n\n'],
-    ['503 Unavailable', '{"code":"SHUTTING_DOWN","message":"it stops"}'],
+    ['503 Unavailable', '{"code":"SHUTTING_DOWN","detail":"it stops"}'],
     ['200 OK', 'data: 2\n\n'],
   ];
   const server = createServer((socket) =>
