@@ -71,7 +71,7 @@ it('the wallboard of the guide passes its test, and after a login goes on in the
   await wall.goto(`${urls[1]}/#/board?key=boards/service`);
   await wall.getByLabel('access token').fill(tokens.trim().split('\n')[0]!);
   await wall.keyboard.press('Enter');
-  await expect.poll(() => wall.locator('[data-tile="Waiting now"]').textContent()).toMatch(/^Waiting now[1-9]/);
+  await expect.poll(() => wall.locator('[data-tile="Waiting now"]').textContent()).toMatch(/^Waiting now [1-9]/);
   await wall.close();
   const page = await chromium.context.newPage();
   await page.route(`${url}**`, (route) => route.continue({ headers: { authorization: `Basic ${btoa('ann:demo')}` } }));
