@@ -267,7 +267,10 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   #removeOtherFields(key: string, names: readonly string[]): void {
     const kept = new Set(names);
     const handle = new MapHandle(this.#access, key);
-    handle.deleteAll(handle.fields().filter((field) => !kept.has(field)));
+    MapHandle.deleteAll(
+      handle,
+      handle.fields().filter((field) => !kept.has(field)),
+    );
   }
 
   /** @param time undefined if the document must not expire. @param found its cell before the write */
@@ -338,7 +341,10 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const write = (): void => {
       const sizeBefore = handle.size();
       handle.assign(fields);
-      handle.deleteAll(Object.keys(valid).filter((field) => valid[field as keyof T] === undefined));
+      MapHandle.deleteAll(
+        handle,
+        Object.keys(valid).filter((field) => valid[field as keyof T] === undefined),
+      );
       // Check the limit only if the document grows. Merges and direct writes to its map can exceed the limit, and the
       // document must still be open to `update` and `take`.
       if (handle.size() > sizeBefore) checkFieldCount(handle.size());

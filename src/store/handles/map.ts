@@ -168,16 +168,16 @@ export class MapHandle extends ContainerHandle {
 
   /** Removes a field of any type. Concurrent writes survive. */
   delete(field: string, options?: NoOptions): void {
-    this.deleteAll([field], options);
+    refuseOptions(options);
+    MapHandle.deleteAll(this, [field]);
   }
 
-  /** @internal */
-  deleteAll(fields: readonly string[], options?: NoOptions): void {
-    refuseOptions(options);
+  /** @internal A row is written once for all of them. */
+  static deleteAll(handle: MapHandle, fields: readonly string[]): void {
     if (fields.length === 0) return;
     for (const field of fields) checkElement(field);
-    if (removeFromRow(this.access, this.readableCell(), fields)) return;
-    for (const field of fields) for (const cell of this.#liveCells(field)) this.removeElement(cell);
+    if (removeFromRow(handle.access, handle.readableCell(), fields)) return;
+    for (const field of fields) for (const cell of handle.#liveCells(field)) handle.removeElement(cell);
   }
 
   /** Lets a field expire after `ms` milliseconds, if it exists. Errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */

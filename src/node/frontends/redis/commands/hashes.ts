@@ -5,7 +5,7 @@
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
 import { map as mapType } from '../../../../crdt/containers/map.js';
 import type { Engine } from '../../../../store/engine.js';
-import type { MapHandle } from '../../../../store/handles/map.js';
+import { MapHandle } from '../../../../store/handles/map.js';
 import { atLeast, type Command, type Commands, ONE_KEY, type Context } from '../execution/command.js';
 import { checkNames } from '../execution/request-keys.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -210,6 +210,9 @@ function removeFields(fields: Elements, request: Request, context: Context): voi
   checkNames(request, 2);
   const sizeBefore = fields.size;
   const map = store.map(request.key(1));
-  map.deleteAll(Array.from({ length: request.count - 2 }, (_, i) => request.name(i + 2)));
+  MapHandle.deleteAll(
+    map,
+    Array.from({ length: request.count - 2 }, (_, i) => request.name(i + 2)),
+  );
   context.reply.integer(sizeBefore - map.size());
 }
