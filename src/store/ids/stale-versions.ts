@@ -309,7 +309,8 @@ export class StaleVersions {
     const { actors, cluster, node: ownNode, self } = this.#access.replica;
     const { node } = actors.get(version.actor);
     if (node === ownNode) return true;
-    // Only a node that has dropped the cell's tombstone can tell so, and the version's own node has not.
+    // The version's own node may keep older slots, which hide that a tombstone was dropped.
+    // Any other node can then remove it safely, because it has no version in this cell.
     if (changes.length === 1 && stable.get(version.actor) >= version.dot) return true;
     if (!cluster.isSelfOrHeirOf(node)) return false;
     const hasOwnVersion = changes.some(({ actor, isLive }) => actor === self && isLive);

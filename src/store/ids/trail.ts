@@ -25,8 +25,8 @@ export interface StoredTrail {
   /** The name of the actor. */
   readonly trailOf?: string;
   /**
-   * Stands for the dropped spans: every member had the actor's dots up to `dot` before any write after `write`. A member
-   * can lose them again in a crash, and its overwrites must then replace them all the same, whoever wrote them.
+   * Stands for the dropped spans. The actor's dots up to `dot` were stable when the client had made `write` writes. So
+   * its later overwrites replace those versions, whoever wrote them, even at a member that has lost them in a crash.
    */
   readonly settled?: readonly [write: number, dot: number];
 }
