@@ -50,7 +50,18 @@ async function aCaller(release: string): Promise<(call: string) => Promise<strin
     return replies;
   }
   return async (call) =>
-    inspect(withoutWording(await answerTo(call)), { depth: 9, sorted: true }).replaceAll(/\s+/g, ' ');
+    inspect(inFixedOrder(withoutWording(await answerTo(call)), /order=-?(\w+)/.exec(call)?.[1]), {
+      depth: 9,
+      sorted: true,
+    }).replaceAll(/\s+/g, ' ');
+}
+
+/** Sorts documents by id where a query promises no order: all of them, or those that tie in `field`. */
+function inFixedOrder(answer, field) {
+  if (!Array.isArray(answer)) return answer;
+  if (!answer.every((item) => item?.doc !== undefined)) return answer.map((item) => inFixedOrder(item, field));
+  const rankOf = ({ doc }) => answer.findIndex((other) => other.doc[field] === doc[field]);
+  return answer.toSorted((a, b) => rankOf(a) - rankOf(b) || a.id.localeCompare(b.id));
 }
 
 function withoutWording(answer) {
@@ -79,7 +90,7 @@ it('gives the answers of the previous release, or corrected ones', { timeout: 60
         if (!READ.test(call)) break;
       }
     }
-  expect(differences).toEqual([]);
+  expect(differences, differences.join('\n')).toEqual([]);
   // An entry that excuses nothing could hide a later fault.
   const isUsualRun = process.env.PREVIOUS === undefined && process.env.SEED === undefined;
   expect(isUsualRun ? [...unused].map(({ corrects }) => corrects) : []).toEqual([]);
