@@ -25,7 +25,14 @@
  *               saved table must not bring these rows back
  */
 import { MerganserError } from '../../base/error.js';
-import { hasLeftOrWasEvicted, type MemberRow, type MemberTable, withMark, withoutMark } from './member-table.js';
+import {
+  compareRows,
+  hasLeftOrWasEvicted,
+  type MemberRow,
+  type MemberTable,
+  withMark,
+  withoutMark,
+} from './member-table.js';
 import { isLinked, type Member, newMember } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
@@ -96,10 +103,13 @@ export class SavedMembers {
 
   /**
    * Drops the saved table from memory. Called once this node knows all members. `tick` still adds those that have left,
-   * because one that came and went in a cut would otherwise stay an unknown writer.
+   * because the peers may have missed that. They would wait for the member, or take it for an unknown writer.
    */
   discard(): void {
-    const rows = this.#rowsNotInTable.filter(({ state }) => state === 'closed');
+    const rows = this.#unforgottenRows.filter((row) => {
+      const live = this.#liveTable.get(row.node);
+      return row.state === 'closed' && (live === undefined || compareRows(row, live) > 0);
+    });
     const { forgotten } = this.#own.current;
     this.#savedTable = rows.length === 0 ? undefined : { complete: false, forgotten, rows };
   }
