@@ -102,4 +102,63 @@ describe.each([1, 4])('with %i partitions', (partitions) => {
       expect([await read(world, 'us-2', total), await read(world, 'eu-3', total)]).toEqual([8, 8]);
     }),
   );
+
+  it('a node that returns with its folder does not revive one that has left after it', () =>
+    play({ nodes: 3, regions: ['eu', 'us', 'ap'] }, async (world) => {
+      for (const name of ['us-2', 'eu-1']) {
+        world.end(world.processes.get(name)!, 'leave');
+        await world.eventually('leaves', () => (world.processes.has(name) ? `${name} is still there` : undefined));
+      }
+      strike(world, 'stop', world.processes.get('ap-3')!, 20_000);
+      await world.loop.pass(3_000);
+      world.start('us-2');
+      await world.loop.pass(60_000);
+      expect(problems(world)).toEqual([]);
+    }));
+
+  it('an id from both sides counts once, although new nodes have taken the partitions over', () =>
+    play({}, async (world) => {
+      const keys = Array.from({ length: 12 }, (_, i) => `calls/${i}`);
+      const cut = [
+        ['eu-1', 'eu-3'],
+        ['us-2', 'us-4'],
+      ] as const;
+      world.network.cuts.add(cut);
+      for (const name of ['eu-3', 'us-4']) world.start(name);
+      await world.loop.pass(40_000);
+      for (const node of ['eu-3', 'us-4'])
+        await read(world, node, (db) => Promise.all(keys.map((key) => db.counter(key).increment(1, { id: key }))));
+      await world.loop.pass(15_000);
+      const lastLink = [['eu-3'], ['us-4']] as const;
+      world.network.cuts.add(lastLink);
+      for (const part of [cut, lastLink]) {
+        world.network.cuts.delete(part);
+        await world.loop.pass(30_000);
+      }
+      const counts = await read(world, 'eu-3', (db) => Promise.all(keys.map((key) => db.counter(key).value())));
+      expect(counts).toEqual(keys.map(() => 1));
+    }));
+});
+
+it('a call stays ended, although its client has moved to an empty node that forgets ids quickly', async () => {
+  const plan = { partitions: 1, nodes: 2, regions: ['eu', 'us'], hasDisks: false, hasOneSeed: true };
+  const whole = { ...plan, roomBytes: AMPLE_BYTES, networkMs: 10, skewMs: 0, idRetentionMs: 800 };
+  async function scenario(world: World): Promise<void> {
+    const client = new Client(world, 'switch');
+    const { connect } = await client.run(() => program.import('client/index.js'));
+    const hidden = [['switch-1'], ['eu-1']] as const;
+    world.network.cuts.add(hidden);
+    const db = await client.run(() => connect([urlOf('us-2'), urlOf('eu-1')]));
+    strike(world, 'region cut', world.processes.get('eu-1')!, 40_000);
+    strike(world, 'kill', world.processes.get('eu-1')!, 1_000);
+    await client.run(() => db.collection('calls').set('c1', { state: 'ringing' }));
+    await world.loop.pass(5_000);
+    world.network.cuts.delete(hidden);
+    strike(world, 'clients cut', world.processes.get('us-2')!, 35_000);
+    await client.run(() => db.collection('calls').delete('c1', { timeout: 30_000 }));
+    await world.loop.pass(60_000);
+    expect(await client.run(() => db.collection('calls').count({}))).toBe(0);
+  }
+  const failure = await runNodeSeed(1, newStatistics(), { program, lines: 0, plan: whole, scenario });
+  expect(failure?.message).toBeUndefined();
 });

@@ -259,7 +259,7 @@ export class Copy {
       hasOtherHolders: holders.some(({ node }) => node !== resources.name),
       isComplete: () => this.isComplete,
       mayReuseActor: () => this.#reachesAllCopies(),
-      mayLackMembers: () => this.#awaitsEndOfSplit(),
+      mayLackMembers: () => this.#awaitsEndOfSplit() || this.#hasUnmetCopy(),
       isKnownAlive: (other) => this.#isKnownAlive(other),
       keepShares: () => this.#keepShares(),
       blocker: () => this.#blocker(),

@@ -137,7 +137,7 @@ export class ClientSession {
   noteMove(from: string): void {
     this.firstDot = undefined;
     this.order.hasMoved = true;
-    if (from !== this.#context.process && !this.isStored) this.#context.store.ids.order.noteStranger();
+    if (from !== this.#context.process && !this.isStored) this.#context.store.frontier.noteStranger();
     if (from !== this.#context.process) this.formerNode = from.slice(0, from.lastIndexOf('@'));
   }
 

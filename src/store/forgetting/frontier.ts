@@ -24,6 +24,8 @@ const CHECK_MS = 200;
 const MANY = 1000;
 /** That happens at a share of 0.75. */
 const NEARLY_FULL = 0.68;
+/** A node that has started empty and alone expects to meet the former node of a client within this time. */
+const STRANDED_MS = 600_000;
 
 /** The memory of the node. */
 export interface MemoryPressure {
@@ -47,6 +49,7 @@ export class Frontier {
   readonly #shortSince = new Map<Kind, number>();
   #reported: readonly string[] = [];
   #checkedAt = Number.NEGATIVE_INFINITY;
+  #strandedUntil = 0;
 
   constructor(replica: Replica, writer: CellWriter, evicted: EvictedNodes) {
     this.#replica = replica;
@@ -76,7 +79,21 @@ export class Frontier {
 
   /** Whether any other node is a member, or may return. */
   get hasOthers(): boolean {
-    return this.#replica.cluster.otherRuns().length + this.evicted.length > 0;
+    const { cluster } = this.#replica;
+    return cluster.otherRuns().length + this.evicted.length > 0 || cluster.mayLackMembers();
+  }
+
+  /** Call it when a client comes from another process, and this node has no record of its session. */
+  noteStranger(): void {
+    const { clock, cluster } = this.#replica;
+    if (!cluster.knowsAllNodes()) this.#strandedUntil = clock.wall + STRANDED_MS;
+  }
+
+  /** Whether this node is alone, but a client has shown that there may be others. */
+  get isStranded(): boolean {
+    if (this.#strandedUntil !== 0 && (this.hasOthers || this.#replica.clock.wall > this.#strandedUntil))
+      this.#strandedUntil = 0;
+    return this.#strandedUntil !== 0;
   }
 
   /** The causally stable writes. */

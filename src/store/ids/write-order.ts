@@ -13,8 +13,6 @@ import { type Span, spansIn, type StoredTrail, Trail } from './trail.js';
 import { type Change, type Place, renewFields } from './versions.js';
 
 const CHECK_MS = 200;
-/** A node that has started empty and alone expects to meet the former node of a client within this time. */
-const STRANDED_MS = 600_000;
 
 export class WriteOrder {
   /** Counts the updates that a transaction has skipped, because their documents were missing. */
@@ -30,7 +28,6 @@ export class WriteOrder {
   /** This node's versions between these dots may yet turn out to be stale. */
   #stableDot = 0;
   #lastVersion = 0;
-  #strandedUntil = 0;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
   constructor(access: Access, records: Records, stale: StaleVersions, updateIndex: () => void) {
@@ -42,20 +39,8 @@ export class WriteOrder {
 
   /** Whether a client could continue at another node. */
   get hasOtherNodes(): boolean {
-    return this.#access.frontier.hasOthers || this.#isStranded;
-  }
-
-  /** Call it when a client comes from another process, and this node has no record of its session. */
-  noteStranger(): void {
-    const { clock, cluster } = this.#access.replica;
-    if (!cluster.knowsAllNodes()) this.#strandedUntil = clock.wall + STRANDED_MS;
-  }
-
-  get #isStranded(): boolean {
-    const { frontier, replica } = this.#access;
-    if (this.#strandedUntil !== 0 && (frontier.hasOthers || replica.clock.wall > this.#strandedUntil))
-      this.#strandedUntil = 0;
-    return this.#strandedUntil !== 0;
+    const { frontier } = this.#access;
+    return frontier.hasOthers || frontier.isStranded;
   }
 
   /** The name under which the trails of this process are stored. */
@@ -66,7 +51,7 @@ export class WriteOrder {
   /** Up to this dot, every node has the writes of this node, and all that is concurrent with them has arrived. */
   stableDot(): number {
     const { frontier, replica } = this.#access;
-    if (this.#isStranded) return this.#stableDot;
+    if (frontier.isStranded) return this.#stableDot;
     return (this.#stableDot = Math.max(this.#stableDot, frontier.stable('ids').get(replica.self)));
   }
 
