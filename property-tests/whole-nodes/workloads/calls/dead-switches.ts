@@ -1,4 +1,5 @@
 /** Switches that die after their first call. Each call must end, however often nodes pause or start meanwhile. */
+import { LEASE_PREFIX } from '../../../../src/store/shares/leases.js';
 import { Client, outcomeOf } from '../../clients.js';
 import { findOutside, type Workload } from '../workload.js';
 
@@ -8,6 +9,8 @@ const LEASE_MS = 3_000;
 export const deadSwitches: Workload = async (world) => {
   const client = new Client(world, 'dying');
   const db = await client.connect();
+  const awaitsEvicted = (one): boolean =>
+    world.loop.inspect(one, () => one.node.parts.engine.frontier.evicted.length > 0);
   let count = 0;
   client.repeat(LEASE_MS / 2, () => {
     const lease = `dead ${count++}`;
@@ -16,6 +19,11 @@ export const deadSwitches: Workload = async (world) => {
   });
   return async () => {
     await world.eventually('lapses', () => findOutside(world, KEY, (store) => store.presence(KEY).count(), 0));
+    await world.eventually('lapses', () => {
+      const leasesAt = (one): string[] => one.node.parts.engine.reservedNames(`${LEASE_PREFIX}dead`);
+      const keeper = world.running.find((one) => world.loop.inspect(one, () => leasesAt(one).length > 0));
+      return keeper && !awaitsEvicted(keeper) ? `${keeper.name} keeps the lease of a dead switch` : undefined;
+    });
     world.noteTrial('dead switch');
   };
 };

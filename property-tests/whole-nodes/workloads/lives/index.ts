@@ -10,10 +10,12 @@ import { Client, type Outcome, outcomeOf } from '../../clients.js';
 import type { World } from '../../world.js';
 import { RECORDS } from '../calls/account.js';
 import { Custody } from '../custody.js';
-import { readEverywhere, type Workload } from '../workload.js';
+import { findOutside, readEverywhere, type Workload } from '../workload.js';
 import { PLACES, shownIn, type State, STATES, TAG } from './places.js';
 
 const EVENTS = `${TAG}events`;
+/** A small map with a plain field and an incremented one, which no row can hold. */
+const TALLY = `${TAG}tally`;
 
 interface Event {
   readonly id: number;
@@ -105,6 +107,8 @@ class Lives {
       (tx) => {
         for (const place of Object.values(PLACES)) place.write(tx, life.id, state);
         tx.log(EVENTS, RECORDS).append(id);
+        tx.map(TALLY).set('state', state);
+        tx.map(TALLY).increment('events', 1);
       },
       life.hasIds ? { id: `${life.id} ${state}` } : {},
     );
@@ -155,6 +159,9 @@ class Lives {
         }
       return undefined;
     });
+    const surplusAt = (store): number =>
+      (store.map(TALLY).get('events') ?? 0) - store.log(EVENTS, RECORDS).last(RECORDS.cap).length;
+    await world.eventually('tally', () => findOutside(world, TALLY, surplusAt, 0));
   }
 
   /** The states that a place may show; undefined for any. */
