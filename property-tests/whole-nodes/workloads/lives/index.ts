@@ -14,8 +14,8 @@ import { findOutside, readEverywhere, type Workload } from '../workload.js';
 import { PLACES, shownIn, type State, STATES, TAG } from './places.js';
 
 const EVENTS = `${TAG}events`;
-/** A small map with a plain field and an incremented one, which no row can hold. */
 const TALLY = `${TAG}tally`;
+const TRUNK = { carrier: 'acme', lines: 30, region: 'eu', state: 'up' };
 
 interface Event {
   readonly id: number;
@@ -107,7 +107,6 @@ class Lives {
       (tx) => {
         for (const place of Object.values(PLACES)) place.write(tx, life.id, state);
         tx.log(EVENTS, RECORDS).append(id);
-        tx.map(TALLY).set('state', state);
         tx.map(TALLY).increment('events', 1);
       },
       life.hasIds ? { id: `${life.id} ${state}` } : {},
@@ -180,6 +179,25 @@ class Lives {
   }
 }
 
+/** Writes a document with an incremented field, which no row can hold. Returns the check that each load has kept it. */
+async function addTrunk(world: World, { client, db }: Consumer): Promise<() => Promise<void>> {
+  const [id, began] = [`${TAG}trunk`, world.loop.now];
+  const write = (tx): void => {
+    tx.collection('trunks').set(id, { ...TRUNK, lines: TRUNK.lines - 1 });
+    tx.map(`trunks:${id}`).increment('lines', 1);
+  };
+  const outcome = await client.run(() => outcomeOf(world, 'trunk', db.transaction(write)));
+  const mayBeMissing = (): boolean =>
+    outcome !== 'done' || excuse(world, 'unsaved write', world.incidents.hasCrashSince(began));
+  const isRight = (doc): boolean => (doc === undefined ? mayBeMissing() : isDeepStrictEqual(doc, TRUNK));
+  return () =>
+    world.eventually('tally', () => {
+      const copies = readEverywhere(world, id, (store) => store.collection('trunks').get(id));
+      const wrong = copies.find(({ value }) => !isRight(value));
+      return wrong && `at ${wrong.node}, the trunk is ${JSON.stringify(wrong.value)}`;
+    });
+}
+
 export const lives: Workload = async (world) => {
   const connect = async (role: string): Promise<Consumer> => {
     const client = new Client(world, role);
@@ -189,10 +207,11 @@ export const lives: Workload = async (world) => {
   };
   const consumers = await Promise.all(['consumer', 'consumer', 'standby'].map(connect));
   const all = new Lives(world);
+  const checkTrunk = await addTrunk(world, consumers[2]!);
   for (const consumer of consumers.slice(0, 2))
     all.run(
       consumer,
       consumers.filter((other) => other !== consumer),
     );
-  return () => all.check();
+  return () => all.check().then(checkTrunk);
 };
