@@ -122,6 +122,6 @@ export interface CopyHost {
   isKnownAlive(this: void, copy: Member): boolean;
   /** Whether no unknown copy can have writes of an earlier run of this one. Such a copy would be refused for ever. */
   mayReuseActor(this: void): boolean;
-  /** Whether a node has a copy that this one has not met, or may have one after a split. */
+  /** Whether a node keeps a copy that this one has not met, or may keep one after a split. */
   mayLackMembers(this: void): boolean;
 }

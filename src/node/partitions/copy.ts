@@ -12,7 +12,7 @@ import { KeyScope } from '../../store/cells/key-scope.js';
 import { partitionOfKey } from '../../base/hash-slot.js';
 import { isLinked, type Member } from '../../sync/membership/member.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
-import type { PartitionMap } from '../../sync/partitions/partition-map.js';
+import { COPY_STATES, type CopyState, type PartitionMap } from '../../sync/partitions/partition-map.js';
 import { receivedThrough } from '../../sync/replication/progress.js';
 import type { Gateway } from '../frontends/sdk/gateway.js';
 import type { DriverGroup } from '../cluster/driver-group.js';
@@ -39,6 +39,8 @@ import type { Predecessor } from '../assembly/predecessor.js';
 
 /** Covers the time until a node reports a new copy, and the error in the estimated time of its heartbeats. */
 const REPORT_MARGIN_MS = 5_000;
+/** A copy in another state has no writes, or is a member at one of these. A failed disk can keep it there for good. */
+const KEEPERS: readonly CopyState[] = ['loading', 'serving'];
 
 /** What all copies of a node have in common. */
 export interface CopyContext {
@@ -204,12 +206,12 @@ export class Copy {
     return currentAt !== undefined && currentAt - aliveAt > REPORT_MARGIN_MS;
   }
 
-  #hasUnmetCopy(): boolean {
+  #hasUnmetCopy(states: readonly (CopyState | undefined)[] = COPY_STATES): boolean {
     const { host, reports } = this.#context;
     const met = new Set(this.parts.engine.replica.cluster.otherRuns().map(({ node }) => node));
     return host.engine.replica.cluster
       .otherRuns()
-      .some(({ node }) => !met.has(node) && reports.of(node)?.states[this.partition] !== undefined);
+      .some(({ node }) => !met.has(node) && states.includes(reports.of(node)?.states[this.partition]));
   }
 
   /** The old layout repairs the copies of split nodes, and cannot tell the new one. */
@@ -259,7 +261,7 @@ export class Copy {
       hasOtherHolders: holders.some(({ node }) => node !== resources.name),
       isComplete: () => this.isComplete,
       mayReuseActor: () => this.#reachesAllCopies(),
-      mayLackMembers: () => this.#awaitsEndOfSplit() || this.#hasUnmetCopy(),
+      mayLackMembers: () => this.#awaitsEndOfSplit() || this.#hasUnmetCopy(KEEPERS),
       isKnownAlive: (other) => this.#isKnownAlive(other),
       keepShares: () => this.#keepShares(),
       blocker: () => this.#blocker(),

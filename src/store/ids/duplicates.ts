@@ -8,7 +8,7 @@ import type { Access } from '../access.js';
 import type { Effect } from './effects.js';
 import { HASH_LENGTH } from './id-hash.js';
 import { includesWrite, originalsOf, SESSION_PREFIX } from './originals.js';
-import { type IdRecord, RECORD_PREFIX, type RecordQueue, type Records } from './records.js';
+import { type IdRecord, RECORD_PREFIX, type Records } from './records.js';
 import type { StaleVersions } from './stale-versions.js';
 import type { Takes } from './takes.js';
 import { assert } from '../../base/assert.js';
@@ -99,7 +99,7 @@ export class Duplicates {
   isNeeded(record: IdRecord): boolean {
     const { subject, queue } = record;
     if (queue.due.has(record)) return true;
-    if (isOfVersions(queue)) return this.#stale.isNeeded(record);
+    if (isOfVersions(record)) return this.#stale.isNeeded(record);
     if (queue.kind === 'originals') return this.#sessions.has(subject);
     if (queue.kind === 'take' || queue.kind === 'conversion') return this.areAnyDue;
     return queue.kind !== 'page' && this.#records.rivalsOf(record).length > 1;
@@ -109,7 +109,7 @@ export class Duplicates {
     if (content === undefined) return this.#forget(record);
     const { subject, queue } = record;
     if (queue.kind === 'clock') return;
-    if (isOfVersions(queue)) return this.#stale.noteRecord(record, content);
+    if (isOfVersions(record)) return this.#stale.noteRecord(record, content);
     if (queue.kind === 'repetition') this.#noteRepetition(record, content as Repetition);
     if (queue.kind === 'page') this.#notePage(content as [string]);
     else if (queue.kind === 'originals') this.#changedSessions.add(subject);
@@ -160,7 +160,7 @@ export class Duplicates {
   }
 }
 
-export function isOfVersions({ kind }: RecordQueue): boolean {
+function isOfVersions({ queue: { kind } }: IdRecord): boolean {
   return kind === 'twins' || kind === 'overwrites' || kind === 'trail';
 }
 

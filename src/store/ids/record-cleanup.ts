@@ -6,7 +6,7 @@
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../replica.js';
 import { answersFor } from './corrections.js';
-import { type Duplicates, isOfVersions } from './duplicates.js';
+import type { Duplicates } from './duplicates.js';
 import { type IdRecord, type RecordQueue, type Records, subjectsOf } from './records.js';
 import { assert } from '../../base/assert.js';
 import { QueueClocks } from './queue-clocks.js';
@@ -95,7 +95,7 @@ export class RecordCleanup {
     const { kind, node } = queue;
     const { retentionMs } = this.#limits;
     if (kind === 'debt' || !this.#replica.cluster.isSelfOrHeirOf(node)) return 0;
-    if (isOfVersions(queue) && this.#frontier.isStranded) return 0;
+    if (kind !== 'receipt' && this.#frontier.isStranded) return 0;
     if (kind === 'clock')
       return this.#remove([...queue.oldestFirst()].filter(({ subject }) => !this.#records.queues.has(subject)));
     const hasOwnClock = kind === 'page' ? !this.#isOwn(queue) : kind === 'receipt' && node !== this.#replica.node;
