@@ -94,6 +94,7 @@ export class Heartbeats {
     // `echo` is the send time of the last heartbeat that the peer has received from this node; 0 if there was none.
     const isAnswer = beat.echo > 0;
     if (isAnswer) {
+      link.admittedMember.echoedAt = Math.min(beat.echo, now);
       // Subtract `heldMs`, the time that passed at the peer between receiving that heartbeat and sending this one.
       state.rttMs = Math.max(0, Math.floor(now) - beat.echo - beat.heldMs);
       link.leastRttMs = Math.min(link.leastRttMs, state.rttMs);

@@ -61,7 +61,7 @@ export interface Member {
   /** Traffic of earlier links, and the frames that the copies of partitions have received. */
   traffic: Traffic;
 
-  // Signs of life. Each message of the member sets all three times.
+  // Signs of life. Each message of the member sets the first three times.
 
   /** When the last message arrived, as `status` shows it. At first, when the member became known. */
   receivedAt: number;
@@ -72,6 +72,8 @@ export interface Member {
   contactAt: number;
   /** When the last message or the member's last new row arrived. A row may come through other nodes. */
   aliveAt: number;
+  /** When this node sent the last heartbeat that the member has echoed. Its process ran after that time. */
+  echoedAt: number;
 
   // Failure detection (members.ts). A member without a link is first *silent*. After half of `downAfterMs` it becomes
   // *suspected*, which is gossiped. Unless it *refutes* the suspicion in time with a newer row, it is then *down*.
@@ -147,6 +149,7 @@ export function newMember({ node, region, incarnation, key, state, types = [] }:
     suspectedAt: state === 'suspect' ? now : undefined,
     stoppedAt: undefined,
     aliveAt: now,
+    echoedAt: Number.NEGATIVE_INFINITY,
     suspicionFactor: 1,
     down: false,
     downAt: now,

@@ -90,6 +90,7 @@ export interface MembershipOptions
   readonly silenceMs: number;
   /** How long a new member counts as a newcomer. */
   readonly newcomerMs: number;
+  readonly heartbeatMs: number;
   readonly gossipMs?: number;
   readonly maxMembers: number;
   /** Whether a silent member need not be suspected (options.ts). */

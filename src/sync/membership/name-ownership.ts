@@ -28,9 +28,8 @@
  *           dead, and the new one is admitted.
  *
  * If the earlier process still runs, because two nodes have the same name by mistake, the new one is refused with
- * DUPLICATE_NODE. That happens once `us-1` has received two messages from the earlier process, at least half of
- * `heartbeatMs` apart. If they have no link, the earlier process refutes the suspicion through other members, and the
- * refusal follows after `downAfterMs`.
+ * DUPLICATE_NODE. That happens once the earlier process has echoed a later heartbeat of `us-1`. If they have no link,
+ * it refutes the suspicion through other members, and the refusal follows after `downAfterMs`.
  */
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { MAX_MEMBERS, MAX_START_AHEAD_MS } from '../../base/limits.js';
@@ -65,7 +64,6 @@ export interface NameOwnershipOptions {
   readonly maxSkewMs: number;
   /** The silence after which a member without a link counts as down. */
   readonly downAfterMs: number;
-  readonly heartbeatMs: number;
   /** Wall clock, milliseconds since 1970. */
   readonly wall: () => number;
 }
@@ -83,8 +81,6 @@ interface Parts {
 interface NameRequest {
   readonly key: string;
   readonly at: number;
-  /** The first sign of life of that process after the request. */
-  firstSignAt?: number;
 }
 
 export class NameOwnership {
@@ -244,7 +240,6 @@ export class NameOwnership {
     const earlier = this.#requests.get(link);
     const request = earlier?.key === known.key ? earlier : { key: known.key, at: now };
     this.#requests.set(link, request);
-    if (member.aliveAt > request.at) request.firstSignAt ??= member.aliveAt;
     // A known process that is stopping or leaving will free its name soon, so the peer waits instead of being refused.
     if (isEnding(known) || !this.#hasShownLife(member, request, now)) return 'wait';
     const { node, region, addresses } = known;
@@ -256,15 +251,12 @@ export class NameOwnership {
   }
 
   /**
-   * Whether the member's process still ran at the time of the request. One burst of messages proves nothing: the
-   * process may have sent them before it ended, and the network may have delayed them for seconds.
+   * Whether the member's process still ran at the time of the request. Its messages alone prove nothing: the process
+   * may have sent them before it ended, and the network may deliver them for seconds.
    */
-  #hasShownLife({ aliveAt, receivedAt }: Member, { at, firstSignAt }: NameRequest, now: number): boolean {
-    if (firstSignAt === undefined) return false;
-    const { downAfterMs, heartbeatMs } = this.#options;
-    const keepsSending = receivedAt - firstSignAt >= heartbeatMs / 2;
-    const hasRefutedThroughOthers = now - at >= downAfterMs && aliveAt > receivedAt;
-    return keepsSending || hasRefutedThroughOthers;
+  #hasShownLife({ aliveAt, echoedAt, receivedAt }: Member, { at }: NameRequest, now: number): boolean {
+    const hasRefutedThroughOthers = now - at >= this.#options.downAfterMs && aliveAt > Math.max(at, receivedAt);
+    return echoedAt > at || hasRefutedThroughOthers;
   }
 }
 

@@ -373,6 +373,29 @@ describe('a second process of a node', () => {
     expect([row(b, 'a')?.incarnation, again.store.counter('calls').value()]).toEqual([2, 1]);
   });
 
+  it('is admitted although a slow link delivers the last messages of the first one for seconds', () => {
+    const { lab, a, b } = pair();
+    lab.hold(a, b, true);
+    for (let i = 0; i < 10; i++) {
+      a.store.increment('calls');
+      lab.run(50);
+    }
+    lab.stall(a, 60_000);
+    const late = lab.waiting(a, b).splice(0);
+    lab.hold(a, b, false);
+    const again = lab.start('a', { incarnation: 2, joining: true, isEarly: true });
+    lab.link(again, b);
+    for (const message of late) {
+      lab.run(300);
+      lab.waiting(a, b).push(message);
+    }
+    lab.run(8000);
+    expect(again.replicator.membership.ownIncarnation.duplicate).toBeUndefined();
+    lab.link(again, b);
+    lab.run(100);
+    expect([row(b, 'a')?.incarnation, again.store.counter('calls').value()]).toEqual([2, 10]);
+  });
+
   it('is refused while the first one runs, and accepts no writes', () => {
     const { lab, a, b } = pair();
     a.store.increment('calls');
