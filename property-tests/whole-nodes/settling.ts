@@ -6,7 +6,8 @@ export async function settle(world: World): Promise<void> {
   await world.loop.pass(250);
   await world.eventually('settles', () => {
     for (const name of world.processes.keys()) world.start(name);
-    if (world.plan.isUnattended !== true) for (const act of [evictAbsent, resetLost]) act(world);
+    evictAbsent(world);
+    if (world.plan.isUnattended !== true) resetLost(world);
     excuse(world, 'diverged', hasDiverged(world));
     return findUnsettled(world);
   });
@@ -54,12 +55,14 @@ export function converge(world: World): Promise<void> {
 
 /** Evicts the nodes that will not return, as an operator would. */
 function evictAbsent(world: World): void {
+  const { plan, processes, unheardLeaves } = world;
+  if (plan.isUnattended === true && unheardLeaves.size === 0) return;
+  const isGone = (node): boolean => !processes.has(node) && (plan.isUnattended !== true || unheardLeaves.has(node));
   for (const process of world.running)
     world.runIn(process, () => {
       if (process.node === undefined || process.isEnding === true) return;
       for (const { node, state } of process.node.members())
-        if (excuse(world, 'lost machine', state === 'down' && !world.processes.has(node)))
-          process.node.evict(node, { force: true });
+        if (excuse(world, 'lost machine', state === 'down' && isGone(node))) process.node.evict(node, { force: true });
     });
 }
 

@@ -97,6 +97,8 @@ export class World implements Environment {
   readonly emptiedPartitions = new Set<number>();
   /** The nodes that an operator has evicted although they return. */
   readonly evicted = new Set<string>();
+  /** The nodes whose leave the others may have missed, because they crashed during it. */
+  readonly unheardLeaves = new Set<string>();
   /** Whether a region may have been without members. */
   hasLostRegion = false;
   /** When the last node that has left for a while starts again. */
@@ -287,6 +289,7 @@ export class World implements Environment {
         await node[how]();
         if (how === 'leave') this.processes.delete(name);
         if (how === 'leave') this.#joined.delete(name);
+        if (how === 'leave' && this.incidents.hasCrashSince(handover.from)) this.unheardLeaves.add(name);
       } catch (error) {
         if (how === 'close' || !hasCode(error)) throw error;
         this.say(`cannot leave: ${String(error)}`);
