@@ -134,8 +134,6 @@ export interface ClusterView {
    * declared the cluster new, or once this node has met a member for which it is certain.
    */
   knowsAllNodes(): boolean;
-  /** Whether a replica that is no member here may accept writes. */
-  mayLackMembers(): boolean;
   /**
    * Returns whether all surviving writes from before this node's restart have arrived here, so that no more can turn
    * up. If that is not certain yet, it may also call `requestFinality`, so that a retry can return true.
@@ -198,7 +196,6 @@ export const NO_CLUSTER: ClusterView = {
   confirmsTime: () => false,
   horizon: () => ({ wall: Number.POSITIVE_INFINITY, monotonic: Number.POSITIVE_INFINITY }),
   knowsAllNodes: () => true,
-  mayLackMembers: () => false,
   confirmEarlierWrites: () => true,
   isFinal: () => false,
   requestFinality: () => undefined,

@@ -77,10 +77,10 @@ export class Frontier {
     return away.length === 0 ? Number.NEGATIVE_INFINITY : this.#floors.timeOf(kind, away);
   }
 
-  /** Whether any other node is a member, or may return. */
+  /** Whether any other node is a member, or may return, as a copy does whose drop fails. */
   get hasOthers(): boolean {
-    const { cluster } = this.#replica;
-    return cluster.otherRuns().length + this.evicted.length > 0 || cluster.mayLackMembers();
+    const count = this.#replica.cluster.otherRuns().length + this.evicted.length;
+    return count > 0 || this.#evicted.host?.hasUnmetCopy() === true;
   }
 
   /** Call it when a client comes from another process, and this node has no record of its session. */

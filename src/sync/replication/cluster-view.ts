@@ -49,7 +49,7 @@ export class MemberClusterView implements ClusterView {
   readonly #inquiries: Inquiries;
   /** For the copy of a partition, those that its node has seen. */
   readonly #layouts: () => Layouts;
-  readonly mayLackMembers: () => boolean;
+  readonly #mayLackMembers: () => boolean;
   readonly #backup: WriteBackup;
   /** The time of the last `tick`. It serves as the current time, because the store's calls have no `now` parameter. */
   #now = 0;
@@ -68,7 +68,7 @@ export class MemberClusterView implements ClusterView {
     layouts: () => Layouts,
   ) {
     this.#layouts = layouts;
-    this.mayLackMembers = mayLackMembers;
+    this.#mayLackMembers = mayLackMembers;
     this.#replica = replica;
     this.#membership = membership;
     this.#barriers = barriers;
@@ -99,7 +99,7 @@ export class MemberClusterView implements ClusterView {
 
   isKnownToMembers(dot: number): boolean {
     return (
-      this.#isStableAmongMembers(dot) && this.#membership.savedMembers.unmet.length === 0 && !this.mayLackMembers()
+      this.#isStableAmongMembers(dot) && this.#membership.savedMembers.unmet.length === 0 && !this.#mayLackMembers()
     );
   }
 
@@ -119,7 +119,7 @@ export class MemberClusterView implements ClusterView {
 
   stable(vv: VersionVector): VersionVector {
     const { members, savedMembers } = this.#membership;
-    if (savedMembers.unmet.length > 0 || this.mayLackMembers()) return new VersionVector();
+    if (savedMembers.unmet.length > 0 || this.#mayLackMembers()) return new VersionVector();
     return members.stableVector(vv, this.#replica.node);
   }
 
@@ -165,7 +165,7 @@ export class MemberClusterView implements ClusterView {
 
   /** The time up to which all writes of the other members have arrived here; undefined if it is unknown. */
   horizon(scope: HorizonScope): Horizon | undefined {
-    if (scope === 'all' && this.mayLackMembers()) return undefined;
+    if (scope === 'all' && this.#mayLackMembers()) return undefined;
     const horizon = horizonOf(this.#replica, this.#membership, scope, this.#now);
     return scope === 'present' ? horizon && forNewKeys(horizon, this.#inquiries, this.#now) : horizon;
   }
