@@ -162,3 +162,21 @@ it('a call stays ended, although its client has moved to an empty node that forg
   const failure = await runNodeSeed(1, newStatistics(), { program, lines: 0, plan: whole, scenario });
   expect(failure?.message).toBeUndefined();
 });
+
+it('a call stays ended, although it rang while its node had no peer', async () => {
+  const plan = { partitions: 1, nodes: 1, regions: ['eu', 'us'], hasDisks: true, fsync: 'always' } as const;
+  const whole = { ...plan, roomBytes: AMPLE_BYTES, networkMs: 10, diskMs: 1, skewMs: 0 };
+  async function scenario(world: World): Promise<void> {
+    const client = new Client(world, 'switch');
+    const { connect } = await client.run(() => program.import('client/index.js'));
+    const db = await client.run(() => connect([urlOf('eu-1'), urlOf('us-2')]));
+    await client.run(() => db.collection('calls').set('c1', { state: 'ringing' }, { durable: 'disk' }));
+    strike(world, 'kill', world.processes.get('eu-1')!, 40_000);
+    world.start('us-2');
+    await client.run(() => db.collection('calls').delete('c1', { timeout: 30_000 }));
+    await world.loop.pass(60_000);
+    expect(await client.run(() => db.collection('calls').count({}))).toBe(0);
+  }
+  const failure = await runNodeSeed(1, newStatistics(), { program, lines: 0, plan: whole, scenario });
+  expect(failure?.message).toBeUndefined();
+});

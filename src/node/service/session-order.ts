@@ -31,8 +31,6 @@ export class SessionOrder {
   #first = 0;
   #from = 0;
   #missedUpdates = 0;
-  /** Cached until the span ends. */
-  #hasOtherNodes: boolean | undefined;
   /** The write and the dot with which a span would continue the last one. */
   #nextWrite = 0;
   #nextFrom = 0;
@@ -61,7 +59,7 @@ export class SessionOrder {
   /** Call it before a write that may overwrite, and before such a write continues after a pause. */
   beginOverwrite(write: number): void {
     if (this.isInDoubt) this.#store.ids.order.doubtFrom = this.#store.dot;
-    if (this.#first !== 0 || !(this.#hasOtherNodes ??= this.#store.ids.order.hasOtherNodes)) return;
+    if (this.#first !== 0) return;
     this.#first = write;
     this.#from = this.#store.dot;
     this.#missedUpdates = this.#store.ids.order.missedUpdates;
@@ -72,7 +70,6 @@ export class SessionOrder {
     this.#store.ids.order.doubtFrom = undefined;
     const [first, from] = [this.#first, this.#from];
     this.#first = 0;
-    this.#hasOtherNodes = undefined;
     if (first === 0 || last < first) return;
     const { dot: to, ids } = this.#store;
     const hasMissed = ids.order.missedUpdates !== this.#missedUpdates;
