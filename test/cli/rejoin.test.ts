@@ -53,6 +53,17 @@ it.each([
   expect((await stopped) ?? us.store.keys()).toEqual(hasMember ? ['calls'] : 'LOST_WRITES');
 });
 
+it('a server without a folder that learns of its eviction while it stops reports the loss of its writes', async () => {
+  const us = await aNode({ node: 'us' });
+  const { node, ...settings } = readSettings({ node: 'eu', listen: '127.0.0.1:0' }, {});
+  const server = new ServerNode({ ...settings, node: { ...node, join: [urlOf(us)] } }, silentLog);
+  const eu = await server.start();
+  await eu.ready();
+  us.evict('eu', { force: true });
+  eu.store.increment('calls');
+  await expect(server.stop()).rejects.toMatchObject({ code: 'LOST_WRITES' });
+});
+
 it('a start completes an interrupted reset', async () => {
   const data = await aFolder();
   const node = await aNode({ data });

@@ -178,7 +178,9 @@ export class NodeExit {
     // Data that arrives during this wait is not handed over again; only a data folder receives it, when it is closed.
     const isSaved = await this.#saveAndReplicate(requestedAt);
     admin.logDataAtRisk(isSaved);
-    if (areWritesAtRisk && !isSaved && departure.wouldLoseWrites(requestedAt)) {
+    // An evicted node does not wait for its members, because only a successor can pass its writes on.
+    const isDiscarded = this.#parts.replicator.membership.own.state === 'evicted' && !this.mustCarryData;
+    if (areWritesAtRisk && (!isSaved || isDiscarded) && departure.wouldLoseWrites(requestedAt)) {
       const message =
         'no other member has confirmed the last writes; write them again, and use --data to keep such writes';
       this.closeFailure ??= new MerganserError('LOST_WRITES', message);
