@@ -56,3 +56,25 @@ it('a restart does not build on pages that a failed sync has left in the cache',
   });
   expect(failure).toBeUndefined();
 });
+
+it('a loss of power during the start after a crash does not erase the uses of rights', async () => {
+  const plan = { ...LONE, partitions: 1, fsync: '1s', diskMs: 4, diskRate: 40, roomBytes: AMPLE_BYTES } as const;
+  async function scenario(world: World): Promise<void> {
+    const atNode = (work) => {
+      const process = world.processes.get(NODE)!;
+      return world.loop.call(process, () => work(process.node!.store.bounded('stock', { min: 0 })));
+    };
+    await Promise.all(Array.from({ length: 40 }, (_, i) => pay(world, `slow to read ${i}`, true)));
+    await atNode((stock) => stock.increment(20));
+    await world.loop.pass(5_000);
+    await atNode((stock) => stock.decrement(18));
+    world.kill(world.processes.get(NODE)!, false);
+    world.start(NODE);
+    await world.loop.pass(1_000);
+    await restart(world, true);
+    await world.loop.pass(5_000);
+    expect(await atNode((stock) => stock.value() - stock.lost().down)).toBeLessThanOrEqual(2);
+  }
+  for (const seed of [1, 2, 3])
+    expect((await runNodeSeed(seed, newStatistics(), { lines: 0, program, plan, scenario }))?.message).toBeUndefined();
+});

@@ -372,6 +372,19 @@ export class SpendingFile implements SpendingRecord {
   }
 }
 
+/** After a crash, the newest log may be only in the page cache, and reading the journal can take minutes. */
+export async function syncNewestLog(folder: Folder): Promise<void> {
+  const names = (await folder.names()).filter((name) => NAME.test(name));
+  const [newest] = names.toSorted((a, b) => Number.parseInt(b, 10) - Number.parseInt(a, 10));
+  if (newest === undefined) return;
+  const fd = await promisify(fs.open)(join(folder.path, newest), 'r+');
+  try {
+    await Promise.all([promisify(fs.fdatasync)(fd), folder.sync()]);
+  } finally {
+    fs.close(fd, () => undefined);
+  }
+}
+
 async function rewriteHeader(path: string, header: Header): Promise<void> {
   const fd = await promisify(fs.open)(path, 'r+');
   try {

@@ -12,7 +12,7 @@ import type { FsyncPolicy } from '../runtime/fsync-policy.js';
 import { Journal } from './journal.js';
 import { MemberFile, type SavedMembers } from './member-file.js';
 import type { StorageStatus } from './storage-status.js';
-import { readBootId, SpendingFile } from './spending-file.js';
+import { readBootId, SpendingFile, syncNewestLog } from './spending-file.js';
 import { AliveMark } from './alive-mark.js';
 import { assert } from '../../base/assert.js';
 import type { DiskPort } from '../../sync/options.js';
@@ -107,6 +107,7 @@ export class StoredData implements DiskPort {
   async read(): Promise<SavedMembers | undefined> {
     const { folder, store, fsync, log, acceptDamage } = this.#options;
     const began = performance.now();
+    await ignoreErrors(syncNewestLog(folder));
     const members = await this.members.load();
     // Damage is tolerated if there are other nodes, because replication may bring the lost data back.
     const hasOthers = this.#options.hasSeeds || members?.rows.some((row) => !hasLeftOrWasEvicted(row)) === true;
