@@ -86,6 +86,9 @@ function isExplained(world: World, { code, message }: MerganserError, from: numb
   if (code === 'DISK_FAILED') return excuse(world, 'failed disk', incidents.since(from, 'disk').length > 0);
   // An evicted process keeps its clients for a moment after its successor is ready.
   if (code === 'DISCONNECTED' && world.evicted.size > 0 && incidents.since(from, 'handover').length > 0) return true;
+  // A partition that was reset lacks the sessions, and waits a moment for them.
+  const isReset = world.emptiedPartitions.size > 0 && incidents.since(from, 'crash').length > 0;
+  if (excuse(world, 'lost machine', isReset && message.includes('has not received this session yet'))) return true;
   const isSlow = code === 'TIMEOUT' && (plan.diskRate ?? plan.linkRate ?? plan.syncMs) !== undefined;
   return isSlow || world.wasUnsettled({ from, until: Infinity });
 }
