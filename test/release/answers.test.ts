@@ -90,7 +90,7 @@ it('gives the answers of the previous release, or corrected ones', { timeout: 60
         if (!READ.test(call)) break;
       }
     }
-  expect(differences, differences.join('\n')).toEqual([]);
+  expect(differences.join('\n')).toBe('');
   // An entry that excuses nothing could hide a later fault.
   const isUsualRun = process.env.PREVIOUS === undefined && process.env.SEED === undefined;
   expect(isUsualRun ? [...unused].map(({ corrects }) => corrects) : []).toEqual([]);
