@@ -58,6 +58,9 @@ export class Client {
   }
 }
 
+/** The longest pause between a client's attempts to connect (docs/reference/sdk.md). */
+const MAX_BACKOFF_MS = 2_000;
+
 export type Outcome = 'done' | 'refused' | 'unknown';
 
 /** What the SDK says about a write. */
@@ -90,7 +93,8 @@ function isExplained(world: World, { code, message }: MerganserError, from: numb
   const isReset = world.emptiedPartitions.size > 0 && incidents.since(from, 'crash').length > 0;
   if (excuse(world, 'lost machine', isReset && message.includes('has not received this session yet'))) return true;
   const isSlow = code === 'TIMEOUT' && (plan.diskRate ?? plan.linkRate ?? plan.syncMs) !== undefined;
-  return isSlow || world.wasUnsettled({ from, until: Infinity });
+  const backoffMs = message.includes('no node could be reached') ? MAX_BACKOFF_MS : 0;
+  return isSlow || world.wasUnsettled({ from: from - backoffMs, until: Infinity });
 }
 
 /** Connects when it is used, follows `MOVED`, and repeats nothing else. */
