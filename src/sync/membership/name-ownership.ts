@@ -254,9 +254,10 @@ export class NameOwnership {
    * Whether the member's process still ran at the time of the request. Its messages alone prove nothing: the process
    * may have sent them before it ended, and the network may deliver them for seconds.
    */
-  #hasShownLife({ aliveAt, echoedAt, receivedAt }: Member, { at }: NameRequest, now: number): boolean {
-    const hasRefutedThroughOthers = now - at >= this.#options.downAfterMs && aliveAt > Math.max(at, receivedAt);
-    return echoedAt > at || hasRefutedThroughOthers;
+  #hasShownLife({ aliveAt, contactAt, echoedAt, linkId }: Member, { at }: NameRequest, now: number): boolean {
+    // A linked process is never suspected, so its rows refute nothing.
+    const hasRefuted = linkId === undefined && aliveAt > Math.max(at, contactAt);
+    return echoedAt > at || (hasRefuted && now - at >= this.#options.downAfterMs);
   }
 }
 

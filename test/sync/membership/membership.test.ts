@@ -396,6 +396,24 @@ describe('a second process of a node', () => {
     expect([row(b, 'a')?.incarnation, again.store.counter('calls').value()]).toEqual([2, 10]);
   });
 
+  it('is admitted although a last row of the first one arrives through another node', () => {
+    const { lab, a, b } = pair();
+    const c = lab.start('c');
+    lab.link(c, a);
+    lab.link(c, b);
+    lab.run(3000);
+    for (const from of [a, c]) lab.hold(from, b, true);
+    a.replicator.membership.announceComplete(!a.replicator.membership.own.complete, lab.now);
+    lab.run(1500);
+    lab.stall(a, 60_000);
+    const again = lab.start('a', { incarnation: 2, joining: true, isEarly: true });
+    lab.link(again, b);
+    lab.run(100);
+    lab.hold(c, b, false);
+    lab.run(8000);
+    expect(again.replicator.membership.ownIncarnation.duplicate).toBeUndefined();
+  });
+
   it('is refused while the first one runs, and accepts no writes', () => {
     const { lab, a, b } = pair();
     a.store.increment('calls');
