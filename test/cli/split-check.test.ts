@@ -76,7 +76,9 @@ it('allows only a number that completes a split, and no message advises an evict
   for (const node of [us, eu])
     await expect.poll(() => node.status().problems.join()).toContain('restart all nodes with --partitions 6');
   us.storeOf('a').counter('a').increment();
-  [us, eu] = [await split(us, 6), await split(eu, 6)];
+  us = await split(us, 6);
+  await expect.poll(() => us.status().problems.join()).toMatch(/refused a connection.*restart eu with --partitions 6/);
+  eu = await split(eu, 6);
   await expect.poll(() => eu.storeOf('a').counter('a').value()).toBe(2);
   expect(us.status().problems.join()).not.toContain('WRONG_CLUSTER');
 });

@@ -5,6 +5,7 @@
  * code or, if it has none, by its wording (console/remedies.ts).
  */
 import { describeValue } from '../../base/argument.js';
+import { isAboutSplit } from '../../base/cluster-name.js';
 import { MAX_CLOSED_MEMBERS, MAX_RELAYED_ACTORS } from '../../base/limits.js';
 import type { ObjectsStatus, QueueStatus } from '../../objects/status.js';
 import type { Membership } from '../../sync/membership/membership.js';
@@ -255,8 +256,10 @@ export function joinerProblems({ members }: Membership): string[] {
 /** Problems that the parts of a node report themselves. */
 export function partProblems(parts: NodeParts): string[] {
   const { access, admin, driver, endpoints, engine, connectionMemory, internalErrors, memory } = parts;
+  const isSplitting = parts.replicator.membership.layouts.apart.length > 0;
   return [
-    ...endpoints.refusals(),
+    // A refusal is kept for a minute, but its advice to restart a node ends with the split.
+    ...endpoints.refusals().filter((refusal) => isSplitting || !isAboutSplit(refusal)),
     ...(parts.dataFolder?.problems() ?? []),
     ...memory.problems(),
     ...connectionMemory.problems(driver.now()),
