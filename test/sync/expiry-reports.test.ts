@@ -1,7 +1,7 @@
 /** Repeats faults of expiring keys that users of similar databases have reported. */
 import { describe, expect, it } from 'vitest';
-import type { Engine } from '../../src/store/engine.js';
-import { type Lab, type LabNode, pair } from './lab.js';
+import { Engine } from '../../src/store/engine.js';
+import { EPOCH_MS, type Lab, type LabNode, pair } from './lab.js';
 
 const MINUTE = 60_000;
 const YEAR = 365 * 24 * 60 * MINUTE;
@@ -56,6 +56,21 @@ describe('a key that has expired but is still in memory', () => {
     b.store.register('r').set('new');
     lab.run(500);
     for (const { store } of [a, b]) expect(shown(store)).toEqual(['new', { new: 2 }, ['m', 'r'], 2]);
+  });
+
+  it('counts as blocked only if it waits for a member, and not in a mere backlog', () => {
+    const { lab, a } = waiting();
+    lab.run(MINUTE);
+    expect(a.store.blockedExpiredKeys).toBeGreaterThan(0);
+
+    let now = EPOCH_MS;
+    const store = new Engine({ node: 'a', incarnation: 1, clock: () => now });
+    for (let i = 0; i < 5000; i++) store.map('large').set(`${i}`, 1);
+    store.expire('large', MINUTE);
+    now += 2 * MINUTE;
+    store.removeExpiredKeys(2 * MINUTE, () => false);
+    expect(store.replica.expiryIndex.unremoved).toBeGreaterThan(0);
+    expect(store.blockedExpiredKeys).toBe(0);
   });
 
   it('is removed after the member has returned', () => {
