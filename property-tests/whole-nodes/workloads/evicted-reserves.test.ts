@@ -12,7 +12,7 @@ const [EU, US] = ['eu-1', 'us-2'];
 
 function at(world, name, work, key = 'stock') {
   const process = world.processes.get(name);
-  return world.loop.call(process, async () => work(process.node.store.bounded(key, { min: 0, initial: 1000 })));
+  return world.loop.call(process, async () => work(process.node.storeOf(key).bounded(key, { min: 0, initial: 1000 })));
 }
 
 function sell(stock) {
@@ -32,39 +32,45 @@ async function sellAll(world, names, key?) {
   return sold;
 }
 
-async function failureOf(hasDisks, story) {
+async function failureOf(hasDisks, story, partitions = 1) {
   const plan = {
     nodes: 2,
     regions: ['eu', 'us'],
-    partitions: 1,
+    partitions,
     hasDisks,
     networkMs: 10,
     diskMs: 1,
     roomBytes: AMPLE_BYTES,
   };
   const scenario = async (world) => {
-    await world.loop.pass(3000);
+    // The copies of a partition divide their initial rights more slowly.
+    await world.loop.pass(partitions === 1 ? 3000 : 15_000);
     await story(world);
   };
   return (await runNodeSeed(1, newStatistics(), { lines: 0, program, plan, scenario }))?.message;
 }
 
 it.each([
-  [EU, 0, US],
-  [EU, 40, US],
-  [US, 40, EU],
-])('the reserve of %s thaws when it returns, having sold %d', async (evicted, sold, heir) => {
-  const story = async (world) => {
-    strike(world, 'eviction', world.processes.get(evicted), 10_000);
-    if (sold > 0) await at(world, evicted, (stock) => stock.decrement(sold));
-    await world.loop.pass(13_000);
-    expect(await sellAll(world, [heir])).toBe(875);
-    await world.loop.pass(25_000);
-    expect(await sellAll(world, [EU, US])).toBe(125 - sold);
-    expect(await sellAll(world, [EU, US], 'later')).toBe(1000);
-  };
-  expect(await failureOf(false, story)).toBeUndefined();
-});
+  [EU, 0, 1, US],
+  [EU, 40, 1, US],
+  [US, 40, 1, EU],
+  [EU, 0, 4, US],
+  [US, 40, 4, EU],
+])(
+  'the reserve of %s thaws when it returns, having sold %d (partitions: %d)',
+  async (evicted, sold, partitions, heir) => {
+    const story = async (world) => {
+      strike(world, 'eviction', world.processes.get(evicted), 10_000);
+      if (sold > 0) await at(world, evicted, (stock) => stock.decrement(sold));
+      await world.loop.pass(13_000);
+      expect(await sellAll(world, [heir])).toBe(875);
+      await world.loop.pass(25_000);
+      expect(await sellAll(world, [EU, US])).toBe(125 - sold);
+      expect(await sellAll(world, [EU, US], 'later')).toBe(1000);
+    };
+    expect(await failureOf(false, story, partitions)).toBeUndefined();
+  },
+);
 
 it.each([
   ['thaws if its log shows no lost use', true, 125],

@@ -112,6 +112,8 @@ export interface CopyHost {
   readonly hasOtherHolders: boolean;
   /** Whether the copy has had all data of its partition, though it may lack recent writes. */
   isComplete(this: void): boolean;
+  /** Whether the node was evicted. The copy may close before its own links tell it so. */
+  isEvicted(this: void): boolean;
   /** Called just before a dropped copy is fenced. The result tells whether other copies show its kept shares. */
   keepShares(): () => boolean;
   /** Why the copy must not serve yet, unless a serving copy has sent it all data. */

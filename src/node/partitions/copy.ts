@@ -260,6 +260,7 @@ export class Copy {
       transport: this.transport,
       hasOtherHolders: holders.some(({ node }) => node !== resources.name),
       isComplete: () => this.isComplete,
+      isEvicted: () => host.replicator.membership.own.state === 'evicted',
       mayReuseActor: () => this.#reachesAllCopies(),
       mayLackMembers: () => this.#awaitsEndOfSplit() || this.#hasUnmetCopy(KEEPERS),
       isKnownAlive: (other) => this.#isKnownAlive(other),
