@@ -138,6 +138,26 @@ describe('while a member is away', () => {
     expect(a.store.map('session').value()).toEqual({ user: 'ann' });
   });
 
+  it.each(['stays up', 'restarts too'])(
+    'a key that a third node shared with it before a restart waits for it at a node that %s',
+    (fate) => {
+      const { lab, a: first, b, c } = mesh(3);
+      for (const node of [b, c]) lab.cut(first, node);
+      const a = fate === 'stays up' ? first : restart(lab, first);
+      serve(lab, a);
+      c.store.map('session').set('user', 'ann', { ttl: 3000 });
+      lab.wait(500);
+      const again = restart(lab, c);
+      expect(b.store.expire('session', HOUR)).toBe(true);
+      lab.link(again, a);
+      serve(lab, again);
+      lab.wait(20_000);
+      for (const node of [a, again]) lab.link(b, node);
+      lab.wait(2000);
+      expect(a.store.map('session').value()).toEqual({ user: 'ann' });
+    },
+  );
+
   it('keys are still removed after the node that created them has restarted', () => {
     const { lab, a, b, c } = mesh(3, { maxGhosts: 0 });
     lab.kill(c);

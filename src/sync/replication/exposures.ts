@@ -10,7 +10,10 @@
  * Example: `us` loses its link to `ap` at us:10. `eu` still reaches `ap`, and forwards writes up to us:14 before its
  * link breaks too. `us` learns that at us:15, so the keys that it creates from us:16 on are unknown to `ap`.
  *
- * Assumption: a process that reaches a member which others count as down does not end before one of them hears of it.
+ * A restarted peer cannot report what its last process has passed on. So each node that was still up when contact with
+ * that process ended may have all that the peer brings.
+ *
+ * Assumption: a process that reaches a member which already counts as down does not end before another one hears of it.
  * Otherwise an extension can come too late to keep the content of its key. The replicas converge in any case.
  *
  * Cost: a look at each member per step, and at two vectors for each one that is out of contact.
@@ -27,6 +30,12 @@ export interface Exposure {
   vv: VersionVector | undefined;
   /** When contact ended; Infinity while it lasts. */
   lostAt: number;
+  /** When it last did not count as down. */
+  upAt: number;
+  /** The process with which contact has ended, until the node is linked again. */
+  lastProcess: { readonly incarnation: number; readonly lostAt: number } | undefined;
+  /** What restarted peers may have passed on to it. It is only a part of the exposure, so it cannot define `vv`. */
+  readonly unreported: VersionVector;
   /** `Member.aliveAt` at the last update, which reveals a contact between two updates. */
   aliveAt: number | undefined;
   /** The first period with keys that the node cannot know, and the version vector at its beginning. */
@@ -65,9 +74,12 @@ export class Exposures {
       if (exposure.lostAt === IN_CONTACT) continue;
       isAnyAway = true;
       // A lost peer can no longer report what it has forwarded since its last answer.
-      const mayHaveMore = hasLostContact && members.get(node)?.down === false;
+      const isUp = members.get(node)?.down === false;
+      const mayHaveMore = hasLostContact && isUp;
       const isUnknownToAll = exposure.vv === undefined && own.state !== 'joining' && askedAt >= exposure.lostAt;
       if (mayHaveMore || isUnknownToAll) this.raise(node, this.#replica.vv);
+      if (isUp) exposure.upAt = now;
+      exposure.vv?.join(exposure.unreported);
       this.#updatePeriod(exposure);
     }
     if (!isAnyAway) this.#replica.keyBirths.clear();
@@ -124,6 +136,8 @@ export class Exposures {
       const exposure = this.#findOrCreate(node, now);
       if (exposure.lostAt === IN_CONTACT) this.#endContact(node, exposure, now);
     }
+    for (const { node, incarnation } of savedMembers.unmet)
+      this.#findOrCreate(node, now).lastProcess ??= { incarnation, lostAt: now };
   }
 
   /** Returns whether a contact has just ended. */
@@ -131,24 +145,42 @@ export class Exposures {
     const exposure = this.#findOrCreate(member.node, now);
     const wasInContact = exposure.lostAt === IN_CONTACT || (exposure.aliveAt ?? member.aliveAt) !== member.aliveAt;
     exposure.aliveAt = member.aliveAt;
+    if (isLinked(member)) this.#noteReturn(member, exposure);
     if (isLinked(member) || isIndirectlyConnected(member)) {
       exposure.lostAt = IN_CONTACT;
       exposure.period = undefined;
       return false;
     }
+    exposure.lastProcess ??= { incarnation: member.incarnation, lostAt: now };
     if (wasInContact) this.#endContact(member.node, exposure, now);
     return wasInContact;
   }
 
+  #noteReturn({ brought, incarnation }: Member, exposure: Exposure): void {
+    const { lastProcess } = exposure;
+    exposure.lastProcess = undefined;
+    if (lastProcess === undefined || lastProcess.incarnation === incarnation) return;
+    for (const other of this.#byNode.values())
+      if (other.lostAt !== IN_CONTACT && other.upAt >= lastProcess.lostAt) other.unreported.join(brought);
+  }
+
   #endContact(node: string, exposure: Exposure, now: number): void {
-    exposure.lostAt = now;
+    exposure.lostAt = exposure.upAt = now;
     this.raise(node, this.#replica.vv);
   }
 
   #findOrCreate(node: string, now: number): Exposure {
     let exposure = this.#byNode.get(node);
     if (exposure === undefined) {
-      exposure = { vv: undefined, lostAt: now, aliveAt: undefined, period: undefined };
+      exposure = {
+        vv: undefined,
+        lostAt: now,
+        upAt: now,
+        lastProcess: undefined,
+        unreported: new VersionVector(),
+        aliveAt: undefined,
+        period: undefined,
+      };
       this.#byNode.set(node, exposure);
     }
     return exposure;
