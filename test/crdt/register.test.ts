@@ -109,6 +109,21 @@ describe('a register', () => {
     }
   });
 
+  it('keeps an increment a number, even if its node wrote a text at the very time of the number', () => {
+    const { lab, a, b } = pair();
+    const [atA, atB] = [a.store.register('n'), b.store.register('n')];
+    const time = Math.max(a.store.replica.clock.last, b.store.replica.clock.last);
+    for (const { store: one } of [a, b]) one.replica.clock.observe(time);
+    atA.set('text');
+    atB.set(7);
+    lab.wait(500);
+    expect(atA.values()).toEqual([7, 'text']);
+    atA.increment(-1);
+    atB.delete();
+    lab.wait(500);
+    expect([atA.get(), atB.get()]).toEqual([-1, -1]);
+  });
+
   it('takes little memory again after a million bytes were written and deleted', () => {
     const db = store();
     const before = db.replica.slots.bytes;

@@ -196,10 +196,13 @@ export function withSums(
     for (const part of extension.initial ?? []) keepLatest((counted ??= new Map<string, Counted>()), part);
   }
   if (counted !== undefined) for (const [, , n] of counted.values()) sum = addExactly(sum, n);
-  const start = holdsWrite(write)
-    ? written
-    : (heldNumber(slots, head, write) ?? (typeof written === 'number' ? 0 : '0'));
+  const start = holdsWrite(write) ? written : (heldNumber(slots, head, write) ?? zeroLike(written));
   return decimal === undefined ? plus(start, sum) : plusDecimal(start, decimal + BigInt(sum) * FIXED_ONE);
+}
+
+/** Increments belong to a text that is no number only by a tie of times, so they do not take its type. */
+function zeroLike(written: number | string): number | string {
+  return typeof written === 'string' && parseFixed(written) !== undefined ? '0' : 0;
 }
 
 /** The latest written number that counts for a write, and that no deletion has taken. */
