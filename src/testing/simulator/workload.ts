@@ -105,9 +105,7 @@ export class Turn {
       if (match !== undefined) this.#recordOperation(match.key, match.operation, dot);
       else if (
         dot === lastRightsDot(store) ||
-        [...MARKS, EVICTION_RECORDS, reservedKey(RESERVED.evictedReserves)].some(
-          (key) => dot === lastOwnDot(store, register.tag, key),
-        )
+        recordsOf(store).some((key) => dot === lastOwnDot(store, register.tag, key))
       )
         this.#recordOperation(RIGHTS_PLACEHOLDER, { op: { kind: 'delete' } }, dot);
       else
@@ -263,6 +261,16 @@ export class Turn {
 /** The dot of this node's last write to the hidden register that divides the rights of new bounded counters. */
 function lastRightsDot(store: Engine): number {
   return lastOwnDot(store, register.tag, INITIAL_RIGHTS);
+}
+
+/** The further reserved registers that the background work writes. */
+function recordsOf({ replica: { cells } }: Engine): string[] {
+  const keys = [...MARKS, EVICTION_RECORDS];
+  cells.forEach((cell) => {
+    if (!cells.isChild(cell) && cells.name(cell).startsWith(reservedKey(RESERVED.evictedReserves)))
+      keys.push(cells.name(cell));
+  });
+  return keys;
 }
 
 /** Performs one random write on a key, and returns the operations to record. A type may bring its own generator. */
