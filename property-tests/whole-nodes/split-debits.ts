@@ -1,5 +1,5 @@
 /** A split node accepts the debits that its rights cover. */
-import { hasCode, type Process, type World } from './world.js';
+import { hasCode, type Holding, holdingsOf, type Process, type World } from './world.js';
 
 const CREDIT = 1_000;
 const LIMITS = { min: 0 };
@@ -8,8 +8,8 @@ const KEYS = 12;
 
 export class SplitDebits {
   readonly #world: World;
-  /** By node: the balance into which only it has paid. */
-  readonly #keys = new Map<string, string>();
+  /** By node: the balance into which only it has paid, and its copy of that. */
+  readonly #balances = new Map<string, { readonly key: string; readonly copy: Holding }>();
 
   constructor(world: World) {
     this.#world = world;
@@ -24,19 +24,21 @@ export class SplitDebits {
         const key = keys.find((one) => partitions === undefined || partitions.local(partitions.of(one)) !== undefined);
         if (key === undefined) return;
         node!.storeOf(key).bounded(key, LIMITS).increment(CREDIT);
-        this.#keys.set(name, key);
+        const copy = holdingsOf(process).find(({ partition }) => partition === (partitions?.of(key) ?? 0))!;
+        this.#balances.set(name, { key, copy });
       });
   }
 
   /** Call it after the orderly stop of a node, while no fault is under way. */
   async expectSale(name: string): Promise<void> {
     const world = this.#world;
-    const key = this.#keys.get(name);
-    if (key === undefined) return;
+    const balance = this.#balances.get(name);
+    // A copy that was dropped before the stop has left its rights to a node of the old layout.
+    if (balance === undefined || balance.copy.parts.replicator.membership.own.state === 'closed') return;
     await world.eventually('sellable', async () => {
       // The partition may have moved to another split node.
       for (const process of world.running.filter(({ layout }) => layout === world.plan.partitions))
-        if (await this.#debit(process, key)) return undefined;
+        if (await this.#debit(process, balance.key)) return undefined;
       return `${name} refuses a covered debit during a split`;
     });
     world.noteTrial('debit in a split');
