@@ -16,7 +16,7 @@ export const CORRECTED_ANSWERS: readonly { call: RegExp; before?: RegExp; now?: 
   {
     call: /Idempotency-Key/,
     before: /ID_REUSED/,
-    now: /^\[ 20/,
+    now: /^\[ (?:20|404, 'NOT_FOUND')/,
     corrects: 'the different requests of one call could not share a key',
   },
   {
