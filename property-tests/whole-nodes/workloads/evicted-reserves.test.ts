@@ -72,6 +72,16 @@ it.each([
   },
 );
 
+it.each([1, 4])('no reserve is frozen if the evicted node returns at once (partitions: %d)', async (partitions) => {
+  const story = async (world) => {
+    const us = world.processes.get(US);
+    await world.loop.call(us, () => us.node.evict(EU, { force: true }));
+    await world.loop.pass(15_000);
+    expect(await sellAll(world, [EU, US])).toBe(1000);
+  };
+  expect(await failureOf(false, story, partitions)).toBeUndefined();
+});
+
 it.each([
   ['thaws if its log shows no lost use', true, 125],
   ['stays frozen if it has lost its data', false, 0],

@@ -231,10 +231,10 @@ export class NodeExit {
     const { digests, engine, waits } = this.#parts;
     waits.rejectPending();
     digests.stop();
+    if (this.#parts.host?.isEvicted() === true) engine.rights.prepareForEviction();
     // A temporary node never returns, so it gives all rights away. Any other node keeps its rights in existing
     // counters, and passes on only its share of the rights with which new counters begin.
     if (this.#isTemporary) engine.rights.handOver();
-    else if (this.#parts.host?.isEvicted() === true) engine.rights.prepareForEviction();
     else engine.rights.prepareForStop();
     engine.fenceForExit(error, () => this.#parts.partitions?.publishLastWrite());
     this.#flushChanges();
