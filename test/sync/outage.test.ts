@@ -171,6 +171,20 @@ describe('while a member is away', () => {
     expect([again, b].map(cellsOf)).toEqual([0, 0]);
   });
 
+  it('keys are still removed after two nodes have restarted together', () => {
+    const { lab, a, b, c, d } = mesh(4, { maxGhosts: 0 });
+    lab.kill(d);
+    lab.wait(4000);
+    b.store.map('session').set('user', 'ann', { ttl: 9000 });
+    lab.wait(500);
+    const [newA, newB] = [a, b].map((node) => restart(lab, node, { maxGhosts: 0 }));
+    lab.link(newA, newB);
+    for (const node of [newA, newB]) lab.link(node, c);
+    serve(lab, newA, newB);
+    lab.wait(20_000);
+    expect([newA, newB, c].map(cellsOf)).toEqual([0, 0, 0]);
+  });
+
   it.each(['counter', 'sorted'])(
     'the removal of a %s reaches it through a node that has merged a later write',
     (type) => {

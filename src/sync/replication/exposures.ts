@@ -10,8 +10,8 @@
  * Example: `us` loses its link to `ap` at us:10. `eu` still reaches `ap`, and forwards writes up to us:14 before its
  * link breaks too. `us` learns that at us:15, so the keys that it creates from us:16 on are unknown to `ap`.
  *
- * A restarted peer cannot report what its last process has passed on. So each node that was still up when contact with
- * that process ended may have all that the peer brings.
+ * A restarted peer cannot report what its last process has passed on. So each node that was not down yet when the link
+ * to that process ended may have the writes that the peer brings.
  *
  * Assumption: a process that reaches a member which already counts as down does not end before another one hears of it.
  * Otherwise an extension can come too late to keep the content of its key. The replicas converge in any case.
@@ -30,12 +30,11 @@ export interface Exposure {
   vv: VersionVector | undefined;
   /** When contact ended; Infinity while it lasts. */
   lostAt: number;
-  /** When it last did not count as down. */
-  upAt: number;
-  /** The process with which contact has ended, until the node is linked again. */
-  lastProcess: { readonly incarnation: number; readonly lostAt: number } | undefined;
-  /** What restarted peers may have passed on to it. It is only a part of the exposure, so it cannot define `vv`. */
-  readonly unreported: VersionVector;
+  /** Since when it counts as down; Infinity if it does not, and -Infinity if `vv` rests only on the reports of peers. */
+  downAt: number;
+  /** The process that was last linked, or first heard of, and when its link ended. */
+  incarnation: number | undefined;
+  unlinkedAt: number;
   /** `Member.aliveAt` at the last update, which reveals a contact between two updates. */
   aliveAt: number | undefined;
   /** The first period with keys that the node cannot know, and the version vector at its beginning. */
@@ -78,8 +77,8 @@ export class Exposures {
       const mayHaveMore = hasLostContact && isUp;
       const isUnknownToAll = exposure.vv === undefined && own.state !== 'joining' && askedAt >= exposure.lostAt;
       if (mayHaveMore || isUnknownToAll) this.raise(node, this.#replica.vv);
-      if (isUp) exposure.upAt = now;
-      exposure.vv?.join(exposure.unreported);
+      if (isUnknownToAll) exposure.downAt = Number.POSITIVE_INFINITY;
+      if (!isUp) exposure.downAt = Math.min(exposure.downAt, now);
       this.#updatePeriod(exposure);
     }
     if (!isAnyAway) this.#replica.keyBirths.clear();
@@ -135,9 +134,9 @@ export class Exposures {
     for (const node of unmet) {
       const exposure = this.#findOrCreate(node, now);
       if (exposure.lostAt === IN_CONTACT) this.#endContact(node, exposure, now);
+      exposure.unlinkedAt = Math.min(exposure.unlinkedAt, now);
     }
-    for (const { node, incarnation } of savedMembers.unmet)
-      this.#findOrCreate(node, now).lastProcess ??= { incarnation, lostAt: now };
+    for (const { node, incarnation } of savedMembers.unmet) this.#findOrCreate(node, now).incarnation ??= incarnation;
   }
 
   /** Returns whether a contact has just ended. */
@@ -145,27 +144,44 @@ export class Exposures {
     const exposure = this.#findOrCreate(member.node, now);
     const wasInContact = exposure.lostAt === IN_CONTACT || (exposure.aliveAt ?? member.aliveAt) !== member.aliveAt;
     exposure.aliveAt = member.aliveAt;
-    if (isLinked(member)) this.#noteReturn(member, exposure);
+    this.#observeProcess(member, exposure, now);
     if (isLinked(member) || isIndirectlyConnected(member)) {
       exposure.lostAt = IN_CONTACT;
+      exposure.downAt = Number.POSITIVE_INFINITY;
       exposure.period = undefined;
       return false;
     }
-    exposure.lastProcess ??= { incarnation: member.incarnation, lostAt: now };
     if (wasInContact) this.#endContact(member.node, exposure, now);
     return wasInContact;
   }
 
-  #noteReturn({ brought, incarnation }: Member, exposure: Exposure): void {
-    const { lastProcess } = exposure;
-    exposure.lastProcess = undefined;
-    if (lastProcess === undefined || lastProcess.incarnation === incarnation) return;
-    for (const other of this.#byNode.values())
-      if (other.lostAt !== IN_CONTACT && other.upAt >= lastProcess.lostAt) other.unreported.join(brought);
+  #observeProcess(member: Member, exposure: Exposure, now: number): void {
+    exposure.incarnation ??= member.incarnation;
+    exposure.unlinkedAt = Math.min(exposure.unlinkedAt, now);
+    if (!isLinked(member)) return;
+    if (exposure.incarnation !== member.incarnation) {
+      const unreported = this.#unreportedWrites(member);
+      for (const [node, { downAt }] of this.#byNode) if (downAt >= exposure.unlinkedAt) this.raise(node, unreported);
+    }
+    exposure.incarnation = member.incarnation;
+    exposure.unlinkedAt = IN_CONTACT;
+  }
+
+  /** What a restarted peer brings, except the writes of this node and its other peers, which track their own. */
+  #unreportedWrites(restarted: Member): VersionVector {
+    const { actors, node: ownName } = this.#replica;
+    const writes = new VersionVector();
+    restarted.brought.dots.forEach((dot, actor) => {
+      const { node } = actors.get(actor);
+      const writer = this.#membership.members.get(node);
+      const isTracked = node === ownName || (writer !== undefined && writer !== restarted && isLinked(writer));
+      if (!isTracked) writes.raise(actor, dot);
+    });
+    return writes;
   }
 
   #endContact(node: string, exposure: Exposure, now: number): void {
-    exposure.lostAt = exposure.upAt = now;
+    exposure.lostAt = now;
     this.raise(node, this.#replica.vv);
   }
 
@@ -175,9 +191,9 @@ export class Exposures {
       exposure = {
         vv: undefined,
         lostAt: now,
-        upAt: now,
-        lastProcess: undefined,
-        unreported: new VersionVector(),
+        downAt: Number.NEGATIVE_INFINITY,
+        incarnation: undefined,
+        unlinkedAt: now,
         aliveAt: undefined,
         period: undefined,
       };
