@@ -14,6 +14,8 @@ const FULL = 'FULL=1 npx vitest run --mode';
 const SIM = `npx tsx scripts/sim.ts --all --first ${SEED}`;
 const CHAOS = `npx tsx scripts/chaos.ts --seconds 30 --seed ${SEED % 1_000_000}`;
 const SPLITS = JSON.stringify({ ...SPLIT, hasKnobs: true });
+const LARGE = SUITES['large'] ?? [];
+const REPLAY = 'test/examples/replay.test';
 /** A month of real calls. It is not part of the project, and is replayed if it lies beside the clone. */
 const CALLS = '../shared/data/calls-1999-01';
 
@@ -22,7 +24,8 @@ const PARTS: Readonly<Record<string, readonly string[]>> = {
   'regular-1': [`${FULL} regular --shard 1/2`],
   'regular-2': [`${FULL} regular --shard 2/2`],
   long: [`${FULL} long`],
-  large: [`${FULL} large`],
+  // The replay's 64 partitions keep two cores busy, so it would starve the other files.
+  large: [`${FULL} large ${LARGE.filter((start) => start !== REPLAY).join(' ')}`, `${FULL} large ${REPLAY}`],
   previous: ['FULL=1 npm run --silent test:release', `${SIM} --seeds 300 --previous '${PREVIOUS}'`],
   drill: ['npx tsx scripts/drill.ts'],
   chaos: [

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Estimates, exactOf, misestimates } from '../../examples/call-centre/estimates.js';
 import { parseCalls } from '../../examples/call-centre/record.js';
 import { syntheticLines } from '../../examples/call-centre/synthetic.js';
@@ -18,6 +18,7 @@ interface Ended {
 
 async function replay(...args: string[]): Promise<Ended> {
   const child = spawn(process.execPath, ['--import', 'tsx', COMMAND, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
+  onTestFinished(() => void child.kill());
   let [out, err] = ['', ''];
   child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
   child.stderr.setEncoding('utf8').on('data', (text: string) => (err += text));
