@@ -184,7 +184,7 @@ export class NodeParts {
     this.transferMemory = role.shared.transferMemory;
     this.access = role.shared.access;
     this.dataFolder = folder && this.#makeStoredData(folder, resources);
-    this.pastShares = new PastShares(engine.replica, this.dataFolder?.aliveMark, resources.startedAt);
+    this.pastShares = new PastShares(engine.replica, this.dataFolder, resources.startedAt);
     this.backups = this.#makeBackups(credentials);
 
     // Replication, and the connections to peers and clients.

@@ -48,6 +48,8 @@ export interface SavedMembers extends SavedTable {
   readonly awaited?: readonly MemberProcess[] | undefined;
   /** The frames for which release 0.5 has freed values (sync/replication/freed-values.ts). */
   readonly gaps?: readonly SavedGap[] | undefined;
+  /** For each node, the last run whose shares are past (../cluster/past-shares.ts). */
+  readonly pastRuns?: readonly MemberProcess[] | undefined;
   /** The IDs of its cluster (sync/membership/cluster-id.ts). */
   readonly clusterIds?: readonly string[] | undefined;
   /** The nodes that it has met at the addresses of its seeds. */
@@ -63,6 +65,8 @@ export class MemberFile {
    */
   awaited: readonly MemberProcess[] = [];
   gaps: readonly SavedGap[] | undefined;
+  /** Assign a new array, as for `awaited`. */
+  pastRuns: readonly MemberProcess[] | undefined;
   readonly #disk: Disk;
   readonly #log: NodeLog;
   readonly #isAlone: () => boolean;
@@ -76,6 +80,7 @@ export class MemberFile {
   #writtenEssentials = '';
   #comparedSeeds: object | undefined;
   #comparedIds: readonly string[] | undefined;
+  #comparedRuns: readonly MemberProcess[] | undefined;
   /** The last seen value of `Disk.replacements`, which rises when the data folder is recreated after a deletion. */
   #replacements = 0;
   /** The write in flight. Never rejects. */
@@ -136,15 +141,18 @@ export class MemberFile {
     const isUnchanged =
       seeds === this.#comparedSeeds &&
       clusterIds === this.#comparedIds &&
+      this.pastRuns === this.#comparedRuns &&
       hash === this.#lastCompared?.hash &&
       this.awaited === this.#lastCompared.awaited;
     if (isUnchanged || now < this.#retryAt || this.#isClosed) return true;
     this.#lastCompared = { hash, awaited: this.awaited };
     this.#comparedIds = clusterIds;
     this.#comparedSeeds = seeds;
+    this.#comparedRuns = this.pastRuns;
     const members = {
       ...this.#membersToSave(membership),
       gaps: this.gaps,
+      pastRuns: this.pastRuns,
       clusterIds,
       seeds,
       awaited: this.awaited.length > 0 ? this.awaited : undefined,
@@ -253,7 +261,18 @@ function essentialsOf({
   clusterIds,
   gaps,
   seeds,
+  pastRuns,
 }: SavedMembers): string {
   const processes = rows.map((row) => `${row.node} ${row.incarnation} ${row.key} ${hasLeftOrWasEvicted(row)}`);
-  return JSON.stringify([complete, incarnation, forgotten, processes.sort(), awaited, clusterIds, gaps, seeds]);
+  return JSON.stringify([
+    complete,
+    incarnation,
+    forgotten,
+    processes.sort(),
+    awaited,
+    clusterIds,
+    gaps,
+    seeds,
+    pastRuns,
+  ]);
 }
