@@ -42,10 +42,8 @@ export class PastShares {
     });
     // All earlier runs of this node are past, also those that a backup brings later.
     const runs = [{ node: self, incarnation: ownRun - 1 }];
-    for (const { node } of this.#hasShares() ? (saved?.rows ?? []) : []) {
-      const incarnation = actors.nodes.presumedEnded.get(node);
-      if (incarnation !== undefined) runs.push({ node, incarnation });
-    }
+    if (this.#hasShares())
+      for (const [node, incarnation] of actors.nodes.presumedEnded) runs.push({ node, incarnation });
     members.pastRuns = runs;
   }
 
