@@ -38,7 +38,7 @@ describe('a HELLO', () => {
     const refused = (protocol: number, oldestProtocol: number): (() => void) => {
       return () => readHello(body(writeHello({ ...HELLO, protocol, oldestProtocol })));
     };
-    expect(refused(9, 8)).toThrow('the peer supports versions 8 to 9 of the protocol, this node versions 1 to 7');
+    expect(refused(10, 9)).toThrow('the peer supports versions 9 to 10 of the protocol, this node versions 1 to 8');
     expect(refused(0, 0)).toThrow('the peer supports version 0 of the protocol, this node versions 1 to 7');
   });
 
