@@ -39,6 +39,7 @@ const PARTS: Readonly<Record<string, readonly string[]>> = {
     `STREAMS=5000 SEED=${SEED} ${FULL} regular property-tests/sync/streams`,
   ],
   sim: [`${FULL} sim ${(SUITES['sim'] ?? []).filter((start) => !start.includes('whole-nodes')).join(' ')}`],
+  histories: ['npx tsx scripts/histories.ts'],
   replication: [`${SIM} --seeds 1000`],
   // Unlike a test file, the command spreads its seeds over all cores.
   nodes: [`${SIM} --nodes --seeds 300`],

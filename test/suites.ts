@@ -43,6 +43,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
   /** Campaigns in virtual time. They can run at any speed, and so in the pauses of other suites. */
   sim: [
     'property-tests/crdt/byte-arena.test',
+    'property-tests/histories/enumeration.test',
     'property-tests/simulator.test',
     'property-tests/spooling.test',
     'property-tests/store/arguments.test',

@@ -1,0 +1,139 @@
+/** For each condition of src/store/ids/supersession.ts, the shortest history that needs it. */
+import { expect, it } from 'vitest';
+import { play } from './cluster.js';
+import { failureOf } from './enumeration.js';
+import type { Setting } from './steps.js';
+
+const THREE = ['us', 'eu', 'ap'];
+const REGISTER: Setting = { type: 'register', nodes: ['us', 'eu'] };
+const DOCUMENT: Setting = { type: 'document', nodes: ['us', 'eu'] };
+
+/** The name, the setting, the steps, and then the fields and the ttl that the nodes show. */
+const STORIES: readonly (readonly [string, Setting, string, string])[] = [
+  ['order', REGISTER, 'ann sets ringing. ann fails over to eu. ann deletes', 'nothing'],
+  ['twins', REGISTER, 'ann sets ringing with an id. bob sets ringing with an id. bob deletes', 'nothing'],
+  [
+    'close after failing back',
+    REGISTER,
+    'ann sets ringing. ann fails over to eu. ann deletes. ann fails over to us. ann closes',
+    'nothing',
+  ],
+  [
+    'ended while a region is down',
+    { ...REGISTER, nodes: THREE, lostNode: 'ap' },
+    'ann sets ringing. ann fails over to eu. ann deletes with an id',
+    'nothing',
+  ],
+  [
+    'repair before the retry',
+    { ...REGISTER, isLinked: true },
+    'ann sets ringing with an id. ann fails over to eu. ann sets answered. us hears eu. bob sets ringing with an id',
+    'ringing, never',
+  ],
+  ['resent', REGISTER, 'ann sets ringing, unanswered. ann sets answered, resent to eu', 'answered, never'],
+  [
+    'retry',
+    REGISTER,
+    'bob deletes with an id. bob fails over to us. ann sets ringing. ann fails over to eu. ann deletes with an id',
+    'ringing, never',
+  ],
+  [
+    'retried deletion',
+    { ...REGISTER, nodes: THREE },
+    'ann deletes with an id. ann fails over to eu. ann sets ringing. ann fails over to ap. ann deletes with an id. eu meets ap',
+    'ringing, never',
+  ],
+  [
+    'replaced twin',
+    { ...REGISTER, nodes: THREE },
+    'bob sets ringing with an id. us meets ap. ann sets answered. ann fails over to eu. ann sets ringing with an id',
+    'answered, never',
+  ],
+  [
+    'late duplicate',
+    REGISTER,
+    'ann sets ringing with an id. ann fails over to eu. ann sets answered. bob sets ringing with an id',
+    'ringing, never',
+  ],
+  [
+    'duplicate after an original',
+    REGISTER,
+    'bob sets ringing with an id. ann sets held, resent to eu. bob fails over to us. bob sets ringing with an id',
+    'held, never',
+  ],
+  [
+    'equal original',
+    { ...DOCUMENT, nodes: THREE, isLinked: true },
+    'ann sets ringing. us meets eu. ann fails over to eu. ann sets answered, resent to ap',
+    'sales answered, never',
+  ],
+  [
+    'original without a trace',
+    { ...DOCUMENT, isLinked: true },
+    'bob sets ringing. us meets eu. ann sets answered, resent to eu',
+    'sales answered, never',
+  ],
+  [
+    'opposite orders',
+    REGISTER,
+    'ann sets a with an id. ann sets b with an id. bob sets b with an id. bob sets a with an id',
+    'b, never',
+  ],
+  [
+    'three orders',
+    { ...REGISTER, nodes: THREE },
+    'ann sets a with an id. ann sets b with an id. cy fails over to eu. cy sets b with an id. cy sets c with an id. ' +
+      'bob sets c with an id. bob sets a with an id. us meets eu',
+    'b, never',
+  ],
+  [
+    'fragment',
+    DOCUMENT,
+    'ann sets ringing for an hour. ann increments. ann fails over to eu. ann deletes',
+    '1, an hour',
+  ],
+  [
+    'created anew',
+    DOCUMENT,
+    'ann sets ringing for an hour. ann fails over to eu. ann sets held',
+    'on sales held, never',
+  ],
+  [
+    'renewed after failing back',
+    DOCUMENT,
+    'ann sets in. ann fails over to eu. ann sets in for seconds. ann fails over to us. ann renews. seconds pass',
+    'sales in, an hour',
+  ],
+  [
+    'later expiry',
+    DOCUMENT,
+    'ann sets in for seconds with an id. seconds pass. bob sets in for seconds with an id',
+    'sales in, seconds',
+  ],
+  ['resent session', DOCUMENT, 'ann sets in for seconds, resent to eu. ann renews. seconds pass', 'sales in, an hour'],
+  [
+    'dropped field',
+    DOCUMENT,
+    'ann sets held with an id. bob sets held with an id. ann sets answered for an hour',
+    'sales answered, an hour',
+  ],
+  [
+    'renewed twin',
+    DOCUMENT,
+    'ann sets in with an id. bob sets in with an id. ann shortens. bob renews. seconds pass',
+    'sales in, an hour',
+  ],
+  [
+    'field of a renewed map',
+    DOCUMENT,
+    'ann sets held for an hour, resent to eu. bob fails over to us. bob mutes',
+    'sales held, an hour',
+  ],
+];
+
+it.each(STORIES)('%s', (_, setting, story, expected) => {
+  const steps = story.split('. ');
+  for (const { fields, ttl } of play(setting, steps).shown)
+    expect(ttl === undefined ? 'nothing' : `${Object.values(fields).join(' ')}, ${ttl}`).toBe(expected);
+  expect(failureOf(setting, steps)).toBeUndefined();
+});
