@@ -50,6 +50,8 @@ export interface ClusterView {
   hasReachedRegion(dot: number): boolean;
   /** The part of `vv` that is causally stable, whoever wrote it. */
   stable(vv: VersionVector): VersionVector;
+  /** Like `stable`, but it also advances under constant writes, and with members that only a peer reaches. */
+  settled(vv: VersionVector): VersionVector;
   /** The part of `vv` that all connected members have acknowledged. Ignores joining members that lag behind. */
   acknowledged(vv: VersionVector): VersionVector;
   /** Whether this node is connected to every member. Otherwise `isKnownToAll` cannot become true here. */
@@ -169,6 +171,7 @@ export const NO_CLUSTER: ClusterView = {
   isKnownToAll: () => true,
   isKnownToMembers: () => true,
   stable: (vv) => vv,
+  settled: (vv) => vv,
   acknowledged: (vv) => vv,
   isLinkedToAll: () => true,
   unreachable: () => [],

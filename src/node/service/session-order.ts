@@ -3,7 +3,8 @@
  * its trail (store/ids/trail.ts). After a move, the session is *in doubt*: its former node may have writes that this one
  * lacks, or may still execute some. Until all nodes have heard of the move, its overwrites and removals are recorded too.
  *
- * A span of the trail ends with the turn, because other clients write next, and at a refused write.
+ * A span of the trail ends with the turn, because other clients write next, and at a refused write. The rules cannot tell
+ * the order within a span, so it also ends when the client fails over, and before an id that follows a write without one.
  */
 import { assert } from '../../base/assert.js';
 import type { Operation } from '../../protocol/operands.js';
@@ -36,6 +37,8 @@ export class SessionOrder {
   #nextFrom = 0;
   /** The session is in doubt until this dot is stable. It is infinite until the record of the session is saved. */
   #doubtDot: number | undefined;
+  #dotBeforeWrite = 0;
+  #lastHadId = false;
   #overwrites: StoredOverwrite[] = [];
   #places = 0;
   /** Places with a record that stands for further assignments too. */
@@ -50,6 +53,12 @@ export class SessionOrder {
     return this.#doubtDot !== undefined;
   }
 
+  /** Call it when the client comes from another process. */
+  noteMove(): void {
+    this.hasMoved = true;
+    this.#nextWrite = 0;
+  }
+
   /** Call it when another process may have executed writes of the session that this one lacks. */
   beginDoubt(): void {
     if (this.#store.ids.order.hasOtherNodes) this.#doubtDot = Number.POSITIVE_INFINITY;
@@ -57,8 +66,14 @@ export class SessionOrder {
   }
 
   /** Call it before a write that may overwrite, and before such a write continues after a pause. */
-  beginOverwrite(write: number): void {
-    if (this.isInDoubt) this.#store.ids.order.doubtFrom = this.#store.dot;
+  beginOverwrite(write: number, hasId: boolean): void {
+    if (hasId && !this.#lastHadId) {
+      this.endSpan(write - 1);
+      this.#nextWrite = 0;
+    }
+    this.#lastHadId = hasId;
+    this.#store.ids.order.isInDoubt = this.isInDoubt;
+    this.#dotBeforeWrite = this.#store.dot;
     if (this.#first !== 0) return;
     this.#first = write;
     this.#from = this.#store.dot;
@@ -67,7 +82,7 @@ export class SessionOrder {
 
   /** Call it at the end of a turn, and at a refusal. @param last the last write that was executed */
   endSpan(last: number): void {
-    this.#store.ids.order.doubtFrom = undefined;
+    this.#store.ids.order.isInDoubt = false;
     const [first, from] = [this.#first, this.#from];
     this.#first = 0;
     if (first === 0 || last < first) return;
@@ -76,7 +91,7 @@ export class SessionOrder {
     this.#lastDot = to;
     this.#trail.add({ first, last, from, to, hasMissed }, first === this.#nextWrite && from === this.#nextFrom);
     [this.#nextWrite, this.#nextFrom] = [last + 1, to];
-    ids.order.noteVersions(this.#session);
+    ids.order.noteTrail(this.#session);
   }
 
   /**
@@ -86,15 +101,14 @@ export class SessionOrder {
    */
   noteOverwrite(write: number, key: string, operation: Operation | undefined, once?: object | number): void {
     const { order } = this.#store.ids;
-    const from = order.doubtFrom;
-    assert(from !== undefined, 'an overwrite in doubt has begun in this turn');
-    order.doubtFrom = undefined;
+    assert(order.isInDoubt, 'an overwrite in doubt has begun in this turn');
+    order.isInDoubt = false;
     const addressed = operation === undefined ? [] : addressedBy(this.#store, key, operation);
     const places = addressed.map(({ place }) => place);
     const ids = places.map(idOfPlace);
     const hasRemoval = addressed.some(({ isRemoval }) => isRemoval);
     if (!hasRemoval && ids.every((id) => this.#recorded.has(id))) return;
-    this.#overwrites.push(order.overwriteOf(write, typeof once === 'number', places, from));
+    this.#overwrites.push(order.overwriteOf(write, typeof once === 'number', places, this.#dotBeforeWrite));
     if ((this.#places += ids.length) >= PLACES_PER_RECORD) this.#recordOverwrites();
     if (this.#recorded.size >= MAX_REMEMBERED_PLACES) this.#recorded.clear();
     // Another node may have executed a write with an id, and so later ones too.

@@ -136,7 +136,7 @@ export class ClientSession {
   /** Records that another process (`node@incarnation`) may have executed writes of the session. */
   noteMove(from: string): void {
     this.firstDot = undefined;
-    this.order.hasMoved = true;
+    this.order.noteMove();
     if (from !== this.#context.process && !this.isStored) this.#context.store.frontier.noteStranger();
     if (from !== this.#context.process) this.formerNode = from.slice(0, from.lastIndexOf('@'));
   }
@@ -367,7 +367,9 @@ export class ClientSession {
    * session has continued at another node, and that node deletes the window instead.
    */
   deleteWindow(): void {
-    this.#deleteWindowIf((window) => window.done <= this.done, /* isClosed */ true);
+    // A client that has failed over and back may have overwritten its writes at a node that is out of reach.
+    const hasStayed = this.firstDot !== undefined;
+    this.#deleteWindowIf((window) => window.done <= this.done, /* isClosed */ hasStayed);
   }
 
   /** Deletes the window after the retention time. If another process has written it since, that process deletes it. */

@@ -229,12 +229,13 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const isNew = plain === UNUSED_NAME;
     let found = isNew ? NO_CELL : plain;
     if (plain === NO_CELL) found = access.readableCell(map.tag, key);
+    const from = access.replica.vv.get(access.replica.self);
     // If all given fields are registers, the write cannot fail halfway, and so needs no transaction.
     const isOverwritten = found !== NO_CELL && access.plainFields.overwrite(found, names, values);
     if (isOverwritten || this.#setRegisters(key, found, names, values)) {
       const mayHaveOldExpiry = plain === NO_CELL;
       if (mayHaveOldExpiry || time !== undefined) this.#replaceExpiry(key, time, found);
-      if (found !== NO_CELL) access.ids?.order.keepUnchanged(key, fields);
+      if (found !== NO_CELL) access.ids?.order.keepUnchanged(key, fields, from);
       return;
     }
     access.guard.atomically(() => {

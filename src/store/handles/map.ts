@@ -311,9 +311,10 @@ export class MapHandle extends ContainerHandle {
   assign(fields: Readonly<Record<string, unknown>>, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.assign(fields));
     const defined = isPlainObject(fields) ? withoutUndefined(fields) : fields;
+    const from = this.access.replica.vv.get(this.access.replica.self);
     if (!this.#tryAssignRegisters(defined))
       this.#applyAtomically(Array.from(entriesOf(defined), ([field, value]) => this.#prepareChange(field, value)));
-    this.access.ids?.order.keepUnchanged(this.key, defined);
+    this.access.ids?.order.keepUnchanged(this.key, defined, from);
   }
 
   /** The fast path of `assign`, for register fields only. Returns false if the general path is needed. */

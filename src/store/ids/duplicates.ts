@@ -62,8 +62,10 @@ export class Duplicates {
     for (const session of this.#changedSessions) this.#compareWithOriginals(session);
     if (this.#changedSessions.size > 0) this.#changedSessions.clear();
     for (const record of this.#suspects) {
-      if (record.queue.kind === 'receipt' && this.#records.rivalsOf(record).length > 1) this.#stale.noteRivals(record);
-      if (!this.isDue(record)) continue;
+      const isDue = this.isDue(record);
+      if (record.queue.kind === 'receipt' && (isDue || this.#records.rivalsOf(record).length > 1))
+        this.#stale.noteRivals(record);
+      if (!isDue) continue;
       record.queue.due.add(record);
       this.hasNews = true;
     }

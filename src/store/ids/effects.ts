@@ -60,7 +60,7 @@ export class Effects {
 /** What handles and the embedded store need of write-ids.ts, which imports them. */
 export interface IdHooks {
   readonly hasDuplicates: boolean;
-  readonly order: { keepUnchanged(key: string, fields: Readonly<Record<string, unknown>>): void };
+  readonly order: { keepUnchanged(key: string, fields: Readonly<Record<string, unknown>>, from: number): void };
   onceByKeys(name: ScopedId, check: () => void, work: () => void): boolean;
   noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void;
 }

@@ -1,19 +1,21 @@
 /**
  * What one execution of a write has overwritten. Its dots are consecutive, so they identify its versions (versions.ts).
  *
- * Format: [from, [key, name…]…, seen, hasRenewed]. A name is a field or element, null for the key itself, or [field, element].
+ * Format: [from, [key, name…]…, seen, until]. A name is a field or element, null for the key itself, or [field, element].
+ * `until` is the earliest expiry of the keys, or 0 for none. Release 0.8 has stored a flag there, or nothing.
  */
+import { NEVER } from '../../base/expiry-time.js';
 import { isActorKind, NO_SLOT } from '../../crdt/memory/slots.js';
 import { expiry } from '../../crdt/scalars/expiry.js';
-import { INTERNAL } from '../cells/cells.js';
+import { INTERNAL, NO_CELL } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
-import { type Change, namesWritten, type Place, versionsAt } from './versions.js';
+import { type Dot, namesWritten, type Place, versionsAt } from './versions.js';
 
 type Name = string | null | readonly string[];
 export type StoredPlaces = readonly (readonly [key: string, ...Name[]])[];
 /** By the name of another actor: its last change of the written cells. */
 type Seen = Readonly<Record<string, number>>;
-export type StoredExecution = readonly [from: number, written: StoredPlaces, seen?: Seen, hasRenewed?: true];
+export type StoredExecution = readonly [from: number, written: StoredPlaces, seen?: Seen, until?: number | true];
 
 /** The dots of one actor after `from`, up to `to`. */
 export interface Dots {
@@ -22,7 +24,7 @@ export interface Dots {
   readonly to: number;
 }
 
-export function includes({ actor, from, to }: Dots, change: Change): boolean {
+export function includes({ actor, from, to }: Dots, change: Dot): boolean {
   return change.actor === actor && from < change.dot && change.dot <= to;
 }
 
@@ -47,20 +49,22 @@ export class Execution implements Dots {
     return placesIn(this.stored[1]);
   }
 
-  /** Whether it has written unchanged fields again (write-order.ts), and so has itself replaced what a twin has found. */
-  get hasRenewed(): boolean {
-    return this.stored[3] === true;
+  /** When the first of its keys was to expire, or NEVER; undefined if that is unknown. */
+  get until(): number | undefined {
+    const until = this.stored[3];
+    return typeof until === 'number' ? until || NEVER : undefined;
   }
 
   hasWritten(place: Place): boolean {
     return (this.#written ??= new Set(this.places.map(idOfPlace))).has(idOfPlace(place));
   }
 
-  hasWrittenIn(key: string): boolean {
-    return this.stored[1].some(([other]) => other === key);
+  /** For an overwrite, release 0.8 has stored only the keys. */
+  mayHaveWritten(place: Place): boolean {
+    return this.hasWritten(place) || this.stored[1].some((entry) => entry.length === 1 && entry[0] === place[0]);
   }
 
-  /** Exact for the changes of the cells that it has written. */
+  /** Exact for the changes of the cells that it has written, and of their keys' expiries. */
   hasSeen(actor: number, dot: number): boolean {
     return dot <= (actor === this.actor ? this.to : (this.stored[2]?.[nameOfActor(this.#replica, actor)] ?? 0));
   }
@@ -94,16 +98,12 @@ export function actorNamed({ actors }: Replica, name: string): number | undefine
 }
 
 /** The changes of this node after the dot `from`, if they have left versions. Faster than `executionAt`. */
-export function executionIn(
-  replica: Replica,
-  changed: readonly number[],
-  from: number,
-  hasRenewed: boolean,
-): StoredExecution | undefined {
-  const { cells, self, slots } = replica;
+export function executionIn(replica: Replica, changed: readonly number[], from: number): StoredExecution | undefined {
+  const { cells } = replica;
   const written: [string, ...Name[]][] = [];
-  let seen: Record<string, number> | undefined;
+  const seen: Record<string, number> = {};
   let lastKey = 0;
+  let until = NEVER;
   for (const cell of changed) {
     const keyCell = replica.keyCellOf(cell);
     const names = !cells.hasFlag(keyCell, INTERNAL) && namesWritten(replica, cell, from);
@@ -112,17 +112,32 @@ export function executionIn(
       keyCell === lastKey || (cells.tag(cell) === expiry.tag && written.at(-1)?.[0] === cells.name(cell));
     // An expiry alone, as that of a counter, needs no correction.
     if (!isSameKey && cells.tag(cell) === expiry.tag) continue;
-    if (!isSameKey) written.push([cells.name((lastKey = keyCell))]);
+    if (!isSameKey) {
+      written.push([cells.name((lastKey = keyCell))]);
+      until = Math.min(until, noteExpiry(replica, keyCell, seen));
+    }
     if (names === true) written.at(-1)?.push(nameWithinKey(replica, cell));
     else written.at(-1)?.push(...names);
-    for (let slot = cells.head(cell); slot !== NO_SLOT; slot = slots.next(slot)) {
-      const actor = slots.actor(slot);
-      if (actor !== self && isActorKind(actor)) (seen ??= {})[nameOfActor(replica, actor)] = replica.vv.get(actor);
-    }
+    noteWriters(replica, cell, seen);
   }
-  if (written.length === 0) return undefined;
-  if (hasRenewed) return [from, written, seen ?? {}, true];
-  return seen === undefined ? [from, written] : [from, written, seen];
+  return written.length === 0 ? undefined : [from, written, seen, until === NEVER ? 0 : until];
+}
+
+function noteWriters(replica: Replica, cell: number, seen: Record<string, number>): void {
+  const { cells, self, slots, vv } = replica;
+  for (let slot = cells.head(cell); slot !== NO_SLOT; slot = slots.next(slot)) {
+    const actor = slots.actor(slot);
+    if (actor !== self && isActorKind(actor)) seen[nameOfActor(replica, actor)] = vv.get(actor);
+  }
+}
+
+/** Returns when a key expires, and adds those who have set that to `seen`. */
+function noteExpiry(replica: Replica, keyCell: number, seen: Record<string, number>): number {
+  const { expiryIndex } = replica;
+  const cell = expiryIndex.expiryCellOf(keyCell);
+  if (cell === NO_CELL) return NEVER;
+  noteWriters(replica, cell, seen);
+  return expiryIndex.timeOf(cell);
 }
 
 function nameWithinKey({ cells }: Replica, cell: number): Name {
@@ -133,7 +148,7 @@ function nameWithinKey({ cells }: Replica, cell: number): Name {
 
 /** The changes of this node after the dot `from`, within these places. */
 export function executionAt(replica: Replica, places: readonly Place[], from: number): StoredExecution {
-  const { self, vv } = replica;
+  const { cells, self, vv } = replica;
   const written: Place[] = [];
   const seen: Record<string, number> = {};
   for (const { place, changes } of places.flatMap((one) => versionsAt(replica, one, /* isDeep */ true)))
@@ -141,5 +156,8 @@ export function executionAt(replica: Replica, places: readonly Place[], from: nu
       if (actor !== self) seen[nameOfActor(replica, actor)] = vv.get(actor);
       else if (isLive && dot > from) written.push(place);
     }
-  return [from, storedPlaces(written), seen];
+  const stored = storedPlaces(written);
+  const keyCells = stored.flatMap(([key]) => cells.cellsOfKey(key));
+  const until = keyCells.reduce((time, cell) => Math.min(time, noteExpiry(replica, cell, seen)), NEVER);
+  return [from, stored, seen, until === NEVER ? 0 : until];
 }

@@ -5,7 +5,7 @@ import { actorNamed, type Dots, includes } from './executions.js';
 import { SESSION_PREFIX } from './originals.js';
 import type { IdRecord, Records } from './records.js';
 import { type Span, spansIn, type StoredTrail } from './trail.js';
-import type { Change } from './versions.js';
+import type { Dot } from './versions.js';
 
 export type ActorSpan = Span & Dots;
 
@@ -68,12 +68,12 @@ export class SessionTrails {
   }
 
   /** The writes of the session that have made a change; undefined for that of another client. */
-  spanOf({ actor, dot }: Change): ActorSpan | undefined {
+  spanOf({ actor, dot }: Dot): ActorSpan | undefined {
     return this.#find(actor, ({ from }) => from < dot).find(({ to }) => dot <= to);
   }
 
   /** Whether the client has made a change before a write, or every member had it by then. */
-  precedes(change: Change, write: number): boolean {
+  precedes(change: Dot, write: number): boolean {
     const settled = [this.#latestSettled, ...this.#settledOfRecords.values()].flat();
     return [this.spanOf(change), ...settled.filter((span) => includes(span, change))].some(
       (span) => span !== undefined && span.last < write,

@@ -5,8 +5,8 @@
  * Every node judges, but the node of a version, or its heir, removes it: a removal takes a new dot in the cell, which
  * would make a version of the remover outlive a concurrent deletion. A record stays while a stale version needs it.
  */
+import { toMilliseconds } from '../../base/hlc.js';
 import { STALE_VERSIONS } from '../../base/protocol-version.js';
-import { expiry } from '../../crdt/scalars/expiry.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import {
@@ -19,10 +19,11 @@ import {
   type StoredExecution,
   type StoredPlaces,
 } from './executions.js';
+import { KeyContent } from './key-content.js';
 import type { IdRecord, Records } from './records.js';
 import { SessionTrails } from './session-trails.js';
-import { judge, type Overwrite, type Twins } from './supersession.js';
-import { type CellVersions, type Change, hasExpired, type Place, removeVersion, versionsAt } from './versions.js';
+import { type Evidence, Judgement, type Overwrite, type Twins } from './supersession.js';
+import { type CellVersions, type Change, type Place, removeVersion, versionsAt } from './versions.js';
 
 const CELLS_PER_STEP = 1000;
 
@@ -55,11 +56,52 @@ function writerOf({ actor, subject }: IdRecord): string {
   return `${actor} ${subject}`;
 }
 
+function idOf({ actor, to }: Pick<Execution, 'actor' | 'to'>): string {
+  return `${actor} ${to}`;
+}
+
+interface Removal {
+  readonly cell: CellVersions;
+  readonly version: Change;
+  /** The places to judge again, because another version or the expiry may have waited for this one. */
+  readonly affected: readonly Entry[];
+}
+
+/** What records say about single executions. */
+class ByExecution<T> {
+  readonly #values = new Map<string, Map<IdRecord, T>>();
+  readonly #idsOf = new Map<IdRecord, string[]>();
+
+  add(record: IdRecord, execution: Pick<Execution, 'actor' | 'to'>, value: T): void {
+    const id = idOf(execution);
+    this.#values.set(id, (this.#values.get(id) ?? new Map<IdRecord, T>()).set(record, value));
+    if (!this.#idsOf.has(record)) this.#idsOf.set(record, []);
+    this.#idsOf.get(record)?.push(id);
+  }
+
+  get(execution: Pick<Execution, 'actor' | 'to'>): T[] {
+    return [...(this.#values.get(idOf(execution))?.values() ?? [])];
+  }
+
+  /** Whether the record concerns an execution that the other index knows too. */
+  overlaps(record: IdRecord, other: ByExecution<unknown>): boolean {
+    return this.#idsOf.get(record)?.some((id) => other.#values.has(id)) === true;
+  }
+
+  forget(record: IdRecord): void {
+    for (const id of this.#idsOf.get(record) ?? [])
+      if (this.#values.get(id)?.delete(record) === true && this.#values.get(id)?.size === 0) this.#values.delete(id);
+    this.#idsOf.delete(record);
+  }
+}
+
 export class StaleVersions {
   readonly #access: Access;
   readonly #records: Records;
   readonly #entries = new Map<string, Entry>();
   readonly #entriesOf = new Map<IdRecord, Entry[]>();
+  readonly #twins = new ByExecution<Twins>();
+  readonly #overwrites = new ByExecution<true>();
   /** The sessions with overwrites. */
   readonly #sessions = new Map<string, MovedSession>();
   /** By session. */
@@ -68,8 +110,6 @@ export class StaleVersions {
   /** The places to judge at once, and those that take turns. */
   readonly #suspects = new Set<Entry>();
   readonly #open = new Set<Entry>();
-  /** Twins that have lost a version in this step. Their other places may have waited for that. */
-  readonly #weakened = new Set<IdRecord>();
 
   constructor(access: Access, records: Records) {
     this.#access = access;
@@ -90,7 +130,20 @@ export class StaleVersions {
     const { queue, subject } = record;
     if (queue.kind === 'trail')
       return (this.#sessions.get(subject)?.trails.firstWriteIn(record) ?? Infinity) <= this.lastOverwriteOf(subject);
+    if (this.#qualifiesOverwrites(record)) return true;
     return this.#entriesOf.get(record)?.some((entry) => entry.hasStale || this.#suspects.has(entry)) === true;
+  }
+
+  /** Whether a record has twins that can show an overwrite to be a retry, or to be displaced. It must outlast that. */
+  #qualifiesOverwrites(record: IdRecord): boolean {
+    const meetsOverwrite = ({ place, twins }: Entry): boolean =>
+      twins.has(record) && this.#entriesAround(place).some(({ overwrites }) => overwrites.size > 0);
+    return this.#twins.overlaps(record, this.#overwrites) || this.#entriesOf.get(record)?.some(meetsOverwrite) === true;
+  }
+
+  /** Those of a place and of the places that contain it. */
+  #entriesAround(place: Place): Entry[] {
+    return place.flatMap((_, i) => this.#entries.get(idOfPlace(place.slice(0, i + 1))) ?? []);
   }
 
   /** The number of a session's last write with a record of overwrites; 0 if there is none. */
@@ -113,7 +166,7 @@ export class StaleVersions {
     const { kind } = record.queue;
     if (kind === 'trail') this.#noteTrail(record);
     else if (kind === 'overwrites') this.#noteOverwrites(record, content[0] as StoredOverwrite[]);
-    else if (kind === 'twins') this.#noteTwins(record, this.#twinsIn(content[0] as StoredTwin[]));
+    else if (kind === 'twins') this.#noteStoredTwins(record, content[0] as StoredTwin[]);
   }
 
   /** Call it for a receipt with rivals. They count as evidence at once, or one of two opposite orders could be missed. */
@@ -132,14 +185,16 @@ export class StaleVersions {
           changes.some((change) => change.isLive && includes(twin, change)),
         ),
       );
-    if (twins.length < 2 || !gate.allows(STALE_VERSIONS) || !twins.some(hasVersion)) return;
+    const isEvidence = this.#qualifiesOverwrites(receipt) || (twins.length > 1 && twins.some(hasVersion));
+    if (!isEvidence || !gate.allows(STALE_VERSIONS)) return;
     const stored = twins.map((twin): StoredTwin => [nameOfActor(replica, twin.actor), twin.to, twin.stored]);
     this.#records.write('twins', '', stored);
   }
 
   forget(record: IdRecord): void {
     if (record.queue.kind === 'trail' || record.queue.kind === 'overwrites') this.#forgetOfSession(record);
-    if (this.#entriesOf.size === 0) return;
+    this.#twins.forget(record);
+    this.#overwrites.forget(record);
     for (const entry of this.#entriesOf.get(record) ?? []) {
       if (entry.overwrites.get(writerOf(record))?.record === record) entry.overwrites.delete(writerOf(record));
       entry.twins.delete(record);
@@ -174,21 +229,24 @@ export class StaleVersions {
   }
 
   #twinsOf(receipt: IdRecord): Execution[] {
-    return this.#records.rivalsOf(receipt).flatMap((rival) => {
-      const stored = this.#records.executionOf(rival);
-      return stored === undefined ? [] : new Execution(this.#access.replica, rival.actor, rival.dot, stored);
+    return this.#records.rivalsOf(receipt).map((rival) => {
+      // A removal leaves no versions.
+      const stored = this.#records.executionOf(rival) ?? [rival.dot, []];
+      return new Execution(this.#access.replica, rival.actor, rival.dot, stored);
     });
   }
 
-  #twinsIn(stored: readonly StoredTwin[]): Execution[] {
+  #noteStoredTwins(record: IdRecord, stored: readonly StoredTwin[]): void {
     const { replica } = this.#access;
-    return stored.flatMap(([name, to, execution]) => {
+    const twins = stored.flatMap(([name, to, execution]) => {
       const actor = actorNamed(replica, name);
       return actor === undefined ? [] : new Execution(replica, actor, to, execution);
     });
+    this.#noteTwins(record, twins);
   }
 
   #noteTwins(record: IdRecord, twins: Twins): void {
+    for (const twin of twins) this.#twins.add(record, twin, twins);
     if (twins.length < 2) return;
     for (const place of twins.flatMap(({ places }) => places)) this.#entryFor(record, place).twins.set(record, twins);
   }
@@ -207,6 +265,7 @@ export class StaleVersions {
     session.judged.set(actor, judged);
     for (const [write, isRepetition, places, to, stored] of list) {
       const execution = new Execution(this.#access.replica, actor, to, stored);
+      this.#overwrites.add(record, execution, true);
       judged.lastWrite = Math.max(judged.lastWrite, write);
       for (const place of placesIn(places)) {
         const { overwrites } = this.#entryFor(record, place);
@@ -231,18 +290,19 @@ export class StaleVersions {
     if (this.#suspects.size + this.#changedSessions.size + (isSweep ? this.#open.size : 0) === 0) return false;
     for (const session of this.#changedSessions) this.#readTrails(session);
     this.#changedSessions.clear();
-    const stable = this.#access.frontier.stable('ids');
+    // An evicted server that never returns must not stop the repairs.
+    const stable = this.#access.replica.cluster.settled(this.#access.replica.vv);
+    // All verdicts of a step precede its removals, because a removed version can be evidence for another cell.
+    const removals = new Map<string, Removal>();
     let cellsLeft = CELLS_PER_STEP;
     for (const queue of isSweep ? [this.#suspects, this.#open] : [this.#suspects]) {
       let entriesLeft = queue.size;
       for (const entry of queue) {
         if (entriesLeft-- === 0 || cellsLeft <= 0) break;
-        cellsLeft -= 1 + this.#judge(entry, stable);
+        cellsLeft -= 1 + this.#judge(entry, stable, removals);
       }
     }
-    for (const record of this.#weakened)
-      for (const entry of this.#entriesOf.get(record) ?? []) if (entry.twins.has(record)) this.#suspects.add(entry);
-    this.#weakened.clear();
+    this.#access.guard.withoutMemoryCheck(() => this.#remove([...removals.values()]));
     return this.hasSuspects;
   }
 
@@ -262,47 +322,43 @@ export class StaleVersions {
   }
 
   /** Returns the number of cells that it has examined. */
-  #judge(entry: Entry, stable: VersionVector): number {
-    const cells = versionsAt(this.#access.replica, entry.place, /* isDeep */ entry.overwrites.size > 0);
+  #judge(entry: Entry, stable: VersionVector, removals: Map<string, Removal>): number {
+    const { replica } = this.#access;
+    const cells = versionsAt(replica, entry.place, /* isDeep */ entry.overwrites.size > 0);
+    const key = new KeyContent(replica, entry.place[0] as string);
     let isOpen = false;
     this.#suspects.delete(entry);
     this.#open.delete(entry);
     entry.hasStale = false;
     for (const cell of cells) {
       if (!cell.changes.some(({ isLive }) => isLive)) continue;
-      const around = cell.place.flatMap((_, i) => this.#entries.get(idOfPlace(cell.place.slice(0, i + 1))) ?? []);
-      const own = around.find(({ place }) => place.length === cell.place.length);
-      const verdict = judge(cell, {
-        overwrites: around.flatMap(({ overwrites }) => [...overwrites.values()]),
-        twins: [...(own?.twins.values() ?? [])],
-        hasTwinRule: cell.tag !== expiry.tag || this.#mayLoseExpiry(cell),
-        versionsOfKey: () => this.#versionsOfKey(cell.place),
-      });
-      const version = verdict.stale.find((stale) => this.#mayRemove(cell, stale, stable));
-      if (version !== undefined) this.#remove(cell, version, [entry, ...around]);
-      entry.hasStale ||= verdict.stale.length > 0;
-      isOpen ||= verdict.isOpen && cell.changes.some(({ actor, dot }) => stable.get(actor) < dot);
+      const around = this.#entriesAround(cell.place);
+      const {
+        stale,
+        due,
+        isOpen: mayChange,
+      } = new Judgement(cell, this.#evidenceOf(cell, around, key, stable)).verdict;
+      const version = due.find((one) => this.#mayRemove(cell, one, stable));
+      if (version !== undefined)
+        removals.set(`${cell.tag} ${idOfPlace(cell.place)}`, { cell, version, affected: [entry, ...around] });
+      entry.hasStale ||= stale.length > 0;
+      isOpen ||= mayChange && cell.changes.some(({ actor, dot }) => stable.get(actor) < dot);
     }
     if (isOpen || entry.hasStale) this.#open.add(entry);
     return cells.length;
   }
 
-  /** A twin's expiry is also gone once it has passed. Then the other one must still end what its own node has added. */
-  #mayLoseExpiry({ place, changes }: CellVersions): boolean {
-    const { replica } = this.#access;
-    const live = changes.filter(({ isLive }) => isLive);
-    if (live.length > 1) return true;
-    if (hasExpired(replica, place[0] as string)) return false;
-    return (
-      this.#access.typeOf(place[0] as string) === undefined ||
-      this.#versionsOfKey(place).some(({ actor }) => actor !== live[0]?.actor)
-    );
-  }
-
-  #versionsOfKey(place: Place): Change[] {
-    return versionsAt(this.#access.replica, place.slice(0, 1), /* isDeep */ true).flatMap(({ tag, changes }) =>
-      tag === expiry.tag ? [] : changes.filter(({ isLive }) => isLive),
-    );
+  #evidenceOf({ place }: CellVersions, around: readonly Entry[], key: KeyContent, stable: VersionVector): Evidence {
+    const { clock, expiryIndex } = this.#access.replica;
+    return {
+      overwrites: around.flatMap(({ overwrites }) => [...overwrites.values()]),
+      twins: [...(around.find((entry) => entry.place.length === place.length)?.twins.values() ?? [])],
+      key,
+      stable,
+      // The clock of the node that has removed a key may be ahead.
+      now: Math.max(expiryIndex.clock.now(), toMilliseconds(clock.last)),
+      twinsOf: (execution) => this.#twins.get(execution).toSorted((a, b) => b.length - a.length)[0],
+    };
   }
 
   #mayRemove({ changes }: CellVersions, version: Change, stable: VersionVector): boolean {
@@ -317,12 +373,11 @@ export class StaleVersions {
     return !hasOwnVersion || !cluster.otherRuns().some((run) => run.node === node);
   }
 
-  /** @param affected the places to judge again, because another version or the expiry may have waited for this one */
-  #remove(cell: CellVersions, version: Change, affected: readonly Entry[]): void {
-    this.#access.guard.withoutMemoryCheck(() => removeVersion(this.#access, cell, version));
-    for (const entry of affected) {
-      this.#suspects.add(entry);
-      for (const record of entry.twins.keys()) this.#weakened.add(record);
+  #remove(removals: readonly Removal[]): void {
+    for (const { cell, version, affected } of removals) {
+      removeVersion(this.#access, cell, version);
+      const ofExpiry = this.#entries.get(idOfPlace(cell.place.slice(0, 1)));
+      for (const entry of [...affected, ofExpiry]) if (entry !== undefined) this.#suspects.add(entry);
     }
   }
 }

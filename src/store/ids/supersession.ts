@@ -1,18 +1,22 @@
 /**
  * Decides which versions of a cell (versions.ts) are *stale*: a later write would have removed them, had it seen them.
+ * docs/internals/counting-once.md explains the two rules, and property-tests/histories/model.ts specifies them.
  *
- *   order   A client's overwrite or removal supersedes the versions of its own earlier writes at other nodes.
- *   twins   The executions of one write are *twins*. Once the version of one is gone, that of the other is stale.
+ *   order   A client's overwrite or removal supersedes its own earlier writes at other nodes.
+ *   twins   The executions of one write are *twins*. Once a user has removed the version of one, the others are stale.
  *
- * Twins never remove each other, and no clock takes part. So a version goes only because somebody has removed or
- * replaced that very write, and the write of another client stays.
+ * The second rule sees only that a version is missing. An expiry or another repair can be the cause too, so where the
+ * evidence is unclear, the version stays.
  *
- * Example: `us` and `eu` both execute "ringing", and `us` then writes "answered". The "ringing" of `us` is gone, so that
- * of `eu` is stale, whatever its time.
+ * A name in quotes, such as "retry", is that of the shortest history that needs a condition. Each is a test in
+ * property-tests/histories/stories.test.ts.
  */
-import { type Execution, includes } from './executions.js';
+import { NEVER } from '../../base/expiry-time.js';
+import type { VersionVector } from '../../crdt/version-vector.js';
+import { type Dots, type Execution, includes } from './executions.js';
+import type { KeyContent } from './key-content.js';
 import type { SessionTrails } from './session-trails.js';
-import type { CellVersions, Change } from './versions.js';
+import type { CellVersions, Change, Dot } from './versions.js';
 
 /** An overwrite or removal that a client has made while its node may have lacked its earlier writes. */
 export interface Overwrite {
@@ -20,145 +24,235 @@ export interface Overwrite {
   readonly trails: SessionTrails;
   /** Its number in the session. */
   readonly write: number;
-  /** Whether the client has sent it to another node before. */
+  /** Whether the SDK has sent it to another node before. */
   readonly isRepetition: boolean;
 }
 
-/** The executions of a write with an id. */
+/** The executions of a write with an id. A single one is the duplicate of an execution whose receipt is gone. */
 export type Twins = readonly Execution[];
+
+/** An execution, or the span of an original, which has no record of its own. */
+type Twin = Dots & Pick<Execution, 'until'>;
 
 export interface Evidence {
   /** Those of the cell's place, and of the places around it. */
   readonly overwrites: readonly Overwrite[];
+  /** Those that have written the cell. */
   readonly twins: readonly Twins[];
-  /** Whether the rule of twins applies to the cell. */
-  readonly hasTwinRule: boolean;
-  /** The live versions of the key, except its expiry. It reads the whole key, and finds none in a large one. */
-  readonly versionsOfKey: () => readonly Change[];
+  readonly key: KeyContent;
+  /** The writes that all members have, and whose concurrent writes have all arrived here. */
+  readonly stable: VersionVector;
+  /** Milliseconds since 1970. */
+  readonly now: number;
+  twinsOf(execution: Execution): Twins | undefined;
 }
 
 export interface Verdict {
   readonly stale: readonly Change[];
+  /** Those of them that may be removed now. */
+  readonly due: readonly Change[];
   /** Whether a removal that has not arrived yet could make further versions stale. */
   readonly isOpen: boolean;
 }
 
-export function judge(cell: CellVersions, evidence: Evidence): Verdict {
-  const { overwrites, twins, hasTwinRule } = evidence;
-  const live = cell.changes.filter(({ isLive }) => isLive);
-  const isOutOfOrder = (version: Change): boolean =>
-    overwrites.some((one) => isOverwritten(version, one) && !isUpheld(cell, version, one, twins));
-  const hasLostTwin = (version: Change): boolean =>
-    twins.some((executions) => hasLostDuplicate(cell, version, executions, evidence)) ||
-    overwrites.some((one) => one.isRepetition && hasLostOriginal(cell, version, one)) ||
-    overwrites.some((one) => one.isRepetition && hasLostRepetition(cell, version, one));
-  const outOfOrder = live.filter(isOutOfOrder);
-  const superseded = live.filter((version) => outOfOrder.includes(version) || (hasTwinRule && hasLostTwin(version)));
-  // Its removal would pass for that of the twin which it stands in for.
-  const isNeeded = (version: Change): boolean =>
-    live.some((other) => !superseded.includes(other) && standsInForTwin(cell, version, other, evidence));
-  // If two regions got two events in opposite orders, each has replaced the twin of the other's version. Both then stay.
-  const waits = (version: Change): boolean =>
-    superseded.some((other) => other !== version && follows(version, other, twins));
-  const mayHaveTwins = twins.length > 0 || overwrites.some(({ isRepetition }) => isRepetition);
-  return {
-    stale: superseded.filter((version) => outOfOrder.includes(version) || (!isNeeded(version) && !waits(version))),
-    isOpen: live.length > (mayHaveTwins ? 0 : 1),
-  };
+export class Judgement {
+  readonly #cell: CellVersions;
+  readonly #evidence: Evidence;
+  readonly #live: readonly Change[];
+  readonly #overwrites: readonly Overwrite[];
+  readonly #repetitions: readonly Overwrite[];
+
+  constructor(cell: CellVersions, evidence: Evidence) {
+    this.#cell = cell;
+    this.#evidence = evidence;
+    this.#live = cell.changes.filter(({ isLive }) => isLive);
+    this.#overwrites = evidence.overwrites.filter((overwrite) => !this.#isDisplaced(overwrite));
+    this.#repetitions = this.#overwrites.filter(({ isRepetition }) => isRepetition);
+  }
+
+  get verdict(): Verdict {
+    const { stable, twins } = this.#evidence;
+    const causesOf = (version: Change): Twin[] => [...this.#overwritesOf(version), ...this.#removedTwinsOf(version)];
+    const causes = this.#live.map(causesOf);
+    const superseded = this.#live.filter((_, i) => causes[i]?.length !== 0);
+    const stale = superseded.length === this.#live.length && this.#mustExpire(causes.flat()) ? [] : superseded;
+    // "repair before the retry": nodes that see different twins could each remove what the other has counted on.
+    const isComplete = [...this.#live, ...causes.flat().map(lastOf)].every(
+      ({ actor, dot }) => stable.get(actor) >= dot,
+    );
+    return {
+      stale,
+      due: isComplete ? stale : stale.filter((version) => this.#isPlainlyRemoved(version)),
+      isOpen: this.#live.length > (twins.length + this.#repetitions.length > 0 ? 0 : 1),
+    };
+  }
+
+  /** "ended while a region is down": no twin at a third node can make this removal a retry, so it need not wait for one. */
+  #isPlainlyRemoved(version: Change): boolean {
+    // "retried deletion": a client that has just come from a third node may have made its first attempt there.
+    const hasFailedOver = this.#evidence.overwrites.some(({ execution }) => execution.actor === version.actor);
+    return !hasFailedOver && this.#overwritesOf(version).some((one) => !one.mayHaveWritten(this.#cell.place));
+  }
+
+  // The rule of order.
+
+  #overwritesOf(version: Change): Execution[] {
+    const isClear = (one: Overwrite): boolean =>
+      !this.#isRetry(one, version) && !this.#standsIn(version, one) && !this.#isOutlived(one);
+    return this.#overwrites.flatMap((one) => (isEarlier(version, one) && isClear(one) ? one.execution : []));
+  }
+
+  /** Whether another execution of the overwrite may have come before the version. It is then no later write. */
+  #isRetry({ execution, trails, write }: Overwrite, version: Change): boolean {
+    // "resent": the version's node has executed the overwrite too, so what it has left stands for the overwrite.
+    if (trails.spansOfWrite(write).some(({ actor }) => actor === version.actor)) return true;
+    const twins = this.#evidence.twinsOf(execution);
+    const isBefore = (twin: Execution): boolean =>
+      // "retry"
+      twin.actor === version.actor ||
+      // "retried deletion"
+      (trails.spanOf(lastOf(twin))?.first ?? Infinity) <= (trails.spanOf(version)?.last ?? 0) ||
+      // "replaced twin": the version may be what has replaced it.
+      this.#isRemoved(twin);
+    // "forgotten twin"
+    return twins?.length === 1 || twins?.some((twin) => twin.actor !== execution.actor && isBefore(twin)) === true;
+  }
+
+  /** "late duplicate": the duplicate of an older write has replaced the overwrite, and goes once its own twin is gone. */
+  #isDisplaced({ execution, trails, write, isRepetition }: Overwrite): boolean {
+    if (!execution.mayHaveWritten(this.#cell.place)) return false;
+    // "duplicate after an original"
+    const originals = isRepetition ? trails.spansOfWrite(write) : [];
+    const executions = [execution, ...(this.#evidence.twinsOf(execution) ?? originals)];
+    const follows = (twin: Execution): boolean => executions.some(({ actor, to }) => twin.hasSeen(actor, to));
+    return this.#evidence.twins.some((twins) => twins.some(follows) && !twins.every(follows));
+  }
+
+  /** "equal original": an original skips fields that have its values, so an equal version may be all that it has left. */
+  #standsIn(version: Change, { execution, isRepetition }: Overwrite): boolean {
+    const isEqual = (other: Change): boolean => other !== version && other.value === version.value;
+    return isRepetition && this.#live.some((other) => isEqual(other) && includes(execution, other));
+  }
+
+  // The rule of twins.
+
+  #removedTwinsOf(version: Change): Twin[] {
+    const twins = this.#evidence.twins.flatMap((all) => (all.some((one) => includes(one, version)) ? all : []));
+    const removed: Twin[] = [
+      ...twins.filter((twin) => this.#isRemoved(twin)),
+      ...this.#repetitions.flatMap((one) => this.#removedOriginalsOf(version, one)),
+      ...this.#repetitions.flatMap((one) => (this.#hasLostRepetition(version, one) ? one.execution : [])),
+    ];
+    if (removed.length === 0 || this.#isInCycle(twins.filter((twin) => includes(twin, version)))) return [];
+    // Its removal would pass for that of the original, which it stands in for.
+    if (this.#repetitions.some((one) => this.#standsIn(version, one))) return [];
+    const executions = [...twins, ...this.#repetitions.map(({ execution }) => execution)];
+    return removed.filter((twin) => !this.#mayHaveExpired(twin, version, executions));
+  }
+
+  #isRemoved(twin: Execution): boolean {
+    return twin.hasWritten(this.#cell.place) && !this.#isLive(twin);
+  }
+
+  #isLive(execution: Execution): boolean {
+    return this.#live.some((version) => includes(execution, version));
+  }
+
+  /** For the version of a repetition. The original has no record, so only the cell tells whether it has written there. */
+  #removedOriginalsOf(version: Change, { execution, trails, write }: Overwrite): Twin[] {
+    const isUnseen = ({ actor, dot }: Change): boolean => actor !== execution.actor && !execution.hasSeen(actor, dot);
+    // "original without a trace"
+    if (!includes(execution, version) || !this.#cell.changes.some(isUnseen)) return [];
+    return trails.spansOfWrite(write).flatMap(({ actor, from, to, hasMissed }) => {
+      const isKept = (other: Change): boolean =>
+        other !== version && (other.value === version.value || (other.actor === actor && other.dot <= to));
+      if (actor === execution.actor || hasMissed || this.#live.some(isKept)) return [];
+      return { actor, from, to, until: execution.until === NEVER ? NEVER : undefined };
+    });
+  }
+
+  /** For the version of an original, or of an earlier write that stands in for it. */
+  #hasLostRepetition(version: Change, { execution, trails, write }: Overwrite): boolean {
+    if (!execution.hasWritten(this.#cell.place) || execution.hasSeen(version.actor, version.dot)) return false;
+    const original = trails.spansOfWrite(write).find(({ actor }) => actor === version.actor);
+    if (original?.hasMissed !== false || version.dot > original.to || trails.spanOf(version) === undefined)
+      return false;
+    const last = this.#cell.changes.find(({ actor }) => actor === execution.actor);
+    // A later write of the same client does not count, because its own original can be in the same span.
+    return last === undefined || (includes(execution, last) ? !last.isLive : trails.spanOf(last) === undefined);
+  }
+
+  /**
+   * "opposite orders", "three orders": an execution has replaced a write that, perhaps through others, has replaced its
+   * twin. Nobody has then removed anything: nodes have only got the same events in different orders.
+   */
+  #isInCycle(start: readonly Execution[]): boolean {
+    const { place } = this.#cell;
+    const [replacers, unreached] = [[...start], new Set(this.#evidence.twins)];
+    for (const later of replacers)
+      for (const twins of unreached) {
+        const isReplaced = (twin: Execution): boolean => twin.hasWritten(place) && later.hasSeen(twin.actor, twin.to);
+        if (has(twins, later) || !twins.some(isReplaced)) continue;
+        if (start.some((execution) => has(twins, execution))) return true;
+        unreached.delete(twins);
+        replacers.push(...twins.filter((twin) => this.#isLive(twin)));
+      }
+    return false;
+  }
+
+  // Expiry.
+
+  /** Whether this is the last expiry of a place, and something is left there that it must end. */
+  #mustExpire(causes: readonly Dots[]): boolean {
+    // "created anew": it must not end what the remover has written since.
+    const isNewer = ({ actor, dot }: Dot): boolean => causes.some((one) => one.actor === actor && one.from < dot);
+    // "fragment"
+    return this.#cell.isExpiry && this.#evidence.key.at(this.#cell.place)?.every(isNewer) !== true;
+  }
+
+  /** "renewed after failing back": the overwrite may expire, while somebody keeps the key alive at another node. */
+  #isOutlived(overwrite: Overwrite): boolean {
+    const { execution } = overwrite;
+    if (!execution.mayHaveWritten(this.#cell.place)) return false;
+    if (this.#endsByItself) return true;
+    const isKnown = (expiry: Dot): boolean =>
+      isEarlier(expiry, overwrite) || execution.hasSeen(expiry.actor, expiry.dot);
+    return !this.#hasKeptKey(execution) && this.#evidence.key.isRenewed(isKnown);
+  }
+
+  /** Whether the twin's node may have removed the key as expired, while the key lives on with this version. */
+  #mayHaveExpired(twin: Twin, version: Change, executions: readonly Execution[]): boolean {
+    const { key, now } = this.#evidence;
+    if (this.#endsByItself) return true;
+    if (this.#hasKeptKey(twin)) return false;
+    // "later expiry"; and "resent session", where the time of the original is unknown.
+    if (twin.until === undefined ? key.hasExpiry() : twin.until <= now) return true;
+    // "dropped field": somebody has written the key over the twin.
+    if (key.hasRivalOf(version)) return false;
+    // "renewed twin"
+    return key.isRenewed(({ actor, dot }) => executions.some((one) => one.hasSeen(actor, dot)));
+  }
+
+  /** "field of a renewed map": an expiry removes the whole key, and so all that the execution's node had written. */
+  #hasKeptKey({ actor, to }: Dots): boolean {
+    return this.#evidence.key.hasFieldOf(actor, to);
+  }
+
+  /** "lapsed lease": nothing tells when a member with a lease, or a field with its own expiry, has ended at another node. */
+  get #endsByItself(): boolean {
+    return this.#live.length === 1 && this.#cell.endsByItself;
+  }
 }
 
-// The rule of order.
-
-function isOverwritten(version: Change, { execution, trails, write }: Overwrite): boolean {
-  if (execution.hasSeen(version.actor, version.dot)) return false;
-  // If that node has executed the overwrite too, what it has left there stands for the overwrite.
-  return trails.precedes(version, write) && trails.spansOfWrite(write).every(({ actor }) => actor !== version.actor);
+/** Whether the client has made the change before the overwrite, which has not seen it. */
+function isEarlier(change: Dot, { execution, trails, write }: Overwrite): boolean {
+  return !execution.hasSeen(change.actor, change.dot) && trails.precedes(change, write);
 }
 
-/**
- * Whether an overwritten version must stay all the same. If the overwrite has its value, it may stand in for a twin of
- * the overwrite. If its own twin has replaced the overwrite in turn, the cell would end up empty.
- */
-function isUpheld(cell: CellVersions, version: Change, { execution }: Overwrite, all: readonly Twins[]): boolean {
-  if (!execution.hasWrittenIn(cell.place[0] as string)) return false;
-  const later = executionsOf(version, all).filter((twin) => twin.hasSeen(execution.actor, execution.to + 1));
-  return othersLive(cell, version).some(
-    (other) =>
-      (other.value === version.value && other.actor === execution.actor && other.dot > execution.from) ||
-      later.some((twin) => includes(twin, other)),
-  );
+function lastOf({ actor, to }: Dots): Dot {
+  return { actor, dot: to };
 }
 
-// The rule of twins.
-
-function hasLostDuplicate(cell: CellVersions, version: Change, twins: Twins, evidence: Evidence): boolean {
-  const own = twins.find((execution) => includes(execution, version));
-  if (own === undefined) return false;
-  return twins.some((twin) => {
-    if (twin.hasWritten(cell.place)) return !cell.changes.some((other) => other.isLive && includes(twin, other));
-    // An update that has missed its document proves nothing.
-    if (!twin.hasWrittenIn(cell.place[0] as string)) return false;
-    // The twin has found the value in place. If no other actor has left a trace, its tombstone was dropped in a long cut.
-    if (cell.changes.length === 1)
-      return !twin.hasSeen(own.actor, 1) && evidence.versionsOfKey().every(({ actor }) => actor === own.actor);
-    if (hasConcurrentChange(cell, own))
-      return !othersLive(cell, version).some((other) => wasFoundInPlace(other, version, twin));
-    // That value was removed before this execution. What it has created again goes only as a whole.
-    const all = own.hasRenewed ? [] : evidence.versionsOfKey();
-    return all.length > 0 && all.every((other) => includes(own, other));
-  });
-}
-
-/** For the version of a repetition. The original has no record, so only the cell tells whether it has written there. */
-function hasLostOriginal(cell: CellVersions, version: Change, { execution, trails, write }: Overwrite): boolean {
-  if (!includes(execution, version) || !hasConcurrentChange(cell, execution)) return false;
-  return trails.spansOfWrite(write).some(({ actor, to, hasMissed }) => {
-    const isKept = (other: Change): boolean =>
-      other.value === version.value || (other.actor === actor && other.dot <= to);
-    return actor !== execution.actor && !hasMissed && !othersLive(cell, version).some(isKept);
-  });
-}
-
-/** For the version of an original, or of an earlier write that stands in for it. */
-function hasLostRepetition(cell: CellVersions, version: Change, { execution, trails, write }: Overwrite): boolean {
-  if (!execution.hasWritten(cell.place) || execution.hasSeen(version.actor, version.dot)) return false;
-  const original = trails.spansOfWrite(write).find(({ actor }) => actor === version.actor);
-  if (original?.hasMissed !== false || version.dot > original.to || trails.spanOf(version) === undefined) return false;
-  const last = cell.changes.find(({ actor }) => actor === execution.actor);
-  // A later write of the same client does not count, because its own original can be in the same span.
-  return last === undefined || (includes(execution, last) ? !last.isLive : trails.spanOf(last) === undefined);
-}
-
-/** A write skips the fields that have its values. Whether the twin of `other` has so left `version` in place. */
-function standsInForTwin(cell: CellVersions, version: Change, other: Change, evidence: Evidence): boolean {
-  const isRepeated = evidence.overwrites.some((one) => one.isRepetition && includes(one.execution, other));
-  if (isRepeated && version.value === other.value) return true;
-  return executionsOf(other, evidence.twins).some(
-    (twin) => !twin.hasWritten(cell.place) && wasFoundInPlace(version, other, twin),
-  );
-}
-
-function wasFoundInPlace(found: Change, written: Change, twin: Execution): boolean {
-  return found.value === written.value && twin.hasSeen(found.actor, found.dot);
-}
-
-/** Whether the execution of `version` came after an execution of the write of `other`. */
-function follows(version: Change, other: Change, all: readonly Twins[]): boolean {
-  const own = executionsOf(version, all).find((execution) => includes(execution, version));
-  return executionsOf(other, all).some(
-    (earlier) => !includes(earlier, version) && own?.hasSeen(earlier.actor, earlier.to) === true,
-  );
-}
-
-/** All executions of the write of a version, if that has an id and twins. */
-function executionsOf(version: Change, all: readonly Twins[]): Execution[] {
-  return all.filter((twins) => twins.some((execution) => includes(execution, version))).flat();
-}
-
-function othersLive({ changes }: CellVersions, version: Change): Change[] {
-  return changes.filter((other) => other.isLive && other !== version);
-}
-
-function hasConcurrentChange({ changes }: CellVersions, execution: Execution): boolean {
-  return changes.some(({ actor, dot }) => actor !== execution.actor && !execution.hasSeen(actor, dot));
+function has(twins: Twins, execution: Execution): boolean {
+  return twins.some(({ actor, to }) => actor === execution.actor && to === execution.to);
 }

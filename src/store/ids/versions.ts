@@ -18,22 +18,26 @@ import { isIncremented } from '../../crdt/register/register-sums.js';
 import { hasValue, headerOf, plainBlock, winnerOf } from '../../crdt/register/register-writes.js';
 import * as registers from '../../crdt/register/register.js';
 import { type Field, REMOVED_TIME, shownVersion, type Version } from '../../crdt/row/fields.js';
-import { expiry } from '../../crdt/scalars/expiry.js';
+import { expiry, isSet } from '../../crdt/scalars/expiry.js';
 import { enable, flag } from '../../crdt/scalars/flag.js';
 import { hasLeasedVersion, removeLeasedVersion } from '../../crdt/shares/leased-sessions.js';
 import { presence } from '../../crdt/shares/presence.js';
 import type { Access } from '../access.js';
 import { editRow, type RowEdit } from '../rows/row-writes.js';
-import { EXPIRED, LIVE } from '../cells/cells.js';
+import { LIVE } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 
 /** A key, then perhaps a field, member or element, and then perhaps an element of that field. */
 export type Place = readonly string[];
 
-/** An actor's last change of a cell. */
-export interface Change {
+/** Names one write of one actor. */
+export interface Dot {
   readonly actor: number;
   readonly dot: number;
+}
+
+/** An actor's last change of a cell. */
+export interface Change extends Dot {
   /** Whether it is a version that nobody has removed. */
   readonly isLive: boolean;
   /** The same for all live versions of the cell that have the same value. */
@@ -44,6 +48,9 @@ export interface Change {
 export interface CellVersions {
   readonly place: Place;
   readonly tag: number;
+  readonly isExpiry: boolean;
+  /** Whether it can end without its key: a member with a lease, or a field with an expiry of its own. */
+  readonly endsByItself: boolean;
   readonly changes: readonly Change[];
 }
 
@@ -108,11 +115,45 @@ export function versionsAt(replica: Replica, place: Place, isDeep: boolean): Cel
     cell(cell, at) {
       const tag = replica.cells.tag(cell);
       const kind = KINDS[tag];
-      if (kind !== undefined) found.push({ place: at, tag, changes: changesOf(replica, cell, kind) });
+      if (kind === undefined) return;
+      const endsByItself = tag === presence.tag || (replica.cells.isChild(cell) && hasOwnExpiry(replica, cell));
+      found.push({
+        place: at,
+        tag,
+        isExpiry: tag === expiry.tag,
+        endsByItself,
+        changes: changesOf(replica, cell, kind),
+      });
     },
-    fieldOfRow: (field, at) => found.push({ place: at, tag: REGISTER, changes: changesOfField(field) }),
+    fieldOfRow: (field, at) =>
+      found.push({ place: at, tag: REGISTER, isExpiry: false, endsByItself: false, changes: changesOfField(field) }),
   });
   return found;
+}
+
+function hasOwnExpiry({ cells, slots }: Replica, child: number): boolean {
+  const field = cells.isChild(cells.parent(child)) ? cells.parent(child) : child;
+  return [field, ...cells.cellsWithNameOf(field)].some(
+    (cell) => cells.tag(cell) === expiry.tag && isSet(slots, cells.head(cell)),
+  );
+}
+
+/** The writes that make up a place, with increments but without expiries; undefined if it is too large to search. */
+export function dotsAt(replica: Replica, place: Place): Dot[] | undefined {
+  const { cells, slots } = replica;
+  const dots: Dot[] = [];
+  const isComplete = forEachCell(replica, place, /* isDeep */ true, {
+    cell(cell) {
+      if (!cells.hasFlag(cell, LIVE)) return;
+      const kind = KINDS[cells.tag(cell)];
+      const versions = kind === undefined ? [] : changesOf(replica, cell, kind).filter(({ isLive }) => isLive);
+      if (versions.length > 0) return void dots.push(...versions);
+      for (let slot = cells.head(cell); slot !== NO_SLOT; slot = slots.next(slot))
+        if (isActorKind(slots.actor(slot))) dots.push({ actor: slots.actor(slot), dot: slots.dot(slot) });
+    },
+    fieldOfRow: (field) => dots.push(...field.versions.filter(({ time }) => time !== REMOVED_TIME)),
+  });
+  return isComplete ? dots : undefined;
 }
 
 interface Visitor {
@@ -121,8 +162,10 @@ interface Visitor {
   fieldOfRow?(field: Field, place: Place): void;
 }
 
-function forEachCell(replica: Replica, place: Place, isDeep: boolean, visitor: Visitor): void {
+/** Returns false if it has left out a large container. */
+function forEachCell(replica: Replica, place: Place, isDeep: boolean, visitor: Visitor): boolean {
   const { cells, containers, rows } = replica;
+  let isComplete = true;
   const visit = (cell: number, at: Place): void => {
     replica.overlay?.resolve(cell);
     cells.records.packIfDue();
@@ -138,8 +181,10 @@ function forEachCell(replica: Replica, place: Place, isDeep: boolean, visitor: V
       for (const child of cells.cellsNamed(cells.encode(name, cell), cell)) visit(child, [...at, name]);
     else if (containers.size(cell) <= MAX_CHILDREN)
       for (const child of Array.from(containers.children(cell))) visit(child, [...at, cells.name(child)]);
+    else isComplete = false;
   };
   for (const cell of cells.cellsOfKey(place[0] as string)) visit(cell, place.slice(0, 1));
+  return isComplete;
 }
 
 function changesOf({ cells, slots }: Replica, cell: number, kind: Kind): Change[] {
@@ -187,11 +232,6 @@ function editFields(
   return access.replica.rows.isFolded(cell) && editRow(access, cell, changeAll);
 }
 
-/** Whether a key has expired, and waits for its removal. */
-export function hasExpired({ cells }: Replica, key: string): boolean {
-  return cells.cellsOfKey(key).some((cell) => cells.hasFlag(cell, EXPIRED));
-}
-
 /** The names of the versions that this node has written to a cell after `dot`: none, the cell's, or the fields of a row. */
 export function namesWritten(replica: Replica, cell: number, dot: number): readonly string[] | boolean {
   const { cells, rows, self, slots } = replica;
@@ -223,20 +263,15 @@ export function removeVersion(access: Access, { place, tag }: CellVersions, { ac
 }
 
 /**
- * Writes the selected fields of a map again, with their values and times. They then outlive the removal of their present
- * versions, and still lose to any change that another region has made meanwhile.
+ * Writes those of the fields again that this node has not written after the dot `from`. They keep their values and times.
+ * So they outlive the removal of their present versions, and still lose to any change that another region has made meanwhile.
  */
-export function renewFields(
-  access: Access,
-  key: string,
-  names: readonly string[],
-  isSelected: (version: Change) => boolean,
-): void {
+export function renewFields(access: Access, key: string, names: readonly string[], from: number): void {
   const { replica } = access;
   const { cells, self, slots } = replica;
   const isDue = (changes: readonly Change[]): boolean => {
     const live = changes.filter(({ isLive }) => isLive);
-    return live.length > 0 && live.every(isSelected);
+    return live.length > 0 && live.every(({ actor, dot }) => actor !== self || dot <= from);
   };
   const renewInRow = (edit: RowEdit, field: Field): void => {
     const { time, bytes, start, end } = shownVersion(field);

@@ -177,7 +177,6 @@ export class WriteIds {
     claims = NO_FURTHER_CLAIMS,
   ): void {
     const hasVersions = execution !== undefined && execution[1].length > 0;
-    if (hasVersions) this.order.noteVersions();
     this.#records.write('receipt', hash, effects, ...encodeClaims(claims), ...(hasVersions ? [execution] : []));
   }
 
@@ -265,7 +264,6 @@ export class WriteIds {
     const { changes, cluster, overlay } = this.#access.replica;
     if (this.#access.isFenced) return;
     this.#duplicates.update();
-    this.order.run(now);
     if (this.#records.queues.size === 0) return;
     // Half a frame could show a page without the removal of its receipts.
     if (overlay !== undefined || !(cluster.isServing() || cluster.isEnding())) return;
@@ -333,10 +331,7 @@ export class WriteIds {
         access.effects = undefined;
       }
       access.guard.limitTransaction(Number.POSITIVE_INFINITY);
-      commit(
-        effects.list,
-        executionIn(access.replica, access.guard.changedCells(), from, this.order.renewedUpTo > from),
-      );
+      commit(effects.list, executionIn(access.replica, access.guard.changedCells(), from));
     });
   }
 }

@@ -10,25 +10,18 @@ import { executionAt, nameOfActor, storedPlaces } from './executions.js';
 import type { Records } from './records.js';
 import type { StaleVersions, StoredOverwrite } from './stale-versions.js';
 import { type Span, spansIn, type StoredTrail, Trail } from './trail.js';
-import { type Change, type Place, renewFields } from './versions.js';
-
-const CHECK_MS = 200;
+import { type Place, renewFields } from './versions.js';
 
 export class WriteOrder {
   /** Counts the updates that a transaction has skipped, because their documents were missing. */
   missedUpdates = 0;
-  /** Set while a write runs whose client's earlier writes this node may lack: the dot before that write. */
-  doubtFrom: number | undefined;
-  /** The last dot that `keepUnchanged` has used. */
-  renewedUpTo = 0;
+  /** Set while a write without a receipt runs that another node may execute too, or whose node may lack earlier ones. */
+  isInDoubt = false;
   readonly #access: Access;
   readonly #records: Records;
   readonly #stale: StaleVersions;
   readonly #updateIndex: () => void;
-  /** This node's versions between these dots may yet turn out to be stale. */
   #stableDot = 0;
-  #lastVersion = 0;
-  #checkedAt = Number.NEGATIVE_INFINITY;
 
   constructor(access: Access, records: Records, stale: StaleVersions, updateIndex: () => void) {
     this.#access = access;
@@ -55,36 +48,22 @@ export class WriteOrder {
     return (this.#stableDot = Math.max(this.#stableDot, frontier.stable('ids').get(replica.self)));
   }
 
-  /** @param now of a monotonic clock */
-  run(now: number): void {
-    if (this.#lastVersion <= this.#stableDot || now < this.#checkedAt + CHECK_MS) return;
-    this.#checkedAt = now;
-    this.stableDot();
-  }
-
-  /** Call it after writes whose versions a trail or a receipt names. */
-  noteVersions(session?: string): void {
-    const { self, vv } = this.#access.replica;
-    this.#lastVersion = vv.get(self);
-    if (session !== undefined) this.#stale.noteSession(session);
+  /** Call it when the trail of a session has grown. */
+  noteTrail(session: string): void {
+    this.#stale.noteSession(session);
   }
 
   /**
-   * Call it at the end of a write that has skipped unchanged fields. It writes those again whose versions may be removed
-   * by a write that precedes this one: an earlier write of a client in doubt, or in a cut the removal that the client of
-   * those versions has made on the other side.
+   * Call it at the end of a write that has skipped unchanged fields. It writes them again if a removal that this node has
+   * not received could take them: while a member is unlinked, and in a write that may have a twin.
+   * @param from this node's dot before the write
    */
-  keepUnchanged(key: string, fields: Readonly<Record<string, unknown>>): void {
-    const { cluster, self, vv } = this.#access.replica;
-    const [doubtFrom, last] = [this.doubtFrom, this.#lastVersion];
-    if (doubtFrom === undefined && (last <= this.#stableDot || cluster.isLinkedToAll())) return;
-    const stable = this.stableDot();
-    const isAtRisk = ({ actor, dot }: Change): boolean =>
-      doubtFrom === undefined ? actor === self && stable < dot && dot <= last : actor !== self || dot <= doubtFrom;
+  keepUnchanged(key: string, fields: Readonly<Record<string, unknown>>, from: number): void {
+    const { effects, replica } = this.#access;
+    const mayHaveTwin = this.isInDoubt || effects !== undefined;
+    if (mayHaveTwin ? !this.hasOtherNodes : replica.cluster.isLinkedToAll()) return;
     const names = EncodedValue.is(fields) ? Array.from(fieldsOf(fields) ?? [], ([name]) => name) : Object.keys(fields);
-    const before = vv.get(self);
-    renewFields(this.#access, key, names, isAtRisk);
-    if (vv.get(self) > before) this.renewedUpTo = vv.get(self);
+    renewFields(this.#access, key, names, from);
   }
 
   /** The spans of an own trail that are still evidence. @param isClosed whether the client will write no more */
@@ -110,11 +89,8 @@ export class WriteOrder {
    */
   overwriteOf(write: number, isRepetition: boolean, places: readonly Place[], from: number): StoredOverwrite {
     const { replica } = this.#access;
-    const [, written, seen = {}] = executionAt(replica, places, from);
-    const to = replica.vv.get(replica.self);
-    // Only a repetition has a twin, for which the names within the keys matter.
-    const kept = isRepetition ? written : written.map(([key]) => [key] as const);
-    return [write, isRepetition, storedPlaces(places), to, [from, kept, seen]];
+    const execution = executionAt(replica, places, from);
+    return [write, isRepetition, storedPlaces(places), replica.vv.get(replica.self), execution];
   }
 
   /** Call it in the step of the writes. */

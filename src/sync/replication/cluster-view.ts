@@ -29,6 +29,7 @@ import { isAcknowledging, isLinked, isIndirectlyConnected, type Member } from '.
 import type { Membership } from '../membership/membership.js';
 import type { DiskPort } from '../options.js';
 import { endsWithApplication, hasLeftOrWasEvicted, isEnding, type MemberRow } from '../membership/member-table.js';
+import { settle } from './member-progress.js';
 import type { Barriers } from './barrier.js';
 import { isFinal, knowsAllWriters } from './finality.js';
 import { forNewKeys, horizonOf } from './horizon.js';
@@ -121,6 +122,15 @@ export class MemberClusterView implements ClusterView {
     const { members, savedMembers } = this.#membership;
     if (savedMembers.unmet.length > 0 || this.#mayLackMembers()) return new VersionVector();
     return members.stableVector(vv, this.#replica.node);
+  }
+
+  settled(vv: VersionVector): VersionVector {
+    const { members, savedMembers } = this.#membership;
+    if (savedMembers.unmet.length > 0 || this.#mayLackMembers()) return new VersionVector();
+    const settled = vv.clone();
+    for (const member of members.others())
+      settled.meet(vv.covers(member.brought) ? settle(this.#replica, member) : new VersionVector());
+    return settled;
   }
 
   /** The part of `vv` that all connected members have acknowledged. Joining members that lag behind are ignored. */

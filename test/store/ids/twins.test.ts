@@ -134,17 +134,20 @@ it('a field goes although only the remover can tell that its tombstone was dropp
   expect(healed(stateOf)).toBeUndefined();
 });
 
-it.each([false, true])('a duplicate that creates an ended document again leaves nothing (rows: %s)', (hasRows) => {
-  const { lab, a, b, event, healed } = regions({ hasRows });
-  setDocument(a.store, 'ringing');
-  healed(stateOf);
-  lab.cut(a, b);
-  event(a, 'held', setDocument);
-  deleteDocument(b.store);
-  event(b, 'held', setDocument);
-  a.store.map('calls:c').delete('state');
-  expect(healed(stateOf)).toBeUndefined();
-});
+it.each([false, true])(
+  'a duplicate that creates an ended document again loses only the removed field (rows: %s)',
+  (hasRows) => {
+    const { lab, a, b, event, healed } = regions({ hasRows });
+    setDocument(a.store, 'ringing');
+    healed(stateOf);
+    lab.cut(a, b);
+    event(a, 'held', setDocument);
+    deleteDocument(b.store);
+    event(b, 'held', setDocument);
+    a.store.map('calls:c').delete('state');
+    expect(healed((store) => store.collection('calls').get('c'))).toEqual({ queue: 'sales', caller: 1, at: 2 });
+  },
+);
 
 it('a duplicate that has renewed unchanged fields keeps them when its only change is removed', () => {
   const { lab, a, b, event, healed } = regions();
@@ -154,9 +157,7 @@ it('a duplicate that has renewed unchanged fields keeps them when its only chang
   lab.cut(a, b);
   const hold = (tx) => set(tx, { music: true });
   event(a, 'held', hold);
-  b.store.ids.order.doubtFrom = b.store.dot;
   event(b, 'held', hold);
-  b.store.ids.order.doubtFrom = undefined;
   a.store.map('calls:c').delete('music');
   expect(healed((store) => store.collection('calls').get('c'))).toEqual({ caller: 1 });
 });
@@ -176,7 +177,7 @@ it('a removal that arrives after the twins have met still takes both', () => {
   lab.run(1000, 50);
   expect(stateOf(b.store)).toBe('ringing');
   lab.link(a, c);
-  lab.run(1000, 50);
+  lab.run(5000, 50);
   expect([a, b, c].map(({ store }) => stateOf(store))).toEqual([undefined, undefined, undefined]);
 });
 

@@ -114,6 +114,16 @@ export class RequestId {
     return this.#ids.once(fingerprint, write, this.#claimsOf(command));
   }
 
+  /** Runs one step of the request, which another node may execute too. */
+  run<T>(step: () => T): T {
+    this.#ids.order.isInDoubt = true;
+    try {
+      return step();
+    } finally {
+      this.#ids.order.isInDoubt = false;
+    }
+  }
+
   /** Records any other write. */
   remember(command: Command, reply: Reply): void {
     const fingerprint = fingerprintOf(this.#sessions[0] as string, reply);

@@ -202,15 +202,19 @@ export class WriteRequest {
    *   - ID_REUSED if another request has used its id meanwhile
    */
   #writeAbortably(command: Command, session?: ClientSession, once?: Once): Steps<Reply> | Reply {
-    const reply = this.#applyToStore(command, session, once);
+    const reply = this.#withId(() => this.#applyToStore(command, session, once));
     if (!isSteps(reply)) return reply;
     return wrapEachStep(reply, (step) => {
       this.#checkServing();
       if (session?.hasMoved(ONLY_WRITE) === true)
         throw new MerganserError('NOT_READY', 'another node has executed this request; repeat it to get the result');
       if (session !== undefined) this.#id?.checkUnused(command);
-      return step();
+      return this.#withId(step);
     });
+  }
+
+  #withId<T>(work: () => T): T {
+    return this.#id === undefined ? work() : this.#id.run(work);
   }
 
   /** Starts the write in the store. Returns the reply, or the remaining steps of a long write. */

@@ -171,7 +171,7 @@ export class ClientWrites implements Caller<unknown> {
 
   #beginOverwrite(number: number, operation: Operation): void {
     const { order } = this.session;
-    order.beginOverwrite(number);
+    order.beginOverwrite(number, typeof this.#once === 'object');
     // Keep a copy, because the decoder reuses the operation.
     if (order.isInDoubt) this.#overwrite = { ...operation };
   }
@@ -179,7 +179,7 @@ export class ClientWrites implements Caller<unknown> {
   /** Call it before a write continues after a pause, in which other clients have written. */
   #resume(number: number, code: number): void {
     this.session.checkNotMoved(number);
-    if (mayOverwrite(code)) this.session.order.beginOverwrite(number);
+    if (mayOverwrite(code)) this.session.order.beginOverwrite(number, typeof this.#once === 'object');
   }
 
   /**
