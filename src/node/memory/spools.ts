@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { assert } from '../../base/assert.js';
 import type { SpoolFile, SpoolPort } from '../../store/frames/spool.js';
 import { type MemoryLimit, NEARLY_FULL } from './memory-limit.js';
+import { volumeSizeOf } from '../../system/volume-size.js';
 import { DiskSpillFile } from './spill-file.js';
 
 /** A node with a data folder first moves values there, from NEARLY_FULL on. */
@@ -129,9 +130,9 @@ function write(part: Part, bytes: Uint8Array, position: number): boolean {
 
 function lackOfRoom(folder: string, bytes: number): string | undefined {
   try {
-    const { bavail, blocks, bsize } = statfsSync(folder);
-    // Some virtual file systems report no size.
-    const hasRoom = blocks === 0 || bavail * bsize - bytes >= Math.min(SPARED_BYTES, SPARED_SHARE * blocks * bsize);
+    const size = volumeSizeOf(statfsSync(folder));
+    const hasRoom =
+      size === undefined || size.freeBytes - bytes >= Math.min(SPARED_BYTES, SPARED_SHARE * size.totalBytes);
     return hasRoom ? undefined : 'too little space is left';
   } catch (error) {
     return (error as Error).message;

@@ -4,6 +4,7 @@
  */
 import { statfs } from 'node:fs/promises';
 import { constants } from 'node:os';
+import { volumeSizeOf } from '../../system/volume-size.js';
 
 /** Appends leave this share of the files' size free, so that data of a third of the volume can always be saved. */
 export const RESERVE_SHARE: number = 1 / 2;
@@ -12,9 +13,7 @@ export const VOLUME_FACTOR: number = 3;
 
 /** Undefined if the file system does not tell. */
 export async function freeBytesAt(path: string): Promise<number | undefined> {
-  const volume = await statfs(path).catch(() => undefined);
-  // Some virtual file systems report no size.
-  return volume === undefined || volume.blocks === 0 ? undefined : volume.bavail * volume.bsize;
+  return (await statfs(path).then(volumeSizeOf, () => undefined))?.freeBytes;
 }
 
 /** What a volume lacks of the recommended size, if a checkpoint of the journal's size would not fit. Otherwise 0. */

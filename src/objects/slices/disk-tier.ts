@@ -25,6 +25,7 @@ import { CHECKSUM_BYTES, checksumOf, isSliceName, type Retention, unseal } from 
 import { SliceTable } from './slice-table.js';
 import { SliceSyncs, type SyncOptions } from './slice-syncs.js';
 import { Turn } from '../../system/turn.js';
+import { volumeSizeOf } from '../../system/volume-size.js';
 import { rename } from '../../system/rename.js';
 
 /** The end of the names of files that are being written. */
@@ -314,12 +315,12 @@ export class DiskTier {
   /** Evicts slices until the writes in flight leave the file system's reserve free. Returns false if that fails. */
   async #evictForReserve(): Promise<boolean> {
     // The folder does not exist before the first write, and some file systems report no size.
-    const space = await statfs(this.#folder).catch(() => undefined);
-    if (space === undefined || space.blocks === 0) return true;
-    const reserve = Math.min(MAX_RESERVE_BYTES, space.blocks * space.bsize * RESERVE_SHARE);
+    const space = await statfs(this.#folder).then(volumeSizeOf, () => undefined);
+    if (space === undefined) return true;
+    const reserve = Math.min(MAX_RESERVE_BYTES, space.totalBytes * RESERVE_SHARE);
     // Compute the target once, instead of measuring after each eviction, because file systems such as ZFS report freed
     // room only seconds later.
-    const maxBytes = this.bytes + space.bavail * space.bsize - reserve - this.#writingBytes;
+    const maxBytes = this.bytes + space.freeBytes - reserve - this.#writingBytes;
     while (this.bytes > maxBytes) {
       const evicted = this.#slices.evict();
       if (evicted === undefined) return false;
