@@ -15,6 +15,7 @@ import { ClusterSecret, newSecret, secretsOfFile } from '../node/access/secret.j
 import { DEFAULT_REGION, type ListenAddress, parseListen, urlHost } from '../node/runtime/config.js';
 import { hostForOthers, isLoopback } from '../node/runtime/reachability.js';
 import { ask, confirm } from './confirm.js';
+import type { IfRunning } from './service.js';
 import { exists } from './files.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { isOtherUser, pathToWrite } from './settings/other-user.js';
@@ -39,7 +40,7 @@ export async function init(flags: Flags): Promise<void> {
   const settings = settingsIn(flags);
   const mustAsk = Object.keys(settings).length === 0 && process.stdin.isTTY;
   const secretFile = await writeNode(file, mustAsk ? settingsIn(await askForSettings()) : settings);
-  await finishSetUp(file, secretFile, flags);
+  await finishSetUp(file, secretFile, flags, 'keep');
   if (settings.join !== undefined) return;
   // The output of a script often ends in a log, where an invitation would give away the secret.
   if (flags.service === true && secretFile !== undefined && process.stdout.isTTY) {
@@ -51,11 +52,16 @@ export async function init(flags: Flags): Promise<void> {
 }
 
 /** Writes the authority for clients, and installs the service or says how to start. Errors: those of `install`. */
-export async function finishSetUp(file: string, secretFile: string | undefined, flags: Flags): Promise<void> {
+export async function finishSetUp(
+  file: string,
+  secretFile: string | undefined,
+  flags: Flags,
+  ifRunning: IfRunning,
+): Promise<void> {
   const { 'tls-cert': ownCertificate, 'no-tls': isPlain } = settingsIn(flags);
   const issuesCertificates = secretFile !== undefined && (ownCertificate ?? isPlain) === undefined;
   const authority = issuesCertificates ? await writeAuthority(file, secretFile) : undefined;
-  if (flags.service === true) await installService(file);
+  if (flags.service === true) await installService(file, ifRunning);
   else printNextSteps();
   if (authority !== undefined) process.stdout.write(`clients need ${authority} to check the nodes' certificates\n`);
 }
@@ -80,9 +86,9 @@ async function writeAuthority(file: string, secretFile: string): Promise<string 
   return relative('', path);
 }
 
-async function installService(file: string): Promise<void> {
+async function installService(file: string, ifRunning: IfRunning): Promise<void> {
   try {
-    await (await import('./service.js')).install({ config: file });
+    await (await import('./service.js')).install({ config: file }, ifRunning);
   } catch (error) {
     // A repeated `join` would fail, because its invitation is used up.
     process.stdout.write('the settings are complete, but the service failed\n');

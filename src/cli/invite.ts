@@ -75,7 +75,7 @@ export async function join(address: string, code: string | undefined, flags: Fla
     { ...addresses, ...access, ...shared, ...settings, region, cluster: [cluster], join: seeds },
     writtenFiles,
   );
-  await finishSetUp(file, secret, flags);
+  await finishSetUp(file, secret, flags, 'restart');
 }
 
 async function readCode(): Promise<string> {

@@ -37,6 +37,8 @@ export function unitText({ file, user, command, files, folders, ports, stopMs }:
 Description=Merganser node of ${escape(file)}
 Wants=network-online.target
 After=network-online.target
+# By default, systemd gives up after five quick failures, as when the address of a VPN comes late.
+StartLimitIntervalSec=0
 # Without its volume, the node would fail, or start empty in the folder beneath it.
 RequiresMountsFor=${[file, ...files, ...folders].map(quote).join(' ')}
 

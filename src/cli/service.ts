@@ -24,12 +24,21 @@ export interface ServiceFlags {
   readonly lines?: string;
 }
 
+export type IfRunning = 'keep' | 'restart';
+
 const DEFAULT_NAME = 'merganser';
 /** Only its owner may change a unit, whatever the umask is: a unit can run commands as root. */
 const UNIT_MODE = 0o644;
 
-/** Writes the systemd unit for the node of merganser.toml, and starts it. With `--print`, only prints the unit. */
-export async function install({ name = DEFAULT_NAME, config, print = false }: ServiceFlags): Promise<void> {
+/**
+ * Writes the systemd unit for the node of merganser.toml, and starts it. With `--print`, only prints the unit.
+ * @param ifRunning what happens to a running service. Provisioning scripts repeat the installation on all machines at
+ *   once, and restarting them all would lose data that is only in memory
+ */
+export async function install(
+  { name = DEFAULT_NAME, config, print = false }: ServiceFlags,
+  ifRunning: IfRunning = 'keep',
+): Promise<void> {
   const file = resolve(config ?? DEFAULT_FILE);
   if (!(await exists(file))) throw new MerganserError('BAD_CONFIG', `there is no ${file}; merganser init creates it`);
   const { settings, owner } = readSettingsFile(file);
@@ -55,9 +64,17 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
   // Certificates and existing folders for objects keep their owners, because other programs may use them too.
   if (owner === ROOT_UID) await giveToService(defined(file, secretFile, data), folders);
   prepareFiles([file, ...files], folders, user);
+  const wasRunning = await isRunning(name);
   await writeUnit(unitFile(name), unit);
   runCommand('systemctl', ['daemon-reload']);
   runCommand('systemctl', ['enable', '--now', name]);
+  // `enable --now` leaves a running service alone.
+  if (wasRunning && ifRunning === 'keep') {
+    const state = `the service ${name} is installed again, but its running process has the earlier settings`;
+    process.stdout.write(`${state}; ${restartCommand(name)} applies the new ones\n`);
+    return;
+  }
+  if (wasRunning) runCommand('systemctl', ['restart', name]);
   checkStart(name);
   process.stdout.write(`the service ${name} runs as user ${user}, and starts after a reboot
   merganser status, logs, restart, stop      manage it
@@ -80,8 +97,7 @@ export async function uninstall(flags: ServiceFlags): Promise<void> {
 export async function stop(flags: ServiceFlags): Promise<void> {
   const name = await serviceOf(flags);
   runCommand('systemctl', ['stop', name]);
-  const restartCommand = `merganser restart${name === DEFAULT_NAME ? '' : ` --name ${name}`}`;
-  process.stdout.write(`stopped the service ${name}; ${restartCommand} or a reboot starts it again\n`);
+  process.stdout.write(`stopped the service ${name}; ${restartCommand(name)} or a reboot starts it again\n`);
 }
 
 /** Restarts the service, or starts it if it is stopped. Errors: SERVICE_FAILED, also if the node does not serve. */
@@ -142,6 +158,17 @@ function checkStart(name: string): void {
     'SERVICE_FAILED',
     `the service ${name} was started, but its node did not become ready; merganser status and merganser logs show why`,
   );
+}
+
+/** A service whose node still waits for its data is `activating`, for which `is-active` fails. */
+async function isRunning(name: string): Promise<boolean> {
+  if (!(await exists(unitFile(name)))) return false;
+  const { status, stdout } = captureOutput('systemctl', ['is-active', name]);
+  return status === 0 || stdout.trim() === 'activating';
+}
+
+function restartCommand(name: string): string {
+  return `merganser restart${name === DEFAULT_NAME ? '' : ` --name ${name}`}`;
 }
 
 /** The path of a unit. systemd reads the same environment variable. */

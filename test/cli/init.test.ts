@@ -197,6 +197,7 @@ describe('merganser service', () => {
     await writeFile(unit, out.replace('User=merganser', 'User=nobody'));
     expect(out).toContain(`ReadWritePaths="${folder}/data"`);
     expect(out).toContain('TimeoutStopSec=90');
+    expect(out).toMatch(/^StartLimitIntervalSec=0$[^]*^\[Service]$/m);
     expect(out).toMatch(/^ExecStartPost=.*"--quiet"$[^]*^ExecReload=kill -HUP \$MAINPID$/m);
     execFileSync('systemd-analyze', ['verify', unit], { stdio: 'pipe' });
     execFileSync('systemd-analyze', ['security', '--offline=yes', '--threshold=30', unit], { stdio: 'pipe' });

@@ -83,6 +83,19 @@ it('init and join install the service and write the authority, and only a termin
   }
 });
 
+it('join restarts a service that runs, and a repeated installation only asks for that', async () => {
+  const node = await aClosedNode();
+  const { env, folder, read } = await aMachine();
+  await writeFile(`${folder}/secret`, SECRET, { mode: 0o600 });
+  await run('init --service --listen 127.0.0.1:1 --secret-file secret'.split(' '), env, folder);
+  expect((await run(['service', 'install'], env, folder)).out).toContain('merganser restart applies');
+  expect(await read('calls')).not.toContain('systemctl restart');
+  const [line] = /join \S+ mgi_[\w-]+/.exec((await run(['invite', '--at', urlOf(node)], ADMIN)).out);
+  const joined = await run([...line.split(' '), '--region', 'eu', '--service', '--yes'], env, folder);
+  expect(joined).toMatchObject({ code: 0 });
+  expect(await read('calls')).toContain('systemctl restart merganser');
+});
+
 it('invite names the port of the node in its advice', async () => {
   const node = await aNode();
   expect((await run(['invite', '--at', urlOf(node)])).err).toContain(`--listen 0.0.0.0:${new URL(node.url).port}\n`);
