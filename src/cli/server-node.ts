@@ -1,10 +1,18 @@
 /**
  * The node of a server process. If the cluster evicts the node (removes it from the members), it starts again by
- * itself: with its data, as a new incarnation at the same address. If it has left its cluster, the process ends.
+ * itself: with its data, as a new incarnation at the same address. If it has left its cluster, the process ends. It
+ * also ends if another process has its name, so that a supervisor tries again.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
-import { closeFailureOf, closeForRejoin, closeForReset, createNode, startSuccessor } from '../node/create-node.js';
+import {
+  admissionOf,
+  closeFailureOf,
+  closeForRejoin,
+  closeForReset,
+  createNode,
+  startSuccessor,
+} from '../node/create-node.js';
 import { DEFAULT_HOST, DEFAULT_STOP_MS, type ListenAddress, urlHost, WILDCARD_HOSTS } from '../node/runtime/config.js';
 import { readLocalNode } from '../node/cluster/node-request.js';
 import type { NodeLog } from '../node/runtime/log.js';
@@ -122,7 +130,20 @@ export class ServerNode {
     this.node = node;
     thisProcess.resets.set(node, () => this.#reset(node));
     this.#listen = { ...listen, port: portOf(new URL(node.url as string)) };
+    this.#watchAdmission(node);
     return node;
+  }
+
+  /** A node that was refused as a duplicate never links again, even after the other process has ended. */
+  #watchAdmission(node: MerganserNode): void {
+    // An exit would lose the writes that an evicted node carries in memory. It stays up, so that it can be backed up.
+    if (this.#isStopping || this.node !== node || this.#carriesData) return;
+    const admission = admissionOf(node);
+    if (admission === 'pending') realTimers.after(RETRY_MS, () => this.#watchAdmission(node));
+    if (typeof admission === 'string') return;
+    this.#log.error({ code: 'DUPLICATE_NODE' }, `${admission.duplicate}. This process ends`);
+    const exit = (): void => exitProcess(1);
+    this.stop().then(exit, exit);
   }
 
   /** Ends the process after the node has left its cluster, and restarts the node after an eviction. */

@@ -112,6 +112,14 @@ export function hasLinkTo(node: MerganserNode, member: string): boolean {
   return node.parts.replicator.membership.members.get(member)?.linkId !== undefined;
 }
 
+/** Whether a node is still joining, or has given up for good because another process has its name. Cheap to poll. */
+export function admissionOf(node: MerganserNode): 'pending' | 'settled' | { readonly duplicate: string } {
+  const { own, ownIncarnation } = node.parts.replicator.membership;
+  const { duplicate } = ownIncarnation;
+  if (duplicate !== undefined) return { duplicate };
+  return own.state === 'joining' ? 'pending' : 'settled';
+}
+
 /** Whether a node has sent all changes to its subscribers. */
 export function hasServedSubscribers(node: MerganserNode): boolean {
   return node.parts.endpoints.service?.topics.areSent() !== false;

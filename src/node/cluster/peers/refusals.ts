@@ -32,6 +32,9 @@ const EXCLUDING_CODES: ReadonlySet<string> = new Set([
   'UNSUPPORTED_VERSION',
 ]);
 
+/** Refusals that are repeated at each attempt for as long as their cause lasts. */
+const LASTING_CODES: ReadonlySet<string> = new Set([...EXCLUDING_CODES, 'DIVERGED_WRITES', 'WRONG_CLUSTER']);
+
 /** How long `exclusion` and `diallingMember` report an event. Longer than the interval between two dial attempts. */
 const READINESS_MEMORY_MS = 5_000;
 /** How many refusals `status` shows, and for how long. */
@@ -47,7 +50,7 @@ export class Refusals {
    * The last refused connection for each code and address, oldest first. The message is not part of the key, because it
    * may contain the time and then differs with each attempt.
    */
-  readonly #incoming = new Map<string, { readonly description: string; readonly at: number }>();
+  readonly #incoming = new Map<string, { readonly code: string; readonly description: string; readonly at: number }>();
   #exclusion: (Refusal & { readonly at: number }) | undefined;
   #diallingMember: { readonly from: string; readonly at: number } | undefined;
   /** When the last warning was logged for each code and address, oldest first. */
@@ -77,8 +80,16 @@ export class Refusals {
   noteIncoming(code: string, message: string, from: string): void {
     // Refusing an evicted process is the intended result, not a problem.
     if (SURPLUS_CODES.has(code) || TRANSIENT_CODES.has(code) || code === 'EVICTED') return;
-    const refusal = { description: `${code}: ${message} (from ${from})`, at: performance.now() };
+    const refusal = { code, description: `${code}: ${message} (from ${from})`, at: performance.now() };
     setNewest(this.#incoming, `${code} ${from}`, refusal, MAX_REFUSALS);
+  }
+
+  /**
+   * Forgets the lasting refusals, because the new link may be the one that was refused. An address does not tell: this
+   * node may have dialled the link itself. A node that is still refused is listed again at its next attempt.
+   */
+  noteNewLink(): void {
+    for (const [cause, { code }] of this.#incoming) if (LASTING_CODES.has(code)) this.#incoming.delete(cause);
   }
 
   /** Records that a dialling node knows this node as a member. Called before either side can refuse the link. */

@@ -101,6 +101,7 @@ export class WebSocketTransport implements Transport {
     const connection = this.#connections.get(link);
     if (connection === undefined) return;
     connection.hasDeliveredData = true;
+    this.refusals.noteNewLink();
     connection.target?.noteSynced();
   }
 

@@ -26,3 +26,11 @@ it('each end of a link between members is logged', () => {
   const refusals = new Refusals();
   for (let stop = 0; stop < 3; stop++) expect(refusals.needsWarning('PEER_LEFT', '10.0.0.2')).toBe(true);
 });
+
+it('a new link ends the refusals that a lasting cause would repeat, but not the report of a damaged message', () => {
+  const refusals = new Refusals();
+  for (const code of ['CLOCK_SKEW', 'WRONG_CLUSTER', 'MALFORMED_MESSAGE'])
+    refusals.noteIncoming(code, 'why', '10.0.0.2');
+  refusals.noteNewLink();
+  expect(refusals.recent()).toEqual([expect.stringContaining('MALFORMED_MESSAGE')]);
+});
