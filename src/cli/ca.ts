@@ -7,6 +7,7 @@ import { isIP } from 'node:net';
 import { connect } from 'node:tls';
 import { MerganserError } from '../base/error.js';
 import { authorityCertificates } from '../node/access/authority.js';
+import { ALL_NAMES } from '../node/access/certificates.js';
 import { secretInEnvironment } from './environment-credentials.js';
 import { DEFAULT_ADDRESS, get, portOf } from './request.js';
 import { timeoutMs } from './silence.js';
@@ -48,7 +49,13 @@ function checkRange(text: string): string {
 /** The names in the certificate at this address. None, with a warning, unless the authority has issued it. */
 async function hostsAt(url: URL, authorities: string): Promise<string[]> {
   const host = url.hostname.replaceAll(/[[\]]/g, '');
-  const socket = connect({ host, port: portOf(url), ca: authorities, checkServerIdentity: () => undefined });
+  const socket = connect({
+    host,
+    port: portOf(url),
+    servername: ALL_NAMES,
+    ca: authorities,
+    checkServerIdentity: () => undefined,
+  });
   try {
     await once(socket, 'secureConnect', { signal: AbortSignal.timeout(timeoutMs()) });
     const names = socket.getPeerX509Certificate()?.subjectAltName ?? '';

@@ -2,9 +2,9 @@
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { MerganserError } from '../../base/error.js';
-import { type ListenAddress, peerAddress } from '../runtime/config.js';
+import { type ListenAddress, peerAddress, WILDCARD_HOSTS } from '../runtime/config.js';
 import type { CredentialOptions } from './credential-options.js';
-import { hostsOf, isLoopback } from '../runtime/reachability.js';
+import { addressesOf, isLoopback, machineNames } from '../runtime/reachability.js';
 import { issueCertificate } from './authority.js';
 import type { ClusterSecret } from './secret.js';
 import { FileDecoder } from '../../base/file-decoder.js';
@@ -16,12 +16,31 @@ interface PemFiles {
   readonly ca?: string | Buffer;
 }
 
+/**
+ * Certificates with fewer names than the main one. The name constraints of `merganser ca --browser` apply to every name
+ * in a certificate (RFC 5280, 4.2.1.10), so the address of a new interface would lock out browsers that never dial it.
+ */
+interface NarrowCertificates {
+  /** By the name that a client requests (SNI). Each has only this name. */
+  readonly byName: ReadonlyMap<string, PemFiles>;
+  /**
+   * For other clients, by the local address of their connection, or `OTHER_ADDRESS`. Each has that address and the
+   * configured names, because a port mapping hides what was dialled, and many Redis clients request no name.
+   */
+  readonly byAddress: ReadonlyMap<string, PemFiles>;
+}
+
+/** Stands for the local addresses without a certificate of their own. */
+export const OTHER_ADDRESS = '';
+
 export interface CertificateSource {
   /** Names of the files that are read. */
   readonly files: readonly string[];
   /** Whether all connections need TLS. If not, only the command line uses it. */
   readonly isRequired: boolean;
   readPem(): Promise<PemFiles>;
+  /** Missing for a certificate from a file. */
+  issueNarrow?(): Promise<NarrowCertificates>;
 }
 
 /** PEM is ASCII, but the comments between its blocks can be in any encoding. */
@@ -58,19 +77,28 @@ export function selfIssuedSource(
   if (listen === undefined || !wantsTls) return undefined;
   if (secret === undefined) throw new MerganserError('BAD_CONFIG', 'TLS needs a certificate or a cluster secret');
   const others = [...allowHosts, ...advertise.map((url) => new URL(peerAddress(url)).hostname)];
+  const configured = (): string[] =>
+    certifiable([...machineNames(), ...others, ...(WILDCARD_HOSTS.has(listen.host) ? [] : [listen.host])]);
+  const issue = (hosts: readonly string[]): Promise<PemFiles> =>
+    issueCertificate(secret, certifiable(hosts), Date.now());
   return {
     files: [],
     // By default, a node that only its own machine can reach also accepts plain connections.
     isRequired: tls ?? !isLoopback(listen.host),
-    async readPem() {
-      // Strip the brackets around IPv6 addresses.
-      const hosts = [...hostsOf(listen), ...others].map((host) => host.replaceAll(/[[\]]/g, ''));
-      return issueCertificate(secret, [...new Set(hosts)].filter(isHost).sort(), Date.now());
+    readPem: () => issue([...configured(), ...addressesOf(listen)]),
+    async issueNarrow() {
+      const hosts = configured();
+      const [byName, byAddress] = [new Map<string, PemFiles>(), new Map([[OTHER_ADDRESS, await issue(hosts)]])];
+      for (const name of hosts) if (isIP(name) === 0) byName.set(name.toLowerCase(), await issue([name]));
+      for (const address of certifiable(addressesOf(listen)))
+        if (!hosts.includes(address)) byAddress.set(address, await issue([...hosts, address]));
+      return { byName, byAddress };
     },
   };
 }
 
-/** Whether a certificate can name this host: an IP address, or a name in ASCII. */
-function isHost(host: string): boolean {
-  return isIP(host) !== 0 || /^[\w.-]+$/.test(host);
+/** The hosts that a certificate can name, sorted: IP addresses without brackets, and names in ASCII. */
+function certifiable(hosts: readonly string[]): string[] {
+  const bare = new Set(hosts.map((host) => host.replaceAll(/[[\]]/g, '')));
+  return [...bare].filter((host) => isIP(host) !== 0 || /^[\w.-]+$/.test(host)).sort();
 }

@@ -2,7 +2,7 @@
  * The certificate of a node and its key. They come from files, or the node issues them by itself (authority.ts). They
  * can be renewed at any time: new connections then use the new certificate, and open ones continue.
  *
- * A node has up to two certificates:
+ * A node has up to two certificates, apart from the narrow forms of a self-issued main one (certificate-sources.ts):
  *
  *   `context`          the main certificate, for clients and other nodes
  *   `commandContext`   for the command line, which requests the server name `NODE_NAME` (SNI). The node issues this
@@ -24,7 +24,7 @@ import { MerganserError } from '../../base/error.js';
 import type { ListenAddress } from '../runtime/config.js';
 import type { CredentialOptions } from './credential-options.js';
 import { issueCertificate } from './authority.js';
-import { type CertificateSource, fileSource, selfIssuedSource } from './certificate-sources.js';
+import { type CertificateSource, fileSource, OTHER_ADDRESS, selfIssuedSource } from './certificate-sources.js';
 import { Dependants } from './dependants.js';
 import type { ClusterSecret } from './secret.js';
 import type { CertificateStatus } from './credentials-status.js';
@@ -32,10 +32,17 @@ import type { CertificateStatus } from './credentials-status.js';
 /** The TLS server name that the command line requests from a node on its own machine, if it has the secret. */
 export const NODE_NAME = 'node.merganser.internal';
 
+/** The TLS server name with which `merganser ca --browser` requests the main certificate, which has all names. */
+export const ALL_NAMES = 'all-names.merganser.internal';
+
 /** The certificates that are in use. */
 interface LoadedCertificates {
   /** The TLS options with the node's main certificate and key. */
   readonly context: SecureContextOptions;
+  /** The TLS options by the server name that a client requests. */
+  readonly byName: ReadonlyMap<string, SecureContextOptions>;
+  /** For other clients, by the local address. Empty if all get the main certificate. */
+  readonly byAddress: ReadonlyMap<string, SecureContextOptions>;
   /** The certificates in `tlsCa`. */
   readonly authorities: readonly X509Certificate[];
   /** The TLS options with the second certificate, for `NODE_NAME`. Undefined if the node has no secret. */
@@ -177,9 +184,18 @@ export class Certificates {
     return this.#loaded.context;
   }
 
-  /** The options of TLS for connections to `NODE_NAME`. */
-  get commandContext(): SecureContextOptions | undefined {
-    return this.#loaded.commandContext;
+  /** The options of TLS for a client that requests a server name; undefined if the name has no certificate of its own. */
+  contextOfName(name: string): SecureContextOptions | undefined {
+    const { context, commandContext, byName } = this.#loaded;
+    if (name === NODE_NAME) return commandContext;
+    return name === ALL_NAMES ? context : byName.get(name.toLowerCase());
+  }
+
+  /** The options of TLS for other clients, by the local address of their connection. */
+  contextAt(address: string = OTHER_ADDRESS): SecureContextOptions {
+    const { context, byAddress } = this.#loaded;
+    // A listener on `::` reports an address of IPv4 like ::ffff:10.0.0.2.
+    return byAddress.get(address.replace(/^::ffff:(?=.*\.)/, '')) ?? byAddress.get(OTHER_ADDRESS) ?? context;
   }
 }
 
@@ -239,8 +255,13 @@ async function loadCertificates(
       throw new Error(`it is valid from ${validFrom} to ${validTo}; renew it, or correct the clock of this machine`);
     const issued = secret && (await issueCertificate(secret, [NODE_NAME], Date.now()));
     const authorities = String(context.ca).match(PEM_CERTIFICATE) ?? [];
+    const { byName = [], byAddress = [] } = (await source.issueNarrow?.()) ?? {};
+    const secured = (all: Iterable<[string, SecureContextOptions]>): Map<string, SecureContextOptions> =>
+      new Map(Array.from(all, ([host, pem]) => [host, { ...pem, ...SECURE_TLS }]));
     return {
       context,
+      byName: secured(byName),
+      byAddress: secured(byAddress),
       authorities: authorities.map((text) => new X509Certificate(text)),
       commandContext: issued && { ...issued, ...SECURE_TLS },
       usages: certificate.keyUsage,

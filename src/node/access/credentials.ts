@@ -42,8 +42,6 @@ export class Credentials {
   readonly proxies: TrustedProxies;
   /** Undefined: the node accepts no JWTs. */
   readonly jwts: Jwts | undefined;
-  /** Called after each renewal of the certificates. The HTTP server sets this callback to install the new ones. */
-  renewed: () => void = () => undefined;
   readonly #secretFile: string | undefined;
   readonly #log: NodeLog;
   /** The error of the last reload, for each kind of credential that failed to reload. */
@@ -151,9 +149,6 @@ export class Credentials {
       if (this.certificates === undefined) return;
       const before = this.certificates.status;
       await this.certificates.renew();
-      // Call this even if the file is unchanged, because `renew` reissues the separate certificate for the command
-      // line.
-      this.renewed();
       this.#warnOfKeyUsage();
       const { fingerprint, file } = this.certificates.status;
       if (file !== undefined && fingerprint !== before.fingerprint)

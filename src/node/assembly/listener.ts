@@ -59,7 +59,7 @@ export interface ListenerRules extends HostRules {
   /** A further port, on the same host, for S3 clients only. */
   readonly s3Port?: number | undefined;
   /** Connections are encrypted only if the credentials contain a certificate. */
-  readonly credentials?: Pick<Credentials, 'certificates' | 'renewed'>;
+  readonly credentials?: Pick<Credentials, 'certificates'>;
   /**
    * The connection limit, which clients share with strangers (unauthenticated connections). Undefined if the node
    * requires no credentials.

@@ -16,9 +16,9 @@ import type { Socket } from 'node:net';
 import { nextTick } from '../runtime/real-time.js';
 import { TLS_REQUIRED_STATUS } from '../../base/handshake-failure.js';
 import { MerganserError } from '../../base/error.js';
-import { NODE_NAME } from '../access/certificates.js';
 import type { Credentials } from '../access/credentials.js';
 import { isWithinMachine } from '../access/recipient.js';
+import { CertificateChoice } from './certificate-choice.js';
 import { type NewConnections, TLS_HANDSHAKE } from './new-connections.js';
 import { MAX_HEADER_BYTES } from '../runtime/private-apis/node/unfinished-head.js';
 import { JoiningRequest } from '../runtime/private-apis/node/unread-body.js';
@@ -73,32 +73,25 @@ export interface ServerEvents {
 }
 
 export function createHttpServer(
-  credentials: Pick<Credentials, 'certificates' | 'renewed'> | undefined,
+  credentials: Pick<Credentials, 'certificates'> | undefined,
   connections: NewConnections,
   events: ServerEvents,
 ): Server {
   const certificates = credentials?.certificates;
-  if (credentials === undefined || certificates === undefined)
+  if (certificates === undefined)
     return answerParserErrors(routeByProtocol(createServer(OPTIONS), 'connection', connections, events));
+  const choice = new CertificateChoice(certificates);
   const server = createTlsServer({
     ...certificates.context,
     ...OPTIONS,
+    SNICallback: (name, done) => done(null, choice.ofName(name)),
     handshakeTimeout: HEADERS_MS,
     // Request a client certificate, but do not require it. Only other nodes need one, and their endpoint checks it.
     requestCert: certificates.isMutual,
     rejectUnauthorized: false,
   });
-  // Called again whenever the certificates are renewed.
-  const installCertificates = (): void => {
-    server.setSecureContext(certificates.context);
-    // The command line on this machine connects with the server name NODE_NAME, which has a certificate of its own.
-    const { commandContext } = certificates;
-    if (commandContext !== undefined) server.addContext(NODE_NAME, commandContext);
-  };
-  installCertificates();
-  credentials.renewed = installCertificates;
   routeByProtocol(server, 'secureConnection', connections, events);
-  routeByEncryption(server, connections, events);
+  routeByEncryption(server, choice, connections, events);
   reportTlsFailures(server, events.refused);
   return answerParserErrors(server);
 }
@@ -107,7 +100,12 @@ export function createHttpServer(
  * Lets a TLS server look at the first byte of each connection before it begins a handshake. An unencrypted connection
  * from this machine skips the handshake, and one from the network is refused, unless `--plain-redis` allows it.
  */
-function routeByEncryption(server: TlsServer, connections: NewConnections, { refused, handshake }: ServerEvents): void {
+function routeByEncryption(
+  server: TlsServer,
+  choice: CertificateChoice,
+  connections: NewConnections,
+  { refused, handshake }: ServerEvents,
+): void {
   // Take over the server's built-in listener, in order to call it only for TLS connections.
   const [beginHandshake] = server.listeners('connection') as [(socket: Socket) => void];
   /** By TCP connection: the function to call when its handshake has succeeded. */
@@ -118,6 +116,7 @@ function routeByEncryption(server: TlsServer, connections: NewConnections, { ref
     connections.awaitFirstByte(socket, (first) => {
       if (first === TLS_HANDSHAKE) {
         handshakeCallbacks.set(socket, handshake?.(socket));
+        choice.prepare(server, socket);
         beginHandshake.call(server, socket);
       } else if (
         isWithinMachine(socket) ||

@@ -57,15 +57,19 @@ export function hostForOthers(host: string): string {
   return WILDCARD_HOSTS.has(host) ? ownHost() : host;
 }
 
-/** The names and IP addresses at which a listener of this machine can be reached. */
-export function hostsOf({ host }: ListenAddress): string[] {
+/** The names of this machine, at which any listener of it may be dialled. */
+export function machineNames(): string[] {
+  return ['localhost', '127.0.0.1', '::1', hostname()];
+}
+
+/** The addresses on which a listener of this machine accepts connections. */
+export function addressesOf({ host }: ListenAddress): string[] {
   const interfaces = Object.values(networkInterfaces()).flatMap((addresses = []) => addresses);
   // Leave out link-local IPv6 addresses (`scopeid` is not 0): they need an interface name, which a URL cannot contain.
   // A listener on IPv4 has no use for the other ones either, and temporary ones would change its certificate daily.
   const hasIpv6 = host !== '0.0.0.0';
   const reachable = interfaces.filter(({ family, scopeid }) => family === 'IPv4' || (hasIpv6 && scopeid === 0));
-  const own = WILDCARD_HOSTS.has(host) ? reachable.map(({ address }) => address) : [host];
-  return ['localhost', '127.0.0.1', '::1', hostname(), ...own];
+  return WILDCARD_HOSTS.has(host) ? reachable.map(({ address }) => address) : [host];
 }
 
 /** The address at which other machines can probably reach this one. */
