@@ -68,11 +68,11 @@ export const ERRORS = {
   MEMBER_ALIVE:
     'The node still runs: this node or another one receives its messages. Stop it first, or force the eviction.',
   TOO_MANY_MEMBERS:
-    'The member table is full. Evict members that will not return: ended members make room once all others are up. Give nodes that restart a fixed --node name, so that they keep their row.',
+    'The member table is full. If members are gone for good, evict them: ended members make room once all others are up. Give nodes that restart a fixed --node name, so that they keep their row.',
   DIVERGED_WRITES:
-    'After a crash, one of the two nodes still has writes that all others have replaced; the message names the node. Restart it without data, with merganser reset: it receives the current data from the others.',
+    'After a crash, one of the two nodes still has writes that all others have replaced; the message names the node. Take a backup of that node if it may have other writes that no member has. Then restart it without data, with merganser reset: it receives the current data from the others.',
   DUPLICATE_NODE:
-    'Another running process has the same node name, so this node takes no writes. Start it with its own --node name.',
+    'Another running process has the same node name, so this node takes no writes. A server then exits with status 1, and joins at its next start if the other process has ended. If both are to run, give each its own --node name.',
   DUPLICATE_LINK: 'Both nodes dialled each other at once, and this connection was the surplus one. Nothing to do.',
   SELF_LINK: 'An address in --join leads to this node itself. That is harmless, unless another node was meant.',
   PEER_SILENT: 'The peer has not sent anything for longer than the limit. The node dials it again by itself.',

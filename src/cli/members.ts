@@ -1,4 +1,5 @@
 /** `merganser members`, `bootstrap`, `evict` and `leave`: list and change the members of a cluster. */
+import { EVICTION_RISK } from '../base/advice.js';
 import { setTimeout as pause } from 'node:timers/promises';
 import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
@@ -71,7 +72,8 @@ export async function bootstrap({ at = DEFAULT_ADDRESS, yes }: MembersFlags): Pr
 
 /** Removes a member that will not return, after a confirmation. Errors: NOT_FOUND, and those of the node. */
 export async function evict(node: string, { at = DEFAULT_ADDRESS, yes, force = false }: MembersFlags): Promise<void> {
-  const { members: all, partitions, olderMembers = [] } = await readStatus(at);
+  // A node of 0.8 does not report `membersBefore08`, but its older members are the same.
+  const { members: all, partitions, olderMembers = [], membersBefore08 = olderMembers } = await readStatus(at);
   const member = all.find((candidate) => candidate.node === node);
   if (member === undefined) throw new MerganserError('NOT_FOUND', `the cluster has no member called ${node}`);
   const silent =
@@ -79,8 +81,8 @@ export async function evict(node: string, { at = DEFAULT_ADDRESS, yes, force = f
   const description = `${node} in ${member.region}, incarnation ${member.incarnation}, is ${member.state}, ${silent}.`;
   const sole = partitions === undefined ? [] : soleCopiesOf(partitions, node);
   const loss = sole.length === 0 ? '' : ` It has the only copy of ${listPartitions(sole)}.`;
-  const consequence = `${description}${loss} Its writes and objects that no other member has are missing until it returns, or else lost.`;
-  const older = olderMembers.filter((other) => other !== node).join(', ');
+  const consequence = `${description}${loss} Its writes and objects that no other member has are missing until it returns, or else lost. ${EVICTION_RISK}`;
+  const older = membersBefore08.filter((other) => other !== node).join(', ');
   if (older !== '')
     process.stderr.write(
       `warning: ${older} may run a release before 0.8, which can lose or repeat data if ${node} returns with its data. Upgrade before you evict, or reset ${node} before it returns.\n`,

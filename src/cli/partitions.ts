@@ -55,7 +55,7 @@ async function reset({ lost, unavailable }: PartitionsStatus, at: string, yes?: 
     const hint =
       unavailable.length === 0
         ? ''
-        : `. For the unavailable ${listPartitions(unavailable)}, start the nodes, or evict them first if they are gone for good`;
+        : `. For the unavailable ${listPartitions(unavailable)}, start the nodes; only if they are gone for good, evict them first`;
     return [{ partitions: [] }, `nothing to do: no partition is lost${hint}\n`];
   }
   const consequence = `This gives up the data of ${listPartitions(lost)}. Clients will then find these keys missing, instead of getting an error.`;

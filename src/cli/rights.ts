@@ -57,6 +57,8 @@ function describe({ count, counters }: FrozenRights, areRecovered: boolean): str
   const rows = counters.map(({ key, value, down, up }) => [quoted(key), `${value}`, `${down}`, `${up}`]);
   const more = count > rows.length ? `and ${count - rows.length} more\n` : '';
   const which = `the rights of ${count} counter${count === 1 ? '' : 's'}`;
-  const result = areRecovered ? `recovered ${which}` : `${which} are frozen; --recover makes them usable again`;
+  const result = areRecovered
+    ? `recovered ${which}`
+    : `${which} are frozen; once you have checked for lost debits, --recover makes them usable again`;
   return `${table(['key', 'value', 'to subtract', 'to add'], rows)}${more}${result}\n`;
 }

@@ -587,7 +587,7 @@ export class Access {
     const { cluster, node } = this.replica;
     const lacking = cluster.memberWithoutType(tag);
     if (lacking === undefined) return;
-    const remedy = lacking === node ? '' : '; evict it if it will not return';
+    const remedy = lacking === node ? '' : '; only if it is gone for good, evict it';
     const message = `${lacking} does not know the data type "${typeOfTag(tag)?.name}": register it before the node is created${remedy}`;
     throw new MerganserError('UNKNOWN_TYPE', message);
   }

@@ -7,6 +7,7 @@
  *   rights        a node's quota of a bounded counter, which it can spend without coordination
  *   temporary     a node with a generated name, which never returns after it has stopped; other nodes are *permanent*
  */
+import { absenceRemedy } from '../base/advice.js';
 import type { Actor } from '../base/actor.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 
@@ -159,8 +160,8 @@ export const MEET_OR_BOOTSTRAP =
 
 /** Describes unreachable members with the remedy, for an error message. */
 export function startOrEvict(cluster: ClusterView, nodes: readonly string[]): string {
-  const [verb, pronoun] = nodes.length === 1 ? ['does', 'it'] : ['do', 'them'];
-  const remedy = cluster.splitRemedy() ?? `restart ${pronoun}, or evict ${pronoun} (merganser evict NODE)`;
+  const verb = nodes.length === 1 ? 'does' : 'do';
+  const remedy = cluster.splitRemedy() ?? absenceRemedy(nodes.length);
   return `${nodes.join(', ')} ${verb} not answer; ${remedy}`;
 }
 

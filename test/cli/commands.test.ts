@@ -391,5 +391,6 @@ it.each(['0.7', '0.8'])(
     await vi.waitFor(() => expect(us.status().peers).toMatchObject([{ state: 'live' }]));
     const { err } = await run(['evict', 'eu-1', '--at', urlOf(us)]);
     expect(err).toMatch(compatibleWith === '0.7' ? /^warning: us-1 may run a release before 0\.8/ : /^BAD_ARGUMENT/);
+    expect(err).toMatch(/only if it is gone for good.*network partition.*--yes/);
   },
 );

@@ -10,7 +10,7 @@ const PROBLEMS: Readonly<Record<string, string>> = {
     'operate/runbook.html#a-region-is-down',
   'peer eu-1 in eu has no link to this node: Opening handshake has timed out (ws://10.0.0.2:7400/peer)':
     'operate/runbook.html#a-node-does-not-connect',
-  '1 member has been down for 2 days: evict eu-1 if they will not return': 'operate/runbook.html#remove-a-node',
+  '1 member has been down for 2 days: only if they are gone for good, evict eu-1': 'operate/runbook.html#remove-a-node',
   'EVICTED: incarnation 7 takes no more writes. Restart the node': 'operate/runbook.html#remove-a-node',
   'NOT_AUTHENTICATED: access tokens expire: web on 2027-01-05; rotate them, or revoke unused ones':
     'operate/runbook.html#an-access-token-expires',

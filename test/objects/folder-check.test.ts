@@ -164,7 +164,7 @@ it('the writes of a member that stopped last count once, although its object is 
   await alone.ready();
   const db = await aClient(urlOf(alone));
   await db.map('users:b').increment('visits');
-  await expect(db.map('users:a').increment('visits')).rejects.toThrow('start that member, or evict it');
+  await expect(db.map('users:a').increment('visits')).rejects.toThrow('only if it is gone for good, evict it');
   alone.store.map('users:a').increment('visits');
   const joined = await start('b', alone);
   await joined.ready();

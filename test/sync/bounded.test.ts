@@ -193,7 +193,9 @@ describe('the initial rights', () => {
     const again = lab.start('us', { incarnation: 2 });
     again.replicator.membership.savedMembers.load({ complete: true, forgotten: 0, rows });
     lab.run(5000);
-    expect(() => trunkAt(again).increment()).toThrow(/eu does not answer; restart it, or evict it/);
+    expect(() => trunkAt(again).increment()).toThrow(
+      /eu does not answer; start it or repair the network; only if it is gone for good, evict it/,
+    );
     again.replicator.membership.evict('eu', true, lab.now);
     lab.run(1000);
     expect(trunkAt(again).availableUp()).toBe(480);
@@ -491,7 +493,8 @@ describe('a new counter', () => {
       lab.run(100);
     }
     expect(sold).toBe(60);
-    const remedy = /ap does not answer; restart it, or evict it \(merganser evict NODE\)/;
+    const remedy =
+      /ap does not answer; start it or repair the network; only if it is gone for good, evict it \(merganser evict NODE\)/;
     expect(() => us.store.bounded('seats').increment()).toThrow(remedy);
     expect(us.store.problems()).toEqual([expect.stringMatching(remedy)]);
   });

@@ -2,6 +2,7 @@
  * The actions that operators need: compare all data, save a backup, prepare a restart, and remove a member that will
  * not return. They use the same HTTP interface as the commands `verify`, `backup`, `drain` and `evict`.
  */
+import { EVICTION_RISK } from '../../base/advice.js';
 import { type ReactNode, useEffect, useRef, useState } from 'react';
 import { bytes, count, duration, reasonOf } from '../format.js';
 import { download, request } from '../request.js';
@@ -147,7 +148,7 @@ function drain({ node, incarnation, clients }: Status): Action {
 }
 
 function evict({ node, region, silentMs }: Member): Action {
-  const consequence = `${node} in ${region} has been silent for ${duration(Math.round(silentMs / 1000))}. Writes that no other node has are missing until it returns, or else lost.`;
+  const consequence = `${node} in ${region} has been silent for ${duration(Math.round(silentMs / 1000))}. Writes that no other node has are missing until it returns, or else lost. ${EVICTION_RISK}`;
   return {
     name: `evict ${node}`,
     label: `Evict ${node}`,

@@ -4,6 +4,7 @@
  * Each function returns one line per problem, or an empty list. The web console finds the remedy of a line by its error
  * code or, if it has none, by its wording (console/remedies.ts).
  */
+import { absenceRemedy } from '../../base/advice.js';
 import { describeValue } from '../../base/argument.js';
 import { isAboutSplit } from '../../base/cluster-name.js';
 import { MAX_CLOSED_MEMBERS, MAX_RELAYED_ACTORS } from '../../base/limits.js';
@@ -235,8 +236,8 @@ export function memberTableProblems({ layouts, table, members }: Membership): st
   const effect =
     room === 0 ? 'ignores further ones' : `has room for ${freeRows} more, of which ${room} can be running or evicted`;
   const remedy = isFilling
-    ? `start or evict ${away.join(', ')}, so that it can drop the ${endedCount} that have ended`
-    : 'evict those that will not return';
+    ? `it cannot drop the ${endedCount} that have ended without ${away.join(', ')}; ${absenceRemedy(away.length)}`
+    : 'if some are gone for good, evict those';
   return [`TOO_MANY_MEMBERS: this node knows ${size} nodes, and ${effect}: ${layouts.remedy ?? remedy}`];
 }
 

@@ -14,7 +14,7 @@ import { AbsentHolders } from '../../store/escrow/absent-holders.js';
 import { FrozenCounters } from '../../store/escrow/frozen-counters.js';
 import { LIVE } from '../../store/cells/cells.js';
 import { PROTOCOL } from '../../base/protocol-version.js';
-import { oldestReleaseFor } from '../../base/releases.js';
+import { oldestReleaseFor, PROTOCOL_OF } from '../../base/releases.js';
 import { requiredProtocol } from '../../store/writes/version-gate.js';
 
 /** The maximum number of keys listed in `typeConflicts` and in `scaleConflicts`. */
@@ -64,6 +64,7 @@ export function nodeStatus(engine: Engine, source: StatusSource, stores: readonl
     oldestRelease: oldestReleaseFor(required),
     requiredProtocol: required,
     olderMembers: replica.cluster.membersBelow(PROTOCOL).toSorted(),
+    membersBefore08: replica.cluster.membersBelow(PROTOCOL_OF['0.8']).toSorted(),
     ...copied,
     incarnation: replica.incarnation,
     complete: replica.cluster.knowsAllNodes(),

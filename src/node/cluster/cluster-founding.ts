@@ -1,4 +1,5 @@
 /** Decides when a server draws the ID of its cluster, and when that is established (sync/membership/cluster-id.ts). */
+import { absenceRemedy } from '../../base/advice.js';
 import { createHash } from 'node:crypto';
 import { CLUSTER_IDS } from '../../base/protocol-version.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
@@ -35,7 +36,7 @@ export class ClusterFounding {
   problems({ clusterId, layouts }: Membership, now: number): string[] {
     if (clusterId.current !== undefined || now - (this.#dueSince ?? now) < OVERDUE_MS) return [];
     const remedy = this.#server.hasReachedSeeds()
-      ? (layouts.remedy ?? 'start or evict the absent members')
+      ? (layouts.remedy ?? `some members are absent; ${absenceRemedy(2)}`)
       : 'remove dead addresses from --join';
     return [`the cluster has no ID yet, so a wrong --join could merge it with another: ${remedy}`];
   }

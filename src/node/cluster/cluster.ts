@@ -161,7 +161,7 @@ export class ClusterAdmin {
       .sort(compareUtf16)
       .join(', ');
     const have = down.length === 1 ? 'member has' : 'members have';
-    return [`${down.length} ${have} been down for ${longest}: evict ${names} if they will not return`];
+    return [`${down.length} ${have} been down for ${longest}: only if they are gone for good, evict ${names}`];
   }
 
   /** Removes a member from the cluster, and returns its new status. Errors: NOT_FOUND, BAD_ARGUMENT, MEMBER_ALIVE. */

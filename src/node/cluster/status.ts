@@ -138,6 +138,8 @@ export interface NodeStatus {
   readonly requiredProtocol?: number;
   /** The members whose release, or option `compatibleWith`, keeps the cluster from using newer features. */
   readonly olderMembers?: readonly string[];
+  /** Those of them that act as a release before 0.8, and can lose data when an evicted node returns. Since 0.9. */
+  readonly membersBefore08?: readonly string[];
   readonly node: string;
   readonly region: string;
   /** Identifies this run of the node: usually its start time, in milliseconds since 1970. */

@@ -1,4 +1,5 @@
 /** Tells the operator for which absent members the stores of a node keep expired and deleted data. */
+import { absenceRemedy } from '../../base/advice.js';
 import type { Engine } from '../../store/engine.js';
 
 /** Fewer tombstones take too little memory to be reported. */
@@ -18,7 +19,6 @@ export function describeHeldMemory(engines: Iterable<Engine>): string | undefine
     removals += replica.ghosts.count;
   }
   if (keys === 0 && removals < MIN_REMOVALS) return undefined;
-  const them = nodes.size === 1 ? 'it' : 'them';
   const cause = `memory is held for the absent ${[...nodes].join(', ')} (expired keys: ${keys}, removals: ${removals})`;
-  return `${cause}: ${splitRemedy ?? `bring ${them} back, or evict ${them} (merganser evict NODE)`}`;
+  return `${cause}: ${splitRemedy ?? absenceRemedy(nodes.size)}`;
 }

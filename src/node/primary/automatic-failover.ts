@@ -85,7 +85,7 @@ export class AutomaticFailover {
   /** Why this node of the primary region may not serve the global port now. */
   refusal(now: number): string | undefined {
     if (now < this.leaseEndsAt) return undefined;
-    return `the primary region ${this.#region} lacks a majority of the regions: repair the links, or run merganser failover --to REGION`;
+    return `the primary region ${this.#region} lacks a majority of the regions: repair the links; only if the other regions are down, run merganser failover --to REGION`;
   }
 
   receive(from: Neighbour, report: LeaseReport): void {

@@ -372,12 +372,12 @@ export class Primaries {
     if (pending !== undefined)
       return `the failover to ${name} waits for ${pending.awaited.join(', ')}: if that has failed, repeat merganser failover`;
     if (this.#holdersIn(name).length === 0)
-      return `the primary region ${name} cannot be reached from ${this.options.region}: repair the link, or run merganser failover --to REGION`;
+      return `the primary region ${name} cannot be reached from ${this.options.region}: repair the link; only if ${name} is down, run merganser failover --to REGION`;
     const refusal = this.failover.refusal(performance.now());
     if (refusal !== undefined) return refusal;
     for (const { node, region, primaryRegion } of this.failover.isExclusive ? [] : this.election.claims.values())
       if (primaryRegion !== name && primaryRegion !== '' && (region === name || region === primaryRegion))
-        return `the primary region is ${name} here, but ${primaryRegion} at ${node}: settle it with merganser failover --to REGION`;
+        return `the primary region is ${name} here, but ${primaryRegion} at ${node}: if that lasts, settle it at one node with merganser failover --to REGION`;
     return this.options.partitions > 1 ? [] : this.#find(name);
   }
 

@@ -48,7 +48,7 @@ export class LostJournal {
   get description(): string {
     const acceptance =
       this.#replica.scope === undefined ? 'by starting once with --accept-damage' : 'with merganser partitions reset';
-    const remedy = `Link a node that has the data, restore a backup or a copy of the folder, or accept the loss ${acceptance}`;
+    const remedy = `Link a node that has the data, or restore a backup or a copy of the folder. If the data exists nowhere, accept the loss ${acceptance}`;
     return `the journal of ${this.#folder.path} is gone, so this node has started without its data. ${remedy}`;
   }
 

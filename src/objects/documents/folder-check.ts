@@ -8,6 +8,7 @@
  *
  * Cost: one request for 1,000 objects of a collection, and one for each document that differs from its object.
  */
+import { absenceRemedy } from '../../base/advice.js';
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { toMilliseconds } from '../../base/hlc.js';
@@ -158,7 +159,7 @@ export class FolderCheck {
       return true;
     }
     // The writes of a member's folder would be added to an object that contains them.
-    const cause = `a member that does not answer may have changed ${key} there; ${store.replica.cluster.splitRemedy() ?? 'start that member, or evict it'}`;
+    const cause = `a member that does not answer may have changed ${key} there; ${store.replica.cluster.splitRemedy() ?? absenceRemedy(1)}`;
     if (!(await catchUp())) throw toBackingError(new Error(cause));
     if (!this.has(key) || before !== describe() || wasUnsaved !== isUnsaved()) return false;
     records.write(() => {

@@ -261,7 +261,7 @@ function refusal(access: Access, collection: string, homes: ReadonlySet<string>)
   const where = nodes.length === 0 ? 'no node may hand them out yet' : `only ${nodes.join(', ')} can hand them out now`;
   let message = `documents of ${collection} fulfil the query, but ${where}`;
   if (!cluster.knowsAllNodes()) message += `. ${MEET_OR_BOOTSTRAP}`;
-  else if (unreachable.length > 0) message += `. ${startOrEvict(cluster, unreachable)}, or use atLeastOnce`;
+  else if (unreachable.length > 0) message += `. ${startOrEvict(cluster, unreachable)}. Or use atLeastOnce`;
   else if (joinAdvice !== undefined) message += `: ${joinAdvice}`;
   return new MerganserError('INSUFFICIENT_RIGHTS', message);
 }

@@ -71,7 +71,7 @@ export class Floors {
       if (returnedAt !== undefined) return `${cause}, which has returned: ${harm}; check them`;
       // Constant writes use up a budget of their own after any eviction, which is no fault of the cluster.
       if (patienceMs === undefined) return [];
-      return `${cause}, so after its return, ${harm}: reset it first, or declare it off (merganser rights --recover)`;
+      return `${cause}, so after its return, ${harm}: if its data may be discarded, reset it before it returns; if all evicted nodes are off for good, run merganser rights --recover`;
     });
     return [...new Set(problems)];
   }

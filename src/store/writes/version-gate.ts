@@ -88,7 +88,7 @@ export class VersionGate {
     const older = this.membersBelow(version);
     const remedy =
       older.length > 0
-        ? `upgrade or evict ${older.join(', ')}, or remove --compatible-with there`
+        ? `depending on whether they run or are gone for good, upgrade or evict ${older.join(', ')}, or remove --compatible-with there`
         : 'wait until this node has joined';
     throw new MerganserError(
       'UNSUPPORTED_VERSION',

@@ -250,7 +250,7 @@ export class MemberTable {
 
   #tooManyMembers(row: MemberRow): MerganserError {
     const silent = [...this.#rows.values()].filter(({ state }) => state === 'suspect').length;
-    const remedy = silent === 0 ? '' : `; ${silent} of them do not answer: evict those that will not return`;
+    const remedy = silent === 0 ? '' : `; ${silent} of them do not answer: if some are gone for good, evict those`;
     const message = `${this.#rows.size} nodes are known, and ${row.node} is one too many${remedy}`;
     return new MerganserError('TOO_MANY_MEMBERS', message);
   }

@@ -45,7 +45,10 @@ export class DivergedWrites extends MerganserError {
 
   constructor(holder: string, { node, incarnation }: Actor, dot: number) {
     const cause = `${holder} has write ${dot} of ${node}@${incarnation}, which a later incarnation replaced`;
-    super('DIVERGED_WRITES', `${cause}: restart ${holder} without data (merganser reset)`);
+    super(
+      'DIVERGED_WRITES',
+      `${cause}: if ${holder} has no other writes that you need, or you have its backup, restart ${holder} without data (merganser reset)`,
+    );
     this.holder = holder;
   }
 }

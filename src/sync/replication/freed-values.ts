@@ -45,7 +45,7 @@ export class FreedValues {
   get blocker(): string | undefined {
     if (this.#gaps.size === 0) return undefined;
     const [sender] = this.#gaps.keys();
-    return `catching up with ${sender}, for whose data release 0.5 has freed the old values; if it is down, start it, or evict it and lose the keys that it has overwritten`;
+    return `catching up with ${sender}, for whose data release 0.5 has freed the old values; if it is down, start it; only if it is gone for good, evict it and lose the keys that it has overwritten`;
   }
 
   /** Whether frames from and to a peer must wait. To a peer that lacks the new value, a freed one looks deleted. */

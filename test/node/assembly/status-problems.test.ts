@@ -12,7 +12,9 @@ it('reports the absent member for which ended nodes fill the table, before it is
   for (let i = 0; i < 512; i++)
     membership.table.put(row({ node: `n${i}`, incarnation: i + 2, announced: 'closed' }), lab.now);
   expect(memberTableProblems(membership)).toEqual([
-    expect.stringContaining('room for 8702 more, of which 1022 can be running or evicted: start or evict b,'),
+    expect.stringMatching(
+      /room for 8702 more, of which 1022 can be running or evicted: .* without b;.*for good, evict/,
+    ),
   ]);
   lab.link(b, a);
   lab.wait(1000);
