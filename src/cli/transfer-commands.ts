@@ -29,6 +29,7 @@ const KINDS = {
       'encoding',
       'sheet',
       'table',
+      'path',
       'keepSums',
     ],
   },
@@ -83,7 +84,11 @@ export function addTransferCommands(program: Command): Command[] {
       )
       .option('--sheet <name>', 'the sheet of an .xlsx file (default: the one with the most rows)')
       .option('--table <name>', 'its table, by name or as a range like B3:F90 (default: the one with the most rows)')
-      .option('--keep-sums', 'import rows of totals and subtotals too (default: skip them)')
+      .option(
+        '--path <path>',
+        'the list of records within a JSON object, like data.calls; none: the object is one record',
+      )
+      .option('--keep-sums', 'import rows of totals, subtotals and units too (default: skip them)')
       .option('--encoding <name>', 'like windows-1252 (default: UTF-8 or UTF-16)')
       .option('--replace', 'replace keys that exist (default: leave them; a copy from a server always replaces them)')
       .option('--dry-run', 'check the whole file, and change nothing')

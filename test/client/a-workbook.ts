@@ -20,6 +20,11 @@ function cellOf(cell, address) {
   return `<c r="${address}" s="${FORMATS.indexOf(format)}"><v>${value}</v></c>`;
 }
 
+/** A time as Excel's Strict format writes it. */
+export function isoCell(address, text, format) {
+  return `<c r="${address}" s="${FORMATS.indexOf(format)}" t="d"><v>${text}</v></c>`;
+}
+
 export function rowOf(row, i) {
   return `<row r="${i + 1}">${row.map((cell, j) => cellOf(cell, String.fromCodePoint(65 + j) + (i + 1))).join('')}</row>`;
 }

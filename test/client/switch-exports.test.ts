@@ -47,12 +47,12 @@ test.each([
     expect((await read(aWorkbook({ calls }, settings), { decimal })).docs).toEqual((await read(csv)).docs);
 });
 
-test('a workbook keeps its times in ISO 8601 as they are', async () => {
+test('a workbook reads its times in ISO 8601 like those that are numbers', async () => {
   const file = aWorkbook({
     a: '<row r="1"><c r="A1" t="d"><v>2026-03-29T14:30:00</v></c><c r="B1" t="d"><v>00:02:23</v></c></row>',
   });
   expect((await read(file, { columns: ['at', 'talk'] })).docs).toEqual([
-    { at: '2026-03-29T14:30:00', talk: '00:02:23' },
+    { at: '2026-03-29 14:30:00', talk: '00:02:23' },
   ]);
 });
 

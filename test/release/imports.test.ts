@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { buildOf, PREVIOUS } from '../../scripts/previous.js';
 import { sampleTarget } from '../../src/client/records/import-target.js';
 import { readRecords } from '../../src/client/records/read-records.js';
-import { aWorkbook, DATE_TIME } from '../client/a-workbook.js';
+import { aWorkbook, DATE_TIME, ELAPSED, isoCell, rowOf } from '../client/a-workbook.js';
 
 const previous = await import(/* @vite-ignore */ join(buildOf(PREVIOUS), 'dist/client/records/read-records.js'));
 
@@ -41,6 +41,26 @@ it.each([
     const docs = new Map();
     expect(await importWith(first, file, docs)).toBeGreaterThanOrEqual(3);
     expect(await importWith(readRecords, file, docs)).toBe(0);
+  }
+});
+
+const TIMES = ['2014-01-16', '2014-01-16T15:59:59.99999979', '2014-01-16T17:00:00'];
+const STRICT = TIMES.map((time, i) => `<row r="${i + 2}">${isoCell(`A${i + 2}`, time, DATE_TIME)}</row>`);
+
+it.each([
+  ['ids as keys', JSON.stringify({ calls: { k10: { n: 1 }, k11: { n: 2 } } })],
+  ['a deep list', JSON.stringify({ data: { calls: [{ n: 1 }, { n: 2 }] } })],
+  ['an envelope', JSON.stringify({ count: 2, calls: [{ n: 1 }, { n: 2 }] })],
+  ['quoted lines', '"id,queue,calls"\n"a,Sales,1"\n"b,Help,2"'],
+  ['units', 'queue,wait\n,s\nSales,1\nHelp,2'],
+  ['broken formulas', 'queue,wait\nSales,#REF!\nHelp,2'],
+  ['the Strict format', aWorkbook({ a: rowOf(['at'], 0) + STRICT.join('') })],
+  ['long durations', aWorkbook({ a: [['talk'], [[2, ELAPSED]], [[1000.123_456_79, ELAPSED]], [[3, ELAPSED]]] })],
+])('a file with %s, which 0.8 may have misread, is imported only once', async (_, content) => {
+  for (const first of [previous.readRecords, readRecords]) {
+    const docs = new Map();
+    expect(await importWith(first, Buffer.from(content), docs)).toBeGreaterThan(0);
+    expect(await importWith(readRecords, Buffer.from(content), docs)).toBe(0);
   }
 });
 

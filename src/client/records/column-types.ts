@@ -42,8 +42,9 @@ const NUMBERS: Readonly<Record<Mark, RegExp>> = {
     String.raw`^(?!\d+(?:\.\d+){3}$)-?(?:(?:0|[1-9]\d*|[1-9]\d{0,2}(?: \d{3})+(?=,)|[1-9]\d{0,2}(?:[.\u00A0\u202F]\d{3})+)(?:,\d+)?|,\d+)${EXPONENT}$`,
   ),
 };
-const MISSING =
-  /^(?:#?n\/?a|n\.a\.|<na>|\(?null\)?|nan|none|nil|\\N|\?|\.{1,3}|-{1,3}|[–—]|#(?:DIV\/0!|VALUE!|NUM!|NULL!|REF!))$/i;
+const MISSING = /^(?:#?n\/?a|n\.a\.|<na>|\(?null\)?|nan|none|nil|\\N|\?|\.{1,3}|-{1,3}|[–—])$/i;
+/** Without `#N/A`, which spreadsheets use for a value that is missing on purpose. */
+const FORMULA_ERROR = /^#(?:DIV\/0!|VALUE!|NUM!|NULL!|REF!)$/i;
 /** JSON has no infinity, so such a cell stays text among the numbers. */
 const INFINITE = /^[+-]?inf(?:inity)?$/i;
 const TELEPHONE =
@@ -53,7 +54,11 @@ const BOOLEANS: ReadonlyMap<string, boolean> = new Map(Object.entries({ true: tr
 const EXACT_DIGITS = 15;
 
 export function isMissing(text: string): boolean {
-  return MISSING.test(text);
+  return MISSING.test(text) || isFormulaError(text);
+}
+
+export function isFormulaError(text: string): boolean {
+  return FORMULA_ERROR.test(text);
 }
 
 /** Undefined if the text is not of the type of the column. */

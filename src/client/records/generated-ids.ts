@@ -4,13 +4,15 @@
  */
 import { describeValue } from '../../base/argument.js';
 import { lineError } from '../../base/file-decoder.js';
-import type { FileRecord, RecordOptions } from './record-format.js';
+import type { FileRecord, FormerTexts, RecordOptions } from './record-format.js';
 import { numberedId, shortHash } from './record-ids.js';
 
 /** A time with seconds. Without one, different events can well have equal records. */
 const MOMENT = /\d:\d\d:\d\d|\b1\d{9}(?:\d{3})?\b/;
 /** This many records that the collection has under other ids show that two files overlap. */
 const OVERLAP = 3;
+/** An index beyond `formerContents`. */
+const THIS_RELEASE = 2;
 
 export class GeneratedIds {
   readonly #options: RecordOptions;
@@ -18,8 +20,8 @@ export class GeneratedIds {
   readonly #known: Map<string, string>;
   /** Release 0.4 used the numbers that the formats give. A file that was imported with them keeps them. */
   #keepsNumbers: boolean | undefined;
-  /** Whether the collection has the ids that release 0.7 made from the file. */
-  #usesFormer: boolean | undefined;
+  /** The releases whose texts have given the ids so far, as indexes of `formerContents`. */
+  #releases: readonly number[] = [0, 1, THIS_RELEASE];
   #first: string | undefined;
   #chain = '';
   #count = 0;
@@ -40,10 +42,8 @@ export class GeneratedIds {
     const { onNote } = this.#options;
     const isStart = this.#keepsNumbers === undefined;
     const chained: string[] = [];
-    for (const { content = '', formerContent = content, isSum } of records) {
-      // Up to the first record whose texts differ, both give the same ids.
-      if (formerContent !== content) this.#usesFormer ??= await this.#has(this.#idAfter(formerContent));
-      const id = this.#next(this.#usesFormer === true ? formerContent : content);
+    for (const { content = '', formerContents, isSum } of records) {
+      const id = this.#next(formerContents === undefined ? content : await this.#chooseText(content, formerContents));
       if (isSum !== true) chained.push(id);
     }
     this.#keepsNumbers ??=
@@ -57,6 +57,25 @@ export class GeneratedIds {
       );
     await this.#checkOverlap(assigned);
     return assigned;
+  }
+
+  /** Whether the collection has this record as the first one of a file, under a generated id. Call it before `assign`. */
+  async hasAsFirst({ id, content }: FileRecord): Promise<boolean> {
+    return content !== undefined && ((await this.#has(this.#idAfter(content))) || (await this.#has(id)));
+  }
+
+  /** Up to a record whose texts differ, all releases give the same ids. There, the collection shows which one was used. */
+  async #chooseText(content: string, former: FormerTexts): Promise<string> {
+    const textIn = (release: number): string => former[release] ?? content;
+    // By default, the present release, or else the latest one that is left.
+    let chosen = textIn(this.#releases.includes(THIS_RELEASE) ? THIS_RELEASE : (this.#releases[0] as number));
+    for (const text of new Set(this.#releases.map(textIn)))
+      if (text !== chosen && (await this.#has(this.#idAfter(text)))) {
+        chosen = text;
+        break;
+      }
+    this.#releases = this.#releases.filter((release) => textIn(release) === chosen);
+    return chosen;
   }
 
   async #has(id: string): Promise<boolean> {

@@ -4,6 +4,8 @@ import { describeValue, isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { lineError } from '../../base/file-decoder.js';
 import { printable } from '../../base/printable.js';
+import { isFormulaError } from './column-types.js';
+import { recordsWithin } from './json-envelope.js';
 import { fromExtendedJson, withStoredType, withType } from './json-values.js';
 import { type FileRecord, MAX_RECORD_CHARACTERS, type RecordFormat, type RecordOptions } from './record-format.js';
 import { checkTypedNames, numberedIds, ID_REMEDY, ID_SEPARATOR, idNamesIn, listNames } from './record-ids.js';
@@ -29,13 +31,13 @@ export class JsonRecords implements RecordFormat {
   /** Whether the file has had a `$`, with which the keys of Extended JSON begin. */
   #mayBeExtended = false;
   #hasIds = true;
-  /** The fields that have taken the type of the collection. */
-  readonly #converted = new Set<string>();
+  readonly #noted = new Set<string>();
   #line = 1;
   /** The line in which the open record began. */
   #start: number | undefined;
   #characters = 0;
   #depth = 0;
+  asOneRecord: FileRecord | undefined;
 
   constructor(sample: string, options: RecordOptions) {
     this.#options = options;
@@ -75,9 +77,12 @@ export class JsonRecords implements RecordFormat {
       throw lineError(this.#line, `invalid JSON${start}: ${cause}`);
     }
     // A single object may be the envelope of the records.
-    const isOnlyOne = this.#idOf === undefined && !this.#isArray && this.#parsed.length === 1;
+    const isOnlyOne = this.#idOf === undefined && this.#parsed.length === 1;
     if (this.#parsed.length === 0 || (isOnlyOne && !isLast)) return [];
     const parsed = isOnlyOne ? this.#unwrap(this.#parsed.pop() as Parsed) : this.#parsed.splice(0);
+    if (!isOnlyOne && this.#options.path !== undefined)
+      throw new MerganserError('BAD_ARGUMENT', 'the file has several objects, which are its records; omit --path');
+    if (parsed.length === 0) return [];
     const idOf = (this.#idOf ??= this.#chooseIds(parsed));
     return parsed.map((record) => ({
       line: record.line,
@@ -87,14 +92,13 @@ export class JsonRecords implements RecordFormat {
     }));
   }
 
-  /** The records in the only array of objects, as in GeoJSON or `{"data": […]}`, unless the object has an id itself. */
+  /** Errors: BAD_ARGUMENT. */
   #unwrap({ line, doc }: Parsed): Parsed[] {
-    const isList = (value: unknown): boolean => Array.isArray(value) && value.length > 0 && value.every(isPlainObject);
-    const [name, other] = Object.keys(doc).filter((key) => isList(doc[key]));
-    const hasId = (idNamesIn(Object.keys(doc), { id: this.#options.id }) ?? []).length > 0;
-    if (name === undefined || other !== undefined || hasId) return [{ line, doc }];
-    this.#options.onNote?.(`the records are those in ${describeValue(name)}; the rest of the file is skipped`);
-    return (doc[name] as Parsed['doc'][]).map((one) => ({ line, doc: one }));
+    const records = recordsWithin(doc, this.#isArray, this.#options);
+    if (records === undefined) return [{ line, doc }];
+    const content = JSON.stringify(doc);
+    if (this.#options.path === undefined) this.asOneRecord = { line, id: numberedIds(`[${content}]`)(), doc, content };
+    return records.map((one) => ({ line, doc: one }));
   }
 
   /** Errors: BAD_ARGUMENT. */
@@ -121,6 +125,8 @@ export class JsonRecords implements RecordFormat {
     if ((types?.size ?? 0) + (target?.types.size ?? 0) === 0) return doc;
     const convert = ([name, value]: [string, unknown]): unknown[] => {
       const type = types?.get(name);
+      if (type !== undefined && type !== 'text' && typeof value === 'string' && isFormulaError(value.trim()))
+        this.#noteOnce(`the field ${describeValue(name)} has the error of a formula, ${value}, which becomes null`);
       return [name, type === undefined ? this.#asStored(name, value) : withType(value, type, decimal)];
     };
     return Object.fromEntries(Object.entries(doc).map(convert)) as Parsed['doc'];
@@ -129,12 +135,16 @@ export class JsonRecords implements RecordFormat {
   #asStored(name: string, value: unknown): unknown {
     const type = this.#options.target?.types.get(name);
     const stored = withStoredType(value, type);
-    if (stored === value || this.#converted.has(name)) return stored;
-    this.#converted.add(name);
-    this.#options.onNote?.(
-      `the field ${describeValue(name)} becomes ${type}, as in the collection; --type COLUMN=TYPE chooses another type`,
-    );
+    if (stored !== value)
+      this.#noteOnce(
+        `the field ${describeValue(name)} becomes ${type}, as in the collection; --type COLUMN=TYPE chooses another type`,
+      );
     return stored;
+  }
+
+  #noteOnce(note: string): void {
+    if (!this.#noted.has(note)) this.#options.onNote?.(note);
+    this.#noted.add(note);
   }
 
   #add(value: unknown): void {

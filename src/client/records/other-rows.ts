@@ -1,4 +1,5 @@
-/** Recognises the rows of an export that are no records: column types below the header, and sums and remarks at the end. */
+/** Recognises the rows of an export that are no records: column types and units below the header, and sums and remarks at the end. */
+import { isMissing } from './column-types.js';
 import type { Row } from './csv.js';
 import { widthOf } from './table-header.js';
 
@@ -11,6 +12,28 @@ export function hasTypes(row: Row): boolean {
   const types = row.cells.filter((cell) => SQL_TYPE.test(cell.trim()));
   // Beside a type with a length, a few unknown ones leave no doubt.
   return types.length > 1 && types.length >= (types.some((type) => type.includes('(')) ? 0.75 : 1) * widthOf(row);
+}
+
+/** Words in brackets, a pattern such as `hh:mm:ss`, or a common unit. */
+const UNIT =
+  /^(?:[([]\D+\d?[)\]]|[ymdhs]{1,4}(?:[ :./-][ymdhs]{1,4})+|(?:in )?(?:[%#]|\p{Sc}|°[CF]|m?s|secs?|seconds|mins?|minutes|h|hrs?|hours|days|cents?|EUR|USD|GBP|CHF|[kmg]b|bytes|kg|km|count|pcs|percent|UTC)(?:\/\p{L}+)?|units?:?|text)$/iu;
+const MAX_UNIT_CHARACTERS = 16;
+const COMPARED_ROWS = 20;
+
+/** Whether the first row has units: words above the columns of numbers or times, and no value in any other column. */
+export function hasUnits(rows: readonly Pick<Row, 'cells'>[]): boolean {
+  const [first, ...below] = rows.slice(0, COMPARED_ROWS);
+  const isValue = (text: string): boolean => text !== '' && !isMissing(text);
+  const cells = (first?.cells ?? []).map((cell, i) => {
+    const others = below.map((row) => row.cells[i]?.trim() ?? '').filter(isValue);
+    return { text: cell.trim(), isAboveNumbers: others.length > 0 && others.every(isNumberOrTime) };
+  });
+  const filled = cells.filter(({ text }) => isValue(text));
+  const units = filled.filter(({ isAboveNumbers }) => isAboveNumbers).map(({ text }) => text);
+  const mayBeUnit = (text: string): boolean => !isNumberOrTime(text) && text.length <= MAX_UNIT_CHARACTERS;
+  if (!filled.every(({ text, isAboveNumbers }) => (isAboveNumbers && mayBeUnit(text)) || UNIT.test(text))) return false;
+  // One unknown word, such as `anonymous`, can be a value, and so can one that is repeated.
+  return units.some((text) => UNIT.test(text)) || (units.length > 1 && new Set(units).size === units.length);
 }
 
 export interface TableShape {

@@ -6,6 +6,7 @@ import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { FileDecoder, lineError } from '../../base/file-decoder.js';
 import { JsonRecords } from './json-records.js';
+import { hasQuotedLines, QuotedLines } from './quoted-lines.js';
 import type { FileRecord, RecordFormat, RecordOptions, SheetRows } from './record-format.js';
 import { ID_REMEDY } from './record-ids.js';
 import { TableRecords } from './table-records.js';
@@ -15,6 +16,8 @@ import { GeneratedIds } from './generated-ids.js';
 const SAMPLE_CHARACTERS = 1 << 19;
 /** It would be read as a table of one column. */
 const JSON_BELOW_REMARK = /^(?:(?:\/\/|\/\*|#|```).*(?:\r?\n|\r(?!\n))){1,20}\s*(?:\[\s*)?\{\s*"/;
+/** Release 0.8 misread some files. Reading them rightly into the same collection would make a second copy. */
+const IMPORTED_BEFORE = 'the collection already has this file as';
 const BATCH_RECORDS = 1000;
 /** A repeated id is found within each run of this many records. */
 const REMEMBERED_IDS = 20_000;
@@ -32,12 +35,14 @@ export async function* readRecords(
   const sheetRows: SheetRows = new Map();
   for await (const [text, isLast, isSheet] of textsIn(decompressed(bytes), options, sheetRows)) {
     if (isSheet) format ??= new TableRecords(text, options, sheetRows);
-    const isJson = /^\s*(?:\{|\[\s*(?:[[\]{"\d]|$))/.test(text);
-    if (format === undefined && JSON_BELOW_REMARK.test(text))
-      throw lineError(1, 'this line is no JSON, unlike those below it; remove comments and fences from the file');
-    if (format === undefined && options.columns === undefined) refuseLogPrefix(text);
-    format ??= isJson ? new JsonRecords(text, options) : new TableRecords(text, options);
-    const records = (await ids.assign(format.read(text, isLast))).filter(({ isSum }) => isSum !== true);
+    format ??= await formatOf(text, isLast, options, ids);
+    let found = format.read(text, isLast);
+    const { asOneRecord } = format;
+    if (asOneRecord !== undefined && (await ids.hasAsFirst(asOneRecord))) {
+      options.onNote?.(`${IMPORTED_BEFORE} one record, so it is read as one again; --path reads a list within it`);
+      found = [asOneRecord];
+    }
+    const records = (await ids.assign(found)).filter(({ isSum }) => isSum !== true);
     for (const { id, line } of records) {
       const first = lineOfId.get(id);
       if (first !== undefined)
@@ -47,6 +52,40 @@ export async function* readRecords(
     }
     for (let i = 0; i < records.length; i += BATCH_RECORDS) yield records.slice(i, i + BATCH_RECORDS);
   }
+}
+
+/** Errors: BAD_ARGUMENT. */
+async function formatOf(
+  sample: string,
+  isLast: boolean,
+  options: RecordOptions,
+  ids: GeneratedIds,
+): Promise<RecordFormat> {
+  if (JSON_BELOW_REMARK.test(sample))
+    throw lineError(1, 'this line is no JSON, unlike those below it; remove comments and fences from the file');
+  if (options.columns === undefined) refuseLogPrefix(sample);
+  if (/^\s*(?:\{|\[\s*(?:[[\]{"\d]|$))/.test(sample)) return new JsonRecords(sample, options);
+  refusePath(options);
+  if (!hasQuotedLines(sample, options)) return new TableRecords(sample, options);
+  const former = firstOfOneColumn(sample, isLast);
+  if (former === undefined || !(await ids.hasAsFirst(former))) return new QuotedLines(sample, options);
+  options.onNote?.(`${IMPORTED_BEFORE} one column, so it is read as one again; a new collection gets all columns`);
+  return new TableRecords(sample, options);
+}
+
+/** The first record that release 0.8 made of quoted lines; undefined if it refused them. */
+function firstOfOneColumn(sample: string, isLast: boolean): FileRecord | undefined {
+  try {
+    return new TableRecords(sample, {}).read(sample, isLast)[0];
+  } catch (error) {
+    if (error instanceof MerganserError) return undefined;
+    throw error;
+  }
+}
+
+/** Errors: BAD_ARGUMENT. */
+function refusePath({ path }: RecordOptions): void {
+  if (path !== undefined) throw new MerganserError('BAD_ARGUMENT', 'the file is not JSON; omit --path');
 }
 
 /** JSON lines behind the time and the name that a logger adds would be read as a table. Errors: BAD_ARGUMENT. */
@@ -94,7 +133,8 @@ async function* textsIn(
 }
 
 /** Errors: BAD_ARGUMENT. */
-function isWorkbook(first: Uint8Array, { sheet, table }: RecordOptions): boolean {
+function isWorkbook(first: Uint8Array, options: RecordOptions): boolean {
+  const { sheet, table } = options;
   const signature = first.subarray(0, 4).join();
   if (signature === OLD_WORKBOOK)
     throw new MerganserError(
@@ -106,6 +146,7 @@ function isWorkbook(first: Uint8Array, { sheet, table }: RecordOptions): boolean
       'BAD_ARGUMENT',
       `the file is not .xlsx, so it has one table; omit --${sheet === undefined ? 'table' : 'sheet'}`,
     );
+  if (signature === ZIP) refusePath(options);
   return signature === ZIP;
 }
 

@@ -25,7 +25,9 @@ export interface RecordOptions {
   readonly sheet?: string | undefined;
   /** The name or the range of a table in a workbook; by default, the one with the most rows. */
   readonly table?: string | undefined;
-  /** Whether rows of sums, and remarks below them, are records too. */
+  /** Where the records are within the only object of a JSON file, as in `data.calls`; see json-envelope.ts. */
+  readonly path?: string | undefined;
+  /** Whether rows of units and of sums, and remarks below them, are records too. */
   readonly keepSums?: boolean | undefined;
   /** The decimal mark of a table; by default, its numbers show it. */
   readonly decimal?: 'point' | 'comma' | undefined;
@@ -47,11 +49,14 @@ export interface FileRecord {
   readonly doc: Readonly<Record<string, unknown>>;
   /** For a record without an id of its own: its text, from which generated-ids.ts makes one. */
   readonly content?: string;
-  /** Its text in release 0.7, if that may have been another. */
-  readonly formerContent?: string | undefined;
-  /** A row of sums is no record, but has its place among the generated ids, as in release 0.7. */
+  /** Its texts in earlier releases, newest first; undefined where that is `content`. */
+  readonly formerContents?: FormerTexts | undefined;
+  /** A row of sums or units is no record, but has its place among the generated ids, as in earlier releases. */
   readonly isSum?: boolean;
 }
+
+/** By release: 0.8, then 0.7. */
+export type FormerTexts = readonly (string | undefined)[];
 
 /** The first cell of those that are merged down. */
 export interface MergedCell {
@@ -63,12 +68,14 @@ export interface MergedCell {
 /** What a workbook knows of a row beyond its texts, by the line of the row. */
 export type SheetRows = Map<
   number,
-  { readonly isSum: boolean; readonly merged: readonly MergedCell[]; readonly former: string | undefined }
+  { readonly isSum: boolean; readonly merged: readonly MergedCell[]; readonly former: FormerTexts | undefined }
 >;
 
 export interface RecordFormat {
   /** Takes the next text, and returns further records. Errors: BAD_ARGUMENT. */
   read(text: string, isLast: boolean): FileRecord[];
+  /** After `read` has taken a JSON object apart: the one record that release 0.8 made of it. */
+  readonly asOneRecord?: FileRecord | undefined;
 }
 
 export const DEFAULT_ID = 'id';

@@ -6,7 +6,7 @@ import { cellText, type Row, rowsIn } from './csv.js';
 import type { RecordOptions } from './record-format.js';
 import { idNamesIn, listNames } from './record-ids.js';
 
-const DELIMITERS: readonly string[] = [',', ';', '\t', '|'];
+export const DELIMITERS: readonly string[] = [',', ';', '\t', '|'];
 /** The header is among the first rows. */
 const HEAD_ROWS = 100;
 const NAME_COLUMNS = 'if the table has no header, name its columns with --columns A,B';

@@ -1,11 +1,12 @@
 /** Reads records from CSV or TSV. */
 import { describeValue } from '../../base/argument.js';
 import { lineError } from '../../base/file-decoder.js';
-import { type Column, columnsOf, isMissing, strayCell, valueAs, valueOf } from './column-types.js';
+import { type Column, columnsOf, isFormulaError, isMissing, strayCell, valueAs, valueOf } from './column-types.js';
 import { cellText, contentOf, type Row, rowsIn } from './csv.js';
 import {
   DEFAULT_ID,
   type FileRecord,
+  type FormerTexts,
   MAX_RECORD_CHARACTERS,
   type RecordFormat,
   type RecordOptions,
@@ -13,7 +14,7 @@ import {
 } from './record-format.js';
 import { checkTypedNames, numberedIds, ID_REMEDY, ID_SEPARATOR, idNamesIn, listNames } from './record-ids.js';
 import { findHeader, type Header, widthOf } from './table-header.js';
-import { footerStart, hasSums, hasTypes, SUM_LABEL, type TableShape } from './other-rows.js';
+import { footerStart, hasSums, hasTypes, hasUnits, SUM_LABEL, type TableShape } from './other-rows.js';
 import { withMerged } from './merged-cells.js';
 import { Subtotals } from './subtotals.js';
 
@@ -33,7 +34,7 @@ interface Layout {
 /** A row as its reader sees it. */
 interface SeenRow extends Pick<Row, 'line' | 'cells'> {
   readonly written: readonly string[];
-  readonly former: string | undefined;
+  readonly former: FormerTexts | undefined;
   readonly isSum: boolean;
 }
 
@@ -80,6 +81,11 @@ export class TableRecords implements RecordFormat {
       rows.filter((row, i) => this.#isData(row, rows[i + 1])),
       isLast,
     ).map((row) => this.#seen(row));
+    const [first] = data;
+    if (first !== undefined && this.#layout === undefined && this.#options.keepSums !== true && hasUnits(data)) {
+      this.#noteSkipped(first, 'the row has the units of the columns, and is skipped; --keep-sums imports it');
+      data[0] = { ...first, isSum: true };
+    }
     if (isLast && this.#sums > NAMED_SUMS)
       this.#options.onNote?.(`${this.#sums - NAMED_SUMS} further rows have sums, and are skipped`);
     return data.map((row) => {
@@ -87,7 +93,7 @@ export class TableRecords implements RecordFormat {
       const { line, isSum, written, former } = row;
       const { id, doc } = isSum ? { id: layout.nextId?.() ?? '', doc: {} } : this.#recordOf(row, layout);
       if (layout.nextId === undefined) return isSum ? { line, id, doc, isSum } : { line, id, doc };
-      return { line, id, doc, isSum, content: contentOf(written), formerContent: former };
+      return { line, id, doc, isSum, content: contentOf(written), formerContents: former };
     });
   }
 
@@ -225,7 +231,14 @@ export class TableRecords implements RecordFormat {
         throw lineError(line, `${describeValue(cell)} is in column ${i + 1}, which has no name; ${remedy}`);
       }
       const value = valueOf(column, trimmed);
-      if (value === undefined && column.hasMarks && isMissing(trimmed)) continue;
+      if (value === undefined && column.hasMarks && isMissing(trimmed)) {
+        if (isFormulaError(trimmed))
+          this.#note(
+            line,
+            `the column ${describeValue(name)} has the error of a formula, ${trimmed}; such cells are left out`,
+          );
+        continue;
+      }
       if (value === undefined && column.type !== 'text' && !isMissing(trimmed))
         this.#note(
           line,
@@ -242,7 +255,7 @@ export class TableRecords implements RecordFormat {
     return { line, id, doc: Object.fromEntries(fields) };
   }
 
-  #noteSkipped({ line }: Row, text: string): void {
+  #noteSkipped({ line }: Pick<Row, 'line'>, text: string): void {
     this.#options.onNote?.(`line ${line}: ${text}`);
   }
 

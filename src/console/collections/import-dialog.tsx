@@ -22,6 +22,7 @@ const SETTINGS = [
   ['encoding', 'Encoding (--encoding)', 'detected; or windows-1252'],
   ['sheet', 'Sheet (--sheet)', 'of .xlsx: the one with the most rows'],
   ['table', 'Table (--table)', 'of .xlsx: the largest; or a name, or B3:F90'],
+  ['path', 'Path (--path)', 'in a JSON object: detected; or data.calls, or none'],
 ] as const;
 /** A file does not change, so its preview is read again only for other settings. */
 const NEVER_MS = 2 ** 30;
@@ -164,7 +165,9 @@ function Preview({ file, settings, change }: SettingProps & { readonly file: Fil
 }
 
 function optionsOf({ generateIds, keepSums, types, ...texts }: Settings): RecordOptions {
-  const [id, columns, decimal, encoding, sheet, table] = SETTINGS.map(([name]) => texts[name]?.trim() || undefined);
+  const [id, columns, decimal, encoding, sheet, table, path] = SETTINGS.map(
+    ([name]) => texts[name]?.trim() || undefined,
+  );
   if (decimal !== undefined && decimal !== 'point' && decimal !== 'comma')
     throw new TypeError('the decimal mark is point or comma');
   return {
@@ -175,6 +178,7 @@ function optionsOf({ generateIds, keepSums, types, ...texts }: Settings): Record
     encoding,
     sheet,
     table,
+    path,
     keepSums,
     types: new Map(types),
   };

@@ -10,14 +10,14 @@ import { MerganserError } from '../../../base/error.js';
 import { contentOf, lineEndsIn } from '../csv.js';
 import type { MergedCell, RecordOptions, SheetRows } from '../record-format.js';
 import { listNames } from '../record-ids.js';
+import { describeGaps } from './sheet-gaps.js';
 import { sumRowsOf } from './sheet-sums.js';
 import { type Area, areaOf, declaredTables, isFilled, isWithin, tablesOf } from './sheet-tables.js';
-import { LIBRARY_DAY_ZERO, readWorkbook, type Workbook } from './workbook-file.js';
+import { LIBRARY_DAY_ZERO, MAX_DURATION_MS, SheetTime } from './sheet-times.js';
+import { readWorkbook, type Workbook } from './workbook-file.js';
 
 type Texts = (row: number) => string[];
 
-/** A sheet stores a duration as a date shortly after its day 0. */
-const MAX_DURATION_MS = 1000 * DAY_MS;
 /** Larger fractions are times or ids, such as Asterisk's 1700000000.123456, and need all their digits. */
 const MAX_ROUNDED = 1e9;
 const BATCH_ROWS = 1000;
@@ -33,7 +33,8 @@ export async function* csvOfWorkbook(
   const { isRead, isLargest, firstColumn = 0 } = chooseTable(sheet, options);
   const sums = sumRowsOf(sheet, isRead);
   const textsOf = textsIn(sheet.rows, workbook, options, isRead);
-  const formerTextsOf = isLargest ? await formerTextsIn(sheet, workbook, options, isRead) : undefined;
+  const formerTexts = await formerTextsIn(sheet, workbook, options, isRead, isLargest);
+  for (const note of describeGaps(sheet, workbook.needsCalculation, isRead)) options.onNote?.(note);
   const merges = (sheet.merges ?? []).filter(({ startRow, endRow }) => endRow > startRow);
   merges.sort((a, b) => b.startRow - a.startRow);
   const open = new Map<number, MergedCell & { readonly endRow: number }>();
@@ -41,7 +42,7 @@ export async function* csvOfWorkbook(
   for (const y of sheet.rows.keys()) {
     const cells = textsOf(y);
     for (const [column, { endRow }] of open) if (endRow < y) open.delete(column);
-    const [isSum, former] = [sums.has(y), formerTextsOf && contentOf(formerTextsOf(y))];
+    const [isSum, former] = [sums.has(y), formerTexts?.map((of) => of && contentOf(of(y)))];
     if (isSum || open.size > 0 || former !== undefined)
       details.set(line, { isSum, merged: [...open.values()], former });
     while ((merges.at(-1)?.startRow ?? Infinity) <= y) {
@@ -129,10 +130,10 @@ function textsIn(rows: Sheet['rows'], { dayZero }: Workbook, { decimal }: Record
   for (const [y, row] of rows.entries())
     for (const [x, cell] of row.entries()) {
       if (cell !== null) width = Math.max(width, x + 1);
-      if (cell instanceof Date && cell.getTime() % DAY_MS !== 0 && isRead(y, x)) withClock.add(x);
+      if (cell instanceof Date && !isDuration(cell) && cell.getTime() % DAY_MS !== 0 && isRead(y, x)) withClock.add(x);
     }
   const textOf = (cell: CellValue, column: number): string => {
-    if (cell instanceof Date) return timeText(cell.getTime() - LIBRARY_DAY_ZERO, dayZero, withClock.has(column));
+    if (cell instanceof Date) return timeText(cell, dayZero, withClock.has(column));
     if (typeof cell !== 'number' || Number.isInteger(cell)) return `${cell ?? ''}`;
     // Spreadsheets show 15 digits, which hides the errors of their formulas.
     const text = `${Math.abs(cell) < MAX_ROUNDED ? Number(cell.toPrecision(15)) : cell}`;
@@ -141,11 +142,28 @@ function textsIn(rows: Sheet['rows'], { dayZero }: Workbook, { decimal }: Record
   return (y) => (rows[y] ?? []).slice(0, width).map((cell, x) => (isRead(y, x) ? textOf(cell, x) : ''));
 }
 
-/**
- * The rows as release 0.7 read them, on which its generated ids depend: with all tables, and with times that are rounded
- * down. Undefined if they are the same.
- */
+/** The rows as releases 0.8 and 0.7 read them, on which their generated ids depend. Undefined where they are the same. */
 async function formerTextsIn(
+  sheet: Sheet,
+  workbook: Workbook,
+  options: RecordOptions,
+  isRead: IsRead,
+  isLargest: boolean,
+): Promise<(Texts | undefined)[] | undefined> {
+  const differs = sheet.rows.some((row) => row.some((cell) => cell instanceof SheetTime));
+  const rows = differs ? sheet.rows.map((row) => row.map(formerCell)) : sheet.rows;
+  const of08 = differs ? textsIn(rows, workbook, options, isRead) : undefined;
+  const of07 = (isLargest ? await textsOf07({ ...sheet, rows }, workbook, options, isRead) : undefined) ?? of08;
+  return of07 && [of08, of07];
+}
+
+/** Both passed on a time in ISO 8601 as text, and took a long duration for a date. */
+function formerCell(cell: CellValue): CellValue {
+  return cell instanceof SheetTime ? (cell.written ?? new Date(cell)) : cell;
+}
+
+/** Release 0.7 read all tables, and rounded times down. Undefined if the texts are those of 0.8. */
+async function textsOf07(
   sheet: Sheet,
   workbook: Workbook,
   options: RecordOptions,
@@ -154,7 +172,7 @@ async function formerTextsIn(
   const mayDiffer = (cell: CellValue | undefined): boolean => cell instanceof Date && cell.getTime() % 10 !== 0;
   if (!sheet.rows.some((row) => row.some(mayDiffer)))
     return isRead === ALL ? undefined : textsIn(sheet.rows, workbook, options, ALL);
-  const rows = await workbook.withoutFormats(sheet);
+  const rows = (await workbook.withoutFormats(sheet)).map((row) => row.map(formerCell));
   const isOf1904 = workbook.dayZero === LIBRARY_DAY_ZERO;
   for (const [y, row] of rows.entries())
     for (const [x, days] of row.entries()) {
@@ -165,11 +183,17 @@ async function formerTextsIn(
   return textsIn(rows, workbook, options, ALL);
 }
 
-function timeText(sinceDayZero: number, dayZero: number, hasClock: boolean): string {
+function isDuration(time: Date): boolean {
+  return time instanceof SheetTime && time.isDuration;
+}
+
+function timeText(time: Date, dayZero: number, hasClock: boolean): string {
+  const sinceDayZero = time.getTime() - LIBRARY_DAY_ZERO;
   const length = Math.abs(sinceDayZero);
-  const date = new Date(length < MAX_DURATION_MS ? length : dayZero + sinceDayZero);
+  const isDate = length >= MAX_DURATION_MS && !isDuration(time);
+  const date = new Date(isDate ? dayZero + sinceDayZero : length % DAY_MS);
   if (Number.isNaN(date.getTime())) return '#NUM!';
   const iso = date.toISOString().replace(/(?:\.000)?Z$/, '');
-  if (length >= MAX_DURATION_MS) return hasClock ? iso.replace('T', ' ') : iso.replace(/T.*/, '');
+  if (isDate) return hasClock ? iso.replace('T', ' ') : iso.replace(/T.*/, '');
   return `${sinceDayZero < 0 ? '-' : ''}${`${Math.floor(length / 3_600_000)}`.padStart(2, '0')}${iso.slice(13)}`;
 }

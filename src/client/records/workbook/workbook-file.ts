@@ -1,52 +1,45 @@
 /** Unpacks an .xlsx file within limits, and hands the parts with cells to the library that parses them. */
-import { strToU8, unzipSync, zipSync } from 'fflate';
+import { strToU8, zipSync } from 'fflate';
 import { parseCellRef, readXlsx, type Sheet } from 'hucre/xlsx';
 import { describeValue } from '../../../base/argument.js';
 import { MerganserError } from '../../../base/error.js';
+import { type Parts, ROOT_RELATIONSHIPS, unpackParts, withPlainTargets } from './archive-parts.js';
+import { elapsedStylesIn, isMarked, LIBRARY_DAY_ZERO, markTimes, timeOf } from './sheet-times.js';
 
 export interface Workbook {
   /** Their dates count from `LIBRARY_DAY_ZERO`. */
   readonly sheets: readonly Sheet[];
   readonly dayZero: number;
+  /** Whether the program that wrote it asks the reader to compute all formulas. */
+  readonly needsCalculation: boolean;
   /** Parses a sheet again, with its dates as numbers of days. */
   withoutFormats(sheet: Sheet): Promise<Sheet['rows']>;
 }
 
-/** The system of 1904 has no false leap day, which would shift long durations. */
-export const LIBRARY_DAY_ZERO: number = Date.UTC(1904, 0, 1);
-
 const MAX_BYTES = 200e6;
 /** The library also allocates the empty cells above and left of the last one. */
 const MAX_CELLS = 20e6;
-const WORKBOOK = 'xl/workbook.xml';
-const NEEDED =
-  /^xl\/(?!pivot|calcChain|charts\/|drawings\/|theme\/|external|slicer|timeline|(?:threaded)?comments).*\.(?:xml|rels)$/i;
+const STYLES = /(?:^|\/)styles\d*\.xml$/;
 const ROW_OR_CELL = /<(?:[^\s<>:]*:)?(row|c)(?=[\s/>])((?:[^<>"']+|"[^<"]*"|'[^<']*')*)(>?)/g;
 const ADDRESS_ATTRIBUTE = /\br\s*=\s*(?:"([^"]*)"|'([^']*)')?/g;
 const ADDRESS = /^([A-Z]{0,3})(\d{1,7})$/;
 /** The library would read such a cell as the first shared text, or as false. */
 const TYPE_WITHOUT_VALUE = / t="[sb]"(?=[^<>]{0,200}(?:\/>|>\s{0,200}(?:<v ?\/>|<v><\/v>|<\/c>)))/g;
-/** The library requires these parts, but needs only the way to the workbook. */
-const PACKAGE = {
-  '[Content_Types].xml': strToU8('<Types/>'),
-  '_rels/.rels': strToU8(
-    `<Relationships><Relationship Id="1" Type="http://schemas.openxmlformats.org/officeDocument/2006/relationships/officeDocument" Target="${WORKBOOK}"/></Relationships>`,
-  ),
-};
+/** Without its type, the library reads the missing text of such a formula as no value, unlike an empty text. */
+const TEXT_FORMULA_WITHOUT_VALUE = / t="str"(?=[^<>]{0,200}><f[^<>]{0,200}>(?:[^<]{0,9000}<\/f>)?<\/c>)/g;
 
 /** Errors: BAD_ARGUMENT. */
 export async function readWorkbook(bytes: AsyncIterable<Uint8Array>): Promise<Workbook> {
   const packed = await contentOf(bytes);
   try {
-    const files = partsOf(packed);
-    const is1904 = /date1904="(?:1|true)"/.test(new TextDecoder().decode(files[WORKBOOK]));
+    const parts = partsOf(packed);
+    const settings = new TextDecoder().decode(parts.files[parts.workbook]);
+    const dayZero = /date1904="(?:1|true)"/.test(settings) ? LIBRARY_DAY_ZERO : Date.UTC(1899, 11, 30);
     return {
-      sheets: await parse(files),
-      dayZero: is1904 ? LIBRARY_DAY_ZERO : Date.UTC(1899, 11, 30),
-      async withoutFormats({ name }) {
-        const plain = Object.entries(partsOf(packed)).filter(([part]) => !/styles\d*\.xml$/i.test(part));
-        return (await parse(Object.fromEntries(plain), [name]))[0]?.rows ?? [];
-      },
+      sheets: await parse(parts, dayZero),
+      dayZero,
+      needsCalculation: /fullCalcOnLoad="(?:1|true)"/.test(settings),
+      withoutFormats: async ({ name }) => (await parse(partsOf(packed, false), dayZero, [name]))[0]?.rows ?? [],
     };
   } catch (error) {
     if (error instanceof MerganserError) throw error;
@@ -54,16 +47,25 @@ export async function readWorkbook(bytes: AsyncIterable<Uint8Array>): Promise<Wo
   }
 }
 
-async function parse(files: Record<string, Uint8Array>, names: string[] = []): Promise<Sheet[]> {
+async function parse({ files, workbook }: Parts, dayZero: number, names: string[] = []): Promise<Sheet[]> {
+  // The library requires these parts, but needs only the way to the workbook.
+  const root = {
+    '[Content_Types].xml': strToU8('<Types/>'),
+    [ROOT_RELATIONSHIPS]: strToU8(
+      `<Relationships><Relationship Id="1" Type="http://schemas.openxmlformats.org/officeDocument/2006/relationships/officeDocument" Target="${workbook}"/></Relationships>`,
+    ),
+  };
   // The library would unpack ten times as much.
-  const archive = zipSync({ ...files, ...PACKAGE }, { level: 0 });
+  const archive = zipSync({ ...files, ...root }, { level: 0 });
   const { sheets } = await readXlsx(archive, { dateSystem: '1904', sheets: names });
-  // The error of a formula is no value.
-  for (const { cells = [], rows } of sheets)
+  for (const { cells = [], rows } of sheets) {
+    // The error of a formula is no value.
     for (const [address, { type }] of cells) {
       const [row = 0, column = 0] = type === 'error' ? address.split(',').map(Number) : [-1];
       rows[row]?.fill(null, column, column + 1);
     }
+    for (const row of rows) for (const [x, cell] of row.entries()) if (isMarked(cell)) row[x] = timeOf(cell, dayZero);
+  }
   return sheets;
 }
 
@@ -85,17 +87,12 @@ async function contentOf(bytes: AsyncIterable<Uint8Array>): Promise<Uint8Array> 
   return new Uint8Array(await new Blob(chunks).arrayBuffer());
 }
 
-function partsOf(packed: Uint8Array): Record<string, Uint8Array> {
-  let unpacked = 0;
-  // fflate keeps no more of a file than its declared size.
-  const files = unzipSync(packed, {
-    filter({ name, size, originalSize }) {
-      const isNeeded = NEEDED.test(name);
-      if (isNeeded) checkSize((unpacked += Math.max(size, originalSize)));
-      return isNeeded;
-    },
-  });
-  if (files[WORKBOOK] === undefined) throw refusal('the file is an archive, or a workbook that is not .xlsx');
+function partsOf(packed: Uint8Array, hasFormats = true): Parts {
+  const parts = unpackParts(packed, checkSize);
+  if (parts === undefined) throw refusal('the file is an archive, or a workbook that is not .xlsx');
+  const files = Object.fromEntries(Object.entries(parts.files).filter(([name]) => hasFormats || !STYLES.test(name)));
+  const [, styles] = Object.entries(files).find(([name]) => STYLES.test(name)) ?? [];
+  const elapsedStyles = elapsedStylesIn(new TextDecoder().decode(styles));
   let cells = 0;
   for (const [name, file] of Object.entries(files)) {
     const xml = new TextDecoder().decode(file);
@@ -103,11 +100,13 @@ function partsOf(packed: Uint8Array): Record<string, Uint8Array> {
     if ((cells += measured.cells) > MAX_CELLS)
       throw refusal(`the sheets span more than ${MAX_CELLS / 1e6} million cells`);
     const plain = name.endsWith('.rels')
-      ? withAllSheets(xml)
-      : withoutCurrencies(name, measured.xml).replaceAll(TYPE_WITHOUT_VALUE, '');
+      ? withAllSheets(withPlainTargets(xml))
+      : markTimes(withoutCurrencies(name, measured.xml), elapsedStyles)
+          .replaceAll(TYPE_WITHOUT_VALUE, '')
+          .replaceAll(TEXT_FORMULA_WITHOUT_VALUE, '');
     if (plain !== xml) files[name] = new TextEncoder().encode(plain);
   }
-  return files;
+  return { files, workbook: parts.workbook };
 }
 
 /** The library fails at a sheet of another kind. As a worksheet, it is empty. */
@@ -117,7 +116,7 @@ function withAllSheets(relationships: string): string {
 
 /** The library would take the letters in `[$€-de-DE]` for those of a date. */
 function withoutCurrencies(name: string, xml: string): string {
-  return name === 'xl/styles.xml' ? xml.replaceAll(/\[\$[^[\]"<>]*\]/g, '') : xml;
+  return STYLES.test(name) ? xml.replaceAll(/\[\$[^[\]"<>]*\]/g, '') : xml;
 }
 
 /** Counts the cells that the library will allocate, and removes those that only have a style. */
