@@ -148,14 +148,17 @@ describe('a table', () => {
     expect((await read([{ price: error }], { types: new Map([['price', 'number']]) })).notes).toContain(error);
   });
 
-  test.each([',s,EUR', 'Unit,[sec],(€/min)', '-,Erl,kWh', ',hh:mm:ss,'])('skips the units %s', async (units) => {
-    const file = `queue,wait,price\n${units}\nsales,5,1.5\nhelp,7,2`;
-    const { docs, notes } = await read(file);
-    expect([docs.map(({ wait }) => wait), notes]).toEqual([[5, 7], expect.stringMatching(/line 2: .* units/)]);
-    expect((await read(file, { keepSums: true })).docs).toHaveLength(3);
-  });
+  test.each([',s,EUR', 'Einheit,s,EUR', 'Unit,[sec],(€/min)', '-,Erl,kWh', ',hh:mm:ss,'])(
+    'skips the units %s',
+    async (units) => {
+      const file = `queue,wait,price\n${units}\nsales,5,1.5\nhelp,7,2`;
+      const { docs, notes } = await read(file);
+      expect([docs.map(({ wait }) => wait), notes]).toEqual([[5, 7], expect.stringMatching(/line 2: .* units/)]);
+      expect((await read(file, { keepSums: true })).docs).toHaveLength(3);
+    },
+  );
 
-  test.each(['sales,s,EUR', ',unknown,unknown', ',anonymous,', ',(5),(4.50)', ',NA,-'])(
+  test.each(['sales,s,7', ',unknown,unknown', ',anonymous,', ',(5),(4.50)', ',NA,-'])(
     'keeps the record %s',
     async (row) => {
       expect((await read(`queue,wait,price\n${row}\nsales,5,1.5\nhelp,7,2`)).docs).toHaveLength(3);
@@ -165,7 +168,7 @@ describe('a table', () => {
   test.each([
     '"id,name,n"\r\n"a,""Doe, J"",1"\r\n"b,Bob,2"\r\n',
     '"id,name,n";;\n"a,""Doe, J"",1";;\n"b,Bob,2";;',
-    '"id;name;n"\n"a;Doe, J;1"\n"b;Bob;2"',
+    '# Exported today\n"# By: Ann"\n"id;name;n"\n"a;Doe, J;1"\n"b;Bob;2"',
   ])('whose lines are quoted has all its columns: %j', async (file) => {
     const docs = [
       { id: 'a', name: 'Doe, J', n: 1 },
@@ -180,7 +183,8 @@ describe('a table', () => {
   });
 
   test.each(['name', 'Last, First'])('with the one column %s stays so', async (name) => {
-    const { docs } = await read(`"${name}"\n"Doe, Jane"\n"Roe, Rick"\n"Poe, Al"`);
+    const { docs, notes } = await read(`"${name}"\n"Doe, Jane"\n"Roe, Rick"\n"Poe, Al"`);
     expect(docs[0]).toEqual({ [name]: 'Doe, Jane' });
+    expect(notes.includes('has one column')).toBe(name.includes(','));
   });
 });

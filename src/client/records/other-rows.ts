@@ -20,7 +20,7 @@ const UNIT =
 const MAX_UNIT_CHARACTERS = 16;
 const COMPARED_ROWS = 20;
 
-/** Whether the first row has units: words above the columns of numbers or times, and no value in any other column. */
+/** Whether the first row has units: words above the columns of numbers or times. In doubt, no other column has a value. */
 export function hasUnits(rows: readonly Pick<Row, 'cells'>[]): boolean {
   const [first, ...below] = rows.slice(0, COMPARED_ROWS);
   const isValue = (text: string): boolean => text !== '' && !isMissing(text);
@@ -30,10 +30,12 @@ export function hasUnits(rows: readonly Pick<Row, 'cells'>[]): boolean {
   });
   const filled = cells.filter(({ text }) => isValue(text));
   const units = filled.filter(({ isAboveNumbers }) => isAboveNumbers).map(({ text }) => text);
+  const known = units.filter((text) => UNIT.test(text));
+  if (known.length > 1 && known.length === units.length) return true;
   const mayBeUnit = (text: string): boolean => !isNumberOrTime(text) && text.length <= MAX_UNIT_CHARACTERS;
-  if (!filled.every(({ text, isAboveNumbers }) => (isAboveNumbers && mayBeUnit(text)) || UNIT.test(text))) return false;
+  if (!filled.every(({ text, isAboveNumbers }) => UNIT.test(text) || (isAboveNumbers && mayBeUnit(text)))) return false;
   // One unknown word, such as `anonymous`, can be a value, and so can one that is repeated.
-  return units.some((text) => UNIT.test(text)) || (units.length > 1 && new Set(units).size === units.length);
+  return known.length > 0 || (units.length > 1 && new Set(units).size === units.length);
 }
 
 export interface TableShape {

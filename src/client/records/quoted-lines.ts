@@ -21,19 +21,20 @@ function contentIn(line: string): string | undefined {
 
 /** Whether nearly all lines are one quoted cell, and these split into equally many columns. */
 export function hasQuotedLines(sample: string, { columns, id }: RecordOptions): boolean {
-  const lines = sample.split(/[\r\n]+/, SAMPLED_LINES).filter((line) => line.trim() !== '');
+  const lines = sample.split(/[\r\n]+/, SAMPLED_LINES).filter((line) => !/^(?:\s*$|"?(?:# |sep=))/.test(line));
   const contents = lines.flatMap((line) => contentIn(line) ?? []);
   // The options can ask for the single column.
   if (contents.length < Math.max(2, 0.7 * lines.length) || columns?.length === 1 || contents[0] === id) return false;
   return DELIMITERS.some((delimiter) => {
     const widths = contents.map((content) => rowsIn(content, delimiter, 1, 1)[0]?.cells.length ?? 0);
     const usual = widths.toSorted((a, b) => a - b)[widths.length >> 1] as number;
-    // One column of names or addresses, such as "Doe, Jane", has a header without a comma, or with a space after it.
     const header = contents[widths.indexOf(usual)] as string;
+    // One column of names or addresses, such as "Doe, Jane", has a header without a comma, or with a space after it.
+    // Below a first line of another width, only a clear header shows that this line was a title.
     const isHeader =
       contentIn(lines[0] as string) === header
         ? usual > 2 || !header.includes(', ')
-        : usual > 2 && !header.includes(', ') && !/\d/.test(header);
+        : usual > 2 && !/, |\d/.test(header);
     return usual > 1 && isHeader && widths.filter((width) => width === usual).length >= 0.7 * widths.length;
   });
 }

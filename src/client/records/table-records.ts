@@ -67,6 +67,12 @@ export class TableRecords implements RecordFormat {
     );
     const [, ...later] = (/.*/.exec(sample.slice(start))?.[0] ?? '').split(delimiter);
     this.#isPadded = later.every((cell) => cell !== cell.trim());
+    const [only = '', other] = this.#header.names.filter((name) => name !== '');
+    if (other === undefined && /[,;\t|]/.test(only))
+      this.#note(
+        line,
+        `the table has one column, ${describeValue(only)}; if these are several, split them in the file`,
+      );
     if (sample.slice(0, start).trim() !== '') this.#note(line, 'this is the header; the lines above it are skipped');
   }
 
