@@ -81,7 +81,7 @@ export async function evict(node: string, { at = DEFAULT_ADDRESS, yes, force = f
   const description = `${node} in ${member.region}, incarnation ${member.incarnation}, is ${member.state}, ${silent}.`;
   const sole = partitions === undefined ? [] : soleCopiesOf(partitions, node);
   const loss = sole.length === 0 ? '' : ` It has the only copy of ${listPartitions(sole)}.`;
-  const consequence = `${description}${loss} Its writes and objects that no other member has are missing until it returns, or else lost. ${EVICTION_RISK}`;
+  const consequence = `${description}${loss} ${EVICTION_RISK} Its writes and objects that no other member has are missing until it returns, or else lost.`;
   const older = membersBefore08.filter((other) => other !== node).join(', ');
   if (older !== '')
     process.stderr.write(
