@@ -105,6 +105,18 @@ it('previews a file with its types, keeps the order of its columns, and exports 
   expect(await readFile(await download.path(), 'utf8')).toBe('\uFEFFzone,Trunk.Width,code\r\na,2,8\r\nb,0.5,7\r\n');
 });
 
+it('imports the list that a path chooses within a JSON object, with its keys as ids', async () => {
+  await page.goto(`${us.urls[0]}/#/collections`);
+  await click('Import a file');
+  const buffer = Buffer.from(JSON.stringify({ calls: { k10: { n: 1 }, k11: { n: 2 } }, agents: { a10: { seat: 4 } } }));
+  await page.locator('[type=file]').setInputFiles({ name: 'keyed.json', mimeType: 'application/json', buffer });
+  await page.getByText('the file has several lists of objects').waitFor();
+  await fill('Path (--path)', 'calls');
+  await click('Import');
+  await page.getByText('Imported 2 of 2 records. Columns: id (text), n (number).').waitFor();
+  expect(await db.collection('keyed').get('k11')).toEqual({ id: 'k11', n: 2 });
+});
+
 it('shows that a table is loading, and names its own buttons if an index is missing', async () => {
   await Promise.all(Array.from({ length: 10_100 }, (_, n) => db.collection('many').set(`${n}`, { n })));
   const other = await chromium.context.newPage();
