@@ -401,8 +401,15 @@ export class Primaries {
   #releaseIfOrdered(): void {
     const { pending } = this.region;
     const { engine } = this.host;
-    const who = this.trackCopies === undefined ? this.options.region : engine.replica.node;
-    if (pending?.awaited.includes(who) !== true || engine.isFenced || !this.#wasServing) return;
+    const { region } = this.options;
+    const who = this.trackCopies === undefined ? region : engine.replica.node;
+    if (pending === undefined || engine.isFenced || !this.#wasServing) return;
+    if (!pending.awaited.includes(who) && !pending.awaited.includes(region)) return;
+    if (this.region.hasReleased(who)) {
+      // An order from before a split awaits the region, whose writes are now spread over all its nodes.
+      if (this.#nodesOfRegion().every((node) => this.region.hasReleased(node))) this.region.release(region);
+      return;
+    }
     if (this.#release?.id !== pending.id) {
       const isDue = this.trackCopies?.(pending.to) ?? ((): boolean => this.election.state === 'serving');
       this.#release = { id: pending.id, isDue };
@@ -411,6 +418,13 @@ export class Primaries {
     const next = this.election.claims.get(pending.to);
     if (next !== undefined) this.#sendScripts(next.path);
     this.region.release(who);
+  }
+
+  /** The other members of this region, whether they can be reached or not. */
+  #nodesOfRegion(): string[] {
+    const { members, savedMembers } = this.host.replicator.membership;
+    const others = [...members.others(), ...savedMembers.expected];
+    return others.flatMap(({ node, region }) => (region === this.options.region ? node : []));
   }
 
   #sendScripts(path: readonly string[]): void {

@@ -43,12 +43,17 @@ export class PrimaryRegion {
     if (this.#store.isFenced) return;
     const order = this.#store.reservedRegister<Order>(ORDER).get();
     if (order === undefined) return;
-    const awaited = order.awaited.filter((who) => this.#store.reservedRegister(RELEASE + who).get() !== order.id);
+    this.#orderId = order.id;
+    const awaited = order.awaited.filter((who) => !this.hasReleased(who));
     this.name = order.to;
     this.pending = awaited.length > 0 ? { ...order, awaited } : undefined;
     this.releasedBy = order.awaited.length > 0 && awaited.length === 0 ? order.from : undefined;
     this.isForced = order.isForced === true && this.#store.reservedRegister(MAJORITY).get() !== order.id;
-    this.#orderId = order.id;
+  }
+
+  /** Whether a region or a node has answered the last order. */
+  hasReleased(who: string): boolean {
+    return this.#store.reservedRegister(RELEASE + who).get() === this.#orderId;
   }
 
   order(from: string, to: string, awaited: readonly string[], isForced = false): void {
