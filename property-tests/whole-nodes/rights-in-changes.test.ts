@@ -1,7 +1,7 @@
 /** A balance can be sold, and only once, while its nodes leave or are split. */
 import { describe, expect, it, vi } from 'vitest';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
-import { folderOf } from './environment/file-system.js';
+import { folderOf, snapshotOf } from './environment/file-system.js';
 import { Program } from './environment/program.js';
 import { strike } from './faults.js';
 import { AMPLE_BYTES } from './plan.js';
@@ -82,19 +82,6 @@ function beginSplit(world) {
   world.faults.push('split');
 }
 
-/** Returns a function that rolls the files back. They keep their inodes, as in a snapshot of a volume. */
-function snapshotOf(inode) {
-  const [bytes, entries] = [Buffer.from(inode.bytes), new Map(inode.entries)];
-  const children = [...entries.values()].map(snapshotOf);
-  return () => {
-    inode.resize(0);
-    inode.write(bytes);
-    inode.entries = new Map(entries);
-    inode.sync();
-    for (const rollBack of children) rollBack();
-  };
-}
-
 async function start(world, name) {
   world.start(name);
   while (!world.processes.get(name).isReady) await world.loop.pass(100);
@@ -156,6 +143,23 @@ describe.each([1, 2])('in a split of %d partitions', (partitions) => {
       } finally {
         takeover.mockRestore();
       }
+      await start(world, EU);
+      await restart(world, US);
+      expect(await sellAll(world, EU, US)).toBe(CREDIT);
+    };
+    expect(await failureOf({ partitions }, story)).toBeUndefined();
+  });
+
+  it.each(['stops', 'is killed'])('a node that %s before it has opened its partitions freezes nothing', async (how) => {
+    const story = async (world) => {
+      beginSplit(world);
+      await stop(world, EU);
+      world.start(EU);
+      const notices = (node) => node.parts.engine.rights.splitNotices.after(EU, 0).length;
+      while ((await at(world, US, notices)) === 0) await world.loop.pass(10);
+      expect(world.processes.get(EU).partitions.copies()).toEqual([]);
+      if (how === 'stops') await stop(world, EU);
+      else world.kill(world.processes.get(EU), false);
       await start(world, EU);
       await restart(world, US);
       expect(await sellAll(world, EU, US)).toBe(CREDIT);

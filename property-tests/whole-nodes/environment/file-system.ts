@@ -159,6 +159,19 @@ export class FileSystem {
   }
 }
 
+/** Returns a function that rolls the files back. They keep their inodes, as in a snapshot of a volume. */
+export function snapshotOf(inode: Inode): () => void {
+  const [bytes, entries] = [Buffer.from(inode.bytes), new Map(inode.entries)];
+  const children = [...entries.values()].map(snapshotOf);
+  return () => {
+    inode.resize(0);
+    inode.write(bytes);
+    inode.entries = new Map(entries);
+    inode.sync();
+    for (const rollBack of children) rollBack();
+  };
+}
+
 export function folderOf(node: string): string {
   return `/simulated-disk-of-${node}`;
 }

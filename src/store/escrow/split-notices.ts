@@ -69,7 +69,12 @@ export class SplitNotices {
     const newest = Math.max(0, ...(spendingRecord?.earlier.keys() ?? []));
     // A newer log alone could be from a process that has started on the snapshot.
     const ofHost = this.host?.replica.spendingRecord?.earlier;
-    return this.after(node, incarnation).every((one) => one <= newest && ofHost?.has(one) === true);
+    return this.after(node, incarnation).every((one) => {
+      const log = ofHost?.get(one);
+      // A process can end between its notice and the start of its copies. Unless the machine has rebooted since, as it
+      // would for a snapshot, a missing log then means that the copy has spent nothing.
+      return log !== undefined && (one <= newest || log.isCompleteAfter(Number.POSITIVE_INFINITY));
+    });
   }
 
   /** Whether the notice of this process lets it spend the rights of an earlier one. */
