@@ -66,7 +66,8 @@ export class PartitionExit {
     const { remedy } = host.replicator.membership.layouts;
     if (remedy !== undefined) return remedy;
     const down = map.ownRegion.filter(({ isUp, isReplaced }) => !isUp && !isReplaced).map(({ node }) => node);
-    if (down.length > 0) return `start or evict ${down.join(', ')}, or wait for --repair-after`;
+    if (down.length > 0)
+      return `start ${down.join(', ')}, or wait for --repair-after; only if a node is gone for good, evict it`;
     const staysAny = this.#others().some(({ isLinked, isStopping }) => isLinked && !isStopping);
     return staysAny ? undefined : 'keep another node running';
   }

@@ -175,7 +175,7 @@ export class Partitions {
     if (this.awaitsCluster) {
       // The confirmed node can have crashed before it created the partitions. `bootstrap` then finds nothing to do.
       const command = this.host.replicator.membership.own.complete ? 'partitions reset' : 'bootstrap';
-      const remedy = `connect it to its seeds and the other nodes, or run merganser ${command} if the cluster is new`;
+      const remedy = `connect it to its seeds and the other nodes; only if the cluster is new, run merganser ${command}`;
       return new MerganserError('NOT_READY', `the node has not reached its cluster: ${remedy}`);
     }
     const holders = this.map.holders(partition).map(({ node }) => node);

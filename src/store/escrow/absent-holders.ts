@@ -49,7 +49,7 @@ export class AbsentHolders {
     const nodes = new Set(all.flatMap((one) => [...one.#byNode.keys()]));
     return [...nodes].toSorted().flatMap((node) => {
       const held = FrozenCounters.describe(all.flatMap((one) => one.#byNode.get(node) ?? []));
-      const remedy = `start it; if it is gone for good, run merganser evict ${node}, and once its machine is off, merganser rights --recover`;
+      const remedy = `start it or repair the network; only if it is gone for good, run merganser evict ${node}, and once its machine is off, merganser rights --recover`;
       return held === undefined ? [] : [`${node} is down, and holds ${held}: ${remedy}`];
     });
   }

@@ -40,7 +40,7 @@ export class FrozenCounters {
     const frozen = FrozenCounters.describe(all);
     if (frozen === undefined) return [];
     return [
-      `INSUFFICIENT_RIGHTS: ${frozen} are frozen, because they may have been used before a crash or an eviction: check for lost debits, then run merganser rights --recover`,
+      `INSUFFICIENT_RIGHTS: ${frozen} are frozen, because they may have been used before a crash or an eviction: once you have checked for lost debits, run merganser rights --recover`,
     ];
   }
 }

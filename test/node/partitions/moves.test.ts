@@ -101,7 +101,7 @@ describe('partitions', () => {
   it('name the node for which a leave waits (basho/riak#1135)', async () => {
     const [a, b] = await aRegion(['a', 'b']);
     await b.close();
-    await expect(a.leave({ timeoutMs: 100 })).rejects.toThrow(/start or evict b, or wait for --repair-after/);
+    await expect(a.leave({ timeoutMs: 100 })).rejects.toThrow(/start b, or wait for --repair-after; only if .* gone/);
   });
 
   it('stay where they are while moves are paused', async () => {

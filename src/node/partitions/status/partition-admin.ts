@@ -202,7 +202,7 @@ function problemsOf(status: PartitionsStatus, figures: ReadonlyMap<string, Figur
   const problems: string[] = [];
   if (lost.length > 0)
     problems.push(
-      `PARTITION_UNAVAILABLE: no member has a copy of ${listPartitions(lost)}: start a node that has the data, or run merganser partitions reset`,
+      `PARTITION_UNAVAILABLE: no member has a copy of ${listPartitions(lost)}: start a node that has the data; only if that data is gone for good, run merganser partitions reset`,
     );
   if (unavailable.length > 0) {
     const holders = nodes.filter(({ partitions: { loading, serving, dropping } }) =>
