@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { SPLIT } from '../property-tests/whole-nodes/plan.js';
+import { CREDIT, SPLIT } from '../property-tests/whole-nodes/plan.js';
 import { SUITES } from '../test/suites.js';
 import { PREVIOUS } from './previous.js';
 
@@ -44,6 +44,7 @@ const PARTS: Readonly<Record<string, readonly string[]>> = {
   // Unlike a test file, the command spreads its seeds over all cores.
   nodes: [`${SIM} --nodes --seeds 300`],
   splits: [`${SIM} --plan '${SPLITS}' --seeds 150`],
+  credit: [`${SIM} --plan '${JSON.stringify(CREDIT)}' --seeds 1000`],
   scenarios: [`${FULL} sim whole-nodes/ -t '^(?!.*(finds no fault|has put each promise|finds the bug))'`],
   bugs: [`${FULL} sim whole-nodes/ -t 'finds the bug'`],
 };

@@ -1,6 +1,6 @@
 // Prepaid billing from a queue, in cents. docs/build/billing.md explains each function.
 
-const balanceOf = (db, account) => db.bounded(`balance/{${account}}`, { min: 0 });
+const balanceOf = (db, account) => db.bounded(`balance/{${account}}`, { min: 0, durableOnly: true });
 const unbilledOf = (db, account) => db.counter(`unbilled/{${account}}`);
 
 export function topUp(db, { id, account, cents }) {

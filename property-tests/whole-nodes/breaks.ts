@@ -1,6 +1,6 @@
 /** Known bugs of whole nodes. The simulator edits them into the sources, to prove that its checks find them. */
 import type { Edit } from './environment/program.js';
-import { AMPLE_BYTES, LONE, type Plan } from './plan.js';
+import { AMPLE_BYTES, CREDIT, LONE, type Plan } from './plan.js';
 
 interface NodeBreak {
   readonly bug: string;
@@ -247,6 +247,12 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     check: 'buckets',
     plan: CALLS,
     edits: [['crdt/window/window.ts', 'own: ownWitness - keep', 'own: ownWitness + keep']],
+  },
+  'any-witnesses': {
+    bug: 'a restarted node frees the rights of a durableOnly counter although other nodes have restarted too',
+    check: 'oversold',
+    plan: { ...CREDIT, severity: 'crashes', partitions: 1, fsync: '1s', faults: ['reboot', 'snapshot'] },
+    edits: [['store/escrow/witnesses.ts', 'recorded === hash ? since : []', 'since']],
   },
   'update-persists': {
     bug: 'an update removes the expiry of a document',

@@ -1,5 +1,5 @@
 /** The faults of a world. Each strikes a running process, and ends by itself after `ms`. */
-import type { DiskFault } from './environment/file-system.js';
+import { type DiskFault, folderOf, snapshotOf } from './environment/file-system.js';
 import { excuse } from './excuses.js';
 import type { Severity } from './plan.js';
 import { hasCode, type Process, regionOf, type World } from './world.js';
@@ -187,6 +187,25 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   },
 };
 
+/** These occur only if a plan names them. Most workloads could not tell what a snapshot may take. */
+const AIMED_FAULTS: Readonly<Record<string, Fault>> = {
+  reboot: (world, victim, ms) => reboot(world, withOthers(world, victim), ms),
+  /** Some machines are restored from snapshots that are taken now. */
+  snapshot(world, victim, ms) {
+    const { files, loop, random } = world;
+    const names = withOthers(world, victim).flatMap(({ name, isReady }) => (isReady === true ? name : []));
+    const rollBacks = names.map((name) => snapshotOf(files.get(folderOf(name))));
+    const restore = (): void => {
+      const victims = world.running.filter(({ name }) => names.includes(name));
+      if (world.isHealed || victims.length < names.length) return;
+      world.say(`RESTORE ${names.join(' ')}`);
+      reboot(world, victims, random.below(ms / 2 + 1));
+      for (const rollBack of rollBacks) rollBack();
+    };
+    loop.after(ms / 2, restore, loop.operator);
+  },
+};
+
 export const FAULTS_BY_SEVERITY: Readonly<Record<Severity, readonly string[]>> = {
   handovers: ['join', 'leave and return', 'stop', 'drain', 'failover'],
   crashes: ['kill', 'primary killed'],
@@ -204,8 +223,9 @@ export function leadOf(kind: string): number {
 
 /** Call it as the operator. */
 export function strike(world: World, kind: string, victim: Process, ms: number): void {
-  const fault = FAULTS[kind];
-  if (fault === undefined) throw new Error(`unknown fault ${kind}; there are: ${Object.keys(FAULTS).join(', ')}`);
+  const fault = FAULTS[kind] ?? AIMED_FAULTS[kind];
+  if (fault === undefined)
+    throw new Error(`unknown fault ${kind}; there are: ${Object.keys({ ...FAULTS, ...AIMED_FAULTS }).join(', ')}`);
   world.say(`FAULT ${kind} at ${victim.name} for ${ms} ms`);
   world.faults.push(kind);
   world.unsettled.push({ from: world.loop.now, until: Infinity });
@@ -223,6 +243,20 @@ function kill(world: World, victims: readonly Process[], ms: number): void {
   for (const victim of victims) {
     world.kill(victim, losesPower);
     restart(world, victim, ms);
+  }
+}
+
+/** One node, two, or all. */
+function withOthers({ random, running }: World, victim: Process): Process[] {
+  const others = running.filter((one) => one !== victim);
+  return [victim, ...others.slice(0, random.pick([0, 0, 1, others.length]))];
+}
+
+/** The machines return at different times. */
+function reboot(world: World, victims: readonly Process[], ms: number): void {
+  for (const victim of victims) {
+    world.kill(victim, /* losesPower */ true);
+    restart(world, victim, world.random.below(ms + 1));
   }
 }
 

@@ -79,6 +79,16 @@ export const SPLIT: Partial<Plan> = {
   splits: 1,
 };
 
+/** For `durableOnly`. With the severity `crashes`, the faults take turns; with `any`, they overlap. */
+export const CREDIT: Partial<Plan> = {
+  regions: ['eu', 'us', 'ap'],
+  workloads: ['credit'],
+  faults: ['reboot', 'reboot', 'reboot', 'snapshot', 'snapshot', 'kill', 'stop', 'cut', 'region cut', 'join'],
+  hasDisks: true,
+  roomBytes: AMPLE_BYTES,
+  hasLargePartition: false,
+};
+
 /** @param fixed settings that the seed does not draw */
 export function drawPlan(random: Random, fixed: Partial<Plan>): Plan {
   const isFree = fixed.workloads === undefined;

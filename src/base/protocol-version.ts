@@ -73,3 +73,5 @@ export const STALE_VERSIONS: number = 7;
 export const AWAITED_RIGHTS: number = 7;
 /** A `set` that ends a document's ttl stores "never". Older nodes clear the expiry, as a cleanup does (store/expiry/late-updates.ts). */
 export const KEPT_PERMANENCE: number = 7;
+/** Rows of bounded counters whose uses are all `durable`, and the records of their witnesses (store/escrow/witnesses.ts). */
+export const DURABLE_ONLY: number = 8;

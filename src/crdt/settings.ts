@@ -15,7 +15,7 @@ type Range = readonly [min: number, max: number];
 const DURATION: Range = [1, Number.MAX_SAFE_INTEGER];
 const SAFE: Range = [Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER];
 
-/** The option names by type. All options are whole numbers. */
+/** The option names by type. These options are whole numbers. */
 interface OptionNames {
   /** Decimal places. */
   counter: 'scale';
@@ -29,10 +29,14 @@ interface OptionNames {
 }
 type Options<Type extends keyof OptionNames> = { readonly [Name in OptionNames[Type]]?: number | undefined } & {
   readonly raise?: boolean | undefined;
+  readonly durableOnly?: boolean | undefined;
 };
 
 /** The setting that the option `raise` raises. */
 const RAISABLE: Readonly<Record<string, string>> = { log: 'cap', window: 'keep' };
+
+/** The options that are true or false. */
+export const SWITCHES: Readonly<Record<string, string>> = { log: 'raise', window: 'raise', bounded: 'durableOnly' };
 
 /** The smallest and the largest value of each option. */
 export const RANGES: { readonly [Type in keyof OptionNames]: Readonly<Record<OptionNames[Type], Range>> } = {
@@ -52,11 +56,15 @@ export function checkRanges<Type extends keyof OptionNames>(type: Type, options:
   // If `type` has no entry in RANGES, it has no options, and `checkKnown` refuses every name.
   const ranges: Readonly<Record<string, Range>> = Object.hasOwn(RANGES, type) ? RANGES[type] : {};
   const raisable = RAISABLE[type];
-  const known = raisable === undefined ? ranges : { ...ranges, raise: true };
+  const known = Object.hasOwn(SWITCHES, type) ? { ...ranges, [SWITCHES[type] as string]: true } : ranges;
   for (const [name, value] of Object.entries(checkKnown(options, known as never))) {
     if (value === undefined) continue;
-    if (name !== 'raise') checkWhole(name, value, ...(ranges[name] as Range));
-    else if (checkBoolean(name, value) && (options as Record<string, unknown>)[raisable as string] === undefined)
+    if (name !== SWITCHES[type]) checkWhole(name, value, ...(ranges[name] as Range));
+    else if (
+      checkBoolean(name, value) &&
+      raisable !== undefined &&
+      (options as Record<string, unknown>)[raisable] === undefined
+    )
       throw new MerganserError('BAD_ARGUMENT', `raise needs the new ${raisable}`);
   }
   if (!IN_PAGE && Object.isFrozen(options)) lastValid.set(type, options);

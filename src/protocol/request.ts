@@ -79,6 +79,11 @@ export function levelOf(durable: Durability): number {
   return durable === 'replica' ? ON_REPLICA : durable;
 }
 
+/** Whether a write at this level is answered only once another node has it. */
+export function awaitsAnotherNode(level: number): boolean {
+  return level > 0 && level !== ON_DISK;
+}
+
 export function durabilityOf(level: number): Durability {
   if (level === ON_DISK) return 'disk';
   return level === ON_REPLICA ? 'replica' : level;

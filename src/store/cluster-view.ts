@@ -142,6 +142,11 @@ export interface ClusterView {
    * up. If that is not certain yet, it may also call `requestFinality`, so that a retry can return true.
    */
   confirmEarlierWrites(): boolean;
+  /**
+   * A hash of the processes of all other nodes. It changes when one starts, leaves, is evicted or is forgotten.
+   * Undefined without members.
+   */
+  hashOfWitnesses(): number | undefined;
   /** Whether an incarnation has ended, and this replica has all of its writes that exist anywhere. */
   isFinal(node: string, incarnation: number): boolean;
   /** Requests the version vectors of all members, so that a later call of `isFinal` can return true. */
@@ -201,6 +206,7 @@ export const NO_CLUSTER: ClusterView = {
   horizon: () => ({ wall: Number.POSITIVE_INFINITY, monotonic: Number.POSITIVE_INFINITY }),
   knowsAllNodes: () => true,
   confirmEarlierWrites: () => true,
+  hashOfWitnesses: () => undefined,
   isFinal: () => false,
   requestFinality: () => undefined,
 };

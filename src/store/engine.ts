@@ -581,7 +581,8 @@ export class Engine extends Store {
 
   readonly #backgroundTasks: readonly ((now: number, hasTime: HasTime) => void)[] = [
     (now) => this.frontier.run(now),
-    (now) => this.ids.run(now),
+    // Undoing a duplicate can use rights. Nobody is told of it, and it is repeated if a crash loses it.
+    (now) => this.rights.withDurableUses(() => this.ids.run(now)),
     (now) => this.rights.run(now),
     (now) => this.#presenceCleanup.run(now),
     (now) => this.#ownLeases.run(now),

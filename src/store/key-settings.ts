@@ -1,6 +1,6 @@
 /** Reads the type of a key, and the settings that it stores. */
 import { DEFAULT_KEEP_MS } from '../base/limits.js';
-import { boundsOf } from '../crdt/bounded/bounded.js';
+import { boundsOf, isDurableOnly } from '../crdt/bounded/bounded.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { capOf } from '../crdt/log/log.js';
 import { keepOf, widthsOf } from '../crdt/window/window.js';
@@ -24,6 +24,8 @@ export interface KeySettings {
   readonly min?: number;
   readonly max?: number;
   readonly initial?: number;
+  /** Present if a bounded counter refuses changes towards its limits that are not `durable`. */
+  readonly durableOnly?: true;
 }
 
 /** Undefined if there is no such key. */
@@ -49,7 +51,7 @@ function storedOptions(access: Access, key: string, type: TypeName): object {
       return { cap: capOf(slots, head()) };
     case 'bounded': {
       const { min, max, initial } = boundsOf(slots, head()) ?? {};
-      return { min, max, initial };
+      return { min, max, initial, durableOnly: isDurableOnly(slots, head()) || undefined };
     }
     default:
       return {};

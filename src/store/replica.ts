@@ -247,6 +247,8 @@ export class Replica {
   spools: SpoolPort | undefined;
   /** Set if the node has a data folder. */
   spendingRecord: SpendingRecord | undefined;
+  /** This replica has every confirmed write of its node's processes from this incarnation on (escrow/witnesses.ts). */
+  witnessedSince: number = Number.POSITIVE_INFINITY;
   /** Called from time to time while a frame is decoded. Errors: OUT_OF_MEMORY. */
   checkMemoryForFrame: () => void = () => undefined;
   /** Whether this node has no memory for writes of its clients. Unlike the check of a write, it evicts nothing. */

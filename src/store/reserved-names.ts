@@ -58,6 +58,8 @@ export const RESERVED = {
   initialRights: { prefix: 'rights of new bounded counters', split: 'partitions', backup: 'merged', export: 'omitted' },
   evictedReserves: { prefix: 'rights of evicted owners', split: 'partitions', backup: 'merged', export: 'omitted' },
   completeLogs: { prefix: 'complete logs/', split: 'partitions', backup: 'merged', export: 'omitted' },
+  /** A split replaces all processes, so no record could hold afterwards. */
+  witnesses: { prefix: 'witnesses/', split: 'none', backup: 'merged', export: 'omitted' },
   splitNotices: { prefix: 'split notices/', split: 'cluster', backup: 'merged', export: 'omitted' },
   evictions: { prefix: 'evicted nodes', split: 'cluster', backup: 'merged', export: 'omitted' },
   evictedGivenUp: { prefix: 'evicted nodes that were given up', split: 'cluster', backup: 'merged', export: 'omitted' },

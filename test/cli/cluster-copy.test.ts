@@ -5,7 +5,7 @@ import { Doc, encodeStateAsUpdate } from 'yjs';
 import { markOf } from '../../src/base/databases.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { aClosedNode, aToken } from '../node/access/credentials.js';
-import { aNode, urlOf, aClient } from '../node/nodes.js';
+import { aCluster, aNode, urlOf, aClient } from '../node/nodes.js';
 import { aRegion } from '../node/partitions/region.js';
 import { following, run } from './run.js';
 
@@ -96,6 +96,16 @@ it.each([
   expect(await read(target, 'collections/empty?policy')).toContain('state');
   await after.lease('pbx/1', 0);
   expect(await after.presence('up').count()).toBe(0);
+});
+
+it('a durableOnly counter keeps its setting, and its later debits arrive', async () => {
+  const [[source], [target]] = [await aCluster('us', 'eu'), await aCluster('us', 'eu')];
+  source!.store.bounded('balance', { min: 0, durableOnly: true }).increment(50);
+  const stop = await following([urlOf(source!), '--at', urlOf(target!)]);
+  await expect.poll(() => target!.store.settings('balance')?.durableOnly).toBe(true);
+  await source!.acquire((store) => store.bounded('balance').decrement(7), { durable: 1, timeoutMs: 60_000 });
+  expect(await stop()).toMatchObject({ code: 0 });
+  expect(target!.store.bounded('balance').value()).toBe(43);
 });
 
 it('a copy fails if the source has objects', async () => {

@@ -9,6 +9,23 @@ import { code } from '../error-code.js';
 import { store } from './a-store.js';
 
 describe('a bounded counter on a single node', () => {
+  it('advises raiseMax and lowerMin only for a declaration that they make valid', () => {
+    const db = store();
+    db.bounded('quota', { min: 0, max: 50, initial: 30 }).decrement();
+    const use = (options: object) => (): void => db.bounded('quota', options).decrement();
+    expect(use({ min: 0, max: 50, initial: 40 })).toThrow(/; initial cannot change: (?!.*raiseMax)/);
+    for (const options of [{ min: 0 }, { min: 1, max: 50 }, { min: 1, max: 90 }])
+      expect(use({ ...options, initial: 30 })).toThrow(
+        /; a bound cannot be narrowed, added or removed: (?!.*raiseMax)/,
+      );
+    const wider = { min: -5, max: 90, initial: 30 };
+    expect(use(wider)).toThrow('raiseMax and lowerMin widen bounds');
+    db.bounded('quota').raiseMax(90);
+    db.bounded('quota').lowerMin(-5);
+    use(wider)();
+    expect(db.bounded('quota').value()).toBe(28);
+  });
+
   it('reaches its limits and never exceeds them', () => {
     const trunk = store().bounded('trunk', { min: 0, max: 480 });
     expect([trunk.value(), trunk.available(), trunk.availableUp()]).toEqual([0, 0, 480]);

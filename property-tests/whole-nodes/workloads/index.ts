@@ -3,6 +3,7 @@ import { AMPLE_BYTES } from '../plan.js';
 import type { World } from '../world.js';
 import { billing } from './billing.js';
 import { calls } from './calls/index.js';
+import { credit } from './credit.js';
 import { embedded } from './embedded.js';
 import { filler } from './filler.js';
 import { gauges, visitors } from './gauges.js';
@@ -33,6 +34,9 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   renewals,
 };
 
+/** These run only if a plan names them, because they need its regions and faults. */
+const AIMED: Readonly<Record<string, Workload>> = { credit };
+
 /** Each seed omits some, which makes it cheaper and leaves nodes idle at other moments. */
 export function chooseWorkloads(world: World): Workload[] {
   const { plan, random } = world;
@@ -43,7 +47,8 @@ export function chooseWorkloads(world: World): Workload[] {
   const names = plan.workloads ?? (chosen.length > 0 ? chosen : ['calls']);
   world.say(`WORKLOADS ${names.join(' ')}`);
   return names.map((name) => {
-    if (name in WORKLOADS) return WORKLOADS[name] as Workload;
-    throw new Error(`unknown workload ${name}; there are: ${Object.keys(WORKLOADS).join(', ')}`);
+    const all = { ...WORKLOADS, ...AIMED };
+    if (name in all) return all[name] as Workload;
+    throw new Error(`unknown workload ${name}; there are: ${Object.keys(all).join(', ')}`);
   });
 }

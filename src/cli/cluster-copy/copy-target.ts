@@ -132,7 +132,7 @@ export class CopyTarget {
   }
 
   /** Rights cannot be imported, so the target reaches the value by spending its own. */
-  async #setBounded({ key, value, bounds, expireAt }: ChangedKey): Promise<void> {
+  async #setBounded({ key, value, bounds, durableOnly, expireAt }: ChangedKey): Promise<void> {
     if (bounds === undefined) throw new MerganserError('BAD_VALUE', 'the export lacks its bounds; upgrade the source');
     const settings = new URLSearchParams(
       Object.entries(bounds.original ?? bounds).map(([name, n]): [string, string] => [name, `${n as number}`]),
@@ -147,7 +147,25 @@ export class CopyTarget {
     // Only a change creates the key, so a counter at its initial value takes a step and returns.
     const step = value === bounds.max ? -1 : 1;
     for (const n of change === 0 ? [step, -step] : [change])
-      await post(this.#node, path, n < 0 ? { decrement: -n } : { increment: n });
+      await this.#changeBounded(path, n < 0 ? { decrement: -n } : { increment: n });
+    // A bound that is not wider only declares the setting. It comes last, so that a lone target gets the value too.
+    if (durableOnly === true) await post(this.#node, `${path}&durableOnly=true`, { lowerMin: min ?? 0 });
     await post(this.#node, `/v1/keys/${encodeName(key)}`, expiry);
+  }
+
+  /** Once the target has `durableOnly`, it accepts a change only with the kind of second copy that it has. */
+  async #changeBounded(
+    path: string,
+    change: object,
+    durables: readonly string[] = ['0', '1', 'replica'],
+  ): Promise<void> {
+    const [durable, ...others] = durables;
+    try {
+      await post(this.#node, `${path}&durable=${durable}`, change);
+    } catch (error) {
+      const lacksCopy = error instanceof MerganserError && ['BAD_ARGUMENT', 'TOO_FEW_REGIONS'].includes(error.code);
+      if (!lacksCopy || others.length === 0) throw error;
+      await this.#changeBounded(path, change, others);
+    }
   }
 }

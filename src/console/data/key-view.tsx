@@ -68,8 +68,8 @@ export function KeyView({ name, back }: { readonly name: string; readonly back: 
 
 function settingsTexts(all: KeySettings): string[] {
   const { type: _, ...settings } = all;
-  return Object.entries(settings).map(
-    ([name, n]) => `${name} ${name === 'bucket' || name === 'keep' ? formatDuration(n) : count(n)}`,
+  return Object.entries(settings).map(([name, n]) =>
+    n === true ? name : `${name} ${name === 'bucket' || name === 'keep' ? formatDuration(n) : count(n)}`,
   );
 }
 

@@ -39,7 +39,7 @@ import { copyState, generationOf, rowsOf, setGeneration, stateOf, stateWithoutRo
 import { addObject, objectInCell, recordDot, removeObject } from '../memory/cell-object.js';
 import { mergeLatest } from '../merge/chain.js';
 import type { Crdt } from '../crdt.js';
-import { type Bounds, EMPTY_ROW, position, type Row, type Side, joinBounds } from './escrow.js';
+import { type Bounds, EMPTY_ROW, position, type Row, type Side, joinBounds, withDurableOnly } from './escrow.js';
 import { type Limits, PublishedLimits } from './published-limits.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
@@ -69,6 +69,11 @@ export function distanceToBound(slots: Slots, head: number, bounds: Bounds, side
 /** The declared bounds; undefined if this generation has no operations yet. */
 export function boundsOf(slots: Slots, head: number): Bounds | undefined {
   return stateOf(slots, head)?.bounds;
+}
+
+/** Whether an operation of this generation has declared `durableOnly`. */
+export function isDurableOnly(slots: Slots, head: number): boolean {
+  return stateOf(slots, head)?.rows.isDurableOnly === true;
 }
 
 /** Whether this generation has operations other than requests for rights. */
@@ -122,7 +127,7 @@ export function updateRow(
   const bounds = combineBounds(existing?.bounds, declared);
   const stored = existing?.rows.get(actor);
   const before = isInherited(slots, head, actor) ? inheritedRow(slots, head, actor, bounds) : (stored ?? EMPTY_ROW);
-  const after = change(before);
+  const after = isDurableOnly(slots, head) ? withDurableOnly(change(before)) : change(before);
 
   // `change` has succeeded, so the state may be modified from here on.
   const state = existing ?? stateWithoutRows(bounds);

@@ -5,7 +5,7 @@
  *   byte     flags
  *   net      the sum of the actor's changes
  *   parts    only with HAS_PARTS: a new counter's rights are divided into 30 parts. This bit mask has the parts that
- *            the actor has taken
+ *            the actor has taken. The flags are all in use, so the next bit is IS_DURABLE_ONLY (protocol 8)
  *   for each side (`down` for decrements, then `up` for increments), an *account*, if its flag HAS_ACCOUNT is set:
  *     published limit   the net change in this direction that the actor has promised not to exceed
  *     requested         the total of rights that the actor wants to have received from others
@@ -28,6 +28,8 @@ const HAS_ACCOUNT: Readonly<Record<Side, number>> = { down: 4, up: 8 };
 const HAS_TAKEOVERS: Readonly<Record<Side, number>> = { down: 16, up: 32 };
 const HAS_AWAITED: Readonly<Record<Side, number>> = { down: 64, up: 128 };
 
+const IS_DURABLE_ONLY = ALL_PARTS + 1;
+
 const MIN_PAIR_BYTES = 2;
 
 /**
@@ -39,13 +41,17 @@ type WritePairs = (rights: RightsByActor) => void;
 export function writeRow(row: Row, w: Writer, writePairs: WritePairs): void {
   w.byte(flagsOf(row));
   w.int(row.net);
-  if (row.parts !== NO_PARTS) w.uint(row.parts);
+  if (maskOf(row) !== NO_PARTS) w.uint(maskOf(row));
   for (const side of SIDES) if (!isEmpty(row[side])) writeAccount(row[side], w, writePairs);
+}
+
+function maskOf({ parts, isDurableOnly }: Row): number {
+  return isDurableOnly ? parts + IS_DURABLE_ONLY : parts;
 }
 
 function flagsOf(row: Row): number {
   let flags = 0;
-  if (row.parts !== NO_PARTS) flags |= HAS_PARTS;
+  if (maskOf(row) !== NO_PARTS) flags |= HAS_PARTS;
   if (!row.isUsed) flags |= IS_UNUSED;
   for (const side of SIDES) {
     if (!isEmpty(row[side])) flags |= HAS_ACCOUNT[side];
@@ -76,11 +82,13 @@ function writeAccount(account: Account, w: Writer, writePairs: WritePairs): void
 export function readRow(r: Reader, context: WireContext): Row {
   const flags = r.byte();
   const net = r.int();
-  const parts = (flags & HAS_PARTS) === 0 ? NO_PARTS : r.uint();
+  const mask = (flags & HAS_PARTS) === 0 ? NO_PARTS : r.uint();
+  const isDurableOnly = mask >= IS_DURABLE_ONLY;
+  const parts = isDurableOnly ? mask - IS_DURABLE_ONLY : mask;
   if (parts > ALL_PARTS) throw new MerganserError('MALFORMED_MESSAGE', 'a bounded counter has no such initial rights');
   const down = readAccount(r, context, flags, 'down');
   const up = readAccount(r, context, flags, 'up');
-  return { net, isUsed: (flags & IS_UNUSED) === 0, parts, down, up };
+  return { net, isUsed: (flags & IS_UNUSED) === 0, parts, isDurableOnly, down, up };
 }
 
 function readAccount(r: Reader, context: WireContext, flags: number, side: Side): Account {

@@ -75,6 +75,8 @@ export interface Row {
   readonly isUsed: boolean;
   /** The initial rights are divided into 30 *parts* (escrow-parts.ts). A bit mask of the parts that this actor took. */
   readonly parts: PartSet;
+  /** Whether the actor promises to report no later use of rights before another node has it. Never cleared. */
+  readonly isDurableOnly: boolean;
   readonly down: Account;
   readonly up: Account;
 }
@@ -88,7 +90,14 @@ export const EMPTY_ACCOUNT: Account = {
   takenOver: new Map(),
 };
 /** The row of an actor without any operation. */
-export const EMPTY_ROW: Row = { net: 0, isUsed: false, parts: NO_PARTS, down: EMPTY_ACCOUNT, up: EMPTY_ACCOUNT };
+export const EMPTY_ROW: Row = {
+  net: 0,
+  isUsed: false,
+  parts: NO_PARTS,
+  isDurableOnly: false,
+  down: EMPTY_ACCOUNT,
+  up: EMPTY_ACCOUNT,
+};
 
 /** How far the actor has moved the value towards the bound of a side. */
 export function position(row: Row, side: Side): number {
@@ -155,12 +164,16 @@ export function admits(stored: Bounds, { min, max, initial }: Bounds): boolean {
 /** Records a change of the counter by `n`. Errors: COUNTER_OVERFLOW. */
 export function withChange(row: Row, n: number): Row {
   const net = checkSafe(row.net + n, 'the sum of this node');
-  return { net, isUsed: true, parts: row.parts, down: row.down, up: row.up };
+  return { net, isUsed: true, parts: row.parts, isDurableOnly: row.isDurableOnly, down: row.down, up: row.up };
 }
 
 /** Records that the counter is used, without a change of its value. */
 export function withUse(row: Row): Row {
   return row.isUsed ? row : { ...row, isUsed: true };
+}
+
+export function withDurableOnly(row: Row): Row {
+  return row.isDurableOnly ? row : { ...row, isDurableOnly: true };
 }
 
 export function withPublishedLimit(row: Row, side: Side, publishedLimit: number): Row {

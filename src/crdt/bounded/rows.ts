@@ -18,11 +18,14 @@ export class Rows extends Map<number, Row> {
   static #lastSmall: Rows | undefined;
   /** The sum of all changes. */
   net: ExactSum = 0;
+  /** Whether any row is durable-only. That is the setting `durableOnly` of the counter. */
+  isDurableOnly = false;
   #derived: Derived | undefined;
 
   override set(actor: number, row: Row): this {
     const before = this.get(actor);
     this.net = addExactly(addExactly(this.net, 0 - (before?.net ?? 0)), row.net);
+    this.isDurableOnly ||= row.isDurableOnly;
     if (before?.parts !== row.parts || !haveSameTransfers(before, row)) this.#derived = undefined;
     else if (this.#derived?.holders?.actors.has(actor) === false) this.#derived.holders = undefined;
     return super.set(actor, row);

@@ -332,7 +332,7 @@ export class MerganserNode {
    */
   async acquire<T>(work: (store: Store) => Synchronous<T>, options: AcquireOptions = NO_OPTIONS): Promise<T> {
     const { partitions, waits } = this.#parts;
-    const checked = checkKnown(options, { ...WAIT_OPTION_KEYS, key: true, failFast: true });
+    const checked = checkKnown(options, { ...WAIT_OPTION_KEYS, key: true, failFast: true, durable: true });
     const attempt = (store: Store): T => store.transaction<T>(work);
     return partitions?.waits.acquire(attempt, checked) ?? waits.retryWithRights(() => attempt(this.store), checked);
   }

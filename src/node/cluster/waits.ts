@@ -10,7 +10,7 @@ import { checkBoolean, checkDuration } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_TIMER_MS } from '../../base/limits.js';
 import { type Copies, DurabilityQueue, isDurable } from './durability.js';
-import { type Durability, levelOf } from '../../protocol/request.js';
+import { awaitsAnotherNode, type Durability, levelOf } from '../../protocol/request.js';
 import type { Engine } from '../../store/engine.js';
 import type { TokenDot } from '../../store/tokens/dot-codec.js';
 import type { Barrier } from '../../sync/replication/barrier.js';
@@ -37,6 +37,8 @@ export interface KeyedWaitOptions extends WaitOptions {
 export interface AcquireOptions extends KeyedWaitOptions {
   /** Refuses as soon as the reachable members confirm that a bounded counter has no room, instead of waiting for some. */
   readonly failFast?: boolean;
+  /** Also waits for these copies of the write, as a `durableOnly` counter requires. After TIMEOUT, the write is done. */
+  readonly durable?: Durability;
 }
 
 export interface VerifyOptions extends WaitOptions {
@@ -163,6 +165,15 @@ export class Waits {
    * counter, or a document for `Collection.take`. Errors: those of `work`, SHUTTING_DOWN.
    */
   async retryWithRights<T>(work: () => T, options: AcquireOptions): Promise<T> {
+    const { durable = 0 } = options;
+    if (durable === 0) return this.#retry(work, options);
+    const isCopied = awaitsAnotherNode(this.#reachableLevel(durable));
+    const result = await this.#retry(isCopied ? () => this.#store.rights.withDurableUses(work) : work, options);
+    await this.waitForCopies(durable, options);
+    return result;
+  }
+
+  async #retry<T>(work: () => T, options: AcquireOptions): Promise<T> {
     const { timeoutMs = RIGHTS_MS, signal, failFast = false } = options;
     checkBoolean('failFast', failFast);
     const retry = new RightsRetry(checkDuration('timeoutMs', timeoutMs), options.timeoutMs !== undefined);
@@ -191,12 +202,7 @@ export class Waits {
    * Errors: TOO_FEW_REGIONS, NO_SECOND_COPY, NO_DATA_FOLDER, TIMEOUT, BAD_ARGUMENT, SHUTTING_DOWN.
    */
   async waitForCopies(copies: Durability, options: WaitOptions): Promise<void> {
-    const level = levelOf(copies);
-    if (!Number.isInteger(level) || level < 0)
-      throw new MerganserError('BAD_ARGUMENT', `durable takes a number of regions, 'replica' or 'disk', not ${copies}`);
-    // Fail at once if the wait could never end: the cluster has too few regions, or the node uses no disk.
-    const refusal = this.durability.refusal(level);
-    if (refusal !== undefined) throw refusal;
+    const level = this.#reachableLevel(copies);
     // The number of the last write of this node.
     const { dot } = this.#store;
     const onTimeout = (ms: number): never => {
@@ -212,6 +218,16 @@ export class Waits {
     } finally {
       this.durability.forget(waiter);
     }
+  }
+
+  #reachableLevel(copies: Durability): number {
+    const level = levelOf(copies);
+    if (!Number.isInteger(level) || level < 0)
+      throw new MerganserError('BAD_ARGUMENT', `durable takes a number of regions, 'replica' or 'disk', not ${copies}`);
+    // Fail at once if the wait could never end: the cluster has too few regions, or the node uses no disk.
+    const refusal = this.durability.refusal(level);
+    if (refusal !== undefined) throw refusal;
+    return level;
   }
 
   /** Resolves once every linked peer has acknowledged everything, or after the timeout. Errors: SHUTTING_DOWN. */

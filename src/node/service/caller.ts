@@ -10,6 +10,8 @@ export interface Caller<T> {
   readonly address: string;
   /** True for the reads of the console, which would otherwise show its own traffic. */
   readonly isUnrecorded?: boolean;
+  /** Whether the present write is answered only once another node has it. */
+  readonly awaitsAnotherNode?: boolean;
   /** The keys for which this request has already waited (read-through.ts). */
   readonly loaded?: Set<string> | undefined;
   /** Does the work of an operation that is allowed and has its documents. May return steps. */

@@ -21,7 +21,7 @@ import type { NodeWaits } from './replication-waits.js';
 import { ClientSessions, type SessionsOptions, type SessionTimes } from './sessions.js';
 import type { SlowLog } from './slow-log.js';
 import { Topics } from './topics.js';
-import { isSteps, type Steps } from '../../base/steps.js';
+import { isSteps, type Steps, wrapEachStep } from '../../base/steps.js';
 import type { Operation } from '../../protocol/operands.js';
 import { checkOperation } from '../access/operations.js';
 import { type Caller, NotLoaded } from './caller.js';
@@ -177,7 +177,10 @@ export class Service {
     const began = isTimed ? performance.now() : undefined;
     let hasSteps = false;
     try {
-      const result = caller.perform(target, operation);
+      const result =
+        caller.awaitsAnotherNode === true
+          ? this.#performDurably(caller, target, operation)
+          : caller.perform(target, operation);
       hasSteps = isSteps(result);
       if (!hasSteps || !isRecorded) return result;
       return slowLog.timeSteps(result as Steps<unknown>, code, key, caller.address, began) as T;
@@ -188,6 +191,13 @@ export class Service {
         if (isRecorded && !hasSteps) slowLog.note(code, key, ms, caller.address);
       }
     }
+  }
+
+  #performDurably<T>(caller: Caller<T>, target: Target, operation: Operation): T {
+    const { rights } = this.store;
+    const result = rights.withDurableUses(() => caller.perform(target, operation));
+    if (!isSteps(result)) return result;
+    return wrapEachStep(result as Steps<unknown>, (step) => rights.withDurableUses(step)) as T;
   }
 
   /** Errors: `NotLoaded`, at most once for each key that is added to `loaded`. */

@@ -5,7 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Batches } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
-import { bounded, boundsOf } from '../../crdt/bounded/bounded.js';
+import { bounded, boundsOf, isDurableOnly } from '../../crdt/bounded/bounded.js';
 import type { Bounds } from '../../crdt/bounded/escrow.js';
 import { Turn } from '../../system/turn.js';
 import type { Access } from '../../store/access.js';
@@ -19,6 +19,7 @@ import { DELETED, exportKeys } from './export.js';
 
 export interface ChangedKey extends PlainKey {
   readonly bounds?: Bounds | undefined;
+  readonly durableOnly?: true | undefined;
 }
 
 export type ChangeLine =
@@ -67,7 +68,8 @@ export function* readChange(access: Access, key: string): Batches<ChangedKey> {
     return yield [{ key, type: type ?? DELETED, value: null }];
   if (type !== 'bounded') return yield* readPlainKey(access, key);
   const { cells, slots } = access.replica;
-  const bounds = boundsOf(slots, cells.head(access.readableCell(bounded.tag, key)));
+  const head = cells.head(access.readableCell(bounded.tag, key));
+  const [bounds, durableOnly] = [boundsOf(slots, head), isDurableOnly(slots, head) || undefined];
   for (const parts of readPlainKey(access, key))
-    yield typeof parts === 'object' ? parts.map((part) => ({ ...part, bounds })) : parts;
+    yield typeof parts === 'object' ? parts.map((part) => ({ ...part, bounds, durableOnly })) : parts;
 }

@@ -7,7 +7,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../base/error.js';
 import { LATER, type Steps } from '../../base/steps.js';
-import { bounded, boundsOf } from '../../crdt/bounded/bounded.js';
+import { bounded, boundsOf, isDurableOnly } from '../../crdt/bounded/bounded.js';
 import type { Bounds } from '../../crdt/bounded/escrow.js';
 import { Engine } from '../../store/engine.js';
 import { stringify } from '../../base/json/json-text.js';
@@ -136,7 +136,8 @@ export class Undelete {
     const store = this.#store;
     if (store.type(key) !== undefined) return;
     const { cells, slots } = this.#backup.replica;
-    const bounds = boundsOf(slots, cells.head(cells.findKey(bounded.tag, key))) as Bounds;
+    const head = cells.head(cells.findKey(bounded.tag, key));
+    const [bounds, durableOnly] = [boundsOf(slots, head) as Bounds, isDurableOnly(slots, head)];
     const { min, max, initial } = bounds.original ?? bounds;
     const counter = store.bounded(key, {
       initial,
@@ -150,6 +151,8 @@ export class Undelete {
     const detour = initial === max ? [-1, 1] : [1, -1];
     store.transaction(() => {
       for (const n of change === 0 ? detour : [change]) counter[n > 0 ? 'increment' : 'decrement'](Math.abs(n));
+      // Comes last, because it would refuse these changes. A bound that is not wider only declares the setting.
+      if (durableOnly) store.bounded(key, { durableOnly }).lowerMin(bounds.min ?? 0);
       this.#keepExpiry(key);
     });
     this.#written++;

@@ -8,11 +8,13 @@
  *
  * Example: `us` has published that it may sell 250 more, sells 3 and is killed. With its log, 3 are in doubt.
  *
+ * A `durableOnly` counter needs no log if other nodes can vouch for its uses (witnesses.ts).
+ *
  * The logs of later processes count too, because the write with which they took the rights over may be lost as well.
  */
 import { hashText } from '../../base/hash.js';
 import { issuerOf, lastDotOf } from '../../base/issuers.js';
-import { generationOf } from '../../crdt/bounded/bounded-state.js';
+import { generationOf, rowOf } from '../../crdt/bounded/bounded-state.js';
 import type { Side } from '../../crdt/bounded/escrow.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { isOnlyNode } from '../cluster-view.js';
@@ -37,6 +39,8 @@ export function lostUsesOf(replica: Replica, cell: number, actor: number, side: 
   const [{ node }, since] = [actors.get(actor), lastWriterOf(replica, cell, actor)];
   if (since !== undefined && hasCompleteLog(replica, node, since)) return { total: 0, overdrawn: 0 };
   if (node !== replica.node) return { total: UNKNOWN, overdrawn: 0 };
+  const { isDurableOnly } = rowOf(replica.slots, cells.head(cell), actor);
+  if (isDurableOnly && since !== undefined && since >= replica.witnessedSince) return { total: 0, overdrawn: 0 };
   return lostUsesSince(replica, cells.name(cell), cells.head(cell), side, since);
 }
 

@@ -17,6 +17,7 @@ import { lastWriterOf } from './doubt.js';
 import type { Replica } from '../replica.js';
 import type { EvictedNodes } from './evicted-nodes.js';
 import type { SplitNotices } from './split-notices.js';
+import { consultWitnesses } from './witnesses.js';
 
 /** Minimum interval between two checks whether the writes are final. */
 const CHECK_MS = 50;
@@ -81,6 +82,7 @@ export class PreviousActors {
     // If the answer is not known yet, this queries the other members, so that a later check can succeed.
     const hasNotices = this.notices.confirmEarlier();
     this.#areFinal = this.#replica.cluster.confirmEarlierWrites() && hasNotices && !this.#evicted.awaitsOwnCompany;
+    if (this.#areFinal) consultWitnesses(this.#replica);
     if (this.#areFinal || this.hasGivenNotice || !this.#replica.cluster.isServing()) return this.#areFinal;
     const hadLimits = this.#limitsLeftBy !== undefined;
     this.#limitsLeftBy ??= this.#replica.spendingRecord?.claimLimits();

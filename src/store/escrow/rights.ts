@@ -33,7 +33,7 @@
  *
  * Cost: nothing for counters that are not in use.
  */
-import { bounded, publishedLimits } from '../../crdt/bounded/bounded.js';
+import { bounded, isDurableOnly, publishedLimits } from '../../crdt/bounded/bounded.js';
 import { hasFreeParts } from '../../crdt/bounded/bounded-rights.js';
 import { generationOf } from '../../crdt/bounded/bounded-state.js';
 import type { Bounds, Side } from '../../crdt/bounded/escrow.js';
@@ -58,6 +58,7 @@ import { RIGHTS_RECORDS } from '../../base/protocol-version.js';
 import { publishCompleteLogs } from './complete-logs.js';
 import { intactProcesses } from './doubt.js';
 import { SplitNotices } from './split-notices.js';
+import { WitnessRecord } from './witnesses.js';
 
 /** Maximum number of counters per step: some milliseconds of work. */
 const COUNTERS_PER_STEP = 500;
@@ -98,6 +99,8 @@ export class Rights {
   readonly splitNotices: SplitNotices;
   readonly standby: Standby;
   readonly absentHolders: AbsentHolders;
+  readonly #witnessRecord: WitnessRecord;
+  #areUsesDurable = false;
   /** False until the replica has seen a bounded counter. */
   #hasCounters = false;
   #membersCheckedAt = Number.NEGATIVE_INFINITY;
@@ -140,6 +143,7 @@ export class Rights {
     this.splitNotices = new SplitNotices(replica, writer);
     this.#previousActors = new PreviousActors(replica, this.evicted, this.splitNotices);
     this.#formerMembers = new FormerMembers(replica, writer.gate, this.evicted, this.splitNotices);
+    this.#witnessRecord = new WitnessRecord(replica, writer);
     this.standby = new Standby(replica);
     this.absentHolders = new AbsentHolders(replica);
     this.#initialRights = new InitialRights(replica, writer, this.evicted);
@@ -167,6 +171,22 @@ export class Rights {
   }
 
   // For handles. A counter is identified by the number of its cell.
+
+  /** Whether the present operation may use the rights of a `durableOnly` counter. */
+  get areUsesDurable(): boolean {
+    return this.#areUsesDurable;
+  }
+
+  /** The caller must report no write of `work` as done before another node has it. */
+  withDurableUses<T>(work: () => T): T {
+    const before = this.#areUsesDurable;
+    this.#areUsesDurable = true;
+    try {
+      return work();
+    } finally {
+      this.#areUsesDurable = before;
+    }
+  }
 
   /** Records a completed operation. */
   noteSpent(cell: number, side: Side, n: number): void {
@@ -232,6 +252,8 @@ export class Rights {
     this.#checkMembers();
     this.#queueDueCounters();
     this.#rebalanceQueuedCounters();
+    // The record of an earlier process must stay until it was consulted.
+    if (!this.#previousActors.isPending) this.#witnessRecord.update();
     this.evicted.record(now);
   }
 
@@ -318,6 +340,7 @@ export class Rights {
     const isAwaited = counter.demands.down.isAwaited || counter.demands.up.isAwaited;
     if (outcome.hasWritten || isAwaited) counter.intervalMs = MIN_CHECK_MS;
     const head = this.#replica.cells.head(cell);
+    this.#witnessRecord.isNeeded ||= isDurableOnly(this.#replica.slots, head);
     const isLimitPending = publishedLimits(this.#replica.slots, head)?.areBackedUp === false;
     // The backup of a limit raises `available`.
     if (counter.isLimitPending && !isLimitPending) this.#notifyWatchers(cell);
@@ -480,7 +503,7 @@ export class Rights {
     if (this.#leftBehind.size === 0 || this.#formerMembers.isHeir) return undefined;
     const state = `${this.#leftBehind.total} rights of former members are frozen`;
     if (cluster.heir() === node) return `${state} until all members are connected and run release 0.5 or later`;
-    return `${state}: run merganser rights --recover at ${cluster.heir()}`;
+    return `${state}: once their machines are off and you have checked for lost debits, run merganser rights --recover at ${cluster.heir()}`;
   }
 
   /** Describes counters that lack rights because a member joins or cannot be reached; undefined if there are none. */

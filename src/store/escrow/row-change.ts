@@ -14,7 +14,15 @@
  * 20, but the counter is unchanged until `commit`.
  */
 import { addExactly, clamp } from '../../base/exact-sum.js';
-import { distanceToBound, isInherited, rowOf, rowsOf, safeLimit, updateRow } from '../../crdt/bounded/bounded.js';
+import {
+  distanceToBound,
+  isDurableOnly,
+  isInherited,
+  rowOf,
+  rowsOf,
+  safeLimit,
+  updateRow,
+} from '../../crdt/bounded/bounded.js';
 import {
   deficitsInParts,
   inheritedRow,
@@ -67,7 +75,9 @@ export class RowChange {
       ? inheritedRow(slots, head, self, bounds, (side) => lostUsesOf(replica, cell, self, side).total)
       : rowOf(slots, head, self);
     const rightsOn = (side: Side): number => rightsOf(slots, head, self, side, row);
-    this.#row = row;
+    // Another node may have declared the setting. It protects this node's rights only once its own row has it.
+    const adoptsSetting = isDurableOnly(slots, head) && rowsOf(slots, head).has(self);
+    this.#row = adoptsSetting ? escrow.withDurableOnly(row) : row;
     this.#rights = { down: rightsOn('down'), up: rightsOn('up') };
   }
 

@@ -29,6 +29,7 @@ import {
   widened,
   type Side,
   withChange,
+  withDurableOnly,
   withGift,
   withUse,
 } from '../../crdt/bounded/escrow.js';
@@ -38,12 +39,12 @@ import { NO_CELL } from '../cells/cells.js';
 import { MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-view.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
-import { SHARED_RIGHTS } from '../../base/protocol-version.js';
+import { DURABLE_ONLY, SHARED_RIGHTS } from '../../base/protocol-version.js';
 import { RIGHTS_ARE_DOWN, STILL_EXHAUSTED } from '../../base/rights-refusal.js';
 import { EffectKind } from '../ids/effects.js';
 import { generationOf } from '../../crdt/bounded/bounded-state.js';
 
-/** Must be the same wherever the key is used. */
+/** The bounds must be the same wherever the key is used. */
 export interface BoundedOptions {
   /** The lowest value. The first write to a key needs `min` or `max`. */
   readonly min?: number;
@@ -51,6 +52,11 @@ export interface BoundedOptions {
   readonly max?: number;
   /** The initial value. `min` by default, or else 0. */
   readonly initial?: number;
+  /**
+   * Refuses each change towards a bound unless it waits for another node (`durable`). In return, a reboot of one node
+   * freezes no rights. The first write with this option turns it on in all regions, until the counter is deleted.
+   */
+  readonly durableOnly?: boolean;
 }
 
 /** Rights that may have been spent before crashes, for decrements and increments. */
@@ -62,11 +68,13 @@ export interface Lost {
 export class Bounded extends Handle {
   /** The bounds in the options of this handle; undefined if it relies on the bounds that the key already has. */
   readonly #declaredBounds: Bounds | undefined;
+  readonly #declaresDurableOnly: boolean;
 
   /** Errors: BAD_ARGUMENT for invalid options. */
   constructor(access: Access, key: string, options: BoundedOptions) {
     super(access, key, crdt.bounded.tag);
     this.#declaredBounds = boundsIn(options);
+    this.#declaresDurableOnly = options.durableOnly === true;
   }
 
   /**
@@ -195,10 +203,11 @@ export class Bounded extends Handle {
     const before =
       crdt.boundsOf(replica.slots, this.head) ?? this.#declaredBounds ?? this.#boundsForWrite(this.writableCell());
     const bounds = widened(before, side, bound);
-    if (bounds === before) return;
+    if (bounds === before && !this.#addsDurableOnly(this.head)) return;
     boundsIn({ min: bounds.min, max: bounds.max, initial: bounds.initial });
     const cell = this.writableCell();
     this.#checkOverflow(cell, bounds, 0);
+    this.#checkVersion(cell);
     gate.use(SHARED_RIGHTS, 'widening a bounded counter');
     rights.rebalanceNow(cell);
     this.#updateRow(cell, bounds, (row) => row);
@@ -213,6 +222,7 @@ export class Bounded extends Handle {
     const cell = this.writableCell();
     const bounds = this.#boundsForWrite(cell);
     const { replica, rights } = this.access;
+    if (isBounded(bounds, side)) this.#checkDurable(cell, side);
     // Only a rebalance counts the losses of a crash by the log and by the notices of splits.
     if (crdt.isInherited(replica.slots, this.#headOf(cell), replica.self)) rights.rebalanceNow(cell);
     if (isBounded(bounds, side)) this.#acquireRights(cell, bounds, side, n);
@@ -222,6 +232,32 @@ export class Bounded extends Handle {
     this.#updateRow(cell, bounds, (row) => withChange(row, change));
     effects?.note(EffectKind.bounded, cell, change, generationOf(replica.slots, this.#headOf(cell)));
     rights.noteSpent(cell, side, n);
+  }
+
+  /** Errors: BAD_ARGUMENT. */
+  #checkDurable(cell: number, side: Side): void {
+    const { replica, rights } = this.access;
+    if (rights.areUsesDurable) return;
+    if (!this.#declaresDurableOnly && !crdt.isDurableOnly(replica.slots, this.#headOf(cell))) return;
+    const cause = `${describeValue(this.key)} is durableOnly, so each ${side === 'down' ? 'decrement' : 'increment'} must wait for another node`;
+    const remedy = "give durable: 1 (or 'replica' within one region) to the SDK, to HTTP or to node.acquire";
+    throw this.#abortWith(cell, 'BAD_ARGUMENT', `${cause}: ${remedy}`);
+  }
+
+  /** Whether a write of this handle turns `durableOnly` on. */
+  #addsDurableOnly(head: number): boolean {
+    return this.#declaresDurableOnly && !crdt.isDurableOnly(this.access.replica.slots, head);
+  }
+
+  /** Errors: UNSUPPORTED_VERSION. */
+  #checkVersion(cell: number): void {
+    if (!this.#addsDurableOnly(this.#headOf(cell))) return;
+    try {
+      this.access.gate.use(DURABLE_ONLY, 'durableOnly');
+    } catch (error) {
+      this.access.replica.reindex(cell);
+      throw error;
+    }
   }
 
   /**
@@ -308,7 +344,8 @@ export class Bounded extends Handle {
   /** Replaces this node's row with the result of `change`, as a replicated write. */
   #updateRow(cell: number, bounds: Bounds, change: (row: Row) => Row): void {
     const { slots, self } = this.access.replica;
-    this.access.mutate(cell, (head, dot) => crdt.updateRow(slots, head, self, dot, bounds, change));
+    const update = this.#declaresDurableOnly ? (row: Row): Row => withDurableOnly(change(row)) : change;
+    this.access.mutate(cell, (head, dot) => crdt.updateRow(slots, head, self, dot, bounds, update));
   }
 
   /** The first slot of the counter's state. Read it again after each write or rebalance, because they can move it. */
@@ -316,8 +353,14 @@ export class Bounded extends Handle {
     return this.access.replica.cells.head(cell);
   }
 
-  /** The bounds of the key, or else those of this handle. Errors: CONFIG_CONFLICT, BAD_ARGUMENT. */
+  /** The bounds of the key, or else those of this handle. Errors: CONFIG_CONFLICT, BAD_ARGUMENT, UNSUPPORTED_VERSION. */
   #boundsForWrite(cell: number): Bounds {
+    const bounds = this.#agreedBounds(cell);
+    this.#checkVersion(cell);
+    return bounds;
+  }
+
+  #agreedBounds(cell: number): Bounds {
     const stored = crdt.boundsOf(this.access.replica.slots, this.#headOf(cell));
     const declared = this.#declaredBounds;
     if (stored === undefined) {
@@ -325,7 +368,7 @@ export class Bounded extends Handle {
       throw this.#abortWith(cell, 'BAD_ARGUMENT', `${describeValue(this.key)} has no bounds yet: pass min or max`);
     }
     if (declared === undefined || admits(stored, declared)) return stored;
-    const message = `${describeValue(this.key)} has ${textOfBounds(stored)}, not ${textOfBounds(declared)}; raiseMax and lowerMin widen bounds`;
+    const message = `${describeValue(this.key)} has ${textOfBounds(stored)}, not ${textOfBounds(declared)}; ${remedyForConflict(stored, declared)}`;
     throw this.#abortWith(cell, 'CONFIG_CONFLICT', message);
   }
 
@@ -368,7 +411,7 @@ export class Bounded extends Handle {
     }
     const frozen = [...byNode].filter(([, lost]) => lost > 0).map(([node, lost]) => `${lost} at ${node}`);
     if (frozen.length === 0) return '';
-    return `. Crashes have frozen rights (${frozen.join(', ')}): check for lost debits, then run merganser rights --recover there`;
+    return `. Crashes have frozen rights (${frozen.join(', ')}): once you have checked for lost debits, run merganser rights --recover there`;
   }
 
   /** The end of the error message: a remedy if the rights are lacking because of other members, or nothing. */
@@ -400,6 +443,15 @@ export class Bounded extends Handle {
     this.access.replica.reindex(cell);
     return new MerganserError(code, message);
   }
+}
+
+/** Names `raiseMax` and `lowerMin` only if the declaration would be accepted after them. */
+function remedyForConflict(stored: Bounds, declared: Bounds): string {
+  const { min = declared.initial, max = declared.initial } = declared;
+  if (admits(widened(widened(stored, 'down', min), 'up', max), declared)) return 'raiseMax and lowerMin widen bounds';
+  const remedy = 'declare its present settings, or use another key';
+  if (declared.initial === stored.initial) return `a bound cannot be narrowed, added or removed: ${remedy}`;
+  return `initial cannot change: ${remedy}; to grant more, change the value itself`;
 }
 
 /** Errors: BAD_ARGUMENT. */

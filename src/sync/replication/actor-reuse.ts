@@ -32,6 +32,7 @@
  */
 import { INITIAL_ACTOR } from '../../base/actor.js';
 import { MAX_DOT } from '../../base/limits.js';
+import { consultWitnesses } from '../../store/escrow/witnesses.js';
 import type { Replica } from '../../store/replica.js';
 import type { Links } from '../links.js';
 import { isLinked, type Member } from '../membership/member.js';
@@ -109,6 +110,7 @@ export class ActorReuse {
     const announced = candidates.find((actor) => actors.get(actor).incarnation === actorIncarnation);
     // Step 3. The announcement is in the member table, so all members had it when they answered.
     if (announced !== undefined && vv.get(announced) === announcedLastDot) {
+      consultWitnesses(this.#replica);
       this.#replica.reuseActor(announced);
       return;
     }

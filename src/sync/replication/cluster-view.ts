@@ -21,6 +21,7 @@
  * An *incarnation* is one process of a node, and an *actor* is the identity under which a process writes.
  */
 import type { Actor } from '../../base/actor.js';
+import { hashText } from '../../base/hash.js';
 import { DEFAULT_MAX_SKEW_MS } from '../../base/limits.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { ClusterView, Horizon, HorizonScope } from '../../store/cluster-view.js';
@@ -57,6 +58,9 @@ export class MemberClusterView implements ClusterView {
   /** The hash of the member table under which this node was last confirmed as the heir. */
   #heirOfTable: number | undefined;
   #evicted: { readonly hash: number; readonly rows: readonly MemberRow[] } | undefined;
+  /** The members that the data folder named at the start. */
+  #saved: readonly MemberRow[] = [];
+  #witnesses: { readonly ofTable: number; readonly hash: number } | undefined;
   /** When the version vectors of all members were last requested. */
   #requestedAt = Number.NEGATIVE_INFINITY;
 
@@ -80,6 +84,7 @@ export class MemberClusterView implements ClusterView {
   tick(now: number): void {
     this.#now = now;
     this.#backup.tick(now);
+    if (this.#saved.length === 0) this.#saved = this.#membership.savedMembers.unmet;
   }
 
   // Which nodes have the writes of this node.
@@ -157,6 +162,20 @@ export class MemberClusterView implements ClusterView {
     if ([...members.others()].every(hasNothingMore)) return true;
     if (this.isLinkedToAll()) this.requestFinality();
     return false;
+  }
+
+  hashOfWitnesses(): number | undefined {
+    const { members, own, table } = this.#membership;
+    if (members.isEmpty) return undefined;
+    if (this.#witnesses?.ofTable === table.hash) return this.#witnesses.hash;
+    const forgotten = Math.max(...[...table.all()].map((row) => row.forgotten));
+    // A node that joined during a network partition may be known only to the data folder of this one.
+    const strangers = this.#saved.filter((row) => table.get(row.node) === undefined && row.incarnation > forgotten);
+    const processes = [...table.all(), ...strangers]
+      .filter(({ node }) => node !== own.node)
+      .map((row) => `${row.node} ${row.incarnation} ${row.key} ${hasLeftOrWasEvicted(row)}`);
+    this.#witnesses = { ofTable: table.hash, hash: hashText(JSON.stringify([forgotten, processes.sort()])) };
+    return this.#witnesses.hash;
   }
 
   /** Whether the incarnation has ended, and this replica has all of its writes that exist anywhere. */

@@ -38,6 +38,17 @@ it('a restore counts the keys of every type that FLUSHALL has deleted, and write
   expect(await redis.call('GET', 'other')).toBe('database');
 });
 
+it('undelete brings back the setting durableOnly, also if the counter needs a debit to reach its value', async () => {
+  const node = await aNode();
+  node.bootstrap();
+  await node.acquire((store) => store.bounded('quota', { min: 0, initial: 10 }).decrement(4), { timeoutMs: 60_000 });
+  node.store.bounded('quota', { durableOnly: true }).increment();
+  const backup = await aBackup(node);
+  node.store.delete('quota');
+  expect(await node.restore(backup(), { undelete: true })).toMatchObject({ undeleted: 1 });
+  expect([node.store.bounded('quota').value(), node.store.settings('quota')?.durableOnly]).toEqual([7, true]);
+});
+
 it('undelete leaves newer, expired and earlier deleted keys alone, and adds no default expiry', async () => {
   const node = await aNode({ ttl: { lasting: 3_600_000 } });
   const { store } = node;

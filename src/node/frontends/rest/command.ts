@@ -28,6 +28,7 @@ import { decodeLimited } from '../../../base/limited-decoding.js';
 import { MerganserError } from '../../../base/error.js';
 import { type ExpiryOptions, checkExpiry } from '../../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS } from '../../../base/known-options.js';
+import { SWITCHES } from '../../../crdt/settings.js';
 import { type HandleOptions, isBuiltIn } from '../../../protocol/key-target.js';
 import { checkMayExpire, isWrite, type Method, Op } from '../../../protocol/methods.js';
 import { operationOf } from '../../../protocol/operation-codec.js';
@@ -237,7 +238,7 @@ function settingsIn(
 ): HandleOptions {
   if (parameters.size === 0) return NO_OPTIONS;
   const valueOf = (name: string, text: string): unknown => {
-    if (name === 'raise' && isBuiltIn(type)) return takeSwitch(new Map([[name, text]]), name);
+    if (name === SWITCHES[type]) return takeSwitch(new Map([[name, text]]), name);
     return (type === 'window' && name !== 'scale' ? parseRetention(text) : undefined) ?? parameterOf(text, 'number');
   };
   const settings = Object.fromEntries([...parameters].map(([name, text]) => [name, valueOf(name, text)]));

@@ -11,6 +11,7 @@
  *
  * If the first operand is an *element* (of a set, or a map field, or a member), it is the last segment of the path.
  */
+import { SWITCHES } from '../../../crdt/settings.js';
 import type { BuiltIn } from '../../../crdt/crdt.js';
 import { TYPE_NAMES } from '../../../crdt/schema.js';
 import { type Method, methodsOf } from '../../../protocol/methods.js';
@@ -147,7 +148,7 @@ function pathItem(type: BuiltIn, verbs: Verbs, level: 'key' | 'element'): Json {
   const { reads = {}, writes = {}, writesShares = false } = methodsOf(type);
   const isAtThisPath = ([, method]: [string, Method]): boolean => concernsElement(method) === isElement;
   const settings = (RESOURCES[type].settings ?? []).map((name) =>
-    inQuery(name, name === 'raise' ? { type: 'boolean' } : NUMBER, 'A setting of the key'),
+    inQuery(name, Object.values(SWITCHES).includes(name) ? { type: 'boolean' } : NUMBER, 'A setting of the key'),
   );
   const parameters = [inPath('key'), ...(isElement ? [inPath('element')] : []), ...settings];
   const nameOf = (verb: string): string => `${verb} ${type}${isElement ? ' element' : ''}`;

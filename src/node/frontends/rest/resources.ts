@@ -27,7 +27,7 @@ export interface Resource<Read = string, Write = string> {
   readonly element?: Verbs<Read, Write>;
   /** The method that POST calls with a binary body. */
   readonly bytes?: Write;
-  /** The settings with which a key can be opened. All but `raise` are numbers. */
+  /** The settings with which a key can be opened. All but `raise` and `durableOnly` are numbers. */
   readonly settings?: readonly string[];
 }
 
@@ -46,7 +46,7 @@ const OVERRIDES: { readonly [Type in BuiltIn]?: Partial<Resource<Names<Type, 're
   flag: { key: { PUT: 'enable', DELETE: 'disable' } },
   map: { element: { GET: 'get', PUT: 'set', DELETE: 'delete' } },
   sorted: { path: 'sorted', element: { GET: 'score', PUT: 'set', DELETE: 'delete' } },
-  bounded: { path: 'bounded', settings: ['min', 'max', 'initial'] },
+  bounded: { path: 'bounded', settings: ['min', 'max', 'initial', 'durableOnly'] },
   presence: { element: { GET: 'get' } },
   doc: { bytes: 'apply' },
   unique: { path: 'unique', element: { PUT: 'add' } },

@@ -28,7 +28,7 @@ import { compareUtf16 } from '../../../base/text-order.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import { isShare, Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
-import { type Durability, levelOf } from '../../../protocol/request.js';
+import { awaitsAnotherNode, type Durability, levelOf } from '../../../protocol/request.js';
 import type { Permissions } from '../../access/permissions.js';
 import { takeDocument } from '../../service/collections.js';
 import { performTransaction, performWrite, performOnce } from '../../service/operations.js';
@@ -312,7 +312,13 @@ export class WriteRequest {
     };
     const address = this.#request.socket.remoteAddress ?? '';
     const loaded = keysLoadedFor(this.#service, this.#request);
-    const caller = { permissions: this.#permissions, address, loaded, perform };
+    const caller = {
+      permissions: this.#permissions,
+      address,
+      loaded,
+      perform,
+      awaitsAnotherNode: awaitsAnotherNode(level),
+    };
     return this.#service.execute(caller, target, operation, this.#body.length);
   }
 

@@ -32,6 +32,7 @@ import type { Counter } from '../../../store/handles/counter.js';
 import { WRITES_AWAITING_DISK } from '../../../protocol/answer.js';
 import { isShare, Op, DUPLICATE } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
+import { awaitsAnotherNode } from '../../../protocol/request.js';
 import { reportsExistence } from '../../../protocol/transaction.js';
 import type { Permissions } from '../../access/permissions.js';
 import { mayOverwrite } from '../../service/addressed-places.js';
@@ -237,6 +238,10 @@ export class ClientWrites implements Caller<unknown> {
     if (errors.length > 0) throw errors[0];
     const result = this.#service.execute(this, target, operation, bytes, true);
     return isSteps(result) ? yield* result as Steps<unknown> : result;
+  }
+
+  get awaitsAnotherNode(): boolean {
+    return awaitsAnotherNode(this.#durable);
   }
 
   tookLong(): void {

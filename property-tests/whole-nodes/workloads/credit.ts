@@ -1,0 +1,152 @@
+/**
+ * Counters with `durableOnly` under reboots and restored snapshots of one, two and all nodes. The rights of a confirmed
+ * debit that a crash has erased stay frozen, and a node that crashes alone freezes nothing.
+ *
+ * Each first node debits an account of its own, so that rights which another node freezes cannot hide a wrong thaw. These
+ * balances are so large that every published limit covers all debits. A small, shared one is sold out through the SDK.
+ */
+import type { Store } from '../../../src/store/store.js';
+import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
+import { Client, outcomeOf } from '../clients.js';
+import { excuse } from '../excuses.js';
+import { converge, isCalm } from '../settling.js';
+import { hasCode, holdingsOf, type World } from '../world.js';
+import { SAVED_MS } from './custody.js';
+import { readEverywhere, type Workload } from './workload.js';
+
+const OPTIONS = { min: 0, durableOnly: true };
+const [LARGE, SMALL] = [1e12, 600];
+const SHARED = 'credit';
+
+interface Account {
+  readonly key: string;
+  /** The node that debits it. */
+  readonly home?: string;
+  readonly paidIn: number;
+  confirmed: number;
+}
+
+/** What the faults so far allow. */
+class History {
+  /** Whether a node has started or ended while a crashed one had not recovered. */
+  hasOverlap = false;
+  /** Whether a snapshot may have erased a published limit, which lets any bounded counter use rights twice. */
+  mayLackLimit = false;
+  /** Whether a snapshot was taken while a node was between two limits, so that even a large balance had none. */
+  hasUnsteadySnapshot = false;
+
+  constructor(world: World) {
+    const { loop } = world;
+    let [isRecovering, calmSince, hasSnapshot] = [false, 0, false];
+    const noteOverlap = (): void => {
+      this.hasOverlap ||= isRecovering;
+      this.mayLackLimit ||= isRecovering && hasSnapshot;
+    };
+    world.onFault.add((kind) => {
+      hasSnapshot ||= kind === 'snapshot';
+      this.hasUnsteadySnapshot ||= kind === 'snapshot' && (!isCalm(world) || loop.now - calmSince < SAVED_MS);
+      noteOverlap();
+      calmSince = loop.now;
+    });
+    world.onCrash.add(() => {
+      noteOverlap();
+      if (!isRecovering && world.processes.size - world.running.length > 1) this.hasOverlap = true;
+      this.hasOverlap ||= world.network.cuts.size > 0 || world.running.some((one) => !one.isReady || one.isEnding);
+      [isRecovering, calmSince] = [true, loop.now];
+    });
+    world.runIn(loop.operator, async () => {
+      for (; !world.isHealed; await loop.pass(100)) {
+        if (!isCalm(world)) calmSince = loop.now;
+        isRecovering &&= loop.now - calmSince < 400;
+      }
+    });
+  }
+}
+
+/** Debits through the embedded API, in whichever process the node has. */
+function debitAtHome(world: World, account: Account): void {
+  const { loop, random } = world;
+  const { key, home = '' } = account;
+  const debit = (): void => {
+    const process = world.processes.get(home);
+    if (process?.isAlive !== true || process.isEnding === true || holdingsOf(process).length === 0) return;
+    const n = random.between(1, 9);
+    const charge = (store: Store): void => store.bounded(key, OPTIONS).decrement(n);
+    world.runIn(process, async () => {
+      try {
+        await process.node!.acquire(charge, { key, durable: 1, timeoutMs: 1_000 });
+        account.confirmed += n;
+        world.say(`debit ${n} from ${key}`);
+      } catch (error) {
+        if (!hasCode(error)) throw error;
+      }
+    });
+  };
+  world.runIn(loop.operator, async () => {
+    for (; !world.isHealed; await loop.pass(random.below(400))) debit();
+  });
+}
+
+function frozenIn(world: World, { key, home }: Account): number {
+  const all = readEverywhere(world, key, (store) => store.bounded(key).lost().down);
+  // Rights follow a partition to other nodes.
+  const own = all.filter(({ node }) => home === undefined || world.plan.partitions > 1 || node === home);
+  return own.reduce((sum, { value }) => sum + value, 0);
+}
+
+/** Undefined once the frozen rights cover the confirmed debits that the value lacks. */
+function findUncovered(world: World, account: Account): string | undefined {
+  const { key, paidIn, confirmed } = account;
+  const [value = 0] = readEverywhere(world, key, (store) => store.bounded(key).value()).map((one) => one.value);
+  const [erased, frozen] = [value - (paidIn - confirmed), frozenIn(world, account)];
+  return erased > frozen ? `${key} lacks confirmed debits of ${erased}, but only ${frozen} are frozen` : undefined;
+}
+
+export const credit: Workload = async (world) => {
+  const { loop, plan, random } = world;
+  const shared: Account = { key: SHARED, paidIn: SMALL, confirmed: 0 };
+  const own = world.running.map(({ name }): Account => ({
+    key: `credit/${name}`,
+    home: name,
+    paidIn: LARGE,
+    confirmed: 0,
+  }));
+  const client = new Client(world, 'switch');
+  const db = await client.connect({ durable: 1 });
+  for (const { key, home, paidIn } of [shared, ...own]) {
+    const payer = home === undefined ? db : await client.connect({ durable: 1 }, home);
+    await client.run(() => payer.bounded(key, OPTIONS).increment(paidIn));
+    if (payer !== db) await client.run(() => payer.close());
+  }
+  const history = new History(world);
+  const sell = async (n: number): Promise<boolean> => {
+    const debit = db.bounded(SHARED, OPTIONS).decrement(n, { timeoutMs: 1_000 });
+    if ((await outcomeOf(world, `spend ${n}`, debit)) !== 'done') return false;
+    shared.confirmed += n;
+    if (shared.confirmed > SMALL && !excuse(world, 'erased use', history.mayLackLimit))
+      throw new CheckFailed(`oversold: ${shared.confirmed} of ${SMALL} were spent`);
+    return true;
+  };
+  client.repeat(300, () => sell(random.between(1, 9)));
+  for (const account of own) debitAtHome(world, account);
+  await loop.pass(2 * SAVED_MS);
+  return async () => {
+    // Rights that exist twice show only when all are used.
+    await client.run(async () => {
+      for (let n = 64; n >= 1;) if (!(await sell(n))) n /= 4;
+    });
+    await converge(world);
+    for (const account of own) {
+      const isUnknowable = history.mayLackLimit && history.hasUnsteadySnapshot;
+      if (findUncovered(world, account) !== undefined && excuse(world, 'erased use', isUnknowable)) continue;
+      await world.eventually('oversold', () => findUncovered(world, account), 10_000);
+    }
+    const frozen = [shared, ...own].find((account) => frozenIn(world, account) > 0);
+    // A partition is repaired by a new copy, which is a further start.
+    const mayFreeze = history.hasOverlap || (plan.partitions > 1 && plan.repairAfterMs < 60_000);
+    if (frozen !== undefined && !excuse(world, 'frozen rights', mayFreeze))
+      throw new CheckFailed(
+        `frozen: ${frozenIn(world, frozen)} of ${frozen.key}, although each node has crashed alone`,
+      );
+  };
+};
