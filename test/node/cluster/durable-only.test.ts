@@ -21,7 +21,7 @@ it('every front end refuses a plain debit, also in a region that has not declare
   expect(await db.settings('balance')).toEqual({ type: 'bounded', min: 0, initial: 0, durableOnly: true });
 
   await expect(balance.decrement()).rejects.toMatchObject(REFUSAL);
-  await expect(db.transaction((tx) => void tx.bounded('balance').decrement())).rejects.toMatchObject(REFUSAL);
+  await expect(db.transaction((tx) => tx.bounded('balance').decrement())).rejects.toMatchObject(REFUSAL);
   await expect(eu!.acquire((store) => store.bounded('balance').decrement())).rejects.toMatchObject(REFUSAL);
   expect(() => eu!.store.bounded('balance').decrement()).toThrow('is durableOnly');
   expect((await post('min=0')).status).toBe(400);
@@ -30,7 +30,7 @@ it('every front end refuses a plain debit, also in a region that has not declare
   expect(await balance.value()).toBe(100);
 
   await balance.decrement(1, { durable: 1, ...PATIENT });
-  await db.transaction((tx) => void tx.bounded('balance').decrement(), { durable: 1, ...PATIENT });
+  await db.transaction((tx) => tx.bounded('balance').decrement(), { durable: 1, ...PATIENT });
   await expect.poll(async () => (await post('min=0&durableOnly=true&durable=1')).ok).toBe(true);
   await eu!.acquire((store) => store.bounded('balance').decrement(), { durable: 1, ...PATIENT });
   expect(us!.store.bounded('balance').value()).toBe(96);
