@@ -5,12 +5,14 @@
  * Each first node debits an account of its own, so that rights which another node freezes cannot hide a wrong thaw. These
  * balances are so large that every published limit covers all debits. A small, shared one is sold out through the SDK.
  */
+import { partitionOfKey } from '../../../src/base/hash-slot.js';
+import type { Counter } from '../../../src/store/handles/counter.js';
 import type { Store } from '../../../src/store/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { Client, outcomeOf } from '../clients.js';
 import { excuse } from '../excuses.js';
 import { converge, isCalm } from '../settling.js';
-import { hasCode, holdingsOf, type World } from '../world.js';
+import { hasCode, holdingsOf, type Process, type World } from '../world.js';
 import { SAVED_MS } from './custody.js';
 import { readEverywhere, type Workload } from './workload.js';
 
@@ -63,27 +65,37 @@ class History {
   }
 }
 
-/** Debits through the embedded API, in whichever process the node has. */
+/** Debits through the embedded API, in whichever process the node has, and checks the claim of witnesses.ts itself. */
 function debitAtHome(world: World, account: Account): void {
-  const { loop, random } = world;
+  const { loop, plan, random } = world;
   const { key, home = '' } = account;
-  const debit = (): void => {
-    const process = world.processes.get(home);
-    if (process?.isAlive !== true || process.isEnding === true || holdingsOf(process).length === 0) return;
+  const confirmedBy = new Map<number, number>();
+  const receipts = (store: Store, incarnation: number): Counter => store.counter(`${key}/${incarnation}`);
+  const debit = async (process: Process): Promise<void> => {
+    const holding = holdingsOf(process).find(({ partition }) => partition === partitionOfKey(key, plan.partitions));
+    if (holding === undefined || process.isEnding === true) return;
+    const { incarnation, witnessedSince } = holding.parts.engine.replica;
+    for (const [earlier, sum] of confirmedBy)
+      if (earlier >= witnessedSince && receipts(holding.node.store, earlier).value() < sum)
+        throw new CheckFailed(`oversold: ${home} trusts its witnesses, but lacks debits that ${earlier} has confirmed`);
     const n = random.between(1, 9);
-    const charge = (store: Store): void => store.bounded(key, OPTIONS).decrement(n);
-    world.runIn(process, async () => {
-      try {
-        await process.node!.acquire(charge, { key, durable: 1, timeoutMs: 1_000 });
-        account.confirmed += n;
-        world.say(`debit ${n} from ${key}`);
-      } catch (error) {
-        if (!hasCode(error)) throw error;
-      }
-    });
+    const charge = (store: Store): void => {
+      store.bounded(key, OPTIONS).decrement(n);
+      receipts(store, incarnation).increment(n);
+    };
+    try {
+      await process.node!.acquire(charge, { key, durable: 1, timeoutMs: 1_000 });
+    } catch (error) {
+      if (hasCode(error)) return;
+      throw error;
+    }
+    account.confirmed += n;
+    confirmedBy.set(incarnation, (confirmedBy.get(incarnation) ?? 0) + n);
+    world.say(`debit ${n} from ${key}`);
   };
   world.runIn(loop.operator, async () => {
-    for (; !world.isHealed; await loop.pass(random.below(400))) debit();
+    for (; !world.isHealed; await loop.pass(random.below(400)))
+      for (const process of world.running) if (process.name === home) world.runIn(process, () => debit(process));
   });
 }
 
@@ -106,7 +118,7 @@ export const credit: Workload = async (world) => {
   const { loop, plan, random } = world;
   const shared: Account = { key: SHARED, paidIn: SMALL, confirmed: 0 };
   const own = world.running.map(({ name }): Account => ({
-    key: `credit/${name}`,
+    key: `credit/{${name}}`,
     home: name,
     paidIn: LARGE,
     confirmed: 0,
