@@ -77,6 +77,23 @@ it.each([1, 2])('a node with %d partitions that restarts and leaves in a cut fre
   expect(await failureOf({ partitions }, story)).toBeUndefined();
 });
 
+it('an evicted copy does not count as running once its node has left', async () => {
+  const story = async (world) => {
+    const leaver = 'eu-3';
+    await at(world, EU, (node) => node.parts.partitions.partitions.pause(true));
+    await world.loop.pass(1000);
+    world.kill(world.processes.get(leaver), true);
+    await start(world, leaver);
+    await world.loop.pass(15_000);
+    await at(world, leaver, (node) => node.leave({ force: true, timeoutMs: 1000 }));
+    await world.loop.pass(5000);
+    const suspects = (node) =>
+      node.parts.partitions.partitions.copies().flatMap(({ parts }) => parts.engine.rights.evicted.suspects);
+    expect(await at(world, US, suspects)).toEqual([]);
+  };
+  expect(await failureOf({ partitions: 2, nodes: 3, copies: 2, hasDisks: false }, story)).toBeUndefined();
+});
+
 function beginSplit(world) {
   world.plan.partitions *= 2;
   world.faults.push('split');

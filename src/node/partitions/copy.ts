@@ -87,7 +87,7 @@ export class Copy {
     this.parts.engine.replica.scope = new KeyScope(partition, context.options.partitions);
     this.parts.engine.rights.evicted.host = {
       evicted: context.host.engine.rights.evicted,
-      isGone: (other) => this.#isReportedGone({ ...other, aliveAt: Number.POSITIVE_INFINITY }),
+      isGone: (other) => this.#hasLeft(other) || this.#isReportedGone({ ...other, aliveAt: Number.POSITIVE_INFINITY }),
       hasUnmetCopy: () => this.#hasUnmetCopy(),
     };
     this.parts.engine.rights.splitNotices.host = {
@@ -190,6 +190,11 @@ export class Copy {
       if (member.down) driver.changeMembership(({ evictions }, now) => evictions.carryOut(member, now));
       else driver.changeMembership(({ members }, now) => members.probe(member, now));
     }
+  }
+
+  /** A copy that is still joining when its node leaves can end unheard, and is evicted. The report of that node is gone. */
+  #hasLeft({ node }: Pick<Member, 'node'>): boolean {
+    return this.#context.host.replicator.membership.table.get(node)?.state === 'closed';
   }
 
   /** Whether the node of another copy has reported, after that copy began, that it has none. */
