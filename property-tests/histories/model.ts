@@ -2,11 +2,12 @@
  * The specification of repairs (docs/internals/counting-once.md): what a key may show once all nodes have met.
  *
  * A write *precedes* another if one client has first sent them in this order, or if an execution of the second has seen an
- * execution of the first. From that order follow four rules. The first three outrank the last.
+ * execution of the first. From that order follow five rules, of which the last ranks lowest.
  *
  *   stays       A field has a value if nobody has removed it, and its latest expiry has not passed.
  *   is written  Each value is one that somebody has written.
- *   expires     A key that remains keeps its expiry, unless somebody has made it permanent.
+ *   expires     A key that remains keeps its expiry, also after a deletion, unless somebody has made it permanent.
+ *   is new      A key that somebody creates after seeing a deletion does not inherit an expiry.
  *   ends        A field does not show a write that precedes an overwrite or removal, if the evidence is clear.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -52,6 +53,7 @@ class Model {
       if (shown.length === 0) return `is written: nobody wrote this ${field}`;
       if (this.#isClear && shown.every((one) => this.#mustEnd(one, field))) return `ends: ${field} is stale`;
     }
+    if (ttl !== undefined && ttl !== 'never' && this.#isNew) return 'is new: the key has inherited an expiry';
     return ttl === 'never' && this.#mustExpire ? 'expires: the key has lost its expiry' : undefined;
   }
 
@@ -60,7 +62,8 @@ class Model {
     const { write, attempt } = execution;
     const isMissing = found.ttl === undefined;
     if (isMissing && !['sets', 'deletes', 'increments'].includes(write.verb)) return [];
-    if (write.verb === 'persists' && found.ttl === 'never') return [];
+    const mayHaveSurvived = [...execution.past].some((other) => other.write.verb === 'deletes');
+    if (write.verb === 'persists' && found.ttl === 'never' && !mayHaveSurvived) return [];
     const assigned = fieldsOf(write, this.#history.setting, attempt);
     const isWhole = write.verb === 'sets' || write.verb === 'deletes' || isMissing;
     const removed = isWhole ? FIELDS.filter((field) => !(field in assigned)) : write.verb === 'mutes' ? ['music'] : [];
@@ -111,12 +114,21 @@ class Model {
     return changes.filter((one) => one.ttl !== undefined && !changes.some(({ past }) => past.has(one)));
   }
 
-  // The rule `expires`.
+  // The rules `expires` and `is new`.
 
   get #mustExpire(): boolean {
-    const isPermanent = ({ ttl, write, found }: Effect): boolean =>
-      ttl === 'never' || (ttl === undefined && write.verb === 'increments' && found.ttl === undefined);
-    return !this.#effects.some(isPermanent) && this.#latestExpiries(this.#effects).length > 0;
+    return !this.#effects.some(isPermanent);
+  }
+
+  get #isNew(): boolean {
+    const timed = this.#effects.filter(({ ttl }) => ttl !== undefined && ttl !== 'never');
+    const isCreation = (one: Effect): boolean =>
+      isPermanent(one) && one.found.ttl === undefined && [...one.past].some(({ write }) => write.verb === 'deletes');
+    const isDeleted = (one: Effect): boolean =>
+      this.#effects.some((other) => other.write.verb === 'deletes' && this.#precedes(one, other));
+    return this.#effects.some(
+      (one) => isCreation(one) && !isDeleted(one) && timed.every((other) => one.past.has(other)),
+    );
   }
 
   // The rule `ends`.
@@ -155,6 +167,10 @@ class Model {
       return version.write.id !== undefined || (!setting.dropsTombstones && version.ttl === 'never');
     });
   }
+}
+
+function isPermanent({ ttl, write, found }: Effect): boolean {
+  return ttl === 'never' || (ttl === undefined && write.verb === 'increments' && found.ttl === undefined);
 }
 
 function hasPassed({ ttl, isOld }: Effect): boolean {

@@ -75,3 +75,5 @@ export const AWAITED_RIGHTS: number = 7;
 export const KEPT_PERMANENCE: number = 7;
 /** Rows of bounded counters whose uses are all `durable`, and the records of their witnesses (store/escrow/witnesses.ts). */
 export const DURABLE_ONLY: number = 8;
+/** A deletion keeps the expiry for concurrent writes (store/expiry/kept-expiries.ts). */
+export const KEPT_EXPIRIES: number = 8;

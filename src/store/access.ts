@@ -41,7 +41,7 @@ import { checkKey, checkKeyStart, checkKeyEncoding } from '../base/key.js';
 import { MAX_ELEMENT_BYTES, MAX_KEY_BYTES, MAX_RESERVED_KEY_BYTES, SMALL_KEY_BYTES } from '../base/limits.js';
 import * as counters from '../crdt/scalars/counter.js';
 import { FIRST_REGISTERED_TAG, type TypeName } from '../crdt/crdt.js';
-import { expireAt, expiry } from '../crdt/scalars/expiry.js';
+import { expireAt, expiry, keptSlot } from '../crdt/scalars/expiry.js';
 import { log } from '../crdt/log/log.js';
 import { map } from '../crdt/containers/map.js';
 import { presence } from '../crdt/shares/presence.js';
@@ -445,13 +445,24 @@ export class Access {
   reindex(cell: number): void {
     const createdKey = this.replica.reindex(cell);
     // `showsExpired` means that this change is part of the removal of an expired key.
-    if (createdKey !== NO_CELL && this.defaultExpiry !== undefined && !this.showsExpired)
-      this.#expireByDefault(createdKey);
+    if (createdKey === NO_CELL || this.showsExpired) return;
+    const { expiryIndex } = this.replica;
+    if (expiryIndex.kept.size > 0 && usesExpiryCell(this.replica.type(createdKey)))
+      this.dropKeptExpiry(expiryIndex.expiryCellOf(createdKey));
+    if (this.defaultExpiry !== undefined) this.#expireByDefault(createdKey);
   }
 
   /** The expiry time of a key that is written now without options, in milliseconds since 1970; NEVER if it has none. */
   defaultTime(key: string): number {
     return this.defaultExpiry?.timeFor(key, this.replica.expiryIndex.nowForWrite()) ?? NEVER;
+  }
+
+  /** @internal Makes a key permanent whose expiry a deletion has kept (expiry/kept-expiries.ts). Returns whether it has. */
+  dropKeptExpiry(expiryCell: number): boolean {
+    const { cells, slots, self } = this.replica;
+    if (expiryCell === NO_CELL || keptSlot(slots, cells.head(expiryCell)) === NO_SLOT) return false;
+    this.mutate(expiryCell, (head, dot) => expireAt(slots, head, self, dot, NEVER));
+    return true;
   }
 
   /** Gives a new key its default expiry. A register needs none, because its expiry is part of its write. */

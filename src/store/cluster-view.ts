@@ -52,7 +52,7 @@ export interface ClusterView {
   /** The part of `vv` that is causally stable, whoever wrote it. */
   stable(vv: VersionVector): VersionVector;
   /** Like `stable`, but it also advances under constant writes, and with members that only a peer reaches. */
-  settled(vv: VersionVector): VersionVector;
+  settled(vv: VersionVector, only?: 'present'): VersionVector;
   /** The part of `vv` that all connected members have acknowledged. Ignores joining members that lag behind. */
   acknowledged(vv: VersionVector): VersionVector;
   /** Whether this node is connected to every member. Otherwise `isKnownToAll` cannot become true here. */

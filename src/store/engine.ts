@@ -50,7 +50,7 @@ import {
   expireIfLive,
   expiryTime,
   expiryVersion,
-  removeExpiry,
+  keepExpiryOfDeleted,
   requestedExpiry,
 } from './expiry/key-expiry.js';
 import { SnapshotView } from './snapshots/snapshot-view.js';
@@ -451,7 +451,7 @@ export class Engine extends Store {
     if (crdt?.hasChildren !== true || type === 'presence') return void this.delete(key);
     const versionBefore = expiryVersion(access, key);
     yield* clearInSteps(access, access.readableCell(crdt.tag, key));
-    if (expiryVersion(access, key) === versionBefore || this.type(key) === undefined) removeExpiry(access, key);
+    if (expiryVersion(access, key) === versionBefore || this.type(key) === undefined) keepExpiryOfDeleted(access, key);
   }
 
   /** Merges the registers of a HyperLogLog into a key of the type `unique`, for the Redis command PFMERGE. */

@@ -29,7 +29,7 @@ import { dataTypeOf } from './data-type.js';
 import { accessOf, DeprecatedStore } from './deprecated.js';
 import type { ReplicaOptions } from './replica.js';
 import { SnapshotView } from './snapshots/snapshot-view.js';
-import { checkMemoryForExpiry, setExpiry, removeExpiry, timeLeft } from './expiry/key-expiry.js';
+import { checkMemoryForExpiry, setExpiry, keepExpiryOfDeleted, timeLeft } from './expiry/key-expiry.js';
 import { writeToken } from './tokens/session-token.js';
 import { checkPage, type KeysOptions, Snapshot } from './snapshots/snapshot.js';
 import { checkConditions, versionOf } from './writes/key-version.js';
@@ -147,7 +147,7 @@ export class Store extends DeprecatedStore {
     }
     const dataType = dataTypeOf(type);
     dataType.remove(dataType.open(this.#access, key, {}));
-    removeExpiry(this.#access, key);
+    keepExpiryOfDeleted(this.#access, key);
     return true;
   }
 
@@ -189,7 +189,9 @@ export class Store extends DeprecatedStore {
   persist(key: string, options?: NoOptions): boolean {
     refuseOptions(options);
     const ttl = this.ttl(key);
-    if (ttl === undefined || ttl === Number.POSITIVE_INFINITY) return false;
+    if (ttl === undefined) return false;
+    // The key may have survived a deletion, and be about to get its expiry back.
+    if (ttl === Number.POSITIVE_INFINITY) return this.#access.dropKeptExpiry(this.#access.expiryCell(key));
     return this.#setExpiry(key, NEVER);
   }
 

@@ -11,6 +11,9 @@
  * special time INCOMPLETE, and the key does not expire. INCOMPLETE is later than every real time, and earlier than
  * "never".
  *
+ * A deletion can *keep* the time for concurrent writes (store/expiry/kept-expiries.ts). It is then stored as a negative
+ * number, which ends no key, and which loses to any other time.
+ *
  * The state is a linked list in `slots` that begins at `head`. Each *actor* (writer) has one slot, with its time or
  * REMOVED. A write also takes its `dot` (sequence number), and returns the new head. `overwrite` removes the times of
  * all actors, and stores the new time in the writer's slot; NUMBERS tells it that the values are plain numbers.
@@ -20,7 +23,7 @@
  */
 import { INCOMPLETE, NEVER } from '../../base/expiry-time.js';
 import type { Crdt } from '../crdt.js';
-import { anyLive, NUMBERS, overwrite, REMOVED } from '../merge/observed-remove.js';
+import { anyLive, NUMBERS, overwrite, REMOVED, replaceOwn } from '../merge/observed-remove.js';
 import { STATE_WITH_NUMBERS } from '../merge/observed-remove-codec.js';
 import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
 
@@ -29,6 +32,30 @@ export function expireAt(slots: Slots, head: number, actor: number, dot: number,
   // The store skips its index of expiring keys until this flag is set.
   slots.mayExpire = true;
   return overwrite(slots, head, actor, dot, time, NUMBERS);
+}
+
+/** Replaces the time by a kept one. The state must have a time. */
+export function keep(slots: Slots, head: number, actor: number, dot: number): number {
+  return overwrite(slots, head, actor, dot, -timeIn(slots, latestSlot(slots, head)), NUMBERS);
+}
+
+/** Removes the kept times, and leaves the others. */
+export function dropKept(slots: Slots, head: number, actor: number, dot: number): number {
+  for (let slot = keptSlot(slots, head); slot !== NO_SLOT; slot = keptSlot(slots, head)) slots.setValue(slot, REMOVED);
+  const own = slots.find(head, actor);
+  return replaceOwn(slots, head, actor, dot, own === NO_SLOT ? REMOVED : slots.value(own), NUMBERS);
+}
+
+/** A slot with a kept time, or NO_SLOT. */
+export function keptSlot(slots: Slots, head: number): number {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot))
+    if (slots.actor(slot) !== CELL && slots.value(slot) < 0) return slot;
+  return NO_SLOT;
+}
+
+/** The time in a slot, whether it is kept or not. */
+export function timeIn(slots: Slots, slot: number): number {
+  return Math.abs(slots.value(slot));
 }
 
 /** Marks the key as being imported. The mark stays until `expireAt` or `clear` replaces it. */
@@ -70,7 +97,8 @@ export function latestSlot(slots: Slots, head: number): number {
 
 /** At equal times the name of the actor decides, so that all replicas choose the same slot. */
 function isLater(slots: Slots, a: number, b: number): boolean {
-  if (slots.value(a) !== slots.value(b)) return slots.value(a) > slots.value(b);
+  const [x, y] = [slots.value(a), slots.value(b)];
+  if (x !== y) return x < 0 && y < 0 ? x < y : x > y;
   return slots.actors.compare(slots.actor(a), slots.actor(b)) > 0;
 }
 
@@ -87,7 +115,7 @@ export const expiry: Crdt = {
   expiry: {
     time(slots, head) {
       const slot = latestSlot(slots, head);
-      return slot === NO_SLOT || slots.value(slot) === INCOMPLETE ? NEVER : slots.value(slot);
+      return slot === NO_SLOT || slots.value(slot) === INCOMPLETE || slots.value(slot) < 0 ? NEVER : slots.value(slot);
     },
     slot: latestSlot,
   },

@@ -43,8 +43,8 @@ import {
   checkMemoryForExpiry,
   expireIfLive,
   expiryTime,
+  keepExpiryOfDeleted,
   makePermanent,
-  removeExpiry,
   requestedExpiry,
   writeExpiring,
 } from '../expiry/key-expiry.js';
@@ -234,14 +234,14 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const isOverwritten = found !== NO_CELL && access.plainFields.overwrite(found, names, values);
     if (isOverwritten || this.#setRegisters(key, found, names, values)) {
       const mayHaveOldExpiry = plain === NO_CELL;
-      if (mayHaveOldExpiry || time !== undefined) this.#replaceExpiry(key, time, found);
+      if (mayHaveOldExpiry || time !== undefined) this.#replaceExpiry(key, time);
       if (found !== NO_CELL) access.ids?.order.keepUnchanged(key, fields, from);
       return;
     }
     access.guard.atomically(() => {
       new MapHandle(access, key).assign(withoutUndefined(fields));
       this.#removeOtherFields(key, names);
-      this.#replaceExpiry(key, time, found);
+      this.#replaceExpiry(key, time);
     });
   }
 
@@ -274,10 +274,9 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     );
   }
 
-  /** @param time undefined if the document must not expire. @param found its cell before the write */
-  #replaceExpiry(key: string, time: number | undefined, found: number): void {
+  /** @param time undefined if the document must not expire. */
+  #replaceExpiry(key: string, time: number | undefined): void {
     if (time !== undefined) expireIfLive(this.#access, key, map.tag, time);
-    else if (found === NO_CELL) removeExpiry(this.#access, key);
     else makePermanent(this.#access, key);
   }
 
@@ -378,7 +377,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     if (this.#catalog.documents.find(key) === NO_CELL) return false;
     this.#access.guard.atomically(() => {
       new MapHandle(this.#access, key).clear();
-      removeExpiry(this.#access, key);
+      keepExpiryOfDeleted(this.#access, key);
     });
     return true;
   }

@@ -44,8 +44,9 @@ import { EXPIRED, NO_CELL } from '../cells/cells.js';
 import type { Horizon, HorizonScope } from '../cluster-view.js';
 import { dataTypeOf } from '../data-type.js';
 import { usesExpiryCell } from './expiry-index.js';
+import { KeptExpiries } from './kept-expiries.js';
 import { LateUpdates } from './late-updates.js';
-import { removeExpiry } from './key-expiry.js';
+import { keepExpiryOfDeleted, removeExpiry } from './key-expiry.js';
 import type { Replica } from '../replica.js';
 import { removeRemains } from '../elements/cell-writes.js';
 import { resetHiddenCounter } from '../strings/numbers.js';
@@ -116,16 +117,18 @@ export class ExpiryCleanup {
    */
   readonly #postponed = new Set<number>();
   readonly #lateUpdates: LateUpdates;
+  readonly #keptExpiries: KeptExpiries;
 
   constructor(access: Access) {
     this.#access = access;
     this.#replica = access.replica;
     this.#lateUpdates = new LateUpdates(access);
+    this.#keptExpiries = new KeptExpiries(access);
   }
 
   /** Removes an expired key in one step, however large it is. */
   removeNow(key: string): void {
-    this.#withExpiredVisible(() => finish(this.#deletionSteps(key)));
+    this.#withExpiredVisible(() => finish(this.#deletionSteps(key, keepExpiryOfDeleted)));
   }
 
   /** Runs one step of the background work. @param now milliseconds of a monotonic clock */
@@ -141,6 +144,7 @@ export class ExpiryCleanup {
     this.#paceRetries(now);
     this.hasDueKeys = this.#examineDueKeys(now, hasTime) || this.#backgroundRemoval !== undefined;
     this.#lateUpdates.run();
+    this.#keptExpiries.run(now);
     this.isBlocked = now - this.#lastUnreachableAt < 2 * this.#maxRetryMs;
     // A backlog takes time from the application. So report none if most keys only wait for an unreachable member, even
     // if a register is removed now and then.
@@ -233,7 +237,8 @@ export class ExpiryCleanup {
     if (!isPermanent(slots, cells.head(expiryCell))) return;
     if (cells.isChild(expiryCell)) return removeRemains(this.#access, expiryCell);
     const key = cells.name(expiryCell);
-    if (this.#access.typeOf(key) === undefined) removeExpiry(this.#access, key);
+    if (this.#access.typeOf(key) === undefined && !this.#replica.expiryIndex.kept.has(expiryCell))
+      removeExpiry(this.#access, key);
   }
 
   /** Removes an expired key if that is safe now and this node is responsible. Otherwise schedules another attempt. */
@@ -263,7 +268,7 @@ export class ExpiryCleanup {
       return this.#access.mutate(expiryCell, (head, dot) => registers.clear(slots, head, self, dot));
     }
     const key = cells.name(expiryCell);
-    this.#backgroundRemoval = { key, steps: this.#deletionSteps(key) };
+    this.#backgroundRemoval = { key, steps: this.#deletionSteps(key, removeExpiry) };
     return this.#continueInBackground(now, hasTime);
   }
 
@@ -343,7 +348,7 @@ export class ExpiryCleanup {
 
   /** Removes an expired key in steps that the waiting writer drives. Ignores the horizon. */
   *#removeForWriter(key: string): Steps<void> {
-    const steps = this.#deletionSteps(key);
+    const steps = this.#deletionSteps(key, keepExpiryOfDeleted);
     try {
       while (this.#withExpiredVisible(() => this.#runOneStep(key, steps))) yield;
     } finally {
@@ -382,8 +387,12 @@ export class ExpiryCleanup {
     }
   }
 
-  /** Removes a key that has a separate expiry cell. Large containers are emptied first, and stay hidden meanwhile. */
-  *#deletionSteps(key: string): Steps<void> {
+  /**
+   * Removes a key that has a separate expiry cell. Large containers are emptied first, and stay hidden meanwhile.
+   * @param endExpiry a removal that has not waited for the members keeps the expiry, like a deletion. Otherwise the new key
+   *   would get the one that a concurrent deletion has kept
+   */
+  *#deletionSteps(key: string, endExpiry: typeof removeExpiry): Steps<void> {
     const { cells } = this.#replica;
     // Regions may have created the key as several types.
     const types = cells
@@ -393,7 +402,7 @@ export class ExpiryCleanup {
       .filter(usesExpiryCell);
     for (const { hasChildren, tag } of types)
       if (hasChildren) yield* clearInSteps(this.#access, this.#access.readableCell(tag, key));
-    removeExpiry(this.#access, key);
+    endExpiry(this.#access, key);
     // An emptied container no longer exists, so only the other types still need to be deleted.
     for (const { hasChildren, name } of types)
       if (!hasChildren) dataTypeOf(name).remove(dataTypeOf(name).open(this.#access, key, {}));

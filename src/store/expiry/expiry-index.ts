@@ -34,7 +34,7 @@
  */
 import type { Crdt } from '../../crdt/crdt.js';
 import { NEVER } from '../../base/expiry-time.js';
-import { expiry, isPermanent } from '../../crdt/scalars/expiry.js';
+import { expiry, isPermanent, keptSlot } from '../../crdt/scalars/expiry.js';
 import { map } from '../../crdt/containers/map.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { EXPIRED, EXPIRES, NO_CELL, NO_PARENT, WATCHED, CONTESTED, LIVE } from '../cells/cells.js';
@@ -64,6 +64,8 @@ export interface UnadoptedTime {
 }
 
 export class ExpiryIndex {
+  /** The expiry cells that a deletion has kept (kept-expiries.ts). */
+  readonly kept: Set<number> = new Set();
   /** The steady clock. Its `offset` is the new time minus the old time while a jump is not adopted, and otherwise 0. */
   readonly clock: SteadyClock;
   readonly fields: FieldIndex;
@@ -120,6 +122,7 @@ export class ExpiryIndex {
    * @param time the expiry time, or NEVER
    */
   update(expiryCell: number, time: number): void {
+    this.#noteIfKept(expiryCell);
     if (time === NEVER) {
       const { cells, slots } = this.#replica;
       if (cells.tag(expiryCell) === expiry.tag && isPermanent(slots, cells.head(expiryCell))) {
@@ -137,6 +140,13 @@ export class ExpiryIndex {
     this.#deadlines.schedule(expiryCell, now + ttl, now);
     if (this.#replica.cells.isChild(expiryCell)) this.unremoved += this.fields.update(expiryCell, now + ttl, now);
     else this.#setFlagsOfKey(expiryCell, ttl > 0 ? EXPIRES : EXPIRES | EXPIRED);
+  }
+
+  #noteIfKept(cell: number): void {
+    const { cells, slots } = this.#replica;
+    if (cells.tag(cell) !== expiry.tag) return;
+    if (keptSlot(slots, cells.head(cell)) === NO_SLOT) this.kept.delete(cell);
+    else this.kept.add(cell);
   }
 
   /** Sets EXPIRES on a key's cell, and copies EXPIRED from its expiry cell. Called when either cell is created. */

@@ -7,7 +7,7 @@
  * `nowForWrite` for computing a new expiry, and `timeToCompareWith` for testing an existing one.
  */
 import { MerganserError } from '../../base/error.js';
-import { type ExpiryOptions, NEVER, expiryTimeOf } from '../../base/expiry-time.js';
+import { type ExpiryOptions, INCOMPLETE, NEVER, expiryTimeOf } from '../../base/expiry-time.js';
 import { NO_OPTIONS, checkEmbeddedOptions } from '../../base/known-options.js';
 import type { TypeName } from '../../crdt/crdt.js';
 import * as expiry from '../../crdt/scalars/expiry.js';
@@ -17,9 +17,10 @@ import { NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Access } from '../access.js';
 import { LIVE, NO_CELL } from '../cells/cells.js';
 import { type ExpiryIndex, usesExpiryCell } from './expiry-index.js';
-import { EXTENDED_WRITES } from '../../base/protocol-version.js';
+import { EXTENDED_WRITES, KEPT_EXPIRIES } from '../../base/protocol-version.js';
 
 const OPTIONS: Readonly<Record<keyof ExpiryOptions, true>> = { ttl: true, expireAt: true };
+const CELLS_FOR_GATE = 2;
 
 /**
  * The time at which a key expires after a write with these options; undefined if they set none. Errors: BAD_ARGUMENT.
@@ -107,6 +108,21 @@ export function removeExpiry(access: Access, key: string): void {
   const { cells, slots, self } = access.replica;
   if (cell === NO_CELL || !expiry.isSet(slots, cells.head(cell))) return;
   access.mutate(cell, (head, dot) => expiry.clear(slots, head, self, dot));
+}
+
+/** Call it after a deletion. Keeps the expiry for the concurrent writes that survive it (kept-expiries.ts). */
+export function keepExpiryOfDeleted(access: Access, key: string): void {
+  const { cells, slots, self } = access.replica;
+  const cell = access.expiryCell(key);
+  const slot = cell === NO_CELL ? NO_SLOT : expiry.latestSlot(slots, cells.head(cell));
+  if (slot === NO_SLOT) return;
+  // A deletion is never refused, so the mark of the version gate must have room.
+  const isKept =
+    slots.value(slot) !== INCOMPLETE &&
+    access.frontier.hasOthers &&
+    cells.room > CELLS_FOR_GATE &&
+    access.gate.tryUse(KEPT_EXPIRIES);
+  access.mutate(cell, (head, dot) => (isKept ? expiry.keep : expiry.clear)(slots, head, self, dot));
 }
 
 /** Ends the ttl of a key, if it has one. A cleared expiry beside unchanged fields would pass for a fragment (late-updates.ts). */

@@ -92,7 +92,8 @@ const KINDS: Readonly<Record<number, Kind | undefined>> = {
   },
   [set.tag]: IN_SLOT,
   [flag.tag]: IN_SLOT,
-  [expiry.tag]: IN_SLOT,
+  // A kept expiry ends nothing.
+  [expiry.tag]: { ...IN_SLOT, isLive: (slots, _head, slot) => slots.value(slot) > 0 },
   [scores.sorted.tag]: {
     isLive(slots, head, slot) {
       const base = slots.find(head, baseKindOf(slots.actor(slot)));

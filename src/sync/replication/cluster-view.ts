@@ -129,12 +129,13 @@ export class MemberClusterView implements ClusterView {
     return members.stableVector(vv, this.#replica.node);
   }
 
-  settled(vv: VersionVector): VersionVector {
+  settled(vv: VersionVector, only?: 'present'): VersionVector {
     const { members, savedMembers } = this.#membership;
-    if (savedMembers.unmet.length > 0 || this.#mayLackMembers()) return new VersionVector();
+    if (only === undefined && (savedMembers.unmet.length > 0 || this.#mayLackMembers())) return new VersionVector();
     const settled = vv.clone();
     for (const member of members.others())
-      settled.meet(vv.covers(member.brought) ? settle(this.#replica, member) : new VersionVector());
+      if (only === undefined || !member.down)
+        settled.meet(vv.covers(member.brought) ? settle(this.#replica, member) : new VersionVector());
     return settled;
   }
 

@@ -10,18 +10,26 @@
 import { NEVER } from '../../base/expiry-time.js';
 import * as type from '../../crdt/scalars/expiry.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { NO_PARENT } from '../../store/cells/cells.js';
+import type { Engine } from '../../store/engine.js';
 import { observedRemoveReference } from '../reference-type.js';
 import { lastOwnDot, type OnStore, type RecordedOp, type Subject } from '../subject.js';
 import { type Event, unobserved } from './event.js';
 
 export interface ExpiryOp {
-  /** Milliseconds since 1970, NEVER, or REMOVED. */
+  /** Milliseconds since 1970, NEVER, or REMOVED. Negative if a deletion has kept it. */
   readonly time: number;
 }
 
 /** A special `time` that removes the expiry, as deleting or overwriting the key does. */
 const REMOVED = 0;
 export const REMOVE_EXPIRY: RecordedOp<ExpiryOp> = { op: { time: REMOVED } };
+
+/** The store's own last change of the expiry of a key. */
+export function lastExpiryOp({ replica: { cells, self, slots } }: Engine, key: string): RecordedOp<ExpiryOp> {
+  const own = slots.find(cells.head(cells.find(type.expiry.tag, cells.encode(key, NO_PARENT), NO_PARENT)), self);
+  return own === NO_SLOT ? REMOVE_EXPIRY : { op: { time: slots.value(own) } };
+}
 
 /** The expected expiry: the latest time among the changes that no later change has replaced. */
 function expiryModel(events: readonly Event<ExpiryOp>[]): number {
@@ -62,10 +70,10 @@ const onStore: OnStore<ExpiryOp> = {
   },
   /**
    * Identifies the store's background writes, so that the history includes them. If `dot` is the store's last write to
-   * this expiry, the store has deleted the expired key and removed its expiry. Other dots do not concern this expiry.
+   * this expiry, the store has removed it, or restored a kept one. Other dots do not concern this expiry.
    */
   describeBackgroundOp: (store, key) => (dot) =>
-    lastOwnDot(store, type.expiry.tag, key) === dot ? REMOVE_EXPIRY : undefined,
+    lastOwnDot(store, type.expiry.tag, key) === dot ? lastExpiryOp(store, key) : undefined,
 };
 
 /**
@@ -86,8 +94,8 @@ export const expirySubject: Subject<ExpiryOp> = {
   reference: expiryReference,
 };
 
-/** The latest of the times; NEVER if there is none, or if all are removals. */
+/** The latest of the times; NEVER if there is none, or if all are removals or kept. */
 function latest(times: readonly number[]): number {
-  const set = times.filter((time) => time !== REMOVED);
+  const set = times.filter((time) => time > REMOVED);
   return set.length === 0 ? NEVER : Math.max(...set);
 }

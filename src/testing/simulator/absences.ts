@@ -5,6 +5,7 @@
  * An absence cuts some nodes off from the others for many times `downAfterMs`, while both sides write to the same
  * names. The links break and return one by one, so for a while only a third node reaches the absent ones.
  */
+import type { ExpiryOp } from '../models/expiry.js';
 import { type Event, unobserved } from '../models/event.js';
 import type { Random } from '../random.js';
 import { onStoreOf } from '../subjects.js';
@@ -84,8 +85,10 @@ export class Absences {
   }
 
   /** Checks an operation of the background work of `remover`. Returns a failure message, or undefined. */
-  check(remover: Process, { type, key, context }: Operation, history: History): string | undefined {
+  check(remover: Process, { type, key, context, op }: Operation, history: History): string | undefined {
     if (this.#vectors === undefined || type !== 'expiry') return undefined;
+    // Restoring the expiry that a deletion has kept removes nothing.
+    if ((op as ExpiryOp).time > 0) return undefined;
     const isIn = (vector: readonly number[]) => (event: Event<unknown>) => event.dot <= (vector[event.actor] ?? 0);
     const expiresAt = onStoreOf(type).expiresAt?.(history.eventsOn(type, key).filter(isIn(context))) as number;
     const events = history.eventsOn('counter', key).filter(isIn(context));

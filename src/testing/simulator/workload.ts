@@ -7,6 +7,7 @@
  * them on a store. A `Process` is a simulated node, and its `release` is the version of the code that it runs. The
  * `Plan` lists the keys, faults and omitted operations of this simulation. `random.chance` takes a percentage.
  */
+import { NEVER } from '../../base/expiry-time.js';
 import type { TypeName } from '../../crdt/crdt.js';
 import { register } from '../../crdt/register/register.js';
 import { NO_PARENT } from '../../store/cells/cells.js';
@@ -14,7 +15,7 @@ import type { Engine } from '../../store/engine.js';
 import { INITIAL_RIGHTS } from '../../store/escrow/ownership-register.js';
 import * as expiries from '../../crdt/scalars/expiry.js';
 import { errorCode } from '../declared-setting.js';
-import { REMOVE_EXPIRY } from '../models/expiry.js';
+import { lastExpiryOp, REMOVE_EXPIRY } from '../models/expiry.js';
 import { lastOwnDot, type RecordedOp, type Scene, type Subject } from '../subject.js';
 import type { Random } from '../random.js';
 import { onStoreOf, subjectOf } from '../subjects.js';
@@ -191,7 +192,7 @@ export class Turn {
     const hadExpiry = store.dot - dotBefore === removed.length + 1 && visibleType !== 'expiry';
     const lastRemovalDot = hadExpiry ? store.dot - 1 : store.dot;
     this.#recordDotRange({ type, name: key.name }, removed, dotBefore, lastRemovalDot);
-    if (hadExpiry) this.#recordOperation({ type: 'expiry', name: key.name }, REMOVE_EXPIRY, store.dot);
+    if (hadExpiry) this.#recordOperation({ type: 'expiry', name: key.name }, lastExpiryOp(store, key.name), store.dot);
   }
 
   #writeAndRecord(key: Key): void {
@@ -199,13 +200,21 @@ export class Turn {
     const possibleRemovals = this.#removalsOfExpired(key);
     const dotBefore = store.dot;
     const operations = performRandom(subjectOf(key.type), this.#sceneOf(key), key.name);
+    // A write that creates a key replaces the expiry that a deletion has kept by "never".
+    const lastOfExpiry = lastExpiryOp(store, key.name);
+    const isMadePermanent =
+      key.type !== 'expiry' &&
+      lastOfExpiry.op.time === NEVER &&
+      lastOwnDot(store, expiries.expiry.tag, key.name) > dotBefore;
+    const lastDot = store.dot - Number(isMadePermanent);
     // Extra dots mean that the key had expired. Before the write, the store then removed the expiry and the old
     // content.
-    const removed = store.dot - dotBefore > operations.length ? possibleRemovals : [];
+    const removed = lastDot - dotBefore > operations.length ? possibleRemovals : [];
     removed.forEach((operation, i) =>
       this.#recordOperation({ type: i === 0 ? 'expiry' : key.type, name: key.name }, operation, dotBefore + 1 + i),
     );
-    this.#recordDotRange(key, operations, dotBefore + removed.length, store.dot);
+    this.#recordDotRange(key, operations, dotBefore + removed.length, lastDot);
+    if (isMadePermanent) this.#recordOperation({ type: 'expiry', name: key.name }, lastOfExpiry, store.dot);
   }
 
   /**
