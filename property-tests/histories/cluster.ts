@@ -11,6 +11,7 @@ import { EPOCH_MS, Lab, type LabNode } from '../../test/sync/lab.js';
 import { fieldsOf, firstNodeOf, type Setting, stepOf, type Ttl, type Write } from './steps.js';
 
 const KEY = 'calls:c';
+const LEASE = 'phone';
 /** The meetings of a history, and the repairs at its end, take less time than a ttl of seconds. */
 const MS_OF: Record<Ttl, number> = { seconds: 30_000, 'an hour': 3_600_000, never: Infinity };
 /** The clock of the first node is ahead, so that a stale version there wins unless it is removed. */
@@ -55,6 +56,7 @@ class Node {
 
   show({ type }: Setting): Shown {
     const { store } = this.inLab;
+    if (type === 'member') return { fields: { state: store.presence(KEY).get('ann') }, ttl: undefined };
     const left = store.ttl(KEY);
     if (left === undefined) return { fields: {}, ttl: undefined };
     const fields = type === 'register' ? { state: store.register(KEY).get() } : store.collection('calls').get('c')!;
@@ -122,9 +124,10 @@ class Client {
   }
 }
 
-/** A write with an id is a transaction. */
+/** A write with an id is a transaction. So is an update, which then misses its document without an error. */
 function requestOf(write: Write, setting: Setting, attempt: number) {
   const fields = fieldsOf(write, setting, attempt);
+  if (setting.type === 'member') return requestOfMember(fields.state);
   const [type, code, ...operands] = {
     sets:
       setting.type === 'register' ? ['register', Op.register.set, fields.state] : ['map', Op.store.setDocument, fields],
@@ -136,10 +139,17 @@ function requestOf(write: Write, setting: Setting, attempt: number) {
   const [target, operation] = [{ type, key: KEY, options: {} }, operationOf(code as number, operands)];
   const isImplied = write.verb === 'sets' && write.ttl === 'never';
   if (write.ttl !== undefined && !isImplied) operation.expiry = { ttl: MS_OF[write.ttl] };
-  if (write.id === undefined) return [target, operation] as const;
+  if (write.id === undefined && write.verb !== 'updates') return [target, operation] as const;
   const writer = new TransactionWriter([]);
   writer.add(target as never, operation);
   return [target, operationOf(Op.store.transaction, [writer.finish()])] as const;
+}
+
+function requestOfMember(state: string | undefined) {
+  return [
+    { type: 'presence', key: KEY, options: {} },
+    operationOf(Op.store.joinLeased, ['ann', { lease: LEASE, meta: state }]),
+  ] as const;
 }
 
 class Cluster {
@@ -192,8 +202,11 @@ class Cluster {
 
   #write(write: Write, attempt: number): void {
     const client = this.#client(write.client);
+    if (this.#setting.type === 'member' && write.verb === 'renews')
+      return void client.node.inLab.store.lease(LEASE, MS_OF['an hour']);
     const send = ([one, step]: readonly [Write, number], index: number, isResent: boolean): void => {
       this.#found.set(`${client.node.name} ${step}`, client.node.show(this.#setting));
+      if (this.#setting.type === 'member') client.node.inLab.store.lease(LEASE, MS_OF[one.ttl!]);
       client.send(...requestOf(one, this.#setting, step), one.id, index, isResent);
     };
     send([write, attempt], client.unanswered.push([write, attempt]) - 1, false);

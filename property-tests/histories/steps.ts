@@ -39,8 +39,8 @@ export type Step =
   | { readonly kind: 'wait' };
 
 export interface Setting {
-  /** A row is a document whose fields share one cell. */
-  readonly type: 'register' | 'document' | 'row';
+  /** A row is a document whose fields share one cell. A member of a presence has a lease instead of a ttl. */
+  readonly type: 'register' | 'document' | 'row' | 'member';
   readonly nodes: readonly string[];
   /** Whether the links stay up and only delay everything. Otherwise the nodes are in a network partition. */
   readonly isLinked?: boolean;
@@ -90,6 +90,6 @@ export function firstNodeOf(client: string, { nodes }: Setting): string {
 export function fieldsOf({ verb, value }: Write, { type }: Setting, attempt: number): Record<string, string> {
   if (value === undefined) return {};
   const state = value === 'the time' ? `time ${attempt}` : value;
-  if (type === 'register' || verb === 'updates') return { state };
+  if (type === 'register' || type === 'member' || verb === 'updates') return { state };
   return { state, queue: 'sales', ...(value === 'held' && { music: 'on' }) };
 }

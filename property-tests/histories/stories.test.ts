@@ -30,11 +30,10 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     'ann sets ringing with an id. ann fails over to eu. ann sets answered. us hears eu. bob sets ringing with an id',
     'ringing, never',
   ],
-  ['resent', REGISTER, 'ann sets ringing, unanswered. ann sets answered, resent to eu', 'answered, never'],
   [
     'retry',
     REGISTER,
-    'bob deletes with an id. bob fails over to us. ann sets ringing. ann fails over to eu. ann deletes with an id',
+    'bob fails over to us. bob deletes with an id. ann sets ringing. ann fails over to eu. ann deletes with an id',
     'ringing, never',
   ],
   [
@@ -72,6 +71,42 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     { ...DOCUMENT, isLinked: true },
     'bob sets ringing. us meets eu. ann sets answered, resent to eu',
     'sales answered, never',
+  ],
+  [
+    'equal twin',
+    { ...DOCUMENT, nodes: THREE, isLinked: true },
+    'bob fails over to us. bob sets ringing with an id. cy sets ringing with an id. cy deletes. ann sets answered, resent to eu',
+    'sales answered, never',
+  ],
+  [
+    'missed update',
+    DOCUMENT,
+    'ann sets ringing. ann deletes. bob sets ringing. ann updates to answered, resent to eu',
+    'sales answered, never',
+  ],
+  [
+    'written after failing back',
+    REGISTER,
+    'ann sets a, resent to eu. bob deletes. ann fails over to us. ann sets b',
+    'b, never',
+  ],
+  [
+    'equal write of another client',
+    { ...DOCUMENT, isLinked: true },
+    'bob fails over to us. bob sets ringing. ann sets ringing, resent to eu. cy deletes',
+    'sales ringing, never',
+  ],
+  [
+    'renewed by another client',
+    DOCUMENT,
+    'ann sets ringing. ann fails over to eu. ann sets answered. bob fails over to us. bob renews',
+    'sales answered, an hour',
+  ],
+  [
+    'late repetition',
+    DOCUMENT,
+    'ann sets in for seconds, unanswered. seconds pass. ann mutes, resent to eu',
+    'sales in, seconds',
   ],
   [
     'opposite orders',
@@ -118,6 +153,18 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     'sales answered, an hour',
   ],
   [
+    'updated twin',
+    DOCUMENT,
+    'ann sets ringing for an hour. us meets eu. ann updates to answered with an id. bob updates to answered with an id. ann deletes',
+    'nothing',
+  ],
+  [
+    'deleted twin',
+    DOCUMENT,
+    'ann sets ringing for an hour with an id. bob sets ringing for an hour with an id. ann deletes',
+    'nothing',
+  ],
+  [
     'renewed twin',
     DOCUMENT,
     'ann sets in with an id. bob sets in with an id. ann shortens. bob renews. seconds pass',
@@ -136,4 +183,9 @@ it.each(STORIES)('%s', (_, setting, story, expected) => {
   for (const { fields, ttl } of play(setting, steps).shown)
     expect(ttl === undefined ? 'nothing' : `${Object.values(fields).join(' ')}, ${ttl}`).toBe(expected);
   expect(failureOf(setting, steps)).toBeUndefined();
+});
+
+it('lapsed lease', () => {
+  const steps = ['ann sets in for seconds, resent to eu', 'ann renews', 'seconds pass', 'seconds pass'];
+  for (const { fields } of play({ ...REGISTER, type: 'member' }, steps).shown) expect(fields).toEqual({ state: 'in' });
 });

@@ -103,9 +103,7 @@ export class Judgement {
   }
 
   /** Whether another execution of the overwrite may have come before the version. It is then no later write. */
-  #isRetry({ execution, trails, write }: Overwrite, version: Change): boolean {
-    // "resent": the version's node has executed the overwrite too, so what it has left stands for the overwrite.
-    if (trails.spansOfWrite(write).some(({ actor }) => actor === version.actor)) return true;
+  #isRetry({ execution, trails }: Overwrite, version: Change): boolean {
     const twins = this.#evidence.twinsOf(execution);
     const isBefore = (twin: Execution): boolean =>
       // "retry"
@@ -114,7 +112,7 @@ export class Judgement {
       (trails.spanOf(lastOf(twin))?.first ?? Infinity) <= (trails.spanOf(version)?.last ?? 0) ||
       // "replaced twin": the version may be what has replaced it.
       this.#isRemoved(twin);
-    // "forgotten twin"
+    // A twin whose receipt is gone may have been anywhere (test/store/ids/twins.test.ts).
     return twins?.length === 1 || twins?.some((twin) => twin.actor !== execution.actor && isBefore(twin)) === true;
   }
 
@@ -144,7 +142,7 @@ export class Judgement {
       ...this.#repetitions.flatMap((one) => (this.#hasLostRepetition(version, one) ? one.execution : [])),
     ];
     if (removed.length === 0 || this.#isInCycle(twins.filter((twin) => includes(twin, version)))) return [];
-    // Its removal would pass for that of the original, which it stands in for.
+    // "equal twin": its removal would pass for that of the original, which it stands in for.
     if (this.#repetitions.some((one) => this.#standsIn(version, one))) return [];
     const executions = [...twins, ...this.#repetitions.map(({ execution }) => execution)];
     return removed.filter((twin) => !this.#mayHaveExpired(twin, version, executions));
@@ -164,8 +162,10 @@ export class Judgement {
     // "original without a trace"
     if (!includes(execution, version) || !this.#cell.changes.some(isUnseen)) return [];
     return trails.spansOfWrite(write).flatMap(({ actor, from, to, hasMissed }) => {
+      // Scores and members are never equal, so their actor tells (test/client/write-order.test.ts).
       const isKept = (other: Change): boolean =>
         other !== version && (other.value === version.value || (other.actor === actor && other.dot <= to));
+      // "missed update"
       if (actor === execution.actor || hasMissed || this.#live.some(isKept)) return [];
       return { actor, from, to, until: execution.until === NEVER ? NEVER : undefined };
     });
@@ -175,10 +175,10 @@ export class Judgement {
   #hasLostRepetition(version: Change, { execution, trails, write }: Overwrite): boolean {
     if (!execution.hasWritten(this.#cell.place) || execution.hasSeen(version.actor, version.dot)) return false;
     const original = trails.spansOfWrite(write).find(({ actor }) => actor === version.actor);
-    if (original?.hasMissed !== false || version.dot > original.to || trails.spanOf(version) === undefined)
-      return false;
+    // "written after failing back", "equal write of another client"
+    if (original === undefined || version.dot > original.to || trails.spanOf(version) === undefined) return false;
     const last = this.#cell.changes.find(({ actor }) => actor === execution.actor);
-    // A later write of the same client does not count, because its own original can be in the same span.
+    // "resent session": a later write of the same client does not count, since the rule of order judges that.
     return last === undefined || (includes(execution, last) ? !last.isLive : trails.spanOf(last) === undefined);
   }
 
@@ -217,6 +217,7 @@ export class Judgement {
     if (this.#endsByItself) return true;
     const isKnown = (expiry: Dot): boolean =>
       isEarlier(expiry, overwrite) || execution.hasSeen(expiry.actor, expiry.dot);
+    // "renewed by another client"
     return !this.#hasKeptKey(execution) && this.#evidence.key.isRenewed(isKnown);
   }
 
@@ -225,10 +226,12 @@ export class Judgement {
     const { key, now } = this.#evidence;
     if (this.#endsByItself) return true;
     if (this.#hasKeptKey(twin)) return false;
-    // "later expiry"; and "resent session", where the time of the original is unknown.
+    // "later expiry"; and "late repetition", where the time of the original is unknown.
     if (twin.until === undefined ? key.hasExpiry() : twin.until <= now) return true;
     // "dropped field": somebody has written the key over the twin.
     if (key.hasRivalOf(version)) return false;
+    // "updated twin": a deletion has passed the twin's expiry on (expiry/kept-expiries.ts), which is no renewal.
+    if (twin.until !== NEVER && key.until === twin.until) return false;
     // "renewed twin"
     return key.isRenewed(({ actor, dot }) => executions.some((one) => one.hasSeen(actor, dot)));
   }
@@ -238,7 +241,7 @@ export class Judgement {
     return this.#evidence.key.hasFieldOf(actor, to);
   }
 
-  /** "lapsed lease": nothing tells when a member with a lease, or a field with its own expiry, has ended at another node. */
+  /** "lapsed lease": nothing tells when a leased member, or a field with its own expiry, has ended at another node. */
   get #endsByItself(): boolean {
     return this.#live.length === 1 && this.#cell.endsByItself;
   }

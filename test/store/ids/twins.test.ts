@@ -1,5 +1,8 @@
 /** Two executions of a write with an id are one write: once either version is gone, the other goes too. */
 import { describe, expect, it } from 'vitest';
+import { map } from '../../../src/crdt/containers/map.js';
+import { NO_CELL } from '../../../src/store/cells/cells.js';
+import { Trail } from '../../../src/store/ids/trail.js';
 import { Lab } from '../../sync/lab.js';
 
 const PLACES = {
@@ -114,7 +117,7 @@ describe('fields that one execution has found in place', () => {
     const { lab, a, healed } = answeredTwice({ maxGhosts: 0 });
     deleteDocument(a.store);
     lab.run(12_000, 500);
-    expect(a.store.replica.cells.cellsOfKey('calls:c')).toEqual([]);
+    expect(a.store.replica.cells.findKey(map.tag, 'calls:c')).toBe(NO_CELL);
     expect(healed(stateOf)).toBeUndefined();
   });
 });
@@ -188,4 +191,33 @@ it('the records of twins end with the retention of ids', () => {
   healed(stateOf);
   lab.run(9000, 100);
   expect([a.store.ids.bytes, b.store.ids.bytes, stateOf(a.store)]).toEqual([0, 0, 'ringing']);
+});
+
+it('a field stays if its twin may have ended by an expiry of its own', () => {
+  const { lab, a, b, event, healed } = regions();
+  lab.run(5000, 500);
+  for (const node of [a, b]) event(node, 'in', (tx) => tx.map('sessions').set('ann', 'in'));
+  a.store.map('sessions').expire('ann', 1000);
+  b.store.map('sessions').expire('ann', 3_600_000);
+  lab.run(15_000, 500);
+  healed(() => undefined);
+  lab.run(5000, 100);
+  expect(healed((store) => store.map('sessions').get('ann'))).toBe('in');
+});
+
+it('a retried deletion spares a later write, although the receipt of its first attempt is gone', () => {
+  const { lab, a, b, event, healed } = regions();
+  event(a, 'ended', PLACES.register[1]);
+  a.store.ids.limits.budgetBytes = () => 0;
+  lab.run(250, 250);
+  a.store.ids.limits.budgetBytes = () => Infinity;
+  expect(a.store.ids.pageBytes).toBe(a.store.ids.bytes);
+  const from = a.store.dot;
+  a.store.register('call').set('ringing');
+  const trail = new Trail([{ first: 2, last: 2, from, to: a.store.dot, hasMissed: false }]).bytes;
+  a.store.ids.order.keepTrail('session', { trail, trailOf: a.store.ids.order.actor });
+  const before = b.store.dot;
+  event(b, 'ended', PLACES.register[1]);
+  b.store.ids.order.recordOverwrites('session', [b.store.ids.order.overwriteOf(3, false, [['call']], before)]);
+  expect(healed(PLACES.register[2])).toBe('ringing');
 });
