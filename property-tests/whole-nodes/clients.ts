@@ -61,6 +61,9 @@ export class Client {
 /** The longest pause between a client's attempts to connect (docs/reference/sdk.md). */
 const MAX_BACKOFF_MS = 2_000;
 
+/** How a write ends if its node, or one that it waits for, is out of reach. */
+const INTERRUPTIONS = ['TIMEOUT', 'DISCONNECTED', 'NOT_READY', 'SHUTTING_DOWN'];
+
 export type Outcome = 'done' | 'refused' | 'unknown';
 
 /** What the SDK says about a write. */
@@ -84,17 +87,21 @@ function isExplained(world: World, { code, message }: MerganserError, from: numb
   const { incidents, plan } = world;
   if (['INSUFFICIENT_RIGHTS', 'NOT_FOUND'].includes(code)) return true;
   if (code === 'OUT_OF_MEMORY') return excuse(world, 'full', world.mayHaveBeenFull(from));
-  if (code === 'NO_SECOND_COPY' && plan.partitions > 1 && plan.copies === 1) return true;
-  if (/^durable.* needs /.test(message) && world.faults.some((kind) => /leave|destroy|ambush/.test(kind))) return true;
+  const lacksCopies =
+    (code === 'NO_SECOND_COPY' && plan.partitions > 1 && plan.copies === 1) ||
+    (/^durable.* needs /.test(message) && world.faults.some((kind) => /leave|destroy|ambush/.test(kind)));
+  if (excuse(world, 'too few copies', lacksCopies)) return true;
   if (code === 'DISK_FAILED') return excuse(world, 'failed disk', incidents.since(from, 'disk').length > 0);
-  // An evicted process keeps its clients for a moment after its successor is ready.
-  if (code === 'DISCONNECTED' && world.evicted.size > 0 && incidents.since(from, 'handover').length > 0) return true;
   // A partition that was reset lacks the sessions, and waits a moment for them.
   const isReset = world.emptiedPartitions.size > 0 && incidents.since(from, 'crash').length > 0;
   if (excuse(world, 'lost machine', isReset && message.includes('has not received this session yet'))) return true;
   const isSlow = code === 'TIMEOUT' && (plan.diskRate ?? plan.linkRate ?? plan.syncMs) !== undefined;
-  const backoffMs = message.includes('no node could be reached') ? MAX_BACKOFF_MS : 0;
-  return isSlow || world.wasUnsettled({ from: from - backoffMs, until: Infinity });
+  if (excuse(world, 'slow disk or link', isSlow)) return true;
+  // An evicted process keeps its clients for a moment after its successor is ready.
+  const isEvicted = code === 'DISCONNECTED' && world.evicted.size > 0 && incidents.since(from, 'handover').length > 0;
+  const isInFault =
+    INTERRUPTIONS.includes(code) && world.wasUnsettled({ from: from - MAX_BACKOFF_MS, until: Infinity });
+  return excuse(world, 'interrupted write', isEvicted || isInFault);
 }
 
 /** Connects when it is used, follows `MOVED`, and repeats nothing else. */

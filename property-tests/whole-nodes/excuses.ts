@@ -4,25 +4,33 @@
  */
 
 export const EXCUSES = {
+  'interrupted write':
+    'A write can time out or fail during a fault, and for two seconds afterwards, while its client reconnects.',
+  'slow disk or link': 'A write can time out behind a slow disk or a slow link.',
+  'too few copies': 'A durable write is refused while the cluster has fewer regions or copies than it asks for.',
   full: 'all regions refuse writes that need memory, and suspend totals',
   'given up': 'A node that runs short stops waiting for an evicted server, whose return can then lose or repeat data.',
   'unsaved write': 'A crash loses the writes that no other node has, and that are not on its disk yet.',
   'failed disk': "A failed disk saves nothing, and confirms no durable: 'disk'.",
+  'crashed relay': 'A key that only an isolated node renews can expire, if the only node that had reached it crashes.',
   'lost machine': 'A machine that is gone for good, or has lost its data, needs an operator.',
+  'wrong clock': 'A clock that is wrong by seconds shows in status until you correct it.',
+  'failed leave': 'A leave that has failed shows in status for ten minutes.',
   'partition without a copy': 'A key is unavailable while its region has no working copy of its partition.',
   'forgotten id': 'A duplicate counts again once its id is forgotten.',
-  'used duplicate': 'Followers can get a duplicate, and a duplicate deposit can be spent, before it is taken back.',
-  'overtaking duplicate': 'A duplicate at a node that has only a later event of the call can replace that event.',
-  'taken back twice': 'After an eviction, a duplicate can briefly be taken back twice.',
+  'used duplicate': 'Followers can get a duplicate, and a duplicate deposit can be spent, before it is undone.',
+  'overtaking duplicate': 'A duplicate can replace a later value of its key, at a node that lacks the first execution.',
+  'taken back twice': 'After an eviction, a duplicate can briefly be undone twice.',
   diverged: 'An evicted node that alone has the last writes of a crashed one may need a reset.',
   'mutual eviction': 'Nodes that evict each other stay apart.',
-  take: 'A take can lose or repeat its amount in a crash, a move or a timeout.',
+  take: 'A take can lose or repeat its amount in a crash, a failover or a timeout.',
   'short grace': 'A share ends if its client takes longer than the grace period to reach another node.',
   'lapsed lease': 'Members end if the node that gets a renewal has seen their lease lapse.',
   'frozen rights': 'After a crash or a failed disk, the rights that lost writes may have used stay frozen.',
   'move in a split': 'Adding or removing a node before a split is complete can freeze rights.',
   'erased use': 'Rights can be used twice if crashes erase every record of a use.',
-  'second primary': 'A crash of the primary, or a cut within its region, can give out a job, lock or ID twice.',
+  'second primary':
+    'A crash of the primary, or a network partition within its region, can give out a job, lock or ID twice.',
 } as const;
 
 export type Excuse = keyof typeof EXCUSES;

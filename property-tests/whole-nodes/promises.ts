@@ -14,6 +14,7 @@ export const TRIALS = [
   'write in a move',
   'delivered again',
   'delivered late',
+  'retried by its client',
   'several chunks',
   'relayed chunks',
   'call stays up',

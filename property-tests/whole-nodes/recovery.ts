@@ -33,12 +33,17 @@ export async function checkRecovery(world: World): Promise<void> {
 /** Without any command, `status` ends up with nothing to report. In no world does it give up without a shortage. */
 export async function checkHealth(world: World): Promise<void> {
   const { isUnattended = false } = world.plan;
+  const regions = (): Set<string> => new Set(world.running.map(({ name }) => regionOf(name)));
+  // A node without a disk loses its data in each crash.
+  const hasLostData = !world.plan.hasDisks && world.incidents.hasCrashSince(0);
+  const hasLostMachine = !isUnattended && (hasLostData || world.unheardLeaves.size > 0);
   const isExcused = (problem: string): boolean =>
-    (!isUnattended && !problem.startsWith('memory was too short')) ||
-    // For ten minutes, a node tells its operator that a `leave` has failed.
-    (problem.includes('stays in the cluster') && !problem.includes('serves no clients')) ||
-    (problem.includes('it needs 3 regions') && new Set(world.running.map(({ name }) => regionOf(name))).size < 3) ||
-    (problem.startsWith('CLOCK_SKEW') && world.plan.skewMs > 0) ||
+    (problem.includes('stays in the cluster') &&
+      !problem.includes('serves no clients') &&
+      excuse(world, 'failed leave')) ||
+    (problem.includes('it needs 3 regions') && excuse(world, 'lost machine', regions().size < 3)) ||
+    (!problem.startsWith('memory was too short') && excuse(world, 'lost machine', hasLostMachine)) ||
+    (problem.startsWith('CLOCK_SKEW') && excuse(world, 'wrong clock', world.plan.skewMs > 0)) ||
     (/frozen/.test(problem) && excuse(world, 'frozen rights', world.incidents.since(0, 'crash', 'disk').length > 0)) ||
     (/for the evicted/.test(problem) && excuse(world, 'given up', world.mayHaveBeenFull(0))) ||
     (/memory/i.test(problem) && excuse(world, 'full', world.mayHaveBeenFull(0)));

@@ -52,7 +52,7 @@ class Holder {
     const { incidents } = world;
     // Otherwise the key has rightly expired: its holder has ended, or came too late.
     if (!this.#process.isAlive || this.#hasLapsed || this.#expiresAt < world.loop.now + LONG_MS / 2) return;
-    if (this.#booked === 0 || excuse(world, 'unsaved write', incidents.hasCrashSince(0))) return;
+    if (this.#booked === 0 || excuse(world, 'crashed relay', this.#wasCutOff && incidents.hasCrashSince(0))) return;
     if (excuse(world, 'given up', world.evicted.size > 0 && world.mayHaveBeenFull(0))) return;
     await world.eventually(
       'renewed',

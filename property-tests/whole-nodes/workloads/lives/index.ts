@@ -1,6 +1,6 @@
 /**
  * A call has a life: it rings, is answered, held and ends. One client writes the events of a call in their order, while it
- * moves between nodes, and a queue delivers some of them again in any region. The model is those events, run once.
+ * moves between nodes, and a queue delivers some of them again, to any client. The model is those events, run once.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { DEFAULT_ID_RETENTION_MS } from '../../../../src/base/limits.js';
@@ -11,6 +11,7 @@ import type { World } from '../../world.js';
 import { RECORDS } from '../calls/account.js';
 import { Custody } from '../custody.js';
 import { findOutside, readEverywhere, type Workload } from '../workload.js';
+import { retryWrites } from './retries.js';
 import { PLACES, shownIn, type State, STATES, TAG } from './places.js';
 
 const EVENTS = `${TAG}events`;
@@ -57,7 +58,7 @@ class Lives {
     );
   }
 
-  run(consumer: Consumer, others: readonly Consumer[]): void {
+  run(consumer: Consumer, all: readonly Consumer[]): void {
     const { plan, random } = this.#world;
     const own: Life[] = [];
     consumer.client.repeat(400, async () => {
@@ -67,7 +68,7 @@ class Lives {
       await Promise.all([this.#advance(consumer.db, life), random.chance(25) && this.#advance(consumer.db, life)]);
       if (!life.hasIds || random.chance(50)) return;
       if (excuse(this.#world, 'forgotten id', plan.idRetentionMs < DEFAULT_ID_RETENTION_MS)) return;
-      const other = random.pick(others);
+      const other = random.pick(all);
       await other.client.run(() => this.#replay(other.db, life));
     });
   }
@@ -151,7 +152,7 @@ class Lives {
           const allowed = this.#statesOf(life, name, counted)?.map((state) => shownIn(name, state));
           const copies =
             allowed === undefined ? [] : readEverywhere(world, EVENTS, (store) => place.read(store, life.id));
-          const wrong = copies.find(({ value }) => !allowed!.some((one) => isDeepStrictEqual(one, value)));
+          const wrong = copies.find(({ value }) => !isMadeOf(value, allowed!));
           if (wrong === undefined) continue;
           const expected = allowed!.map((one) => JSON.stringify(one) ?? 'nothing').join(' or ');
           return `at ${wrong.node}, the ${name} of ${life.id} is ${JSON.stringify(wrong.value)}, instead of ${expected}`;
@@ -171,12 +172,22 @@ class Lives {
     if (excuse(this.#world, 'unsaved write', mayBeLost)) return undefined;
     if (isAtomic) {
       const last = events.findLast(({ id }) => counted.has(id))?.state;
-      return excuse(this.#world, 'overtaking duplicate', last !== 'ended' && overtaking.size > 0) ? undefined : [last];
+      if (!excuse(this.#world, 'overtaking duplicate', last !== 'ended' && overtaking.size > 0)) return [last];
+      return events.flatMap(({ id, state }) => (counted.has(id) ? state : []));
     }
     const last = events.findLastIndex(({ outcomes }) => outcomes[place] === 'done');
     const unknown = events.slice(last + 1).filter(({ outcomes }) => outcomes[place] === 'unknown');
     return [events[last]?.state, ...unknown.map(({ state }) => state)];
   }
+}
+
+/** Where several states are allowed, the fields of a document can come from different ones. */
+function isMadeOf(value: unknown, allowed: readonly unknown[]): boolean {
+  const documents = allowed.filter((one) => typeof one === 'object') as object[];
+  if (typeof value !== 'object') return allowed.includes(value);
+  const names = documents.flatMap((one) => Object.keys({ ...one, ...value }));
+  const isAllowed = (name: string): boolean => documents.some((one) => one[name] === value![name]);
+  return documents.length > 0 && names.every(isAllowed);
 }
 
 /** Writes a document with an incremented field, which no row can hold. Returns the check that each load has kept it. */
@@ -208,10 +219,7 @@ export const lives: Workload = async (world) => {
   const consumers = await Promise.all(['consumer', 'consumer', 'standby'].map(connect));
   const all = new Lives(world);
   const checkTrunk = await addTrunk(world, consumers[2]!);
-  for (const consumer of consumers.slice(0, 2))
-    all.run(
-      consumer,
-      consumers.filter((other) => other !== consumer),
-    );
-  return () => all.check().then(checkTrunk);
+  for (const consumer of consumers.slice(0, 2)) all.run(consumer, consumers);
+  const checkRetries = retryWrites(world, consumers[0]!.client, consumers[0]!.db);
+  return () => all.check().then(checkTrunk).then(checkRetries);
 };
