@@ -12,7 +12,7 @@ export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 /** An actor's last change of a field. */
 export interface Version {
-  readonly actor: number;
+  actor: number;
   dot: number;
   time: number;
   /** The encoded value. It is empty if it was not stored, because the replica knows the write. */

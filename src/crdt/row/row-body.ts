@@ -35,6 +35,8 @@ export interface EncodedRow {
   readonly end: number;
 }
 
+type RowHead = Omit<EncodedRow, 'bytes' | 'start' | 'end'>;
+
 const [body, stripped] = [new Writer(), new Writer()];
 
 /** The result is valid until the next call. */
@@ -87,10 +89,9 @@ export function runIn(row: EncodedRow): Version {
     row.start,
     r.position,
   );
-  readRuns(row, r, (count, [first]) => {
-    assert(count === row.names.length, 'one operation has changed all fields');
-    all.time = (first as Version).time;
-  });
+  runs.open(row, r).next();
+  assert(runs.count === row.names.length, 'one operation has changed all fields');
+  all.time = runs.version(0).time;
   return all;
 }
 
@@ -155,49 +156,59 @@ export function appendBytes(w: Writer, bytes: Uint8Array, start: number, end: nu
   for (let at = start; at < end; at++) buffer[to++] = bytes[at] as number;
 }
 
-/** The fields refer to the bytes of the row. */
-export function fieldsIn(row: EncodedRow): Field[] {
-  const r = readerAt(row.bytes, row.start);
+/**
+ * The fields refer to the bytes of the row.
+ * @param known if given, only the fields with a version that it does not cover
+ */
+export function fieldsIn(row: EncodedRow, known?: VersionVector): Field[] {
   const { bytes, names } = row;
   const fields: Field[] = [];
-  let at = r.position;
-  skipValues(r, row.liveCount);
-  readRuns(row, r, (count, ofFirst) => {
-    for (let i = 0; i < count; i++) {
-      const { actor, dot, time } = ofFirst[0] as Version;
-      const shown = newVersion(actor, dot + i, time, bytes);
-      if (time !== REMOVED_TIME) {
-        let length = bytes[at++] as number;
-        if (length > 127) length = (length & 127) | ((bytes[at++] as number) << 7);
-        shown.start = at;
-        shown.end = at += length;
-      }
-      const versions = [shown];
-      for (let v = 1; v < ofFirst.length; v++) {
-        const other = ofFirst[v] as Version;
+  let at = row.start;
+  for (openRuns(row); runs.next();) {
+    const { actor, dot, time } = runs.version(0);
+    for (let i = 0, knownFields = known === undefined ? 0 : runs.fieldsCoveredBy(known); i < runs.count; i++) {
+      let length = time === REMOVED_TIME ? 0 : (bytes[at++] as number);
+      if (length > 127) length = (length & 127) | ((bytes[at++] as number) << 7);
+      at += length;
+      if (i < knownFields) continue;
+      const versions = [newVersion(actor, dot + i, time, bytes, at - length, at)];
+      for (let v = 1; v < runs.versionCount; v++) {
+        const other = runs.version(v);
         versions.push(newVersion(other.actor, other.dot + i, other.time, bytes, other.start, other.end));
       }
-      fields.push({ name: names[fields.length] as FieldName, versions });
+      fields.push({ name: names[runs.first + i] as FieldName, versions });
     }
-  });
+  }
   return fields;
+}
+
+/** The names of the fields to which `actor` has given a value after its dot `dot`. */
+export function namesWrittenAfter(row: EncodedRow, actor: number, dot: number): string[] {
+  const written: string[] = [];
+  for (openRuns(row); runs.next();)
+    for (let v = 0; v < runs.versionCount; v++) {
+      const version = runs.version(v);
+      if (version.actor !== actor || version.time === REMOVED_TIME) continue;
+      for (let i = Math.max(0, dot + 1 - version.dot); i < runs.count; i++)
+        written.push((row.names[runs.first + i] as FieldName).text);
+    }
+  return written;
 }
 
 /** Whether `context` covers none of the versions. */
 export function isNewTo(row: EncodedRow, context: VersionVector): boolean {
-  const r = readerAt(row.bytes, row.start);
-  let isBeyond = true;
-  skipValues(r, row.liveCount);
-  readRuns(row, r, (_, versions) => {
-    for (const { actor, dot } of versions) isBeyond &&= dot > context.get(actor);
-  });
-  return isBeyond;
+  for (openRuns(row); runs.next();)
+    for (let v = 0; v < runs.versionCount; v++) {
+      const { actor, dot } = runs.version(v);
+      if (dot <= context.get(actor)) return false;
+    }
+  return true;
 }
 
 /** Passes over the body of a received row. Errors: MALFORMED_MESSAGE. */
-export function checkBody(row: Omit<EncodedRow, 'bytes' | 'start' | 'end'>, r: Reader): void {
+export function checkBody(row: RowHead, r: Reader): void {
   for (let i = 0; i < row.liveCount; i++) checkValue(r);
-  readRuns(row, r, () => undefined);
+  for (runs.open(row, r); runs.next(););
 }
 
 /** For a received row whose values no merge will copy. The result is valid until the next call. */
@@ -231,41 +242,90 @@ function skipValues(r: Reader, count: number): void {
   for (let i = 0; i < count; i++) r.skipBytes(MAX_ROW_VALUE_BYTES);
 }
 
-function readRuns(
-  { actors, dots, liveCount, names }: Omit<EncodedRow, 'bytes' | 'start' | 'end'>,
-  r: Reader,
-  visit: (count: number, ofFirst: readonly Version[]) => void,
-): void {
-  let lastTime = 0;
-  for (let done = 0; done < names.length;) {
-    const header = r.uint();
-    const count = withoutFlag(header);
-    const versions: Version[] = [];
-    for (let left = hasFlag(header) ? r.count(2) : 1; left > 0; left--) {
-      const code = r.uint();
-      const actor = actors[withoutFlag(code)] ?? malformed('has an unknown actor');
-      const distance = r.uint();
-      const version = newVersion(actor, (dots[withoutFlag(code)] as number) - distance, REMOVED_TIME);
-      if (version.dot < 1 || distance < count - 1) malformed('has a dot out of range');
-      for (const other of versions) if (other.actor === actor) malformed('has an actor twice');
-      if (hasFlag(code)) {
-        version.time = lastTime += r.int();
-        if (lastTime < FIRST_TIMESTAMP || !Number.isSafeInteger(lastTime)) malformed('has no time');
-      }
-      if (hasFlag(code) && versions.length > 0) {
-        if (count > 1 || version.time > (versions.at(-1) as Version).time) malformed('has versions out of order');
-        version.start = checkValue(r);
-        version.end = r.position;
-      }
-      versions.push(version);
+function openRuns(row: EncodedRow): void {
+  const r = readerAt(row.bytes, row.start);
+  skipValues(r, row.liveCount);
+  runs.open(row, r);
+}
+
+/** Reads and checks the runs of a row in place. All users share one reader, so that reading allocates nothing. */
+class RunReader {
+  /** The index of the run's first field, and the number of its fields. */
+  first = 0;
+  count = 0;
+  versionCount = 0;
+  readonly #versions: Version[] = [];
+  #row: RowHead | undefined;
+  #r: Reader | undefined;
+  #lastTime = 0;
+
+  /** @param r is before the first run */
+  open(row: RowHead, r: Reader): this {
+    this.#row = row;
+    this.#r = r;
+    this.first = this.count = this.#lastTime = 0;
+    return this;
+  }
+
+  /** A version of the run's first field, without its bytes. It is valid until the next run. */
+  version(index: number): Readonly<Version> {
+    return this.#versions[index] as Version;
+  }
+
+  /** The number of fields at the start of the run whose versions are all covered. */
+  fieldsCoveredBy(context: VersionVector): number {
+    let covered = this.count;
+    for (let v = 0; v < this.versionCount; v++) {
+      const { actor, dot } = this.version(v);
+      covered = Math.min(covered, context.get(actor) + 1 - dot);
     }
-    const isLive = (versions[0] ?? malformed('has a field without a version')).time !== REMOVED_TIME;
-    const fits = isLive ? done + count <= liveCount : done >= liveCount && done + count <= names.length;
+    return covered;
+  }
+
+  /** Moves to the next run. Returns false after the last one. Errors: MALFORMED_MESSAGE. */
+  next(): boolean {
+    const { liveCount, names } = this.#row as RowHead;
+    const r = this.#r as Reader;
+    const first = (this.first += this.count);
+    if (first >= names.length) {
+      // The reader would keep a whole message in memory.
+      this.#r = this.#row = undefined;
+      return false;
+    }
+    const header = r.uint();
+    const count = (this.count = withoutFlag(header));
+    this.versionCount = hasFlag(header) ? r.count(2) : 1;
+    if (this.versionCount === 0) malformed('has a field without a version');
+    for (let v = 0; v < this.versionCount; v++) this.#readVersion(r, v);
+    const isLive = this.version(0).time !== REMOVED_TIME;
+    const fits = isLive ? first + count <= liveCount : first >= liveCount && first + count <= names.length;
     if (count === 0 || !fits) malformed('has a run of the wrong length');
-    visit(count, versions);
-    done += count;
+    return true;
+  }
+
+  #readVersion(r: Reader, index: number): void {
+    const { actors, dots } = this.#row as RowHead;
+    const code = r.uint();
+    const actor = actors[withoutFlag(code)] ?? malformed('has an unknown actor');
+    const distance = r.uint();
+    const version = (this.#versions[index] ??= newVersion(actor, 0, REMOVED_TIME));
+    version.actor = actor;
+    version.dot = (dots[withoutFlag(code)] as number) - distance;
+    version.time = REMOVED_TIME;
+    version.start = version.end = 0;
+    if (version.dot < 1 || distance < this.count - 1) malformed('has a dot out of range');
+    for (let v = 0; v < index; v++) if (this.version(v).actor === actor) malformed('has an actor twice');
+    if (!hasFlag(code)) return;
+    version.time = this.#lastTime += r.int();
+    if (version.time < FIRST_TIMESTAMP || !Number.isSafeInteger(version.time)) malformed('has no time');
+    if (index === 0) return;
+    if (this.count > 1 || version.time > this.version(index - 1).time) malformed('has versions out of order');
+    version.start = checkValue(r);
+    version.end = r.position;
   }
 }
+
+const runs = new RunReader();
 
 export function malformed(problem: string): never {
   throw new MerganserError('MALFORMED_MESSAGE', `a row ${problem}`);

@@ -65,7 +65,7 @@ export class RowEncoder {
 
 function partBeyond(row: EncodedRow, applied: VersionVector): EncodedRow {
   if (isNewTo(row, applied)) return row;
-  const fields = fieldsIn(row).filter(({ versions }) => versions.some(({ actor, dot }) => dot > applied.get(actor)));
+  const fields = fieldsIn(row, applied);
   // A transfer may have to replace a row that it has sent before, although the receiver lacks nothing by now.
   return fields.length === 0 || fields.length === row.names.length ? row : encodeFields(fields);
 }

@@ -14,6 +14,7 @@ import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import { register } from '../../crdt/register/register.js';
 import { type Field, isLiveField } from '../../crdt/row/fields.js';
 import type { FieldName } from '../../crdt/row/names.js';
+import { namesWrittenAfter } from '../../crdt/row/row-body.js';
 import { RowReader } from '../../crdt/row/row-reader.js';
 import { copyFields, registerOf } from '../../crdt/row/row-registers.js';
 import { MAX_ROW_FIELDS } from '../../crdt/row/row.js';
@@ -85,6 +86,12 @@ export class Rows {
   /** The fields of a folded map. They are valid until the next change or safe point of the store. */
   fieldsOf(cell: number): Field[] {
     return loadFields(this.#replica.slots, this.#replica.cells.head(cell));
+  }
+
+  /** The fields of a folded map to which this node has given a value after its dot `dot`. */
+  namesWrittenAfter(cell: number, dot: number): string[] {
+    const { cells, self, slots } = this.#replica;
+    return namesWrittenAfter(loadRow(slots, cells.head(cell)), self, dot);
   }
 
   /** The number of fields that readers see in a row; 0 for any other cell. */
