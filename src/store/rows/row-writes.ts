@@ -25,7 +25,6 @@ import { INTERNAL } from '../cells/cells.js';
 import type { Access } from '../elements/cell-writes.js';
 import type { Replica } from '../replica.js';
 import { isLargeValue } from '../writes/large-items.js';
-import { requiredProtocol } from '../writes/version-gate.js';
 
 /** Beside its fields, a write can need a cell for its expiry, and two for the version gate. */
 const OTHER_CELLS = 3;
@@ -139,12 +138,10 @@ function admitForm(
 ): 'uniform' | 'varied' | undefined {
   const head = replica.cells.head(cell);
   if (head !== NO_SLOT && !isUniform(replica.slots, head)) return 'varied';
-  const required = requiredProtocol(replica);
-  if (required >= VARIED_ROWS) return 'varied';
+  if (gate.isInUse(VARIED_ROWS)) return 'varied';
   if (canBeUniform(fields)) {
     if (row.liveCount === 0) return 'uniform';
-    if (replica.rows.policy.admitsUniform(row.names))
-      return required >= ROWS || gate.tryUse(ROWS) ? 'uniform' : undefined;
+    if (replica.rows.policy.admitsUniform(row.names)) return gate.tryUse(ROWS) ? 'uniform' : undefined;
   }
   // Without room for the mark, a removal unfolds the row, which the limit of cells never refuses.
   return replica.cells.room >= OTHER_CELLS && gate.tryUse(VARIED_ROWS) ? 'varied' : undefined;

@@ -6,7 +6,7 @@
  * that gets the write. A replica with the mark keeps the gate open, also after a restart, and refuses older nodes.
  *
  * Source: the cluster version of etcd; the feature flags of ZFS, which are active from their first use.
- * Cost: one look-up; until the first use, also a pass over the members.
+ * Cost: until the first use, a few look-ups and a pass over the members.
  */
 import { MerganserError } from '../../base/error.js';
 import { NEVER } from '../../base/expiry-time.js';
@@ -14,7 +14,7 @@ import { OLDEST_PROTOCOL, PROTOCOL } from '../../base/protocol-version.js';
 import * as registers from '../../crdt/register/register.js';
 import { RESERVED, reservedKey } from '../reserved-names.js';
 import type { CellWriter } from './cell-writer.js';
-import { INTERNAL, LIVE } from '../cells/cells.js';
+import { INTERNAL, LIVE, NO_CELL } from '../cells/cells.js';
 import type { Replica } from '../replica.js';
 
 interface Access extends CellWriter {
@@ -49,15 +49,34 @@ export class VersionGate {
   /** For the copy of a partition, the cluster store. Its members count too, because the partition can move to them. */
   host: Replica | undefined;
   readonly #access: Access;
+  /** The last mark that was found: its version and its cell, which holds as long as `cells.lookupVersion`. */
+  #marked = OLDEST_PROTOCOL;
+  #markCell = NO_CELL;
+  #lookupVersion = 0;
 
   constructor(access: Access) {
     this.#access = access;
   }
 
+  /** Whether the data of this replica needs the version already. */
+  isInUse(version: number): boolean {
+    const { replica } = this.#access;
+    const { cells } = replica;
+    // A rollback can remove a mark.
+    const isMarkKnown = this.#lookupVersion === cells.lookupVersion && cells.hasFlag(this.#markCell, LIVE);
+    if (isMarkKnown && version <= this.#marked && replica.overlay === undefined) return true;
+    const required = requiredProtocol(replica);
+    if (required < version) return false;
+    this.#marked = required;
+    this.#markCell = cells.findKey(registers.register.tag, MARKS[required] as string);
+    this.#lookupVersion = cells.lookupVersion;
+    return true;
+  }
+
   /** Whether `tryUse` would succeed. Writes nothing, so an older node can still join and close the gate again. */
   allows(version: number): boolean {
     const { replica } = this.#access;
-    if (requiredProtocol(replica) >= version) return true;
+    if (this.isInUse(version)) return true;
     // A joining node may not know all members yet.
     const hasJoined = replica.cluster.isServing() || replica.cluster.isEnding();
     return hasJoined && this.membersBelow(version).length === 0;
@@ -71,7 +90,7 @@ export class VersionGate {
   /** Call it before each write that needs the version. If it returns false, the caller must use the old form. */
   tryUse(version: number): boolean {
     const access = this.#access;
-    if (requiredProtocol(access.replica) >= version) return true;
+    if (this.isInUse(version)) return true;
     if (!this.allows(version)) return false;
     const { slots, self, clock } = access.replica;
     const cell = access.writableCell(registers.register.tag, MARKS[version] as string);
