@@ -27,7 +27,7 @@ import { MerganserError } from './error.js';
 import { readLimited } from './limited-decoding.js';
 import { MAX_VALUE_DEPTH } from './limits.js';
 import { PROTO } from './storable.js';
-import { fromUtf8, utf8 } from './text.js';
+import { charCodeAt, fromUtf8, utf8 } from './text.js';
 import { isUtf8 } from './is-utf8.js';
 
 /**
@@ -80,10 +80,12 @@ export function fieldOf({ encoded }: EncodedValue, name: string): unknown {
 export function openValue(value: unknown): unknown {
   if (!EncodedValue.is(value)) return value;
   if (!value.isNested) return value.decode();
-  const count = new Reader(value.encoded.subarray(1)).uint();
+  const r = new Reader(value.encoded);
+  r.byte(); // The kind.
+  const count = r.uint();
   if (count > MAX_OPENED)
     throw new MerganserError('VALUE_TOO_LARGE', `an argument has more than ${MAX_OPENED} items or fields; divide it`);
-  const r = new Reader(value.encoded);
+  r.position = 0;
   return value.isObject ? readObject(r) : [...readItems(r)];
 }
 
@@ -92,11 +94,33 @@ function readObject(r: Reader): object {
   const object: Record<string, unknown> = {};
   r.byte(); // The kind.
   for (let left = r.uint(); left > 0; left--) {
-    const name = r.string(r.left);
+    const name = readName(r);
     if (name === '__proto__') return Object.fromEntries(readFields(new Reader(r.source)));
     object[name] = readEncoded(r);
   }
   return object;
+}
+
+/** Recent names of fields, by their hash. V8 finds a property much faster by a string that it has seen before. */
+const RECENT_NAMES: string[] = /* @__PURE__ */ Array.from({ length: 512 }, () => '');
+const MAX_RECENT_NAME_BYTES = 32;
+
+function readName(r: Reader): string {
+  const { source, position } = r;
+  const start = r.skipBytes(r.left);
+  const length = r.position - start;
+  let hash = 0;
+  for (let i = 0; i < length && i < MAX_RECENT_NAME_BYTES; i++) hash = (31 * hash + (source[start + i] as number)) | 0;
+  const place = hash & (RECENT_NAMES.length - 1);
+  const recent = RECENT_NAMES[place] as string;
+  let isSame = recent.length === length;
+  for (let i = 0; isSame && i < length; i++) isSame = charCodeAt.call(recent, i) === source[start + i];
+  if (isSame) return recent;
+  r.position = position;
+  const name = r.string(r.left);
+  // Only in ASCII is each byte a character.
+  if (name.length === length && length <= MAX_RECENT_NAME_BYTES) RECENT_NAMES[place] = name;
+  return name;
 }
 
 function* readItems(r: Reader): Generator<unknown, void> {

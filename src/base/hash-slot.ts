@@ -34,12 +34,15 @@ export function hashSlotOfBytes(bytes: Uint8Array, start = 0, end: number = byte
 
 /** The hash slot of a key of the store. A binary key has that of the bytes which its Redis client has sent. */
 export function hashSlotOfKey(key: string): number {
-  // Most keys are ASCII without a hash tag, and need no encoding.
+  const opening = key.indexOf('{');
+  const closing = opening < 0 ? -1 : key.indexOf('}', opening);
+  const hasTag = closing > opening + 1;
+  // Most keys are ASCII, and need no encoding. What follows a hash tag does not matter.
   let crc = 0;
-  for (let i = 0; i < key.length; i++) {
+  for (let i = 0, end = hasTag ? closing : key.length; i < end; i++) {
     const code = charCodeAt.call(key, i);
-    if (code >= OPENING_BRACE) return hashSlotOfBytes(unescaped(temporaryUtf8(key)));
-    crc = addToCrc(crc, code);
+    if (code >= 0x80) return hashSlotOfBytes(unescaped(temporaryUtf8(key)));
+    if (!hasTag || i > opening) crc = addToCrc(crc, code);
   }
   return crc % HASH_SLOTS;
 }

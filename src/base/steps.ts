@@ -30,7 +30,10 @@ export const NO_TIME: HasTime = () => false;
 export const ITEMS_PER_STEP = 64;
 
 export function isSteps(value: unknown): value is Steps<unknown> | Batches<unknown> {
-  return typeof value === 'object' && Object.prototype.toString.call(value) === '[object Generator]';
+  return (
+    typeof value === 'object' &&
+    (value as { [Symbol.toStringTag]?: string } | null)?.[Symbol.toStringTag] === 'Generator'
+  );
 }
 
 /** Runs all steps at once. */

@@ -36,15 +36,17 @@ export class KeyScale {
     const { scaleConflicts } = this.#access.replica;
     const scale = this.#register.get();
     const disputed = scaleConflicts.disputed.get(this.#key);
-    const key = describeValue(this.#key);
     if (disputed !== undefined)
       throw new MerganserError(
         'CONFIG_CONFLICT',
-        `${key} was counted with the scales ${disputed.join(' and ')} at the same time: reset it`,
+        `${describeValue(this.#key)} was counted with the scales ${disputed.join(' and ')} at the same time: reset it`,
       );
     if (scale === undefined) return false;
     if (scale !== this.places)
-      throw new MerganserError('CONFIG_CONFLICT', `${key} has the scale ${scale}, not ${this.places}`);
+      throw new MerganserError(
+        'CONFIG_CONFLICT',
+        `${describeValue(this.#key)} has the scale ${scale}, not ${this.places}`,
+      );
     this.#confirmedVersion = scaleConflicts.changes;
     return true;
   }
