@@ -41,8 +41,14 @@ export function documentKey(prefix: string, id: string): string {
 
 /** The collection and the id in a key; undefined if it is not the key of a document. */
 export function readDocumentKey(key: string): readonly [collection: string, id: string] | undefined {
+  const collection = collectionIn(key);
+  return collection === undefined ? undefined : [collection, key.slice(collection.length + 1)];
+}
+
+/** The collection in a key; undefined if it is not the key of a document. */
+export function collectionIn(key: string): string | undefined {
   const end = key.indexOf(SEPARATOR);
-  return end <= 0 ? undefined : [key.slice(0, end), key.slice(end + 1)];
+  return end <= 0 ? undefined : key.slice(0, end);
 }
 
 /** The common prefix of a collection's object keys, such as `jobs/`. */

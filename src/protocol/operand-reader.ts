@@ -110,6 +110,15 @@ const BYTES: ShapeReader = {
   },
 };
 
+/** Encoded operations. They stay a view of the message, as the values in them do. */
+const OPERATIONS: ShapeReader = {
+  ...VALUE,
+  read(reader, operation) {
+    const bytes = reader.view(MAX_CLIENT_MESSAGE_BYTES);
+    operation.value = bytes.length === 0 ? undefined : bytes;
+  },
+};
+
 /** A Yjs update of a `doc`. */
 const UPDATE: ShapeReader = {
   ...VALUE,
@@ -192,7 +201,7 @@ const READERS: Readonly<Record<ShapeName, ShapeReader>> = {
   page: KEY_PAGE,
   element: TEXT,
   bytes: BYTES,
-  operations: BYTES,
+  operations: OPERATIONS,
   update: UPDATE,
   entry: ENTRY,
   names: ELEMENT_PAGE,

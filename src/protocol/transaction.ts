@@ -11,7 +11,8 @@ import { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { MAX_CLIENT_MESSAGE_BYTES, MAX_TRANSACTION_WRITES } from '../base/limits.js';
-import { ITEMS_PER_STEP, type Steps } from '../base/steps.js';
+import { longWork } from '../base/long-work.js';
+import { ITEMS_PER_STEP } from '../base/steps.js';
 import type { VersionCondition } from '../base/transaction-conditions.js';
 import { type KeyTarget, readTarget, writeTarget } from './key-target.js';
 import { isLeaseWrite, isShare, isWrite, Op, typeOf } from './methods.js';
@@ -34,12 +35,7 @@ const MAX_CONDITIONS = 100_000;
 export interface TransactionWrite {
   readonly target: KeyTarget;
   readonly operation: Operation;
-  readonly isOuter?: boolean;
-}
-
-export interface Transaction {
-  readonly conditions: readonly VersionCondition[];
-  readonly writes: readonly TransactionWrite[];
+  readonly isOuter: boolean;
 }
 
 /**
@@ -88,7 +84,7 @@ export class TransactionWriter {
 
   /** Errors: BAD_ARGUMENT if the operation cannot be part of a transaction, or if there are too many. */
   add(target: KeyTarget, operation: Operation, isOuter?: boolean): void {
-    // The browser build omits the check to stay small. The node repeats it in `readTransaction`.
+    // The browser build omits the check to stay small. The node repeats it in `TransactionReader`.
     if (!IN_PAGE) checkWrite(operation.code, ++this.#count);
     writeTarget(this.#writer, target);
     encodeWrite(this.#writer, operation);
@@ -100,29 +96,55 @@ export class TransactionWriter {
   }
 }
 
-/**
- * Decodes a transaction. Yields regularly, so that a large transaction does not block the node. Errors: BAD_ARGUMENT,
- * MALFORMED_MESSAGE, UNKNOWN_TYPE.
- */
-export function* readTransaction(bytes: Uint8Array): Steps<Transaction> {
-  const reader = new Reader(bytes);
-  const conditions = readConditions(reader);
-  const writes: TransactionWrite[] = [];
-  let pausedAt = 0;
-  while (!reader.done) {
-    const target = readTarget(reader);
-    const operation = blankOperation();
-    decodeWrite(reader, reader.byte(), operation);
-    checkWrite(operation.code, writes.length + 1);
-    const isOuter = bytes[reader.position] === OUTER;
-    if (isOuter) reader.byte();
-    writes.push({ target, operation, ...(isOuter && { isOuter }) });
-    if (writes.length % ITEMS_PER_STEP === 0 || reader.position - pausedAt >= STEP_BYTES) {
-      pausedAt = reader.position;
-      yield;
-    }
+/** Decodes a transaction part by part, so that a large one does not block the node. */
+export class TransactionReader {
+  readonly conditions: readonly VersionCondition[];
+  /** The writes that are decoded so far. */
+  readonly writes: TransactionWrite[] = [];
+  readonly #reader: Reader;
+  /** The start of the next write. After an error it stays there, so a further call fails in the same way. */
+  #position: number;
+
+  /** Errors: BAD_ARGUMENT, MALFORMED_MESSAGE. */
+  constructor(bytes: Uint8Array) {
+    this.#reader = new Reader(bytes);
+    this.conditions = readConditions(this.#reader);
+    this.#position = this.#reader.position;
   }
-  return { conditions, writes };
+
+  /** Decodes the next writes, and returns whether any are left. Errors: BAD_ARGUMENT, MALFORMED_MESSAGE, UNKNOWN_TYPE. */
+  readPart(): boolean {
+    const reader = this.#reader;
+    const pauseAt = (reader.position = this.#position) + STEP_BYTES;
+    for (let left = ITEMS_PER_STEP; !reader.done; left--) {
+      if (left === 0 || reader.position >= pauseAt) return true;
+      const target = readTarget(reader);
+      const operation = blankOperation();
+      decodeWrite(reader, reader.byte(), operation);
+      checkWrite(operation.code, this.writes.length + 1);
+      const isOuter = !reader.done && reader.source[reader.position] === OUTER;
+      if (isOuter) reader.byte();
+      this.writes.push({ target, operation, isOuter });
+      this.#position = reader.position;
+    }
+    return false;
+  }
+
+  /** Decodes all writes that are left. Errors: as `readPart`. */
+  readAll(): this {
+    while (this.readPart()) longWork.noteProgress();
+    return this;
+  }
+}
+
+/**
+ * The reader of an `Op.store.transaction`. It replaces the bytes in `operation.value`, so the check of permissions, the
+ * loading of documents and the execution share one decoding. Errors: BAD_ARGUMENT, MALFORMED_MESSAGE.
+ */
+export function transactionOf(operation: Pick<Operation, 'value'>): TransactionReader {
+  const { value } = operation;
+  if (value instanceof TransactionReader) return value;
+  return (operation.value = new TransactionReader((value as Uint8Array | undefined) ?? new Uint8Array()));
 }
 
 function readConditions(reader: Reader): VersionCondition[] {

@@ -173,7 +173,8 @@ export class Access {
     if (this.defaultExpiry !== undefined) checkCapacity(cells, CELLS_PER_EXPIRING_KEY);
     const isNameInUse = cell !== NO_CELL || cells.rival !== NO_CELL;
     if (isNameInUse) return this.#writableCellOfSharedName(tag, key, length, NO_PARENT);
-    return this.replica.findOrCreate(tag, length, NO_PARENT);
+    cells.records.packIfDue();
+    return this.replica.create(tag, length, NO_PARENT);
   }
 
   /** The cell of a key for a read, or NO_CELL. Errors: as `writableCell`. */

@@ -26,10 +26,14 @@ import type { VersionGate } from './writes/version-gate.js';
 import { Access } from './access.js';
 import { ByteKeys } from './strings/byte-keys.js';
 import { Caches } from './caches/caches.js';
+import { collectionIn } from '../base/collection-name.js';
+import { ownText } from '../base/text.js';
+import type { Collection } from './collections/collection.js';
+import { storedScale } from './handles/key-scale.js';
 import { catalogOf } from './collections/catalog.js';
 import { checkPolicy, type CollectionPolicy, restorePolicy } from './collections/policy.js';
 import type { Waiter } from './collections/waiters.js';
-import { checkWriteSize, isLargerThan } from './collections/wide-documents.js';
+import { isLargerThan } from './collections/wide-documents.js';
 import { dataTypeOf } from './data-type.js';
 import { incrementOnce, stateSum, takeOverSums } from './counters/exactly-once.js';
 import { DefaultExpiry, type DefaultTtls } from './expiry/default-expiry.js';
@@ -79,7 +83,7 @@ import { KeyFeeds } from './feeds/key-feeds.js';
 import { type OpenTotals, openTotalsOf } from './totals/open-totals.js';
 import { WriteIds } from './ids/write-ids.js';
 import { checkConditions } from './writes/key-version.js';
-import { checkVersions, type Versions } from '../base/transaction-conditions.js';
+import { checkVersions, type VersionCondition } from '../base/transaction-conditions.js';
 import { PastWriters } from './tokens/past-writers.js';
 import type { Frontier } from './forgetting/frontier.js';
 
@@ -92,6 +96,8 @@ const ENGINES = new WeakMap<Store, Engine>();
 export function engineOf(store: Store): Engine {
   return ENGINES.get(store) as Engine;
 }
+
+const MAX_KEPT_COLLECTIONS = 256;
 
 export class Engine extends Store {
   readonly replica: Replica;
@@ -116,6 +122,8 @@ export class Engine extends Store {
   /** @internal */
   readonly openTotals: OpenTotals;
   readonly #access: Access;
+  /** The results of `collectionOf`, by name. */
+  readonly #collections = new Map<string, Collection>();
   /** Removes the presence members of ended nodes. */
   readonly #presenceCleanup: PresenceCleanup;
   readonly leaseSource: LeaseSource;
@@ -340,8 +348,8 @@ export class Engine extends Store {
   }
 
   /** Errors: VERSION_CHANGED. */
-  checkConditions(versions: Versions): void {
-    checkConditions(this.replica, checkVersions(versions));
+  checkConditions(conditions: readonly VersionCondition[]): void {
+    if (conditions.length > 0) checkConditions(this.replica, checkVersions(Object.fromEntries(conditions)));
   }
 
   /** Like `transaction`, but joins one that is open. If `work` throws after a write, that one is undone too. */
@@ -387,12 +395,21 @@ export class Engine extends Store {
 
   // Large keys: size checks, and listing, importing, deleting and moving in steps.
 
-  /**
-   * Throws VALUE_TOO_LARGE if a write would replace more fields and elements of a document than fit into one step.
-   * Looking the document up can also throw, as in `Collection.get`.
-   */
-  checkDocumentWrite(key: string, fields: object, method: 'set' | 'update'): void {
-    checkWriteSize(this.#access, catalogOf(this.#access).documents.find(key), fields, method === 'update');
+  /** The collection of a document's key; undefined for any other key. Errors: BAD_KEY, KEY_TOO_LONG. */
+  collectionOf(key: string): Collection | undefined {
+    const name = collectionIn(key);
+    if (name === undefined) return undefined;
+    let collection = this.#collections.get(name);
+    if (collection !== undefined) return collection;
+    if (this.#collections.size === MAX_KEPT_COLLECTIONS) this.#collections.clear();
+    collection = this.collection(ownText(name));
+    this.#collections.set(collection.name, collection);
+    return collection;
+  }
+
+  /** The decimal places that are stored for a counter or window with this key; 0 without any. */
+  scaleOf(key: string): number {
+    return storedScale(this.#access, key);
   }
 
   /** Whether a key is a document with very many fields, or a document or register with more than about `bytes`. */
@@ -476,7 +493,12 @@ export class Engine extends Store {
    * rolled back.
    */
   removeBeforeCreation(keys: readonly string[]): Steps<void> | undefined {
-    return this.replica.expiryIndex.mayHideKeys ? this.#expiryCleanup.removeInStepsIfLarge(keys) : undefined;
+    return this.mayHideKeys ? this.#expiryCleanup.removeInStepsIfLarge(keys) : undefined;
+  }
+
+  /** Whether any key may have expired without being removed yet. */
+  get mayHideKeys(): boolean {
+    return this.replica.expiryIndex.mayHideKeys;
   }
 
   /**

@@ -407,7 +407,11 @@ export class Replica {
   findOrCreate(tag: number, length: number, parent: number): number {
     this.cells.records.packIfDue();
     const existing = this.cells.find(tag, length, parent);
-    if (existing !== NO_CELL) return existing;
+    return existing === NO_CELL ? this.create(tag, length, parent) : existing;
+  }
+
+  /** @internal The second half of `findOrCreate`. It must directly follow a `cells.find` without a result. */
+  create(tag: number, length: number, parent: number): number {
     const isKey = parent === NO_PARENT;
     // A key may be a container, and then needs room for its first child as well. An expiry cell has no children.
     checkCapacity(this.cells, isKey && tag !== expiry.tag ? 2 : 1);

@@ -9,7 +9,7 @@ import { readTarget, writeTarget } from '../../src/protocol/key-target.js';
 import { Op } from '../../src/protocol/methods.js';
 import { readOperands } from '../../src/protocol/operand-reader.js';
 import { blankOperation } from '../../src/protocol/operands.js';
-import { readTransaction } from '../../src/protocol/transaction.js';
+import { TransactionReader } from '../../src/protocol/transaction.js';
 
 const MALFORMED = expect.objectContaining({ code: 'MALFORMED_MESSAGE' }) as Error;
 const TOO_LARGE = expect.objectContaining({ code: 'VALUE_TOO_LARGE' }) as Error;
@@ -59,5 +59,5 @@ it('refuses queries with too many parts, and operands with too many items', () =
 it('refuses a transaction with a million conditions before it reads them', () => {
   const writer = new Writer();
   writer.uint(1e6);
-  expect(() => readTransaction(writer.finish()).next()).toThrow(/1000000 conditions/);
+  expect(() => new TransactionReader(writer.finish())).toThrow(/1000000 conditions/);
 });

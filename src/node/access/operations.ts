@@ -15,13 +15,12 @@ import {
   documentPrefix,
   folderOf,
 } from '../../base/collection-name.js';
-import { finish } from '../../base/steps.js';
 import { readBackingRequest, readCollectionOperand } from '../../protocol/collections.js';
 import { leasedJoinOf } from '../../protocol/leases.js';
 import { effectOf, Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { readSnapshotRead } from '../../protocol/snapshot-read.js';
-import { readTransaction } from '../../protocol/transaction.js';
+import { transactionOf } from '../../protocol/transaction.js';
 import { permissionKey } from './permission-key.js';
 import type { Permissions } from './permissions.js';
 import { readChangesOperand } from '../../protocol/changes.js';
@@ -39,7 +38,7 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
   const { code, value, expiry } = operation;
   switch (code) {
     case Op.store.transaction: {
-      const { conditions, writes } = finish(readTransaction((value as Uint8Array | undefined) ?? NO_BYTES));
+      const { conditions, writes } = transactionOf(operation).readAll();
       // A condition needs the permission to read: its outcome reveals whether the key has changed.
       for (const [name] of conditions) permissions.check('read', name);
       for (const write of writes) checkKeys(permissions, write.target.key, write.operation);

@@ -1,8 +1,7 @@
 /** The places that the operation of a client overwrites or removes (store/ids/write-order.ts). */
-import { finish } from '../../base/steps.js';
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
-import { readTransaction } from '../../protocol/transaction.js';
+import { transactionOf } from '../../protocol/transaction.js';
 import type { Engine } from '../../store/engine.js';
 import type { Place } from '../../store/ids/versions.js';
 import { namesOfChanges } from './collections.js';
@@ -48,9 +47,9 @@ export function mayOverwrite(code: number): boolean {
 
 /** Call it right after the operation has succeeded. */
 export function addressedBy(engine: Engine, key: string, operation: Operation): Addressed[] {
-  const { code, value } = operation;
+  const { code } = operation;
   if (code === store.transaction) {
-    const { writes } = finish(readTransaction((value as Uint8Array | undefined) ?? new Uint8Array()));
+    const { writes } = transactionOf(operation).readAll();
     return writes.flatMap((write) => addressedBy(engine, write.target.key, write.operation));
   }
   // The update of a missing document writes nothing.

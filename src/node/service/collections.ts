@@ -8,7 +8,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { checkPolicy } from '../../store/collections/policy.js';
 import type { Permissions } from '../access/permissions.js';
-import { documentKey, documentPrefix, readDocumentKey } from '../../base/collection-name.js';
+import { documentPrefix } from '../../base/collection-name.js';
+import { isPlainObject } from '../../base/argument.js';
 import { openValue } from '../../base/encoded-items.js';
 import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
@@ -93,49 +94,47 @@ export function followCollection(store: Engine, operation: Operation, changed: (
  * returns steps that wait for it and then write. Errors: those of the collection; MALFORMED_MESSAGE.
  */
 export function writeDocument(store: Engine, key: string, operation: Operation): boolean | Steps<boolean> {
-  const [name, id] = readDocumentKey(key) ?? [];
-  if (name === undefined || id === undefined)
+  const collection = store.collectionOf(key);
+  if (collection === undefined)
     throw new MerganserError('MALFORMED_MESSAGE', 'the key of a document lacks its collection');
-  const collection = store.collection(name);
   const preparation = collection.prepareWriteInSteps();
-  const write = (): boolean => writeNow(store, collection, id, operation);
-  return preparation === undefined ? write() : writeAfter(preparation, write);
+  return preparation === undefined
+    ? writeNow(store, collection, key, operation)
+    : writeAfter(preparation, store, collection, key, operation);
+}
+
+/** Whether `prepareDocumentWrites` has work for this document. */
+export function waitsForIndexes(store: Engine, key: string): boolean {
+  return store.collectionOf(key)?.prepareWriteInSteps() !== undefined;
 }
 
 /**
  * Waits until the unique indexes of these documents' collections are built. Call it before a transaction, because a
  * transaction cannot pause to wait for them.
  */
-export function* prepareDocumentWrites(store: Engine, keys: Iterable<string>): Steps<void> {
-  const collectionNames = new Set<string | undefined>();
-  for (const key of keys) collectionNames.add(readDocumentKey(key)?.[0]);
-  for (const name of collectionNames) {
-    const preparation = name === undefined ? undefined : store.collection(name).prepareWriteInSteps();
-    if (preparation !== undefined) yield* preparation;
-  }
+export function* prepareDocumentWrites(store: Engine, keys: readonly string[]): Steps<void> {
+  for (const collection of new Set(keys.map((key) => store.collectionOf(key))))
+    yield* collection?.prepareWriteInSteps() ?? [];
 }
 
-function* writeAfter(preparation: Steps<void>, write: () => boolean): Steps<boolean> {
+function* writeAfter(preparation: Steps<void>, ...write: Parameters<typeof writeNow>): Steps<boolean> {
   yield* preparation;
-  return write();
+  return writeNow(...write);
 }
 
-/** Writes without a pause. `checkDocumentWrite` throws VALUE_TOO_LARGE if the write is too large for that. */
-function writeNow(store: Engine, collection: Collection, id: string, operation: Operation): boolean {
-  const key = documentKey(documentPrefix(collection.name), id);
+function writeNow(store: Engine, collection: Collection, key: string, operation: Operation): boolean {
   const fields = readFields(operation);
   const expiry = operation.expiry ?? NO_OPTIONS;
-  if (operation.code === Op.store.setDocument) {
-    store.checkDocumentWrite(key, fields, 'set');
-    collection.set(id, fields as never, expiry);
-    store.keyWatches.onReplacement?.(key);
-    return true;
-  }
-  // An update has two operands, which may still be encoded: the fields to set, and the names of the fields to remove.
-  const { set, remove } = fields;
-  const changes = changesIn({ set: openValue(set), remove: decoded(remove) });
-  store.checkDocumentWrite(key, changes, 'update');
-  return collection.update(id, changes, expiry);
+  if (operation.code === Op.store.updateDocument)
+    return collection.updateForClient(key, changesOfUpdate(fields), expiry);
+  collection.setForClient(key, fields as AnyDocument, expiry);
+  store.keyWatches.onReplacement?.(key);
+  return true;
+}
+
+/** An update has two operands, which may still be encoded: the fields to set, and the names of the fields to remove. */
+function changesOfUpdate({ set, remove }: Readonly<Record<string, unknown>>): AnyDocument {
+  return changesIn({ set: openValue(set), remove: decoded(remove) });
 }
 
 /**
@@ -166,13 +165,13 @@ export function takeDocument<R>(
 /** The fields that the update of a document, or the `assign` of a map, sets or removes. */
 export function namesOfChanges(operation: Operation): string[] {
   const fields = readFields(operation);
-  if (operation.code !== Op.store.updateDocument) return Object.keys(fields);
-  return Object.keys(changesIn({ set: openValue(fields['set']), remove: decoded(fields['remove']) }));
+  return Object.keys(operation.code === Op.store.updateDocument ? changesOfUpdate(fields) : fields);
 }
 
 /** The changes in the form of `Collection.update`: a field with the value `undefined` is removed. */
 function changesIn({ set, remove }: { readonly set?: unknown; readonly remove?: unknown }): AnyDocument {
   const removed = Array.isArray(remove) ? remove.map((field): [string, undefined] => [field, undefined]) : [];
+  if (removed.length === 0 && isPlainObject(set)) return set as AnyDocument;
   return { ...(set as object | undefined), ...Object.fromEntries(removed) } as Partial<AnyDocument> as AnyDocument;
 }
 

@@ -10,6 +10,7 @@ import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
 import { MAX_TRANSACTION_CHANGES, MAX_UNIQUE_LOOKUPS } from '../../base/limits.js';
+import type { VersionCondition } from '../../base/transaction-conditions.js';
 import type { Engine } from '../../store/engine.js';
 import type { Register } from '../../store/handles/register.js';
 import {
@@ -25,13 +26,14 @@ import {
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { commonPartition } from '../../protocol/partitions/scope.js';
-import { readTransaction, reportsExistence } from '../../protocol/transaction.js';
+import { reportsExistence, transactionOf, type TransactionReader } from '../../protocol/transaction.js';
 import {
   declareCollection,
   isCollectionRead,
   isDocumentWrite,
   prepareDocumentWrites,
   readCollection,
+  waitsForIndexes,
   writeDocument,
 } from './collections.js';
 import { checkType, Target } from './target.js';
@@ -49,6 +51,8 @@ import { noteTransaction } from './spread-transactions.js';
 interface Write {
   readonly target: Target;
   readonly operation: Operation;
+  /** See protocol/transaction.ts. */
+  readonly isOuter?: boolean;
 }
 
 /** How a transaction treats the update of a missing document: skip the update (SDK), or fail as a whole (HTTP). */
@@ -115,65 +119,96 @@ function addContent(store: Engine, target: Target, operation: Operation, call: t
  * applied in a single step. Errors: VERSION_CHANGED, NOT_FOUND, BAD_ARGUMENT if they change too much, and those of the
  * writes. The result is SKIPPED, or the indexes of the outer writes that have missed their keys, if there are any.
  */
-export function* performTransaction(
+export function performTransaction(
   store: Engine,
-  { value }: Operation,
+  operation: Operation,
   ifMissing: IfMissing,
   once?: Once,
 ): Steps<unknown> {
-  const { conditions, writes } = yield* readTransaction((value as Uint8Array | undefined) ?? new Uint8Array());
-  const prepared: Write[] = [];
-  const createdKeys = new Set<string>();
-  const documentKeys: string[] = [];
+  // The decoder reuses the operation, so the steps must not refer to it.
+  return runTransaction(store, transactionOf(operation), ifMissing, once);
+}
+
+function* runTransaction(
+  store: Engine,
+  transaction: TransactionReader,
+  ifMissing: IfMissing,
+  once: Once | undefined,
+): Steps<unknown> {
+  while (transaction.readPart()) yield;
+  const { conditions } = transaction;
+  checkPartition(store, transaction);
+  const writes: Write[] = [];
+  for (const { target: key, operation, isOuter } of transaction.writes) {
+    const target = new Target(key.type, key.key, key.options, /* isOfSdk */ ifMissing === 'ignore');
+    checkType(target, operation.code);
+    if (isStoreMethod(operation)) target.checkKey();
+    else target.checkOptions(store);
+    if (writes.push({ target, operation, isOuter }) % ITEMS_PER_STEP === 0) yield;
+  }
+  // The writes cannot pause, so do the slow work first: wait for unique indexes to be built, and remove large expired
+  // keys that the writes will recreate.
+  const documents = writes.filter(({ operation }) => isDocumentWrite(operation.code));
+  if (documents.some(({ target }) => waitsForIndexes(store, target.key)))
+    yield* prepareDocumentWrites(
+      store,
+      documents.map(({ target }) => target.key),
+    );
+  const removal = store.mayHideKeys ? store.removeBeforeCreation(createdKeys(writes)) : undefined;
+  if (removal !== undefined) {
+    // The removal cannot be rolled back.
+    store.checkConditions(conditions);
+    yield* removal;
+  }
+  // A large transaction cannot be interrupted, so start it in a fresh turn of the event loop.
+  if (writes.length >= ITEMS_PER_STEP) yield LATER;
+  return commitTransaction(store, conditions, writes, ifMissing, once);
+}
+
+/** Errors: CROSS_PARTITION. */
+function checkPartition(store: Engine, { conditions, writes }: TransactionReader): void {
   const { scope } = store.replica;
   if (scope !== undefined && writes.some(({ operation }) => operation.code === Op.store.declareCollection))
     throw new MerganserError(
       'CROSS_PARTITION',
       'with partitions, a transaction cannot set a policy; send the policy by itself',
     );
-  const keys = [...conditions.map(([key]) => key), ...writes.map(({ target }) => target.key)];
+  if (scope === undefined && conditions.length + writes.length < 2) return;
+  const keys = conditions.map(([key]) => key).concat(writes.map(({ target }) => target.key));
   if (scope !== undefined) commonPartition(keys, scope.count);
   noteTransaction(store, keys);
-  for (const { target: key, operation } of writes) {
-    const target = new Target(key.type, key.key, key.options, /* isOfSdk */ ifMissing === 'ignore');
-    checkType(target, operation.code);
-    if (!isStoreMethod(operation)) target.checkOptions(store);
-    const { name } = target;
-    if (createsKey(operation)) createdKeys.add(name);
-    if (isDocumentWrite(operation.code)) documentKeys.push(name);
-    prepared.push({ target, operation });
-    if (prepared.length % ITEMS_PER_STEP === 0) yield;
-  }
-  // The transaction itself cannot pause, so do the slow work first: wait for unique indexes to be built, and remove
-  // large expired keys that it will recreate.
-  if (documentKeys.length > 0) yield* prepareDocumentWrites(store, documentKeys);
-  const options = { if: Object.fromEntries(conditions) };
-  const removal = store.removeBeforeCreation([...createdKeys]);
-  if (removal !== undefined) {
-    // The removal cannot be rolled back.
-    store.checkConditions(options.if);
-    yield* removal;
-  }
-  // A large transaction cannot be interrupted, so start it in a fresh turn of the event loop.
-  if (prepared.length >= ITEMS_PER_STEP) yield LATER;
-  let missed: number[] = [];
+}
+
+/** The last step of `performTransaction`, with its result. */
+function commitTransaction(
+  store: Engine,
+  conditions: readonly VersionCondition[],
+  writes: readonly Write[],
+  ifMissing: IfMissing,
+  once: Once | undefined,
+): unknown {
+  let missed: number[] | undefined;
   const write = (): void => {
-    missed = performWithinLimits(store, prepared, ifMissing).filter((i) => writes[i]?.isOuter);
+    store.checkConditions(conditions);
+    missed = performWithinLimits(store, writes, ifMissing);
   };
-  if (once === undefined) store.transaction(write, options);
+  if (once === undefined) store.atomically(write);
   else {
-    const own = writes.filter(({ isOuter }) => !isOuter);
+    const own = writes.some(isOuterWrite) ? writes.filter((one) => !isOuterWrite(one)) : writes;
     const isExecuted = once(
       (own.length > 0 ? own : writes).map(({ target }) => target.key),
       () => {
-        store.checkConditions(options.if);
         write();
         if (own[0] !== undefined && own.length < writes.length) store.ids.tieReceiptTo(own[0].target.key);
       },
     );
     if (!isExecuted) return SKIPPED;
   }
-  return missed.length > 0 ? missed : undefined;
+  return missed;
+}
+
+function isOuterWrite({ isOuter }: Write): boolean {
+  return isOuter === true;
 }
 
 /** Like `performWrite`, but the result is SKIPPED for a duplicate. Further errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */
@@ -203,27 +238,31 @@ function* writeDocumentOnce(store: Engine, target: Target, operation: Operation,
   return once([target.name], () => performWithinLimits(store, [{ target, operation }], 'refuse')) ? undefined : SKIPPED;
 }
 
-/** Whether a write of a transaction creates its key if that does not exist. */
-function createsKey(operation: Operation): boolean {
-  return isStoreMethod(operation) ? operation.code === Op.store.setDocument : addsContent(operation.code);
+/** The keys that these writes create if they do not exist. */
+function createdKeys(writes: readonly Write[]): string[] {
+  const creating = writes.filter(({ operation }) =>
+    isStoreMethod(operation) ? operation.code === Op.store.setDocument : addsContent(operation.code),
+  );
+  return [...new Set(creating.map(({ target }) => target.key))];
 }
 
 /**
  * Executes the writes without a pause, and enforces the size limits of a transaction. Errors: NOT_FOUND; BAD_ARGUMENT
- * if a limit is exceeded. Returns the indexes of the updates and deletions that have missed their keys.
+ * if a limit is exceeded. Returns the indexes of the outer writes that have missed their keys, if there are any.
  */
-function performWithinLimits(store: Engine, writes: readonly Write[], ifMissing: IfMissing): number[] {
+function performWithinLimits(store: Engine, writes: readonly Write[], ifMissing: IfMissing): number[] | undefined {
   store.limitTransaction(MAX_TRANSACTION_CHANGES);
   // `uniqueLookups` is the store's running total of look-ups in unique indexes.
   const maxLookups = store.uniqueLookups + MAX_UNIQUE_LOOKUPS;
-  const missed: number[] = [];
-  for (const [i, { target, operation }] of writes.entries()) {
+  let missed: number[] | undefined;
+  for (let i = 0; i < writes.length; i++) {
+    const { target, operation, isOuter } = writes[i] as Write;
     if (ifMissing === 'refuse' && operation.code === Op.store.updateDocument && store.type(target.name) === undefined)
       throw new MerganserError('NOT_FOUND', `the document ${describeValue(target.key)} does not exist`);
     const result = beginWrite(store, target, operation, perform);
     const outcome = isSteps(result) ? finish(result as Steps<unknown>) : result;
     if (outcome === false && operation.code === Op.store.updateDocument) store.ids.order.missedUpdates++;
-    if (outcome === false && reportsExistence(operation.code)) missed.push(i);
+    if (outcome === false && isOuter === true && reportsExistence(operation.code)) (missed ??= []).push(i);
     if (store.uniqueLookups > maxLookups)
       throw new MerganserError(
         'BAD_ARGUMENT',

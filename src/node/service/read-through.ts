@@ -1,9 +1,8 @@
 /** Finds the documents that an operation needs from a backing store (objects/documents/unloaded-documents.ts). */
-import { finish } from '../../base/steps.js';
 import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
 import { isWrite, Op, typeOf } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
-import { readTransaction } from '../../protocol/transaction.js';
+import { transactionOf } from '../../protocol/transaction.js';
 
 /**
  * Begins the loads for an operation whose permissions were checked. Undefined if it can run now.
@@ -35,7 +34,7 @@ export function loadFor(
     case Op.store.settings:
       return load(value);
     case Op.store.transaction: {
-      const { conditions, writes } = finish(readTransaction((value as Uint8Array | undefined) ?? new Uint8Array()));
+      const { conditions, writes } = transactionOf(operation).readAll();
       const loads = [
         ...conditions.map(([name]) => load(name)),
         ...writes.map((write) => loadFor(documents, write.target.key, write.operation, loaded)),

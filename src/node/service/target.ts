@@ -54,8 +54,8 @@ export class Target {
     const { changes, warnings } = store.replica.scaleConflicts;
     if (this.#scalesSeen === undefined || this.#scalesSeen === changes) return;
     this.#scalesSeen = changes;
-    const { type, scale = 0 } = store.settings(this.name) ?? {};
-    if (scale > 0 && type === this.type) warnings.noteUnscaledWrite(this.key, scale);
+    const scale = store.scaleOf(this.name);
+    if (scale > 0 && store.type(this.key) === this.type) warnings.noteUnscaledWrite(this.key, scale);
   }
 
   /** Validates the key and its options by opening the handle. Errors: as `handle`. */
@@ -98,6 +98,12 @@ export class Target {
 
   /** The key, after a check that clients may use it. Errors: BAD_KEY (also for reserved names), KEY_TOO_LONG. */
   get name(): string {
+    this.checkKey();
+    return this.key;
+  }
+
+  /** Errors: as `name`. */
+  checkKey(): void {
     if (this.#keyLength > MAX_KEY_BYTES) {
       const message = `the key has ${this.#keyLength} characters; the limit is ${MAX_KEY_BYTES} bytes`;
       throw new MerganserError('KEY_TOO_LONG', message);
@@ -105,7 +111,6 @@ export class Target {
     // Keys that begin with U+0000 are reserved for Merganser's own data.
     if (this.key === '' || this.key.startsWith('\u0000'))
       throw new MerganserError('BAD_KEY', 'the key is empty or reserved');
-    return this.key;
   }
 }
 

@@ -46,6 +46,7 @@ import {
   keepExpiryOfDeleted,
   makePermanent,
   requestedExpiry,
+  setExpiry,
   writeExpiring,
 } from '../expiry/key-expiry.js';
 import { MapHandle } from '../handles/map.js';
@@ -212,7 +213,15 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    * UNIQUE_VIOLATION, OUT_OF_MEMORY; then nothing has changed.
    */
   set(id: string, doc: T | Input, options: ExpiryOptions = NO_OPTIONS): void {
-    const key = this.#keyOf(id);
+    this.#set(this.#keyOf(id), doc, options);
+  }
+
+  /** @internal `set` by the document's key. Also VALUE_TOO_LARGE if it replaces more than fits into one step. */
+  setForClient(key: string, doc: T, options: ExpiryOptions): void {
+    this.#set(this.#checkKey(key), doc, options, 'client');
+  }
+
+  #set(key: string, doc: T | Input, options: ExpiryOptions, writer?: 'client'): void {
     const fields = checkDocument(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
     const { names, values } = listFields(fields);
     const access = this.#access;
@@ -229,12 +238,14 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const isNew = plain === UNUSED_NAME;
     let found = isNew ? NO_CELL : plain;
     if (plain === NO_CELL) found = access.readableCell(map.tag, key);
+    if (writer === 'client' && found !== NO_CELL)
+      checkWriteSize(access, this.#catalog.documents.ifLive(found), fields, /* isUpdate */ false);
     const from = access.replica.vv.get(access.replica.self);
     // If all given fields are registers, the write cannot fail halfway, and so needs no transaction.
     const isOverwritten = found !== NO_CELL && access.plainFields.overwrite(found, names, values);
     if (isOverwritten || this.#setRegisters(key, found, names, values)) {
-      const mayHaveOldExpiry = plain === NO_CELL;
-      if (mayHaveOldExpiry || time !== undefined) this.#replaceExpiry(key, time);
+      if (plain === NO_CELL) this.#replaceExpiry(key, time);
+      else if (time !== undefined) setExpiry(access, key, map.tag, time);
       if (found !== NO_CELL) access.ids?.order.keepUnchanged(key, fields, from);
       return;
     }
@@ -294,6 +305,13 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return key;
   }
 
+  /** `#keyOf` for a key that begins with the prefix of this collection. */
+  #checkKey(key: string): string {
+    if (key.length === this.#prefix.length) return this.#keyOf('');
+    this.#access.effects?.noteKey(key);
+    return key;
+  }
+
   /**
    * Returns a unique id: a timestamp, a hash of this process, and further digits. The hash of a document's key
    * determines its home, so `idInParts` chooses digits that make this node the home.
@@ -312,17 +330,24 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    * otherwise nothing is written. Errors: those of `set`.
    */
   update(id: string, changes: Partial<T>, options: ExpiryOptions = NO_OPTIONS): boolean {
-    return this.#update(id, changes, options);
+    return this.#update(this.#keyOf(id), changes, options);
+  }
+
+  /** @internal `update` by the document's key. Errors: as `setForClient`. */
+  updateForClient(key: string, changes: Partial<T>, options: ExpiryOptions): boolean {
+    return this.#update(this.#checkKey(key), changes, options, 'client');
   }
 
   /**
-   * @param mayStayInvalid accepts a document that already violates the schema in other fields. `take` needs this,
-   *   because such a document would otherwise block its queue
+   * @param writer `take` accepts a document that already violates the schema in other fields, because such a document
+   *   would otherwise block its queue
    */
-  #update(id: string, changes: Partial<T>, options: ExpiryOptions, mayStayInvalid?: true): boolean {
-    const key = this.#keyOf(id);
+  #update(key: string, changes: Partial<T>, options: ExpiryOptions, writer?: 'client' | 'take'): boolean {
     const { documents } = this.#catalog;
-    const document = documents.find(key);
+    // The handle keeps the cell, so the key is looked up once.
+    const handle = new MapHandle(this.#access, key);
+    const document = documents.ifLive(MapHandle.cellOf(handle));
+    if (writer === 'client') checkWriteSize(this.#access, document, changes, /* isUpdate */ true);
     let fields = changedFieldsOf(changes);
     const requested = requestedExpiry(this.#access, options);
     if (document === NO_CELL) {
@@ -331,20 +356,22 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       return false;
     }
     const schema = this.#schema;
+    const mayStayInvalid = writer === 'take' || undefined;
     const valid =
       schema === undefined ? changes : validateChanges(schema, key, documents.read(document), changes, mayStayInvalid);
     if (schema !== undefined) fields = withoutUndefined(valid);
     const { ttl, unique } = this.#catalog.policyOf(this.name);
     if (unique !== undefined)
       checkUnique(this.#catalog, unique, { collection: this.name, key, fields: valid, keepsOthers: true });
-    const handle = new MapHandle(this.#access, key);
     const write = (): void => {
       const sizeBefore = handle.size();
       handle.assign(fields);
-      MapHandle.deleteAll(
-        handle,
-        Object.keys(valid).filter((field) => valid[field as keyof T] === undefined),
-      );
+      // `fields` is a copy if any field is undefined.
+      if (fields !== valid)
+        MapHandle.deleteAll(
+          handle,
+          Object.keys(valid).filter((field) => valid[field as keyof T] === undefined),
+        );
       // Check the limit only if the document grows. Merges and direct writes to its map can exceed the limit, and the
       // document must still be open to `update` and `take`.
       if (handle.size() > sizeBefore) checkFieldCount(handle.size());
@@ -584,8 +611,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
         this.delete(id);
         return entry;
       }
-      const mayStayInvalid = true;
-      this.#update(id, set, NO_OPTIONS, mayStayInvalid);
+      this.#update(this.#keyOf(id), set, NO_OPTIONS, 'take');
       if (this.#catalog.documents.matches(document, taking.query.filters))
         throw new MerganserError(
           'BAD_ARGUMENT',

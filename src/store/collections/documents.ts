@@ -87,7 +87,11 @@ export class Documents {
 
   /** The cell of a document; NO_CELL if there is none. Errors: BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT. */
   find(key: string): number {
-    const cell = this.#access.readableCell(map.tag, key);
+    return this.ifLive(this.#access.readableCell(map.tag, key));
+  }
+
+  /** `find` for the result of a look-up. */
+  ifLive(cell: number): number {
     // Merge any received changes that are still pending for the document or its fields.
     this.#access.replica.resolveTree(cell);
     return this.#access.replica.cells.hasFlag(cell, LIVE) ? cell : NO_CELL;

@@ -172,6 +172,11 @@ export class MapHandle extends ContainerHandle {
     MapHandle.deleteAll(this, [field]);
   }
 
+  /** @internal The map's cell, or NO_CELL. */
+  static cellOf(handle: MapHandle): number {
+    return handle.readableCell();
+  }
+
   /** @internal A row is written once for all of them. */
   static deleteAll(handle: MapHandle, fields: readonly string[]): void {
     if (fields.length === 0) return;
