@@ -48,6 +48,12 @@ const URGENT_CELLS = 4_000;
 const TIMEOUT_MS = 60_000;
 /** If nothing was written since the last comparison, the next one is delayed by this factor. */
 const IDLE_FACTOR = 10;
+/**
+ * The pause after a comparison is `scrubMs` for each this many cells that it has read, up to MAX_REST_MS. By default, a
+ * large store so rests ten times as long as it compares.
+ */
+const CELLS_PER_INTERVAL = 60_000;
+const MAX_REST_MS = 3_600_000;
 /** After a difference or a failed attempt, the next comparison follows this many times sooner. */
 const RETRY_FACTOR = 4;
 /** Number of differing cells whose names are kept for `status`. */
@@ -270,7 +276,7 @@ export class Scrub {
     if (request !== undefined) request.outcome = outcome;
     const { member } = comparison.link;
     if (member === undefined) return;
-    if (wasStartedHere) this.#schedule(member, outcome, now);
+    if (wasStartedHere) this.#schedule(member, outcome, comparison.work, now);
     if (outcome.compared) this.#recordVerdict(member, outcome, now);
   }
 
@@ -286,16 +292,17 @@ export class Scrub {
       this.#links.report('repaired', member.node, `${outcome.repaired} of these were repaired: ${names}`);
   }
 
-  /** Determines when the next comparison with a member is due. */
-  #schedule(member: Member, { compared, differing }: ComparisonResult, now: number): void {
+  /** Determines when the next comparison with a member is due. @param cells the number that the last one has read */
+  #schedule(member: Member, { compared, differing }: ComparisonResult, cells: number, now: number): void {
     const { vv } = this.#replica;
     const { scrubMs } = this.#options;
     const lastCompared = this.#comparedVectors.get(member);
     this.#comparedVectors.set(member, vv.clone());
     const isIdle = compared && lastCompared?.covers(vv) === true;
-    let waitMs = scrubMs;
+    const restMs = Math.min(MAX_REST_MS, (scrubMs * Math.max(1, cells)) / CELLS_PER_INTERVAL);
+    let waitMs = Math.max(scrubMs, restMs);
     if (differing.length > 0 || !compared) waitMs = scrubMs / RETRY_FACTOR;
-    else if (isIdle) waitMs = IDLE_FACTOR * scrubMs;
+    else if (isIdle) waitMs = Math.max(waitMs, IDLE_FACTOR * scrubMs);
     this.#nextAt.set(member, now + waitMs);
   }
 }

@@ -1,5 +1,5 @@
 /** Damages the memory of one replica. Comparisons must find, name and repair the damage without harm to other writes. */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MAX_RESERVED_KEY_BYTES } from '../../../src/base/limits.js';
 import { newEntry } from '../../../src/crdt/log/log-entry.js';
 import { editEntries } from '../../crdt/log-edits.js';
@@ -7,6 +7,7 @@ import type { LogState } from '../../../src/crdt/log/log-state.js';
 import * as Y from 'yjs';
 import type { Engine } from '../../../src/store/engine.js';
 import type { Member } from '../../../src/sync/membership/member.js';
+import { Requester } from '../../../src/sync/scrub/requester.js';
 import { Corruption } from '../corruption.js';
 import { EPOCH_MS, Lab, type LabNode, pair } from '../lab.js';
 import { setNumber } from '../../../src/crdt/log/by-actor.js';
@@ -384,6 +385,22 @@ it('a repair ignores a log that names a write which does not exist', () => {
   expect(compare(lab, a, true).differing).toBe(1);
   const log = b.store.log('k');
   expect(log.since(log.since().cursor).missed).toBe(false);
+});
+
+it('a large store rests longer between its comparisons', () => {
+  const lab = new Lab();
+  const [a, b] = [lab.start('a', { scrubMs: 1000 }), lab.start('b', { scrubMs: 1000 })];
+  lab.link(a, b);
+  const starts = vi.spyOn(Requester.prototype, 'step');
+  onTestFinished(() => starts.mockRestore());
+  // As many as a comparison of 600,000 cells reads.
+  const work = vi.spyOn(Requester.prototype, 'work', 'get').mockReturnValue(600_000);
+  onTestFinished(() => work.mockRestore());
+  for (let second = 0; second < 25; second++) {
+    a.store.increment('calls');
+    lab.run(1000);
+  }
+  expect(new Set(starts.mock.contexts).size).toBe(3);
 });
 
 describe('with a store whose comparison in the background takes longer than the interval', () => {
