@@ -22,6 +22,7 @@
  * Invariant: the folder always has every file that the next start of the node needs. Files are removed only after a
  * later checkpoint and its name are durable.
  */
+import { hashText, mix } from '../../base/hash.js';
 import { assert } from '../../base/assert.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
@@ -40,6 +41,9 @@ const GHOST_BYTES = 100;
 const MEASURE_SHARE = 1 / 32;
 /** The next checkpoint is expected to be at most this many times as large as the last one. */
 const CHECKPOINT_GROWTH = 1.5;
+
+/** A checkpoint begins earlier by up to this share of the changes. */
+const MAX_STAGGER = 0.2;
 
 export interface JournalFilesOptions {
   readonly disk: Disk;
@@ -151,7 +155,7 @@ export class JournalFiles {
    * A checkpoint is due in any of these cases:
    * - the ghosts in the files would take too much memory at the next start;
    * - the changes since the last checkpoint are larger than both that checkpoint and `leastBytes`, or an eighth of
-   *   the free space if that is less;
+   *   the free space if that is less. Nodes begin a little earlier, each at its own time;
    * - the free space is less than two checkpoints, and the changes are worth compacting;
    * - the folder has too many files.
    *
@@ -163,8 +167,18 @@ export class JournalFiles {
     const [room, last] = [this.#room, this.#checkpointBytes];
     const tried = this.#insufficientRoom;
     if (tried > 0) return room > CHECKPOINT_GROWTH * tried || room < Math.max(tried / 2, RESERVE_SHARE * this.bytes);
-    const allowedBytes = room < 2 * last ? Math.min(room, last) / 4 : Math.max(last, Math.min(leastBytes, room / 8));
+    const usualBytes = this.#earliness * Math.max(last, Math.min(leastBytes, room / 8));
+    const allowedBytes = room < 2 * last ? Math.min(room, last) / 4 : usualBytes;
     return changedBytes > allowedBytes || this.#older.length >= MAX_FILES;
+  }
+
+  /**
+   * The share of the usual changes after which the next checkpoint begins. All nodes journal the same changes, so they
+   * would otherwise be slow at the same time. It differs by node and by file.
+   */
+  get #earliness(): number {
+    const fraction = (mix(hashText(this.#replica.node) + this.#lastNumber) >>> 0) / 2 ** 32;
+    return 1 - MAX_STAGGER * fraction;
   }
 
   /** The previous process may have crashed before it synced its files. Errors: those of the disk. */

@@ -46,7 +46,7 @@ import type { Timers } from '../runtime/timers.js';
 import { runAsBackground } from '../runtime/work-clock.js';
 import type { FsyncPolicy } from '../runtime/fsync-policy.js';
 import { JournalFiles, type JournalFilesOptions } from './journal-files.js';
-import { budgetOfCheckpoint, JournalPace, PAUSE_MS } from './journal-pace.js';
+import { CHECKPOINT_PAUSE_MS, JournalPace, PAUSE_MS } from './journal-pace.js';
 import { ignoreErrors, type OpenJournal } from './open-journal.js';
 import type { Recovered } from './recovery.js';
 import { isOutOfRoom, isOverQuota } from './volume.js';
@@ -202,7 +202,15 @@ export class Journal implements DiskPort {
     if (!mustContinue) return;
     if (this.#cannotEncode) this.#stepAfter(PAUSE_MS);
     else if (this.#skipsNextPause) this.step();
-    else this.#stepAfter(this.#isUrgent ? 0 : PAUSE_MS);
+    else this.#stepAfter(this.#pauseMs);
+  }
+
+  /** Only a checkpoint beside an idle current file has short runs. All longer runs need longer pauses. */
+  get #pauseMs(): number {
+    const { checkpoint, current, isRoomReserved, isShortOfRoom } = this.#files;
+    if (this.#isUrgent) return 0;
+    const hasShortRuns = checkpoint !== undefined && current?.writer.isBusy === false;
+    return hasShortRuns && !isRoomReserved && !isShortOfRoom ? CHECKPOINT_PAUSE_MS : PAUSE_MS;
   }
 
   /**
@@ -353,7 +361,7 @@ export class Journal implements DiskPort {
     let checkpointBudgetMs = budgetMs;
     if (current !== undefined && !files.isRoomReserved) {
       const changesMs = await this.#append(current, budgetMs);
-      checkpointBudgetMs = budgetOfCheckpoint(changesMs, budgetMs);
+      checkpointBudgetMs = this.#pace.budgetOfCheckpoint(changesMs, budgetMs);
     }
     if (files.isShortOfRoom) checkpointBudgetMs = Math.max(checkpointBudgetMs, HURRIED_RUN_MS);
     if (checkpoint !== undefined) await this.#writeCheckpoint(checkpoint, checkpointBudgetMs);

@@ -141,10 +141,11 @@ export class OpenJournal {
   encode(budgetMs: number, now: () => number): EncodedChanges {
     const { writer } = this;
     const began = now();
-    // A budget of 8 ms, twice the usual one, permits 8 MiB, and a last step with the cells of two slices.
+    // A budget of 8 ms, twice the usual one, permits 8 MiB, and a last step with the cells of two slices. One of
+    // 1 ms permits a quarter of a slice in each message.
     const budgetFactor = budgetMs / RUN_MS;
     const maxBytes = Math.min(budgetFactor * BYTES_PER_RUN, MAX_BYTES);
-    const slicesInLastStep = Math.min(budgetFactor, MAX_SLICES_IN_LAST_STEP);
+    const slices = Math.min(budgetFactor, MAX_SLICES_IN_LAST_STEP);
     const isMarkDue = this.#syncedBytes > this.#markedBytes && began - this.#markedAt >= MARK_MS;
     const parts: Uint8Array[] = [];
     let bytes = 0;
@@ -152,7 +153,7 @@ export class OpenJournal {
     const mayContinue = (): boolean => now() - began < budgetMs || (writer.isUrgent && messages < URGENT_MESSAGES);
     do {
       messages++;
-      const message = writer.next(now(), slicesInLastStep);
+      const message = writer.next(now(), slices);
       // No message: nothing is left to write. An empty message: this slice of a large group had no changes.
       if (message === undefined) break;
       if (message.length === 0) continue;

@@ -195,7 +195,8 @@ export class JournalWriter {
   /**
    * Encodes the next message. Returns undefined if there is nothing more to write at the moment, and an empty message
    * if a slice of a large frame contained no changes.
-   * @param slices the last step of a large frame may have this many times `sliceCells` cells
+   * @param slices the last step of a large frame may have this many times `sliceCells` cells. A fraction
+   *   shortens the other steps instead
    */
   next(now: number, slices = 1): Uint8Array | undefined {
     if (this.#queued !== undefined) return this.#takeQueued(this.#queued);
@@ -279,12 +280,14 @@ export class JournalWriter {
 
   /** Encodes the next slice of a large frame, or its end. */
   #continueLargeFrame(transfer: BulkSend, slices: number, now: number): Uint8Array {
-    const isLastStep = transfer.prepareLastStep(this.#maxCells(slices), this.#chunkBytes);
-    return isLastStep ? this.#encodeLastStep(transfer, now) : this.#encodeChunk(transfer, now);
+    const isLastStep = transfer.prepareLastStep(this.#maxCells(Math.max(1, slices)), this.#chunkBytes);
+    if (isLastStep) return this.#encodeLastStep(transfer, now);
+    return this.#encodeChunk(transfer, now, this.isUrgent ? 1 : Math.min(1, slices));
   }
 
-  #encodeChunk(transfer: BulkSend, now: number): Uint8Array {
-    const chunk = transfer.encodeChunk(this.#framePosition, this.#top, this.#chunkBytes, this.#sliceCells, this.#top);
+  #encodeChunk(transfer: BulkSend, now: number, slices = 1): Uint8Array {
+    const cells = Math.ceil(slices * this.#sliceCells);
+    const chunk = transfer.encodeChunk(this.#framePosition, this.#top, this.#chunkBytes, cells, this.#top);
     // A transfer remembers unconfirmed chunks, to resend them. The disk never needs that, so confirm them at once.
     transfer.noteConfirmed(transfer.chunks, now);
     return chunk ?? EMPTY;

@@ -3,10 +3,11 @@ import { mkdtemp, open, readdir, readFile, rm, truncate } from 'node:fs/promises
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { extent } from '../../../property-tests/runs.js';
 import { finish, type Steps } from '../../../src/base/steps.js';
 import { Folder } from '../../../src/node/storage/disk.js';
+import { BulkSend } from '../../../src/sync/bulk/bulk-send.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
 import { Random } from '../../../src/testing/random.js';
 
@@ -244,14 +245,59 @@ describe('a journal of an application that writes in long turns', () => {
     const options = { now: () => (now += 4), checkpointBytes: 0 };
     const machine = await Machine.start(new FailingDisk(Random.seeded(1)), options);
     const { store, journal } = machine;
-    let turnsOfCheckpoints = 0;
+    let turns = '';
     for (let turn = 0; turn < 14; turn++) {
       for (let i = 0; i < 6000; i++) store.increment(`calls ${turn} ${i}`);
       now += 500;
       await machine.turn();
-      if (journal.status.checkpoint !== undefined) turnsOfCheckpoints++;
+      turns += journal.status.checkpoint === undefined ? '-' : 'C';
     }
-    expect([turnsOfCheckpoints > 0, journal.status.checkpoint]).toEqual([true, undefined]);
+    // The first checkpoint is that of the empty folder. The second one runs beside the writes.
+    expect(turns).toMatch(/^C-+C+-/);
+  });
+});
+
+describe('a checkpoint', () => {
+  it('begins at another time at each node, and never later than is due', async () => {
+    const checkpointBytes = 40_000;
+    const sizes: number[] = [];
+    for (const node of ['eu', 'us', 'ap']) {
+      const machine = await Machine.start(new FailingDisk(Random.seeded(1)), { node, checkpointBytes });
+      await machine.settle();
+      let bytes = 0;
+      for (let i = 0; machine.journal.status.checkpoint === undefined; i++) {
+        bytes = machine.journal.status.bytes;
+        machine.store.register('state').set(`${i}`.repeat(100).slice(0, 100));
+        await machine.journal.save();
+      }
+      sizes.push(bytes);
+    }
+    const [first = 0, second = 0, third = 0] = sizes.sort((a, b) => a - b);
+    expect(Math.min(second - first, third - second)).toBeGreaterThan(500);
+    expect([first > 0.75 * checkpointBytes, third < checkpointBytes + 200]).toEqual([true, true]);
+  });
+
+  it('is encoded in slices of a few hundred cells while the node has time to spare', async () => {
+    let now = 0;
+    const machine = await Machine.start(new FailingDisk(Random.seeded(1)), { now: () => now, checkpointBytes: 0 });
+    await machine.settle();
+    fill(machine, 20_000);
+    await machine.journal.save();
+    const encodeChunk = Reflect.get(BulkSend.prototype, 'encodeChunk');
+    // Each cell takes two microseconds.
+    const chunks = vi.spyOn(BulkSend.prototype, 'encodeChunk').mockImplementation(function (this: BulkSend, ...all) {
+      now += all[3] / 500;
+      return encodeChunk.apply(this, all);
+    });
+    onTestFinished(() => chunks.mockRestore());
+    const runsMs: number[] = [];
+    while (machine.journal.status.checkpoint !== undefined) {
+      const began = ++now;
+      await machine.turn();
+      runsMs.push(now - began);
+    }
+    // The last step has a whole slice, so that the checkpoint can end while clients write.
+    expect([runsMs.length > 20, Math.max(...runsMs.slice(0, -1)) < 1]).toEqual([true, true]);
   });
 });
 

@@ -5,16 +5,19 @@ import { Journal, type JournalOptions } from '../../../src/node/storage/journal.
 import { type Recovered, Recovery, type RecoveryOptions } from '../../../src/node/storage/recovery.js';
 import { Engine } from '../../../src/store/engine.js';
 
+type MachineOptions = Partial<JournalOptions & RecoveryOptions> & { readonly node?: string };
+
 let incarnation = 0;
 
 export class Machine {
-  readonly store = new Engine({ node: 'own', incarnation: ++incarnation, clock: () => 1_700_000_000_000 });
+  readonly store: Engine;
   readonly #timers: (() => void)[] = [];
   readonly #options: JournalOptions & RecoveryOptions;
   readonly recovery: Recovery;
   journal!: Journal;
 
-  constructor(disk: Disk, options: Partial<JournalOptions & RecoveryOptions> = {}) {
+  constructor(disk: Disk, { node = 'own', ...options }: MachineOptions = {}) {
+    this.store = new Engine({ node, incarnation: ++incarnation, clock: () => 1_700_000_000_000 });
     this.#options = {
       acceptDamage: true,
       disk,
@@ -31,10 +34,7 @@ export class Machine {
     this.recovery = new Recovery(this.store.replica, this.#options);
   }
 
-  static async start(
-    disk: Disk,
-    options?: Partial<JournalOptions & RecoveryOptions>,
-  ): Promise<Machine & { readonly found: Recovered }> {
+  static async start(disk: Disk, options?: MachineOptions): Promise<Machine & { readonly found: Recovered }> {
     const machine = new Machine(disk, options);
     const found = await machine.recovery.run();
     machine.journal = await Journal.open(found, machine.#options);
