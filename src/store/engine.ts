@@ -99,6 +99,15 @@ export function engineOf(store: Store): Engine {
 
 const MAX_KEPT_COLLECTIONS = 256;
 
+interface BackgroundTask {
+  /**
+   * Whether a few runs per second are enough. With work left, such a task calls `changes.requestStep`. The other tasks
+   * run in every step, because they react to its changes, and a client or peer may wait for that.
+   */
+  readonly isPeriodic: boolean;
+  readonly run: (now: number, hasTime: HasTime) => void;
+}
+
 export class Engine extends Store {
   readonly replica: Replica;
   /** The same data, without the methods of this class. */
@@ -587,13 +596,14 @@ export class Engine extends Store {
    * Runs background tasks: rights of bounded counters, removal of ended presences, unused scales and expired keys,
    * requests for documents, and indexes. If a task throws, the others still run, and the last error is passed on.
    * @param now milliseconds of a monotonic clock
+   * @param keepsHouse false to skip the periodic tasks
    */
-  runBackgroundWork(now: number, hasTime: HasTime = ALWAYS): void {
+  runBackgroundWork(now: number, hasTime: HasTime = ALWAYS, keepsHouse = true): void {
     this.replica.cells.trimBuffer();
     let failure: { readonly error: unknown } | undefined;
-    for (const task of this.#backgroundTasks) {
+    for (const { isPeriodic, run } of this.#backgroundTasks) {
       try {
-        task(now, hasTime);
+        if (keepsHouse || !isPeriodic) run(now, hasTime);
       } catch (error) {
         failure = { error };
       }
@@ -601,21 +611,22 @@ export class Engine extends Store {
     if (failure !== undefined) throw failure.error;
   }
 
-  readonly #backgroundTasks: readonly ((now: number, hasTime: HasTime) => void)[] = [
-    (now) => this.frontier.run(now),
+  readonly #backgroundTasks: readonly BackgroundTask[] = [
+    { isPeriodic: true, run: (now) => this.frontier.run(now) },
     // Undoing a duplicate can use rights. Nobody is told of it, and it is repeated if a crash loses it.
-    (now) => this.rights.withDurableUses(() => this.ids.run(now)),
-    (now) => this.rights.run(now),
-    (now) => this.#presenceCleanup.run(now),
-    (now) => this.#ownLeases.run(now),
-    (now) => this.#leasedMembers.run(now),
-    (now) => this.#feeds?.closeUnused(now),
-    () => this.#scaleCleanup.run(),
-    () => this.eviction.flushes.run(),
-    (now) => this.#pastWriters.run(now),
-    (now, hasTime) => this.removeExpiredKeys(now, hasTime),
-    (now) => catalogOf(this.#access).homes.run(now),
-    () => this.updateIndexes(),
+    { isPeriodic: false, run: (now) => this.rights.withDurableUses(() => this.ids.run(now)) },
+    { isPeriodic: false, run: (now) => this.rights.run(now) },
+    { isPeriodic: true, run: (now) => this.#presenceCleanup.run(now) },
+    { isPeriodic: false, run: (now) => this.#ownLeases.run(now) },
+    { isPeriodic: false, run: (now) => this.#leasedMembers.run(now) },
+    { isPeriodic: true, run: (now) => this.#feeds?.closeUnused(now) },
+    { isPeriodic: true, run: () => this.#scaleCleanup.run() },
+    { isPeriodic: false, run: () => this.eviction.flushes.run() },
+    { isPeriodic: true, run: (now) => this.#pastWriters.run(now) },
+    // Late updates of expired keys are told from new keys by the step in which they arrive (expiry/late-updates.ts).
+    { isPeriodic: false, run: (now, hasTime) => this.removeExpiredKeys(now, hasTime) },
+    { isPeriodic: false, run: (now) => catalogOf(this.#access).homes.run(now) },
+    { isPeriodic: false, run: () => this.updateIndexes() },
   ];
 
   /** Removes a portion of the expired keys. @param now as for `runBackgroundWork` */

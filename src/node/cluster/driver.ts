@@ -15,7 +15,7 @@
  *   no step for IDLE_MS        `step`, for heartbeats and timeouts
  *   work too large for a step  `#continueLargeWork`: does a few milliseconds of it in each turn, or more if the turns
  *                              are long. Example: merging a frame of a million keys
- *   many expired keys or       `#cleanUp`: removes them in the background (runtime/background.ts)
+ *   many expired keys or       housekeeping.ts removes them in the background
  *   tombstones
  *
  * Invariants: a step never interrupts other code, so everything written in one turn (one callback of the event loop)
@@ -32,9 +32,6 @@ import {
   setTimeout,
 } from '../runtime/real-time.js';
 import { assert } from '../../base/assert.js';
-import { type HasTime, NO_TIME } from '../../base/steps.js';
-import { VersionVector } from '../../crdt/version-vector.js';
-import type { Engine } from '../../store/engine.js';
 import { CONFIRM_MS } from '../../sync/bulk/receive-sessions.js';
 import type { Barrier } from '../../sync/replication/barrier.js';
 import type { RequestedComparison } from '../../sync/scrub/scrub.js';
@@ -42,13 +39,12 @@ import type { Output } from '../../sync/events.js';
 import { isAcknowledging, type Member } from '../../sync/membership/member.js';
 import type { Membership } from '../../sync/membership/membership.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
-import type { Replicator } from '../../sync/replicator.js';
 import { IDLE_MS, pauseAfter, StepIntervals, StepPace } from './step-pace.js';
 import { type DriverGroup, type GroupedDriver, SLICE_MS } from './driver-group.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
 import type { Journal } from '../storage/journal.js';
 import type { MemberFile } from '../storage/member-file.js';
-import { background, type BackgroundTask } from '../runtime/background.js';
+import { Housekeeping, type HousekeepingOptions } from './housekeeping.js';
 import { foregroundNow, runAsBackground, shareOfLargeFrames } from '../runtime/work-clock.js';
 import { thisThread } from '../runtime/this-thread.js';
 import { ACK, CHUNK, FRAME, RELAY } from '../../sync/wire/message.js';
@@ -61,9 +57,7 @@ interface DriverFiles {
   readonly members: MemberFile;
 }
 
-export interface DriverOptions {
-  readonly store: Engine;
-  readonly replicator: Replicator;
+export interface DriverOptions extends HousekeepingOptions {
   /** The longest pause before a requested step, and so before a write is sent. 0 sends in the next turn. */
   readonly flushMs: number;
   readonly transport: Transport;
@@ -73,11 +67,9 @@ export interface DriverOptions {
   readonly relayEviction: (order: Extract<Output, { readonly kind: 'evict' }>) => void;
   /** Fetches the eviction orders from the seed (a node that this node was configured to join), and carries them out. */
   readonly fetchEvictions: (link: number) => void;
-  /** Receives errors of the store's background work. Other nodes can cause them, so they must not end the process. */
-  readonly onError: (error: unknown) => void;
   /** Called whenever the store has notified its watchers. */
   readonly finishStep: () => void;
-  /** Periodic checks for which no client waits. Only steps run them, so that they do not delay the changes of a peer. */
+  /** Periodic checks for which no client waits. The steps that keep house run them, after they have sent. */
   readonly maintain?: () => void;
   /** Receives the messages for the node's partitions. */
   readonly onChannels?: (link: number, items: readonly ChannelItem[]) => void;
@@ -133,15 +125,7 @@ export class Driver implements TransportEvents, GroupedDriver {
   #confirmer: Member | undefined;
   /** This node's last write at the last `sendAwaited`. */
   #awaitedDot = 0;
-  /**
-   * Tombstones (*ghosts*) may be dropped only up to this version vector, because watchers and the journal learn of a
-   * removal from its tombstone. `#notify` sets the vector, and `#dropGhosts` lowers it if the journal lags behind.
-   */
-  #droppableUpTo = new VersionVector();
-  readonly #cleanup: BackgroundTask = {
-    run: (hasTime) => this.#cleanUp(hasTime),
-    isOutrun: () => this.#options.store.hasExpiryBacklog || this.#options.replicator.hasGhostBacklog,
-  };
+  readonly #housekeeping: Housekeeping;
   /** Also true before `start`, so that nothing is scheduled while the node loads. */
   #isStopped = true;
   #journal: Journal | undefined;
@@ -157,15 +141,17 @@ export class Driver implements TransportEvents, GroupedDriver {
   constructor(options: DriverOptions) {
     this.#options = options;
     this.#stepPace = new StepPace(options.flushMs);
+    this.#housekeeping = new Housekeeping(options, () => this.now());
   }
 
   /** Call it once the store is loaded. @param files undefined if the node keeps its data only in memory */
   start(files?: DriverFiles): void {
     assert(this.#isStopped, 'a driver starts once');
     this.#isStopped = false;
-    this.#journal = files?.journal;
+    this.#journal = this.#housekeeping.journal = files?.journal;
     this.#memberFile = files?.members;
     this.#options.store.onDirty = (hasWork) => {
+      if (hasWork === true) this.#housekeeping.request();
       if (hasWork !== true && this.#isMerging) this.#hasMerged = true;
       else if (hasWork === true || !this.#mayIgnoreWrites()) this.wake();
     };
@@ -203,7 +189,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     clearInterval(this.#idleTimer);
     this.#options.group?.remove(this);
     this.copies?.setHost(undefined);
-    background.delete(this.#cleanup);
+    this.#housekeeping.stop();
   }
 
   /**
@@ -218,35 +204,39 @@ export class Driver implements TransportEvents, GroupedDriver {
     if (this.#isStopped) return;
     this.#framesSinceStep = 0;
     // Sending the removals of the cleanup must not earn it longer slices.
-    runAsBackground(() => (group === undefined ? this.#sendAndPace(dueAt) : this.#sendChanges()));
-    this.#options.maintain?.();
+    const keepsHouse = runAsBackground(() => (group === undefined ? this.#sendAndPace(dueAt) : this.#sendChanges()));
+    if (keepsHouse) this.#options.maintain?.();
     this.#notify();
     // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it.
     if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
   }
 
-  #sendAndPace(dueAt: number): void {
+  /** The result is that of `#sendChanges`. */
+  #sendAndPace(dueAt: number): boolean {
     const { store, replicator, isAwaited } = this.#options;
     this.#idleTimer?.refresh();
     const began = performance.now();
     const interval = this.#intervals.next(began, store.dot - this.#steppedDot);
     this.#pausedAt = Math.min(began, dueAt);
-    this.#sendChanges();
+    const keepsHouse = this.#sendChanges();
     const tookMs = performance.now() - began;
     this.#stepPace.afterStep(tookMs, interval, isAwaited?.() === true, replicator.nearestRttMs);
     this.#steppedDot = store.dot;
     this.#linkPauseMs = pauseAfter(tookMs, this.#pauseForLinksMs());
+    return keepsHouse;
   }
 
-  #sendChanges(): void {
+  /** Returns whether this step keeps house. */
+  #sendChanges(): boolean {
     const { store, replicator, group, isAwaited } = this.#options;
-    this.#runReportingErrors(() => store.runBackgroundWork(this.now(), NO_TIME));
+    const keepsHouse = this.#housekeeping.beginStep();
     if (group === undefined) replicator.urgency.update(store.isFollowed || isAwaited?.() !== false, this.now());
     replicator.tick(this.now());
     if (this.#confirmer !== undefined) replicator.barriers.requestConfirmation(this.#confirmer);
     this.#confirmer = undefined;
     this.#carryOutOutputs();
     this.#journal?.step();
+    return keepsHouse;
   }
 
   /** The monotonic clock of the replicator, in milliseconds. */
@@ -570,38 +560,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     } finally {
       // Finish the step even if a watcher of the embedding application throws. The error then reaches the application.
       this.#options.finishStep();
-      this.#droppableUpTo = notified;
-      this.#dropGhosts(NO_TIME);
-      if (this.#hasCleanup()) background.add(this.#cleanup);
-    }
-  }
-
-  /** Drops a portion of the tombstones that watchers, the journal and the other members no longer need. */
-  #dropGhosts(hasTime: HasTime): void {
-    const { replicator } = this.#options;
-    const journal = this.#journal;
-    // `meet` lowers the vector in place, to the minimum of both vectors.
-    if (journal !== undefined) this.#droppableUpTo.meet(journal.encodedRemovals);
-    replicator.collectGhosts(this.now(), this.#droppableUpTo, hasTime);
-  }
-
-  /** Removes expired keys and tombstones, outside a step. Returns whether more are due. */
-  #cleanUp(hasTime: HasTime): boolean {
-    const { store } = this.#options;
-    if (store.hasDueKeys) this.#runReportingErrors(() => store.removeExpiredKeys(this.now(), hasTime));
-    this.#dropGhosts(hasTime);
-    return this.#hasCleanup();
-  }
-
-  #hasCleanup(): boolean {
-    return !this.#isStopped && (this.#options.store.hasDueKeys || this.#options.replicator.isInspectingGhosts);
-  }
-
-  #runReportingErrors(work: () => void): void {
-    try {
-      work();
-    } catch (error) {
-      this.#options.onError(error);
+      this.#housekeeping.afterNotification(notified);
     }
   }
 
@@ -619,7 +578,8 @@ export class Driver implements TransportEvents, GroupedDriver {
     const { store } = this.#options;
     const foregroundMs = foregroundNow() - scheduledAt;
     try {
-      if (store.hasIndexWork && !store.replica.hasDeferredWork) this.#runReportingErrors(() => store.updateIndexes());
+      if (store.hasIndexWork && !store.replica.hasDeferredWork)
+        this.#housekeeping.reportErrors(() => store.updateIndexes());
       this.#runFrameSlices(foregroundMs);
     } finally {
       // Clear the handle only after all slices. Each slice calls `#carryOutOutputs`, which would otherwise schedule the

@@ -88,6 +88,7 @@ export class PresenceCleanup {
       if (member === undefined) return this.#finishRound();
       if (this.#removeEnded(member)) removed++;
     }
+    if (removed > 0) this.#replica.changes.requestStep();
   }
 
   #nextMember(): number | undefined {

@@ -88,6 +88,22 @@ describe('a driver', () => {
     expect(turns.filter((turn) => turn === turns[10]).length).toBe(slices);
   });
 
+  it('runs the periodic tasks in few of its steps, unless one has work left', () => {
+    const loop = new TimedLoop();
+    const db = store();
+    const [periodic, prompt] = [vi.spyOn(db.frontier, 'run'), vi.spyOn(db.rights, 'run')];
+    const driver = driverOf(db);
+    driver.step();
+    for (let step = 1; step < 100; step++) {
+      loop.now += 5;
+      driver.step();
+    }
+    expect([periodic.mock.calls.length, prompt.mock.calls.length]).toEqual([10, 100]);
+    db.replica.changes.requestStep();
+    driver.step();
+    expect(periodic).toHaveBeenCalledTimes(11);
+  });
+
   it('keeps its turns short if it has only large frames and a backlog of the cleanup', async () => {
     const loop = new TimedLoop();
     const db = store('b');
