@@ -39,7 +39,8 @@ export function templateOf(source: Uint8Array, start: number, end: number): Temp
     const next = endOfField(source, at, end);
     if (next < 0) return NO_TEMPLATE;
     const length = Math.min(next - at, MAX_SHARED_BYTES);
-    codes.push(length, ...source.subarray(at, at + length));
+    codes.push(length);
+    for (let i = 0; i < length; i++) codes.push(source[at + i] as number);
     at = next;
   }
   return String.fromCharCode(...codes);

@@ -39,17 +39,17 @@ type RowHead = Omit<EncodedRow, 'bytes' | 'start' | 'end'>;
 
 const [body, stripped] = [new Writer(), new Writer()];
 
-/** The result is valid until the next call. */
+/** The result is valid until the next call. @param all at least one field */
 export function encodeFields(all: readonly Field[]): EncodedRow {
   const fields = liveFirst(all);
-  const names: FieldName[] = [];
-  const actors: number[] = [];
-  const dots: number[] = [];
+  const names = fields.map(({ name }) => name);
+  const first = shownVersion(fields[0] as Field);
+  const actors = [first.actor];
+  const dots = [first.dot];
   let index = 0;
-  for (const { name, versions } of fields) {
-    names.push(name);
+  for (const { versions } of fields) {
     for (const { actor, dot } of versions) {
-      if (index === actors.length || actors[index] !== actor) index = actors.indexOf(actor);
+      if (actors[index] !== actor) index = actors.indexOf(actor);
       if (index < 0) index = actors.push(actor) - 1;
       if (index === dots.length || dot > (dots[index] as number)) dots[index] = dot;
     }

@@ -69,9 +69,11 @@ export function loadRow(slots: Slots, head: number): EncodedRow {
   const table = namesOf(slots);
   const list: FieldName[] = [];
   for (const start = r.uint() + r.position; r.position < start;) list.push(readName(r, table));
-  const actors: number[] = [];
-  const dots: number[] = [];
-  for (let slot = slots.next(head); slot !== NO_SLOT;) {
+  // Most rows have one actor, and the first `push` to an empty array would reserve room for 17.
+  const first = slots.next(head);
+  const actors = [slots.actor(first)];
+  const dots = [slots.dot(first)];
+  for (let slot = slots.next(first); slot !== NO_SLOT;) {
     const { actor, dot, next } = slots.load(slot);
     actors.push(actor);
     dots.push(dot);
