@@ -22,7 +22,12 @@ export async function ask(url: string, init: RequestInit = {}): Promise<Reply> {
 }
 
 /** Sends a request as the command line does on a machine with the secret. */
-export function administer(node: MerganserNode, path: string, body?: object, secret = SECRET): Promise<Reply> {
+export function administer(
+  node: Pick<MerganserNode, 'url'>,
+  path: string,
+  body?: object,
+  secret = SECRET,
+): Promise<Reply> {
   const method = body === undefined ? 'GET' : 'POST';
   const content = { method, ...(body !== undefined && { body: JSON.stringify(body) }) };
   const headers = { authorization: administratorHeader(new ClusterSecret([secret]), { ...content, target: path }) };
@@ -30,7 +35,7 @@ export function administer(node: MerganserNode, path: string, body?: object, sec
 }
 
 export async function aToken(
-  node: MerganserNode,
+  node: Pick<MerganserNode, 'url'>,
   name: string,
   allow: readonly string[],
   ttl?: number,
