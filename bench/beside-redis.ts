@@ -53,8 +53,8 @@ export async function startRival(primaryPort?: number, further: readonly string[
 }
 
 /** Waits until a write at one port can be read at another. */
-export async function waitForReplication(from: number, to: number): Promise<void> {
-  const [writer, reader] = [clientOf(from), clientOf(to)];
+export async function waitForReplication(from: number, to: number, token?: string): Promise<void> {
+  const [writer, reader] = [clientOf(from, token), clientOf(to, token)];
   const mark = `${performance.now()}`;
   try {
     await writer.set('mark', mark);

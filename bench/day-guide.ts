@@ -4,12 +4,14 @@
  * It has no tables of documents, so SQLite opens its board.
  *
  * With a *life*, a call is three such transactions: it rings, is answered and ends. Each account then has its own keys.
+ * A *tracked* call is the guide's whole switch: three transactions keep a document in `active` while the call runs, and a
+ * fourth one, whose id has a scope, records it under the keys of its queue.
  */
 import assert from 'node:assert/strict';
 import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { connect } from '../src/client/index.js';
+import { connect, type Database, type Transaction } from '../src/client/index.js';
 import { residentBytes, type Server, waitForReplication } from './beside-redis.js';
 import { cpuMs } from './cpu.js';
 import { quantile } from './figure.js';
@@ -36,6 +38,10 @@ const EVENT_SCRIPT = `
 if not redis.call('SET', 'id:' .. ARGV[1] .. ARGV[2], 1, 'NX', 'EX', 3600) then return 0 end
 redis.call('HSET', 'calls:' .. ARGV[1], unpack(ARGV, 4))
 return redis.call('PEXPIRE', 'calls:' .. ARGV[1], ARGV[3])`;
+const END_SCRIPT = `
+if not redis.call('SET', 'id:' .. ARGV[1] .. '/ended', 1, 'NX', 'EX', 3600) then return 0 end
+return redis.call('DEL', 'active:' .. ARGV[1])`;
+const ACTIVE_MS = 4 * HOUR_MS;
 const FIGURES = {
   level: { share: { outcome: 'answered', wait: { lte: 20 } } },
   average: { avg: 'wait' },
@@ -46,9 +52,12 @@ const FIGURES = {
 type Call = Record<'id' | 'account' | 'queue' | 'agent' | 'caller' | 'outcome', string> &
   Record<'at' | 'wait' | 'talk' | 'price', number>;
 
+export type Program = 'record' | 'live' | 'track';
+
 interface Centre {
   record(call: Call, ttl: number): Promise<unknown>;
   live(call: Call, ttl: number): Promise<unknown>;
+  track(call: Call, ttl: number): Promise<unknown>;
   /** Opens a board at the second server. */
   show(calls: number): Promise<{ readonly ms: number; readonly close: () => unknown }>;
   close(): unknown;
@@ -78,19 +87,42 @@ function lifeOf({ agent, outcome, wait, talk, price, ...ring }: Call) {
   };
 }
 
-async function ours(first: Server, second: Server): Promise<Centre> {
-  const db = await connect(first.url!, { timeout: 120_000 });
+/** @param suffix ends the keys */
+function addToStats(tx: Transaction, call: Call, suffix: string): void {
+  tx.counter(`stats/calls${suffix}`).increment();
+  tx.window(`stats/revenue${suffix}`, { scale: 2 }).add(call.price, { at: call.at });
+  tx.log(`stats/latest${suffix}`, { cap: 5 }).append(call);
+}
+
+async function trackCall(db: Database, call: Call, ttl: number): Promise<unknown> {
+  const { id, queue } = call;
+  for (const state of ['ringing', 'answered'])
+    await db.transaction((tx) => tx.collection('active').set(id, { queue, state }, { ttl: ACTIVE_MS }), {
+      id: `${id}/${state}`,
+    });
+  const record = (tx: Transaction): void => {
+    addToStats(tx, call, `/{${queue}}`);
+    tx.collection('calls').set(`{${queue}}${id}`, call, { ttl });
+  };
+  return Promise.all([
+    db.transaction((tx) => tx.collection('active').delete(id), { id: `${id}/ended` }),
+    db.transaction(record, { id, scope: 'record' }),
+  ]);
+}
+
+async function ours(first: Server, second: Server, token?: string): Promise<Centre> {
+  const credentials = token === undefined ? {} : { token };
+  const db = await connect(first.url!, { timeout: 120_000, ...credentials });
   return {
     record: (call, ttl) =>
       db.transaction(
         (tx) => {
-          tx.counter('stats/calls').increment();
-          tx.window('stats/revenue', { scale: 2 }).add(call.price, { at: call.at });
-          tx.log('stats/latest', { cap: 5 }).append(call);
+          addToStats(tx, call, '');
           tx.collection('calls').set(call.id, call, { ttl });
         },
         { id: call.id },
       ),
+    track: (call, ttl) => trackCall(db, call, ttl),
     async live(call, ttl) {
       const { tag, ring, answer, end } = lifeOf(call);
       const id = tag + call.id;
@@ -98,9 +130,7 @@ async function ours(first: Server, second: Server): Promise<Centre> {
       await db.transaction((tx) => tx.collection('calls').update(id, answer), { id: `${call.id}/answer` });
       await db.transaction(
         (tx) => {
-          tx.counter(`stats/calls/${tag}`).increment();
-          tx.window(`stats/revenue/${tag}`, { scale: 2 }).add(call.price, { at: call.at });
-          tx.log(`stats/latest/${tag}`, { cap: 5 }).append(call);
+          addToStats(tx, call, `/${tag}`);
           tx.collection('calls').update(id, end);
         },
         { id: call.id },
@@ -108,7 +138,7 @@ async function ours(first: Server, second: Server): Promise<Centre> {
     },
     async show(calls) {
       const began = performance.now();
-      const viewer = await connect(second.url!);
+      const viewer = await connect(second.url!, credentials);
       const table = viewer.collection('calls').totals({}, { time: 'at', span: '24h', by: ['queue'], values: FIGURES });
       const shown = await new Promise((resolve, onError) => {
         table.subscribe(({ count }) => resolve(count), { throttle: '1s', onError });
@@ -124,6 +154,8 @@ async function rival(first: Server, second: Server): Promise<Centre> {
   const redis = new Redis(first.port, '127.0.0.1', { enableAutoPipelining: true });
   const script = (await redis.script('LOAD', SCRIPT)) as string;
   const event = (await redis.script('LOAD', EVENT_SCRIPT)) as string;
+  const activeEvent = (await redis.script('LOAD', EVENT_SCRIPT.replaceAll('calls:', 'active:'))) as string;
+  const activeEnd = (await redis.script('LOAD', END_SCRIPT)) as string;
   const pairsOf = (fields: Record<string, string | number>): (string | number)[] => Object.entries(fields).flat();
   const figuresOf = (call: Call): (string | number)[] => [
     Math.floor(call.at / 60_000),
@@ -139,6 +171,15 @@ async function rival(first: Server, second: Server): Promise<Centre> {
       await redis.evalsha(event, 0, tag + call.id, '/ring', ttl, ...pairsOf(ring));
       await redis.evalsha(event, 0, tag + call.id, '/answer', ttl, ...pairsOf(answer));
       await redis.evalsha(script, 1, `/${tag}`, tag + call.id, ...figuresOf(call), ttl, ...pairsOf(end));
+    },
+    async track(call, ttl) {
+      const { id, queue } = call;
+      for (const state of ['ringing', 'answered'])
+        await redis.evalsha(activeEvent, 0, id, `/${state}`, ACTIVE_MS, ...pairsOf({ queue, state }));
+      return Promise.all([
+        redis.evalsha(activeEnd, 0, id),
+        redis.evalsha(script, 1, `/{${queue}}`, `{${queue}}${id}`, ...figuresOf(call), ttl, ...pairsOf(call)),
+      ]);
     },
     async show(calls) {
       const viewer = new Redis(second.port, '127.0.0.1');
@@ -165,19 +206,17 @@ async function sqliteMs(calls: number): Promise<number> {
 export async function workAsInGuide(
   first: Server,
   second: Server,
-  hasLife: boolean,
+  program: Program,
+  token?: string,
 ): Promise<[string, string, number][]> {
-  const centre = await (first.url === undefined ? rival : ours)(first, second);
+  const centre = await (first.url === undefined ? rival(first, second) : ours(first, second, token));
   const [backlog, empty] = [Number(optionOf('keys') ?? scaled(300_000)), residentBytes(first)];
   let calls = 0;
-  const record = (ttl: number, at?: number): Promise<unknown> => (
-    calls++,
-    centre[hasLife ? 'live' : 'record'](aCall(at), ttl)
-  );
+  const record = (ttl: number, at?: number): Promise<unknown> => (calls++, centre[program](aCall(at), ttl));
   const cpuPerCall = async (work: () => Promise<unknown>): Promise<number> => {
     const [before, callsBefore] = [cpuMs(first.pid) + cpuMs(second.pid), calls];
     await work();
-    await waitForReplication(first.port, second.port);
+    await waitForReplication(first.port, second.port, token);
     return (1000 * (cpuMs(first.pid) + cpuMs(second.pid) - before)) / (calls - callsBefore);
   };
   const catchUp = async (): Promise<void> => {

@@ -19,19 +19,29 @@ import { chosenRows, optionOf, scaled } from './options.js';
 import { startRegion } from './peer.js';
 import { growth } from './day-growth.js';
 import { workWithIds } from './day-ids.js';
-import { workAsInGuide } from './day-guide.js';
+import { createToken, flagsOfSecret } from './access-token.js';
+import { type Program, workAsInGuide } from './day-guide.js';
 
-const DAY = { accounts: 5000, cap: 100, minutes: 1440, watched: 0, hasDisk: false };
+const DAY = { accounts: 5000, cap: 100, minutes: 1440, watched: 0, hasDisk: false, hasToken: false };
 type Shape = typeof DAY;
 const ROWS: Readonly<Record<string, Shape>> = {
   life: { ...DAY, hasDisk: true },
+  'life-token': { ...DAY, hasDisk: true, hasToken: true },
   guide: { ...DAY, hasDisk: true },
+  active: { ...DAY, hasDisk: true },
   watched: { ...DAY, watched: 100, hasDisk: true },
   memory: DAY,
   accounts: { ...DAY, accounts: 50_000, cap: 10, minutes: 60 },
   ids: DAY,
   growth: DAY,
   'growth-disk': { ...DAY, hasDisk: true },
+};
+/** The rows that run a program of the guide. */
+const PROGRAMS: Readonly<Record<string, Program>> = {
+  life: 'live',
+  'life-token': 'live',
+  guide: 'record',
+  active: 'track',
 };
 const MINUTE_MS = 60_000;
 const CALLS_PER_SECOND = 1000;
@@ -47,7 +57,7 @@ interface Switch {
 }
 
 interface Side {
-  start(region: string, folder: string | undefined, seed?: Server): Promise<Server>;
+  start(region: string, folder: string | undefined, seed?: Server, flags?: readonly string[]): Promise<Server>;
   open(server: Server, shape: Shape): Promise<Switch>;
   /** Returns a function that ends the subscriptions. */
   watch(server: Server, shape: Shape, shown: (account: number) => void): Promise<() => unknown>;
@@ -61,8 +71,8 @@ function aCall(): object {
 }
 
 const OURS: Side = {
-  async start(region, folder, seed) {
-    const flags = ['--max-memory', '6gb', ...(folder === undefined ? [] : ['--data', folder])];
+  async start(region, folder, seed, further = []) {
+    const flags = ['--max-memory', '6gb', ...further, ...(folder === undefined ? [] : ['--data', folder])];
     const node = await startRegion(region, seed === undefined ? [] : [`ws://127.0.0.1:${seed.port}`], flags);
     return { port: node.port, pid: node.pid!, url: node.url, stop: () => node.kill() };
   },
@@ -167,11 +177,15 @@ async function measure(side: Side, row: string, shape: Shape): Promise<Result[]>
   const root = mkdtempSync(join(tmpdir(), 'merganser-day-'));
   const aFolder = (): string | undefined => (hasDisk ? mkdtempSync(join(root, 'data-')) : undefined);
   const servers: Server[] = [];
+  // Redis checks no permissions for each key, so it runs as in the other rows.
+  const hasToken = shape.hasToken && side === OURS;
+  let token: string | undefined;
   /** Returns the seconds until the server has the writes of the first one. */
   const start = async (region: string, folder: string | undefined): Promise<number> => {
     const began = performance.now();
-    servers.push(await side.start(region, folder, servers[0]));
-    await waitForReplication(servers[0]!.port, servers.at(-1)!.port);
+    servers.push(await side.start(region, folder, servers[0], hasToken ? flagsOfSecret(root) : []));
+    if (hasToken) token ??= await createToken(servers[0]!.url!);
+    await waitForReplication(servers[0]!.port, servers.at(-1)!.port, token);
     return (performance.now() - began) / 1000;
   };
   const kill = async (server: Server): Promise<void> => {
@@ -184,9 +198,10 @@ async function measure(side: Side, row: string, shape: Shape): Promise<Result[]>
     await start('us', aFolder());
     await start('eu', folder);
     if (row === 'ids') return await workWithIds(servers[0]!, servers[1]!);
-    const results = await (row === 'life' || row === 'guide'
-      ? workAsInGuide(servers[0]!, servers[1]!, row === 'life')
-      : workDay(side, shape, servers[0]!, servers[1]!));
+    const program = PROGRAMS[row];
+    const results = await (program === undefined
+      ? workDay(side, shape, servers[0]!, servers[1]!)
+      : workAsInGuide(servers[0]!, servers[1]!, program, token));
     if (hasDisk) {
       await kill(servers.pop()!);
       results.push(['a killed server restarts', 's', await start('eu', folder)]);

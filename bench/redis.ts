@@ -24,9 +24,9 @@ export async function startRedis(further: readonly string[] = []): Promise<Runni
   return { port, pid: child.pid as number, stop };
 }
 
-export function clientOf(port: number): Redis {
+export function clientOf(port: number, password?: string): Redis {
   // By default, ioredis waits up to ten seconds before it asks a loading server again.
-  const redis = new Redis(port, '127.0.0.1', { maxRetriesPerRequest: null, maxLoadingRetryTime: 20 });
+  const redis = new Redis(port, '127.0.0.1', { maxRetriesPerRequest: null, maxLoadingRetryTime: 20, password });
   // The client retries until the server listens.
   redis.on('error', () => undefined);
   return redis;
