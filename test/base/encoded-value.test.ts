@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { Reader, Writer } from '../../src/base/bytes.js';
-import { fieldsOf, itemsOf, readEncoded, skipEncoded } from '../../src/base/encoded-items.js';
+import { fieldsOf, itemsOf, openValue, readEncoded, skipEncoded } from '../../src/base/encoded-items.js';
 import { EncodedValue } from '../../src/base/encoded-value.js';
 
 function encoded(value: unknown): Uint8Array {
@@ -75,4 +75,11 @@ it('a value that stays encoded can be decoded as a whole or part by part', () =>
       ['b', 'c'],
     ],
   ]);
+});
+
+it('opens objects with the right names, however many it has seen before', () => {
+  // `Aa` and `BB` have the same hash, and `é` has the bytes of the character codes in `Ã©`.
+  const names = ['Aa', 'BB', 'é', 'Ã©', '', 'x'.repeat(40), ...Array.from({ length: 2000 }, (_, i) => `field ${i}`)];
+  const object = Object.fromEntries(names.map((name, i) => [name, i]));
+  for (let round = 0; round < 2; round++) expect(openValue(new EncodedValue(encoded(object)))).toEqual(object);
 });

@@ -7,7 +7,9 @@ import { ROWS, VARIED_ROWS } from '../../src/base/protocol-version.js';
 import { map } from '../../src/crdt/containers/map.js';
 import { Slots } from '../../src/crdt/memory/slots.js';
 import { MAX_CODES, nameOf } from '../../src/crdt/row/names.js';
+import { fieldsIn } from '../../src/crdt/row/row-body.js';
 import { SpooledNames } from '../../src/crdt/row/spooled-names.js';
+import { loadRow } from '../../src/crdt/row/stored-row.js';
 import { hasValueWithin } from '../../src/objects/documents/document-dots.js';
 import { Engine, engineOf } from '../../src/store/engine.js';
 import { requiredProtocol } from '../../src/store/writes/version-gate.js';
@@ -322,4 +324,21 @@ it.each([
         codes.add(error.code);
       }
   expect([...codes]).toEqual(['MALFORMED_MESSAGE']);
+});
+
+it('tells which fields of a row are newer than a dot, also within a run', () => {
+  const db = eager();
+  const calls = db.collection('calls');
+  calls.set('first', CALL);
+  const before = db.dot;
+  calls.set('c', CALL);
+  const { cells, rows, self, slots, vv } = db.replica;
+  const cell = cells.findKey(map.tag, 'calls:c');
+  expect(rows.namesWrittenAfter(cell, before + 2)).toEqual(['talk', 'tags']);
+  calls.update('c', { queue: 'support', wait: undefined });
+  expect(rows.namesWrittenAfter(cell, before + 3)).toEqual(['queue', 'tags']);
+  const known = vv.clone();
+  known.set(self, before + 3);
+  const unknown = fieldsIn(loadRow(slots, cells.head(cell)), known);
+  expect(unknown.map(({ name }) => name.text)).toEqual(['queue', 'tags', 'wait']);
 });

@@ -66,6 +66,16 @@ describe('the version gate', () => {
     expect([b.closed[0]?.code, old.store.vv()]).toEqual(['UNSUPPORTED_VERSION', {}]);
   });
 
+  it('forgets a mark that it has found within a transaction that was rolled back', () => {
+    const { store } = pair().a;
+    const markAndFail = (): never => {
+      expect([store.gate.tryUse(2), store.gate.isInUse(2)]).toEqual([true, true]);
+      throw new Error('undone');
+    };
+    expect(() => store.transaction(markAndFail)).toThrow('undone');
+    expect(store.gate.isInUse(2)).toBe(false);
+  });
+
   it('is not used by a transaction that was rolled back', () => {
     const { store } = new Lab().start('a');
     const fail = (): void => {
