@@ -150,10 +150,7 @@ function* runTransaction(
   // keys that the writes will recreate.
   const documents = writes.filter(({ operation }) => isDocumentWrite(operation.code));
   if (documents.some(({ target }) => waitsForIndexes(store, target.key)))
-    yield* prepareDocumentWrites(
-      store,
-      documents.map(({ target }) => target.key),
-    );
+    yield* prepareDocumentWrites(store, keysOf(documents));
   const removal = store.mayHideKeys ? store.removeBeforeCreation(createdKeys(writes)) : undefined;
   if (removal !== undefined) {
     // The removal cannot be rolled back.
@@ -187,28 +184,21 @@ function commitTransaction(
   ifMissing: IfMissing,
   once: Once | undefined,
 ): unknown {
+  // The id refers to the keys of the transaction's own writes, or to all keys if it has only outer ones.
+  const own = writes.filter(({ isOuter }) => isOuter !== true);
   let missed: number[] | undefined;
   const write = (): void => {
     store.checkConditions(conditions);
     missed = performWithinLimits(store, writes, ifMissing);
+    if (own[0] !== undefined && own.length < writes.length) store.ids.tieReceiptTo(own[0].target.key);
   };
   if (once === undefined) store.atomically(write);
-  else {
-    const own = writes.some(isOuterWrite) ? writes.filter((one) => !isOuterWrite(one)) : writes;
-    const isExecuted = once(
-      (own.length > 0 ? own : writes).map(({ target }) => target.key),
-      () => {
-        write();
-        if (own[0] !== undefined && own.length < writes.length) store.ids.tieReceiptTo(own[0].target.key);
-      },
-    );
-    if (!isExecuted) return SKIPPED;
-  }
+  else if (!once(keysOf(own.length > 0 ? own : writes), write)) return SKIPPED;
   return missed;
 }
 
-function isOuterWrite({ isOuter }: Write): boolean {
-  return isOuter === true;
+function keysOf(writes: readonly Write[]): string[] {
+  return writes.map(({ target }) => target.key);
 }
 
 /** Like `performWrite`, but the result is SKIPPED for a duplicate. Further errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */
@@ -243,7 +233,7 @@ function createdKeys(writes: readonly Write[]): string[] {
   const creating = writes.filter(({ operation }) =>
     isStoreMethod(operation) ? operation.code === Op.store.setDocument : addsContent(operation.code),
   );
-  return [...new Set(creating.map(({ target }) => target.key))];
+  return [...new Set(keysOf(creating))];
 }
 
 /**
