@@ -157,6 +157,15 @@ export class RegisterFields {
     return true;
   }
 
+  /** Whether the last `prepare` has found that all fields differ, so that `write` skips none. */
+  get writesAll(): boolean {
+    for (let i = 0; i < this.#count; i++) {
+      const { start, end } = this.#fields[i] as PreparedField;
+      if (start === end) return false;
+    }
+    return true;
+  }
+
   /** Writes the fields that `prepare` has found to differ. @param mapCell the cell of the map */
   write(mapCell: number): void {
     const replica = this.#replica;

@@ -319,6 +319,7 @@ export class MapHandle extends ContainerHandle {
     const from = this.access.replica.vv.get(this.access.replica.self);
     if (!this.#tryAssignRegisters(defined))
       this.#applyAtomically(Array.from(entriesOf(defined), ([field, value]) => this.#prepareChange(field, value)));
+    else if (this.access.registerFields.writesAll) return;
     this.access.ids?.order.keepUnchanged(this.key, defined, from);
   }
 
