@@ -32,7 +32,7 @@ export const ITEMS_PER_STEP = 64;
 export function isSteps(value: unknown): value is Steps<unknown> | Batches<unknown> {
   return (
     typeof value === 'object' &&
-    (value as { [Symbol.toStringTag]?: string } | null)?.[Symbol.toStringTag] === 'Generator'
+    (value as Readonly<Record<symbol, unknown>> | null)?.[Symbol.toStringTag] === 'Generator'
   );
 }
 

@@ -4,6 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import type { Database, Transaction } from '../../src/client/index.js';
+import type { MerganserNode } from '../../src/node/index.js';
 import { aToken, SECRET } from './access/credentials.js';
 import { aCountingNode, type Counts } from './counting-node.js';
 import { aClient } from './nodes.js';
@@ -26,8 +27,8 @@ function eventsOf(n: number): ((tx: Transaction) => void)[] {
   const end = { talk: n % 600, price: (n % 300) / 100 };
   const id = `{${account}}${ring.id}`;
   return [
-    (tx) => void tx.collection('calls').set(id, { ...ring, state: 'ringing' }, { ttl: '2d' }),
-    (tx) => void tx.collection('calls').update(id, { state: 'up', ...answer }),
+    (tx) => tx.collection('calls').set(id, { ...ring, state: 'ringing' }, { ttl: '2d' }),
+    (tx) => tx.collection('calls').update(id, { state: 'up', ...answer }),
     (tx) => {
       tx.counter(`stats/calls/{${account}}`).increment();
       tx.window(`stats/revenue/{${account}}`, { scale: 2 }).add(end.price, { at: ring.at });
@@ -57,7 +58,7 @@ async function record(writer: Database, peer: Database, from: number, to: number
 
 it('a phone call of three transactions with ids and an access token stays within its counts', async () => {
   const writer = await aCountingNode({ region: 'eu', secret: SECRET });
-  const token = await aToken(writer, 'switch', ['write:stats/*', 'write,delete:calls:*']);
+  const token = await aToken({ url: writer.url } as MerganserNode, 'switch', ['write:stats/*', 'write,delete:calls:*']);
   const peer = await aCountingNode({ region: 'us', secret: SECRET, join: [writer.url] });
   const clients = [await aClient(writer.url, { token }), await aClient(peer.url, { token })] as const;
   // Few calls precede the measurement, because the cleanup of their ids may fall into it.

@@ -65,7 +65,7 @@ export function withoutFailureDetection(): void {
   atTheEnd(() => void Object.assign(DEFAULTS, { silenceMs, downAfterMs }));
 }
 
-export function urlOf(node: Pick<MerganserNode, 'url'>): string {
+export function urlOf(node: MerganserNode): string {
   if (node.url === undefined) throw new Error('the node has no listener');
   return node.url;
 }

@@ -22,12 +22,7 @@ export async function ask(url: string, init: RequestInit = {}): Promise<Reply> {
 }
 
 /** Sends a request as the command line does on a machine with the secret. */
-export function administer(
-  node: Pick<MerganserNode, 'url'>,
-  path: string,
-  body?: object,
-  secret = SECRET,
-): Promise<Reply> {
+export function administer(node: MerganserNode, path: string, body?: object, secret = SECRET): Promise<Reply> {
   const method = body === undefined ? 'GET' : 'POST';
   const content = { method, ...(body !== undefined && { body: JSON.stringify(body) }) };
   const headers = { authorization: administratorHeader(new ClusterSecret([secret]), { ...content, target: path }) };
@@ -35,7 +30,7 @@ export function administer(
 }
 
 export async function aToken(
-  node: Pick<MerganserNode, 'url'>,
+  node: MerganserNode,
   name: string,
   allow: readonly string[],
   ttl?: number,
