@@ -77,3 +77,5 @@ export const KEPT_PERMANENCE: number = 7;
 export const DURABLE_ONLY: number = 8;
 /** A deletion keeps the expiry for concurrent writes (store/expiry/kept-expiries.ts). */
 export const KEPT_EXPIRIES: number = 8;
+/** Blocks of receipts, and the records that mark one of them as undone (store/ids/receipt-block.ts). */
+export const RECEIPT_BLOCKS: number = 8;

@@ -164,7 +164,7 @@ describe('the wait for it', () => {
       () => undefined,
       (eu) => book(eu, 0),
     );
-    Object.assign(us.store.ids.limits, { retentionMs: 2000, budgetBytes: () => 200_000 });
+    Object.assign(us.store.ids.limits, { retentionMs: 2000, budgetBytes: () => 100_000 });
     const write = (from: number) => {
       for (let id = from; id < from + 1000; id++) {
         book(us.store, id);

@@ -101,6 +101,8 @@ export class Duplicates {
   isNeeded(record: IdRecord): boolean {
     const { subject, queue } = record;
     if (queue.due.has(record)) return true;
+    if (record.block !== undefined) return [...record.block.unpacked].some((receipt) => this.isNeeded(receipt));
+    if (queue.kind === 'undone') return this.#records.hasBlockOf(record);
     if (isOfVersions(record)) return this.#stale.isNeeded(record);
     if (queue.kind === 'originals') return this.#sessions.has(subject);
     if (queue.kind === 'take' || queue.kind === 'conversion') return this.areAnyDue;
@@ -110,7 +112,7 @@ export class Duplicates {
   readonly #noteRecord = (record: IdRecord, content?: readonly unknown[]): void => {
     if (content === undefined) return this.#forget(record);
     const { subject, queue } = record;
-    if (queue.kind === 'clock') return;
+    if (queue.kind === 'clock' || queue.kind === 'undone') return;
     if (isOfVersions(record)) return this.#stale.noteRecord(record, content);
     if (queue.kind === 'repetition') this.#noteRepetition(record, content as Repetition);
     if (queue.kind === 'page') this.#notePage(content as [string]);

@@ -1,5 +1,5 @@
 /**
- * The set of the ids in all pages (records.ts), outside the JavaScript heap. An entry names its page, and is valid as
+ * A set of the ids in pages or in blocks (records.ts), outside the JavaScript heap. An entry names its page, and is valid as
  * long as that page, so removing a page touches no entry.
  *
  * Source: open addressing with linear probing, in shards, so that no rehash takes long.
@@ -33,27 +33,35 @@ export class IdTable {
     return this.#size;
   }
 
-  has(hash: string): boolean {
-    const entries = this.#shards[hash.charCodeAt(0) % SHARDS]?.entries;
+  /** @param from where the hash begins in the text. @param pages gets the number of each page that has it */
+  has(text: string, from = 0, pages?: number[]): boolean {
+    const entries = this.#shards[text.charCodeAt(from) % SHARDS]?.entries;
     if (entries === undefined) return false;
-    const [a, b, c] = [wordOf(hash, 0), wordOf(hash, 4), wordOf(hash, 8)];
-    for (let at = homeOf(entries, c); entries[at + PAGE] !== 0; at = (at + WORDS) % entries.length)
-      if (entries[at] === a && entries[at + 1] === b && entries[at + 2] === c && this.#isValid(entries, at))
-        return true;
-    return false;
+    const [a, b, c] = [wordOf(text, from), wordOf(text, from + 4), wordOf(text, from + 8)];
+    for (let at = homeOf(entries, c); entries[at + PAGE] !== 0; at = (at + WORDS) % entries.length) {
+      if (entries[at] !== a || entries[at + 1] !== b || entries[at + 2] !== c || !this.#isValid(entries, at)) continue;
+      if (pages === undefined) return true;
+      pages.push(entries[at + PAGE] as number);
+    }
+    return pages !== undefined && pages.length > 0;
   }
 
   /** Returns the number of the page. @param hashes concatenated */
   addPage(hashes: string): number {
     const page = (this.#lastPage = (this.#lastPage % 0x7fffffff) + 1);
-    this.#pages.set(page, hashes.length / HASH_LENGTH);
+    this.#pages.set(page, 0);
+    this.addTo(page, hashes);
+    return page;
+  }
+
+  addTo(page: number, hashes: string): void {
+    this.#pages.set(page, (this.#pages.get(page) as number) + hashes.length / HASH_LENGTH);
     this.#size += hashes.length / HASH_LENGTH;
     for (let i = 0; i < hashes.length; i += HASH_LENGTH) {
       const shard = (this.#shards[hashes.charCodeAt(i) % SHARDS] ??= { entries: new Int32Array(0), used: 0 });
       if ((shard.used + 1) * WORDS > MAX_LOAD * shard.entries.length) this.#rehash(shard);
       insert(shard, wordOf(hashes, i), wordOf(hashes, i + 4), wordOf(hashes, i + 8), page);
     }
-    return page;
   }
 
   removePage(page: number): void {

@@ -7,7 +7,7 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../replica.js';
 import { answersFor } from './corrections.js';
 import type { Duplicates } from './duplicates.js';
-import { type IdRecord, type RecordQueue, type Records, subjectsOf } from './records.js';
+import { type IdRecord, type RecordQueue, type Records, weightOf } from './records.js';
 import { assert } from '../../base/assert.js';
 import { QueueClocks } from './queue-clocks.js';
 import type { Access } from '../access.js';
@@ -84,13 +84,13 @@ export class RecordCleanup {
     for (let batch = 0; batch < batches && hasMore; batch++) {
       hasMore = false;
       for (const queue of this.#records.queues.values())
-        if (this.#clean(queue, stable, monotonic) === BATCH) hasMore = true;
+        if (this.#clean(queue, stable, monotonic) >= BATCH) hasMore = true;
       this.#duplicates.update();
     }
     return hasMore || this.#enforceBudget(stable);
   }
 
-  /** Returns the number of removed records. */
+  /** Returns the number of removed records, counting each receipt of a block. */
   #clean(queue: RecordQueue, stable: VersionVector, monotonic: number): number {
     const { kind, node } = queue;
     const { retentionMs } = this.#limits;
@@ -109,7 +109,7 @@ export class RecordCleanup {
         monotonic - this.#apartAt > REUNION_MS || (isStable(page) && !this.#duplicates.areAnyDue);
       return this.#remove(this.#oldest(queue, (page) => isOld(page) && hasMet(page), this.#keptUpTo));
     }
-    if (kind === 'trail') return this.#remove(this.#oldest(queue, isStable));
+    if (kind === 'trail' || kind === 'undone') return this.#remove(this.#oldest(queue, isStable));
     if (kind === 'take' || kind === 'conversion')
       return this.#duplicates.areAnyDue || this.#hasEvicted ? 0 : this.#remove(this.#oldest(queue, isStable));
     // A page beats every receipt, so an heir makes none: the evicted writer may have taken its write back.
@@ -117,7 +117,7 @@ export class RecordCleanup {
       return this.#remove(this.#oldest(queue, (record) => isOld(record) && isStable(record), this.#keptUpTo));
     const receipts = this.#oldest(queue, isStable);
     const waitedMs = Math.abs(now - (receipts[0]?.time ?? now));
-    const isDue = receipts.length === BATCH || waitedMs > Math.min(MAX_PAGE_WAIT_MS, retentionMs / 4);
+    const isDue = totalWeight(receipts) >= BATCH || waitedMs > Math.min(MAX_PAGE_WAIT_MS, retentionMs / 4);
     return isDue && answersFor(this.#replica, queue) ? this.#shrink(receipts) : 0;
   }
 
@@ -132,10 +132,13 @@ export class RecordCleanup {
   /** The oldest records after the time `after` that no correction needs, up to the first that is not ready. */
   #oldest(queue: RecordQueue, isReady: (record: IdRecord) => boolean, after = Number.NEGATIVE_INFINITY): IdRecord[] {
     const found: IdRecord[] = [];
+    let weight = 0;
     for (const record of queue.oldestFirst()) {
       if (record.time <= after) continue;
-      if (found.length === BATCH || !isReady(record)) break;
-      if (!this.#duplicates.isNeeded(record)) found.push(record);
+      if (weight >= BATCH || !isReady(record)) break;
+      if (this.#duplicates.isNeeded(record)) continue;
+      found.push(record);
+      weight += weightOf(record);
     }
     return found;
   }
@@ -143,23 +146,22 @@ export class RecordCleanup {
   #shrink(receipts: readonly IdRecord[]): number {
     for (const receipt of receipts) {
       assert(receipt.queue.node === this.#replica.node, 'only its own node shrinks a receipt');
-      assert(!receipt.queue.due.has(receipt), 'a duplicate never enters a page');
+      assert(!this.#duplicates.isNeeded(receipt), 'a duplicate never enters a page');
     }
-    for (let i = 0; i < receipts.length; i += BATCH)
-      this.#records.write(
-        'page',
-        '',
-        receipts
-          .slice(i, i + BATCH)
-          .flatMap(subjectsOf)
-          .join(''),
-      );
+    let [hashes, weight] = ['', 0];
+    for (const [i, receipt] of receipts.entries()) {
+      hashes += this.#records.hashesOf(receipt);
+      weight += weightOf(receipt);
+      if (weight < BATCH && i < receipts.length - 1) continue;
+      if (hashes !== '') this.#records.write('page', '', hashes);
+      [hashes, weight] = ['', 0];
+    }
     return this.#remove(receipts);
   }
 
   #remove(records: readonly IdRecord[]): number {
     for (const record of records) this.#records.delete(record);
-    return records.length;
+    return totalWeight(records);
   }
 
   /** Returns whether it has freed any memory. */
@@ -168,7 +170,7 @@ export class RecordCleanup {
     const budget = this.#limits.budgetBytes();
     if (bytes <= budget) return false;
     if (pageBytes > SHARE_OF_PAGES * bytes) return this.#forget(this.#pagesToForget(stable, bytes - budget));
-    const longestFirst = [...queues.values()].filter(({ kind }) => kind !== 'page').sort((a, b) => b.size - a.size);
+    const longestFirst = [...queues.values()].filter(({ kind }) => kind !== 'page').sort((a, b) => b.weight - a.weight);
     const isUrgent = bytes > OVERDRAFT * budget && this.#limits.isNearlyFull();
     for (const queue of longestFirst) {
       const isOwn = queue.node === this.#replica.node && answersFor(this.#replica, queue);
@@ -205,11 +207,16 @@ export class RecordCleanup {
     const [first] = queue.oldestFirst();
     assert(first !== undefined, 'an empty queue is removed');
     // Reaching the middle takes time, so a long queue gives more at once.
-    const count = Math.min(MAX_BATCHES * BATCH, Math.max(least, queue.size >> 6, excessBytes / first.bytes));
-    let toSkip = Math.floor((queue.size - count) / 2);
+    const excess = (excessBytes * weightOf(first)) / first.bytes;
+    let left = Math.min(MAX_BATCHES * BATCH, Math.max(least, queue.weight >> 6, excess));
+    let toSkip = Math.floor((queue.weight - left) / 2);
     const found: IdRecord[] = [];
-    for (const record of queue.oldestFirst())
-      if (toSkip-- <= 0 && !this.#duplicates.isNeeded(record) && found.push(record) >= count) break;
+    for (const record of queue.oldestFirst()) {
+      toSkip -= weightOf(record);
+      if (toSkip >= 0 || this.#duplicates.isNeeded(record)) continue;
+      found.push(record);
+      if ((left -= weightOf(record)) <= 0) break;
+    }
     return found;
   }
 
@@ -218,4 +225,8 @@ export class RecordCleanup {
     if (latest !== undefined) this.forced = { at: this.#now, ageMs: Math.max(0, this.#now - latest.time) };
     return this.#remove(records) > 0;
   }
+}
+
+function totalWeight(records: readonly IdRecord[]): number {
+  return records.reduce((sum, record) => sum + weightOf(record), 0);
 }

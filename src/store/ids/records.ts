@@ -1,10 +1,12 @@
 /**
  * The replicated records by which writes count once, and their index. Each is a reserved register that one process
- * writes once, so it travels with its transaction to peers, journals and backups.
+ * writes, so it travels with its transaction to peers, journals and backups.
  *
  *   kind         subject       content
  *   receipt      id's hash     the effects of a write with an id; perhaps further hashes (claims.ts); perhaps
  *                              what it has overwritten (executions.ts)
+ *   block                      many receipts (receipt-block.ts). Since protocol 8, a receipt is no record of its own
+ *   undone       its name      a receipt in a block was a duplicate, and is taken back
  *   repetition   id's hash     the same, for a write that a client has sent before; then its session and number
  *   debt                       the effects of a duplicate on bounded counters, which wait for rights
  *   page                       the hashes of receipts that no duplicate can meet any more
@@ -17,10 +19,14 @@
  *   overwrites   session       the places that a client has overwritten or removed since a move (stale-versions.ts)
  *   trail        session       the part of a trail (trail.ts) that the record of its session no longer has
  *
+ * The index of a block has only its hashes. A receipt is *unpacked* when one of them occurs twice, and then looks like a
+ * record of its own, as earlier releases have stored it.
+ *
  * Format: [kind, node, incarnation, time, subject, …content].
  */
 import { toBase64url } from '../../base/base64url.js';
-import { ANY_ARRAY, ANY_STRING, Reader } from '../../base/bytes.js';
+import { ANY_ARRAY, ANY_BYTES, ANY_STRING, Reader } from '../../base/bytes.js';
+import { RECEIPT_BLOCKS } from '../../base/protocol-version.js';
 import { utf8 } from '../../base/text.js';
 import { skipValue } from '../../base/value.js';
 import type { Slots } from '../../crdt/memory/slots.js';
@@ -28,10 +34,12 @@ import * as registers from '../../crdt/register/register.js';
 import type { Access } from '../access.js';
 import { LIVE } from '../cells/cells.js';
 import { Register } from '../handles/register.js';
+import { BlockWriter } from './block-writer.js';
 import { decodeClaims, type FurtherClaims, hashesIn, isClaimedOutside, NO_FURTHER_CLAIMS } from './claims.js';
 import type { StoredExecution } from './executions.js';
 import { HASH_LENGTH, hashOf } from './id-hash.js';
 import { IdTable } from './id-table.js';
+import { contentAt, type PackedReceipt, receiptsIn } from './receipt-block.js';
 import { assert } from '../../base/assert.js';
 import { RESERVED } from '../reserved-names.js';
 
@@ -48,11 +56,15 @@ const KINDS = [
   'twins',
   'overwrites',
   'trail',
+  'block',
+  'undone',
 ] as const;
-export type RecordKind = (typeof KINDS)[number];
+/** A block is in the queue of the receipts. */
+export type RecordKind = Exclude<(typeof KINDS)[number], 'block'>;
 type Stored = readonly [kind: number, node: string, incarnation: number, time: number, subject: string, ...unknown[]];
 const HEADER_FIELDS = 5;
 const RECEIPT: number = KINDS.indexOf('receipt');
+const BLOCK: number = KINDS.indexOf('block');
 
 export const RECORD_PREFIX: string = RESERVED.ids.prefix;
 /** The memory of a record besides its value, and of an id in the table. */
@@ -68,13 +80,32 @@ export interface IdRecord {
   readonly subject: string;
   /** The further subjects of a receipt. */
   readonly claims: FurtherClaims;
-  /** Milliseconds since 1970. */
-  readonly time: number;
+  /** Milliseconds since 1970. For a block, this and the dot are those of its last receipt. */
+  time: number;
   readonly actor: number;
-  readonly dot: number;
-  readonly bytes: number;
-  /** The number of a page in the table. */
+  dot: number;
+  bytes: number;
+  /** The number of a page or block in its table. */
   readonly page: number;
+  readonly block?: Block | undefined;
+  /** Set for an unpacked receipt. */
+  readonly packedIn?: { readonly record: IdRecord; readonly start: number };
+}
+
+/** Gets each added record with its content, which can be empty for a receipt, and each removed one without. No block is reported. */
+type Listener = (record: IdRecord, content?: readonly unknown[]) => void;
+
+interface Block {
+  readonly firstTime: number;
+  /** Its indexed receipts: their number and their bytes. */
+  count: number;
+  length: number;
+  readonly unpacked: Set<IdRecord>;
+}
+
+/** The number of receipts in a block; 1 for any other record. */
+export function weightOf({ block }: IdRecord): number {
+  return block?.count ?? 1;
 }
 
 /** The records of one kind from one process. */
@@ -84,6 +115,8 @@ export class RecordQueue {
   readonly incarnation: number;
   /** The time of the latest record that it has had. */
   latestTime = 0;
+  /** The sum of `weightOf`. */
+  weight = 0;
   /** The records for which something must be taken back. */
   readonly due: Set<IdRecord> = new Set();
   #records = new Set<IdRecord>();
@@ -109,11 +142,20 @@ export class RecordQueue {
     this.#lastDot = Math.max(this.#lastDot, record.dot);
     this.latestTime = Math.max(this.latestTime, record.time);
     this.#records.add(record);
+    this.weight += weightOf(record);
+  }
+
+  /** Call it when a block has got further receipts. */
+  noteGrowth({ dot, time }: IdRecord, count: number): void {
+    this.#lastDot = Math.max(this.#lastDot, dot);
+    this.latestTime = Math.max(this.latestTime, time);
+    this.weight += count;
   }
 
   delete(record: IdRecord): void {
     const wasQueued = this.#records.delete(record);
     assert(wasQueued, 'each indexed record is in its queue');
+    this.weight -= weightOf(record);
     this.due.delete(record);
   }
 
@@ -132,7 +174,10 @@ export class Records {
   pageBytes = 0;
   /** The number of records that this process has written. */
   writes = 0;
+  readonly blockWriter: BlockWriter;
   readonly #access: Access;
+  readonly #blockTable = new IdTable();
+  readonly #blocks = new Map<number, IdRecord>();
   readonly #byName = new Map<string, IdRecord>();
   readonly #bySubject = new Map(KINDS.map((kind) => [kind, new Map<string, readonly IdRecord[]>()]));
   /** Replaced instead of cleared, which would leave a table in V8's old generation for each write. */
@@ -142,10 +187,18 @@ export class Records {
 
   constructor(access: Access) {
     this.#access = access;
+    this.blockWriter = new BlockWriter(access, (time) => {
+      const { node, incarnation } = access.replica;
+      return { name: this.#newName(time), time, fields: [BLOCK, node, incarnation, time, ''] };
+    });
   }
 
   about(kind: RecordKind, subject: string): readonly IdRecord[] {
     return this.#bySubject.get(kind)?.get(subject) ?? NONE;
+  }
+
+  knows(hash: string): boolean {
+    return this.#blockTable.has(hash) || this.table.has(hash) || this.about('receipt', hash).length > 0;
   }
 
   /** The records of the same kind that share a subject with this one, including itself. */
@@ -167,12 +220,32 @@ export class Records {
   }
 
   hasAny(kind: RecordKind): boolean {
-    return this.#bySubject.get(kind)?.size !== 0;
+    return this.#bySubject.get(kind)?.size !== 0 || (kind === 'receipt' && this.#blocks.size > 0);
   }
 
-  contentOf<Content extends readonly unknown[]>({ name }: IdRecord): Content {
+  contentOf<Content extends readonly unknown[]>({ name, packedIn }: IdRecord): Content {
     assert(this.#access.replica.overlay === undefined, 'records are read only after a merge');
+    if (packedIn !== undefined) return contentAt(this.#bytesOfBlock(packedIn.record.name), packedIn.start) as never;
     return (new Register<Stored>(this.#access, name).get() as Stored).slice(HEADER_FIELDS) as never;
+  }
+
+  /** The content of a receipt, or of each one in a block. */
+  receiptsOf(record: IdRecord): (readonly unknown[])[] {
+    if (record.block === undefined) return [this.contentOf(record)];
+    const bytes = this.#bytesOfBlock(record.name);
+    return receiptsIn(bytes).map(({ start }) => contentAt(bytes, start));
+  }
+
+  /** The hashes of a receipt, or of those in a block that are not undone. */
+  hashesOf(record: IdRecord): string {
+    if (record.block === undefined) return subjectsOf(record).join('');
+    const receipts = receiptsIn(this.#bytesOfBlock(record.name));
+    return receipts.map(({ hashes, start }) => (this.#isUndone(record, start) ? '' : hashes)).join('');
+  }
+
+  /** Whether the block still exists that a record of the kind `undone` refers to. */
+  hasBlockOf({ subject }: IdRecord): boolean {
+    return this.#byName.has(blockNameIn(subject));
   }
 
   /** What the write of a receipt has overwritten, if anything. */
@@ -181,19 +254,37 @@ export class Records {
   }
 
   write(kind: RecordKind, subject: string, ...content: readonly unknown[]): void {
-    const { node, incarnation, self, vv, clock, expiryIndex } = this.#access.replica;
-    // Either clock may be the right one, and forgetting an id too early is worse than too late.
-    const time = Math.floor(Math.max(clock.wall, expiryIndex.clock.now()));
-    this.#namePrefix ??= `\u0000${RECORD_PREFIX}${toBase64url(utf8(hashOf(node, incarnation, time))).slice(0, 10)}`;
+    const { node, incarnation } = this.#access.replica;
+    const time = this.#now();
     const stored: Stored = [KINDS.indexOf(kind), node, incarnation, time, subject, ...content];
-    const register = new Register(this.#access, this.#namePrefix + vv.get(self).toString(36));
+    const register = new Register(this.#access, this.#newName(time));
     if (this.#access.replica.verifies) assert(register.get() === undefined, 'a record is written once');
     register.set(stored);
     this.writes++;
   }
 
-  delete({ name }: IdRecord): void {
-    new Register(this.#access, name).delete();
+  /** @param content that of a record of the kind `receipt` */
+  writeReceipt(hash: string, claims: FurtherClaims, content: readonly unknown[]): void {
+    if (!this.#access.gate.tryUse(RECEIPT_BLOCKS)) return this.write('receipt', hash, ...content);
+    this.blockWriter.append(hash + hashesIn(claims).join(''), this.#now(), content);
+    this.writes++;
+  }
+
+  /** Either clock may be the right one, and forgetting an id too early is worse than too late. */
+  #now(): number {
+    const { clock, expiryIndex } = this.#access.replica;
+    return Math.floor(Math.max(clock.wall, expiryIndex.clock.now()));
+  }
+
+  #newName(time: number): string {
+    const { node, incarnation, self, vv } = this.#access.replica;
+    this.#namePrefix ??= `\u0000${RECORD_PREFIX}${toBase64url(utf8(hashOf(node, incarnation, time))).slice(0, 10)}`;
+    return this.#namePrefix + vv.get(self).toString(36);
+  }
+
+  delete({ name, packedIn }: IdRecord): void {
+    if (packedIn === undefined) new Register(this.#access, name).delete();
+    else this.write('undone', name, null);
   }
 
   /** The store must not be used while it reports a change, so the index follows in `update`. */
@@ -205,38 +296,147 @@ export class Records {
     return this.#changed.size > 0;
   }
 
-  /** @param changed gets each added record with its content, which can be empty for a receipt, and each removed one without */
-  update(changed: (record: IdRecord, content?: readonly unknown[]) => void): void {
+  update(changed: Listener): void {
     const { replica } = this.#access;
     const { cells, slots } = replica;
+    const live: [name: string, cell: number][] = [];
+    // Removals come first, or the receipts of a block would seem to occur again in the page that has replaced it.
     for (const name of this.#changed) {
       const cell = cells.findKey(registers.register.tag, name);
       replica.resolveTree(cell);
-      const known = this.#byName.get(name);
-      if (known !== undefined) changed(this.#remove(known));
-      const stored: unknown = cells.hasFlag(cell, LIVE) ? indexedPartOf(slots, cells.head(cell)) : undefined;
-      if (isRecord(stored)) changed(this.#add(name, cells.head(cell), stored), stored.slice(HEADER_FIELDS));
+      const [known, isLive] = [this.#byName.get(name), cells.hasFlag(cell, LIVE)];
+      // A block only grows, except in a rollback.
+      const hasGrown =
+        known?.block !== undefined && isLive && bytesOfBlock(slots, cells.head(cell)).length >= known.block.length;
+      if (known !== undefined && !hasGrown) this.#remove(known, changed);
+      if (isLive) live.push([name, cell]);
     }
     this.#changed = new Set();
+    for (const [name, cell] of live) {
+      const known = this.#byName.get(name);
+      const stored = known === undefined ? indexedPartOf(slots, cells.head(cell)) : undefined;
+      const record = isRecord(stored) ? this.#add(name, cells.head(cell), stored) : known;
+      if (record?.block !== undefined)
+        this.#indexBlock(record, record.block, bytesOfBlock(slots, cells.head(cell)), changed);
+      else if (record !== undefined) this.#noteAdded(record, (stored as Stored).slice(HEADER_FIELDS), changed);
+    }
   }
 
   #add(name: string, head: number, [code, node, incarnation, time, subject, first, second, third]: Stored): IdRecord {
     const { slots } = this.#access.replica;
-    const kind = KINDS[code] as RecordKind;
+    const kind = code === BLOCK ? 'receipt' : (KINDS[code] as RecordKind);
     const queue = this.#queueFor(kind, node, incarnation);
     const hashes = kind === 'page' ? (first as string) : '';
-    const factor = kind === 'twins' || kind === 'overwrites' ? PLACES_FACTOR : 1;
+    const factor = kind === 'twins' || kind === 'overwrites' ? PLACES_FACTOR : code === BLOCK ? 0 : 1;
     const bytes = RECORD_BYTES + factor * slots.valueBytes(head) + (TABLE_BYTES * hashes.length) / HASH_LENGTH;
-    const page = kind === 'page' ? this.table.addPage(hashes) : 0;
-    const claims = kind === 'receipt' ? decodeClaims(second, third) : NO_FURTHER_CLAIMS;
-    const record = { name, queue, subject, claims, time, actor: slots.actor(head), dot: slots.dot(head), bytes, page };
+    const page = kind === 'page' ? this.table.addPage(hashes) : code === BLOCK ? this.#blockTable.addPage('') : 0;
+    const claims = code === RECEIPT ? decodeClaims(second, third) : NO_FURTHER_CLAIMS;
+    const block = code === BLOCK ? { firstTime: time, count: 0, length: 0, unpacked: new Set<IdRecord>() } : undefined;
+    const record = {
+      name,
+      queue,
+      subject,
+      claims,
+      time,
+      actor: slots.actor(head),
+      dot: slots.dot(head),
+      bytes,
+      page,
+      block,
+    };
     queue.add(record);
-    this.#byName.set(name, record);
+    if (block !== undefined) this.#blocks.set(page, record);
+    if (kind === 'page') this.pageBytes += bytes;
+    return this.#index(record);
+  }
+
+  #index(record: IdRecord): IdRecord {
+    const { kind } = record.queue;
+    this.#byName.set(record.name, record);
     for (const one of subjectsOf(record))
       this.#bySubject.get(kind)?.set(one, withRecord(this.about(kind, one), record));
-    this.bytes += bytes;
-    if (kind === 'page') this.pageBytes += bytes;
+    this.bytes += record.bytes;
     return record;
+  }
+
+  #noteAdded(record: IdRecord, content: readonly unknown[], changed: Listener): void {
+    const { queue, subject } = record;
+    if (queue.kind === 'page') this.#unpackAll(content[0] as string, changed);
+    if (queue.kind === 'receipt') this.#unpackAll(subjectsOf(record).join(''), changed);
+    const undone = queue.kind === 'undone' ? this.#byName.get(subject) : undefined;
+    if (undone !== undefined) this.#remove(undone, changed);
+    changed(record, content);
+  }
+
+  /** Indexes the receipts that a block has got since the last time. */
+  #indexBlock(record: IdRecord, block: Block, bytes: Uint8Array, changed: Listener): void {
+    const added = receiptsIn(bytes, block.length);
+    let contested = '';
+    for (const { hashes, delayMs, dot, start, end } of added) {
+      for (let i = 0; i < hashes.length; i += HASH_LENGTH)
+        if (this.knows(hashes.slice(i, i + HASH_LENGTH))) contested += hashes.slice(i, i + HASH_LENGTH);
+      this.#blockTable.addTo(record.page, hashes);
+      const size = end - start + (TABLE_BYTES * hashes.length) / HASH_LENGTH;
+      record.bytes += size;
+      this.bytes += size;
+      record.dot = dot;
+      record.time = Math.max(record.time, block.firstTime + delayMs);
+    }
+    block.count += added.length;
+    block.length = bytes.length;
+    record.queue.noteGrowth(record, added.length);
+    this.#unpackAll(contested, changed);
+  }
+
+  /** Unpacks each receipt that has one of these hashes. */
+  #unpackAll(hashes: string, changed: Listener): void {
+    if (this.#blocks.size === 0) return;
+    for (let i = 0; i < hashes.length; i += HASH_LENGTH) {
+      if (!this.#blockTable.has(hashes, i)) continue;
+      const [hash, pages] = [hashes.slice(i, i + HASH_LENGTH), [] as number[]];
+      this.#blockTable.has(hash, 0, pages);
+      for (const record of pages.map((page) => this.#blocks.get(page) as IdRecord)) {
+        const bytes = this.#bytesOfBlock(record.name);
+        for (const receipt of receiptsIn(bytes))
+          if (receipt.hashes.includes(hash)) this.#unpack(record, receipt, contentAt(bytes, receipt.start), changed);
+      }
+    }
+  }
+
+  #unpack(
+    record: IdRecord,
+    { hashes, delayMs, dot, start }: PackedReceipt,
+    content: unknown[],
+    changed: Listener,
+  ): void {
+    const [name, block] = [receiptName(record, start), record.block as Block];
+    if (this.#byName.has(name) || this.#isUndone(record, start)) return;
+    const receipt = this.#index({
+      name,
+      queue: record.queue,
+      subject: hashes.slice(0, HASH_LENGTH),
+      claims: decodeClaims(content[1], content[2]),
+      time: block.firstTime + delayMs,
+      actor: record.actor,
+      dot,
+      bytes: RECORD_BYTES,
+      page: 0,
+      packedIn: { record, start },
+    });
+    block.unpacked.add(receipt);
+    changed(receipt, content);
+  }
+
+  #isUndone(block: IdRecord, start: number): boolean {
+    return this.hasAny('undone') && this.about('undone', receiptName(block, start)).length > 0;
+  }
+
+  /** Empty if a frame has just removed the block. */
+  #bytesOfBlock(name: string): Uint8Array {
+    const { replica } = this.#access;
+    const cell = replica.cells.findKey(registers.register.tag, name);
+    replica.resolveTree(cell);
+    return replica.cells.hasFlag(cell, LIVE) ? bytesOfBlock(replica.slots, replica.cells.head(cell)) : new Uint8Array();
   }
 
   #queueFor(kind: RecordKind, node: string, incarnation: number): RecordQueue {
@@ -248,10 +448,13 @@ export class Records {
     return this.#lastQueue;
   }
 
-  #remove(record: IdRecord): IdRecord {
-    const { name, queue, bytes, page } = record;
+  #remove(record: IdRecord, changed: Listener): void {
+    const { name, queue, bytes, page, block, packedIn } = record;
     const { kind } = queue;
-    queue.delete(record);
+    for (const receipt of block?.unpacked ?? []) this.#remove(receipt, changed);
+    if (packedIn === undefined) queue.delete(record);
+    else queue.due.delete(record);
+    packedIn?.record.block?.unpacked.delete(record);
     if (queue.size === 0) this.queues.delete(queue.name);
     this.#byName.delete(name);
     for (const subject of subjectsOf(record)) {
@@ -260,11 +463,35 @@ export class Records {
       else this.#bySubject.get(kind)?.set(subject, others);
     }
     this.bytes -= bytes;
-    if (kind !== 'page') return record;
-    this.pageBytes -= bytes;
-    this.table.removePage(page);
-    return record;
+    if (kind === 'page') {
+      this.pageBytes -= bytes;
+      this.table.removePage(page);
+    }
+    if (block === undefined) return changed(record);
+    this.#blocks.delete(page);
+    this.#blockTable.removePage(page);
   }
+}
+
+function receiptName(block: IdRecord, start: number): string {
+  return `${block.name}/${start}`;
+}
+
+function blockNameIn(receipt: string): string {
+  return receipt.slice(0, receipt.lastIndexOf('/'));
+}
+
+/** The receipts of a block. They are valid until the store changes. */
+function bytesOfBlock(slots: Slots, head: number): Uint8Array {
+  const span = registers.encodedValue(slots, head);
+  // A large or spilled value has no span.
+  if (span === undefined) return (registers.value(slots, head) as readonly unknown[])[HEADER_FIELDS] as Uint8Array;
+  const r = new Reader(span.bytes);
+  r.position = span.start + 2;
+  for (let i = 0; i < HEADER_FIELDS; i++) skipValue(r);
+  const kind = r.byte();
+  assert(kind === ANY_BYTES, 'the receipts follow the header of a block');
+  return r.view(span.end - span.start);
 }
 
 export function subjectsOf({ subject, claims, queue: { kind } }: IdRecord): string[] {
@@ -281,13 +508,14 @@ function withRecord(records: readonly IdRecord[], record: IdRecord): IdRecord[] 
   return records.length === 0 ? [record] : [...records, record];
 }
 
-/** Of the content of a receipt, decodes only the hashes, since only a duplicate needs the rest. */
+/** Of a block, decodes only the header. Of the content of a receipt, decodes only the hashes, since only a duplicate needs the rest. */
 function indexedPartOf(slots: Slots, head: number): unknown {
   const span = registers.encodedValue(slots, head);
   const r = span && new Reader(span.bytes.subarray(span.start, span.end));
   const fields = r?.byte() === ANY_ARRAY ? r.uint() : 0;
-  if (r === undefined || fields <= HEADER_FIELDS || r.any() !== RECEIPT) return registers.value(slots, head);
-  const indexed = [RECEIPT, r.any(), r.any(), r.any(), r.any(), NONE];
+  const code = fields > HEADER_FIELDS ? r?.any() : undefined;
+  if (r === undefined || (code !== RECEIPT && code !== BLOCK)) return registers.value(slots, head);
+  const indexed = [code, r.any(), r.any(), r.any(), r.any(), NONE];
   if (fields === HEADER_FIELDS + 1) return indexed;
   skipValue(r);
   while (indexed.length < fields && r.source[r.position] === ANY_STRING) indexed.push(r.any());

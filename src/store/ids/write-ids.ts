@@ -93,12 +93,11 @@ export class WriteIds {
   keysOfRecord(name: string): string[] {
     this.#catchUp();
     const record = this.#records.named(name);
-    if (record === undefined || ['page', 'originals', 'clock', 'trail'].includes(record.queue.kind)) return [];
+    if (record === undefined || ['page', 'originals', 'clock', 'trail', 'undone'].includes(record.queue.kind))
+      return [];
     if (record.queue.kind === 'twins' || record.queue.kind === 'overwrites') return this.#stale.keysOf(record);
-    const [content] = this.#records.contentOf<[Effect[] | Removal]>(record);
-    if (!Array.isArray(content)) return [content.key];
-    const [, written = []] = (record.queue.kind === 'receipt' && this.#records.executionOf(record)) || [];
-    return content.length === 0 ? [] : [...content.map(([, key]) => key), ...written.map(([key]) => key)];
+    const keys = this.#records.receiptsOf(record).map((content) => keysIn(content, record.queue.kind === 'receipt'));
+    return keys.some((some) => some.length === 0) ? [] : keys.flat();
   }
 
   /** Whether this replica may show a write that some node will take back. */
@@ -115,7 +114,7 @@ export class WriteIds {
 
   knows(hash: string): boolean {
     this.#catchUp();
-    return this.#records.table.has(hash) || this.#records.about('receipt', hash).length > 0;
+    return this.#records.knows(hash);
   }
 
   /** Runs `work` as a transaction, or returns false if the id is known. Errors: those of `work`; UNSUPPORTED_VERSION. */
@@ -148,6 +147,7 @@ export class WriteIds {
   remember(hash: string, claims: FurtherClaims, result?: unknown, assigned?: readonly [Place[], from: number]): void {
     const hashes = hash + hashesIn(claims).join('');
     assert(hashes.length % HASH_LENGTH === 0, 'a page consists of whole hashes');
+    this.#catchUp();
     this.#access.guard.withoutMemoryCheck(() => {
       if (!this.#access.gate.tryUse(WRITE_IDS)) return;
       if (result !== undefined) return this.#records.write('page', hash, hashes, result);
@@ -177,7 +177,7 @@ export class WriteIds {
     claims = NO_FURTHER_CLAIMS,
   ): void {
     const hasVersions = execution !== undefined && execution[1].length > 0;
-    this.#records.write('receipt', hash, effects, ...encodeClaims(claims), ...(hasVersions ? [execution] : []));
+    this.#records.writeReceipt(hash, claims, [effects, ...encodeClaims(claims), ...(hasVersions ? [execution] : [])]);
   }
 
   /**
@@ -265,6 +265,8 @@ export class WriteIds {
     if (this.#access.isFenced) return;
     this.#duplicates.update();
     if (this.#records.queues.size === 0) return;
+    // While a member is away, blocks stay for long, so they should be full.
+    if (cluster.isLinkedToAll()) this.#records.blockWriter.close();
     // Half a frame could show a page without the removal of its receipts.
     if (overlay !== undefined || !(cluster.isServing() || cluster.isEnding())) return;
     const isSweep = now >= this.#nextSweepAt;
@@ -334,4 +336,11 @@ export class WriteIds {
       commit(effects.list, executionIn(access.replica, access.guard.changedCells(), from));
     });
   }
+}
+
+/** @param content of a receipt, repetition, debt, take or conversion */
+function keysIn([first, ...rest]: readonly unknown[], isReceipt: boolean): string[] {
+  if (!Array.isArray(first)) return [(first as Removal).key];
+  const [, written = []] = ((isReceipt && rest.find(Array.isArray)) as StoredExecution | undefined) || [];
+  return first.length === 0 ? [] : [...(first as Effect[]).map(([, key]) => key), ...written.map(([key]) => key)];
 }

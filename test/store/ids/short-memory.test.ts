@@ -7,7 +7,7 @@ const book = ({ store }, id) => store.transaction((tx) => tx.counter('calls').in
 function outage(shortNodes, idAt) {
   const { lab, a, b } = pair();
   for (const { store } of [a, b].slice(0, shortNodes))
-    Object.assign(store.ids.limits, { retentionMs: 2000, budgetBytes: () => 300_000 });
+    Object.assign(store.ids.limits, { retentionMs: 2000, budgetBytes: () => 60_000 });
   lab.cut(a, b);
   for (let i = 0; i < 800; i++) {
     book(a, i);

@@ -1,0 +1,90 @@
+/** Receipts share blocks, and still count once beside the receipts that earlier releases have stored singly. */
+import { expect, it, vi } from 'vitest';
+import { RECORD_PREFIX } from '../../../src/store/ids/records.js';
+import { JournalReader } from '../../../src/sync/journal/journal-reader.js';
+import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
+import { pair } from '../../sync/lab.js';
+
+const METERS = ['calls', 'seconds', 'cents', 'tax'].map((meter) => `usage/2027-01/account-17/${meter}`);
+const book = ({ store }, id) =>
+  store.transaction((tx) => METERS.forEach((key) => tx.counter(key).increment()), { id }).duplicate;
+const booked = ({ store }) => store.counter(METERS[0]).value();
+
+function recordsOf({ store: { replica } }) {
+  const names: string[] = [];
+  replica.cells.forEach((cell) => void names.push(replica.cells.name(cell)));
+  return names.filter((name) => name.startsWith(`\u0000${RECORD_PREFIX}`));
+}
+
+function apart() {
+  const { lab, a, b } = pair();
+  lab.cut(a, b);
+  const heal = () => {
+    lab.link(a, b);
+    lab.run(3000, 50);
+    return [booked(a), booked(b)];
+  };
+  return { lab, a, b, heal };
+}
+
+it('while a member is away, an id takes less than 300 bytes, also if writes are rare', () => {
+  const { lab, a } = apart();
+  for (let id = 0; id < 500; id++) {
+    book(a, id);
+    lab.run(250, 250);
+  }
+  expect(a.store.ids.bytes / 500).toBeLessThan(300);
+  expect(recordsOf(a).length).toBeLessThan(60);
+});
+
+it('a receipt is in each journal frame that has its write', () => {
+  const { lab, a } = apart();
+  const [writer, restored] = [new JournalWriter(a.store.replica), lab.start('c')];
+  const reader = new JournalReader(restored.store.replica);
+  for (let id = 0; id < 30; id++) {
+    book(a, id);
+    reader.read(writer.next(0));
+    expect([book(restored, id), booked(restored)]).toEqual([true, id + 1]);
+  }
+  expect([book(restored, 0), book(restored, 29), book(restored, 30)]).toEqual([true, true, false]);
+});
+
+it('only the duplicates in a block are undone, once, and leave no record', () => {
+  const { lab, a, b, heal } = apart();
+  for (const { store } of [a, b]) store.ids.limits.retentionMs = 8000;
+  for (let id = 0; id < 40; id++) book(a, id);
+  lab.run(10);
+  for (let id = 0; id < 80; id += 2) book(b, id);
+  expect(heal()).toEqual([60, 60]);
+  expect([book(a, 78), book(b, 1), book(b, 2)]).toEqual([true, true, true]);
+  lab.run(30_000, 100);
+  expect([booked(a), a.store.ids.bytes, b.store.ids.bytes]).toEqual([60, 0, 0]);
+});
+
+it.each(['a', 'b'])('a receipt of an earlier release at %s and one in a block prove a duplicate', (older) => {
+  const { lab, heal, ...nodes } = apart();
+  const gate = vi.spyOn(nodes[older].store.gate, 'membersBelow');
+  gate.mockImplementation((version) => (version > 7 ? ['older'] : []));
+  for (const node of [nodes.a, nodes.b]) {
+    for (const id of [1, 2, 3]) book(node, id);
+    lab.run(10);
+  }
+  expect([nodes.a, nodes.b].map((node) => recordsOf(node).length).sort((x, y) => x - y)).toEqual([1, 3]);
+  gate.mockRestore();
+  expect(heal()).toEqual([3, 3]);
+});
+
+it('a rollback removes its receipt from the block, and no other', () => {
+  const { a } = apart();
+  const { ids } = a.store;
+  const once = (hash) => ids.once(hash, () => a.store.increment('n'));
+  once('first hash 1');
+  const undone = () =>
+    a.store.atomically(() => {
+      once('other hash 2');
+      expect(ids.knows('other hash 2')).toBe(true);
+      throw new Error('undone');
+    });
+  expect(undone).toThrow('undone');
+  expect(['third hash 3', 'other hash 2', 'first hash 1'].map(once)).toEqual([true, true, false]);
+});
