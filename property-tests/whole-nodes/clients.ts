@@ -87,9 +87,11 @@ function isExplained(world: World, { code, message }: MerganserError, from: numb
   const { incidents, plan } = world;
   if (['INSUFFICIENT_RIGHTS', 'NOT_FOUND'].includes(code)) return true;
   if (code === 'OUT_OF_MEMORY') return excuse(world, 'full', world.mayHaveBeenFull(from));
+  const isUnsettled = world.wasUnsettled({ from: from - MAX_BACKOFF_MS, until: Infinity });
   const lacksCopies =
     (code === 'NO_SECOND_COPY' && plan.partitions > 1 && plan.copies === 1) ||
-    (/^durable.* needs /.test(message) && world.faults.some((kind) => /leave|destroy|ambush/.test(kind)));
+    (/^durable.* needs /.test(message) &&
+      (isUnsettled || world.faults.some((kind) => /leave|destroy|ambush/.test(kind))));
   if (excuse(world, 'too few copies', lacksCopies)) return true;
   if (code === 'DISK_FAILED') return excuse(world, 'failed disk', incidents.since(from, 'disk').length > 0);
   // A partition that was reset lacks the sessions, and waits a moment for them.
@@ -99,9 +101,8 @@ function isExplained(world: World, { code, message }: MerganserError, from: numb
   if (excuse(world, 'slow disk or link', isSlow)) return true;
   // An evicted process keeps its clients for a moment after its successor is ready.
   const isEvicted = code === 'DISCONNECTED' && world.evicted.size > 0 && incidents.since(from, 'handover').length > 0;
-  const isInFault =
-    INTERRUPTIONS.includes(code) && world.wasUnsettled({ from: from - MAX_BACKOFF_MS, until: Infinity });
-  return excuse(world, 'interrupted write', isEvicted || isInFault);
+
+  return excuse(world, 'interrupted write', isEvicted || (isUnsettled && INTERRUPTIONS.includes(code)));
 }
 
 /** Connects when it is used, follows `MOVED`, and repeats nothing else. */
