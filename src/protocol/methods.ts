@@ -112,6 +112,8 @@ const STORE = {
   },
 } as const;
 
+export type StoreWrite = keyof typeof STORE.writes;
+
 /** The code of each write and read in a table of methods, by the method's name. */
 type CodesOf<Table extends Required<Pick<Methods, 'writes' | 'reads'>>> = {
   readonly [Name in keyof Table['writes'] | keyof Table['reads']]: number;

@@ -115,12 +115,12 @@ export class Store extends DeprecatedStore {
     }
     if (ids === undefined) throw new MerganserError('BAD_ARGUMENT', 'an id needs the store of a node; use createNode');
     let value: T | undefined;
-    const isExecuted = ids.onceByKeys(
-      id,
-      () => checkConditions(replica, conditions),
-      () => void (value = run()),
-    );
-    return isExecuted ? { duplicate: false, value } : { duplicate: true };
+    const outcome = ids.once.execute({ kind: 'id', owner: '', id: id.id, scope: id.scope }, 'unknown', () => {
+      // A trial only finds the keys.
+      if (this.#access.effects?.isTrial !== true) checkConditions(replica, conditions);
+      value = run();
+    });
+    return outcome === 'executed' ? { duplicate: false, value } : { duplicate: true };
   }
 
   /**

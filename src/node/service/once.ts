@@ -1,40 +1,18 @@
-/** The ways in which a client's write counts once (store/ids/write-ids.ts). */
+/** The names and hashes under which a client's write counts once (store/ids/once.ts). */
 import { hash } from 'node:crypto';
 import { checkIdOption, type ScopedId } from '../../base/write-id.js';
-import { Op } from '../../protocol/methods.js';
-import type { Engine } from '../../store/engine.js';
 import { hashOfParts, hashOfScope, hashOfWrite } from '../../store/ids/id-hash.js';
+import type { WriteName } from '../../store/ids/write-name.js';
 import type { Permissions } from '../access/permissions.js';
-
-/** Runs `write` as a transaction, or returns false if it is a duplicate. */
-export type Once = (keys: readonly string[], write: () => void) => boolean;
 
 /** The result of a write that was skipped. */
 export const SKIPPED: unique symbol = Symbol('skipped');
 
-const REVERSIBLE: ReadonlySet<number> = new Set([
-  Op.store.transaction,
-  Op.counter.increment,
-  Op.register.increment,
-  Op.map.increment,
-  Op.sorted.increment,
-  Op.window.add,
-  Op.log.append,
-  Op.bounded.increment,
-  Op.bounded.decrement,
-]);
-
-export function canBeTakenBack(code: number): boolean {
-  return REVERSIBLE.has(code);
-}
-
 /** Errors: BAD_ARGUMENT; NOT_ALLOWED, because even an empty transaction writes a receipt. */
-export function onceById(store: Engine, permissions: Permissions, { id, scope }: ScopedId): Once {
+export function nameOfId(permissions: Permissions, { id, scope }: ScopedId): WriteName {
   checkIdOption({ id, scope });
   permissions.checkAny(['write', 'delete']);
-  if (scope === undefined) return (keys, write) => store.ids.once(hashOfId(permissions, id, keys), write);
-  const scoped = hashOfScopedId(permissions, id, scope);
-  return (keys, write) => store.ids.onceInScope(scoped, hashOfId(permissions, id, keys), write);
+  return { kind: 'id', owner: permissions.isAdmin ? '' : permissions.owner, id, scope, sha256 };
 }
 
 /** The identity of a write, in all front ends. */

@@ -45,7 +45,8 @@ import { ValueEncoder } from '../../protocol/value-encoder.js';
 import { Listing } from '../../store/handles/listing.js';
 import { readChangesOperand } from '../../protocol/changes.js';
 import { readTotalsOperand } from '../../protocol/totals.js';
-import { type Once, SKIPPED } from './once.js';
+import type { WriteName } from '../../store/ids/write-name.js';
+import { SKIPPED } from './once.js';
 import { noteTransaction } from './spread-transactions.js';
 
 interface Write {
@@ -123,17 +124,17 @@ export function performTransaction(
   store: Engine,
   operation: Operation,
   ifMissing: IfMissing,
-  once?: Once,
+  name?: WriteName,
 ): Steps<unknown> {
   // The decoder reuses the operation, so the steps must not refer to it.
-  return runTransaction(store, transactionOf(operation), ifMissing, once);
+  return runTransaction(store, transactionOf(operation), ifMissing, name);
 }
 
 function* runTransaction(
   store: Engine,
   transaction: TransactionReader,
   ifMissing: IfMissing,
-  once: Once | undefined,
+  name: WriteName | undefined,
 ): Steps<unknown> {
   while (transaction.readPart()) yield;
   const { conditions } = transaction;
@@ -159,7 +160,7 @@ function* runTransaction(
   }
   // A large transaction cannot be interrupted, so start it in a fresh turn of the event loop.
   if (writes.length >= ITEMS_PER_STEP) yield LATER;
-  return commitTransaction(store, conditions, writes, ifMissing, once);
+  return commitTransaction(store, conditions, writes, ifMissing, name);
 }
 
 /** Errors: CROSS_PARTITION. */
@@ -182,7 +183,7 @@ function commitTransaction(
   conditions: readonly VersionCondition[],
   writes: readonly Write[],
   ifMissing: IfMissing,
-  once: Once | undefined,
+  name: WriteName | undefined,
 ): unknown {
   // The id refers to the keys of the transaction's own writes, or to all keys if it has only outer ones.
   const own = writes.filter(({ isOuter }) => isOuter !== true);
@@ -192,8 +193,8 @@ function commitTransaction(
     missed = performWithinLimits(store, writes, ifMissing);
     if (own[0] !== undefined && own.length < writes.length) store.ids.tieReceiptTo(own[0].target.key);
   };
-  if (once === undefined) store.atomically(write);
-  else if (!once(keysOf(own.length > 0 ? own : writes), write)) return SKIPPED;
+  if (name === undefined) store.atomically(write);
+  else if (store.ids.once.execute(name, keysOf(own.length > 0 ? own : writes), write) === 'duplicate') return SKIPPED;
   return missed;
 }
 
@@ -202,15 +203,20 @@ function keysOf(writes: readonly Write[]): string[] {
 }
 
 /** Like `performWrite`, but the result is SKIPPED for a duplicate. Further errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */
-export function performOnce(store: Engine, target: Target, operation: Operation, once: Once): unknown {
+export function performOnce(store: Engine, target: Target, operation: Operation, name: WriteName): unknown {
   const { code } = operation;
-  if (code === Op.store.transaction) return performTransaction(store, operation, 'ignore', once);
+  if (code === Op.store.transaction) return performTransaction(store, operation, 'ignore', name);
   // The decoder reuses the operation.
-  if (isDocumentWrite(code)) return writeDocumentOnce(store, target, { ...operation }, once);
+  if (isDocumentWrite(code)) return writeDocumentOnce(store, target, { ...operation }, name);
   if (isShare(code) || isStoreMethod(operation) || target.type === 'doc' || code === Op.counter.take)
     throw new MerganserError('BAD_ARGUMENT', `${entryOf(code).name} of a ${target.type} takes no id`);
-  const keys = keysOfId(target, operation);
-  return once(keys, () => performWithinLimits(store, [{ target, operation }], 'refuse')) ? undefined : SKIPPED;
+  return commitSingle(store, { target, operation }, name);
+}
+
+function commitSingle(store: Engine, write: Write, name: WriteName): unknown {
+  const keys = keysOfId(write.target, write.operation);
+  const outcome = store.ids.once.execute(name, keys, () => void performWithinLimits(store, [write], 'refuse'));
+  return outcome === 'duplicate' ? SKIPPED : undefined;
 }
 
 /** What the id of a single write refers to: its key, and its field or member. */
@@ -223,9 +229,9 @@ export function keysOfId(target: Target, operation: Operation): string[] {
   return keys;
 }
 
-function* writeDocumentOnce(store: Engine, target: Target, operation: Operation, once: Once): Steps<unknown> {
+function* writeDocumentOnce(store: Engine, target: Target, operation: Operation, name: WriteName): Steps<unknown> {
   yield* prepareDocumentWrites(store, [target.name]);
-  return once([target.name], () => performWithinLimits(store, [{ target, operation }], 'refuse')) ? undefined : SKIPPED;
+  return commitSingle(store, { target, operation }, name);
 }
 
 /** The keys that these writes create if they do not exist. */

@@ -11,6 +11,7 @@ import type { Replica } from '../replica.js';
 import type { Duplicates } from './duplicates.js';
 import { type Effect, EffectKind } from './effects.js';
 import { hashOf } from './id-hash.js';
+import type { Once } from './once.js';
 import type { IdRecord, RecordQueue, Records } from './records.js';
 import type { StaleVersions } from './stale-versions.js';
 import type { TakeBack } from './take-back.js';
@@ -28,7 +29,7 @@ interface Parts {
   readonly takes: Takes;
   readonly takeBack: TakeBack;
   readonly stale: StaleVersions;
-  readonly once: (hash: string, work: () => void) => unknown;
+  readonly once: Once;
 }
 
 /** Whether this process answers for the records: it wrote them, or succeeds their writer and has all its writes. */
@@ -74,7 +75,7 @@ export class Corrections {
     try {
       access.guard.withoutMemoryCheck(() =>
         access.guard.atomically(() => {
-          once(hashOf('correction', record.name), correct);
+          once.execute({ kind: 'hash', hash: hashOf('correction', record.name) }, [], correct);
           if (record.queue.kind === 'receipt') stale.keepTwins(record);
           records.delete(record);
         }),

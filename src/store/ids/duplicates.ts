@@ -8,6 +8,7 @@ import type { Access } from '../access.js';
 import type { Effect } from './effects.js';
 import { HASH_LENGTH } from './id-hash.js';
 import { includesWrite, originalsOf, SESSION_PREFIX } from './originals.js';
+import { KINDS } from './record-kinds.js';
 import { type IdRecord, RECORD_PREFIX, type Records } from './records.js';
 import type { StaleVersions } from './stale-versions.js';
 import type { Takes } from './takes.js';
@@ -51,6 +52,12 @@ export class Duplicates {
         stale.noteSession(session);
       }
     });
+  }
+
+  /** `update` for a caller that must see all records, also those of a large frame. */
+  catchUp(): void {
+    if (this.#access.replica.overlay !== undefined) this.#access.replica.finishMerging();
+    this.update();
   }
 
   /** Brings the index of the records up to date, and lists the due ones in their queues. */
@@ -103,17 +110,17 @@ export class Duplicates {
     if (queue.due.has(record)) return true;
     if (record.block !== undefined) return [...record.block.unpacked].some((receipt) => this.isNeeded(receipt));
     if (queue.kind === 'undone') return this.#records.hasBlockOf(record);
-    if (isOfVersions(record)) return this.#stale.isNeeded(record);
+    if (KINDS[queue.kind].reader === 'repairs') return this.#stale.isNeeded(record);
     if (queue.kind === 'originals') return this.#sessions.has(subject);
-    if (queue.kind === 'take' || queue.kind === 'conversion') return this.areAnyDue;
+    if (KINDS[queue.kind].end === 'settled') return this.areAnyDue;
     return queue.kind !== 'page' && this.#records.rivalsOf(record).length > 1;
   }
 
   readonly #noteRecord = (record: IdRecord, content?: readonly unknown[]): void => {
     if (content === undefined) return this.#forget(record);
     const { subject, queue } = record;
-    if (queue.kind === 'clock' || queue.kind === 'undone') return;
-    if (isOfVersions(record)) return this.#stale.noteRecord(record, content);
+    if (KINDS[queue.kind].reader === 'none') return;
+    if (KINDS[queue.kind].reader === 'repairs') return this.#stale.noteRecord(record, content);
     if (queue.kind === 'repetition') this.#noteRepetition(record, content as Repetition);
     if (queue.kind === 'page') this.#notePage(content as [string]);
     else if (queue.kind === 'originals') this.#changedSessions.add(subject);
@@ -162,10 +169,6 @@ export class Duplicates {
     if (ranges !== session.compared) this.#suspect(session.writes.keys());
     session.compared = ranges;
   }
-}
-
-function isOfVersions({ queue: { kind } }: IdRecord): boolean {
-  return kind === 'twins' || kind === 'overwrites' || kind === 'trail';
 }
 
 function isEarlier(a: IdRecord, b: IdRecord): boolean {

@@ -1,7 +1,7 @@
 /** Records what a write with an id has added, so that it can be taken back (take-back.ts). Receipts store the effects. */
 import { isReservedName } from '../cells/cells.js';
-import type { ScopedId } from '../../base/write-id.js';
 import type { Replica } from '../replica.js';
+import type { Outcome, WriteName } from './write-name.js';
 import { overwriteDotOf } from '../../crdt/register/register-sums.js';
 
 /** These numbers are stored. */
@@ -61,6 +61,6 @@ export class Effects {
 export interface IdHooks {
   readonly hasDuplicates: boolean;
   readonly order: { keepUnchanged(key: string, fields: Readonly<Record<string, unknown>>, from: number): void };
-  onceByKeys(name: ScopedId, check: () => void, work: () => void): boolean;
+  readonly once: { execute(name: WriteName, keys: 'unknown', work: () => void): Outcome };
   noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void;
 }

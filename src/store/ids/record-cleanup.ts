@@ -7,6 +7,7 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../replica.js';
 import { answersFor } from './corrections.js';
 import type { Duplicates } from './duplicates.js';
+import { KINDS } from './record-kinds.js';
 import { type IdRecord, type RecordQueue, type Records, weightOf } from './records.js';
 import { assert } from '../../base/assert.js';
 import { QueueClocks } from './queue-clocks.js';
@@ -93,27 +94,27 @@ export class RecordCleanup {
   /** Returns the number of removed records, counting each receipt of a block. */
   #clean(queue: RecordQueue, stable: VersionVector, monotonic: number): number {
     const { kind, node } = queue;
-    const { retentionMs } = this.#limits;
-    if (kind === 'debt' || !this.#replica.cluster.isSelfOrHeirOf(node)) return 0;
-    if (kind !== 'receipt' && this.#frontier.isStranded) return 0;
-    if (kind === 'clock')
+    const [{ end }, { retentionMs }] = [KINDS[kind], this.#limits];
+    if (end === 'paid' || !this.#replica.cluster.isSelfOrHeirOf(node)) return 0;
+    if (end !== 'shrunk' && this.#frontier.isStranded) return 0;
+    if (end === 'orphaned')
       return this.#remove([...queue.oldestFirst()].filter(({ subject }) => !this.#records.queues.has(subject)));
-    const hasOwnClock = kind === 'page' ? !this.#isOwn(queue) : kind === 'receipt' && node !== this.#replica.node;
+    const hasOwnClock = end === 'met' ? !this.#isOwn(queue) : end === 'shrunk' && node !== this.#replica.node;
     const now = Math.min(this.#now, hasOwnClock ? this.#clocks.advance(queue, monotonic, retentionMs) : Infinity);
     const isStable = ({ actor, dot }: IdRecord): boolean => stable.get(actor) >= dot;
     const isOld = ({ time }: IdRecord): boolean => time + retentionMs <= now;
     if (this.#keptUpTo === Number.POSITIVE_INFINITY) return 0;
-    if (kind === 'page') {
+    if (end === 'met') {
       // A page that was made in an outage must still meet the receipts of the other side.
       const hasMet = (page: IdRecord): boolean =>
         monotonic - this.#apartAt > REUNION_MS || (isStable(page) && !this.#duplicates.areAnyDue);
       return this.#remove(this.#oldest(queue, (page) => isOld(page) && hasMet(page), this.#keptUpTo));
     }
-    if (kind === 'trail' || kind === 'undone') return this.#remove(this.#oldest(queue, isStable));
-    if (kind === 'take' || kind === 'conversion')
+    if (end === 'stable') return this.#remove(this.#oldest(queue, isStable));
+    if (end === 'settled')
       return this.#duplicates.areAnyDue || this.#hasEvicted ? 0 : this.#remove(this.#oldest(queue, isStable));
     // A page beats every receipt, so an heir makes none: the evicted writer may have taken its write back.
-    if (kind !== 'receipt' || node !== this.#replica.node)
+    if (end === 'retained' || node !== this.#replica.node)
       return this.#remove(this.#oldest(queue, (record) => isOld(record) && isStable(record), this.#keptUpTo));
     const receipts = this.#oldest(queue, isStable);
     const waitedMs = Math.abs(now - (receipts[0]?.time ?? now));

@@ -1,23 +1,6 @@
 /**
  * The replicated records by which writes count once, and their index. Each is a reserved register that one process
- * writes, so it travels with its transaction to peers, journals and backups.
- *
- *   kind         subject       content
- *   receipt      id's hash     the effects of a write with an id; perhaps further hashes (claims.ts); perhaps
- *                              what it has overwritten (executions.ts)
- *   block                      many receipts (receipt-block.ts). Since protocol 8, a receipt is no record of its own
- *   undone       its name      a receipt in a block was a duplicate, and is taken back
- *   repetition   id's hash     the same, for a write that a client has sent before; then its session and number
- *   debt                       the effects of a duplicate on bounded counters, which wait for rights
- *   page                       the hashes of receipts that no duplicate can meet any more
- *   page         id's hash     the hashes of one write that cannot be taken back, and its result
- *   originals    session       writes that a node has executed at their first sending (originals.ts)
- *   take         key, field    a number was collected (takes.ts)
- *   conversion   key, field    a counter became a register (takes.ts)
- *   clock        queue         how far the ids of another process have aged (queue-clocks.ts)
- *   twins                      what the executions of one write have overwritten (stale-versions.ts)
- *   overwrites   session       the places that a client has overwritten or removed since a move (stale-versions.ts)
- *   trail        session       the part of a trail (trail.ts) that the record of its session no longer has
+ * writes, so it travels with its transaction to peers, journals and backups. record-kinds.ts lists their kinds.
  *
  * The index of a block has only its hashes. A receipt is *unpacked* when one of them occurs twice, and then looks like a
  * record of its own, as earlier releases have stored it.
@@ -40,31 +23,13 @@ import type { StoredExecution } from './executions.js';
 import { HASH_LENGTH, hashOf } from './id-hash.js';
 import { IdTable } from './id-table.js';
 import { contentAt, type PackedReceipt, receiptsIn } from './receipt-block.js';
+import { BLOCK, kindOf, KINDS, type RecordKind } from './record-kinds.js';
 import { assert } from '../../base/assert.js';
 import { RESERVED } from '../reserved-names.js';
 
-/** Their positions are stored. */
-const KINDS = [
-  'receipt',
-  'repetition',
-  'debt',
-  'page',
-  'originals',
-  'take',
-  'conversion',
-  'clock',
-  'twins',
-  'overwrites',
-  'trail',
-  'block',
-  'undone',
-] as const;
-/** A block is in the queue of the receipts. */
-export type RecordKind = Exclude<(typeof KINDS)[number], 'block'>;
 type Stored = readonly [kind: number, node: string, incarnation: number, time: number, subject: string, ...unknown[]];
 const HEADER_FIELDS = 5;
-const RECEIPT: number = KINDS.indexOf('receipt');
-const BLOCK: number = KINDS.indexOf('block');
+const RECEIPT: number = KINDS.receipt.code;
 
 export const RECORD_PREFIX: string = RESERVED.ids.prefix;
 /** The memory of a record besides its value, and of an id in the table. */
@@ -179,7 +144,7 @@ export class Records {
   readonly #blockTable = new IdTable();
   readonly #blocks = new Map<number, IdRecord>();
   readonly #byName = new Map<string, IdRecord>();
-  readonly #bySubject = new Map(KINDS.map((kind) => [kind, new Map<string, readonly IdRecord[]>()]));
+  readonly #bySubject = new Map(Object.keys(KINDS).map((kind) => [kind, new Map<string, readonly IdRecord[]>()]));
   /** Replaced instead of cleared, which would leave a table in V8's old generation for each write. */
   #changed = new Set<string>();
   #lastQueue: RecordQueue | undefined;
@@ -256,7 +221,7 @@ export class Records {
   write(kind: RecordKind, subject: string, ...content: readonly unknown[]): void {
     const { node, incarnation } = this.#access.replica;
     const time = this.#now();
-    const stored: Stored = [KINDS.indexOf(kind), node, incarnation, time, subject, ...content];
+    const stored: Stored = [KINDS[kind].code, node, incarnation, time, subject, ...content];
     const register = new Register(this.#access, this.#newName(time));
     if (this.#access.replica.verifies) assert(register.get() === undefined, 'a record is written once');
     register.set(stored);
@@ -324,10 +289,10 @@ export class Records {
 
   #add(name: string, head: number, [code, node, incarnation, time, subject, first, second, third]: Stored): IdRecord {
     const { slots } = this.#access.replica;
-    const kind = code === BLOCK ? 'receipt' : (KINDS[code] as RecordKind);
+    const kind = kindOf(code) as RecordKind;
     const queue = this.#queueFor(kind, node, incarnation);
     const hashes = kind === 'page' ? (first as string) : '';
-    const factor = kind === 'twins' || kind === 'overwrites' ? PLACES_FACTOR : code === BLOCK ? 0 : 1;
+    const factor = KINDS[kind].keys === 'places' ? PLACES_FACTOR : code === BLOCK ? 0 : 1;
     const bytes = RECORD_BYTES + factor * slots.valueBytes(head) + (TABLE_BYTES * hashes.length) / HASH_LENGTH;
     const page = kind === 'page' ? this.table.addPage(hashes) : code === BLOCK ? this.#blockTable.addPage('') : 0;
     const claims = code === RECEIPT ? decodeClaims(second, third) : NO_FURTHER_CLAIMS;
@@ -495,8 +460,7 @@ function bytesOfBlock(slots: Slots, head: number): Uint8Array {
 }
 
 export function subjectsOf({ subject, claims, queue: { kind } }: IdRecord): string[] {
-  // A session can have too many of these for a list.
-  if (subject === '' || kind === 'overwrites' || kind === 'trail') return [];
+  if (subject === '' || !KINDS[kind].isIndexed) return [];
   return [subject, ...hashesIn(claims)];
 }
 
@@ -524,5 +488,5 @@ function indexedPartOf(slots: Slots, head: number): unknown {
 
 /** A later release may add kinds. */
 function isRecord(value: unknown): value is Stored {
-  return Array.isArray(value) && value.length > HEADER_FIELDS && KINDS[value[0] as number] !== undefined;
+  return Array.isArray(value) && value.length > HEADER_FIELDS && kindOf(value[0]) !== undefined;
 }

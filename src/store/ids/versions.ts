@@ -238,10 +238,8 @@ export function namesWritten(replica: Replica, cell: number, dot: number): reado
   const { cells, rows, self, slots } = replica;
   const kind = KINDS[cells.tag(cell)];
   if (kind === undefined) {
-    const isWritten = (field: Field): boolean =>
-      field.versions.some((version) => version.actor === self && version.time !== REMOVED_TIME && version.dot > dot);
-    const fields = rows.isFolded(cell) ? rows.fieldsOf(cell).filter(isWritten) : [];
-    return fields.length > 0 && fields.map(({ name }) => name.text);
+    const names = rows.isFolded(cell) ? rows.namesWrittenAfter(cell, dot) : [];
+    return names.length > 0 && names;
   }
   const head = cells.head(cell);
   const own = slots.find(head, self);

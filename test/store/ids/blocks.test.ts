@@ -77,14 +77,14 @@ it.each(['a', 'b'])('a receipt of an earlier release at %s and one in a block pr
 it('a rollback removes its receipt from the block, and no other', () => {
   const { a } = apart();
   const { ids } = a.store;
-  const once = (hash) => ids.once(hash, () => a.store.increment('n'));
+  const once = (hash) => ids.once.execute({ kind: 'hash', hash }, [], () => a.store.increment('n'));
   once('first hash 1');
   const undone = () =>
     a.store.atomically(() => {
       once('other hash 2');
-      expect(ids.knows('other hash 2')).toBe(true);
+      expect(ids.once.knows('other hash 2')).toBe(true);
       throw new Error('undone');
     });
   expect(undone).toThrow('undone');
-  expect(['third hash 3', 'other hash 2', 'first hash 1'].map(once)).toEqual([true, true, false]);
+  expect(['third hash 3', 'other hash 2', 'first hash 1'].map(once)).toEqual(['executed', 'executed', 'duplicate']);
 });

@@ -102,7 +102,12 @@ it('they outlast a peak of memory but no lasting shortage, which is reported', (
 it('a write that a client has repeated at the survivor counts once, also beyond the retention', () => {
   const { us, rejoin } = eviction(
     () => undefined,
-    (...stores) => stores.map((db) => db.ids.repeat('session', 1, 0, () => db.counter('k').increment(10))),
+    (...stores) =>
+      stores.map((db) =>
+        db.ids.once.execute({ kind: 'repetition', session: 'session', write: 1, sinceDot: 0 }, [], () =>
+          db.counter('k').increment(10),
+        ),
+      ),
   );
   rejoin();
   expect(us.counter('k').value()).toBe(10);

@@ -15,11 +15,13 @@ import { Op } from '../../../protocol/methods.js';
 import type { Engine } from '../../../store/engine.js';
 import { claimsInGroup, type FurtherClaims, Group, isClaimedOutside, markOf } from '../../../store/ids/claims.js';
 import { hashOf } from '../../../store/ids/id-hash.js';
-import type { WriteIds } from '../../../store/ids/write-ids.js';
+import type { Once } from '../../../store/ids/once.js';
+import type { WriteName } from '../../../store/ids/write-name.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Address } from '../../http/address.js';
 import { addressedBy } from '../../service/addressed-places.js';
-import { canBeTakenBack, hashOfId, hashOfOperation, hashOfScopedId } from '../../service/once.js';
+import { canBeTakenBack } from '../../service/write-kinds.js';
+import { hashOfId, hashOfOperation, hashOfScopedId } from '../../service/once.js';
 import { keysOfId } from '../../service/operations.js';
 import type { Service } from '../../service/service.js';
 import type { Command } from './command.js';
@@ -48,7 +50,7 @@ const MAX_OPERATIONS = 16;
 
 export class RequestId {
   readonly #store: Engine;
-  readonly #ids: WriteIds;
+  readonly #ids: Once;
   readonly #permissions: Permissions;
   readonly #address: Address;
   readonly #id: string;
@@ -66,7 +68,7 @@ export class RequestId {
    */
   constructor(service: Service, permissions: Permissions, address: Address, headers: IdHeaders, sessions: string[]) {
     this.#store = service.store;
-    this.#ids = service.store.ids;
+    this.#ids = service.store.ids.once;
     this.#permissions = permissions;
     this.#address = address;
     this.#id = textOf(headers.key);
@@ -107,20 +109,22 @@ export class RequestId {
     );
   }
 
-  /** Runs a write that can be taken back, or returns false if an equal request has. Errors: as `checkUnused`. */
-  once(command: Command, write: () => void): boolean {
-    const fingerprint = fingerprintOf(this.#sessions[0] as string, DONE);
-    if (!this.#ids.knows(fingerprint)) this.checkUnused(command);
-    return this.#ids.once(fingerprint, write, this.#claimsOf(command));
+  /** For a write that can be taken back. Its execution has the errors of `checkUnused`. */
+  nameOf(command: Command): WriteName {
+    const claim = (): FurtherClaims => {
+      this.checkUnused(command);
+      return this.#claimsOf(command);
+    };
+    return { kind: 'hash', hash: fingerprintOf(this.#sessions[0] as string, DONE), claim };
   }
 
   /** Runs one step of the request, which another node may execute too. */
   run<T>(step: () => T): T {
-    this.#ids.order.isInDoubt = true;
+    this.#store.ids.order.isInDoubt = true;
     try {
       return step();
     } finally {
-      this.#ids.order.isInDoubt = false;
+      this.#store.ids.order.isInDoubt = false;
     }
   }
 

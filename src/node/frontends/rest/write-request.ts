@@ -46,7 +46,9 @@ import { RIGHTS_MS } from '../../cluster/rights-retry.js';
 import { keysLoadedFor } from './document-loads.js';
 import { totalLength } from '../../../protocol/pieces.js';
 import { encodeJson } from './json-answer.js';
-import { canBeTakenBack, type Once, SKIPPED } from '../../service/once.js';
+import { canBeTakenBack } from '../../service/write-kinds.js';
+import { SKIPPED } from '../../service/once.js';
+import type { WriteName } from '../../../store/ids/write-name.js';
 import { createdReply, DONE, replayed, type Reply } from './reply.js';
 import { type IdHeaders, RequestId, takesId } from './request-id.js';
 
@@ -117,7 +119,7 @@ export class WriteRequest {
     const id = new RequestId(this.#service, this.#permissions, this.#address, headers, [session.id, ...unscoped]);
     const first = id.firstReply();
     if (first !== undefined) {
-      if (this.copies !== 0) store.ids.adopt();
+      if (this.copies !== 0) store.ids.once.adopt();
       return replayed(first);
     }
     // `done` is the number of the session's last executed write.
@@ -201,8 +203,8 @@ export class WriteRequest {
    *   - NOT_READY if another node has executed the same request meanwhile (`hasMoved`)
    *   - ID_REUSED if another request has used its id meanwhile
    */
-  #writeAbortably(command: Command, session?: ClientSession, once?: Once): Steps<Reply> | Reply {
-    const reply = this.#withId(() => this.#applyToStore(command, session, once));
+  #writeAbortably(command: Command, session?: ClientSession, name?: WriteName): Steps<Reply> | Reply {
+    const reply = this.#withId(() => this.#applyToStore(command, session, name));
     if (!isSteps(reply)) return reply;
     return wrapEachStep(reply, (step) => {
       this.#checkServing();
@@ -221,7 +223,7 @@ export class WriteRequest {
   #applyToStore(
     { target, operation, created }: Command,
     session: ClientSession | undefined,
-    once?: Once,
+    name?: WriteName,
   ): Steps<Reply> | Reply {
     const { store } = this.#service;
     if (operation.code === Op.store.take) return this.#take(operation, session);
@@ -232,15 +234,12 @@ export class WriteRequest {
     }
     let result: unknown;
     // With 'refuse', an update of a missing document fails the whole transaction.
-    if (operation.code === Op.store.transaction) result = performTransaction(store, operation, 'refuse', once);
+    if (operation.code === Op.store.transaction) result = performTransaction(store, operation, 'refuse', name);
     else
       result =
-        once === undefined ? performWrite(store, target, operation) : performOnce(store, target, operation, once);
+        name === undefined ? performWrite(store, target, operation) : performOnce(store, target, operation, name);
     const toReply = (value: unknown): Reply => {
-      if (value === SKIPPED) {
-        store.ids.adopt();
-        return replayed(DONE);
-      }
+      if (value === SKIPPED) return replayed(DONE);
       if (value === false && operation.code === Op.store.updateDocument)
         throw new MerganserError('NOT_FOUND', `nothing exists at ${this.#request.url}`);
       // `created` is set if the request adds a document under a generated id. A retry must receive the same id.
@@ -308,7 +307,7 @@ export class WriteRequest {
       const id = this.#id;
       if (id === undefined || !canBeTakenBack(operation.code) || command.created !== undefined)
         return this.#writeInSession(command, session);
-      return this.#writeAbortably(command, undefined, (_, write) => id.once(command, write));
+      return this.#writeAbortably(command, undefined, id.nameOf(command));
     };
     const address = this.#request.socket.remoteAddress ?? '';
     const loaded = keysLoadedFor(this.#service, this.#request);

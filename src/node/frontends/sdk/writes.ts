@@ -35,7 +35,7 @@ import type { Operation } from '../../../protocol/operands.js';
 import { awaitsAnotherNode } from '../../../protocol/request.js';
 import { reportsExistence } from '../../../protocol/transaction.js';
 import type { Permissions } from '../../access/permissions.js';
-import { mayOverwrite } from '../../service/addressed-places.js';
+import { canBeTakenBack, kindOfWrite, mayOverwrite } from '../../service/write-kinds.js';
 import { declaresExistingPolicy, takeDocument } from '../../service/collections.js';
 import { performWrite, performOnce } from '../../service/operations.js';
 import { RefusedPolicies } from './refused-policies.js';
@@ -45,12 +45,7 @@ import type { Subscriptions } from './subscriptions.js';
 import type { Target } from '../../service/target.js';
 import type { Service } from '../../service/service.js';
 import { type Caller, NotLoaded } from '../../service/caller.js';
-import { canBeTakenBack, onceById, SKIPPED } from '../../service/once.js';
-
-/** Operations that change other keys than their target. */
-const WRITES_OTHER_KEYS: readonly number[] = [Op.store.transaction, Op.store.take];
-/** After one of these, a sum that the client restores late would count as outdated, or as taken. */
-const SUPERSEDE_SUMS: readonly number[] = [Op.counter.increment, Op.counter.take];
+import { nameOfId, SKIPPED } from '../../service/once.js';
 
 export class ClientWrites implements Caller<unknown> {
   readonly session: ClientSession;
@@ -64,7 +59,7 @@ export class ClientWrites implements Caller<unknown> {
   readonly #subscriptions: Subscriptions;
   /** The keys that were written in this turn. Only collected for a client with subscriptions. */
   #writtenKeys: Set<string> | undefined;
-  /** The position of the changes feed before the present write, if that is one of WRITES_OTHER_KEYS. */
+  /** The position of the changes feed before the present write, if that writes other keys than its target. */
   #feedPosition = 0;
   /** The documents for which the present write waits. */
   #loading: Promise<unknown> | undefined;
@@ -150,7 +145,7 @@ export class ClientWrites implements Caller<unknown> {
       if (this.#durabilityError !== undefined) throw this.#durabilityError;
       if (declaresExistingPolicy(this.#service.store, this.permissions, operation))
         return this.#completeWrite(number, undefined, operation.code, target.key);
-      if (this.#subscriptions.size > 0 && WRITES_OTHER_KEYS.includes(operation.code))
+      if (this.#subscriptions.size > 0 && kindOfWrite(operation.code).writesOtherKeys === true)
         this.#feedPosition = this.#service.store.commands.sealFeed();
       if (mayOverwrite(operation.code)) this.#beginOverwrite(number, operation);
       const result = this.#execute(target, operation, bytes);
@@ -253,19 +248,22 @@ export class ClientWrites implements Caller<unknown> {
     // Clients pipeline writes behind the declaration of a collection's policy, such as its TTL. If the node has refused
     // that declaration (`noteRefusal` above), it must refuse these writes too.
     this.#refusedPolicies?.check(target.key, operation);
-    if (this.lacksSums && SUPERSEDE_SUMS.includes(operation.code))
+    if (this.lacksSums && kindOfWrite(operation.code).supersedesSums === true)
       throw new MerganserError(
         'OUT_OF_MEMORY',
         'the node had no room for the earlier increments of this session: try again once it has',
       );
     const once = this.#once;
-    if (typeof once === 'object') return performOnce(store, target, operation, onceById(store, this.permissions, once));
+    if (typeof once === 'object') return performOnce(store, target, operation, nameOfId(this.permissions, once));
     if (this.session.isExactlyOnce && operation.code === Op.counter.increment)
       return this.#incrementOnce(target, operation);
     if (once !== undefined && canBeTakenBack(operation.code) && store.ids.isAvailable)
-      return performOnce(store, target, operation, (_, write) =>
-        store.ids.repeat(this.session.id, once, this.#dotAtStart, write),
-      );
+      return performOnce(store, target, operation, {
+        kind: 'repetition',
+        session: this.session.id,
+        write: once,
+        sinceDot: this.#dotAtStart,
+      });
     if (operation.code === Op.counter.take) return this.#takeTotal(target, operation);
     if (operation.code === Op.store.take) return this.#takeDocument(operation);
     if (!isShare(operation.code)) return performWrite(store, target, operation);
@@ -344,7 +342,7 @@ export class ClientWrites implements Caller<unknown> {
 
   #noteWritten(code: number, key: string): void {
     const keys = (this.#writtenKeys ??= new Set());
-    if (!WRITES_OTHER_KEYS.includes(code)) keys.add(key);
+    if (kindOfWrite(code).writesOtherKeys !== true) keys.add(key);
     else for (const changed of this.#service.store.commands.keysChangedAfter(this.#feedPosition)) keys.add(changed);
   }
 

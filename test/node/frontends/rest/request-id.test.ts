@@ -136,9 +136,9 @@ it('the hashes of release 0.6 are recognised, and still written', async () => {
     const request = JSON.stringify([id, 'POST', { resource: 'counters', key: 'credit' }, [], 'anyone']) + TOP_UP[1];
     return hashOf(`http/${createHash('sha256').update(request).digest('base64url')}`);
   };
-  ids.once(formerHash('old'), () => undefined);
+  ids.once.execute({ kind: 'hash', hash: formerHash('old') }, [], () => undefined);
   for (const id of ['old', 'new']) await send(node, ...TOP_UP, id);
-  expect([node.store.counter('credit').value(), ids.knows(formerHash('new'))]).toEqual([500, true]);
+  expect([node.store.counter('credit').value(), ids.once.knows(formerHash('new'))]).toEqual([500, true]);
 });
 
 const CALL = [
@@ -195,7 +195,11 @@ it('a large transaction leaves a small receipt, and shares its key with the oppo
 
 it('a request that release 0.7 has stored refuses any other on its keys', async () => {
   const node = await aNode();
-  node.parts.engine.ids.once(hashOf('request'), () => undefined, { alias: hashOfWrite('', 'event', ['credit']) });
+  node.parts.engine.ids.once.execute(
+    { kind: 'hash', hash: hashOf('request'), claim: () => ({ alias: hashOfWrite('', 'event', ['credit']) }) },
+    [],
+    () => undefined,
+  );
   expect((await send(node, ...TOP_UP)).status).toBe(422);
 });
 

@@ -1,5 +1,5 @@
 /** A transaction with MG.ONCE counts once. Unlike others, it is undone if a command fails, so that its id stays unused. */
-import { onceById } from '../../../service/once.js';
+import { nameOfId } from '../../../service/once.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import type { Context } from './command.js';
@@ -21,19 +21,14 @@ export function runQueueOnce(context: Context, queue: readonly Request[]): void 
   if (naming.count !== 2 && !hasScope) throw discarded('the syntax is MG.ONCE ID [SCOPE NAME]');
   const id = { id: naming.name(1), scope: hasScope ? naming.name(3) : undefined };
   reply.array(queue.length);
-  const isExecuted = onceById(
-    store,
-    client.permissions,
-    id,
-  )(keys, () => {
+  const outcome = store.ids.once.execute(nameOfId(client.permissions, id), keys, () => {
     for (const request of queue) {
       reply.lastError = undefined as string | undefined;
       context.call(request);
       if (reply.lastError !== undefined) throw discarded(reply.lastError);
     }
   });
-  if (isExecuted) return;
-  store.ids.adopt();
+  if (outcome === 'executed') return;
   for (const request of queue) {
     if (request === naming) reply.integer(0);
     else reply.null();
