@@ -5,7 +5,7 @@ import { finish } from '../../src/base/steps.js';
 import { refoldMaps } from '../../src/store/rows/refolding.js';
 import { DigestRun } from '../../src/store/digests/exact-digest.js';
 import { isUniform } from '../../src/crdt/row/stored-row.js';
-import { removeVersion, renewFields, versionsAt } from '../../src/store/ids/versions.js';
+import { removeVersion, renewFields, versionsAt } from '../../src/store/ids/repairs/versions.js';
 import { Rows } from '../../src/store/rows/rows.js';
 import { JournalReader } from '../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../src/sync/journal/journal-writer.js';

@@ -204,13 +204,13 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     bug: "a client's earlier write at its former node outlives its later one",
     check: 'lives',
     plan: LIVES,
-    edits: [['store/ids/supersession.ts', '...this.#overwritesOf(version), ', '']],
+    edits: [['store/ids/repairs/supersession.ts', '...this.#overwritesOf(version), ', '']],
   },
   'twin-stays': {
     bug: 'the removal of one execution of a write leaves the other',
     check: 'lives',
     plan: LIVES,
-    edits: [['store/ids/supersession.ts', ', ...this.#removedTwinsOf(version)', '']],
+    edits: [['store/ids/repairs/supersession.ts', ', ...this.#removedTwinsOf(version)', '']],
   },
   'take-keeps': {
     bug: '`take` leaves the amount in the counter',

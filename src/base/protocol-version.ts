@@ -65,9 +65,9 @@ export const CHARGED_ITEMS: number = 5;
 export const ROWS: number = 6;
 /** Rows whose fields have different histories, or exceed the limits of protocol 6 (crdt/row/row-codec.ts). */
 export const VARIED_ROWS: number = 7;
-/** Ids with a scope (store/ids/claims.ts). */
+/** Ids with a scope (store/ids/duplicates/claims.ts). */
 export const SCOPED_IDS: number = 7;
-/** The records `twins`, `overwrites` and `trail`, by which nodes remove stale versions (store/ids/stale-versions.ts). */
+/** The records `twins`, `overwrites` and `trail`, by which nodes remove stale versions (store/ids/repairs/stale-versions.ts). */
 export const STALE_VERSIONS: number = 7;
 /** A request for rights says how much of it an operation waits for (crdt/bounded/escrow-codec.ts). */
 export const AWAITED_RIGHTS: number = 7;
@@ -77,5 +77,5 @@ export const KEPT_PERMANENCE: number = 7;
 export const DURABLE_ONLY: number = 8;
 /** A deletion keeps the expiry for concurrent writes (store/expiry/kept-expiries.ts). */
 export const KEPT_EXPIRIES: number = 8;
-/** Blocks of receipts, and the records that mark one of them as undone (store/ids/receipt-block.ts). */
+/** Blocks of receipts, and the records that mark one of them as undone (store/ids/duplicates/receipt-block.ts). */
 export const RECEIPT_BLOCKS: number = 8;

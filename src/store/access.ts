@@ -79,7 +79,7 @@ import { removeRemains } from './elements/cell-writes.js';
 import { isInitial } from '../crdt/register/register-sums.js';
 import { decodeSpan, type Span } from '../base/span.js';
 import { UniqueNumbers } from './elements/unique-numbers.js';
-import { EffectKind, type Effects, type IdHooks } from './ids/effects.js';
+import { EffectKind, type Effects, type IdHooks } from './ids/undoing/effects.js';
 
 /** Seed of the hash that numbers Yjs clients. */
 const YJS_CLIENT_SEED = 0x79646f63;

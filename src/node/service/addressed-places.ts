@@ -1,9 +1,9 @@
-/** The places that the operation of a client overwrites or removes (store/ids/write-order.ts). */
+/** The places that the operation of a client overwrites or removes (store/ids/repairs/write-order.ts). */
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { transactionOf } from '../../protocol/transaction.js';
 import type { Engine } from '../../store/engine.js';
-import type { Place } from '../../store/ids/versions.js';
+import type { Place } from '../../store/ids/repairs/versions.js';
 import { namesOfChanges } from './collections.js';
 import { type Address, kindOfWrite } from './write-kinds.js';
 

@@ -45,7 +45,7 @@ import { ValueEncoder } from '../../protocol/value-encoder.js';
 import { Listing } from '../../store/handles/listing.js';
 import { readChangesOperand } from '../../protocol/changes.js';
 import { readTotalsOperand } from '../../protocol/totals.js';
-import type { WriteName } from '../../store/ids/write-name.js';
+import type { WriteName } from '../../store/ids/duplicates/write-name.js';
 import { SKIPPED } from './once.js';
 import { noteTransaction } from './spread-transactions.js';
 

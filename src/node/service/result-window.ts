@@ -17,8 +17,8 @@ import type { PreviousCopy } from '../../store/handles/moved-shares.js';
 import { SUMS_PREFIX } from '../../store/counters/session-entries.js';
 import { RESERVED } from '../../store/reserved-names.js';
 import type { FailureRun } from './failure-runs.js';
-import { SESSION_PREFIX } from '../../store/ids/originals.js';
-import type { StoredTrail } from '../../store/ids/trail.js';
+import { SESSION_PREFIX } from '../../store/ids/duplicates/originals.js';
+import type { StoredTrail } from '../../store/ids/repairs/trail.js';
 
 export interface ResultWindow extends StoredTrail {
   /** Region and process (`node@incarnation`) that wrote the window. */
@@ -26,7 +26,7 @@ export interface ResultWindow extends StoredTrail {
   readonly process: string;
   /** The client numbers its writes. Those up to `done` were executed or refused. */
   readonly done: number;
-  /** From this write up to `done`, this process has received each at its first sending (store/ids/originals.ts). */
+  /** From this write up to `done`, this process has received each at its first sending (store/ids/duplicates/originals.ts). */
   readonly firstOriginal?: number;
   /** The client has received the answers up to this write. */
   readonly acked: number;

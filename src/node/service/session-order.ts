@@ -1,6 +1,6 @@
 /**
- * Keeps a client's writes in its order across moves (store/ids/supersession.ts). Each node that serves the session notes
- * its trail (store/ids/trail.ts). After a move, the session is *in doubt*: its former node may have writes that this one
+ * Keeps a client's writes in its order across moves (store/ids/repairs/supersession.ts). Each node that serves the session notes
+ * its trail (store/ids/repairs/trail.ts). After a move, the session is *in doubt*: its former node may have writes that this one
  * lacks, or may still execute some. Until all nodes have heard of the move, its overwrites and removals are recorded too.
  *
  * A span of the trail ends with the turn, because other clients write next, and at a refused write. The rules cannot tell
@@ -9,9 +9,9 @@
 import { assert } from '../../base/assert.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { Engine } from '../../store/engine.js';
-import { idOfPlace } from '../../store/ids/executions.js';
-import type { StoredOverwrite } from '../../store/ids/stale-versions.js';
-import { type StoredTrail, Trail } from '../../store/ids/trail.js';
+import { idOfPlace } from '../../store/ids/repairs/executions.js';
+import type { StoredOverwrite } from '../../store/ids/repairs/stale-versions.js';
+import { type StoredTrail, Trail } from '../../store/ids/repairs/trail.js';
 import { addressedBy } from './addressed-places.js';
 
 /** A longer trail moves from the record of its session to one of its own. */

@@ -16,7 +16,7 @@ import type { Replica } from '../replica.js';
 import type { VersionGate } from '../writes/version-gate.js';
 import type { WriteGuard } from '../writes/write-guard.js';
 import { NEVER } from '../../base/expiry-time.js';
-import { EffectKind, type Effects } from '../ids/effects.js';
+import { EffectKind, type Effects } from '../ids/undoing/effects.js';
 
 /** The part of store/access.ts that writes need. */
 export interface Access extends CellWriter {

@@ -13,7 +13,7 @@ import { toBase64url } from '../../base/base64url.js';
 import { utf8 } from '../../base/text.js';
 import { generationOf } from '../../crdt/bounded/bounded-state.js';
 import type { Side } from '../../crdt/bounded/escrow.js';
-import { hashOf } from '../ids/id-hash.js';
+import { hashOf } from '../ids/duplicates/id-hash.js';
 import type { Replica } from '../replica.js';
 import type { CellWriter } from '../writes/cell-writer.js';
 import type { EvictedNodes } from './evicted-nodes.js';

@@ -14,7 +14,7 @@ import { isSet } from '../../crdt/scalars/expiry.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import { LIVE } from '../cells/cells.js';
-import { removeVersion, versionsAt } from '../ids/versions.js';
+import { removeVersion, versionsAt } from '../ids/repairs/versions.js';
 
 const KEYS_PER_STEP = 1000;
 

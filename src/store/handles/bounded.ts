@@ -41,7 +41,7 @@ import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 import { DURABLE_ONLY, SHARED_RIGHTS } from '../../base/protocol-version.js';
 import { RIGHTS_ARE_DOWN, STILL_EXHAUSTED } from '../../base/rights-refusal.js';
-import { EffectKind } from '../ids/effects.js';
+import { EffectKind } from '../ids/undoing/effects.js';
 import { generationOf } from '../../crdt/bounded/bounded-state.js';
 
 /** The bounds must be the same wherever the key is used. */

@@ -23,7 +23,7 @@ import { type LogEntry, type LogPage, type Page, pageSince } from './log-pages.j
 import { admitValue } from '../writes/large-items.js';
 import { Listing, listingOf } from './listing.js';
 import { RAISED_CAPS, SENT_CHUNKS } from '../../base/protocol-version.js';
-import { EffectKind } from '../ids/effects.js';
+import { EffectKind } from '../ids/undoing/effects.js';
 
 export type { LogEntry, LogPage };
 

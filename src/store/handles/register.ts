@@ -22,7 +22,7 @@ import { admitValue } from '../writes/large-items.js';
 import { resetHiddenCounter, withHiddenCounter } from '../strings/numbers.js';
 import { type Listing, listingOf } from './listing.js';
 import { OBSERVED_SUMS } from '../../base/protocol-version.js';
-import { EffectKind } from '../ids/effects.js';
+import { EffectKind } from '../ids/undoing/effects.js';
 
 export class Register<T = unknown> extends Handle {
   constructor(access: Access, key: string) {

@@ -34,7 +34,7 @@ import { withSpansInMs } from '../../base/window-spans.js';
 import { KeyScale } from './key-scale.js';
 import { RAISED_KEEP } from '../../base/protocol-version.js';
 import { checkMidnight, checkSpanFits } from './window-periods.js';
-import { EffectKind } from '../ids/effects.js';
+import { EffectKind } from '../ids/undoing/effects.js';
 import { noteIncompleteSeries } from './window-warnings.js';
 
 export interface WindowOptions {

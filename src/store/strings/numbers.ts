@@ -19,7 +19,7 @@ import { expiryTime, requestedExpiry } from '../expiry/key-expiry.js';
 import type { Replica } from '../replica.js';
 import { examineName } from '../cells/same-name.js';
 import { scaleName } from '../counters/scale-conflicts.js';
-import { EffectKind } from '../ids/effects.js';
+import { EffectKind } from '../ids/undoing/effects.js';
 
 const REGISTER = register.tag;
 const COUNTER = counters.counter.tag;

@@ -1,6 +1,6 @@
 /** Receipts share blocks, and still count once beside the receipts that earlier releases have stored singly. */
 import { expect, it, vi } from 'vitest';
-import { RECORD_PREFIX } from '../../../src/store/ids/records.js';
+import { RECORD_PREFIX } from '../../../src/store/ids/duplicates/records.js';
 import { JournalReader } from '../../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
 import { pair } from '../../sync/lab.js';

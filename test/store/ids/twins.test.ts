@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { map } from '../../../src/crdt/containers/map.js';
 import { NO_CELL } from '../../../src/store/cells/cells.js';
-import { Trail } from '../../../src/store/ids/trail.js';
+import { Trail } from '../../../src/store/ids/repairs/trail.js';
 import { Lab } from '../../sync/lab.js';
 
 const PLACES = {

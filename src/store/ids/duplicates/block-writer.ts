@@ -1,8 +1,8 @@
 /** Appends this process's receipts to its open block (receipt-block.ts). The bytes stay in the store, which rolls them back. */
-import { ANY_BYTES, Reader, Writer } from '../../base/bytes.js';
-import * as registers from '../../crdt/register/register.js';
-import type { Access } from '../access.js';
-import { LIVE, NO_CELL } from '../cells/cells.js';
+import { ANY_BYTES, Reader, Writer } from '../../../base/bytes.js';
+import * as registers from '../../../crdt/register/register.js';
+import type { Access } from '../../access.js';
+import { LIVE, NO_CELL } from '../../cells/cells.js';
 import { writeReceipt } from './receipt-block.js';
 
 /** Each further receipt copies the block, and a frame sends it whole. */

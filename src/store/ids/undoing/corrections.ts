@@ -4,19 +4,19 @@
  * One process answers for each record. An evicted node may still run beside its heir, so a correction is itself a write
  * with an id: if both make it, one of them takes its own back.
  */
-import { MerganserError } from '../../base/error.js';
-import { FIXED_ONE } from '../../base/fixed-point.js';
-import type { Access } from '../access.js';
-import type { Replica } from '../replica.js';
-import type { Duplicates } from './duplicates.js';
+import { MerganserError } from '../../../base/error.js';
+import { FIXED_ONE } from '../../../base/fixed-point.js';
+import type { Access } from '../../access.js';
+import type { Replica } from '../../replica.js';
+import type { Duplicates } from '../duplicates/duplicates.js';
 import { type Effect, EffectKind } from './effects.js';
-import { hashOf } from './id-hash.js';
-import type { Once } from './once.js';
-import type { IdRecord, RecordQueue, Records } from './records.js';
-import type { StaleVersions } from './stale-versions.js';
+import { hashOf } from '../duplicates/id-hash.js';
+import type { Once } from '../duplicates/once.js';
+import type { IdRecord, RecordQueue, Records } from '../duplicates/records.js';
+import type { StaleVersions } from '../repairs/stale-versions.js';
 import type { TakeBack } from './take-back.js';
 import type { Takes } from './takes.js';
-import { assert } from '../../base/assert.js';
+import { assert } from '../../../base/assert.js';
 
 const RECORDS_PER_STEP = 200;
 /** A duplicate waits this long for rights, to be taken back as a whole. Then only its bounded counters go on waiting. */

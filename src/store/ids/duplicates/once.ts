@@ -2,11 +2,11 @@
  * The one door for a write that must count once. Each front end names the write, and `execute` either runs it and leaves
  * a receipt in the same transaction, or recognises a duplicate.
  */
-import { assert } from '../../base/assert.js';
-import { MerganserError } from '../../base/error.js';
-import { SCOPED_IDS, WRITE_IDS } from '../../base/protocol-version.js';
-import type { Access } from '../access.js';
-import { Register } from '../handles/register.js';
+import { assert } from '../../../base/assert.js';
+import { MerganserError } from '../../../base/error.js';
+import { SCOPED_IDS, WRITE_IDS } from '../../../base/protocol-version.js';
+import type { Access } from '../../access.js';
+import { Register } from '../../handles/register.js';
 import {
   claimsInGroup,
   encodeClaims,
@@ -17,11 +17,11 @@ import {
   NO_FURTHER_CLAIMS,
 } from './claims.js';
 import type { Duplicates } from './duplicates.js';
-import { type Effect, Effects } from './effects.js';
-import { executionAt, executionIn, type StoredExecution } from './executions.js';
+import { type Effect, Effects } from '../undoing/effects.js';
+import { executionAt, executionIn, type StoredExecution } from '../repairs/executions.js';
 import { HASH_LENGTH, hashOf, hashOfScope, hashOfWrite } from './id-hash.js';
 import { RECORD_PREFIX, type Records } from './records.js';
-import type { Place } from './versions.js';
+import type { Place } from '../repairs/versions.js';
 import type { Outcome, WriteName } from './write-name.js';
 
 /** Records an execution, at the end of its transaction. */

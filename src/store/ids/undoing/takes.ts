@@ -7,18 +7,18 @@
  *
  * A take gets all that its node has seen, so the latest take of a number stands for the earlier ones.
  */
-import { NEVER } from '../../base/expiry-time.js';
-import { baseKindOf, NO_SLOT } from '../../crdt/memory/slots.js';
-import { actorsInOrder } from '../../crdt/merge/chain.js';
-import { map } from '../../crdt/containers/map.js';
-import { register } from '../../crdt/register/register.js';
-import { countedParts } from '../../crdt/register/register-sums.js';
-import { counter } from '../../crdt/scalars/counter.js';
-import type { Access } from '../access.js';
-import { NO_CELL } from '../cells/cells.js';
-import { expiryTime } from '../expiry/key-expiry.js';
-import type { IdRecord, Records } from './records.js';
-import { assert } from '../../base/assert.js';
+import { NEVER } from '../../../base/expiry-time.js';
+import { baseKindOf, NO_SLOT } from '../../../crdt/memory/slots.js';
+import { actorsInOrder } from '../../../crdt/merge/chain.js';
+import { map } from '../../../crdt/containers/map.js';
+import { register } from '../../../crdt/register/register.js';
+import { countedParts } from '../../../crdt/register/register-sums.js';
+import { counter } from '../../../crdt/scalars/counter.js';
+import type { Access } from '../../access.js';
+import { NO_CELL } from '../../cells/cells.js';
+import { expiryTime } from '../../expiry/key-expiry.js';
+import type { IdRecord, Records } from '../duplicates/records.js';
+import { assert } from '../../../base/assert.js';
 
 /** An actor's cumulative sum at a dot. */
 interface Position {

@@ -1,9 +1,9 @@
 /** The trails of one session (trail.ts) at all nodes that have served it, indexed by dot and by write. */
-import type { Access } from '../access.js';
-import { Register } from '../handles/register.js';
+import type { Access } from '../../access.js';
+import { Register } from '../../handles/register.js';
 import { actorNamed, type Dots, includes } from './executions.js';
-import { SESSION_PREFIX } from './originals.js';
-import type { IdRecord, Records } from './records.js';
+import { SESSION_PREFIX } from '../duplicates/originals.js';
+import type { IdRecord, Records } from '../duplicates/records.js';
 import { type Span, spansIn, type StoredTrail } from './trail.js';
 import type { Dot } from './versions.js';
 

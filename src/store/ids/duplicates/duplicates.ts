@@ -4,15 +4,15 @@
  *
  * Invariant: that order is the same at all nodes, so one execution always stays.
  */
-import type { Access } from '../access.js';
-import type { Effect } from './effects.js';
+import type { Access } from '../../access.js';
+import type { Effect } from '../undoing/effects.js';
 import { HASH_LENGTH } from './id-hash.js';
 import { includesWrite, originalsOf, SESSION_PREFIX } from './originals.js';
 import { KINDS } from './record-kinds.js';
 import { type IdRecord, RECORD_PREFIX, type Records } from './records.js';
-import type { StaleVersions } from './stale-versions.js';
-import type { Takes } from './takes.js';
-import { assert } from '../../base/assert.js';
+import type { StaleVersions } from '../repairs/stale-versions.js';
+import type { Takes } from '../undoing/takes.js';
+import { assert } from '../../../base/assert.js';
 
 type Repetition = readonly [effects: readonly Effect[], session: string, write: number];
 

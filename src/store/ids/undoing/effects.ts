@@ -1,8 +1,8 @@
 /** Records what a write with an id has added, so that it can be taken back (take-back.ts). Receipts store the effects. */
-import { isReservedName } from '../cells/cells.js';
-import type { Replica } from '../replica.js';
-import type { Outcome, WriteName } from './write-name.js';
-import { overwriteDotOf } from '../../crdt/register/register-sums.js';
+import { isReservedName } from '../../cells/cells.js';
+import type { Replica } from '../../replica.js';
+import type { Outcome, WriteName } from '../duplicates/write-name.js';
+import { overwriteDotOf } from '../../../crdt/register/register-sums.js';
 
 /** These numbers are stored. */
 export const EffectKind = { counter: 1, register: 2, score: 3, window: 4, log: 5, bounded: 6 } as const;

@@ -1,6 +1,6 @@
 /** The stored form of an id: 84 bits of SHA-256, as ASCII. A weaker hash would let a tenant aim at the ids of others. */
 import { digest } from 'lib0/hash/sha256';
-import { utf8 } from '../../base/text.js';
+import { utf8 } from '../../../base/text.js';
 
 export const HASH_LENGTH = 12;
 

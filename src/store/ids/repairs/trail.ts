@@ -6,8 +6,8 @@
  * Format: for each span, its number of writes with a flag, and three differences to the previous span; then zeros.
  * Cost: about five bytes for each batch with overwrites, until all members have it.
  */
-import { Reader, Writer } from '../../base/bytes.js';
-import { hasFlag, withFlag, withoutFlag } from '../../base/flagged-number.js';
+import { Reader, Writer } from '../../../base/bytes.js';
+import { hasFlag, withFlag, withoutFlag } from '../../../base/flagged-number.js';
 
 /** The writes `first` to `last` of a session were executed, and have the dots after `from`, up to `to`. */
 export interface Span {

@@ -5,27 +5,27 @@
  *
  * This is the only file of its folder that knows how types and rows keep versions.
  */
-import { EncodedValue } from '../../base/encoded-value.js';
-import { sameValue } from '../../base/value.js';
-import { map } from '../../crdt/containers/map.js';
-import { set } from '../../crdt/containers/set.js';
-import * as scores from '../../crdt/containers/sorted.js';
-import { isScore } from '../../crdt/containers/sorted-slots.js';
-import { baseKindOf, isActorKind, NO_BLOCK, NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
-import { BYTES, type EntryStorage, NUMBERS, REMOVED, removeEntry } from '../../crdt/merge/observed-remove.js';
-import { storableOf, valueDotOf } from '../../crdt/register/register-expiry.js';
-import { isIncremented } from '../../crdt/register/register-sums.js';
-import { hasValue, headerOf, plainBlock, winnerOf } from '../../crdt/register/register-writes.js';
-import * as registers from '../../crdt/register/register.js';
-import { type Field, REMOVED_TIME, shownVersion, type Version } from '../../crdt/row/fields.js';
-import { expiry, isSet } from '../../crdt/scalars/expiry.js';
-import { enable, flag } from '../../crdt/scalars/flag.js';
-import { hasLeasedVersion, removeLeasedVersion } from '../../crdt/shares/leased-sessions.js';
-import { presence } from '../../crdt/shares/presence.js';
-import type { Access } from '../access.js';
-import { editRow, type RowEdit } from '../rows/row-writes.js';
-import { LIVE } from '../cells/cells.js';
-import type { Replica } from '../replica.js';
+import { EncodedValue } from '../../../base/encoded-value.js';
+import { sameValue } from '../../../base/value.js';
+import { map } from '../../../crdt/containers/map.js';
+import { set } from '../../../crdt/containers/set.js';
+import * as scores from '../../../crdt/containers/sorted.js';
+import { isScore } from '../../../crdt/containers/sorted-slots.js';
+import { baseKindOf, isActorKind, NO_BLOCK, NO_SLOT, type Slots } from '../../../crdt/memory/slots.js';
+import { BYTES, type EntryStorage, NUMBERS, REMOVED, removeEntry } from '../../../crdt/merge/observed-remove.js';
+import { storableOf, valueDotOf } from '../../../crdt/register/register-expiry.js';
+import { isIncremented } from '../../../crdt/register/register-sums.js';
+import { hasValue, headerOf, plainBlock, winnerOf } from '../../../crdt/register/register-writes.js';
+import * as registers from '../../../crdt/register/register.js';
+import { type Field, REMOVED_TIME, shownVersion, type Version } from '../../../crdt/row/fields.js';
+import { expiry, isSet } from '../../../crdt/scalars/expiry.js';
+import { enable, flag } from '../../../crdt/scalars/flag.js';
+import { hasLeasedVersion, removeLeasedVersion } from '../../../crdt/shares/leased-sessions.js';
+import { presence } from '../../../crdt/shares/presence.js';
+import type { Access } from '../../access.js';
+import { editRow, type RowEdit } from '../../rows/row-writes.js';
+import { LIVE } from '../../cells/cells.js';
+import type { Replica } from '../../replica.js';
 
 /** A key, then perhaps a field, member or element, and then perhaps an element of that field. */
 export type Place = readonly string[];

@@ -2,25 +2,25 @@
  * Reverses the effects of a duplicate. An effect that a deletion, an overwrite or an expiry has removed is left alone,
  * so no key returns. One that was taken (takes.ts) is subtracted from what remains.
  */
-import { FIXED_ONE, parseFixed } from '../../base/fixed-point.js';
-import { WRITE_IDS } from '../../base/protocol-version.js';
-import { bounded } from '../../crdt/bounded/bounded.js';
-import { generationOf } from '../../crdt/bounded/bounded-state.js';
-import { map } from '../../crdt/containers/map.js';
-import { canAdd, sorted } from '../../crdt/containers/sorted.js';
-import * as logs from '../../crdt/log/log.js';
-import { baseKindOf, NO_SLOT } from '../../crdt/memory/slots.js';
-import { register } from '../../crdt/register/register.js';
-import { showsIncrement, hidesOtherIncrements } from '../../crdt/register/register-sums.js';
-import { counter } from '../../crdt/scalars/counter.js';
-import * as windows from '../../crdt/window/window.js';
-import type { Access } from '../access.js';
-import { LIVE, NO_CELL, NO_PARENT } from '../cells/cells.js';
-import { examineName } from '../cells/same-name.js';
-import { addToScore } from '../elements/cell-writes.js';
-import { setExpiry } from '../expiry/key-expiry.js';
-import { Bounded } from '../handles/bounded.js';
-import type { Numbers } from '../strings/numbers.js';
+import { FIXED_ONE, parseFixed } from '../../../base/fixed-point.js';
+import { WRITE_IDS } from '../../../base/protocol-version.js';
+import { bounded } from '../../../crdt/bounded/bounded.js';
+import { generationOf } from '../../../crdt/bounded/bounded-state.js';
+import { map } from '../../../crdt/containers/map.js';
+import { canAdd, sorted } from '../../../crdt/containers/sorted.js';
+import * as logs from '../../../crdt/log/log.js';
+import { baseKindOf, NO_SLOT } from '../../../crdt/memory/slots.js';
+import { register } from '../../../crdt/register/register.js';
+import { showsIncrement, hidesOtherIncrements } from '../../../crdt/register/register-sums.js';
+import { counter } from '../../../crdt/scalars/counter.js';
+import * as windows from '../../../crdt/window/window.js';
+import type { Access } from '../../access.js';
+import { LIVE, NO_CELL, NO_PARENT } from '../../cells/cells.js';
+import { examineName } from '../../cells/same-name.js';
+import { addToScore } from '../../elements/cell-writes.js';
+import { setExpiry } from '../../expiry/key-expiry.js';
+import { Bounded } from '../../handles/bounded.js';
+import type { Numbers } from '../../strings/numbers.js';
 import { type Effect, EffectKind } from './effects.js';
 import type { Takes } from './takes.js';
 

@@ -7,25 +7,25 @@
  *
  * Format: [kind, node, incarnation, time, subject, …content].
  */
-import { toBase64url } from '../../base/base64url.js';
-import { ANY_ARRAY, ANY_BYTES, ANY_STRING, Reader } from '../../base/bytes.js';
-import { RECEIPT_BLOCKS } from '../../base/protocol-version.js';
-import { utf8 } from '../../base/text.js';
-import { skipValue } from '../../base/value.js';
-import type { Slots } from '../../crdt/memory/slots.js';
-import * as registers from '../../crdt/register/register.js';
-import type { Access } from '../access.js';
-import { LIVE } from '../cells/cells.js';
-import { Register } from '../handles/register.js';
+import { toBase64url } from '../../../base/base64url.js';
+import { ANY_ARRAY, ANY_BYTES, ANY_STRING, Reader } from '../../../base/bytes.js';
+import { RECEIPT_BLOCKS } from '../../../base/protocol-version.js';
+import { utf8 } from '../../../base/text.js';
+import { skipValue } from '../../../base/value.js';
+import type { Slots } from '../../../crdt/memory/slots.js';
+import * as registers from '../../../crdt/register/register.js';
+import type { Access } from '../../access.js';
+import { LIVE } from '../../cells/cells.js';
+import { Register } from '../../handles/register.js';
 import { BlockWriter } from './block-writer.js';
 import { decodeClaims, type FurtherClaims, hashesIn, isClaimedOutside, NO_FURTHER_CLAIMS } from './claims.js';
-import type { StoredExecution } from './executions.js';
+import type { StoredExecution } from '../repairs/executions.js';
 import { HASH_LENGTH, hashOf } from './id-hash.js';
 import { IdTable } from './id-table.js';
 import { contentAt, type PackedReceipt, receiptsIn } from './receipt-block.js';
 import { BLOCK, kindOf, KINDS, type RecordKind } from './record-kinds.js';
-import { assert } from '../../base/assert.js';
-import { RESERVED } from '../reserved-names.js';
+import { assert } from '../../../base/assert.js';
+import { RESERVED } from '../../reserved-names.js';
 
 type Stored = readonly [kind: number, node: string, incarnation: number, time: number, subject: string, ...unknown[]];
 const HEADER_FIELDS = 5;

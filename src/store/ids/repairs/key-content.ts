@@ -1,10 +1,10 @@
 /** What the rules of supersession.ts need to know about the rest of a key: its expiry, and the writes that it consists of. */
-import { NEVER } from '../../base/expiry-time.js';
-import { NO_SLOT } from '../../crdt/memory/slots.js';
-import { touchOf } from '../../crdt/register/register-writes.js';
-import { register } from '../../crdt/register/register.js';
-import { LIVE } from '../cells/cells.js';
-import type { Replica } from '../replica.js';
+import { NEVER } from '../../../base/expiry-time.js';
+import { NO_SLOT } from '../../../crdt/memory/slots.js';
+import { touchOf } from '../../../crdt/register/register-writes.js';
+import { register } from '../../../crdt/register/register.js';
+import { LIVE } from '../../cells/cells.js';
+import type { Replica } from '../../replica.js';
 import { type CellVersions, type Dot, dotsAt, type Place, versionsAt } from './versions.js';
 
 /** It reads the store only when it is asked, and must not outlive the next write. */

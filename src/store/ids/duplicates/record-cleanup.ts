@@ -3,16 +3,16 @@
  * is causally stable, so duplicates from a cut of any length meet, unless memory runs short. Once an evicted
  * server is given up (forgetting/frontier.ts), only the ids from before that, and the takes, still wait for it.
  */
-import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../replica.js';
-import { answersFor } from './corrections.js';
+import type { VersionVector } from '../../../crdt/version-vector.js';
+import type { Replica } from '../../replica.js';
+import { answersFor } from '../undoing/corrections.js';
 import type { Duplicates } from './duplicates.js';
 import { KINDS } from './record-kinds.js';
 import { type IdRecord, type RecordQueue, type Records, weightOf } from './records.js';
-import { assert } from '../../base/assert.js';
+import { assert } from '../../../base/assert.js';
 import { QueueClocks } from './queue-clocks.js';
-import type { Access } from '../access.js';
-import type { Frontier } from '../forgetting/frontier.js';
+import type { Access } from '../../access.js';
+import type { Frontier } from '../../forgetting/frontier.js';
 
 /** The ids in a page, and the records that leave one queue at a time. */
 const BATCH = 256;

@@ -6,7 +6,7 @@
  *
  * `hashes` is the hash of the id, followed by its further claims. `content` is that of a record of the kind `receipt`.
  */
-import { Reader, Writer } from '../../base/bytes.js';
+import { Reader, Writer } from '../../../base/bytes.js';
 
 export interface PackedReceipt {
   readonly hashes: string;

@@ -2,10 +2,10 @@
  * Proves that a client's write was executed at its first sending, as an *original*. Originals have no receipts. Instead,
  * the record of their session names their range, and whoever replaces that record keeps the range in one of its own.
  */
-import type { Access } from '../access.js';
-import { Register } from '../handles/register.js';
+import type { Access } from '../../access.js';
+import { Register } from '../../handles/register.js';
 import type { Records } from './records.js';
-import { RESERVED } from '../reserved-names.js';
+import { RESERVED } from '../../reserved-names.js';
 
 /** A session's record is a reserved register: this prefix, and the id of the session. */
 export const SESSION_PREFIX: string = RESERVED.session.prefix;

@@ -6,7 +6,7 @@
  * Cost: 21 to 36 bytes per id.
  */
 import { HASH_LENGTH } from './id-hash.js';
-import { assert } from '../../base/assert.js';
+import { assert } from '../../../base/assert.js';
 
 const SHARDS = 128;
 /** Three words of the hash, and the number of the page; 0 marks a free entry. */

@@ -2,12 +2,12 @@
  * Writes the evidence by which a client's writes take effect in its order (supersession.ts): the records of its trail
  * (trail.ts), and those of its overwrites after a move.
  */
-import { STALE_VERSIONS } from '../../base/protocol-version.js';
-import { fieldsOf } from '../../base/encoded-items.js';
-import { EncodedValue } from '../../base/encoded-value.js';
-import type { Access } from '../access.js';
+import { STALE_VERSIONS } from '../../../base/protocol-version.js';
+import { fieldsOf } from '../../../base/encoded-items.js';
+import { EncodedValue } from '../../../base/encoded-value.js';
+import type { Access } from '../../access.js';
 import { executionAt, nameOfActor, storedPlaces } from './executions.js';
-import type { Records } from './records.js';
+import type { Records } from '../duplicates/records.js';
 import type { StaleVersions, StoredOverwrite } from './stale-versions.js';
 import { type Span, spansIn, type StoredTrail, Trail } from './trail.js';
 import { type Place, renewFields } from './versions.js';

@@ -4,11 +4,11 @@
  * Format: [from, [key, name…]…, seen, until]. A name is a field or element, null for the key itself, or [field, element].
  * `until` is the earliest expiry of the keys, or 0 for none. Release 0.8 has stored a flag there, or nothing.
  */
-import { NEVER } from '../../base/expiry-time.js';
-import { isActorKind, NO_SLOT } from '../../crdt/memory/slots.js';
-import { expiry } from '../../crdt/scalars/expiry.js';
-import { INTERNAL, NO_CELL } from '../cells/cells.js';
-import type { Replica } from '../replica.js';
+import { NEVER } from '../../../base/expiry-time.js';
+import { isActorKind, NO_SLOT } from '../../../crdt/memory/slots.js';
+import { expiry } from '../../../crdt/scalars/expiry.js';
+import { INTERNAL, NO_CELL } from '../../cells/cells.js';
+import type { Replica } from '../../replica.js';
 import { type Dot, namesWritten, type Place, versionsAt } from './versions.js';
 
 type Name = string | null | readonly string[];

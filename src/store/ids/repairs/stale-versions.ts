@@ -5,10 +5,10 @@
  * Every node judges, but the node of a version, or its heir, removes it: a removal takes a new dot in the cell, which
  * would make a version of the remover outlive a concurrent deletion. A record stays while a stale version needs it.
  */
-import { toMilliseconds } from '../../base/hlc.js';
-import { STALE_VERSIONS } from '../../base/protocol-version.js';
-import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Access } from '../access.js';
+import { toMilliseconds } from '../../../base/hlc.js';
+import { STALE_VERSIONS } from '../../../base/protocol-version.js';
+import type { VersionVector } from '../../../crdt/version-vector.js';
+import type { Access } from '../../access.js';
 import {
   actorNamed,
   Execution,
@@ -20,7 +20,7 @@ import {
   type StoredPlaces,
 } from './executions.js';
 import { KeyContent } from './key-content.js';
-import type { IdRecord, Records } from './records.js';
+import type { IdRecord, Records } from '../duplicates/records.js';
 import { SessionTrails } from './session-trails.js';
 import { type Evidence, Judgement, type Overwrite, type Twins } from './supersession.js';
 import { type CellVersions, type Change, type Place, removeVersion, versionsAt } from './versions.js';

@@ -11,8 +11,8 @@
  * A name in quotes, such as "retry", is that of the shortest history that needs a condition. Each is a test in
  * property-tests/histories/stories.test.ts.
  */
-import { NEVER } from '../../base/expiry-time.js';
-import type { VersionVector } from '../../crdt/version-vector.js';
+import { NEVER } from '../../../base/expiry-time.js';
+import type { VersionVector } from '../../../crdt/version-vector.js';
 import { type Dots, type Execution, includes } from './executions.js';
 import type { KeyContent } from './key-content.js';
 import type { SessionTrails } from './session-trails.js';
