@@ -14,8 +14,8 @@ import { aClient } from './nodes.js';
  * about twice as much as the optimised code of a server.
  */
 const BOUNDS: Readonly<Record<'writer' | 'peer', Counts>> = {
-  writer: { heapBytes: 205_000, lookups: 28, cells: 5.1, decodings: 3, journalBytes: 1500 },
-  peer: { heapBytes: 110_000, lookups: 16, cells: 5.1, decodings: 0, journalBytes: 1500 },
+  writer: { heapBytes: 180_000, lookups: 23, cells: 2.6, decodings: 3, journalBytes: 1300 },
+  peer: { heapBytes: 85_000, lookups: 6, cells: 2.6, decodings: 0, journalBytes: 1300 },
 };
 const [ACCOUNTS, BATCH, MEASURED] = [20, 200, 600];
 
