@@ -48,7 +48,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} keeps {{ $value }} removals for a member that is away. Restart or evict it.'
+          summary: '{{ $labels.instance }} keeps {{ $value }} removals for a member that is away. Restart it. Evict it only if it is gone for good.'
           runbook: docs/operate/runbook.md#remove-a-node
       - alert: MerganserDiskFailed
         expr: merganser_disk_failed == 1
