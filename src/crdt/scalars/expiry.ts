@@ -34,9 +34,9 @@ export function expireAt(slots: Slots, head: number, actor: number, dot: number,
   return overwrite(slots, head, actor, dot, time, NUMBERS);
 }
 
-/** Replaces the time by a kept one. The state must have a time. */
-export function keep(slots: Slots, head: number, actor: number, dot: number): number {
-  return overwrite(slots, head, actor, dot, -timeIn(slots, latestSlot(slots, head)), NUMBERS);
+/** Replaces all times by a kept one. */
+export function keep(slots: Slots, head: number, actor: number, dot: number, time: number): number {
+  return overwrite(slots, head, actor, dot, -time, NUMBERS);
 }
 
 /** Removes the kept times, and leaves the others. */
@@ -46,11 +46,14 @@ export function dropKept(slots: Slots, head: number, actor: number, dot: number)
   return replaceOwn(slots, head, actor, dot, own === NO_SLOT ? REMOVED : slots.value(own), NUMBERS);
 }
 
-/** A slot with a kept time, or NO_SLOT. */
+/** A slot with a kept time, the same at all replicas; or NO_SLOT. */
 export function keptSlot(slots: Slots, head: number): number {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot))
-    if (slots.actor(slot) !== CELL && slots.value(slot) < 0) return slot;
-  return NO_SLOT;
+  let kept = NO_SLOT;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
+    const isKept = slots.actor(slot) !== CELL && slots.value(slot) < 0;
+    if (isKept && (kept === NO_SLOT || isLater(slots, slot, kept))) kept = slot;
+  }
+  return kept;
 }
 
 /** The time in a slot, whether it is kept or not. */

@@ -35,6 +35,7 @@
  * Cost: about a microsecond per register and some for each cell of another key.
  */
 import { MerganserError } from '../../base/error.js';
+import { NEVER } from '../../base/expiry-time.js';
 import { finish, type HasTime, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { bounded } from '../../crdt/bounded/bounded.js';
 import { expiry, isPermanent } from '../../crdt/scalars/expiry.js';
@@ -128,7 +129,7 @@ export class ExpiryCleanup {
 
   /** Removes an expired key in one step, however large it is. */
   removeNow(key: string): void {
-    this.#withExpiredVisible(() => finish(this.#deletionSteps(key, keepExpiryOfDeleted)));
+    this.#withExpiredVisible(() => finish(this.#deletionSteps(key, /* hasWaited */ false)));
   }
 
   /** Runs one step of the background work. @param now milliseconds of a monotonic clock */
@@ -268,7 +269,7 @@ export class ExpiryCleanup {
       return this.#access.mutate(expiryCell, (head, dot) => registers.clear(slots, head, self, dot));
     }
     const key = cells.name(expiryCell);
-    this.#backgroundRemoval = { key, steps: this.#deletionSteps(key, removeExpiry) };
+    this.#backgroundRemoval = { key, steps: this.#deletionSteps(key, /* hasWaited */ true) };
     return this.#continueInBackground(now, hasTime);
   }
 
@@ -348,7 +349,7 @@ export class ExpiryCleanup {
 
   /** Removes an expired key in steps that the waiting writer drives. Ignores the horizon. */
   *#removeForWriter(key: string): Steps<void> {
-    const steps = this.#deletionSteps(key, keepExpiryOfDeleted);
+    const steps = this.#deletionSteps(key, /* hasWaited */ false);
     try {
       while (this.#withExpiredVisible(() => this.#runOneStep(key, steps))) yield;
     } finally {
@@ -389,10 +390,9 @@ export class ExpiryCleanup {
 
   /**
    * Removes a key that has a separate expiry cell. Large containers are emptied first, and stay hidden meanwhile.
-   * @param endExpiry a removal that has not waited for the members keeps the expiry, like a deletion. Otherwise the new key
-   *   would get the one that a concurrent deletion has kept
+   * @param hasWaited whether the writes that all members made before the key expired have arrived
    */
-  *#deletionSteps(key: string, endExpiry: typeof removeExpiry): Steps<void> {
+  *#deletionSteps(key: string, hasWaited: boolean): Steps<void> {
     const { cells } = this.#replica;
     // Regions may have created the key as several types.
     const types = cells
@@ -402,7 +402,10 @@ export class ExpiryCleanup {
       .filter(usesExpiryCell);
     for (const { hasChildren, tag } of types)
       if (hasChildren) yield* clearInSteps(this.#access, this.#access.readableCell(tag, key));
-    endExpiry(this.#access, key);
+    if (hasWaited) removeExpiry(this.#access, key);
+    // The new key must not get the time that a concurrent deletion has kept. Nor may the time that has passed be kept,
+    // because another node may have removed the key and created it anew.
+    else keepExpiryOfDeleted(this.#access, key, NEVER);
     // An emptied container no longer exists, so only the other types still need to be deleted.
     for (const { hasChildren, name } of types)
       if (!hasChildren) dataTypeOf(name).remove(dataTypeOf(name).open(this.#access, key, {}));

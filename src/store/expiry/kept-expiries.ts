@@ -40,7 +40,7 @@ export class KeptExpiries {
     const firstPeriod = frontier.horizon('expiry', 'present')?.firstPeriod ?? Number.POSITIVE_INFINITY;
     const count = Math.min(KEYS_PER_STEP, expiryIndex.kept.size);
     const dotBefore = vv.get(replica.self);
-    let left = count;
+    let [left, ownCount] = [count, 0];
     for (const cell of expiryIndex.kept) {
       if (left-- === 0) break;
       expiryIndex.kept.delete(cell);
@@ -49,11 +49,12 @@ export class KeptExpiries {
       expiryIndex.kept.add(cell);
       const [actor, dot] = [slots.actor(slot), slots.dot(slot)];
       if (!cluster.isSelfOrHeirOf(actors.get(actor).node)) continue;
+      ownCount++;
       // A member that is away cannot have written to a key that was created after it had left.
       const settled = keyBirths.periodOf(cell) >= firstPeriod ? byPresent : byAll;
       this.#decide(cell, /* isSettled */ settled.get(actor) >= dot);
     }
-    const hasBacklog = count === KEYS_PER_STEP && vv.get(replica.self) - dotBefore > count / 2;
+    const hasBacklog = count === KEYS_PER_STEP && vv.get(replica.self) - dotBefore > ownCount / 2;
     this.#nextSweepAt = hasBacklog ? now : now + SWEEP_MS;
     if (hasBacklog) changes.requestStep();
   }

@@ -110,8 +110,11 @@ export function removeExpiry(access: Access, key: string): void {
   access.mutate(cell, (head, dot) => expiry.clear(slots, head, self, dot));
 }
 
-/** Call it after a deletion. Keeps the expiry for the concurrent writes that survive it (kept-expiries.ts). */
-export function keepExpiryOfDeleted(access: Access, key: string): void {
+/**
+ * Call it after a deletion. Keeps the expiry for the concurrent writes that survive it (kept-expiries.ts).
+ * @param time to keep instead of the key's own
+ */
+export function keepExpiryOfDeleted(access: Access, key: string, time?: number): void {
   const { cells, slots, self } = access.replica;
   const cell = access.expiryCell(key);
   const slot = cell === NO_CELL ? NO_SLOT : expiry.latestSlot(slots, cells.head(cell));
@@ -122,7 +125,9 @@ export function keepExpiryOfDeleted(access: Access, key: string): void {
     access.frontier.hasOthers &&
     cells.room > CELLS_FOR_GATE &&
     access.gate.tryUse(KEPT_EXPIRIES);
-  access.mutate(cell, (head, dot) => (isKept ? expiry.keep : expiry.clear)(slots, head, self, dot));
+  if (isKept)
+    access.mutate(cell, (head, dot) => expiry.keep(slots, head, self, dot, time ?? expiry.timeIn(slots, slot)));
+  else access.mutate(cell, (head, dot) => expiry.clear(slots, head, self, dot));
 }
 
 /** Ends the ttl of a key, if it has one. A cleared expiry beside unchanged fields would pass for a fragment (late-updates.ts). */

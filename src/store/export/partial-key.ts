@@ -6,7 +6,7 @@ import { NEVER } from '../../base/expiry-time.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
 import { dataTypeOf } from '../data-type.js';
-import { isIncomplete, markIncomplete, removeExpiry } from '../expiry/key-expiry.js';
+import { isIncomplete, markIncomplete, makePermanent, removeExpiry } from '../expiry/key-expiry.js';
 import type { OtherWrites, WatchedStore } from './other-writes.js';
 import type { PlainKey } from './key-format.js';
 
@@ -37,7 +37,9 @@ export function markIfPartial(store: WatchedStore, access: Access, others: Other
 export function markComplete(store: WatchedStore, access: Access, { key, expireAt }: PlainKey): void {
   const time = expireAt ?? (isIncomplete(access, key) ? access.defaultTime(key) : undefined);
   if (time === undefined) return;
-  removeExpiry(access, key);
+  // "Never" wins over the expiry that a concurrent deletion of the former key has kept.
+  if (access.frontier.hasOthers) makePermanent(access, key);
+  else removeExpiry(access, key);
   if (time !== NEVER) store.expireAt(key, time);
 }
 

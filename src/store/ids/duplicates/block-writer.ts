@@ -34,13 +34,15 @@ export class BlockWriter {
     const { cells, clock, self, slots, vv } = access.replica;
     access.guard.checkMemory();
     let cell = this.#open === undefined ? NO_CELL : cells.findKey(registers.register.tag, this.#open.name);
-    // The block is gone after a rollback, and once it has become a page.
+    // The block is gone once it has become a page.
     const stored = cells.hasFlag(cell, LIVE) ? registers.encodedValue(slots, cells.head(cell)) : undefined;
     receipts.restart();
     if (this.#open === undefined || stored === undefined || stored.end - stored.start >= MAX_BYTES) {
       const { name, fields } = this.#newBlock(time);
-      this.#open = { name, time, header: headerOf(fields) };
+      // A rollback frees the dot in its name for another record.
+      access.guard.onRollback(() => this.close());
       cell = access.writableCell(registers.register.tag, name);
+      this.#open = { name, time, header: headerOf(fields) };
     } else {
       const r = new Reader(stored.bytes);
       r.position = stored.start + this.#open.header.length;
