@@ -5,7 +5,9 @@
  * expiry. The update would survive that as a fragment that never expires. But the document has expired at `eu` too, so
  * `eu` removes the fields when the removal arrives. A renewal leaves an expiry, and a new document has new fields.
  *
- * A removal that still has its tombstone comes from a node that waits for this one, and so is no such cleanup.
+ * A removal that still has its tombstone comes from a node that waits for this one, and so is no such cleanup. It can be
+ * a `set` of release 0.7, which cleared the expiry to make a document permanent. The names in quotes are tests in
+ * test/sync/frontier.test.ts.
  */
 import { KEPT_PERMANENCE } from '../../base/protocol-version.js';
 import { map } from '../../crdt/containers/map.js';
@@ -58,10 +60,12 @@ export class LateUpdates {
     const access = this.#access;
     const { cells, slots } = access.replica;
     if (!cells.hasFlag(cells.findKey(map.tag, key), LIVE) || !access.gate.allows(KEPT_PERMANENCE)) return;
+    // "stays if it has renewed the document"
     if (isSet(slots, cells.head(access.expiryCell(key)))) return;
     const live = versionsAt(access.replica, [key], /* isDeep */ true).flatMap((place) =>
       place.changes.filter(({ isLive }) => isLive).map((version) => ({ place, version })),
     );
+    // "leaves a new document"
     if (live.some(({ version: { actor, dot } }) => dot > arrived.get(actor))) return;
     access.guard.withoutMemoryCheck(() => live.forEach(({ place, version }) => removeVersion(access, place, version)));
   }
