@@ -87,6 +87,6 @@ export type {
   Unique as StoreUnique,
   Window as StoreWindow,
 } from '../store/handle-source.js';
-export type { Transaction, TransactionOptions } from './transaction.js';
+export type { Transaction, TransactionOptions, Writer } from './transaction.js';
 export type * from './deprecated-types.js';
 export type { WriteId, WriteOutcome } from '../base/write-id.js';

@@ -84,45 +84,54 @@ class CollectedCalls extends Calls {
 
 /**
  * Keeps only the write methods of the handle `H`, which are the methods that return `Promise<Result>`, and makes them
- * return nothing. For a counter, `increment(n): Promise<void>` becomes `increment(n): void`, and reads are omitted.
+ * return `R`. For a counter, `increment(n): Promise<void>` becomes `increment(n): R`, and reads are omitted.
  */
-type Writes<H, Result = void> = {
+type Writes<H, R, Result = void> = {
   readonly [Name in keyof H as H[Name] extends (...given: never[]) => Promise<Result> ? Name : never]: (
     ...given: H[Name] extends (...given: infer Given) => unknown ? Given : never
-  ) => void;
+  ) => R;
 };
 
-type TypedMapWrites<T> = Omit<Writes<ClientHandle<'map'>>, 'set' | 'assign'> & {
-  set<Field extends keyof T & string>(field: Field, value: T[Field], options?: ExpiryOptions): void;
-  assign(fields: Partial<T>, options?: ExpiryOptions): void;
+type TypedMapWrites<T, R> = Omit<Writes<ClientHandle<'map'>, R>, 'set' | 'assign'> & {
+  set<Field extends keyof T & string>(field: Field, value: T[Field], options?: ExpiryOptions): R;
+  assign(fields: Partial<T>, options?: ExpiryOptions): R;
+};
+
+/** Handles that can only write, and whose writes return `R`. */
+type WriteHandles<R> = {
+  readonly [Type in Exclude<keyof HandleMethods, 'register' | 'list' | 'stream' | 'log' | 'map'>]: (
+    ...given: Parameters<HandleMethods[Type]>
+  ) => Writes<ReturnType<HandleMethods[Type]>, R>;
+} & {
+  // A mapped type would lose the type parameters.
+  register<T = unknown>(key: string, options?: NoOptions): Writes<ClientHandle<'register', Register<T>>, R>;
+  list<T = unknown>(key: string, options?: NoOptions): Writes<ClientHandle<'list', List<T>>, R>;
+  stream<T = unknown>(key: string, options?: NoOptions): Writes<ClientHandle<'stream', Stream<T>>, R>;
+  log<T = unknown>(...given: Parameters<HandleMethods['log']>): Writes<ClientHandle<'log', Log<T>, LogHandle<T>>, R>;
+  map(key: string, options?: NoOptions): Writes<ClientHandle<'map'>, R>;
+  map<T>(key: string, options?: NoOptions): TypedMapWrites<T, R>;
+  // `ReturnType` reads the last overload.
+  map(key: string, options?: NoOptions): Writes<ClientHandle<'map'>, R>;
+  /** The handle of a key of any type, including a custom type. */
+  open<H = OpenHandle>(type: TypeName, key: string, options?: HandleOptions): Writes<H, R>;
+  /** The writes of a collection. */
+  collection<T extends object = AnyDocument>(name: string): Writes<CollectionWrites<T>, R, unknown>;
+  /** Deletes the visible value of a key, whatever its type. */
+  delete(key: string): R;
+  /** Lets a key expire, as `Database.expire`. */
+  expire(key: string, ttl: Duration): R;
+  expireAt(key: string, time: number): R;
+  persist(key: string): R;
 };
 
 /** Handles whose writes belong to one transaction. */
-export type Transaction = {
-  readonly [Type in Exclude<keyof HandleMethods, 'register' | 'list' | 'stream' | 'log' | 'map'>]: (
-    ...given: Parameters<HandleMethods[Type]>
-  ) => Writes<ReturnType<HandleMethods[Type]>>;
-} & {
-  // A mapped type would lose the type parameters.
-  register<T = unknown>(key: string, options?: NoOptions): Writes<ClientHandle<'register', Register<T>>>;
-  list<T = unknown>(key: string, options?: NoOptions): Writes<ClientHandle<'list', List<T>>>;
-  stream<T = unknown>(key: string, options?: NoOptions): Writes<ClientHandle<'stream', Stream<T>>>;
-  log<T = unknown>(...given: Parameters<HandleMethods['log']>): Writes<ClientHandle<'log', Log<T>, LogHandle<T>>>;
-  map(key: string, options?: NoOptions): Writes<ClientHandle<'map'>>;
-  map<T>(key: string, options?: NoOptions): TypedMapWrites<T>;
-  // `ReturnType` reads the last overload.
-  map(key: string, options?: NoOptions): Writes<ClientHandle<'map'>>;
-  /** The handle of a key of any type, including a custom type. */
-  open<H = OpenHandle>(type: TypeName, key: string, options?: HandleOptions): Writes<H>;
-  /** The writes of a collection. */
-  collection<T extends object = AnyDocument>(name: string): Writes<CollectionWrites<T>, unknown>;
-  /** Deletes the visible value of a key, whatever its type. */
-  delete(key: string): void;
-  /** Lets a key expire, as `Database.expire`. */
-  expire(key: string, ttl: Duration): void;
-  expireAt(key: string, time: number): void;
-  persist(key: string): void;
-};
+export type Transaction = WriteHandles<void>;
+
+/**
+ * The writes that a `Database` and a `Transaction` have in common, for a function that accepts either. Await a write
+ * of a `Database`. Never await one of a `Transaction`, because only the whole transaction has an outcome.
+ */
+export type Writer = WriteHandles<Promise<unknown> | void>;
 
 /** The `tx` that the function of a transaction receives. */
 class CollectingHandles extends KeyWrites {
