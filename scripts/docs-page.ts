@@ -11,11 +11,14 @@ interface Part {
   readonly files: readonly string[];
 }
 
-/** The rows of the README's table of the manual. Parts are not folders, so a page keeps its address in another part. */
-export const PARTS: readonly Part[] = Array.from(
-  readFileSync('README.md', 'utf8').matchAll(/^\| (\w+) \| (\[.*) \|$/gm),
-  ([, name = '', links = '']) => ({ name, files: links.match(/docs\/[\w/-]+\.md/g) ?? [] }),
-);
+/** The sections of the manual's index. Parts are not folders, so a page keeps its address in another part. */
+export const PARTS: readonly Part[] = readFileSync('docs/README.md', 'utf8')
+  .split(/^## /m)
+  .slice(1)
+  .map((section) => ({
+    name: section.slice(0, section.indexOf('\n')),
+    files: Array.from(section.matchAll(/^- \[.*?\]\((.*?)\)/gm), ([, path]) => `docs/${path}`),
+  }));
 
 /** @param file the path of the Markdown file in the repository */
 export function pageOf(file: string, markdown: string): string {

@@ -41,8 +41,8 @@ describe('the documentation', () => {
     expect(missing).toEqual([]);
   });
 
-  it("has each page once in the README's table, which is also the sidebar", () => {
-    expect(PARTS.flatMap(({ files }) => files).toSorted()).toEqual(pagesIn('docs').toSorted());
+  it('has each page once in the index, which is also the sidebar', () => {
+    expect(['docs/README.md', ...PARTS.flatMap(({ files }) => files)].toSorted()).toEqual(pagesIn('docs').toSorted());
   });
 
   it('uses every file in docs/figures', () => {

@@ -38,7 +38,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/objects/backing.test', // minio
     'test/objects/write-order.test', // minio
     'test/package/peers.test', // the registry of npm, Node.js 24
-    'test/readme.test', // redis-cli
+    'test/tour.test', // redis-cli
   ],
   /** Campaigns in virtual time. They can run at any speed, and so in the pauses of other suites. */
   sim: [
@@ -91,6 +91,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/node/storage/export.test',
     'test/node/storage/kill.test',
     'test/node/storage/outage.test',
+    'test/guide.test',
     'test/objects/objects.test',
     'test/objects/folder-check.test',
     'test/package/projects.test',

@@ -13,7 +13,7 @@ import { freePort } from '../processes/free-port.js';
 
 const PAGE = 'docs/start/wallboard.md';
 
-it('the wallboard of the guide passes its test, and after a login goes on in the other region and after a split', async () => {
+it('the wallboard of the guide, after a login, goes on in the other region and after a split', async () => {
   const { folder: cwd } = fileWith('');
   atTheEnd(() => rmSync(cwd, { recursive: true }));
   const urls: string[] = [];
@@ -29,7 +29,11 @@ it('the wallboard of the guide passes its test, and after a login goes on in the
     writeFileSync(join(cwd, code.split(/\s/)[1]!), here);
   };
   const start = (file: string, env = {}) => {
-    const child = spawn(process.execPath, [file], { cwd, env, stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(process.execPath, ['--import', 'tsx', file], {
+      cwd,
+      env,
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     atTheEnd(() => void child.kill());
     return child;
   };
@@ -47,13 +51,12 @@ it('the wallboard of the guide passes its test, and after a login goes on in the
   await shell(commands('umask'));
   blocksOf(PAGE, 'toml').forEach(save);
   const [us, eu] = [await startRegion('us'), await startRegion('eu')];
-  [...blocksOf(PAGE, 'js'), ...blocksOf(PAGE, 'jsx')].forEach(save);
-  expect(await shell(`"${process.execPath}" --test`)).toContain('pass 1');
-  const tokens = await shell(commands('token create').replace('node switch.mjs', 'echo $TOKEN'), `--at ${urls[0]}`);
-  const pbx = start('switch.mjs', { TOKEN: tokens.trim().split('\n').at(-1) });
+  [...blocksOf(PAGE, 'ts'), ...blocksOf(PAGE, 'tsx')].forEach(save);
+  const tokens = await shell(commands('token create').replace('npx tsx switch.ts', 'echo $TOKEN'), `--at ${urls[0]}`);
+  const pbx = start('switch.ts', { TOKEN: tokens.trim().split('\n').at(-1) });
   const rolldownOptions = {
-    input: join(cwd, 'page.jsx'),
-    output: { entryFileNames: 'page.js', codeSplitting: false },
+    input: join(cwd, 'page.tsx'),
+    output: { entryFileNames: 'bundle.js', codeSplitting: false },
   };
   await build({
     root: cwd,
@@ -61,7 +64,7 @@ it('the wallboard of the guide passes its test, and after a login goes on in the
     logLevel: 'error',
     build: { outDir: cwd, emptyOutDir: false, rolldownOptions },
   });
-  const url = `http://127.0.0.1:${String(await once(start('app.mjs').stdout, 'data'))}/`;
+  const url = `http://127.0.0.1:${String(await once(start('app.ts').stdout, 'data'))}/`;
   expect((await fetch(`${url}token`)).status).toBe(401);
 
   const chromium = await browser();

@@ -30,8 +30,8 @@ it('has a sidebar with the parts of the manual, which marks the page and opens i
   expect(page).toContain('<a href="../limits.html">Limits</a>');
 });
 
-it('lists the pages in the order of the README', () => {
+it('lists the pages in the order of the index', () => {
   const pages = pageOf('README.md', '').match(/(?<=href=")(start|build)\/[\w-]+(?=\.html)/g);
-  const [, manual = ''] = readFileSync('README.md', 'utf8').split('| part | pages |');
-  expect(pages).toEqual(manual.match(/(?<=\(docs\/)(start|build)\/[\w-]+(?=\.md\))/g));
+  const [, manual = ''] = readFileSync('docs/README.md', 'utf8').split('## Guide');
+  expect(pages).toEqual(manual.match(/(?<=\()(start|build)\/[\w-]+(?=\.md\))/g));
 });

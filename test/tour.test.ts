@@ -8,13 +8,12 @@ import { twoRegions } from './node/frontends/redis/regions.js';
 import { blocksOf, root, run, runInBackground } from './example-code.js';
 
 function block(language: string, containing: string): string {
-  const blocks = ['README.md', 'docs/start/tour.md'].flatMap((page) => blocksOf(page, language));
-  const found = blocks.find((code) => code.includes(containing));
-  if (found === undefined) throw new Error(`the README and the tour have no ${language} block with ${containing}`);
+  const found = blocksOf('docs/start/tour.md', language).find((code) => code.includes(containing));
+  if (found === undefined) throw new Error(`the tour has no ${language} block with ${containing}`);
   return found;
 }
 
-describe('the README with the start pages', () => {
+describe('the tour and the table of types', () => {
   it('shows an embedded pair of regions and its correct output', () => {
     expect(run(block('js', 'link.cut'))).toBe(block('text', 'healed'));
   });
@@ -28,7 +27,6 @@ describe('the README with the start pages', () => {
       expect(await runInBackground(here(block('js', 'durable: 1')))).toBe(block('text', 'calls: 3'));
       expect(await runInBackground(here(block('js', 'calls/last')))).toMatch(/calls: 4\n$/);
       expect(us.store.log('calls/last').last(1)[0]?.value).toEqual({ from: '+3612345678' });
-      expect(await runInBackground(here(block('js', 'shop/orders')))).toMatch(/orders: [1-4]\n.*latest: \[ '/s);
     } finally {
       await Promise.all([us, eu].map((node) => node.close()));
     }
