@@ -6,9 +6,9 @@
 import { resolve } from 'node:path';
 import { defineConfig } from 'vite';
 
-/** Only the code for partitions calls these and `key-index`, but unused imports would put them into the first file. */
+/** Only the code for partitions calls these, but unused imports would put them into the first file. */
 const ONLY_FOR_PARTITIONS =
-  /[/\\](?:operand-reader|query-reader|encoded-items|limited-decoding|is-utf8|temporary-utf8|assert)\.js$/;
+  /[/\\](?:operand-reader|query-reader|encoded-items|limited-decoding|is-utf8|temporary-utf8)\.js$/;
 const ENTRIES = /dist[/\\](?:react[/\\]|client[/\\]index\.js$)/;
 
 export default defineConfig({
@@ -37,12 +37,6 @@ export default defineConfig({
         codeSplitting: {
           includeDependenciesRecursively: false,
           groups: [
-            { name: 'key-index', test: /[/\\](?:key-index|hash)\.js$/ },
-            // The modules behind client/on-demand.ts. The first file has unused imports of them.
-            {
-              name: 'rarely-used',
-              test: /[/\\](?:nearer-node|nearer-copy|rights-retry|rights-refusal|exhausted-counters|pause)\.js$/,
-            },
             { name: 'client', tags: ['$initial'], test: (id) => !ENTRIES.test(id) && !ONLY_FOR_PARTITIONS.test(id) },
           ],
         },

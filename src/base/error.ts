@@ -2,7 +2,6 @@
  * All errors that a user, a peer or the environment can cause: each has a code from this table, with its cause and
  * remedy. A test compares the table with `docs/reference/errors.md`.
  */
-import { IN_PAGE } from './in-page.js';
 import { exhaustedValueIn } from './exhaustion.js';
 
 /** Each code with its cause and remedy. */
@@ -174,14 +173,14 @@ export class MerganserError extends Error {
 
   constructor(code: ErrorCode, message: string, mayBeDone = false, result?: unknown) {
     // Double the depth of the stack trace for this error, so that it reaches the application's code. V8 records ten
-    // calls by default, and a write passes through more than ten within the store. The browser build skips this.
-    const limit: unknown = IN_PAGE ? undefined : Reflect.get(Error, 'stackTraceLimit');
-    if (!IN_PAGE && typeof limit === 'number') Reflect.set(Error, 'stackTraceLimit', 2 * limit);
+    // calls by default, and a write passes through more than ten within the store.
+    const limit: unknown = Reflect.get(Error, 'stackTraceLimit');
+    if (typeof limit === 'number') Reflect.set(Error, 'stackTraceLimit', 2 * limit);
     super(message);
-    if (!IN_PAGE && typeof limit === 'number') Reflect.set(Error, 'stackTraceLimit', limit);
+    if (typeof limit === 'number') Reflect.set(Error, 'stackTraceLimit', limit);
     this.code = code;
     this.mayBeDone = mayBeDone;
-    if (IN_PAGE || result !== undefined) this.result = result;
+    if (result !== undefined) this.result = result;
     if (code === 'INSUFFICIENT_RIGHTS') this.exhausted = exhaustedValueIn(message) !== undefined;
   }
 

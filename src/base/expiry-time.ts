@@ -1,7 +1,6 @@
 /** The options with which writes set the expiry of a key, for the store and its clients. */
 import { describeValue, wrongArgument } from './argument.js';
 import { MerganserError } from './error.js';
-import { IN_PAGE } from './in-page.js';
 import { parseRetention } from './retention.js';
 import type { Duration } from './units.js';
 
@@ -61,10 +60,8 @@ export function checkExpiryTime(time: number): number {
 
 /** Errors: BAD_ARGUMENT. */
 export function checkExpireAt(time: number): number {
-  // To stay small, the browser build (`IN_PAGE`) lets a time in seconds pass. The node then refuses it, with the hint
-  // below.
-  if (typeof time === 'number' && time >= (IN_PAGE ? EARLIEST / 1000 : EARLIEST)) return time;
-  const isInSeconds = !IN_PAGE && typeof time === 'number' && time * 1000 >= EARLIEST;
+  if (typeof time === 'number' && time >= EARLIEST) return time;
+  const isInSeconds = typeof time === 'number' && time * 1000 >= EARLIEST;
   const remedy = isInSeconds ? `; for a time in seconds, pass ${time} * 1000` : '';
   const message = `a key expires at a time in milliseconds since 1970, not ${describeValue(time)}${remedy}`;
   throw new MerganserError('BAD_ARGUMENT', message);

@@ -1,6 +1,6 @@
 /**
- * True in the browser build of the client, where bundle size matters more than speed. That build
- * (scripts/browser.config.ts) replaces this constant with `true` and removes the dead code: parts for Node.js, fast
- * paths for heavy loads, and checks that the node repeats with the same error.
+ * True in the browser build of the client (scripts/browser.config.ts), which drops the code that this makes
+ * unreachable: parts for Node.js, fast paths for heavy loads, and limits that only a node needs. Results and errors
+ * must not depend on it.
  */
 export const IN_PAGE: boolean = false;

@@ -6,7 +6,6 @@
  */
 import { checkOptions, describeValue, isPlainObject } from './argument.js';
 import { MerganserError } from './error.js';
-import { IN_PAGE } from './in-page.js';
 
 /** Options of a call that has none. */
 export type NoOptions = Readonly<Record<string, never>>;
@@ -33,8 +32,7 @@ export function checkKnown<O extends object>(
   const unknown = Object.keys(checkOptions(options)).find((name) => !Object.hasOwn(known, name));
   if (unknown === undefined) return options;
   const names = Object.keys(known);
-  // To stay small, the browser build omits the spelling suggestion and always lists the names.
-  const nearest = IN_PAGE ? undefined : nearestTo(unknown, names);
+  const nearest = nearestTo(unknown, names);
   const list = names.length === 0 ? 'none can be given here' : `the ${noun}s are ${names.join(', ')}`;
   const remedy = nearest === undefined ? list : `did you mean ${nearest}?`;
   throw new MerganserError('BAD_ARGUMENT', `there is no ${noun} ${describeValue(unknown)}; ${remedy}`);

@@ -1,6 +1,5 @@
 /** The conditions of a transaction: versions that keys must still have. */
 import { checkOptions, wrongArgument } from './argument.js';
-import { IN_PAGE } from './in-page.js';
 import { checkKey } from './key.js';
 
 /** Key → version, as `store.version(key)` returns it. */
@@ -15,8 +14,7 @@ const VERSION = /^(?:0|[0-9a-f]{16})$/;
 export function checkVersions(versions: Versions | undefined): VersionCondition[] {
   if (versions === undefined) return [];
   return Object.entries(checkOptions(versions)).map(([key, version]) => {
-    // To stay small, the browser build (`IN_PAGE`) does not check the format. The node checks it anyway.
-    if (typeof version === 'string' && (IN_PAGE || VERSION.test(version))) return [checkKey(key), version];
+    if (typeof version === 'string' && VERSION.test(version)) return [checkKey(key), version];
     throw wrongArgument(`the version of "${key}" must be a text that version() has returned`, version);
   });
 }

@@ -7,7 +7,6 @@ import { checkKnown } from '../base/known-options.js';
 import { MAX_TIMER_MS } from '../base/limits.js';
 import { type Durability, ON_REPLICA } from '../protocol/request.js';
 import { type Duration, inMs } from '../base/units.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { checkIdOption, checkWriteId, type IdOption, type WriteId, type WriteOutcome } from '../base/write-id.js';
 
 export interface CallOptions {
@@ -98,8 +97,7 @@ export function checkWriteOptions<O extends WriteOptions = WriteOptions>(
   checkSignal(copy.signal);
   const { id, scope } = copy as IdOption;
   if (id !== undefined || scope !== undefined) checkWriteId(id);
-  // The browser build leaves the check to the node.
-  if (!IN_PAGE) checkIdOption({ id, scope });
+  checkIdOption({ id, scope });
   if ((copy as SendOptions).failFast !== undefined) checkBoolean('failFast', (copy as SendOptions).failFast);
   if (copy.durable !== undefined) checkDurability(copy.durable);
   // Validate `ttl` and `expireAt`, but discard the result, because the node computes the expiry time.

@@ -2,7 +2,6 @@
 import { lacksHost, withScheme } from '../base/address.js';
 import { describeValue, wrongArgument } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { maskedAddress } from '../base/masked-address.js';
 import { withCallerErrors } from './calls.js';
 
@@ -38,10 +37,7 @@ function urlsOf(given: unknown): string[] {
   const url = typeof address === 'string' && !lacksHost(address) ? parseWebSocketUrl(address) : undefined;
   if (url === undefined || url.hash !== '') {
     const fault = url === undefined ? 'is not the address of a node, or has no host' : 'has a fragment';
-    // The browser build has no room for the masking, so it does not quote the address.
-    const message = IN_PAGE
-      ? 'an address is invalid; an address looks like ws://127.0.0.1:7400'
-      : `${describeValue(typeof address === 'string' ? maskedAddress(address) : address)} ${fault}; an address looks like ws://127.0.0.1:7400`;
+    const message = `${describeValue(typeof address === 'string' ? maskedAddress(address) : address)} ${fault}; an address looks like ws://127.0.0.1:7400`;
     throw new MerganserError('BAD_ARGUMENT', message);
   }
   const { href, pathname } = url;

@@ -7,8 +7,7 @@
  * calls. If the node refuses the declaration, for example because it conflicts with the stored policy, they fail too.
  *
  * A `Calls` object sends reads, writes and subscriptions for one *target*: a key, or the whole store. An operation has
- * a code (`Op`) and an *operand*, its arguments. `IN_PAGE` is true in the browser build, which omits some checks and
- * optimisations to stay small.
+ * a code (`Op`) and an *operand*, its arguments.
  */
 import { checkFunction, checkOptions, isPlainObject, withoutUndefined, wrongArgument } from '../base/argument.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../base/collection-name.js';
@@ -51,7 +50,6 @@ import { Calls, throwWithNewStack, withCallerErrors, whetherExisted, type Unsubs
 import { randomId } from './connect-options.js';
 import { sortByName } from './handles.js';
 import { anyTypeTarget, newTarget, STORE_TARGET, type Target } from './target.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { refuseSecondOptions } from './second-options.js';
 import { type TotalsHandle, totalsOf } from './totals.js';
 import { addWithId } from '../base/write-id.js';
@@ -216,14 +214,13 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   }
 
   async #add(doc: T | Input, options: KeyWriteOptions | undefined): Promise<string> {
-    // If the clock was far ahead and has been corrected, stop creating ids in the future. The browser build (`IN_PAGE`)
-    // omits this check, because a reload of the page resets `lastTimestamp`.
-    if (!IN_PAGE && isFarAhead(lastTimestamp, toTimestamp(Date.now()))) lastTimestamp = 0;
+    // If the clock was far ahead and has been corrected, stop creating ids in the future.
+    if (isFarAhead(lastTimestamp, toTimestamp(Date.now()))) lastTimestamp = 0;
     lastTimestamp = Math.max(lastTimestamp + 1, toTimestamp(Date.now()));
     let id = newIdOf(lastTimestamp, randomId().slice(0, RANDOM_CHARACTERS));
     // Extend the id so that it hashes to a partition of the connected node. That node can then serve `take` for the
     // document without contacting other nodes.
-    if (!IN_PAGE) id = idInParts(documentPrefix(this.name), id, this.calls.sink.partsForNewIds ?? NO_PARTS);
+    id = idInParts(documentPrefix(this.name), id, this.calls.sink.partsForNewIds ?? NO_PARTS);
     if (withCallerErrors(() => options?.id) !== undefined) throw addWithId();
     await this.set(id, doc, options);
     return id;
@@ -273,7 +270,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
         const taken = retryWhileRightsLack(calls, { timeoutMs }, [], () =>
           calls.send<Entry<T> | undefined>(Op.store.take, writeOptions, operand),
         );
-        if (IN_PAGE || timeoutMs === 0) return taken;
+        if (timeoutMs === 0) return taken;
         // The retries may all have failed because the node insisted on the first match, to keep the query's order.
         // So try once more with a waiter timeout of 0, which accepts any matching document that is available.
         return taken.catch((error: unknown) => {
@@ -376,7 +373,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
    * Documents that left have no `doc`. After a reconnect, also to another region, `changed` receives the differences.
    */
   watch(query: Query<T>, changed: (changes: readonly Change<T>[]) => void, options?: SubscribeOptions): Unsubscribe {
-    if (!IN_PAGE && typeof query === 'function')
+    if (typeof query === 'function')
       throw new MerganserError(
         'BAD_ARGUMENT',
         'the query comes first: call watch(query, listener), with {} for all documents',
@@ -394,7 +391,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
 
   /** Delivers the whole result of a query, in its order, now and after every change. */
   subscribe(listener: (entries: Entry<T>[]) => void, query?: Query<T>, options?: SubscribeOptions): Unsubscribe {
-    if (!IN_PAGE && typeof query === 'function')
+    if (typeof query === 'function')
       throw new MerganserError(
         'BAD_ARGUMENT',
         'the listener comes first: call subscribe(listener, query), or watch(query, listener) for the changes',
@@ -475,7 +472,7 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   #encodePolicy(policy: CollectionPolicy, replaces: boolean): unknown {
     const { ttl, ...rest } = checkKnown(policy, POLICY_OPTIONS);
     // Only for the warning; the node reads the text.
-    if (!IN_PAGE && typeof ttl === 'string') parseRetention(ttl);
+    if (typeof ttl === 'string') parseRetention(ttl);
     // Send an infinite `ttl` as null, because Infinity cannot be encoded.
     return toOperand(
       toSentSelection(withoutUndefined({ ...rest, ttl: ttl === Infinity ? null : ttl, name: this.name, replaces })),

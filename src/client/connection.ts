@@ -196,14 +196,7 @@ export class Connection {
     this.#failures = 0;
     this.#tokenProblem = undefined;
     this.#urlBeforeMove = undefined;
-    if (!IN_PAGE) this.#seekNearer(NearerNode);
-    // This also preloads the retries for rights, while the origin of the script is up. Without the code, the page
-    // stays at this node.
-    else
-      import('./on-demand.js').then(
-        (loaded) => this.#seekNearer(loaded.NearerNode),
-        () => undefined,
-      );
+    this.#seekNearer();
     this.#events.connected(this.#url, welcome, missing);
   }
 
@@ -231,7 +224,7 @@ export class Connection {
   /** Adopts a socket on which a node has sent its greeting, and begins the handshake of the session. */
   #useSocket(url: string, socket: Socket): void {
     this.#dial = undefined;
-    this.#problem = `${IN_PAGE ? url : maskedAddress(url)} has not accepted the session yet`;
+    this.#problem = `${maskedAddress(url)} has not accepted the session yet`;
     this.#url = url;
     this.#state = 'greeted';
     if (this.#furthestState === 'new') this.#furthestState = 'greeted';
@@ -246,8 +239,8 @@ export class Connection {
   }
 
   /** Starts the searches for a nearer node. */
-  #seekNearer(Nearer: typeof NearerNode): void {
-    this.#nearer ??= new Nearer(this.#urls, this.#settings, this.#session, {
+  #seekNearer(): void {
+    this.#nearer ??= new NearerNode(this.#urls, this.#settings, this.#session, {
       token: () => this.#events.token(),
       // Check the state, because `stop` keeps `#socket`.
       socket: () => (this.#state === 'accepted' ? this.#socket : undefined),

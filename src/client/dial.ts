@@ -81,7 +81,7 @@ export class Dial {
   get problems(): string {
     const problemOf = (url: string): string =>
       this.#errors.get(url)?.message ??
-      `${IN_PAGE ? url : maskedAddress(url)} ${this.#opening.has(url) ? 'does not answer' : 'was not tried yet'}`;
+      `${maskedAddress(url)} ${this.#opening.has(url) ? 'does not answer' : 'was not tried yet'}`;
     return this.#urls.map(problemOf).join('; ');
   }
 
@@ -171,13 +171,7 @@ export class Dial {
   /** Records the error of an address. Once every address has an error, stops the search and reports its failure. */
   #noteError(url: string, reason: string, code: MerganserError['code']): void {
     if (this.#isOver) return;
-    this.#errors.set(
-      url,
-      new MerganserError(
-        code,
-        `${IN_PAGE ? url : maskedAddress(url)}: ${IN_PAGE ? reason : maskedReason(reason, url)}`,
-      ),
-    );
+    this.#errors.set(url, new MerganserError(code, `${maskedAddress(url)}: ${maskedReason(reason, url)}`));
     if (this.#errors.size < this.#urls.length) return;
     this.stop();
     // Leave out the `URL at IP` entries. The client gives up only if all reported errors are permanent, so a single

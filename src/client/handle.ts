@@ -8,7 +8,6 @@ import { isWrite, type Method, methodsOf } from '../protocol/methods.js';
 import { SHAPES } from '../protocol/operands.js';
 import type { CallOptions } from './call-options.js';
 import type { Calls } from './calls.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { withListenerFirst } from './deprecated.js';
 import { optionsAt } from './second-options.js';
 
@@ -37,9 +36,8 @@ export class Handle {
     const { writes = {}, reads = {}, live = {} } = methodsOf(type);
     /** Adds a method, unless `Base` has a handwritten version. @param arity includes the options */
     const defineMethod = (name: string, arity: number, value: (this: Handle, ...given: unknown[]) => unknown): void => {
-      // A function with rest parameters does not report its real arity. The browser build (`IN_PAGE`) omits this
-      // correction to stay small.
-      if (!IN_PAGE) Object.defineProperty(value, 'length', { value: arity });
+      // A function with rest parameters does not report its real arity.
+      Object.defineProperty(value, 'length', { value: arity });
       if (!(name in Base.prototype)) Object.defineProperty(TypeHandle.prototype, name, { value });
     };
     // `takes` names the method's list of operands in `SHAPES`.

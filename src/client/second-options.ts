@@ -6,12 +6,9 @@
  * wrapper finds the options by the method's arity (`length`). So the options must be the last parameter, and no
  * parameter may have a default value, because `length` would not count it. test/options.test.ts fails for a method that
  * breaks these rules, and for a class without the check.
- *
- * `IN_PAGE` is true in the browser build, which omits fast paths and other optional code to keep the bundle small.
  */
 import { isPlainObject } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
 
 /**
  * A stand-in for the options that throws when a method lists its keys to validate them. The error thus takes the
@@ -30,7 +27,7 @@ const REFUSED: object = /* @__PURE__ */ new Proxy(
 export function optionsAt(args: readonly unknown[], position: number): unknown {
   const options = args[position];
   // No second object follows. The length check is only a fast path for the check after it.
-  if ((!IN_PAGE && args.length <= position + 1) || !isPlainObject(args[position + 1])) return options;
+  if (args.length <= position + 1 || !isPlainObject(args[position + 1])) return options;
   // If the options are not even an object, pass them on, so that the method reports that mistake first.
   return options === undefined || isPlainObject(options) ? REFUSED : options;
 }
@@ -39,12 +36,12 @@ export function optionsAt(args: readonly unknown[], position: number): unknown {
 export function withOneObjectOfOptions(method: (...args: never[]) => unknown): typeof method {
   const position = method.length - 1;
   function checked(this: unknown, ...args: unknown[]): unknown {
-    // Outside the browser, skip the check unless there is a surplus argument.
-    if (IN_PAGE || args.length > position + 1) args[position] = optionsAt(args, position);
+    // Skip the check unless there is a surplus argument.
+    if (args.length > position + 1) args[position] = optionsAt(args, position);
     return method.apply(this, args as never[]);
   }
-  // Outside the browser, give the wrapper the method's arity.
-  return IN_PAGE ? checked : Object.defineProperty(checked, 'length', { value: position + 1 });
+  // Give the wrapper the method's arity.
+  return Object.defineProperty(checked, 'length', { value: position + 1 });
 }
 
 /** Internal methods, which are not wrapped. `in` also matches the inherited `constructor`. */

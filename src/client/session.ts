@@ -217,9 +217,8 @@ export class Session implements NodeMessageHandler {
 
   /** Called when the connection has ended. Unanswered calls stay, and are queued again after the next welcome. */
   detach(): void {
-    // Stop choosing ids in this node's partitions. If the node has crashed, it cannot serve `take` for them. The
-    // browser build (`IN_PAGE`) omits this line.
-    if (!IN_PAGE) this.partsForNewIds = undefined;
+    // Stop choosing ids in this node's partitions. If the node has crashed, it cannot serve `take` for them.
+    this.partsForNewIds = undefined;
     this.#channel = undefined;
     this.#state = 'waiting';
     this.#owesReceipt = false;

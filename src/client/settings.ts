@@ -2,13 +2,11 @@
  * Checks and copies the options (*settings*) of a key, such as the `cap` of a log, before anything is sent. The node
  * checks them again.
  *
- * In two cases, the client checks only that the options are JSON-like and short: in the browser build (`IN_PAGE`),
- * which omits the detailed checks to stay small, and for custom data types that an application has registered.
+ * For custom data types that an application has registered, it checks only that the options are JSON-like and short.
  */
 import { checkKeyOptions, withoutUndefined } from '../base/argument.js';
 import type { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { NO_OPTIONS } from '../base/known-options.js';
 import { DEFAULT_BUCKET_MS, MAX_SETTINGS_BYTES } from '../base/limits.js';
 import { toOperand } from '../base/value.js';
@@ -23,7 +21,7 @@ export function toKeyOptions(type: TypeName, options: object): HandleOptions {
   // Nodes before 0.5 take only milliseconds.
   const settings = type === 'window' ? withSpansInMs(given) : given;
   if (Object.keys(settings).length === 0) return NO_OPTIONS;
-  if (IN_PAGE || !isBuiltIn(type)) return copyChecked(settings);
+  if (!isBuiltIn(type)) return copyChecked(settings);
   // These functions throw for invalid settings. Their results are not needed. `checkRanges` serves all remaining
   // types; the cast to 'log' only satisfies the compiler.
   if (type === 'bounded') boundsIn(settings);

@@ -4,7 +4,6 @@
  * again, and it continues with the value of that moment.
  */
 import { MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { MAX_SUBSCRIPTIONS } from '../base/limits.js';
 import { asError } from './emitter.js';
 import { limitCall, type SubscriptionSettings } from './call-options.js';
@@ -62,8 +61,7 @@ export class SubscriptionTable {
     sequence: number,
     listener: (value: never) => void,
   ): Subscription {
-    // The browser build (`IN_PAGE`) leaves this check to the node.
-    if (!IN_PAGE && this.size >= MAX_SUBSCRIPTIONS) {
+    if (this.size >= MAX_SUBSCRIPTIONS) {
       throw new MerganserError('TOO_MANY_SUBSCRIPTIONS', `${this.size} subscriptions are open`);
     }
     const subscription: Subscription = { kind: 'subscription', id, target, operation, sequence, listener, turn: 0 };

@@ -1,7 +1,6 @@
 /** The handle of a total. The node computes it, and the code that merges partitions is loaded on first use. */
 import { withoutUndefined } from '../base/argument.js';
 import type { EncodedValue } from '../base/encoded-value.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { checkKnown } from '../base/known-options.js';
 import { toOperand } from '../base/value.js';
 import { Op } from '../protocol/methods.js';
@@ -24,8 +23,7 @@ const MAX_HANDLES = 65_536;
  * @param scope the `prefix`, or the `name` and the `query`
  */
 export function totalsOf<Key>(calls: Calls, scope: object, options: object = {}): TotalsHandle<Key> {
-  // The browser build leaves these checks to the node.
-  if (!IN_PAGE) withCallerErrors(() => checkArguments(scope, options));
+  withCallerErrors(() => checkArguments(scope, options));
   const operand = toOperand({ ...scope, options: toSentSelection(withoutUndefined(options)) });
   const name = (operand as EncodedValue).encoded.join();
   const handles = (calls.totals ??= new Map());

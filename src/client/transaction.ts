@@ -16,8 +16,7 @@
  */
 import { checkFunction, isThenable } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
-import { checkKnown, NO_OPTIONS, type NoOptions } from '../base/known-options.js';
+import type { NoOptions } from '../base/known-options.js';
 import { checkVersions, type Versions } from '../base/transaction-conditions.js';
 import type { AnyDocument } from '../store/collections/collection.js';
 import type { List } from '../store/handles/list.js';
@@ -143,10 +142,8 @@ class CollectingHandles extends KeyWrites {
   }
 
   collection<T extends object>(name: string, ...surplus: unknown[]): CollectionWrites<T> {
-    // Unlike `Database.collection`, this method takes no options. Both branches refuse them; the browser build
-    // (IN_PAGE) uses the generic error message, to stay small.
-    if (IN_PAGE) checkKnown(surplus[0] ?? NO_OPTIONS, NO_OPTIONS);
-    else if (surplus[0] !== undefined)
+    // Unlike `Database.collection`, this method takes no options.
+    if (surplus[0] !== undefined)
       throw new MerganserError(
         'BAD_ARGUMENT',
         'a transaction cannot declare a policy or a schema; call tx.collection(name)',

@@ -2,8 +2,7 @@
 import { performance } from './real-time.js';
 import { wrongArgument } from '../base/argument.js';
 import type { MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
-import { isFulfilledWithin, type SendOptions } from './call-options.js';
+import type { SendOptions } from './call-options.js';
 import type { Calls } from './calls.js';
 import { retryAfter } from './rights-retry.js';
 import type { Target } from './target.js';
@@ -30,12 +29,6 @@ export async function retryWhileRightsLack<R>(
     return await send();
   } catch (error) {
     if ((error as MerganserError | undefined)?.code !== 'INSUFFICIENT_RIGHTS') throw error;
-    const write = { sink, options, targets, send, change };
-    if (!IN_PAGE) return await retryAfter(error, deadline, write);
-    const loading = import('./on-demand.js');
-    // If a page cannot load the code in time, the refusal stands. A durable caller must not get it unconfirmed.
-    const timeout = Math.min(timeoutMs, options.timeout ?? timeoutMs);
-    if (!(options.durable ?? sink.durable) && !(await isFulfilledWithin({ ...options, timeout }, loading))) throw error;
-    return await (await loading).retryAfter(error, deadline, write);
+    return await retryAfter(error, deadline, { sink, options, targets, send, change });
   }
 }

@@ -23,7 +23,6 @@ import { joinBytes } from '../base/byte-array.js';
 import { truncate } from '../base/text.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { type ErrorCode, MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { MAX_ANSWER_BYTES, MAX_NAME_BYTES, MAX_ERROR_BYTES } from '../base/limits.js';
 import { PIECE_BYTES, type Pieces, PieceWriter } from './pieces.js';
 import { checkAnswer } from './value-encoder.js';
@@ -333,12 +332,10 @@ export function readGreeting(bytes: Uint8Array): MerganserError | undefined {
 
 /**
  * Creates the error that a node has sent. Any code in capitals is accepted, because a newer node may have new codes.
- * Checking against the table of known codes would also add a sixth to the browser bundle. The browser build (IN_PAGE)
- * skips even the check for capitals.
  * @param mayBeDone whether the failed write may have been executed nevertheless
  */
 export function errorOf(code: string, message: string, mayBeDone?: boolean): MerganserError {
-  return IN_PAGE || /^[A-Z_]+$/.test(code)
+  return /^[A-Z_]+$/.test(code)
     ? new MerganserError(code as ErrorCode, message, mayBeDone)
     : new MerganserError('MALFORMED_MESSAGE', `${code}: ${message}`);
 }

@@ -4,12 +4,9 @@
  *
  * A call of a method travels as an *operation*: the method's code, the key, and the arguments, its *operands*.
  * Example: code 1 stands for a counter's `increment`, which takes an integer, and needs the permission `write`.
- *
- * IN_PAGE is true in the browser build, which omits the fields and checks that it can do without, to stay small.
  */
 import * as ItemCode from './item-codes.js';
 import { MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
 import type { BuiltIn, TypeName } from '../crdt/crdt.js';
 import { type Schema, SCHEMA, TYPE_NAMES } from '../crdt/schema.js';
 import type { ShapeName } from './operands.js';
@@ -155,7 +152,7 @@ const WRITE = 2;
 const SHARE = 3;
 
 /** The entries and the kinds of all methods, by code. */
-const ENTRIES: (Entry | undefined)[] = IN_PAGE ? [] : Array.from({ length: CODES }, () => undefined);
+const ENTRIES: (Entry | undefined)[] = Array.from({ length: CODES }, () => undefined);
 const KINDS: Uint8Array = new Uint8Array(CODES);
 const BY_TYPE = new Map<TypeName, Methods>();
 
@@ -163,7 +160,7 @@ const BY_TYPE = new Map<TypeName, Methods>();
 function addToTables(type: TypeName | undefined, { writes = {}, reads = {}, writesShares = false }: Methods): void {
   const add = (methods: Readonly<Record<string, Method>>, kind: number): void => {
     for (const [name, method] of Object.entries(methods)) {
-      ENTRIES[method.code] = IN_PAGE ? ({ method } as Entry) : { type, name, method };
+      ENTRIES[method.code] = { type, name, method };
       KINDS[method.code] = kind;
     }
   };
@@ -274,8 +271,7 @@ export function methodWithCode(
 /** The table's entry of a method. Errors: MALFORMED_MESSAGE for an unknown code. */
 export function entryOf(code: number): Entry {
   const entry = ENTRIES[code];
-  // The browser build skips the check, because it looks up only the codes of its own methods.
-  if (IN_PAGE || entry !== undefined) return entry as Entry;
+  if (entry !== undefined) return entry;
   throw new MerganserError('MALFORMED_MESSAGE', `unknown operation ${code}`);
 }
 

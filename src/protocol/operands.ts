@@ -8,7 +8,6 @@
  * Invariant: an operand that has passed `check` can be encoded by `write`. `check` also refuses arguments that every
  * node would refuse, so that the call fails before it is sent.
  */
-import { IN_PAGE } from '../base/in-page.js';
 import {
   checkArray,
   checkFinite,
@@ -258,9 +257,7 @@ function checkBytes(bytes: unknown, label: string, maxBytes: number = MAX_OPERAN
   // Copy with the constructor, because `slice` of a Buffer returns a view.
   if (bytes.length <= maxBytes) return new Uint8Array(bytes);
   const remedy =
-    !IN_PAGE && maxBytes === MAX_OPERAND_BYTES
-      ? 'send smaller updates, or connect a Yjs provider to /doc'
-      : 'divide it';
+    maxBytes === MAX_OPERAND_BYTES ? 'send smaller updates, or connect a Yjs provider to /doc' : 'divide it';
   throw new MerganserError(
     'MESSAGE_TOO_LARGE',
     `${label} may have at most ${maxBytes} bytes, not ${bytes.length}; ${remedy}`,

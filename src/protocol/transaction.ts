@@ -9,7 +9,6 @@
  */
 import { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { MAX_CLIENT_MESSAGE_BYTES, MAX_TRANSACTION_WRITES } from '../base/limits.js';
 import { longWork } from '../base/long-work.js';
 import { ITEMS_PER_STEP } from '../base/steps.js';
@@ -84,8 +83,7 @@ export class TransactionWriter {
 
   /** Errors: BAD_ARGUMENT if the operation cannot be part of a transaction, or if there are too many. */
   add(target: KeyTarget, operation: Operation, isOuter?: boolean): void {
-    // The browser build omits the check to stay small. The node repeats it in `TransactionReader`.
-    if (!IN_PAGE) checkWrite(operation.code, ++this.#count);
+    checkWrite(operation.code, ++this.#count);
     writeTarget(this.#writer, target);
     encodeWrite(this.#writer, operation);
     if (isOuter) this.#writer.byte(OUTER);

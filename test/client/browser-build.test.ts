@@ -7,8 +7,11 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { Collection } from '../../src/client/collection.js';
 import * as forNode from '../../src/client/index.js';
+import { Waiters } from '../../src/store/collections/waiters.js';
+import { engineOf } from '../../src/store/engine.js';
+import { Homes } from '../../src/store/collections/homes.js';
 import { root } from '../example-code.js';
-import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { DATABASE, type Kind, type Method, SUBJECTS } from './methods.js';
 
 type Methods = Readonly<Record<string, (...given: unknown[]) => unknown>>;
@@ -186,7 +189,53 @@ it('checks the changes of take with the schema', async () => {
   expect(outcomes).toEqual(['BAD_VALUE', 'BAD_VALUE']);
 });
 
-it('receives the errors for wrong settings, transactions and times from the node', async () => {
+it('refuses mistakes at the same moment, and with the same words', async () => {
+  const mistakes: ((db: forNode.Database) => unknown)[] = [
+    (db) => db.log('a', { cap: 0 }),
+    (db) => db.log('a', { cpa: 1 } as never),
+    (db) => db.window('a', { bucket: 1, keep: 1e9 }),
+    (db) => db.counter('a').increment(1, { timeuot: 1 } as never),
+    (db) => db.collection('a').watch((() => undefined) as never, {} as never),
+    (db) => db.collection('a').subscribe({} as never, (() => undefined) as never),
+    (db) => db.totals('a', { bye: 1 } as never),
+    (db) => db.transaction((tx) => void (tx as unknown as forNode.Database).collection('a', { indexes: ['b'] })),
+  ];
+  const outcomeOf = (call: () => unknown): unknown => {
+    try {
+      return Promise.resolve(call()).then(String, (error: Error) => `rejects: ${error.message}`);
+    } catch (error) {
+      return `throws: ${(error as Error).message}`;
+    }
+  };
+  const [inPage, inNode] = await withBoth((db) => Promise.all(mistakes.map((call) => outcomeOf(() => call(db)))));
+  expect(inNode).toEqual(mistakes.map(() => expect.stringMatching(/^(throws|rejects)/)));
+  expect(inPage).toEqual(inNode);
+  const address = 'ws://ann:secret@127.0.0.1:1/#x';
+  expect(await outcomeOf(() => forPages.connect(address))).toBe(await outcomeOf(() => forNode.connect(address)));
+});
+
+it('takes a later document at the end of its timeout, and adds documents that its node can hand out', async () => {
+  const [us, eu] = await aCluster('us', 'eu');
+  await vi.waitFor(() => [us, eu].forEach(({ store }) => expect(engineOf(store).rights.partsForNewIds).not.toBe(0)));
+  us.store.collection('calls').add({ at: 0 });
+  await us.durable(1);
+  // The node of the first document does not answer, and `eu` always believes that the caller has time.
+  const spies = [
+    vi.spyOn(Homes.prototype, 'request').mockReturnValue(true),
+    vi.spyOn(Waiters.prototype, 'waitedMs').mockReturnValue(0),
+    vi.spyOn(Waiters.prototype, 'waitFor').mockReturnValue(true),
+  ];
+  atTheEnd(() => spies.forEach((spy) => spy.mockRestore()));
+  const db = await forPages.connect(urlOf(eu), { timeout: Infinity, connectTimeout: Infinity });
+  atTheEnd(() => db.close());
+  const calls = db.collection('calls');
+  for (let at = 1; at <= 10; at++) {
+    const id = await calls.add({ at });
+    expect(await calls.take({ order: 'at' }, { timeoutMs: 2 })).toMatchObject({ id });
+  }
+});
+
+it('has the same errors for wrong settings, transactions and times', async () => {
   const mistakes: ((db: forNode.Database) => Promise<unknown>)[] = [
     async (db) => db.log('a', { cap: 0 }).size(),
     async (db) => db.register('b', { ttl: 5 } as never).get(),
@@ -205,7 +254,7 @@ it('receives the errors for wrong settings, transactions and times from the node
   expect(inPage).toEqual(inNode);
 });
 
-it('takes outer handles into a transaction, and loads the code that retries it', async () => {
+it('takes outer handles into a transaction, and retries it', async () => {
   const outcomes = await withBoth(async (db) => {
     const [credit, order] = [db.bounded('credit', { min: 0 }), db.register('order')];
     const pay = () => [order.set({ by: 'José', note: undefined }), credit.decrement(2 ** 52 + 129)];

@@ -325,7 +325,7 @@ describe('the package runs', () => {
     expect(await node(join('bundle/dist', file))).toBe('500\n');
   });
 
-  it('on a page that Vite bundles, with at most 30 kB of compressed code', async () => {
+  it('on a page that Vite bundles, with less than 40 kB of compressed code', async () => {
     write('page/index.html', '<script type="module" src="main.js"></script>');
     write(
       'page/main.js',
@@ -342,6 +342,7 @@ describe('the package runs', () => {
     const html = readFileSync(join(folder, '../index.html'), 'utf8');
     const loadedAtOnce = readdirSync(folder).filter((file) => html.includes(file));
     const sizes = loadedAtOnce.map((file) => gzipSync(readFileSync(join(folder, file))).length);
-    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(30_000);
+    // An alarm for an import by accident, not a budget. docs/reference/sdk.md has the measured size.
+    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(40_000);
   });
 });

@@ -21,7 +21,6 @@ import type { Channel } from '../outbox.js';
 import type { Session, SessionEvents } from '../session.js';
 import { ChannelTargets, type DefinitionCount } from './channel-targets.js';
 import { NearerCopy } from './nearer-copy.js';
-import { IN_PAGE } from '../../base/in-page.js';
 import { backoff } from '../../base/backoff.js';
 import { strictText } from '../../base/text.js';
 
@@ -186,22 +185,13 @@ export class PartitionSession implements SessionEvents {
       this.#nodeBeforeMove = undefined;
       this.detach();
       this.#timer = setTimeout(() => this.open(), backoff(this.#attempt++, 1, MAX_PAUSE_MS));
-    } else if (kind === NEARER) this.#loadNearerCopy(id);
+    } else if (kind === NEARER) this.#seekNearer();
     else if (kind === PROBE) this.#nearer?.receiveAnswer(strictText(bytes));
   }
 
-  /** Without the code, a page stays at its copy. */
-  #loadNearerCopy(id: number): void {
-    if (!IN_PAGE) return this.#seekNearer(NearerCopy);
-    import('../on-demand.js').then(
-      (loaded) => id === this.#id && this.#seekNearer(loaded.NearerCopy),
-      () => undefined,
-    );
-  }
-
-  #seekNearer(Nearer: typeof NearerCopy): void {
+  #seekNearer(): void {
     const owner = this.#owner;
-    this.#nearer ??= new Nearer(this.session, owner.recheck * backoff(this.#refusedMoves, 1, MAX_RECHECK_FACTOR), {
+    this.#nearer ??= new NearerCopy(this.session, owner.recheck * backoff(this.#refusedMoves, 1, MAX_RECHECK_FACTOR), {
       mayMove: () => !owner.isPaused && !owner.hasSnapshots,
       sendProbe: (token) => owner.link?.frames.add(PROBE, this.#id, token),
       moveTo: (node) => {
