@@ -68,20 +68,25 @@ const commandLineOnce: Plugin = {
   },
 };
 
-function outputWith(extension: string): Rolldown.OutputOptions {
-  return {
+/** The same code as CommonJS and as ES modules. @param groups the modules that share a file */
+export function outputsWith(groups: Rolldown.CodeSplittingGroup[]): Rolldown.OutputOptions[] {
+  const outputWith = (extension: string): Rolldown.OutputOptions => ({
     entryFileNames: `[name].${extension}`,
     chunkFileNames: `chunks/[name].${extension}`,
     comments: false,
     // V8 keeps the text of each file, with two bytes per character if a single one needs them.
     minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
-    codeSplitting: { groups: chunksOf('dist') },
+    codeSplitting: { groups },
     // Vite would turn all constants into variables, whose values V8 has to load again at each use.
     topLevelVar: false,
     // If the exports of two CommonJS files began with the same name, V8 would make the second ones a dictionary, and
     // inline no call into that file.
     minifyInternalExports: false,
-  };
+  });
+  return [
+    { ...outputWith('cjs'), format: 'cjs', strict: true, dynamicImportInCjs: false },
+    { ...outputWith('js'), format: 'es', polyfillRequire: false },
+  ];
 }
 
 export default defineConfig({
@@ -102,10 +107,7 @@ export default defineConfig({
       // The rule of Windows knows both `/a` and `C:/a`.
       external: (id) => !id.startsWith('.') && !win32.isAbsolute(id) && !INCLUDED.test(id),
       optimization: { inlineConst: { mode: 'all', pass: 3 } },
-      output: [
-        { ...outputWith('cjs'), format: 'cjs', strict: true, dynamicImportInCjs: false },
-        { ...outputWith('js'), format: 'es', polyfillRequire: false },
-      ],
+      output: outputsWith(chunksOf('dist')),
     },
   },
 });

@@ -2,19 +2,13 @@
  * The last step of the build. `dist` also has the compiler's separate modules, which only the bundler and the tests
  * read. `.npmignore` files therefore limit the package to the bundles, and the declarations that an entry reaches.
  */
-import { chmodSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { posix } from 'node:path';
+import { chmodSync, readdirSync, writeFileSync } from 'node:fs';
 import manifest from '../package.json' with { type: 'json' };
+import { declarationsFrom } from './declarations.js';
 
-const RELATIVE_IMPORT = /(?:from |import[ (])['"](\.[^'"]+)\.js['"]/g;
-
-const declarations = new Set(
-  Object.values(manifest.exports).flatMap((entry) => (typeof entry === 'string' ? [] : [posix.normalize(entry.types)])),
+const declarations = declarationsFrom(
+  Object.values(manifest.exports).flatMap((entry) => (typeof entry === 'string' ? [] : [entry.types])),
 );
-// The loop also visits the files that it adds.
-for (const file of declarations)
-  for (const [, path] of readFileSync(file, 'utf8').matchAll(RELATIVE_IMPORT))
-    declarations.add(posix.join(file, '..', `${path}.d.ts`));
 
 const published = [
   '/browser/**',

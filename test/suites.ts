@@ -94,6 +94,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/guide.test',
     'test/objects/objects.test',
     'test/objects/folder-check.test',
+    'test/package/client-package.test',
     'test/package/projects.test',
     'test/store/collections/collection.test',
     'test/testing/check-property.test',
