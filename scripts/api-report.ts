@@ -1,6 +1,6 @@
 /**
- * Writes the public API of each package entry to api/, so that every change shows in review. With `--check`, it fails
- * if a report is outdated instead.
+ * Writes the public API of each package entry to api/, so that every change shows in review, and the SDK's signatures
+ * to the manual. With `--check`, it fails if a file is outdated instead.
  *
  * Members are listed as the compiler resolves them. A copy of the declarations would miss most methods of the SDK,
  * which are inherited or derived by mapped types.
@@ -9,6 +9,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import ts from 'typescript';
 import manifest from '../package.json' with { type: 'json' };
+import { sdkReference } from './sdk-reference.js';
 
 const entries = Object.entries(manifest.exports).flatMap(([path, entry]) =>
   typeof entry === 'string' ? [] : [{ name: posix.join(manifest.name, path), file: entry.types }],
@@ -88,15 +89,20 @@ function linesOf(exported: ts.Symbol, listed: Map<ts.Symbol, string>, entry: str
   ];
 }
 
+function save(path: string, text: string): void {
+  if (!process.argv.includes('--check')) writeFileSync(path, text);
+  else if (!existsSync(path) || readFileSync(path, 'utf8') !== text) {
+    console.error(`${path} is outdated. Run "npm run api", review the file, and commit it.`);
+    process.exitCode = 1;
+  }
+}
+
 const listed = new Map<ts.Symbol, string>();
 for (const { name, file } of entries) {
   const module = checker.getSymbolAtLocation(program.getSourceFile(file) as ts.SourceFile) as ts.Symbol;
   const blocks = sorted(checker.getExportsOfModule(module)).map((one) => linesOf(one, listed, name).join('\n'));
   const report = `The public API of ${name}. Written by "npm run api".\n\n${blocks.join('\n\n')}\n`;
-  const path = `api/${posix.basename(name)}.txt`;
-  if (!process.argv.includes('--check')) writeFileSync(path, report);
-  else if (!existsSync(path) || readFileSync(path, 'utf8') !== report) {
-    console.error(`The API of ${name} has changed. Run "npm run api", review ${path}, and commit it.`);
-    process.exitCode = 1;
-  }
+  save(`api/${posix.basename(name)}.txt`, report);
 }
+const { './client': client, './react': react } = manifest.exports;
+save('docs/reference/sdk-api.md', sdkReference(program, [client.types, react.types]));
