@@ -53,7 +53,9 @@ export function ActivityTiles(): ReactNode {
           title="hit rate"
           values={series((a, b) => (a.hits - b.hits) / (a.hits + a.misses - b.hits - b.misses))}
           figure={hits + misses === 0 ? undefined : `${Math.round((100 * hits) / (hits + misses))} %`}
-          note={`of ${count(hits + misses)} reads`}
+          note={
+            hits + misses === 0 ? 'counts only look-ups of values' : `of ${count(hits + misses)} look-ups of values`
+          }
         />
       </div>
     </>

@@ -9,7 +9,7 @@ interface Verdict {
 }
 
 /** If a peer lags by more than this, the cluster is shown as catching up. */
-const BEHIND_MS = 1_000;
+export const BEHIND_MS = 1_000;
 
 /** Chooses the sentence. Trouble of this node takes precedence over the state of the cluster. */
 export function verdictOn(status: Status | undefined, demo: DemoState | undefined): Verdict {

@@ -60,6 +60,15 @@ describe('the pages of the demo', () => {
     await allGood();
   });
 
+  it('have the regions, their counts and the buttons on the first screen', async () => {
+    const page = pageOf('ap');
+    await page.setViewportSize({ width: 1440, height: 900 });
+    for (const selector of ['.map', '[data-region=ap] .count', '[data-isolate]', '[data-play]']) {
+      const { y, height } = await page.locator(selector).boundingBox();
+      expect(y + height, selector).toBeLessThan(900);
+    }
+  });
+
   it('show changing figures', async () => {
     for (const page of pages) {
       const calls = await above(page, 'calls', 0);
@@ -88,7 +97,7 @@ describe('the pages of the demo', () => {
       await peers.locator(`[data-peer=${node}] .live`).waitFor();
       await expect
         .poll(() => peers.locator(`[data-peer=${node}] [data-cell=agreement]`).textContent())
-        .toMatch(/^(equal|catching up)$/);
+        .toMatch(/^(equal|in flight)$/);
       await expect
         .poll(() => peers.locator(`[data-peer=${node}] td`).allTextContents())
         .toEqual(
@@ -111,7 +120,9 @@ describe('the pages of the demo', () => {
       await page.locator('[data-link=us-ap][data-cut=true]').waitFor();
       await mood(page, 'warn');
     }
+    await expect.poll(async () => (await fetch(`${demo.urls[0]}/status`)).text()).toContain(' is down');
     await above(us, 'calls', await figure(us, 'calls'));
+    expect(await us.locator('.health').textContent()).not.toContain(' is down');
     await above(eu, 'calls', await figure(eu, 'calls'));
     await us.locator('[data-isolate=us]').click();
     await allGood();
@@ -126,7 +137,7 @@ describe('the pages of the demo', () => {
     await ap.locator('[data-apart=yes]').waitFor();
     await expect
       .poll(() => ap.locator('[data-apart]').textContent())
-      .toMatch(/written since: us [\d,]+, eu [\d,]+, ap/);
+      .toMatch(/client requests since then: us [\d,]+, eu [\d,]+, ap/);
     const cells = ap.locator('[data-list=heal] [data-direction=us-ap] td');
     const lacked = async (): Promise<number> => Number((await cells.nth(1).textContent())?.replaceAll(',', ''));
     await expect.poll(lacked).toBeGreaterThan(20_000);

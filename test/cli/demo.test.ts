@@ -30,6 +30,11 @@ describe('comparing regions', () => {
     expect(verdict).toMatchObject({ state: 'same', digest: 'aa' });
   });
 
+  it('does not report equal regions beside unequal counts', () => {
+    const answers = ['us', 'eu'].map((region) => ({ region, vv: { 'us-1@1': 5 }, digest: 'aa' }));
+    expect([compare(answers, [7, 7]).state, compare(answers, [7, 7, 6]).state]).toEqual(['same', 'apart']);
+  });
+
   it('counts the writes that each region lacks', () => {
     const { state, views } = compare([
       { region: 'us', vv: { 'us-1@1': 5, 'eu-1@1': 2 }, digest: 'aa' },

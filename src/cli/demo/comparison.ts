@@ -27,7 +27,8 @@ export interface Verdict {
 
 type Answer = Pick<DetailedStatus, 'region' | 'vv' | 'digest'>;
 
-export function compare(answers: readonly Answer[]): Verdict {
+/** @param counts what each running region shows. They can differ if a region has answered late, or not at all */
+export function compare(answers: readonly Answer[], counts: readonly (number | undefined)[] = []): Verdict {
   // For each actor, the number of its last write that any region has.
   const lastWrites = new Map<string, number>();
   for (const { vv = {} } of answers) {
@@ -38,11 +39,10 @@ export function compare(answers: readonly Answer[]): Verdict {
     for (const [actor, n] of lastWrites) lacks += n - (vv[actor] ?? 0);
     return { region, lacks, digest };
   });
-  if (views.some(({ lacks }) => lacks > 0)) return { state: 'apart', digest: undefined, views };
-  const digests = new Set(views.map(({ digest }) => digest));
-  return digests.size > 1
-    ? { state: 'different', digest: undefined, views }
-    : { state: 'same', digest: views[0]?.digest, views };
+  const apart: Verdict = { state: 'apart', digest: undefined, views };
+  if (views.some(({ lacks }) => lacks > 0)) return apart;
+  if (new Set(views.map(({ digest }) => digest)).size > 1) return { state: 'different', digest: undefined, views };
+  return new Set(counts).size > 1 ? apart : { state: 'same', digest: views[0]?.digest, views };
 }
 
 /** Reads the status at a URL; undefined if the node does not answer in time. */

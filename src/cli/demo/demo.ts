@@ -69,6 +69,8 @@ export class Demo {
   #verdict: Verdict = { state: 'apart', digest: undefined, views: [] };
   /** The last status of each region, including a digest of its data. */
   #readings: ReadonlyMap<string, DetailedStatus> = new Map();
+  /** The count of phone calls in each region at the last comparison, so that it fits the verdict beside it. */
+  #calls: ReadonlyMap<string, number | undefined> = new Map();
   #lastHeal: HealReport | undefined;
   /** How many increments were refused, summed over all bursts. */
   #burstRefused = 0;
@@ -235,7 +237,7 @@ export class Demo {
       lacks: view?.lacks,
       digest: view?.digest,
       ...(nodes && { partitions: nodes.map(({ partitions }) => partitions.serving.length) }),
-      calls: this.#traffic?.calls(region),
+      calls: this.#calls.get(region),
     };
   }
 
@@ -259,7 +261,12 @@ export class Demo {
     // Hold back the traffic while a heal is measured, so that new writes do not add to its cost.
     await this.#splits.waitForMeasurement();
     const readings = await this.#updateReadings(COMPARISON_TIMEOUT_MS * this.#options.nodes);
-    this.#verdict = compare([...readings.values()]);
+    this.#calls = new Map(this.regions.map((region) => [region, this.#traffic?.calls(region)]));
+    const running = this.regions.filter((region) => this.#world.region(region).isReady);
+    this.#verdict = compare(
+      [...readings.values()],
+      running.map((region) => this.#calls.get(region)),
+    );
     // While a link is cut, update `apart`: the duration of the split, and the writes of each region since it began.
     await this.#splits.updateWrites(readings);
   }

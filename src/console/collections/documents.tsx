@@ -5,7 +5,8 @@ import type { Collection } from '../../client/collection.js';
 import { MerganserError } from '../../client/index.js';
 import type { AnyDocument, Entry } from '../../store/collections/collection.js';
 import { PAGE_ROWS } from '../data/contents.js';
-import { brief } from '../format.js';
+import { momentIn } from '../board/stored/field-roles.js';
+import { brief, dateAndTime } from '../format.js';
 import { saveFile } from '../request.js';
 import { type Form, useForm } from '../ui/form.js';
 import { useAction, useClient, useLive } from '../ui/hooks.js';
@@ -152,7 +153,7 @@ function Table({ name, params, rows, fields, open, edit }: TableProps): ReactNod
           </td>
           {others.map((field) => (
             <td key={field} data-kind={typeof fieldOf(doc, field)}>
-              {brief(fieldOf(doc, field))}
+              {cellText(field, fieldOf(doc, field))}
             </td>
           ))}
           <td className="row-actions">
@@ -171,4 +172,10 @@ function Table({ name, params, rows, fields, open, edit }: TableProps): ReactNod
       ))}
     </Grid>
   );
+}
+
+/** A number that the name of its field marks as a time is shown as a local time. The page Data has the number. */
+function cellText(field: string, value: unknown): string {
+  const at = typeof value === 'number' ? momentIn(field, value) : undefined;
+  return at === undefined ? brief(value) : dateAndTime(at);
 }

@@ -16,7 +16,7 @@ const INTRO_TEXT =
 
 export function HealCard({ demo, state: { apart, healed }, isStale }: DemoProps): ReactNode {
   const written = Object.entries(apart?.writes ?? {}).map(([region, n]) => `${region} ${count(n)}`);
-  const cutText = apart && `Cut for ${lag(apart.forMs)}; written since: ${written.join(', ')}`;
+  const cutText = apart && `Cut for ${lag(apart.forMs)}; client requests since then: ${written.join(', ')}`;
   return (
     <Card title="Data sent when a cut is healed" className="wide heal" data-stale={isStale ? '' : undefined}>
       <p className="note" data-apart={apart === undefined ? 'no' : 'yes'}>

@@ -32,18 +32,18 @@ export function RegionsCard({ demo, state, isStale, own }: DemoProps & { readonl
   const toggleIsolation = (): void =>
     (working.length > 0 ? working : ownLinks).forEach((link) => void demo.toggle(link));
   return (
-    <Card
-      title="Regions and links: cut a link, and both sides keep working"
-      className="wide regions"
-      data-stale={isStale ? '' : undefined}
-    >
+    <Card title="Regions and the links between them" className="wide regions" data-stale={isStale ? '' : undefined}>
+      <p className="note">
+        Each region counts the phone calls of a simulated call centre, and sends its changes to the others. Cut a region
+        off, and the counts drift apart. Heal its links, and they become equal again.
+      </p>
       <div className="split">
         <Picture demo={demo} state={state} />
         <div>
           <table className="figures">
             <thead>
               <tr>
-                {['region', 'calls', 'lacks', 'digest of its data'].map((title) => (
+                {['region', 'phone calls counted', 'still lacks', 'hash of all its data'].map((title) => (
                   <th key={title}>{title}</th>
                 ))}
               </tr>
@@ -153,9 +153,9 @@ function Row({
           <b>{region}</b>
         )}
       </td>
-      <td>{calls === undefined || !running ? '—' : count(calls)}</td>
+      <td className="count">{calls === undefined || !running ? '—' : count(calls)}</td>
       <td className={(lacks ?? 0) > 0 ? 'warn' : undefined}>
-        {lacks === undefined || !running ? '—' : lacks === 0 ? 'nothing' : `${count(lacks)} writes`}
+        {lacks === undefined || !running ? '—' : `${count(lacks)} writes`}
       </td>
       <td className="digest">{running ? (digest?.slice(0, 8) ?? '—') : 'down'}</td>
     </tr>

@@ -63,17 +63,22 @@ export function MonitoredPage({ page, nav, children }: Props): ReactNode {
   const demoProps = demo && demoState?.last && { demo, state: demoState.last, isStale: demoState.now === undefined };
   return (
     <>
-      <Health node={node} demo={demoState?.now} />
+      {/* The page Cluster shows the node's own view, which is newer than the demo's last comparison. */}
+      <Health node={node} demo={page === 'cluster' ? undefined : demoState?.now} />
       <Head status={status} />
       {nav}
       <div className="body" data-stale={node !== undefined && node.now === undefined ? '' : undefined}>
+        {page === 'overview' && demoProps && status && (
+          <>
+            <RegionsCard {...demoProps} own={status.region} />
+            <HealCard {...demoProps} />
+          </>
+        )}
         {children}
         {page === 'overview' && (
           <>
-            {permissions.allows('read', OVERVIEW_BOARD) && <OverviewBoard />}
-            {demoProps && status && <RegionsCard {...demoProps} own={status.region} />}
-            {demoProps && status && <HealCard {...demoProps} />}
             {hasCalls && <CallCentreBoard />}
+            {permissions.allows('read', OVERVIEW_BOARD) && <OverviewBoard />}
             <HistoryCard status={status} />
             {status && <SlowCard total={status.clients.slowCommands} />}
           </>
@@ -97,7 +102,8 @@ function Health({ node, demo }: { node: Followed<Status> | undefined; demo: Demo
   const verdict = node && verdictOn(node.now, demo);
   const { mood, text = 'Connecting to the node …' } =
     (verdict && node?.isSlow && node.now ? withDelay(verdict) : verdict) ?? {};
-  const problems = node?.now?.problems ?? [];
+  // A node calls every peer that it cannot reach down. The demo knows better, and shows the cause.
+  const problems = (node?.now?.problems ?? []).filter((text) => demo === undefined || !text.includes(' is down'));
   return (
     <section className={`health ${mood ?? ''}`.trimEnd()} role="status" data-mood={mood}>
       <p>{text}</p>

@@ -6,6 +6,7 @@ import { type ReactNode, useMemo, useState } from 'react';
 import { DEFAULT_PORT } from '../../base/address.js';
 import { flagsToShare } from '../../sync/partitions/overview-text.js';
 import { ago, bytes, count, duration, lag } from '../format.js';
+import { BEHIND_MS } from '../health.js';
 import { Rates } from '../rates.js';
 import type { Member, Peer, Status } from '../status.js';
 import { Card, Glossary, StackingTable } from '../ui/cards.js';
@@ -35,6 +36,7 @@ const STATES: Readonly<Record<Peer['state'], string>> = {
 /** Further entries of the card's glossary. */
 const WORDS: Readonly<Record<string, string>> = {
   equal: 'the last comparison of all data found no difference',
+  'in flight': 'writes of the last second are on their way, which is normal while clients write',
   'catching up': 'one of the two nodes lacks recent writes of the other; they arrive by themselves',
   'cut off': 'the two nodes have no link, so their data cannot be compared; both accept writes',
   DIFFERENT: 'both nodes have received the same writes but hold different data: an operator must act',
@@ -120,14 +122,23 @@ function commandForPeer(
 }
 
 /** Whether the peer's data is equal to this node's, and the time of the last comparison. */
-function agreementCell({ agreement, state: link }: Peer) {
+function agreementCell({ agreement, state: link, lagMs }: Peer) {
   const { comparedAgeMs, differing, more } = agreement;
   const isCutOff = (link === 'connecting' || link === 'down') && agreement.state !== 'DIFFERENT';
-  const state = isCutOff ? 'cut off' : agreement.state;
+  // The sentence at the top of the page calls such a peer up to date.
+  const isInFlight = agreement.state === 'catching up' && link === 'live' && lagMs <= BEHIND_MS;
+  const state = isCutOff ? 'cut off' : isInFlight ? 'in flight' : agreement.state;
   const cells = `${count(differing.length)}${more ? ' and more' : ''} cells`;
   const text = state === 'DIFFERENT' ? `${state}: ${cells}` : state === 'unknown' ? '—' : state;
   const compared = comparedAgeMs === undefined ? 'not compared yet' : `compared ${ago(comparedAgeMs)}`;
-  const tone = { equal: 'good', 'catching up': 'warn', 'cut off': 'warn', DIFFERENT: 'bad', unknown: undefined }[state];
+  const tone = {
+    equal: 'good',
+    'in flight': 'good',
+    'catching up': 'warn',
+    'cut off': 'warn',
+    DIFFERENT: 'bad',
+    unknown: undefined,
+  }[state];
   return { ...cell('agreement', text, false), className: tone, title: compared };
 }
 
