@@ -77,8 +77,8 @@ export function MonitoredPage({ page, nav, children }: Props): ReactNode {
         {children}
         {page === 'overview' && (
           <>
-            {hasCalls && <CallCentreBoard />}
             {permissions.allows('read', OVERVIEW_BOARD) && <OverviewBoard />}
+            {hasCalls && <CallCentreBoard />}
             <HistoryCard status={status} />
             {status && <SlowCard total={status.clients.slowCommands} />}
           </>
