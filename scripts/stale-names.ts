@@ -43,7 +43,7 @@ export function staleNames(text: string, { names }: Project): string {
 
 /**
  * Files are named by the end of their path, such as store/replica.ts. TYPE stands for any name, as in
- * `src/crdt/TYPE.ts`.
+ * `src/crdt/TYPE.ts`. A page may also name the files of its own examples, which begin with their name as a comment.
  */
 export function staleFiles(path: string, text: string, { files }: Project): string {
   const file = /(?<![\w/.-])(?:\.{1,2}\/)*([\w./-]*[\w-]+\.(?:tsx?|md))\b/g;
@@ -51,6 +51,7 @@ export function staleFiles(path: string, text: string, { files }: Project): stri
     ? Array.from(text.matchAll(file), (match) => match[1] ?? '')
     : namesInComments(text, file);
   return named
+    .filter((name) => !(path.endsWith('.md') && text.includes(`\n// ${name}\n`)))
     .filter((name) => !/\bTYPE\./.test(name) && !files.some((other) => `/${other}`.endsWith(`/${name}`)))
     .join(', ');
 }

@@ -65,7 +65,7 @@ describe('the pages of the demo', () => {
     await page.setViewportSize({ width: 1440, height: 900 });
     for (const selector of ['.map', '[data-region=ap] .count', '[data-isolate]', '[data-play]']) {
       const { y, height } = await page.locator(selector).boundingBox();
-      expect(y + height, selector).toBeLessThan(900);
+      expect(y + height).toBeLessThan(900);
     }
   });
 

@@ -35,7 +35,8 @@ export function RegionsCard({ demo, state, isStale, own }: DemoProps & { readonl
     <Card title="Regions and the links between them" className="wide regions" data-stale={isStale ? '' : undefined}>
       <p className="note">
         Each region counts the phone calls of a simulated call centre, and sends its changes to the others. Cut a region
-        off, and the counts drift apart. Heal its links, and they become equal again.
+        off, and the counts drift apart. Heal its links, and they become equal again. The table shows the last
+        comparison, and the tiles below are live.
       </p>
       <div className="split">
         <Picture demo={demo} state={state} />
