@@ -18,20 +18,20 @@ export const ERRORS = {
     'A document update inserts text where too many other insertions were made concurrently; merging it would take too long. Copy the new text into the current document, or into a new one.',
   COUNTER_OVERFLOW: 'The operation would leave the safe integers (±2^53−1) and was refused. Nothing changed.',
   INSUFFICIENT_RIGHTS:
-    'This region cannot change the bounded counter that far: the counter is at its bound, or other regions hold the rights. The node has requested more rights; try again, or change the counter by less. Or another node must first pass on the document that `take` wants. In a new cluster, an operator must first confirm that the cluster is new; the message says so.',
+    'This node cannot change the bounded counter by that much. Either the counter is at its limit, or the rest of its balance is assigned to other nodes, which hold the rights to it. The node has requested more rights, so try again, or use a smaller amount. In a new cluster, the message may ask you to run merganser bootstrap first. For `take`, this error means that another node has not yet handed over the document.',
   TYPE_CONFLICT: 'The name is in use as another type. Use that type, delete the key first, or choose another name.',
   TYPE_TAKEN:
     'A data type cannot be registered, because its name, its tag or the code of a method is in use or reserved. Choose others.',
   CONFIG_CONFLICT:
-    'The key has other settings (cap, keep, scale or bounds), or the collection has another ttl or too many indexes. Use the same settings in every region, or widen them with the option `raise`, `raiseMax` or `lowerMin`. After a deletion, a key can get new settings; a counter only some seconds after all members have the deletion.',
+    'The key has other settings (cap, keep, scale or bounds), or the collection has another ttl or too many indexes. Use the same settings in every region, or widen them with the option `raise`, `raiseMax` or `lowerMin`. You can also delete the key, and create it with new settings. For a counter, first wait some seconds after the deletion has reached all nodes.',
   KEY_IN_IMPORT:
-    'This node is writing the key in parts, for an import, so the command changed nothing. Repeat it when the key is complete.',
+    'An import is still writing this key, so the command changed nothing. Repeat it when the key is complete.',
   MISSING_INDEX:
     'The query would read too many documents that it does not return, because no index fits; or `findUnique` has no unique index. Declare the index that the message names. Queries other than `findUnique` can also be allowed to scan. A new index can be used once it is complete, after some seconds at most.',
   UNIQUE_VIOLATION:
     'Another document of the collection has this value in a unique index, so nothing was written. Choose another value, or first change or delete that document; `findUnique` returns it.',
   TOO_MANY_ACTORS:
-    'A cluster accepts the writes of about 30,000 processes in its life. Export the data and import it into a new cluster; a backup would carry them along.',
+    'A cluster keeps a record of each node process that has written to it, and has room for about 30,000. Export the data and import it into a new cluster. Restoring a backup does not help, because it includes these records.',
   TOO_MANY_KEYS: 'The store is full: it can hold 67 million keys and elements. Delete some, or use partitions.',
   OUT_OF_MEMORY:
     'A node of the cluster has no memory left for more data, so all regions refuse writes that need memory. Reads and removals continue. Delete data, give the node that the message names more memory, or declare caches; writes are then accepted again without a restart.',
@@ -43,12 +43,12 @@ export const ERRORS = {
   VERSION_CHANGED:
     'A key does not have the expected version, so nothing was done. Read the version and the value again, and repeat the request or transaction.',
   ID_REUSED:
-    'Another request with this Idempotency-Key has made the same operation, or had the same scope, so nothing was done. Repeat a request byte for byte, and give each new write its own Idempotency-Key. With `--id-reuse execute`, nodes recognise only equal requests.',
+    'This Idempotency-Key was already used by a different request for the same operation or scope, so nothing was done. Repeat a request byte for byte, and give each new write its own Idempotency-Key. With `--id-reuse execute`, nodes recognise only equal requests.',
   READ_ONLY: 'A snapshot shows one moment and cannot be changed. Write to the store.',
   SNAPSHOT_CLOSED:
     'The snapshot was closed, by the program, or by the node because it was open for too long or took too much memory; the message says which. Take a new one and read it in less time.',
   MALFORMED_MESSAGE:
-    'A message does not follow the protocol, or a peer claims writes that were never made or sent. The connection is closed. No part of a frame was applied; the operations of a batch before the error were.',
+    'A message does not follow the protocol, or a peer claims writes that were never made or sent. The connection is closed. If the message came from another node, none of it was applied. If it came from a client, the operations before the error were executed.',
   MESSAGE_TOO_LARGE: 'A message is over its limit in bytes. Send smaller batches, or raise the limit on both sides.',
   UNKNOWN_TYPE:
     'A node does not know a data type that the cluster uses, or that is about to be used; the message names both. Register the type in every process before its node is created, or upgrade that node, and restart it. A client that uses a type which its own node lacks ends with this error.',
@@ -56,13 +56,13 @@ export const ERRORS = {
     'The two sides speak different versions of the protocol. Upgrade the side with the lower version. A release works with the two before it.',
   WRONG_CLUSTER: 'The other side belongs to another cluster. Check --cluster, --partitions and --join on both sides.',
   NOT_A_MEMBER:
-    'Another node answers at the address of a member: an unknown one, probably of another cluster that was given the address, or a member that does not advertise this address. The two do not link there. Give each cluster its own --cluster name, and each node its own address (--advertise); to add the node to this cluster, start it with --join.',
+    'The wrong node answers at the address of a cluster member, so no connection is made. It probably belongs to another cluster that now uses the address, or it is a member that advertises a different address. Give each cluster its own --cluster name, and each node its own address (--advertise); to add the node to this cluster, start it with --join.',
   CLOCK_SKEW:
     'The clocks of the two nodes differ by more than the limit. Synchronise them (NTP); the nodes then link by themselves.',
   STALE_INCARNATION:
-    'A newer incarnation of this node exists, or this one has left its cluster, so this process takes no more writes. Stop it, or restart it to rejoin.',
+    'A process with the same node name was started later, or this node has left its cluster, so this process takes no more writes. Stop it, or restart it to rejoin.',
   EVICTED:
-    'An operator evicted this incarnation of the node: it takes no more writes. A server rejoins by itself when its link returns; an embedded node must be created again.',
+    'An operator evicted this node from its cluster, so this process takes no more writes. A server rejoins by itself when its link returns; an embedded node must be created again.',
   LEAVING: 'The node is leaving its cluster for good: it takes no more writes. Write at another node.',
   MEMBER_ALIVE:
     'The node still runs: this node or another one receives its messages. Stop it first, or force the eviction.',
@@ -85,7 +85,7 @@ export const ERRORS = {
   NOT_READY: 'The node is still joining its cluster. The client tries again by itself.',
   SHUTTING_DOWN: 'The node is stopping. The client reconnects by itself, to this node or another one.',
   SESSION_TAKEN:
-    'Another process continues this session, as after cloning a running process. Connect again in each of them.',
+    'Another process uses the same client session. This happens when a running process is cloned, for example from a snapshot of a virtual machine. Connect again in each of them.',
   SESSION_EXPIRED:
     'The client had no connection for too long, and the nodes have ended its session. It begins a new one by itself. Whether the rejected writes were executed is unknown.',
   QUEUE_FULL:
@@ -142,10 +142,10 @@ export const ERRORS = {
   BACKING_STORE_FAILED:
     'The backing store of objects, such as S3, refused a request or cannot be reached; the message has its reason. Check the address, the credentials and the permissions of --objects. Changes that were acknowledged wait, and are written when the store accepts them. merganser failed-uploads lists them, and merganser discard-upload gives one up.',
   BAD_CHECKSUM:
-    'The backing store sent other bytes than those of the object, so the reader received none of the last ones, and nothing was kept. Try again; if the error returns, the object is damaged there.',
+    'The backing store sent other bytes than those of the object, so the read was ended before its last bytes, and nothing was cached. Try again; if the error returns, the object is damaged there.',
   INTERNAL_ERROR: 'An unexpected error; the node keeps running. Its log has the details: please report them.',
   REPLICAS_DIFFER:
-    'Two nodes have received the same writes but hold different data, because of a fault in memory or software. Lost cells are repaired automatically; for the others, inspect the keys and run merganser verify --repair.',
+    'Two nodes have received the same writes but hold different data, because of a fault in memory or software. Missing data is repaired automatically. If values differ, inspect the keys and run merganser verify --repair.',
   BAD_TOKEN:
     'The session token is damaged, or this version does not know its format. Start a new session, and store tokens unchanged.',
   BAD_CURSOR:
