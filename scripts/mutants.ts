@@ -21,7 +21,8 @@ interface Result {
 }
 
 const words = process.argv.slice(2);
-if (words.includes('--list'))
+if (words.includes('--help')) console.log('usage: npm run --silent mutants -- [NAME…] [--list]');
+else if (words.includes('--list'))
   for (const { name, by, bug } of KNOWN_BUGS) console.log(`${name.padEnd(40)} ${by.padEnd(6)}  ${bug}`);
 else if (process.send === undefined) testAll(words);
 else process.on('message', (index: number) => process.send?.(testOne(index)));
