@@ -13,6 +13,8 @@ import type { Release } from '../src/testing/index.js';
 export const PREVIOUS: string = process.env['PREVIOUS'] ?? '57db8974';
 /** The release before the latest one. Its nodes and SDKs must work with the present build as well. */
 export const OLDEST: string = '0917b831';
+/** The last release without rows and scopes, whose refusals some tests check. */
+export const RELEASE_0_6: string = 'd9d9df55';
 
 /** Returns the folder of the release's build. */
 export function buildOf(release: string): string {

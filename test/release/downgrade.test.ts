@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { buildOf, OLDEST, PREVIOUS } from '../../scripts/previous.js';
+import { buildOf, PREVIOUS, RELEASE_0_6 } from '../../scripts/previous.js';
 import { readSettings } from '../../src/cli/settings/settings.js';
 import { startForTest } from '../../src/node/create-node.js';
 import { SYSTEM_CLOCK } from '../../src/node/runtime/wall-clock.js';
@@ -107,10 +107,10 @@ it.each([1, 2])(
     await expect.poll(() => reservedValues(nodes[0], RESERVED.evictedReserves).length).toBeGreaterThan(0);
     for (const { data } of [us, eu])
       await expect.poll(() => recordMore().then(() => countCheckpoints(data))).toBeGreaterThanOrEqual(partitions);
-    expect((await run(['status', '--at', url])).out).toContain('can return: 0.7; new features wait for eu, us');
+    expect((await run(['status', '--at', url])).out).toContain('can return: 0.8; new features wait for eu, us');
     const isAllowed = async () => {
       for (const node of nodes) await run(['rights', '--recover', '--yes', '--at', urlOf(node)]);
-      return (await run(['upgrade-check', '--to', '0.7', '--at', url])).out;
+      return (await run(['upgrade-check', '--to', '0.8', '--at', url])).out;
     };
     await expect.poll(isAllowed).toContain('can be restarted');
 
@@ -142,8 +142,8 @@ it.each([1, 2])(
   },
 );
 
-it.each([1, 2])('the check of a split from %d partitions names an SDK of the oldest release', async (partitions) => {
+it.each([1, 2])('the check of a split from %d partitions names an SDK of release 0.6', async (partitions) => {
   const url = urlOf(await aNode({ data: await aFolder(), partitions }));
-  for (const db of [await aPreviousClient(url, OLDEST), await aClient(url)]) await db.counter('a').increment();
+  for (const db of [await aPreviousClient(url, RELEASE_0_6), await aClient(url)]) await db.counter('a').increment();
   expect((await run(['upgrade-check', '--partitions', '4', '--at', url])).out).toContain('1 SDK clients are older');
 });

@@ -1,13 +1,13 @@
 /** Transactions with handles from outside, at a node that does not know their mark. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { buildOf, commandOf } from '../../scripts/previous.js';
+import { buildOf, commandOf, RELEASE_0_6 } from '../../scripts/previous.js';
 import type { Transaction } from '../../src/client/index.js';
 import { aClientAt, Wire } from '../client/wire.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { freePort } from '../processes/free-port.js';
 import { RegionProcess } from '../processes/region-process.js';
 
-const program = commandOf(buildOf('d9d9df55'));
+const program = commandOf(buildOf(RELEASE_0_6));
 
 afterEach(() => void vi.restoreAllMocks());
 

@@ -8,27 +8,27 @@ function limiter(ttl = MINUTE) {
   const { lab, a, b } = pair();
   a.store.counter('limit').increment(5, { ttl });
   lab.run(200);
-  const delay = (isHeld) => [lab.hold(a, b, isHeld), lab.hold(b, a, isHeld)];
+  const hold = (isHeld) => [lab.hold(a, b, isHeld), lab.hold(b, a, isHeld)];
   const shown = () => {
-    delay(false);
+    hold(false);
     lab.run(3000, 50);
     expect(a.store.digest()).toBe(b.store.digest());
     return [b.store.counter('limit').value(), b.store.ttl('limit'), a.store.replica.expiryIndex.kept.size];
   };
-  return { lab, a, b, delay, shown };
+  return { lab, a, b, hold, shown };
 }
 
 it('an increment that survives a deletion ends with the former key', () => {
-  const { a, b, delay, shown } = limiter();
-  delay(true);
+  const { a, b, hold, shown } = limiter();
+  hold(true);
   a.store.delete('limit');
   b.store.increment('limit');
   expect(shown()).toEqual([1, MINUTE - 3200, 0]);
 });
 
 it('a key that is created after the deletion inherits nothing, also from a concurrent deletion', () => {
-  const { a, b, delay, shown } = limiter();
-  delay(true);
+  const { a, b, hold, shown } = limiter();
+  hold(true);
   for (const { store } of [a, b]) store.delete('limit');
   b.store.increment('limit');
   expect(shown()).toEqual([1, Infinity, 0]);

@@ -134,7 +134,7 @@ describe('a delayed link', () => {
     knocking.write('new');
     link.heal();
     expect(String(await receive(knocking, 3))).toBe('new');
-    expect(heard).toBe('two');
+    await expect.poll(() => heard).toBe('two');
   });
 
   it('that is silent in one direction still delivers the other', async () => {
