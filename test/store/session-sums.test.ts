@@ -55,7 +55,9 @@ describe('a counter with the sum of a session', () => {
     add(a.store, 1, 5);
     a.store.increment('calls');
     lab.run(100);
-    finish(b.store.takeOverSums(SESSION));
+    expect(finish(b.store.takeOverSums(SESSION))).toBe(false);
+    lab.run(100);
+    expect(finish(b.store.takeOverSums(SESSION))).toBe(true);
     lab.run(5000);
     expect([calls(a), calls(b)]).toEqual([6, 6]);
     expect([a.store.replica.sessionSums.size, b.store.replica.sessionSums.size]).toEqual([0, 0]);
@@ -67,8 +69,11 @@ describe('a counter with the sum of a session', () => {
     lab.run(100);
     finish(a.store.takeOverSums(SESSION));
     b.store.counter('calls').reset();
+    do lab.run(100);
+    while (!finish(a.store.takeOverSums(SESSION)));
+    b.store.counter('calls').reset();
     lab.run(5000);
-    expect([calls(a), calls(b)]).toEqual([5, 5]);
+    expect([calls(a), calls(b)]).toEqual([0, 0]);
     expect(forgetExpired(a.store, 0, 0, { isForgotten: () => false, close: () => undefined })).toBe(0);
     lab.run(5000);
     expect([a.store.replica.sessionSums.size, b.store.replica.sessionSums.size]).toEqual([0, 0]);

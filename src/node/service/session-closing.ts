@@ -12,10 +12,12 @@
  *   3. Check that this node is responsible. Other nodes may have closed or served the session concurrently, and the
  *      record keeps all concurrent versions. This node is responsible if every version is marked, and it wrote the
  *      latest one. After step 2, all closing nodes see the same versions, so at most one of them continues.
- *   4. Transfer the sums, and delete the record.
+ *   4. Fold the sums into the counters. Another node may be resetting one of them, so repeat steps 2 to 4 until there is
+ *      nothing to fold. Then remove the sums, and delete the record.
  *
  * Example: the client closes its session at `us`. `us` writes the mark, and `eu` acknowledges it together with its own
- * last writes. Then `us` adds the session's sum of 12 to its own sum, and deletes the record.
+ * last writes. Then `us` adds the session's sum of 12 to its own sum. Once `eu` has acknowledged that too, `us` deletes
+ * the record.
  *
  * Step 2 follows the frontier (store/forgetting/frontier.ts). So while a node is away, a session waits unless it began
  * later, and only this process has served it. If the responsible node ends meanwhile, or has no room for the session in
@@ -35,8 +37,8 @@ const SLICE_PAUSE_MS = 1;
 
 interface Closing {
   readonly session: ClientSession;
-  /** The sequence number, among this node's writes, of the write that marked the session as closed. */
-  readonly dot: number;
+  /** The sequence number, among this node's writes, of the one that step 2 waits for: the mark, or the last fold. */
+  dot: number;
 }
 
 export class SessionClosing {
@@ -99,7 +101,7 @@ export class SessionClosing {
       const { session, dot } = closing;
       let isOver = false;
       try {
-        if (isStable(dot, session.firstDot) && this.#knowsFormerNode(session)) isOver = yield* this.#finish(session);
+        if (isStable(dot, session.firstDot) && this.#knowsFormerNode(session)) isOver = yield* this.#finish(closing);
         else if (++waiting > this.#maxWaiting) isOver = true;
         else continue;
       } catch (error) {
@@ -119,11 +121,19 @@ export class SessionClosing {
     return cluster.knowsAllNodes() || cluster.incarnationOf(formerNode) !== undefined;
   }
 
-  /** Steps 3 and 4. Returns false if the sum of an expired counter is left, so that they must be repeated. */
-  *#finish(session: ClientSession): Steps<boolean> {
+  /** Steps 3 and 4. Returns false if they must be repeated. */
+  *#finish(closing: Closing): Steps<boolean> {
+    const { session } = closing;
     // A node that is not responsible has nothing left to do.
     if (!session.isClosedHere) return true;
-    if (!(yield* this.#store.takeOverSums(session.id))) return false;
+    let isComplete = false;
+    try {
+      isComplete = yield* this.#store.takeOverSums(session.id);
+    } finally {
+      // A round that fails may have folded some sums.
+      closing.dot = this.#store.dot;
+    }
+    if (!isComplete) return false;
     // Reload the record first, because `deleteWindow` keeps a record that lists more writes than `session` knows of.
     session.refresh();
     session.deleteWindow();

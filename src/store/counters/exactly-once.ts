@@ -71,12 +71,12 @@ function changeSums(access: Access, counter: Counter, session: string, change: (
 }
 
 /**
- * Moves the sums of an ended session into the counters, as increments of this node, and removes the entries of the
- * session. Only one node may call this, and only when it has all writes of the session and no node can add more.
- * Waits until large frames are merged.
+ * One round of moving the sums of an ended session into the counters (handles/session-sums.ts): folds what the session
+ * still contributes, or else removes its entries. Only one node may call this, and only when it has all writes of the
+ * session and no node can add more. Waits until large frames are merged.
  *
- * Returns false if it has skipped an expired counter; the caller must then retry later. Another node may be removing
- * that counter. An increment would survive the removal, and bring the counter back without an expiry.
+ * Returns false if another round is needed. It may begin once this node's writes are causally stable, because every
+ * reset that has missed a fold has then arrived.
  */
 export function* takeOverSums(access: Access, session: string): Steps<boolean> {
   const { cells, sessionSums } = access.replica;
@@ -92,20 +92,30 @@ export function* takeOverSums(access: Access, session: string): Steps<boolean> {
   return isComplete;
 }
 
-/** `takeOverSums` for one counter. Returns false if the counter was skipped because it has expired. */
+/** `takeOverSums` for one counter. */
 function moveSumIntoCounter(access: Access, key: string, session: string): boolean {
   const sums = new SessionSums(access, key);
   const contribution = sums.contribution(session);
   if (contribution === undefined) return true;
+  const { guard, replica } = access;
+  // Even 0 is folded first. The session adds 5 and subtracts 5, and a reset that has seen only the 5 may be on its way.
+  if (contribution === 0 && sums.wasFolded(session)) {
+    guard.atomically(() => sums.removeEntries(session));
+    return true;
+  }
+  // Another node may be removing an expired counter. An increment would survive that, and bring the counter back.
   if (contribution !== 0 && isPastExpiry(access, key)) return false;
+  const fold = (): void => {
+    if (contribution !== 0) access.incrementCell(replica.cells.findKey(counterType.tag, key), contribution);
+    sums.offset(session, contribution);
+  };
   try {
-    access.guard.atomically(() => {
-      sums.removeEntry(session);
-      if (contribution !== 0) access.incrementCell(access.replica.cells.findKey(counterType.tag, key), contribution);
-    });
+    // A full node must fold too, because the next round frees the entries.
+    guard.withReplicationMemoryLimit(() => guard.atomically(fold));
+    return false;
   } catch (error) {
     // A sum that does not fit stays in its entry, where it counts until the counter is reset.
     if (!(error instanceof MerganserError) || error.code !== 'COUNTER_OVERFLOW') throw error;
+    return true;
   }
-  return true;
 }

@@ -51,6 +51,16 @@ export function contributionOf({ sum, resetSum }: SessionEntry): number {
   return sum - resetSum;
 }
 
+/** The name of the entry that offsets the `n`th fold of a session. No session id contains a slash. */
+export function offsetName(session: string, n: number): string {
+  return `${session}/${n}`;
+}
+
+/** The session to which the entry or offset with this name belongs. */
+export function sessionOf(name: string): string {
+  return name.replace(/\/\d+$/, '');
+}
+
 /** The sum of the entries of one counter, in the counter's smallest unit (hundredths, for two decimal places). */
 export class SessionTotal {
   value = 0n;

@@ -115,9 +115,9 @@ export class Frontier {
     const { cluster, self, vv } = this.#replica;
     const awaitsEvicted = this.awaited(kind).length > 0;
     const exposed = cluster.horizon('present')?.exposed?.get(self) ?? Number.POSITIVE_INFINITY;
-    const acknowledged = cluster.acknowledged(vv).get(self);
+    const settled = cluster.settled(vv, 'present').get(self);
     return (dot, firstDot = 0) =>
-      (firstDot > exposed && dot <= acknowledged) || (!awaitsEvicted && cluster.isKnownToMembers(dot));
+      (firstDot > exposed && dot <= settled) || (!awaitsEvicted && cluster.isKnownToMembers(dot));
   }
 
   /** Stops waiting for the present evicted servers. A kind calls it when its own budget is used up. */

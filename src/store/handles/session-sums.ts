@@ -11,8 +11,20 @@
  * with the sum 2 at write 5. Once they have merged, the counter is 2 and not 4.
  *
  * A reset copies the `sum` of each entry into its `resetSum`. The *contribution* of a session to the counter is the
- * difference between the two. When the session has ended, one node adds the contribution to the counter as an ordinary
- * increment, and removes the entry (node/service/session-closing.ts). This increment survives a concurrent reset.
+ * difference between the two.
+ *
+ * When the session has ended, one node *folds* its contribution into the counter as an ordinary increment
+ * (node/service/session-closing.ts). That increment survives a concurrent reset, so the same transaction adds an
+ * *offset*: a further entry with the opposite amount. A reset sees both or neither, and so removes the same amount with
+ * or without the fold. The entries go once all nodes have the fold, and they add up to 0.
+ *
+ *                                            counter   entry   offset 1   offset 2   value
+ *   the session has added 100                0         100                           100
+ *   `eu` folds                               100       100     −100                  100
+ *   a concurrent take of `us` arrives        100       0       −100                  0
+ *   `eu` folds the rest                      0         0       −100       100        0
+ *
+ * An offset has the form of any entry, so nodes of older releases count and reset it too.
  *
  * Each counter has a hidden map (the *container*), with one register field per entry. This class is the handle of that
  * map. A field keeps concurrent versions until a node that has seen them writes it again.
@@ -26,7 +38,15 @@ import { map } from '../../crdt/containers/map.js';
 import * as registers from '../../crdt/register/register.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells/cells.js';
-import { contributionOf, entryText, readEntry, type SessionEntry, sumsName } from '../counters/session-entries.js';
+import {
+  contributionOf,
+  entryText,
+  offsetName,
+  readEntry,
+  type SessionEntry,
+  sessionOf,
+  sumsName,
+} from '../counters/session-entries.js';
 import { ContainerHandle } from './container.js';
 import { assignValue } from '../elements/cell-writes.js';
 
@@ -81,7 +101,9 @@ export class SessionSums extends ContainerHandle {
   reset(): void {
     for (const cell of this.#liveEntryCells()) {
       const entry = this.#readEntry(cell);
-      if (contributionOf(entry) !== 0)
+      // Also if it contributes 0. The session adds 5 and subtracts 5, and a concurrent reset that has seen only the first
+      // write would leave −5.
+      if (entry.resetWrite < entry.write)
         this.#writeEntry(cell, { ...entry, resetWrite: entry.write, resetSum: entry.sum });
     }
   }
@@ -91,14 +113,31 @@ export class SessionSums extends ContainerHandle {
     return container !== NO_CELL && this.isLive(this.access.elementCell(registers.register.tag, container, session));
   }
 
-  /** The amount that a session adds to the counter; undefined if the session has no entry. */
+  /** The amount that a session adds to the counter, with its offsets; undefined if the session has no entry. */
   contribution(session: string): number | undefined {
-    return this.has(session) ? contributionOf(this.#readEntry(this.#entryCell(session))) : undefined;
+    if (!this.has(session)) return undefined;
+    return this.#cellsOf(session).reduce((sum, cell) => sum + contributionOf(this.#readEntry(cell)), 0);
+  }
+
+  /** Offsets an amount that was folded into the counter. Requires that the session has an entry. Errors: as `add`. */
+  offset(session: string, folded: number): void {
+    this.add(offsetName(session, this.#cellsOf(session).length), 1, -folded);
+  }
+
+  wasFolded(session: string): boolean {
+    return this.has(offsetName(session, 1));
   }
 
   /** Requires that the session has an entry. */
-  removeEntry(session: string): void {
-    this.removeElement(this.#entryCell(session));
+  removeEntries(session: string): void {
+    for (const cell of this.#cellsOf(session)) this.removeElement(cell);
+  }
+
+  /** The entry of a session, and its offsets. */
+  #cellsOf(session: string): number[] {
+    const cells = [this.#entryCell(session)];
+    while (this.has(offsetName(session, cells.length))) cells.push(this.#entryCell(offsetName(session, cells.length)));
+    return cells;
   }
 
   /**
@@ -107,7 +146,7 @@ export class SessionSums extends ContainerHandle {
    */
   removeEndedEntries(isEnded: (session: string) => boolean): void {
     for (const cell of this.#liveEntryCells())
-      if (contributionOf(this.#readEntry(cell)) === 0 && isEnded(this.access.replica.cells.name(cell)))
+      if (contributionOf(this.#readEntry(cell)) === 0 && isEnded(sessionOf(this.access.replica.cells.name(cell))))
         this.removeElement(cell);
   }
 
