@@ -57,6 +57,8 @@ export const AIMED_PLANS: Partial<Record<Trial, Partial<Plan>>> = {
   },
   'write at a full node': { ...PAIR, faults: ['ballast'] },
   take: { ...PAIR, faults: ['cut'] },
+  'take of a closed session': { ...PAIR, severity: 'cuts', workloads: ['billing'] },
+  'hang-up behind a debit': { ...PAIR, severity: 'cuts', workloads: ['admissions'] },
   split: SPLIT,
   'debit in a split': SPLIT,
   'killed in a start': { ...PAIR, ...LONE, faults: ['killed in a start'] },

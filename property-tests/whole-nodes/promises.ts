@@ -41,6 +41,8 @@ export const TRIALS = [
   'recovery of a full node',
   'write at a full node',
   'take',
+  'take of a closed session',
+  'hang-up behind a debit',
   'followed table',
   'order of top',
   'part of a window',

@@ -13,6 +13,8 @@ import { hasCode, type World } from '../world.js';
 import { findOutside, readEverywhere, type Workload } from './workload.js';
 
 const TIMEOUT_MS = 700;
+/** The account of `runJobs`. */
+const JOBS = 'jobs';
 
 /** The sets `booked` and `invoices` change in one transaction with their counters, so they tell what has survived. */
 function keyOf(account: string, name: 'booked' | 'invoices' | 'to take' | 'to invoice'): string {
@@ -53,6 +55,25 @@ async function runSwitch(world: World, account: string): Promise<void> {
     await outcomeOf(world, `book ${id} for ${account}`, book(db, account, id));
     if (doIdsLast(world) && random.chance(10)) await outcomeOf(world, `book ${id} again`, book(elsewhere, account, id));
   });
+}
+
+/**
+ * Short jobs charge with `exactlyOnce` and close, so their sums are folded while the cashier takes. Returns a function for
+ * the least and the most that they have charged.
+ */
+function runJobs(world: World): () => readonly [least: number, most: number] {
+  const client = new Client(world, 'job');
+  let [least, most] = [0, 0];
+  client.repeat(1_000, async () => {
+    const db = await client.connect({ exactlyOnce: true, timeout: TIMEOUT_MS, connectTimeout: 600_000 });
+    const n = world.random.between(1, 99);
+    const outcome = await outcomeOf(world, `charge ${n}`, db.counter(keyOf(JOBS, 'to take')).increment(n));
+    if (outcome === 'done') least += n;
+    if (outcome !== 'refused') most += n;
+    await db.close();
+  });
+  // No set tells which charges have survived a crash.
+  return () => [world.incidents.hasCrashSince(0) ? 0 : least, most];
 }
 
 /** The job of "Write invoices" in docs/build/billing.md. */
@@ -124,7 +145,8 @@ export const billing: Workload = async (world) => {
   const durable = world.plan.regions.length > 1 ? world.random.below(2) : 0;
   await Promise.all(accounts.map((account) => runSwitch(world, account)));
   await runInvoices(world, accounts, durable);
-  const takenOf = await runCashier(world, accounts, durable);
+  const charged = runJobs(world);
+  const takenOf = await runCashier(world, [...accounts, JOBS], durable);
   const findDifference = (account: string): string | undefined => {
     const sumOf = (key: string): number => readEverywhere(world, key, (store) => sumOfEntries(store, key))[0]!.value;
     const [booked, taken] = [sumOf(keyOf(account, 'booked')), takenOf(account)];
@@ -137,5 +159,11 @@ export const billing: Workload = async (world) => {
   };
   return async () => {
     for (const account of accounts) await world.eventually('billed', () => findDifference(account));
+    const [[least, most], taken, key] = [charged(), takenOf(JOBS), keyOf(JOBS, 'to take')];
+    if (taken === undefined) return;
+    await world.eventually('billed', () =>
+      findOutside(world, key, (store) => store.counter(key).value(), least - taken, most - taken),
+    );
+    if (taken > 0) world.noteTrial('take of a closed session');
   };
 };

@@ -3,7 +3,7 @@ import type { BoundedOptions } from '../../../src/store/handles/bounded.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { Client, outcomeOf } from '../clients.js';
 import type { World } from '../world.js';
-import { readEverywhere } from './workload.js';
+import { readEverywhere, type Workload } from './workload.js';
 
 const RETRY_MS = 300;
 
@@ -70,3 +70,40 @@ export async function contendForDeposit(world: World, client: Client, key: strin
   const sold = await contend(world, account);
   if (sold > deposit) throw new CheckFailed(`oversold: ${sold} of ${deposit} were spent of ${key}`);
 }
+
+/**
+ * A switch admits each phone call with a transaction that debits a balance, and hangs up without waiting. The deposits
+ * arrive at any node, so most debits wait for rights. The hang-up must still follow its admission.
+ */
+export const admissions: Workload = async (world) => {
+  const { loop, plan, random } = world;
+  const limits = { min: 0 };
+  const client = new Client(world, 'switch');
+  const [db, bank] = [await client.connect(), await client.connect()];
+  let [calls, connections] = [0, 0];
+  db.on('connected', () => connections++);
+  client.repeat(1_000, async () => {
+    const [id, key] = [`{admission}${++calls}`, `{admission}balance ${calls % 3}`];
+    const durable = plan.regions.length > 1 ? random.below(2) : 0;
+    await outcomeOf(world, `deposit to ${key}`, bank.bounded(key, limits).increment(100));
+    const [from, connection] = [loop.now, connections];
+    const admission = db.transaction(
+      (tx) => {
+        tx.bounded(key, limits).decrement(random.pick([10, 90, 150]));
+        tx.collection('admitted').set(id, { state: 'ringing' });
+      },
+      { durable, timeoutMs: 500 },
+    );
+    const hangUp = db.collection('admitted').delete(id);
+    const [admitted, ended] = await Promise.all([
+      outcomeOf(world, `admit ${id}`, admission),
+      outcomeOf(world, `hang up ${id}`, hangUp),
+    ]);
+    // After a failover, the deletion can reach a node that lacks the admission. lives/ checks the repair of that.
+    const hasStayed = plan.partitions > 1 ? !world.wasUnsettled({ from, until: Infinity }) : connection === connections;
+    if (admitted !== 'done' || ended !== 'done' || !hasStayed) return;
+    if (!(await hangUp)) throw new CheckFailed(`overtaken: the hang-up of ${id} has found no call`);
+    world.noteTrial('hang-up behind a debit');
+  });
+  return async () => undefined;
+};

@@ -4,6 +4,7 @@ import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { excuse } from '../excuses.js';
 import { Client, outcomeOf, RedisConnection } from '../clients.js';
 import { ANY_NODE } from '../environment/network.js';
+import { settle } from '../settling.js';
 import type { World } from '../world.js';
 import { findOutside, type Workload } from './workload.js';
 
@@ -95,4 +96,39 @@ export const visitors: Workload = async (world) => {
   client.repeat(500, visit);
   if (plan.severity === 'handovers') client.repeat(500, visit);
   return () => client.run(async () => void (await Promise.all(checks)));
+};
+
+/** A node dies with its agent. Once the grace period is over, no node that starts shows that agent again. */
+export const deadAgents: Workload = async (world) => async () => {
+  const { loop, plan, random } = world;
+  const victim = random.pick(world.running);
+  const client = new Client(world, 'agent');
+  const db = await client.connect({}, victim.name);
+  await client.run(() => Promise.all([db.gauge('dead calls').add(1), db.presence('dead agents').join('ann')]));
+  const findOther = (expected: number): string | undefined =>
+    findWrong(world, 'dead calls', expected) ??
+    findOutside(world, 'dead agents', (store) => store.presence('dead agents').count(), expected);
+  await world.eventually('gauge', () => findOther(1));
+  await loop.pass(2_000);
+  // With partitions, the client has connections to other nodes too. It dies in silence.
+  client.process.isAlive = false;
+  world.kill(victim, /* losesPower */ random.chance(50));
+  await world.eventually('gauge', () => findOther(0));
+  await loop.pass(plan.graceMs + 10_000);
+
+  const start = async (name: string): Promise<void> => {
+    world.start(name);
+    for (const until = loop.now + plan.graceMs + 8_000; loop.now < until; await loop.pass(random.below(100))) {
+      const wrong = findOther(0);
+      if (wrong !== undefined) throw new CheckFailed(`revived: ${wrong}`);
+    }
+  };
+  for (let left = world.running.length > 0 ? 2 : 0; left > 0; left--) {
+    const restarted = random.chance(60) ? random.pick(world.running) : undefined;
+    if (restarted !== undefined) world.kill(restarted, /* losesPower */ false);
+    await loop.pass(random.below(2_000));
+    await start(restarted?.name ?? world.newName());
+  }
+  await start(victim.name);
+  await settle(world);
 };

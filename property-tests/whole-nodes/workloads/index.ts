@@ -4,9 +4,10 @@ import type { World } from '../world.js';
 import { billing } from './billing.js';
 import { calls } from './calls/index.js';
 import { credit } from './credit.js';
+import { admissions } from './debits.js';
 import { embedded } from './embedded.js';
 import { filler } from './filler.js';
-import { gauges, visitors } from './gauges.js';
+import { deadAgents, gauges, visitors } from './gauges.js';
 import { live } from './live.js';
 import { lives } from './lives/index.js';
 import { queues } from './queues.js';
@@ -32,10 +33,11 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   filler,
   service,
   renewals,
+  admissions,
 };
 
 /** These run only if a plan names them, because they need its regions and faults. */
-const AIMED: Readonly<Record<string, Workload>> = { credit };
+const AIMED: Readonly<Record<string, Workload>> = { credit, deadAgents };
 
 /** Each seed omits some, which makes it cheaper and leaves nodes idle at other moments. */
 export function chooseWorkloads(world: World): Workload[] {
