@@ -1,8 +1,10 @@
 import { expect, it } from 'vitest';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
+import { extent, seeds } from '../runs.js';
 import { Client } from './clients.js';
 import { Program } from './environment/program.js';
-import { AMPLE_BYTES } from './plan.js';
+import { strike } from './faults.js';
+import { AMPLE_BYTES, type Plan } from './plan.js';
 import { runNodeSeed } from './simulation.js';
 import type { World } from './world.js';
 
@@ -23,11 +25,8 @@ async function crashAll(world: World, downMs: number) {
   await world.loop.pass(downMs);
 }
 
-async function startEu(world: World) {
-  world.start('eu-1');
-  const eu = world.running.find(({ name }) => name === 'eu-1')!;
-  await world.eventually('starts', () => (eu.isReady === true ? undefined : 'not ready'));
-  return eu;
+function startEu(world: World) {
+  return start(world, 'eu-1');
 }
 
 function shownAt(world: World, process: World['running'][number]) {
@@ -35,9 +34,11 @@ function shownAt(world: World, process: World['running'][number]) {
   return world.loop.call(process, () => [store.gauge('calls').value(), store.presence('agents').count()]);
 }
 
-async function runScenario(scenario: (world: World) => Promise<void>) {
+async function runScenario(scenario: (world: World) => Promise<void>, fixed: Partial<Plan> = {}) {
   const plan = { partitions: 1, regions: ['eu', 'us'], nodes: 2, hasDisks: true, skewMs: 0, roomBytes: AMPLE_BYTES };
-  expect(await runNodeSeed(1, newStatistics(), { program, lines: 20, plan, scenario })).toBeUndefined();
+  expect(
+    await runNodeSeed(1, newStatistics(), { program, lines: 20, plan: { ...plan, ...fixed }, scenario }),
+  ).toBeUndefined();
 }
 
 it.each([
@@ -82,3 +83,71 @@ it('a node that was away for long shows the calls of a peer that has run since, 
     await crashAll(world, 500);
     expect(await shownAt(world, await startEu(world))).toEqual([5, 1]);
   }));
+
+/** Kills `us-2` with its client. */
+async function loseUs(world: World, downMs: number) {
+  await callAtEachNode(world);
+  world.clients[1]!.isAlive = false;
+  world.kill(world.processes.get('us-2')!, /* losesPower */ false);
+  await world.loop.pass(downMs);
+}
+
+async function start(world: World, name: string) {
+  world.start(name);
+  const process = world.processes.get(name)!;
+  await world.eventually('starts', () => (process.isReady === true ? undefined : 'not ready'));
+  return process;
+}
+
+it.each([
+  [4_000, [10, 2]],
+  [30_000, [5, 1]],
+])('a node that joins %i ms after the crash of a member shows %j calls and agents', (downMs, shown) =>
+  runScenario(async (world) => {
+    await loseUs(world, downMs);
+    const joiner = await start(world, 'ap-3');
+    expect(await shownAt(world, joiner)).toEqual(shown);
+    // The grace period ends when it does at the other node.
+    await world.loop.pass(10_000);
+    expect(await shownAt(world, joiner)).toEqual([5, 1]);
+    const [here, there] = [joiner, world.processes.get('eu-1')!].map((process) =>
+      world.loop.inspect(process, () => {
+        const { driver, replicator } = process.node!.parts;
+        return driver.now() - replicator.membership.members.get('us-2')!.downAt;
+      }),
+    );
+    expect(Math.abs(here! - there!)).toBeLessThan(500);
+  }),
+);
+
+it('a node that restarts alone remembers whose grace period has ended', () =>
+  runScenario(async (world) => {
+    await loseUs(world, 30_000);
+    await crashAll(world, 500);
+    expect(await shownAt(world, await startEu(world))).toEqual([5, 1]);
+  }));
+
+it('a node that returns without its data does not revive its own agents', () =>
+  runScenario(
+    async (world) => {
+      await loseUs(world, 30_000);
+      expect(await shownAt(world, await start(world, 'us-2'))).toEqual([5, 1]);
+    },
+    { hasDisks: false },
+  ));
+
+it('a joining node shows the agents of a member that only its peer cannot reach', () =>
+  runScenario(async (world) => {
+    await callAtEachNode(world);
+    strike(world, 'cut', world.processes.get('us-2')!, 120_000);
+    await world.loop.pass(30_000);
+    expect(await shownAt(world, world.processes.get('eu-1')!)).toEqual([5, 1]);
+    const joiner = await start(world, 'ap-3');
+    await world.loop.pass(2_000);
+    expect(await shownAt(world, joiner)).toEqual([10, 2]);
+  }));
+
+it.each(seeds(extent(3, 100)))('no start revives the agent of a dead node, with seed %i', async (seed) => {
+  const plan = { workloads: ['deadAgents'] };
+  expect(await runNodeSeed(seed, newStatistics(), { program, lines: 60, plan })).toBeUndefined();
+});

@@ -55,7 +55,7 @@ const NONE = -1;
 export class NodeStates {
   /** Runs `end` after the grace period. Without it, nothing lingers. */
   afterGrace: ((end: () => void) => void) | undefined;
-  /** Node → its last incarnation in an old data folder. Its shares are hidden until it proves to run. */
+  /** Node → its last incarnation whose grace period is known to be over. Its shares are hidden until it proves to run. */
   readonly presumedEnded: Map<string, number> = new Map();
   /** Each entry is a node with the range of its incarnations that linger. */
   readonly #lingering = new Set<{ readonly node: string; from: number; readonly to: number }>();
@@ -104,6 +104,7 @@ export class NodeStates {
     for (const node of nodes) {
       this.#members.delete(node);
       this.#down.delete(node);
+      this.presumedEnded.delete(node);
       this.#pendingReuses.delete(node);
     }
     this.#onChange(undefined);

@@ -79,3 +79,5 @@ export const DURABLE_ONLY: number = 8;
 export const KEPT_EXPIRIES: number = 8;
 /** Blocks of receipts, and the records that mark one of them as undone (store/ids/duplicates/receipt-block.ts). */
 export const RECEIPT_BLOCKS: number = 8;
+/** Nodes tell a joining node for how long members have been down (sync/membership/absences.ts). */
+export const REPORTED_ABSENCES: number = 8;

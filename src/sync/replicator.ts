@@ -488,6 +488,8 @@ export class Replicator {
         return this.urgency.receive(link, r);
       case wire.CLUSTER_ID:
         return this.membership.clusterId.adopt(readClusterIds(r));
+      case wire.ABSENCES:
+        return this.membership.absences.receive(r, now);
       case wire.INQUIRY:
         return this.inquiries.receive(link, r);
       case wire.DIGEST:

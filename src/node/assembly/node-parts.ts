@@ -184,7 +184,7 @@ export class NodeParts {
     this.transferMemory = role.shared.transferMemory;
     this.access = role.shared.access;
     this.dataFolder = folder && this.#makeStoredData(folder, resources);
-    this.pastShares = new PastShares(engine.replica, this.dataFolder, resources.startedAt);
+    this.pastShares = new PastShares(engine.replica, this.dataFolder, resources.startedAt, options.graceMs);
     this.backups = this.#makeBackups(credentials);
 
     // Replication, and the connections to peers and clients.
@@ -447,6 +447,7 @@ export class NodeParts {
   /** The last part of each step of the driver. */
   #finishStep(): void {
     const now = this.driver.now();
+    this.pastShares.judge(this.replicator.membership, now);
     this.endpoints.sendChanges();
     this.partitions?.step();
     this.waits.check();
@@ -454,7 +455,7 @@ export class NodeParts {
     if (this.readiness.isReady) this.readiness.noteLateSuppliers(now);
     else this.readiness.update();
     if (this.readiness.isReady) {
-      this.pastShares.step(this.replicator.membership, now);
+      this.pastShares.step(now);
       this.dataFolder?.checkRefill(() => this.#suppliers());
     }
     this.primaries.step();

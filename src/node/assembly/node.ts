@@ -544,7 +544,7 @@ export class MerganserNode {
     });
     if (this.#parts.role.hasObjectWork) this.#parts.objects.collections.noteFolder(engine.replica.clock.last + 1);
     // A cluster store has no shares of clients, and its presences are the reports of the nodes.
-    if (this.#parts.partitions === undefined) await this.#parts.pastShares.noteFolder(this.#options.graceMs, saved);
+    if (this.#parts.partitions === undefined) await this.#parts.pastShares.noteFolder(saved);
     // A node that starts with intact data (`hasOwnData`) waits less for other members before it becomes ready.
     const isIntact = dataFolder.status.damage === undefined;
     this.#parts.hasOwnData = isIntact && engine.replica.vv.dots.some((writeCount) => writeCount > 0);

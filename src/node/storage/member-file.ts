@@ -15,7 +15,7 @@
  *                in `former`, where the original node finds them again
  *   no network   the node saves the members that it has loaded, although it cannot meet them
  *
- * Cost: one small file, written when a node joins, restarts or leaves, or when one in `pastRuns` proves to run.
+ * Cost: one small file, written when a node joins, restarts or leaves, or when `pastRuns` changes.
  */
 import type { Membership } from '../../sync/membership/membership.js';
 import type { SavedTable } from '../../sync/membership/saved-members.js';

@@ -15,6 +15,15 @@ import type { MemberRow } from './member-table.js';
  */
 export const LONG_AGO: number = Number.NEGATIVE_INFINITY;
 
+/** So many earlier runs of a member are remembered, which covers a grace period of a node that keeps crashing. */
+export const MAX_EARLIER_RUNS = 8;
+
+/** A run of a node, and when it went down or was replaced. */
+export interface Absence {
+  readonly incarnation: number;
+  readonly since: number;
+}
+
 /** All times are by this node's monotonic clock. */
 export interface Member {
   readonly node: string;
@@ -90,6 +99,10 @@ export interface Member {
   down: boolean;
   /** When the member went down, if it is `down`. A stall moves this time forward too. */
   downAt: number;
+  /** When it went down according to a peer, before this process knew it (absences.ts). */
+  reportedDownAt: number | undefined;
+  /** The runs that this incarnation has replaced, oldest first. */
+  earlierRuns: readonly Absence[];
   /** When this incarnation announced its orderly stop. */
   stoppedAt: number | undefined;
 }
@@ -111,6 +124,11 @@ export function isAcknowledging(member: Member): boolean {
 /** Whether at least `ms` have passed since the member was marked as down (not since its last message). */
 export function isDownFor(member: Member | undefined, ms: number, now: number): boolean {
   return member?.down === true && now - member.downAt >= ms;
+}
+
+/** Since when the member is down, by a peer's report or else by this node's observation; undefined if it is not. */
+export function absentSince({ down, downAt, reportedDownAt }: Member): number | undefined {
+  return reportedDownAt ?? (down ? downAt : undefined);
 }
 
 /**
@@ -153,5 +171,7 @@ export function newMember({ node, region, incarnation, key, state, types = [] }:
     suspicionFactor: 1,
     down: false,
     downAt: now,
+    reportedDownAt: undefined,
+    earlierRuns: [],
   };
 }

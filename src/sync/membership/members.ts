@@ -31,7 +31,7 @@
  */
 import { type ActorTable, INITIAL_ACTOR } from '../../base/actor.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import { isLinked, type Member, newMember } from './member.js';
+import { absentSince, isLinked, MAX_EARLIER_RUNS, type Member, newMember } from './member.js';
 import { hasLeftOrWasEvicted, isSameProcess, withMark, type MemberTable, type MemberRow } from './member-table.js';
 
 /** The time to refute a suspicion doubles after each late refutation, up to this factor. */
@@ -89,10 +89,12 @@ export class Members {
     this.#current.set(node, member);
     this.#former.delete(node);
     member.region = row.region;
-    // A new process has replaced the known one. Reset the record, except for the traffic counters.
+    // A new process has replaced the known one. Reset the record, except for the traffic counters and the earlier runs.
     if (!isSameProcess(member, row)) {
       const { linkId, traffic } = member;
-      Object.assign(member, newMember(row, now), { traffic });
+      const replaced = { incarnation: member.incarnation, since: absentSince(member) ?? now };
+      const earlierRuns = [...member.earlierRuns, replaced].slice(-MAX_EARLIER_RUNS);
+      Object.assign(member, newMember(row, now), { traffic, earlierRuns });
       this.#actors.nodes.setDown(node, false);
       return linkId;
     }
@@ -318,6 +320,7 @@ export class Members {
 
   #clearSuspicion(member: Member): void {
     member.suspectedAt = undefined;
+    member.reportedDownAt = undefined;
     if (!member.down) return;
     member.down = false;
     this.#actors.nodes.setDown(member.node, false);
@@ -333,7 +336,9 @@ export class Members {
 
   #markDown(member: Member, now: number): void {
     member.down = true;
-    member.downAt = now;
+    // A temporary member is evicted after some time, which can lose its writes. A peer's word must not hasten that.
+    const isTemporary = this.#table.get(member.node)?.temporary === true;
+    member.downAt = isTemporary ? now : (member.reportedDownAt ?? now);
     this.#actors.nodes.setDown(member.node, true);
     this.#observeUnlinked(now);
   }

@@ -50,6 +50,7 @@ import type { Links, RefusalDetails } from '../links.js';
 import type { Link } from '../link.js';
 import { sumOf } from '../traffic.js';
 import type { Goodbye } from '../wire/message.js';
+import { Absences } from './absences.js';
 import { ClusterSize, type SizeSettings } from './cluster-size.js';
 import { Evictions } from './evictions.js';
 import { Forgetting, type ForgettingOptions } from './forgetting.js';
@@ -108,6 +109,7 @@ export class Membership {
   readonly members: Members;
   readonly size: ClusterSize;
   readonly gossip: Gossip;
+  readonly absences: Absences;
   /** Decides which process of a peer may use the peer's name. */
   readonly nameOwnership: NameOwnership;
   /** Reacts if another process has used the name of this node. */
@@ -146,6 +148,7 @@ export class Membership {
     const evictions = new Evictions(table, members, ownRow, links, options.temporaryMs);
     this.members = members;
     this.gossip = gossip;
+    this.absences = new Absences(members, ownRow, links);
     this.evictions = evictions;
     this.nameOwnership = new NameOwnership(options, links, { table, members, gossip, ownRow, evictions });
     this.ownIncarnation = new OwnIncarnation(store, options, links, { table, members, ownRow });
@@ -413,8 +416,11 @@ export class Membership {
     this.#closeLinksOfFormerMembers(now);
     const isTableShared = [...this.#links.all()].some((link) => this.gossip.hasSameTable(link));
     this.#forgetting.tick(isTableShared, now);
-    for (const link of this.#links.all())
-      if (!this.gossip.mayWait(link, now, gossipMs)) this.gossip.send(link, now, heartbeatMs + 2 * gossipMs);
+    for (const link of this.#links.all()) {
+      if (this.gossip.mayWait(link, now, gossipMs)) continue;
+      this.gossip.send(link, now, heartbeatMs + 2 * gossipMs);
+      this.absences.sendOnce(link, now);
+    }
     if (!hasLeftOrWasEvicted(this.own)) this.#rejection.tick(now);
   }
 

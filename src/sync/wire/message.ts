@@ -58,6 +58,8 @@ export const ZSTD = 21;
 export const URGENCY = 22;
 /** The IDs of the sender's cluster have changed since its HELLO (membership/cluster-id.ts). Since version 4. */
 export const CLUSTER_ID = 23;
+/** For how long members have been down (membership/absences.ts). Since version 8. */
+export const ABSENCES = 24;
 
 /** The partition number in every frame. It is always 0, because each partition has a channel of its own. */
 export const PARTITION = 0;
