@@ -11,6 +11,7 @@ import { operationOf } from '../protocol/operation-codec.js';
 import { checkWriteOptions, KEY_WRITE_OPTIONS, type KeyWriteOptions, type WithId } from './call-options.js';
 import { Handle } from './handle.js';
 import { retryWhileRightsLack } from './with-rights.js';
+import { usesOf, heldWritesOf } from './held-writes.js';
 import type { WriteOutcome } from '../base/write-id.js';
 
 export interface RightsOptions extends KeyWriteOptions {
@@ -54,14 +55,17 @@ export class BoundedHandle extends Handle {
 
   #change(code: number, n = 1, options?: RightsOptions): Promise<void> {
     const { calls } = this;
+    const { sink, target } = calls;
     return calls.promisedWrite(() => {
       const checked = checkWriteOptions(options, RIGHTS_OPTIONS) ?? {};
       const operation = operationOf(code, [n]);
       // A part of a transaction is not retried by itself, because the whole transaction is.
       return calls.joinOr(operation, checked, () =>
         calls.delayClose(
-          retryWhileRightsLack(calls, checked, [calls.target], (repeats) =>
-            calls.sink.write(calls.target, { ...operation }, { ...checked, repeats }),
+          heldWritesOf(sink).repeatable(target.key, usesOf(target, operation), checked, (attempt) =>
+            retryWhileRightsLack(calls, checked, [target], (repeats) =>
+              attempt(() => sink.write(target, { ...operation }, { ...checked, repeats })),
+            ),
           ),
         ),
       );

@@ -20,6 +20,7 @@ import { expiryIn } from './session.js';
 import { SUM_CODES } from './shares.js';
 import type { Target } from './target.js';
 import { warn } from './warn.js';
+import { needsRights, type Use, usesOf, heldWritesOf } from './held-writes.js';
 
 interface Write {
   readonly target: Target;
@@ -194,13 +195,30 @@ export class TransactionWrites implements CallSink, OpenTransaction {
     // With this target, the transaction fails if the policy of the collection is refused, as the write alone would.
     const calls = this.#calls.on(targets.find(({ declaration }) => declaration !== undefined) ?? this.#calls.target);
     try {
-      return await retryWhileRightsLack(calls, this.options, targets, (repeats) =>
+      return await this.#sendInOrder(calls, targets, (repeats) =>
         calls.send(Op.store.transaction, { ...this.options, repeats }, writer.finish()),
       );
     } catch (error) {
       if (error instanceof MerganserError && this.#separateAfter(error)) return this.#send();
       throw error;
     }
+  }
+
+  #sendInOrder(calls: Calls, targets: Target[], send: (repeats?: number) => Promise<unknown>): Promise<unknown> {
+    const { options } = this;
+    const order = heldWritesOf(calls.sink);
+    const debit = this.#writes.find(({ operation }) => needsRights(operation));
+    const uses = (): Use[] => [
+      // A condition holds back no addition.
+      ...this.#conditions.map(([key]): Use => [key, true]),
+      ...this.#writes.flatMap(({ target, operation }) => usesOf(target, operation)),
+    ];
+    if (debit !== undefined)
+      return order.repeatable(debit.target.key, uses(), options, (attempt) =>
+        retryWhileRightsLack(calls, options, targets, (repeats) => attempt(() => send(repeats))),
+      );
+    const run = (): Promise<unknown> => retryWhileRightsLack(calls, options, targets, send);
+    return order.isBusy ? order.write(uses(), options, run) : run();
   }
 }
 

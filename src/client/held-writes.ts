@@ -1,0 +1,249 @@
+/**
+ * Keeps a client's order behind a write that the SDK may repeat, because its node lacks rights (rights-retry.ts). A
+ * repetition is a new write to the node, so the client's later writes would overtake it.
+ *
+ * Example: a transaction debits a balance and stores a phone call, and the client deletes that call without waiting.
+ * The deletion is *held* until the node has executed the transaction, or the SDK has given up.
+ *
+ * A write is held only behind a write with which it does not commute: both concern the same key, or the same element
+ * of a map or set, and they are not both additions. So deposits and further debits never wait for a debit. A held write
+ * holds later writes in the same way, and the reads that must see it.
+ *
+ * Invariant: a write is not repeated after a write that was held behind it has been sent.
+ * Cost: a look-up for each key of a write, while a change of a bounded counter is unanswered.
+ */
+import { MerganserError } from '../base/error.js';
+import { effectOf, Op, typeOf } from '../protocol/methods.js';
+import { operationOf } from '../protocol/operation-codec.js';
+import type { Operation } from '../protocol/operands.js';
+import { type CallOptions, limitCall, type SendOptions } from './call-options.js';
+import { pause } from './pause.js';
+import type { Session } from './session.js';
+import { STORE_TARGET, type Target } from './target.js';
+
+type Sink = Pick<Session, 'read' | 'durable' | 'longWrites'> &
+  Partial<Pick<Session, 'user'>> & { heldWrites?: HeldWrites };
+
+/** A key or an element that a write concerns, and whether it commutes there with other additions. */
+export type Use = readonly [place: string, isAddition: boolean];
+
+/** Sends one attempt of a write in its turn. */
+export type Attempt = <R>(send: () => Promise<R>) => Promise<R>;
+
+const ADDITIONS: ReadonlySet<number> = /* @__PURE__ */ additions();
+
+function additions(): Set<number> {
+  const { bounded, counter, list, log, map, peak, quantiles, register, set, sorted, stream, top, unique, window } = Op;
+  return new Set([
+    ...[bounded, counter, map, register, sorted].map(({ increment }) => increment),
+    ...[map, quantiles, set, top, unique, window].map(({ add }) => add),
+    ...[list, log, stream].map(({ append }) => append),
+    bounded.decrement,
+    bounded.raiseMax,
+    bounded.lowerMin,
+    bounded.recover,
+    bounded.recoverUp,
+    list.prepend,
+    log.raiseCap,
+    peak.report,
+  ]);
+}
+
+/** To its key as a whole, a write to one element is an addition. */
+export function usesOf({ key }: Target, { code, name, value }: Operation): Use[] {
+  const type = typeOf(code);
+  const hasElements = type === 'map' || type === 'set' || type === 'sorted';
+  if (!hasElements || effectOf(code) === 'delete' || code === Op.map.assign) return [[key, ADDITIONS.has(code)]];
+  // The operand `element` travels in `value`.
+  const element = name === '' && typeof value === 'string' ? value : name;
+  return [
+    [key, true],
+    [`${key}\0${element}`, ADDITIONS.has(code)],
+  ];
+}
+
+/** Whether the node can refuse this write for a lack of rights. */
+export function needsRights({ code }: Operation): boolean {
+  return code === Op.bounded.increment || code === Op.bounded.decrement;
+}
+
+/** A write that is held or may be repeated, or a read that is held. */
+class Turn {
+  readonly uses: readonly Use[];
+  /** The number of turns that it waits for. */
+  blockers = 0;
+  /** The turns that wait for it, in the order of their calls. */
+  readonly followers: Turn[] = [];
+  /** Called when it waits no longer. */
+  start: (() => void) | undefined;
+  onFollower: (() => void) | undefined;
+  /** Whether it holds nothing back, once its blockers are gone. */
+  isOver = false;
+
+  constructor(uses: readonly Use[]) {
+    this.uses = uses;
+  }
+}
+
+/** The open turns of a key or element: the last that is no addition, and the additions since. */
+interface Place {
+  last: Turn | undefined;
+  readonly additions: Set<Turn>;
+}
+
+export function heldWritesOf(sink: Sink): HeldWrites {
+  return (sink.heldWrites ??= new HeldWrites(sink));
+}
+
+export class HeldWrites {
+  readonly #sink: Sink;
+  readonly #places = new Map<string, Place>();
+  readonly #held = new Set<Turn>();
+
+  constructor(sink: Sink) {
+    this.#sink = sink;
+  }
+
+  /** Whether any call may have to wait. */
+  get isBusy(): boolean {
+    return this.#places.size > 0;
+  }
+
+  /** Sends a write that is not repeated. Errors: those of `send`; TIMEOUT and the signal's reason while it is held. */
+  write<R>(uses: readonly Use[], options: CallOptions | undefined, send: () => Promise<R>): Promise<R> {
+    const blockers = this.#blockersOf(uses);
+    return blockers.size === 0 ? send() : this.#sendInTurn(this.#enter(uses, blockers), options, send, true);
+  }
+
+  /** Sends a read, or the `take` of a collection, after the held writes to its key. The store stands for all keys. */
+  read<R>({ key }: Target, options: CallOptions | undefined, send: () => Promise<R>): Promise<R> {
+    if (this.#held.size === 0) return send();
+    const concerns = ({ uses }: Turn): boolean => key === STORE_TARGET.key || uses.some(([place]) => place === key);
+    const blockers = new Set([...this.#held].filter(concerns));
+    return blockers.size === 0 ? send() : this.#sendInTurn(this.#enter([], blockers), options, send, true);
+  }
+
+  /**
+   * Runs a write that may take several attempts. Errors: as `write`.
+   * @param key one of its keys, which selects the partition
+   */
+  async repeatable<R>(
+    key: string,
+    uses: readonly Use[],
+    options: SendOptions,
+    run: (attempt: Attempt) => Promise<R>,
+  ): Promise<R> {
+    const turn = this.#enter(uses, this.#blockersOf(uses));
+    const isDurable = Boolean(options.durable ?? this.#sink.durable);
+    try {
+      return await run((send) => {
+        // The first node has executed it and then failed, and the next one has refused it.
+        if (turn.isOver) throw new MerganserError('DISCONNECTED', 'the node was lost; the write may be done', true);
+        const watched = isDurable ? () => this.#endOnceExecuted(turn, key, send()) : send;
+        return turn.blockers === 0 ? watched() : this.#sendInTurn(turn, options, watched, false);
+      });
+    } finally {
+      this.#end(turn);
+    }
+  }
+
+  /**
+   * The answer to a durable write waits for a disk or another region, which must not delay later writes. A refusal comes
+   * at once. So the write was executed if a later read is answered first.
+   */
+  #endOnceExecuted<R>(turn: Turn, key: string, answer: Promise<R>): Promise<R> {
+    let isAnswered = false;
+    const noteAnswer = (): void => {
+      isAnswered = true;
+      turn.onFollower = undefined;
+    };
+    answer.then(noteAnswer, noteAnswer);
+    const probe = async (): Promise<void> => {
+      turn.onFollower = undefined;
+      const [read] = await Promise.allSettled([this.#sink.read(STORE_TARGET, operationOf(Op.store.ttl, [key]), {})]);
+      // A refusal in the same message needs some microtasks to get here.
+      await pause(0);
+      if (!isAnswered && (read.status === 'fulfilled' || read.reason?.code === 'NOT_ALLOWED')) this.#end(turn);
+    };
+    if (turn.followers.length > 0) void probe();
+    else turn.onFollower = () => void probe();
+    return answer;
+  }
+
+  #blockersOf(uses: readonly Use[]): Set<Turn> {
+    const blockers = new Set<Turn>();
+    for (const [name, isAddition] of uses) {
+      const place = this.#places.get(name);
+      if (place?.last !== undefined) blockers.add(place.last);
+      if (!isAddition) for (const addition of place?.additions ?? []) blockers.add(addition);
+    }
+    return blockers;
+  }
+
+  #enter(uses: readonly Use[], blockers: ReadonlySet<Turn>): Turn {
+    const turn = new Turn(uses);
+    turn.blockers = blockers.size;
+    if (blockers.size > 0 && uses.length > 0) this.#held.add(turn);
+    for (const blocker of blockers) {
+      blocker.followers.push(turn);
+      blocker.onFollower?.();
+    }
+    for (const [name, isAddition] of uses) {
+      const place = this.#places.get(name);
+      if (isAddition && place !== undefined) place.additions.add(turn);
+      else
+        this.#places.set(name, { last: isAddition ? undefined : turn, additions: new Set(isAddition ? [turn] : []) });
+    }
+    return turn;
+  }
+
+  /** @param isLastAttempt whether the turn ends with the sending */
+  #sendInTurn<R>(turn: Turn, limits: CallOptions = {}, send: () => Promise<R>, isLastAttempt: boolean): Promise<R> {
+    const sink = this.#sink;
+    const change = sink.user?.lastChange;
+    turn.isOver = isLastAttempt;
+    const answer = new Promise<R>((resolve, reject) => {
+      const fail = (error: unknown): void => {
+        turn.start = undefined;
+        reject(error);
+      };
+      turn.start = (): void => {
+        stop();
+        // The write belongs to the user who has made it.
+        if (sink.user?.lastChange !== change) return reject(sink.user?.lastChange);
+        resolve((async () => send())());
+      };
+      const timeOut = (ms: number): void =>
+        fail(new MerganserError('TIMEOUT', `not sent within ${ms} ms: an earlier write to the key waits for rights`));
+      const stop = limitCall(limits, timeOut, fail);
+    });
+    // `close` waits for it.
+    const longWrites = (sink.longWrites ??= new Set()).add(answer);
+    return answer.finally(() => longWrites.delete(answer));
+  }
+
+  /** Lets the followers of a turn go on, in their order. A held turn keeps its place, because they wait only for it. */
+  #end(turn: Turn): void {
+    turn.isOver = true;
+    const ended = turn.blockers === 0 ? [turn] : [];
+    for (const one of ended) {
+      this.#leave(one);
+      for (const follower of one.followers.splice(0)) {
+        if (--follower.blockers > 0) continue;
+        follower.start?.();
+        if (follower.isOver) ended.push(follower);
+      }
+    }
+  }
+
+  #leave(turn: Turn): void {
+    this.#held.delete(turn);
+    for (const [name] of turn.uses) {
+      const place = this.#places.get(name);
+      if (place === undefined) continue;
+      if (place.last === turn) place.last = undefined;
+      place.additions.delete(turn);
+      if (place.last === undefined && place.additions.size === 0) this.#places.delete(name);
+    }
+  }
+}
