@@ -10,7 +10,7 @@
 import { checkFunction } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { checkKey } from '../base/key.js';
-import { isShare } from '../protocol/methods.js';
+import { isShare, Op } from '../protocol/methods.js';
 import { operationOf } from '../protocol/operation-codec.js';
 import {
   type CallOptions,
@@ -32,6 +32,7 @@ import { deepCopy } from './same.js';
 import { Throttle } from './throttle.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { fitsTransaction } from '../protocol/transaction.js';
+import { usesOf, type HeldWrites } from './held-writes.js';
 
 export type Unsubscribe = () => void;
 
@@ -57,7 +58,7 @@ export type CallSink = Pick<
   | 'durable'
   | 'exactlyOnce'
 > &
-  Partial<Pick<Session, 'report' | 'user'>>;
+  Partial<Pick<Session, 'report' | 'user'>> & { heldWrites?: HeldWrites };
 
 /** A transaction, as the handles from outside see it while its function runs (transaction-writes.ts). */
 export interface OpenTransaction {
@@ -128,15 +129,27 @@ export class Calls {
   /** Sends a write with checked options. Throws for an invalid operand, so call it inside `promised`. */
   send<T = void>(code: number, options: SendOptions | undefined, ...operands: unknown[]): Promise<T> {
     const operation = operationOf(code, operands);
-    if (!IN_PAGE && Calls.transaction === undefined) return this.sink.write(this.target, operation, options);
-    return this.joinOr(operation, options, () => this.sink.write(this.target, operation, options));
+    if (!IN_PAGE && Calls.transaction === undefined) return this.#write(operation, options);
+    return this.joinOr(operation, options, () => this.#write(operation, options));
+  }
+
+  #write<T>(operation: Operation, options: SendOptions | undefined): Promise<T> {
+    const { sink, target } = this;
+    const order = sink.heldWrites;
+    // A transaction has waited for its turn already (transaction-writes.ts).
+    if (order?.isBusy !== true || operation.code === Op.store.transaction)
+      return sink.write(target, operation, options);
+    const send = (): Promise<T> => sink.write(target, operation, options);
+    if (operation.code === Op.store.take) return order.read(STORE_TARGET, options, send);
+    return order.write(usesOf(target, operation), options, send);
   }
 
   read<T>(code: number, options: CallOptions | undefined, ...operands: unknown[]): Promise<T> {
     return this.promised(() => {
       const checked = checkCallOptions(options);
       const operation = operationOf(code, operands);
-      const read = (): Promise<T> => this.sink.read(this.target, operation, checked);
+      const send = (): Promise<T> => this.sink.read(this.target, operation, checked);
+      const read = (): Promise<T> => this.sink.heldWrites?.read(this.target, checked, send) ?? send();
       return Calls.transaction?.runRead(read) ?? read();
     });
   }

@@ -114,12 +114,16 @@ describe('a handle from outside a transaction', () => {
   });
 
   it.each([undefined, 7])('gets its results from the attempt that succeeds, with the id %s', async (id) => {
-    const db = await aDatabase();
+    const url = urlOf(await aNode());
+    const [db, other] = [await aClient(url), await aClient(url)];
     const credit = db.bounded('credit', { min: 0 });
     const results: unknown[] = [];
     const work = () => results.push(db.expire('none', '1h'), db.delete('none'), db.delete('late'), credit.decrement());
     const done = db.transaction(work, { id, timeoutMs: 3_600_000 });
-    await Promise.all([db.register('late').set(1), credit.increment()]);
+    // After the first attempt.
+    await credit.value();
+    await other.register('late').set(1);
+    await credit.increment();
     await expect(done).resolves.toEqual(id && { duplicate: false });
     expect(await Promise.all(results)).toEqual([undefined, false, true, undefined]);
   });

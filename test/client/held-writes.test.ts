@@ -1,0 +1,111 @@
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import type { Database } from '../../src/client/index.js';
+import { Driver } from '../../src/node/cluster/driver.js';
+import { aClient, aCluster, aNode, holdMessages, urlOf, withoutFailureDetection } from '../node/nodes.js';
+import { aRegion } from '../node/partitions/region.js';
+
+/** A write that waits this long fails its test. */
+const PATIENT = { timeoutMs: 3_600_000 };
+
+afterEach(() => void vi.restoreAllMocks());
+
+const balanceOf = (db: Pick<Database, 'bounded'>) => db.bounded('{a}balance', { min: 0 });
+
+/** Waits for a deposit. */
+function admit(db: Database, id: string, options: object = PATIENT) {
+  return db.transaction((tx) => {
+    tx.bounded('{a}balance', { min: 0 }).decrement(10);
+    tx.collection('calls').set(`{a}${id}`, { state: 'ringing' });
+    tx.set('{a}active').add(id);
+    tx.counter('{a}admitted').increment();
+  }, options);
+}
+
+describe('a transaction that waits for rights', () => {
+  it.each(['a node', 'partitions'])('is followed by the later writes and reads of its keys, at %s', async (kind) => {
+    const db = await aClient(urlOf(kind === 'a node' ? await aNode() : (await aRegion(['a']))[0]));
+    const calls = db.collection('calls');
+    const answers = Promise.all([
+      admit(db, '1'),
+      calls.update('{a}1', { state: 'up' }),
+      calls.get('{a}1'),
+      db.transaction((tx) => {
+        tx.collection('calls').delete('{a}1');
+        tx.set('{a}active').delete('1');
+      }),
+      calls.count(),
+      db.counter('{a}admitted').reset(),
+      db.counter('{a}admitted').increment(5),
+      db.counter('{a}admitted').value(),
+    ]);
+    await balanceOf(db).increment(10);
+    const none = undefined;
+    expect(await answers).toEqual([none, true, { state: 'up' }, none, 0, none, none, 5]);
+    expect(await db.set('{a}active').values()).toEqual([]);
+  });
+
+  it('holds back no addition, no other key or element, and no other debit', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    const waiting = [admit(db, '1'), db.collection('calls').delete('{a}1')];
+    await db.counter('{a}admitted').increment();
+    await db.collection('calls').set('{a}2', { state: 'up' });
+    await db.set('{a}active').delete('2');
+    await balanceOf(db).increment(5);
+    await balanceOf(db).decrement(5);
+    expect(await db.counter('{a}admitted').value()).toBe(1);
+    await balanceOf(db).increment(10);
+    expect(await Promise.all(waiting)).toEqual([undefined, true]);
+  });
+
+  it('lets later writes go on when it gives up, and `close` waits for them', async () => {
+    const node = await aNode();
+    const db = await aClient(urlOf(node));
+    const refusal = admit(db, '1', { timeoutMs: 30 }).catch(({ code }) => code);
+    void db.collection('calls').set('{a}1', { state: 'refused' });
+    await db.close();
+    expect(await refusal).toBe('INSUFFICIENT_RIGHTS');
+    expect(node.store.collection('calls').get('{a}1')).toEqual({ state: 'refused' });
+  });
+
+  it('keeps the order of the others if a held write times out or is aborted', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    const [calls, abort] = [db.collection('calls'), new AbortController()];
+    const admission = admit(db, '1');
+    const failures = Promise.allSettled([
+      calls.delete('{a}1', { timeout: 1 }),
+      calls.delete('{a}1', { signal: abort.signal }),
+    ]);
+    const update = calls.update('{a}1', { state: 'up' });
+    abort.abort('no');
+    expect(await failures).toMatchObject([{ reason: { code: 'TIMEOUT', mayBeDone: false } }, { reason: 'no' }]);
+    await Promise.all([balanceOf(db).increment(10), admission]);
+    expect([await update, await calls.get('{a}1')]).toEqual([true, { state: 'up' }]);
+  });
+
+  it('holds later writes until it is executed, and not until it is durable', async () => {
+    withoutFailureDetection();
+    const started = vi.spyOn(Driver.prototype, 'start');
+    const [us] = await aCluster('us', 'eu');
+    const db = await aClient(urlOf(us!));
+    await db.counter('linked').increment(1, { durable: 1 });
+    const admission = admit(db, '1', { ...PATIENT, durable: 1 });
+    const hangUp = db.collection('calls').delete('{a}1');
+    // After the refusal.
+    await db.counter('linked').value();
+    const release = holdMessages(started.mock.contexts[0] as Driver);
+    await balanceOf(db).increment(1000);
+    expect(await hangUp).toBe(true);
+    release();
+    await admission;
+  });
+});
+
+it('a debit by itself is not overtaken by the deletion of its counter', async () => {
+  const url = urlOf(await aNode());
+  const [db, other] = [await aClient(url), await aClient(url)];
+  const answers = Promise.all([balanceOf(db).decrement(10, PATIENT), balanceOf(db).delete()]);
+  await db.counter('after the refusal').value();
+  await balanceOf(other).increment(30);
+  await answers;
+  expect(await balanceOf(db).value()).toBe(0);
+});
