@@ -133,9 +133,8 @@ export class PendingWrites extends PendingCalls {
       return this.#sumRecord?.forget(id);
     }
     // This special id means that the session has moved to a node without a disk. Executed writes that wait for
-    // `durable: 'disk'` can never be confirmed there, so reject them all. The browser build (IN_PAGE) omits this
-    // case, and lets them time out.
-    if (!IN_PAGE && id === WRITES_AWAITING_DISK)
+    // `durable: 'disk'` can never be confirmed there, so reject them all.
+    if (id === WRITES_AWAITING_DISK)
       return this.drop('TIMEOUT', message, (call) => call.durable === ON_DISK && call.id <= this.executedUpTo);
     // The node has dropped the member with the permission. It must not return with a later token.
     const hasLeft = code === 'NOT_ALLOWED' && this.get(id)?.operation.code === Op.presence.leave;

@@ -11,14 +11,23 @@ import { Waiters } from '../../src/store/collections/waiters.js';
 import { engineOf } from '../../src/store/engine.js';
 import { Homes } from '../../src/store/collections/homes.js';
 import { root } from '../example-code.js';
-import { aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { aCluster, aFolder, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { DATABASE, type Kind, type Method, SUBJECTS } from './methods.js';
+import { Wire } from './wire.js';
 
 type Methods = Readonly<Record<string, (...given: unknown[]) => unknown>>;
 
 const forPages = (await import(join(root, 'dist/browser/client.js'))) as typeof forNode;
 
-beforeAll(() => void vi.stubGlobal('WebSocket', WebSocket));
+/** In a browser, an error without a listener is not thrown. */
+class PageSocket extends WebSocket {
+  constructor(url: string) {
+    super(url);
+    this.on('error', () => undefined);
+  }
+}
+
+beforeAll(() => void vi.stubGlobal('WebSocket', PageSocket));
 afterAll(() => void vi.unstubAllGlobals());
 
 /** Runs a program with each client, at a node of its own. Returns both results. */
@@ -233,6 +242,22 @@ it('takes a later document at the end of its timeout, and adds documents that it
     const id = await calls.add({ at });
     expect(await calls.take({ order: 'at' }, { timeoutMs: 2 })).toMatchObject({ id });
   }
+});
+
+it('rejects a write for the disk at once after a failover to a node without one', async () => {
+  const us = await aNode({ region: 'us', data: await aFolder() });
+  const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
+  const [first, second] = [await Wire.to(urlOf(us)), await Wire.to(urlOf(eu))];
+  second.refusing = true;
+  const unlimited = { timeout: Infinity, connectTimeout: Infinity, durableTimeout: Infinity };
+  const db = await forPages.connect([first.url, second.url], { ...unlimited, durable: 'disk' });
+  atTheEnd(() => db.close());
+  second.refusing = false;
+  first.deaf = first.refusing = true;
+  const write = db.counter('c').increment();
+  await vi.waitFor(() => expect(eu.store.counter('c').value()).toBe(1));
+  first.cut();
+  await expect(write).rejects.toMatchObject({ code: 'TIMEOUT', mayBeDone: true });
 });
 
 it('has the same errors for wrong settings, transactions and times', async () => {
