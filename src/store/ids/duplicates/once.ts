@@ -140,7 +140,7 @@ export class Once {
     try {
       this.#record(
         work,
-        (effects, execution) => (this.#claim(name, keys) ?? (undo as Commit))(effects, execution),
+        (effects, execution) => (this.#claim(name, keys) ?? undo())(effects, execution),
         new Effects(replica, keys),
       );
       return 'executed';
