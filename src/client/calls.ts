@@ -140,7 +140,7 @@ export class Calls {
     if (order?.isBusy !== true || operation.code === Op.store.transaction)
       return sink.write(target, operation, options);
     const send = (): Promise<T> => sink.write(target, operation, options);
-    if (operation.code === Op.store.take) return order.read(STORE_TARGET, options, send);
+    if (operation.code === Op.store.take) return order.take(target, options, send);
     return order.write(usesOf(target, operation), options, send);
   }
 

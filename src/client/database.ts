@@ -391,7 +391,7 @@ export class Database extends KeyWrites {
   /**
    * Ends the session. It first waits for pending calls, or without a connection for pending writes: five seconds at most, or
    * `timeout`, or until `signal` is aborted. Then the node forgets the session, and calls without an answer reject with
-   * DISCONNECTED.
+   * DISCONNECTED. Without options, it waits longer while writes behind a debit are being sent one after another.
    * @param options a number is a `timeout`
    */
   async close(options?: CallOptions | number): Promise<void> {
@@ -411,10 +411,21 @@ export class Database extends KeyWrites {
             kind === 'write' && !isCancelled && operation.code !== Op.store.declareCollection,
         )
     )
-      await isFulfilledWithin({ timeout, signal }, this.#whenIdle());
+      await this.#finishCalls({ timeout, signal }, options === undefined);
     if (this.status().state === 'closed') return;
     this.#session.sendBye();
     this.#end(new MerganserError('DISCONNECTED', 'the connection was closed'));
+  }
+
+  /** @param outlastsHeld whether to wait on while held writes make progress, since each needs a round trip of its own */
+  async #finishCalls(limits: CallOptions, outlastsHeld: boolean): Promise<void> {
+    const released = (): number => this.calls.sink.heldWrites?.released ?? 0;
+    const idle = this.#whenIdle();
+    for (;;) {
+      const before = released();
+      if (await isFulfilledWithin(limits, idle)) return;
+      if (!outlastsHeld || this.#state !== 'connected' || released() === before) return;
+    }
   }
 
   async #whenIdle(): Promise<void> {

@@ -7,7 +7,8 @@
  *
  * A write is held only behind a write with which it does not commute: both concern the same key, or the same element
  * of a map or set, and they are not both additions. So deposits and further debits never wait for a debit. A held write
- * holds later writes in the same way, and the reads that must see it.
+ * holds later writes in the same way, and the reads that must see it. Appends have an order, so an append also waits
+ * until the held appends to its key are sent.
  *
  * Invariant: a write is not repeated after a write that was held behind it has been sent.
  * Cost: a look-up for each key of a write, while a change of a bounded counter is unanswered.
@@ -25,12 +26,21 @@ type Sink = Pick<Session, 'read' | 'durable' | 'longWrites'> &
   Partial<Pick<Session, 'user'>> & { heldWrites?: HeldWrites };
 
 /** A key or an element that a write concerns, and whether it commutes there with other additions. */
-export type Use = readonly [place: string, isAddition: boolean];
+export type Use = readonly [place: string, isAddition: boolean, isAppend?: boolean];
 
 /** Sends one attempt of a write in its turn. */
 export type Attempt = <R>(send: () => Promise<R>) => Promise<R>;
 
 const ADDITIONS: ReadonlySet<number> = /* @__PURE__ */ additions();
+
+function isAppend(code: number): boolean {
+  return code === Op.list.append || code === Op.list.prepend || code === Op.log.append || code === Op.stream.append;
+}
+
+/** The place that stands for the order of the appends to a key. */
+function endOf(key: string): string {
+  return `${key}\0`;
+}
 
 function additions(): Set<number> {
   const { bounded, counter, list, log, map, peak, quantiles, register, set, sorted, stream, top, unique, window } = Op;
@@ -53,7 +63,8 @@ function additions(): Set<number> {
 export function usesOf({ key }: Target, { code, name, value }: Operation): Use[] {
   const type = typeOf(code);
   const hasElements = type === 'map' || type === 'set' || type === 'sorted';
-  if (!hasElements || effectOf(code) === 'delete' || code === Op.map.assign) return [[key, ADDITIONS.has(code)]];
+  if (!hasElements || effectOf(code) === 'delete' || code === Op.map.assign)
+    return [[key, ADDITIONS.has(code), isAppend(code)]];
   // The operand `element` travels in `value`.
   const element = name === '' && typeof value === 'string' ? value : name;
   return [
@@ -99,6 +110,8 @@ export class HeldWrites {
   readonly #sink: Sink;
   readonly #places = new Map<string, Place>();
   readonly #held = new Set<Turn>();
+  /** How many held calls have been let go. It grows as long as they make progress. */
+  released = 0;
 
   constructor(sink: Sink) {
     this.#sink = sink;
@@ -115,11 +128,23 @@ export class HeldWrites {
     return blockers.size === 0 ? send() : this.#sendInTurn(this.#enter(uses, blockers), options, send, true);
   }
 
-  /** Sends a read, or the `take` of a collection, after the held writes to its key. The store stands for all keys. */
+  /** Sends a read after the held writes to its key. The store stands for all keys. */
   read<R>({ key }: Target, options: CallOptions | undefined, send: () => Promise<R>): Promise<R> {
     if (this.#held.size === 0) return send();
-    const concerns = ({ uses }: Turn): boolean => key === STORE_TARGET.key || uses.some(([place]) => place === key);
-    const blockers = new Set([...this.#held].filter(concerns));
+    return this.#sendAfterHeld((place) => key === STORE_TARGET.key || place === key, options, send);
+  }
+
+  /** Sends the `take` of a collection after the held writes to its documents. */
+  take<R>({ key }: Target, options: CallOptions | undefined, send: () => Promise<R>): Promise<R> {
+    return this.#sendAfterHeld((place) => place.startsWith(`${key}:`), options, send);
+  }
+
+  #sendAfterHeld<R>(
+    concerns: (place: string) => boolean,
+    options: CallOptions | undefined,
+    send: () => Promise<R>,
+  ): Promise<R> {
+    const blockers = new Set([...this.#held].filter(({ uses }) => uses.some(([place]) => concerns(place))));
     return blockers.size === 0 ? send() : this.#sendInTurn(this.#enter([], blockers), options, send, true);
   }
 
@@ -172,9 +197,11 @@ export class HeldWrites {
 
   #blockersOf(uses: readonly Use[]): Set<Turn> {
     const blockers = new Set<Turn>();
-    for (const [name, isAddition] of uses) {
+    for (const [name, isAddition, appends] of uses) {
       const place = this.#places.get(name);
       if (place?.last !== undefined) blockers.add(place.last);
+      const heldAppend = appends === true ? this.#places.get(endOf(name))?.last : undefined;
+      if (heldAppend !== undefined) blockers.add(heldAppend);
       if (!isAddition) for (const addition of place?.additions ?? []) blockers.add(addition);
     }
     return blockers;
@@ -194,6 +221,10 @@ export class HeldWrites {
       else
         this.#places.set(name, { last: isAddition ? undefined : turn, additions: new Set(isAddition ? [turn] : []) });
     }
+    if (blockers.size === 0) return turn;
+    // A second turn ends as soon as the write is sent. If later appends waited for its answer, they would never catch up.
+    const ends = uses.filter(([, , appends]) => appends === true).map(([name]): Use => [endOf(name), false]);
+    if (ends.length > 0) this.#enter(ends, blockers).isOver = true;
     return turn;
   }
 
@@ -230,6 +261,7 @@ export class HeldWrites {
       this.#leave(one);
       for (const follower of one.followers.splice(0)) {
         if (--follower.blockers > 0) continue;
+        this.released++;
         follower.start?.();
         if (follower.isOver) ended.push(follower);
       }

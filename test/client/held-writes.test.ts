@@ -100,6 +100,46 @@ describe('a transaction that waits for rights', () => {
   });
 });
 
+describe('a transaction that has its rights', () => {
+  it('lets no append pass a held one', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    await balanceOf(db).increment(100);
+    const events = db.list('{a}events');
+    await Promise.all([
+      admit(db, '1'),
+      db.transaction((tx) => {
+        tx.collection('calls').delete('{a}1');
+        tx.list('{a}events').append(1);
+      }),
+      events.append(2),
+      events.append(3),
+    ]);
+    expect(await events.values()).toEqual([1, 2, 3]);
+  });
+
+  it('delays no `take` of another collection', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    const jobs = db.collection('jobs');
+    await Promise.all([balanceOf(db).increment(100), jobs.set('a', { n: 1 })]);
+    const answers = [admit(db, '1'), db.collection('calls').delete('{a}1'), jobs.take(), jobs.get('a')];
+    expect((await Promise.all(answers)).slice(2)).toEqual([expect.objectContaining({ id: 'a' }), undefined]);
+  });
+
+  it('is sent before `close` ends, however long the held writes before it take', async () => {
+    const node = await aNode();
+    const db = await aClient(urlOf(node));
+    await balanceOf(db).increment(1000);
+    const timers = vi.spyOn(globalThis, 'setTimeout');
+    const admissions = Array.from({ length: 20 }, () => admit(db, '1'));
+    const closed = db.close();
+    const [timeOut] = timers.mock.calls.findLast(([, ms]) => ms === 5000)!;
+    await admissions[1];
+    timeOut();
+    await Promise.all([closed, ...admissions]);
+    expect(node.store.counter('{a}admitted').value()).toBe(20);
+  });
+});
+
 it('a debit by itself is not overtaken by the deletion of its counter', async () => {
   const url = urlOf(await aNode());
   const [db, other] = [await aClient(url), await aClient(url)];
