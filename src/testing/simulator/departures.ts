@@ -74,7 +74,7 @@ export function isReadyToLeave({ leavesBy, vvAtLeaving, replicator }: Process, n
 }
 
 /**
- * Whether a process is locked out of the cluster until an operator restarts it (docs/operate/cluster.md, "States").
+ * Whether a process is locked out of the cluster until an operator restarts it (docs/operate/cluster.md).
  *
  * Nodes eventually delete the rows of departed members, and keep only a cutoff time, `forgotten`. They refuse any
  * process that has no row and started at or before the cutoff (`incarnation` is the start time). This can leave a
