@@ -79,3 +79,33 @@ it('three nodes clear kept expiries as fast as they delete', () => {
   }
   expect(nodes[0]!.store.replica.expiryIndex.kept.size).toBeLessThan(5000);
 });
+
+it.each([
+  [1000, undefined],
+  [7000, expect.toSatisfy((ttl) => ttl < MINUTE)],
+])('a duplicate that survives a deletion ends, with a third node that is %d ms late', (lateMs, ttl) => {
+  const lab = new Lab();
+  const [a, b, c] = [lab.start('a'), lab.start('b'), lab.start('c')];
+  for (const [x, y] of [
+    [a, b],
+    [a, c],
+    [b, c],
+  ])
+    lab.link(x, y);
+  lab.run(300, 50);
+  const hold = (x, y, isHeld) => [lab.hold(x, y, isHeld), lab.hold(y, x, isHeld)];
+  for (const [x, y] of [
+    [a, b],
+    [a, c],
+    [b, c],
+  ])
+    hold(x, y, true);
+  for (const { store } of [a, b]) store.transaction((tx) => void tx.map('call').set('state', 'held'), { id: 'held' });
+  a.store.expire('call', MINUTE);
+  a.store.delete('call');
+  hold(a, b, false);
+  lab.run(lateMs, 50);
+  for (const other of [a, b]) hold(other, c, false);
+  lab.run(3000, 50);
+  expect([a, b].map(({ store }) => store.ttl('call'))).toEqual([ttl, ttl]);
+});

@@ -21,9 +21,13 @@ import { removeExpiry } from './key-expiry.js';
 
 const SWEEP_MS = 200;
 const KEYS_PER_STEP = 500;
+/** If a repair takes longer, the survivor gets its expiry, and stays until then. */
+const REPAIR_WAIT_MS = 5000;
 
 export class KeptExpiries {
   readonly #access: Access;
+  /** By expiry cell: since when its restoration waits for repairs. */
+  readonly #waitingSince = new Map<number, number>();
   #nextSweepAt = Number.NEGATIVE_INFINITY;
 
   constructor(access: Access) {
@@ -34,7 +38,9 @@ export class KeptExpiries {
   run(now: number): void {
     const { frontier, isFenced, replica } = this.#access;
     const { actors, cells, changes, cluster, expiryIndex, keyBirths, slots, vv } = replica;
-    if (expiryIndex.kept.size === 0 || now < this.#nextSweepAt || isFenced || !cluster.isServing()) return;
+    if (now < this.#nextSweepAt || isFenced) return;
+    for (const cell of this.#waitingSince.keys()) if (!expiryIndex.kept.has(cell)) this.#waitingSince.delete(cell);
+    if (expiryIndex.kept.size === 0 || !cluster.isServing()) return;
     const byAll = frontier.awaited('expiry').length > 0 ? new VersionVector() : cluster.settled(vv);
     const byPresent = cluster.settled(vv, 'present');
     const firstPeriod = frontier.horizon('expiry', 'present')?.firstPeriod ?? Number.POSITIVE_INFINITY;
@@ -52,14 +58,14 @@ export class KeptExpiries {
       ownCount++;
       // A member that is away cannot have written to a key that was created after it had left.
       const settled = keyBirths.periodOf(cell) >= firstPeriod ? byPresent : byAll;
-      this.#decide(cell, /* isSettled */ settled.get(actor) >= dot);
+      this.#decide(cell, now, /* isSettled */ settled.get(actor) >= dot);
     }
     const hasBacklog = count === KEYS_PER_STEP && vv.get(replica.self) - dotBefore > ownCount / 2;
     this.#nextSweepAt = hasBacklog ? now : now + SWEEP_MS;
     if (hasBacklog) changes.requestStep();
   }
 
-  #decide(cell: number, isSettled: boolean): void {
+  #decide(cell: number, now: number, isSettled: boolean): void {
     const access = this.#access;
     const { cells, self, slots } = access.replica;
     const hasSurvivor = cells
@@ -67,11 +73,24 @@ export class KeptExpiries {
       .some((other) => cells.hasFlag(other, LIVE) && usesExpiryCell(access.replica.type(other)));
     const latest = latestSlot(slots, cells.head(cell));
     const [time, isKept] = [timeIn(slots, latest), slots.value(latest) < 0];
+    if (hasSurvivor && isKept && this.#waitsForRepairs(cell, now)) return;
     if (hasSurvivor && isKept) access.mutate(cell, (head, dot) => expireAt(slots, head, self, dot, time));
     else if (!isSettled) return;
     // A concurrent write has brought an expiry of its own, which may have hidden it by now.
     else if (hasSurvivor || cells.hasFlag(cell, EXPIRED))
       access.mutate(cell, (head, dot) => dropKept(slots, head, self, dot));
     else removeExpiry(access, cells.name(cell));
+  }
+
+  /**
+   * The survivor may be the duplicate of a write that the deletion has removed. A restored expiry would look like a
+   * renewal, which keeps a repair from removing it (ids/repairs/supersession.ts).
+   */
+  #waitsForRepairs(cell: number, now: number): boolean {
+    const { ids } = this.#access;
+    if (ids === undefined || !(ids.hasDuplicates || ids.hasStaleVersions)) return false;
+    const since = this.#waitingSince.get(cell) ?? now;
+    this.#waitingSince.set(cell, since);
+    return now - since < REPAIR_WAIT_MS;
   }
 }

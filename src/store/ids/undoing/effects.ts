@@ -60,6 +60,7 @@ export class Effects {
 /** What handles and the embedded store need of write-ids.ts, which imports them. */
 export interface IdHooks {
   readonly hasDuplicates: boolean;
+  readonly hasStaleVersions: boolean;
   readonly order: { keepUnchanged(key: string, fields: Readonly<Record<string, unknown>>, from: number): void };
   readonly once: { execute(name: WriteName, keys: 'unknown', work: () => void): Outcome };
   noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void;
