@@ -146,6 +146,13 @@ class Model {
     return twins.length > 1 && this.#effects.some((one) => isOfOther(one) && twins.some((twin) => one.past.has(twin)));
   }
 
+  /** Whether a write did nothing until it was retried after the change, like an update that first found no document. */
+  #tookEffectAfter({ name }: Effect, change: Effect): boolean {
+    const attemptsOf = (write: string): number[] =>
+      this.#effects.flatMap((one) => (one.name === write ? one.attempt : []));
+    return Math.min(...attemptsOf(name)) > Math.min(...attemptsOf(change.name));
+  }
+
   #mustEnd(version: Effect, field: string): boolean {
     const { clients, setting } = this.#history;
     const { writes } = clients.get(version.write.client)!;
@@ -160,6 +167,7 @@ class Model {
       if (isRenewed && !isRemoval) return false;
       const isOwn = change.write.client === version.write.client;
       const isLater = isOwn && writes.indexOf(version.name) < writes.indexOf(change.name);
+      if (isLater && this.#tookEffectAfter(version, change)) return false;
       if (isLater) return isRemoval || !this.#hasChangedTwin(change);
       const twin = this.#effects.find((one) => one.name === version.name && change.past.has(one));
       if (twin === undefined || isRenewed || this.#isSkipped(twin, field)) return false;

@@ -165,6 +165,12 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     'nothing',
   ],
   [
+    'retried update that had found nothing',
+    DOCUMENT,
+    'ann sets ringing. ann fails over to eu. ann updates to answered with an id. ann sets in. ann fails over to us. ann updates to answered with an id',
+    'sales answered, never',
+  ],
+  [
     'renewed twin',
     DOCUMENT,
     'ann sets in with an id. bob sets in with an id. ann shortens. bob renews. seconds pass',
