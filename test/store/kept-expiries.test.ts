@@ -100,7 +100,7 @@ it.each([
     [b, c],
   ])
     hold(x, y, true);
-  for (const { store } of [a, b]) store.transaction((tx) => void tx.map('call').set('state', 'held'), { id: 'held' });
+  for (const { store } of [a, b]) store.transaction((tx) => tx.map('call').set('state', 'held'), { id: 'held' });
   a.store.expire('call', MINUTE);
   a.store.delete('call');
   hold(a, b, false);
