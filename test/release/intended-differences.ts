@@ -5,11 +5,6 @@ export const INTENDED: readonly { test: string; corrects: string }[] = [
     corrects:
       'a page refused a covered debit if its retry code could not be loaded; that code is now in the first download',
   },
-  // A test with several cases has one entry for each.
-  ...['without', 'with'].map((how) => ({
-    test: 'gets its results from the attempt that succeeds',
-    corrects: `a later write overtook the same client's transaction ${how} an id, while that waited for rights`,
-  })),
 ];
 
 /** Places in its programs that expect a wrong result, with the right one. */
