@@ -77,6 +77,8 @@ const INTERNAL = [
   'settled',
   'countPending',
   'deleteConsumer',
+  'setForClient',
+  'updateForClient',
   'readable',
   'writable',
 ];
