@@ -24,7 +24,7 @@ import type { Access } from '../access.js';
 import { CONTESTED, LIVE, NO_CELL } from '../cells/cells.js';
 import type { OrderTree } from '../indexes/order-tree.js';
 import type { TreeCursor } from '../indexes/order-tree-cursor.js';
-import { withHiddenCounter } from '../strings/numbers.js';
+import { withHiddenCounter } from './hidden-counter.js';
 import type { Replica } from '../replica.js';
 import { examineName } from '../cells/same-name.js';
 import { expiry } from '../../crdt/scalars/expiry.js';

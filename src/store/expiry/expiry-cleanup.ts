@@ -50,7 +50,7 @@ import { LateUpdates } from './late-updates.js';
 import { keepExpiryOfDeleted, removeExpiry } from './key-expiry.js';
 import type { Replica } from '../replica.js';
 import { removeRemains } from '../elements/cell-writes.js';
-import { resetHiddenCounter } from '../strings/numbers.js';
+import { resetHiddenCounter } from '../elements/hidden-counter.js';
 import { clearInSteps } from '../elements/container-removal.js';
 
 /**

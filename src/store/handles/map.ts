@@ -35,7 +35,7 @@ import { type ExpiryOptions, checkExpiryTime, NEVER, timeAfter } from '../../bas
 import { expireIfLive, expiryTime } from '../expiry/key-expiry.js';
 import { ContainerHandle } from './container.js';
 import { admitValue } from '../writes/large-items.js';
-import { withHiddenCounter } from '../strings/numbers.js';
+import { withHiddenCounter } from '../elements/hidden-counter.js';
 import { expireAt, expiry } from '../../crdt/scalars/expiry.js';
 import { FIELD_EXPIRY } from '../../base/protocol-version.js';
 import { Listing } from './listing.js';

@@ -19,7 +19,7 @@ import { EXPIRED, EXPIRES } from '../cells/cells.js';
 import { requestedExpiry } from '../expiry/key-expiry.js';
 import { Handle } from './handle.js';
 import { admitValue } from '../writes/large-items.js';
-import { resetHiddenCounter, withHiddenCounter } from '../strings/numbers.js';
+import { resetHiddenCounter, withHiddenCounter } from '../elements/hidden-counter.js';
 import { type Listing, listingOf } from './listing.js';
 import { OBSERVED_SUMS } from '../../base/protocol-version.js';
 import { EffectKind } from '../ids/undoing/effects.js';

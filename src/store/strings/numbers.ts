@@ -1,7 +1,8 @@
 /**
  * Numbers as Redis has them, in keys and in the fields of maps: integers of 64 bits, and decimals. A counter holds only
  * safe integers, so the first other increment replaces it by a register with an initial write (crdt/register/register-sums.ts).
- * Concurrent increments of the counter survive that. The register hides them, and adds them to its value.
+ * Concurrent increments of the counter survive that. The register hides them, and adds them to its value
+ * (elements/hidden-counter.ts).
  */
 import { type ExpiryOptions, NEVER } from '../../base/expiry-time.js';
 import { FIXED_ONE, formatFixed, parseFixed } from '../../base/fixed-point.js';
@@ -11,13 +12,12 @@ import * as counters from '../../crdt/scalars/counter.js';
 import { map } from '../../crdt/containers/map.js';
 import { initialize, register, value as valueOf } from '../../crdt/register/register.js';
 import type { Counted } from '../../crdt/register/register-extension.js';
-import { addDecimal, plusDecimal, isInitial } from '../../crdt/register/register-sums.js';
+import { addDecimal } from '../../crdt/register/register-sums.js';
 import { baseKindOf, NO_SLOT } from '../../crdt/memory/slots.js';
 import type { Access } from '../access.js';
-import { CONTESTED, NO_CELL } from '../cells/cells.js';
+import { NO_CELL } from '../cells/cells.js';
 import { expiryTime, requestedExpiry } from '../expiry/key-expiry.js';
 import type { Replica } from '../replica.js';
-import { examineName } from '../cells/same-name.js';
 import { scaleName } from '../counters/scale-conflicts.js';
 import { EffectKind } from '../ids/undoing/effects.js';
 
@@ -159,26 +159,4 @@ function partsOf({ actors, cells, slots }: Replica, counter: number): Counted[] 
     const sum = slots.value(slot) - (base === NO_SLOT ? 0 : slots.value(base));
     return Number.isSafeInteger(sum) ? [[`${node}@${incarnation}`, slots.dot(slot), sum]] : [];
   });
-}
-
-/** The counter with the name of a register that has an initial write. It is a part of that number. */
-function hiddenCounter(replica: Replica, cell: number): number | undefined {
-  const { cells, slots } = replica;
-  if (!cells.hasFlag(cell, CONTESTED) || !isInitial(slots, cells.head(cell))) return undefined;
-  const parent = cells.parent(cell);
-  const { live } = examineName(replica, cells.encodeBytes(cells.keyBytes(cell), parent), parent);
-  return live.find((other) => cells.tag(other) === COUNTER);
-}
-
-export function resetHiddenCounter(access: Access, cell: number): void {
-  const { slots, self } = access.replica;
-  const counter = hiddenCounter(access.replica, cell);
-  if (counter !== undefined) access.mutate(counter, (head, dot) => counters.reset(slots, head, self, dot));
-}
-
-export function withHiddenCounter<V>(replica: Replica, cell: number, value: V): V | number | string {
-  if (typeof value !== 'string' && typeof value !== 'number') return value;
-  const counter = hiddenCounter(replica, cell);
-  if (counter === undefined) return value;
-  return plusDecimal(value, counters.exactSum(replica.slots, replica.cells.head(counter)) * FIXED_ONE);
 }
