@@ -32,6 +32,7 @@ import { SnapshotView } from './snapshots/snapshot-view.js';
 import { checkMemoryForExpiry, setExpiry, keepExpiryOfDeleted, timeLeft } from './expiry/key-expiry.js';
 import { writeToken } from './tokens/session-token.js';
 import { checkPage, type KeysOptions, Snapshot } from './snapshots/snapshot.js';
+import { WriteIds } from './ids/write-ids.js';
 import { checkConditions, versionOf } from './writes/key-version.js';
 import type { Duration } from '../base/units.js';
 import { TotalsHandle } from './totals/totals-handle.js';
@@ -113,7 +114,8 @@ export class Store extends DeprecatedStore {
       checkConditions(replica, conditions);
       return guard.atomically(run);
     }
-    if (ids === undefined) throw new MerganserError('BAD_ARGUMENT', 'an id needs the store of a node; use createNode');
+    if (!(ids instanceof WriteIds))
+      throw new MerganserError('BAD_ARGUMENT', 'an id needs the store of a node; use createNode');
     let value: T | undefined;
     const outcome = ids.once.execute({ kind: 'id', owner: '', id: id.id, scope: id.scope }, 'unknown', () => {
       // A trial only finds the keys.

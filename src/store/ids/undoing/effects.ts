@@ -1,7 +1,6 @@
 /** Records what a write with an id has added, so that it can be taken back (take-back.ts). Receipts store the effects. */
 import { isReservedName } from '../../cells/cells.js';
 import type { Replica } from '../../replica.js';
-import type { Outcome, WriteName } from '../duplicates/write-name.js';
 import { overwriteDotOf } from '../../../crdt/register/register-sums.js';
 
 /** These numbers are stored. */
@@ -57,11 +56,10 @@ export class Effects {
   }
 }
 
-/** What handles and the embedded store need of write-ids.ts, which imports them. */
+/** What the data types need of write-ids.ts, which imports them. */
 export interface IdHooks {
   readonly hasDuplicates: boolean;
   readonly hasStaleVersions: boolean;
   readonly order: { keepUnchanged(key: string, fields: Readonly<Record<string, unknown>>, from: number): void };
-  readonly once: { execute(name: WriteName, keys: 'unknown', work: () => void): Outcome };
   noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void;
 }
