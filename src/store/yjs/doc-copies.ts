@@ -4,7 +4,7 @@
  * again from the store.
  */
 import type { Doc } from '../handles/doc.js';
-import type { Store } from '../store.js';
+import type { HandleSource } from '../handle-source.js';
 
 interface Copy {
   readonly doc: Doc;
@@ -15,7 +15,7 @@ interface Copy {
 }
 
 export class DocCopies {
-  readonly #store: Store;
+  readonly #store: HandleSource;
   /** By key, in the order of their last use: the most recent copy is last. */
   readonly #copies = new Map<string, Copy>();
   /** Copies that were used or have grown since they were measured. */
@@ -23,7 +23,7 @@ export class DocCopies {
   /** The sum of `bytes` over all copies. */
   #bytes = 0;
 
-  constructor(store: Store) {
+  constructor(store: HandleSource) {
     this.#store = store;
   }
 
