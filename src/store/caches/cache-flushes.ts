@@ -14,6 +14,7 @@ import { KeyCursor } from '../cells/key-cursor.js';
 import { RESERVED, reservedKey } from '../reserved-names.js';
 import { vectorOf, writeToken } from '../tokens/session-token.js';
 import { utf8 } from '../../base/text.js';
+import { mayWriteInBackground } from '../writes/background-writes.js';
 
 /** The reserved register of each database has this name, and then its number. */
 const FLUSHED = reservedKey(RESERVED.flushed);
@@ -41,9 +42,9 @@ export class CacheFlushes {
   /** One step of the background work. */
   run(): void {
     if (!this.#hasChanged && this.#scan === undefined) return;
-    const { isFenced, replica } = this.#access;
+    const { replica } = this.#access;
     const { cells, slots } = replica;
-    if (isFenced || replica.overlay !== undefined || !replica.cluster.isServing()) return;
+    if (!mayWriteInBackground(replica, this.#access, 'serving')) return;
     if (this.#hasChanged) {
       const flushed = Array.from({ length: DATABASES }, (_, database) => this.#vectorsOf(database));
       this.#scan = flushed.flat().length > 0 ? { cursor: new KeyCursor(cells), flushed } : undefined;

@@ -20,6 +20,7 @@ import { Register } from '../handles/register.js';
 import type { Replica } from '../replica.js';
 import { scaleName } from './scale-conflicts.js';
 import { window } from '../../crdt/window/window.js';
+import { mayWriteInBackground } from '../writes/background-writes.js';
 
 const SCALED_TAGS: readonly number[] = [counter.tag, window.tag];
 
@@ -73,13 +74,9 @@ export class ScaleCleanup {
 
   /** Removes the scales of up to KEYS_AT_ONCE dropped counters. Called as background work of the engine. */
   run(): void {
-    const { changes, cluster, overlay } = this.#replica;
-    // Postpone the work while a large frame is being merged, while the store refuses writes (is fenced), and until the
-    // node has joined its cluster. A write before the join would keep the node from reusing its previous actor.
-    if (this.#droppedKeys.length === 0 || overlay !== undefined || this.#access.isFenced || !cluster.isServing())
-      return;
+    if (this.#droppedKeys.length === 0 || !mayWriteInBackground(this.#replica, this.#access, 'serving')) return;
     for (const key of this.#droppedKeys.splice(-KEYS_AT_ONCE)) this.#removeScale(key);
-    if (this.#droppedKeys.length > 0) changes.requestStep();
+    if (this.#droppedKeys.length > 0) this.#replica.changes.requestStep();
   }
 
   #removeScale(key: string): void {

@@ -16,6 +16,7 @@ import type { Horizon, HorizonScope } from '../cluster-view.js';
 import type { EvictedNodes } from '../escrow/evicted-nodes.js';
 import type { Replica } from '../replica.js';
 import type { CellWriter } from '../writes/cell-writer.js';
+import { mayWriteInBackground } from '../writes/background-writes.js';
 import { Floors } from './floors.js';
 import { ALL_KINDS, type Kind, KINDS } from './kinds.js';
 
@@ -162,9 +163,7 @@ export class Frontier {
     return evicted.filter((node) => !members.has(node));
   }
 
-  /** A write before the join would keep the node from reusing its previous actor. */
   get #mayWrite(): boolean {
-    const { cluster, overlay } = this.#replica;
-    return !this.#writer.isFenced && overlay === undefined && (cluster.isServing() || cluster.isEnding());
+    return mayWriteInBackground(this.#replica, this.#writer, 'joined');
   }
 }

@@ -13,6 +13,7 @@ import type { LeaseIndex, LeaseSource } from './lease-ports.js';
 import { timeOfMarks } from '../../crdt/shares/presence-names.js';
 import type { EvictedNodes } from '../escrow/evicted-nodes.js';
 import type { Frontier } from '../forgetting/frontier.js';
+import { mayWriteInBackground } from '../writes/background-writes.js';
 import { settledTimeOf } from './settled-times.js';
 
 const CHECK_MS = 1000;
@@ -124,7 +125,7 @@ export class LeasedMembers implements LeaseIndex {
   /** @param now milliseconds of a monotonic clock */
   run(now: number): void {
     this.refresh();
-    if (this.#lapsedAt.size === 0 || this.#replica.overlay !== undefined || this.#writer.isFenced) return;
+    if (this.#lapsedAt.size === 0 || !mayWriteInBackground(this.#replica, this.#writer, 'always')) return;
     if (this.#removal === undefined && now - this.#checkedAt < CHECK_MS) return;
     this.#checkedAt = now;
     this.#removal ??= this.#removeLapsed();

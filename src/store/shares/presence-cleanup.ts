@@ -18,6 +18,7 @@ import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import { CHILD } from '../cells/cells.js';
 import type { CellWriter } from '../writes/cell-writer.js';
 import type { Replica } from '../replica.js';
+import { mayWriteInBackground } from '../writes/background-writes.js';
 
 /** The interval between checks whether a round is needed. */
 const CHECK_MS = 200;
@@ -48,9 +49,8 @@ export class PresenceCleanup {
   /** Starts a round if one is due, and runs a part of it. @param now milliseconds of a monotonic clock */
   run(now: number): void {
     // `presenceSeenAt` is used only for its keys: the cells of all presence keys.
-    const { presenceSeenAt, overlay } = this.#replica;
-    // Do nothing while received writes are still being merged (`overlay`), or the store refuses writes (`isFenced`).
-    if (presenceSeenAt.size === 0 || overlay !== undefined || this.#writer.isFenced) return;
+    const { presenceSeenAt } = this.#replica;
+    if (presenceSeenAt.size === 0 || !mayWriteInBackground(this.#replica, this.#writer, 'always')) return;
     if (this.#due.size === 0) {
       if (now - this.#checkedAt < CHECK_MS) return;
       this.#checkedAt = now;

@@ -8,6 +8,7 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import { Register } from '../handles/register.js';
 import { RESERVED, reservedKey } from '../reserved-names.js';
+import { mayWriteInBackground } from '../writes/background-writes.js';
 import { vectorOf, writeToken } from './session-token.js';
 
 const NAME = reservedKey(RESERVED.pastWriters);
@@ -32,7 +33,7 @@ export class PastWriters {
   run(now: number): void {
     const { replica } = this.#access;
     const { size } = replica.actors;
-    if (size <= MAX_LISTED || this.#access.isFenced || replica.overlay !== undefined) return;
+    if (size <= MAX_LISTED || !mayWriteInBackground(replica, this.#access, 'always')) return;
     this.#load();
     if (now < this.#nextCheck && size <= this.#checkedActors + MAX_LISTED) return;
     this.#nextCheck = now + CHECK_INTERVAL_MS;
